@@ -7,6 +7,7 @@ import (
 	"net/mail"
 	"net/url"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -64,6 +65,15 @@ type SMTP struct {
 	PasswordFile string   `yaml:"password_file"`
 	From         string   `yaml:"from"`
 	To           []string `yaml:"to"`
+	Hello        string   `yaml:"hello"` // the name that this machine greets with; default: its own
+	OAuth        OAuth    `yaml:"oauth"` // PasswordFile then holds the client's secret
+}
+
+// OAuth says where the tokens for a login come from (RFC 6749, section 4.4). The zero value: the login is by password.
+type OAuth struct {
+	TokenURL string `yaml:"token_url"`
+	ClientID string `yaml:"client_id"`
+	Scope    string `yaml:"scope"`
 }
 
 // SMTPModes are the values of SMTP.TLS.
@@ -104,6 +114,9 @@ func (s *SMTP) check() error {
 	}
 	if (s.User == "") != (s.PasswordFile == "") {
 		errs = append(errs, fmt.Errorf("alerts: mail server %s: user and password_file go together", s.Server))
+	}
+	if s.OAuth != (OAuth{}) && (!strings.HasPrefix(s.OAuth.TokenURL, "https://") || s.OAuth.ClientID == "" || s.User == "") {
+		errs = append(errs, fmt.Errorf("alerts: mail server %s: oauth wants a token_url with https, a client_id, and user and password_file beside it", s.Server))
 	}
 	if len(s.To) == 0 {
 		errs = append(errs, fmt.Errorf("alerts: mail server %s: nobody to send to", s.Server))
