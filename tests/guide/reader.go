@@ -1,0 +1,131 @@
+package guide
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/tests/harness"
+)
+
+// Reader follows one page. Its methods that take a command are given words of that command, so that a test reads like
+// its page, and fails when the two are out of step. It is for the goroutine of its test.
+type Reader struct {
+	Dir string // in which the commands run
+
+	t        *testing.T
+	ctx      context.Context
+	page     string
+	bin      string // folder that has the program under its name
+	left     []command
+	machines map[string]string // data folders by prompt
+	replaced []string          // pairs, the latest first
+}
+
+// Follow begins to follow a page of docs/guide, with binary as "weir". The test fails if it leaves a command out.
+func Follow(t *testing.T, ctx context.Context, binary, page string) *Reader {
+	t.Helper()
+	root, err := harness.Root()
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile(filepath.Join(root, "docs", "guide", page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &Reader{Dir: t.TempDir(), t: t, ctx: ctx, page: page, bin: t.TempDir(), left: commands(string(text)), machines: map[string]string{}}
+	if err := os.Symlink(binary, filepath.Join(r.bin, "weir")); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if len(r.left) > 0 && !t.Failed() && !t.Skipped() {
+			t.Errorf("%s:%d: not run: %s", page, r.left[0].line, r.left[0].text)
+		}
+	})
+	return r
+}
+
+// On says that commands with the prompt machine find the daemon that has the data folder data.
+func (r *Reader) On(machine, data string) { r.machines[machine] = data }
+
+// Replace says what stands in this test for a path, an address or a name of the page, in commands and in what they print.
+// What was said last counts first.
+func (r *Reader) Replace(onPage, here string) {
+	r.replaced = append([]string{onPage, here}, r.replaced...)
+}
+
+// Run runs the next command, which has to succeed, and returns what it printed.
+func (r *Reader) Run(words string) string {
+	r.t.Helper()
+	return r.Fails(words, 0)
+}
+
+// Fails is Run for a command that has to end with an exit code.
+func (r *Reader) Fails(words string, code int) string {
+	r.t.Helper()
+	out, err := r.try(r.next(words), code)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return out
+}
+
+// Await repeats the next command until it ends with the exit code and prints what the page shows.
+func (r *Reader) Await(words string, code int) string {
+	r.t.Helper()
+	c := r.next(words)
+	out, err := r.try(c, code)
+	for err != nil {
+		before := err // the last try is cut off, and tells nothing
+		time.Sleep(250 * time.Millisecond)
+		if out, err = r.try(c, code); err != nil && r.ctx.Err() != nil {
+			r.t.Fatal(before)
+		}
+	}
+	return out
+}
+
+// Take returns the words of the next command, without its comment, for a test that has to run it itself: a daemon.
+func (r *Reader) Take(words string) []string {
+	r.t.Helper()
+	text, _, _ := strings.Cut(r.next(words).text, " #")
+	return strings.Fields(strings.ReplaceAll(text, "\\\n", " "))
+}
+
+func (r *Reader) next(words string) command {
+	r.t.Helper()
+	if len(r.left) == 0 {
+		r.t.Fatalf("%s has no further command, want one with %q", r.page, words)
+	}
+	c := r.left[0]
+	if !strings.Contains(c.text, words) {
+		r.t.Fatalf("%s:%d: the next command is %q, want one with %q", r.page, c.line, c.text, words)
+	}
+	r.left = r.left[1:]
+	here := strings.NewReplacer(r.replaced...)
+	c.text, c.shown = here.Replace(c.text), here.Replace(c.shown)
+	return c
+}
+
+func (r *Reader) try(c command, code int) (string, error) {
+	data, known := r.machines[c.machine]
+	if !known {
+		data = r.Dir // where no daemon is: the default address may be that of a real one
+	}
+	cmd := exec.CommandContext(r.ctx, "bash", "-o", "pipefail", "-c", c.text)
+	cmd.Dir, cmd.WaitDelay = r.Dir, time.Second
+	cmd.Env = append(os.Environ(), "PATH="+r.bin+":"+os.Getenv("PATH"), "WEIR_DATA="+data, "WEIR_ADMIN=", "WEIR_CONTEXT=")
+	out, err := cmd.CombinedOutput()
+	switch {
+	case cmd.ProcessState.ExitCode() != code:
+		return "", fmt.Errorf("%s:%d: %s\nended with %v, want exit code %d:\n%s", r.page, c.line, c.text, err, code, out)
+	case !matches(c.shown, string(out)):
+		return "", fmt.Errorf("%s:%d: %s\nprints:\n%s\nthe page shows:\n%s", r.page, c.line, c.text, out, c.shown)
+	}
+	return string(out), nil
+}

@@ -1,0 +1,61 @@
+package guide
+
+import (
+	"regexp"
+	"strings"
+)
+
+// command is one command of a page.
+type command struct {
+	line    int
+	machine string
+	text    string
+	shown   string // what it prints, by the page
+}
+
+var (
+	prompt = regexp.MustCompile(`^ {4,}([a-z0-9-]*)\$ (.+)`)
+	figure = regexp.MustCompile(`\d+(?:\.\d+)? ?(?:[KMGT]i)?B\b|(?:\d+(?:\.\d+)? ?(?:ms|µs|min|[smhd]))+\b|\d+(?:\.\d+)?`)
+)
+
+// commands returns the commands of a page in their order.
+func commands(page string) (all []command) {
+	inBlock := false
+	for i, line := range strings.Split(page, "\n") {
+		m := prompt.FindStringSubmatch(line)
+		switch {
+		case m != nil:
+			all, inBlock = append(all, command{line: i + 1, machine: m[1], text: m[2]}), true
+		case line != "" && !strings.HasPrefix(line, "    "):
+			inBlock = false
+		case inBlock && strings.HasSuffix(all[len(all)-1].text, `\`):
+			all[len(all)-1].text += "\n" + line
+		case inBlock:
+			all[len(all)-1].shown += line + "\n"
+		}
+	}
+	return all
+}
+
+// levelled returns the lines of a text without what may differ from run to run.
+func levelled(text string) (lines []string) {
+	for line := range strings.Lines(text) {
+		if words := strings.Fields(line); len(words) > 0 {
+			lines = append(lines, figure.ReplaceAllString(strings.Join(words, " "), "0")+"\n")
+		}
+	}
+	return lines
+}
+
+// matches reports whether printed is what a page shows.
+func matches(shown, printed string) bool {
+	var pattern strings.Builder
+	for _, line := range levelled(shown) {
+		if line == "…\n" {
+			pattern.WriteString(`(?:.*\n)*`)
+			continue
+		}
+		pattern.WriteString(strings.ReplaceAll(regexp.QuoteMeta(line), "…", ".*"))
+	}
+	return regexp.MustCompile("^" + pattern.String() + "$").MatchString(strings.Join(levelled(printed), ""))
+}
