@@ -1,7 +1,9 @@
 package alerts
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -12,6 +14,7 @@ import (
 	"net/textproto"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/weirstor/weir/appliance/config"
@@ -19,25 +22,59 @@ import (
 
 type mailer struct {
 	conf config.SMTP
+
+	mu struct {
+		sync.Mutex
+		of   Message          // the latest alert that was tried
+		done map[string]error // recipients that have it (nil) or refused it for good: no further try is for them
+	}
 }
+
+// quitTimeout is how long a server that has the mail is waited for to say goodbye.
+const quitTimeout = 2 * time.Second
 
 var _ Receiver = (*mailer)(nil)
 
 func (s *mailer) Name() string { return "mail server " + s.conf.Server }
 
 // Send implements Receiver (RFC 5321; STARTTLS: RFC 3207; TLS from the start: RFC 8314, section 3.3).
+// Each recipient gets m once, however often it is tried and whatever becomes of the others.
 func (s *mailer) Send(ctx context.Context, m Message) error {
-	if err := s.deliver(ctx, m); err != nil {
-		var answer *textproto.Error
-		if errors.As(err, &answer) && answer.Code >= 500 {
-			return fmt.Errorf("%w: %s: %w", errFinal, s.Name(), err)
-		}
+	done := s.doneWith(m)
+	err := s.deliver(ctx, m, done)
+	if err != nil && !permanent(err) {
 		return fmt.Errorf("%s: %w", s.Name(), err)
+	}
+	for _, to := range s.conf.To {
+		err = errors.Join(err, done[to])
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %s: %w", errFinal, s.Name(), err)
 	}
 	return nil
 }
 
-func (s *mailer) deliver(ctx context.Context, m Message) error {
+// doneWith returns what earlier tries of m have reached, for the caller to add to. Alerts come one after the other; tests come
+// beside them, and once.
+func (s *mailer) doneWith(m Message) map[string]error {
+	if m.Status == StatusTest {
+		return map[string]error{}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.done == nil || s.mu.of != m {
+		s.mu.of, s.mu.done = m, map[string]error{}
+	}
+	return s.mu.done
+}
+
+// permanent reports whether err is an answer after which the same is not to be tried again (RFC 5321, section 4.2.1).
+func permanent(err error) bool {
+	var answer *textproto.Error
+	return errors.As(err, &answer) && answer.Code >= 500
+}
+
+func (s *mailer) deliver(ctx context.Context, m Message, done map[string]error) error {
 	host, _, err := net.SplitHostPort(s.conf.Server)
 	if err != nil {
 		return err
@@ -47,7 +84,8 @@ func (s *mailer) deliver(ctx context.Context, m Message) error {
 		return err
 	}
 	defer conn.Close()
-	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) }) // ends what is under way
+	plain := conn
+	stop := context.AfterFunc(ctx, func() { _ = plain.SetDeadline(time.Unix(1, 0)) }) // ends what is under way
 	defer stop()
 	conf, err := trust(s.conf.CAFile)
 	if err != nil {
@@ -62,44 +100,57 @@ func (s *mailer) deliver(ctx context.Context, m Message) error {
 		return err
 	}
 	defer c.Close()
+	name, _ := os.Hostname() // without one the address serves
+	if err := c.Hello(cmp.Or(s.conf.Hello, greeting(name, conn.LocalAddr().(*net.TCPAddr).IP))); err != nil {
+		return fmt.Errorf("greeting (the setting hello gives it another name): %w", err)
+	}
 	if s.conf.TLS == "starttls" {
 		if err := c.StartTLS(conf); err != nil {
 			return fmt.Errorf("STARTTLS: %w", err)
 		}
 	}
-	if err := s.login(c, host); err != nil {
-		return err
+	if err := login(ctx, c, s.conf, host); err != nil {
+		return fmt.Errorf("login as %s: %w", s.conf.User, err)
 	}
-	return s.write(c, m)
+	err = s.write(c, m, done)
+	_ = conn.SetDeadline(time.Now().Add(quitTimeout))
+	_ = c.Quit() // the server has the mail since it answered its end (RFC 5321, section 4.1.1.4)
+	return err
 }
 
-func (s *mailer) login(c *smtp.Client, host string) error {
-	if s.conf.User == "" {
-		return nil
+// greeting is the machine's full name or, where it has none, its address (RFC 5321, section 4.1.4). Relays hang up on "localhost".
+func greeting(name string, address net.IP) string {
+	switch {
+	case strings.Contains(name, ".") && !strings.HasPrefix(name, "localhost."):
+		return name
+	case address.To4() == nil:
+		return "[IPv6:" + address.String() + "]"
 	}
-	b, err := os.ReadFile(s.conf.PasswordFile)
-	if err != nil {
-		return fmt.Errorf("password: %w", err)
-	}
-	return c.Auth(smtp.PlainAuth("", s.conf.User, strings.TrimRight(string(b), "\r\n"), host))
+	return "[" + address.String() + "]"
 }
 
-func (s *mailer) write(c *smtp.Client, m Message) error {
-	from, err := mail.ParseAddress(s.conf.From)
-	if err != nil {
+// write sends m to the recipients that are not done, each of which has an answer of its own (RFC 5321, section 3.3).
+func (s *mailer) write(c *smtp.Client, m Message, done map[string]error) error {
+	if err := withAddress(s.conf.From, c.Mail); err != nil {
 		return err
 	}
-	if err := c.Mail(from.Address); err != nil {
-		return err
-	}
+	var taken []string
+	var later error
 	for _, to := range s.conf.To {
-		a, err := mail.ParseAddress(to)
-		if err != nil {
-			return err
+		if _, ok := done[to]; ok {
+			continue
 		}
-		if err := c.Rcpt(a.Address); err != nil {
-			return err
+		switch err := withAddress(to, c.Rcpt); {
+		case err == nil:
+			taken = append(taken, to)
+		case permanent(err):
+			done[to] = err
+		default:
+			later = err
 		}
+	}
+	if len(taken) == 0 {
+		return later
 	}
 	w, err := c.Data()
 	if err != nil {
@@ -111,7 +162,22 @@ func (s *mailer) write(c *smtp.Client, m Message) error {
 	if err := w.Close(); err != nil {
 		return err
 	}
-	return c.Quit()
+	for _, to := range taken {
+		done[to] = nil
+	}
+	return later
+}
+
+// withAddress gives the bare address of a mailbox to a command.
+func withAddress(mailbox string, command func(string) error) error {
+	a, err := mail.ParseAddress(mailbox)
+	if err == nil {
+		err = command(a.Address)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", mailbox, err)
+	}
+	return nil
 }
 
 // compose makes the mail (RFC 5322); lines of the text are the server's client's to escape.
@@ -122,7 +188,8 @@ func (s *mailer) compose(m Message) []byte {
 	head("To", strings.Join(s.conf.To, ", "))
 	head("Subject", mime.QEncoding.Encode("utf-8", oneLine(m.subject())))
 	head("Date", m.At.Format(time.RFC1123Z))
-	head("Message-ID", fmt.Sprintf("<%d.%s.weir@%s>", m.At.UnixNano(), m.Rule, oneLine(m.System)))
+	// Mail services keep one mail of an ID: it is the same for each try, and differs between the subjects of one rule.
+	head("Message-ID", fmt.Sprintf("<%d.%s.%.8x.weir@%s>", m.At.UnixNano(), m.Rule, sha256.Sum256([]byte(m.Subject)), oneLine(m.System)))
 	head("Auto-Submitted", "auto-generated")
 	head("MIME-Version", "1.0")
 	head("Content-Type", "text/plain; charset=utf-8")

@@ -19,14 +19,17 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// mailServer is a small SMTP server for one mail (RFC 5321).
+// mailServer is a small SMTP server (RFC 5321).
 type mailServer struct {
 	listener net.Listener
 	conf     *tls.Config
 	mode     string // starttls, tls or off
-	refuse   string // a command that it answers with 550
+	own      habit
 	got      chan received
 }
+
+// habit is what a server answers to a line in place of the usual; "": the usual. It hangs up behind 421.
+type habit func(line string, r *received) string
 
 type received struct {
 	from, text string
@@ -35,8 +38,8 @@ type received struct {
 	secure     bool
 }
 
-// startMail serves one connection; ca is the file with its authority.
-func startMail(t *testing.T, mode, refuse string) (m *mailServer, ca string) {
+// startMail serves one connection after the other; ca is the file with its authority.
+func startMail(t *testing.T, mode string, own habit) (m *mailServer, ca string) {
 	t.Helper()
 	web := httptest.NewTLSServer(nil)
 	t.Cleanup(web.Close)
@@ -45,11 +48,17 @@ func startMail(t *testing.T, mode, refuse string) (m *mailServer, ca string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m = &mailServer{l, &tls.Config{Certificates: web.TLS.Certificates}, mode, refuse, make(chan received, 1)}
+	m = &mailServer{l, &tls.Config{Certificates: web.TLS.Certificates}, mode, own, make(chan received, sendTries)}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		m.serve()
+		for {
+			c, err := l.Accept()
+			if err != nil {
+				return
+			}
+			m.got <- m.serve(c)
+		}
 	}()
 	t.Cleanup(func() {
 		_ = l.Close()
@@ -58,13 +67,8 @@ func startMail(t *testing.T, mode, refuse string) (m *mailServer, ca string) {
 	return m, ca
 }
 
-func (m *mailServer) serve() {
-	c, err := m.listener.Accept()
-	if err != nil {
-		return
-	}
+func (m *mailServer) serve(c net.Conn) (r received) {
 	defer func() { _ = c.Close() }()
-	var r received
 	if m.mode == "tls" {
 		c, r.secure = tls.Server(c, m.conf), true
 	}
@@ -74,14 +78,20 @@ func (m *mailServer) serve() {
 	for {
 		line, err := in.ReadString('\n')
 		if err != nil {
-			m.got <- r
-			return
+			return r
 		}
 		line = strings.TrimRight(line, "\r\n")
 		word, rest, _ := strings.Cut(line, " ")
+		own := ""
+		if m.own != nil {
+			own = m.own(line, &r)
+		}
 		switch {
-		case m.refuse != "" && word == m.refuse:
-			say("550 no")
+		case own != "":
+			say(own)
+			if strings.HasPrefix(own, "421") {
+				return r
+			}
 		case word == "EHLO" && m.mode == "starttls" && !r.secure:
 			say("250-test\r\n250 STARTTLS")
 		case word == "EHLO":
@@ -121,7 +131,7 @@ func (m *mailServer) serve() {
 func TestMail(t *testing.T) {
 	for _, mode := range config.SMTPModes {
 		t.Run(mode, func(t *testing.T) {
-			server, ca := startMail(t, mode, "")
+			server, ca := startMail(t, mode, nil)
 			conf := config.SMTP{Server: server.listener.Addr().String(), TLS: mode, CAFile: ca, From: "Weir <weir@example.com>", To: []string{"a@example.com", "b@example.com"}}
 			if mode != "off" {
 				conf.User, conf.PasswordFile = "u", keep(t, "password", "p w\n")
@@ -159,27 +169,27 @@ func checkMail(t *testing.T, text string) {
 }
 
 func TestMailRefused(t *testing.T) {
-	server, _ := startMail(t, "off", "RCPT")
+	server, _ := startMail(t, "off", answers("RCPT", "550 no"))
 	conf := config.SMTP{Server: server.listener.Addr().String(), TLS: "off", From: "a@example.com", To: []string{"b@example.com"}}
-	if err := (&mailer{conf}).Send(t.Context(), message); !errors.Is(err, errFinal) {
+	if err := (&mailer{conf: conf}).Send(t.Context(), message); !errors.Is(err, errFinal) {
 		t.Errorf("%v, want it to be final", err)
 	}
 }
 
 // TestMailWithoutTLS: a server that can not do STARTTLS gets neither password nor mail.
 func TestMailWithoutTLS(t *testing.T) {
-	server, ca := startMail(t, "off", "")
+	server, ca := startMail(t, "off", nil)
 	conf := config.SMTP{Server: server.listener.Addr().String(), TLS: "starttls", CAFile: ca, User: "u", PasswordFile: keep(t, "p", "p"),
 		From: "a@example.com", To: []string{"b@example.com"}}
-	if err := (&mailer{conf}).Send(t.Context(), message); err == nil {
+	if err := (&mailer{conf: conf}).Send(t.Context(), message); err == nil {
 		t.Error("it was sent")
 	}
 	if got := <-server.got; got.auth != "" || got.text != "" {
 		t.Errorf("the server got %+v", got)
 	}
-	strange, _ := startMail(t, "tls", "")
+	strange, _ := startMail(t, "tls", nil)
 	conf.Server, conf.TLS, conf.CAFile = strange.listener.Addr().String(), "tls", ""
-	if err := (&mailer{conf}).Send(t.Context(), message); err == nil || !strings.Contains(err.Error(), "certificate") {
+	if err := (&mailer{conf: conf}).Send(t.Context(), message); err == nil || !strings.Contains(err.Error(), "certificate") {
 		t.Errorf("a server of an unknown authority: %v", err)
 	}
 }

@@ -27,7 +27,7 @@ func Receivers(c config.Alerts) (out []Receiver) {
 		out = append(out, &webhook{w})
 	}
 	for _, s := range c.SMTP {
-		out = append(out, &mailer{s})
+		out = append(out, &mailer{conf: s})
 	}
 	return out
 }

@@ -65,17 +65,21 @@ func (w *webhook) Send(ctx context.Context, m Message) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", w.Name(), err)
 	}
-	client := http.Client{
-		Transport:     &http.Transport{TLSClientConfig: conf, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
-	resp, err := client.Do(req)
+	resp, err := httpClient(conf).Do(req)
 	if err != nil {
 		return fmt.Errorf("%s: %w", w.Name(), withoutURL(err))
 	}
 	defer resp.Body.Close()
 	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 1<<16)) // the answer does not matter
 	return w.judge(resp.StatusCode)
+}
+
+// httpClient follows no redirect: what it sends holds secrets.
+func httpClient(conf *tls.Config) *http.Client {
+	return &http.Client{
+		Transport:     &http.Transport{TLSClientConfig: conf, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
 }
 
 // judge tells a refusal from what may be different next time.

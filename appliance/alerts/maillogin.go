@@ -1,0 +1,89 @@
+package alerts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/smtp"
+	"os"
+	"slices"
+	"strings"
+
+	"golang.org/x/oauth2"
+	"golang.org/x/oauth2/clientcredentials"
+
+	"github.com/weirstor/weir/appliance/config"
+)
+
+// login logs in at a mail server, in a way that it offers (RFC 4954).
+func login(ctx context.Context, c *smtp.Client, conf config.SMTP, host string) error {
+	if conf.User == "" {
+		return nil
+	}
+	b, err := os.ReadFile(conf.PasswordFile)
+	if err != nil {
+		return fmt.Errorf("password: %w", err)
+	}
+	secret := strings.TrimRight(string(b), "\r\n")
+	_, list := c.Extension("AUTH")
+	offered := strings.Fields(strings.ToUpper(list))
+	switch {
+	case conf.OAuth != config.OAuth{}:
+		token, err := accessToken(ctx, conf, secret)
+		if err != nil {
+			return fmt.Errorf("token: %w", err)
+		}
+		// A server that refuses says why in a challenge, and wants an empty line before its verdict.
+		return c.Auth(&mechanism{name: "XOAUTH2", first: "user=" + conf.User + "\x01auth=Bearer " + token + "\x01\x01", answers: []string{""}})
+	case slices.Contains(offered, "LOGIN") && !slices.Contains(offered, "PLAIN"):
+		err = c.Auth(&mechanism{name: "LOGIN", answers: []string{conf.User, secret}})
+	default:
+		err = c.Auth(smtp.PlainAuth("", conf.User, secret, host))
+	}
+	if permanent(err) && slices.Contains(offered, "XOAUTH2") {
+		return fmt.Errorf("%w; where the service takes no passwords, set oauth", err)
+	}
+	return err
+}
+
+// accessToken gets a token for one login (RFC 6749, section 4.4): alerts are too rare to keep it.
+func accessToken(ctx context.Context, conf config.SMTP, secret string) (string, error) {
+	trusted, err := trust(conf.CAFile)
+	if err != nil {
+		return "", err
+	}
+	client := clientcredentials.Config{TokenURL: conf.OAuth.TokenURL, ClientID: conf.OAuth.ClientID, ClientSecret: secret,
+		Scopes: strings.Fields(conf.OAuth.Scope), AuthStyle: oauth2.AuthStyleInParams}
+	token, err := client.Token(context.WithValue(ctx, oauth2.HTTPClient, httpClient(trusted)))
+	if err != nil {
+		return "", err
+	}
+	return token.AccessToken, nil
+}
+
+// mechanism is a login whose answers do not depend on the server's challenges.
+type mechanism struct {
+	name, first string
+	answers     []string
+}
+
+// Start implements smtp.Auth.
+func (m *mechanism) Start(server *smtp.ServerInfo) (string, []byte, error) {
+	if !server.TLS {
+		return "", nil, errors.New("no secret is sent without TLS")
+	}
+	return m.name, []byte(m.first), nil
+}
+
+// Next implements smtp.Auth.
+func (m *mechanism) Next(_ []byte, more bool) ([]byte, error) {
+	if !more {
+		return nil, nil
+	}
+	if len(m.answers) == 0 {
+		return nil, fmt.Errorf("the server asks for more than %s has", m.name)
+	}
+	answer := m.answers[0]
+	m.answers = m.answers[1:]
+	return []byte(answer), nil
+}
