@@ -1,7 +1,6 @@
 package config
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"net/mail"
@@ -41,6 +40,22 @@ func (r *RuleName) Set(s string) error {
 
 // UnmarshalYAML implements yaml.Unmarshaler.
 func (r *RuleName) UnmarshalYAML(n *yaml.Node) error { return scalar(n, r) }
+
+// shareRules are the rules whose limit is a share, from 0 to 1.
+var shareRules = []RuleName{"log_budget", "capacity", "quota"}
+
+func (r RuleName) limitKey() string { return "alerts.rules." + string(r) + ".limit" }
+
+// checkShares finds limits at which an alert would never fire, or never end.
+func (a *Alerts) checkShares() error {
+	var errs []error
+	for _, r := range shareRules {
+		if l := a.Rules[r].Limit; l != nil && !(*l >= 0 && *l <= 1) {
+			errs = append(errs, in(fmt.Errorf("alerts: the limit of %s is %v, want a share such as 0.9 or 90%%; off: true ends the rule", r, *l), r.limitKey()))
+		}
+	}
+	return all(errs...)
+}
 
 // AlertRule changes a rule; what is not named stays as it is.
 type AlertRule struct {
@@ -82,12 +97,12 @@ var SMTPModes = []string{"starttls", "tls", "off"}
 func (a *Alerts) check() error {
 	var errs []error
 	for i := range a.Webhooks {
-		errs = append(errs, a.Webhooks[i].check())
+		errs = append(errs, in(a.Webhooks[i].check(), item("webhooks", i)))
 	}
 	for i := range a.SMTP {
-		errs = append(errs, a.SMTP[i].check())
+		errs = append(errs, in(a.SMTP[i].check(), item("smtp", i)))
 	}
-	return errors.Join(errs...)
+	return all(errs...)
 }
 
 func (w *Webhook) check() error {
@@ -104,27 +119,27 @@ func (s *SMTP) check() error {
 	}
 	var errs []error
 	if host, port, err := net.SplitHostPort(s.Server); err != nil || host == "" || port == "" {
-		errs = append(errs, fmt.Errorf("alerts: mail server %q is not HOST:PORT", s.Server))
+		errs = append(errs, in(fmt.Errorf("alerts: mail server %q is not HOST:PORT", s.Server), "server"))
 	}
 	if !slices.Contains(SMTPModes, s.TLS) {
-		errs = append(errs, fmt.Errorf("alerts: mail server %s: TLS is %q, want starttls, tls or off", s.Server, s.TLS))
+		errs = append(errs, in(fmt.Errorf("alerts: mail server %s: TLS is %q, want starttls, tls or off", s.Server, s.TLS), "tls"))
 	}
 	if s.TLS == Off && s.User != "" {
-		errs = append(errs, fmt.Errorf("alerts: mail server %s: a password is not sent without TLS", s.Server))
+		errs = append(errs, in(fmt.Errorf("alerts: mail server %s: a password is not sent without TLS", s.Server), "tls"))
 	}
 	if (s.User == "") != (s.PasswordFile == "") {
-		errs = append(errs, fmt.Errorf("alerts: mail server %s: user and password_file go together", s.Server))
+		errs = append(errs, in(fmt.Errorf("alerts: mail server %s: user and password_file go together", s.Server), "user", "password_file"))
 	}
 	if s.OAuth != (OAuth{}) && (!strings.HasPrefix(s.OAuth.TokenURL, "https://") || s.OAuth.ClientID == "" || s.User == "") {
 		errs = append(errs, fmt.Errorf("alerts: mail server %s: oauth wants a token_url with https, a client_id, and user and password_file beside it", s.Server))
 	}
 	if len(s.To) == 0 {
-		errs = append(errs, fmt.Errorf("alerts: mail server %s: nobody to send to", s.Server))
+		errs = append(errs, in(fmt.Errorf("alerts: mail server %s: nobody to send to", s.Server), "to"))
 	}
 	for _, a := range append([]string{s.From}, s.To...) {
 		if _, err := mail.ParseAddress(a); err != nil {
 			errs = append(errs, fmt.Errorf("alerts: mail server %s: %q is not a mail address", s.Server, a))
 		}
 	}
-	return errors.Join(errs...)
+	return all(errs...)
 }

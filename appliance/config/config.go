@@ -17,8 +17,7 @@ import (
 // Off is the address of a listener that is not wanted.
 const Off = "off"
 
-// Config is everything that can be set. Fields that a role does not use are ignored by it only when they have their
-// default.
+// Config is everything that can be set. The tag "for" lists the commands that use a field, where not all do; see Ineffective.
 type Config struct {
 	Data  string `yaml:"data"`  // folder for everything that is kept
 	Name  string `yaml:"name"`  // of this gateway or node
@@ -30,45 +29,47 @@ type Config struct {
 	Hosts    []string `yaml:"hosts"` // names besides addresses under which the page may be asked for
 
 	// Gateway.
-	NBD         string `yaml:"nbd"`
-	ISCSI       string `yaml:"iscsi"`
+	NBD         string `yaml:"nbd" for:"gateway up"`
+	ISCSI       string `yaml:"iscsi" for:"gateway up"`
 	Doors       `yaml:",inline"`
-	Providers   []string `yaml:"providers"` // HOST:PORT of some provider nodes
-	Volumes     []Volume `yaml:"volumes"`
-	Disks       []Disk   `yaml:"disks"`
-	Epoch       Duration `yaml:"epoch"`       // seal at least so often
-	EpochBytes  Size     `yaml:"epoch_bytes"` // seal after so much was written
-	LogBudget   Size     `yaml:"log_budget"`
-	Replication Switch   `yaml:"replication"`
+	Providers   []string `yaml:"providers" for:"gateway"` // HOST:PORT of some provider nodes
+	Volumes     []Volume `yaml:"volumes" for:"gateway up"`
+	Disks       []Disk   `yaml:"disks" for:"gateway up"`
+	Epoch       Duration `yaml:"epoch" for:"gateway up"`       // seal at least so often
+	EpochBytes  Size     `yaml:"epoch_bytes" for:"gateway up"` // seal after so much was written
+	LogBudget   Size     `yaml:"log_budget" for:"gateway up"`
+	Replication Switch   `yaml:"replication" for:"gateway up"`
 	Writes      Writes   `yaml:"writes"` // when writes to volumes without a choice of their own are answered
 
-	Sensitivity engine.Sensitivity `yaml:"sensitivity"` // of volumes that do not have their own
-	Model       string             `yaml:"model"`       // file of the model that decides about packaging; empty: the shipped one
-	IndexBytes  Size               `yaml:"index_bytes"` // memory that the index of earlier content may grow to; 0: 0.1 % of the volumes and 32 MiB, at most an eighth of the memory
-	Takeover    bool               `yaml:"takeover"`    // take the group from another gateway
+	Sensitivity engine.Sensitivity `yaml:"sensitivity" for:"gateway up"` // of volumes that do not have their own
+	Model       string             `yaml:"model" for:"gateway up"`       // file of the model that decides about packaging; empty: the shipped one
+	IndexBytes  Size               `yaml:"index_bytes" for:"gateway up"` // memory that the index of earlier content may grow to; 0: 0.1 % of the volumes and 32 MiB, at most an eighth of the memory
+	Takeover    bool               `yaml:"takeover" for:"gateway up"`    // take the group from another gateway
 
-	RPO    Duration `yaml:"rpo"`    // recovery point objective of the group; 0: none
-	Alerts Alerts   `yaml:"alerts"` // who is told what is wrong
+	RPO    Duration `yaml:"rpo" for:"gateway up"` // recovery point objective of the group; 0: none
+	Alerts Alerts   `yaml:"alerts"`               // who is told what is wrong
 
-	Limit     string `yaml:"limit"`      // schedule of the link's limit (appliance/bandwidth); empty: none
-	LimitZone string `yaml:"limit_zone"` // its time zone; empty: the machine's
+	Limit     string `yaml:"limit" for:"gateway up"`      // schedule of the link's limit (appliance/bandwidth); empty: none
+	LimitZone string `yaml:"limit_zone" for:"gateway up"` // its time zone; empty: the machine's
 
 	// Provider.
-	Listen    string `yaml:"listen"`    // HOST:PORT of the provider port
-	Advertise string `yaml:"advertise"` // HOST:PORT at which others reach it; as Listen when empty
-	Bootstrap bool   `yaml:"bootstrap"` // begin a new cluster with this node
-	Join      string `yaml:"join"`      // HOST:PORT of a member
-	Replicas  int    `yaml:"replicas"`  // replication factor of a cluster begun here; 0: the default
-	KeepLast  int    `yaml:"keep_last"` // unnamed points kept of a new group; 0: the default, -1: all
+	Listen    string `yaml:"listen" for:"provider up"`    // HOST:PORT of the provider port
+	Advertise string `yaml:"advertise" for:"provider up"` // HOST:PORT at which others reach it; as Listen when empty
+	Bootstrap bool   `yaml:"bootstrap" for:"provider up"` // begin a new cluster with this node
+	Join      string `yaml:"join" for:"provider"`         // HOST:PORT of a member
+	Replicas  int    `yaml:"replicas" for:"provider up"`  // replication factor of a cluster begun here; 0: the default
+	KeepLast  int    `yaml:"keep_last" for:"provider up"` // unnamed points kept of a new group; 0: the default, -1: all
 
-	ScrubEvery Duration `yaml:"scrub_every"` // how long after a scrub the node begins one by itself; 0: never
+	ScrubEvery Duration `yaml:"scrub_every" for:"provider up"` // how long after a scrub the node begins one by itself; 0: never
 
-	Encryption Encryption `yaml:"encryption"` // of packs at rest
-	Lending    string     `yaml:"lending"`    // whose content is borrowed instead of sent: cluster, gateway or off
-	S3         S3         `yaml:"s3"`         // where store packs end up
+	Encryption Encryption `yaml:"encryption" for:"provider up"` // of packs at rest
+	Lending    string     `yaml:"lending"`                      // whose content is borrowed instead of sent: cluster, gateway or off
+	S3         S3         `yaml:"s3" for:"provider up"`         // where store packs end up
 
-	ServeNBD   string `yaml:"serve_nbd"`   // HOST:PORT at which a provider serves its clones
-	ServeISCSI string `yaml:"serve_iscsi"` // the same over iSCSI
+	ServeNBD   string `yaml:"serve_nbd" for:"provider"`   // HOST:PORT at which a provider serves its clones
+	ServeISCSI string `yaml:"serve_iscsi" for:"provider"` // the same over iSCSI
+
+	source source
 }
 
 // Volume is a volume to open, or to make when there is none of the name.
@@ -210,54 +211,73 @@ func (c *Config) check() error {
 	var errs []error
 	for name, addr := range map[string]string{"admin": c.Admin, "listen": c.Listen,
 		"serve_nbd": c.ServeNBD, "serve_iscsi": c.ServeISCSI} {
-		errs = append(errs, checkAddress(name, addr))
+		errs = append(errs, in(checkAddress(name, addr), name))
 	}
-	errs = append(errs, c.checkDoors(), c.checkSurface(), c.Encryption.check(), c.S3.check())
-	errs = append(errs, c.Alerts.check())
-	for _, p := range c.Providers {
-		errs = append(errs, checkAddress("providers", p))
+	errs = append(errs, c.checkDoors(), c.checkSurface(), in(c.Encryption.check(), "encryption"), in(c.S3.check(), "s3"))
+	errs = append(errs, in(c.Alerts.check(), "alerts"))
+	for i, p := range c.Providers {
+		if checkPort(p) != nil {
+			errs = append(errs, in(in(fmt.Errorf("providers: %q is not HOST:PORT, such as p1.example:8481", p), item("", i)), "providers"))
+		}
 	}
 	seen := make(map[string]bool)
 	for i := range c.Volumes {
-		errs = append(errs, c.Volumes[i].check())
+		errs = append(errs, in(c.Volumes[i].check(), item("volumes", i)))
 		if seen[c.Volumes[i].Name] {
-			errs = append(errs, fmt.Errorf("volume %s is named twice", c.Volumes[i].Name))
+			errs = append(errs, in(fmt.Errorf("volume %s is named twice", c.Volumes[i].Name), item("volumes", i)))
 		}
 		seen[c.Volumes[i].Name] = true
 	}
 	for i := range c.Disks {
-		errs = append(errs, c.Disks[i].check())
+		errs = append(errs, in(c.Disks[i].check(), item("disks", i)))
 	}
 	if !slices.Contains([]string{"auto", "on", "off"}, c.AdminTLS) {
-		errs = append(errs, fmt.Errorf("admin TLS is %q, want auto, on or off", c.AdminTLS))
+		errs = append(errs, in(fmt.Errorf("admin TLS is %q, want auto, on or off", c.AdminTLS), "admin_tls"))
 	}
-	errs = append(errs, checkLending(c.Lending))
+	errs = append(errs, in(checkLending(c.Lending), "lending"))
+	if c.Replicas < 0 {
+		errs = append(errs, in(fmt.Errorf("replicas is %d, want 1 or more", c.Replicas), "replicas"))
+	}
 	if c.Data == "" {
-		errs = append(errs, errors.New("no data folder: give --data DIR or data: in the file"))
+		errs = append(errs, in(errors.New("no data folder: give --data DIR or data: in the file"), "data"))
 	}
 	if c.Epoch < Duration(10*time.Millisecond) {
-		errs = append(errs, fmt.Errorf("epoch %v is shorter than 10ms", c.Epoch))
+		errs = append(errs, in(fmt.Errorf("epoch %v is shorter than 10ms", c.Epoch), "epoch"))
 	}
 	if c.EpochBytes < 1<<20 || c.LogBudget < 4*c.EpochBytes {
-		errs = append(errs, fmt.Errorf("epoch bytes %v and log budget %v: want at least 1 MiB, and a log of at least four epochs", c.EpochBytes, c.LogBudget))
+		errs = append(errs, in(fmt.Errorf("epoch bytes %v and log budget %v: want at least 1 MiB, and a log of at least four epochs", c.EpochBytes, c.LogBudget), "log_budget", "epoch_bytes"))
 	}
-	return errors.Join(errs...)
+	return c.source.locate(all(errs...), "", 0)
 }
 
 func checkAddress(name, addr string) error {
 	if addr == Off {
 		return nil
 	}
-	if _, _, err := net.SplitHostPort(addr); err != nil {
+	if err := checkPort(addr); err != nil {
 		return fmt.Errorf("%s: %q is neither HOST:PORT nor off: %w", name, addr, err)
 	}
 	return nil
 }
 
+// checkPort looks whether addr is HOST:PORT with a port that can be.
+func checkPort(addr string) error {
+	_, port, err := net.SplitHostPort(addr)
+	if err == nil {
+		_, err = net.LookupPort("tcp", port)
+	}
+	return err
+}
+
+// refuse is an error in the first of keys that the file has.
+func (c *Config) refuse(text string, keys ...string) error {
+	return c.source.locate(in(errors.New(text), keys...), "", 0)
+}
+
 // CheckUp looks at a gateway with its own provider.
 func (c *Config) CheckUp() error {
 	if len(c.Providers) > 0 || c.Join != "" {
-		return errors.New("weir up brings its own provider; use weir gateway --providers for another one")
+		return c.refuse("weir up brings its own provider; use weir gateway --providers for another one", "providers", "join")
 	}
 	return c.check()
 }
@@ -274,11 +294,11 @@ func (c *Config) CheckGateway() error {
 func (c *Config) CheckProvider() error {
 	switch {
 	case c.Listen == Off || c.Listen == "":
-		return errors.New("a provider needs --listen HOST:PORT")
+		return c.refuse("a provider needs --listen HOST:PORT", "listen")
 	case c.Bootstrap && c.Join != "":
-		return errors.New("--bootstrap begins a cluster and --join enters one: give one of them")
+		return c.refuse("--bootstrap begins a cluster and --join enters one: give one of them", "join")
 	case len(c.Volumes)+len(c.Disks)+len(c.Providers) > 0:
-		return errors.New("volumes, disks and providers are a gateway's to configure")
+		return c.refuse("volumes, disks and providers are a gateway's to configure", "volumes", "disks", "providers")
 	}
 	return c.check()
 }

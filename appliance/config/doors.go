@@ -11,11 +11,11 @@ import (
 
 // Doors is how clients reach volumes, beside the addresses.
 type Doors struct {
-	NBDTLS        string `yaml:"nbd_tls"`         // off, allow or require
-	NBDTLSCert    string `yaml:"nbd_tls_cert"`    // PEM file with the certificate of the door and what leads to its authority
-	NBDTLSKey     string `yaml:"nbd_tls_key"`     // PEM file
-	NBDTLSClients string `yaml:"nbd_tls_clients"` // PEM file with authorities; clients have to show a certificate of one of them
-	ISCSIPortals  string `yaml:"iscsi_portals"`   // HOST:PORT,… that discovery tells instead of where the door listens
+	NBDTLS        string `yaml:"nbd_tls" for:"gateway up"`         // off, allow or require
+	NBDTLSCert    string `yaml:"nbd_tls_cert" for:"gateway up"`    // PEM file with the certificate of the door and what leads to its authority
+	NBDTLSKey     string `yaml:"nbd_tls_key" for:"gateway up"`     // PEM file
+	NBDTLSClients string `yaml:"nbd_tls_clients" for:"gateway up"` // PEM file with authorities; clients have to show a certificate of one of them
+	ISCSIPortals  string `yaml:"iscsi_portals" for:"gateway up"`   // HOST:PORT,… that discovery tells instead of where the door listens
 }
 
 // TLSModes are the values of Doors.NBDTLS.
@@ -47,7 +47,7 @@ func ParseListeners(s string) ([]Listener, error) {
 	}
 	var out []Listener
 	for part := range strings.SplitSeq(s, ",") {
-		l, err := parseListener(part)
+		l, err := parseListener(strings.TrimSpace(part))
 		if err != nil {
 			return nil, err
 		}
@@ -76,7 +76,7 @@ func parseListener(s string) (Listener, error) {
 	if port == "" {
 		return Listener{}, fmt.Errorf("%q has no port; 0 takes a free one", s)
 	}
-	return Listener{"tcp", s}, nil
+	return Listener{"tcp", s}, checkPort(s)
 }
 
 // checkDoors looks at all that concerns the doors.
@@ -85,34 +85,34 @@ func (c *Config) checkDoors() error {
 	for name, addr := range map[string]string{"nbd": c.NBD, "iscsi": c.ISCSI} {
 		list, err := ParseListeners(addr)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", name, err))
+			errs = append(errs, in(fmt.Errorf("%s: %w", name, err), name))
 		}
 		if name == "iscsi" && slices.ContainsFunc(list, func(l Listener) bool { return l.Network == "unix" }) {
-			errs = append(errs, errors.New("iscsi: initiators do not speak over Unix sockets"))
+			errs = append(errs, in(errors.New("iscsi: initiators do not speak over Unix sockets"), name))
 		}
 	}
-	return errors.Join(append(errs, c.Doors.check())...)
+	return all(append(errs, c.Doors.check())...)
 }
 
 func (d *Doors) check() error {
 	var errs []error
 	if !slices.Contains(TLSModes, d.NBDTLS) {
-		errs = append(errs, fmt.Errorf("NBD TLS is %q, want off, allow or require", d.NBDTLS))
+		errs = append(errs, in(fmt.Errorf("NBD TLS is %q, want off, allow or require", d.NBDTLS), "nbd_tls"))
 	}
 	if (d.NBDTLSCert == "") != (d.NBDTLSKey == "") {
-		errs = append(errs, errors.New("NBD TLS: certificate and key go together: give both files, or neither for one that Weir makes"))
+		errs = append(errs, in(errors.New("NBD TLS: certificate and key go together: give both files, or neither for one that Weir makes"), "nbd_tls_cert", "nbd_tls_key"))
 	}
 	if d.NBDTLS == Off && d.NBDTLSCert+d.NBDTLSClients != "" {
-		errs = append(errs, errors.New("NBD TLS is off and certificates for it are named: give --nbd-tls require, or allow"))
+		errs = append(errs, in(errors.New("NBD TLS is off and certificates for it are named: give --nbd-tls require, or allow"), "nbd_tls", "nbd_tls_cert", "nbd_tls_clients"))
 	}
 	if d.ISCSIPortals == "" {
-		return errors.Join(errs...)
+		return all(errs...)
 	}
 	for part := range strings.SplitSeq(d.ISCSIPortals, ",") {
 		host, port, err := net.SplitHostPort(part)
 		if err != nil || host == "" || port == "" || port == "0" {
-			errs = append(errs, fmt.Errorf("iSCSI portal %q: want HOST:PORT as initiators reach it", part))
+			errs = append(errs, in(fmt.Errorf("iSCSI portal %q: want HOST:PORT as initiators reach it", part), "iscsi_portals"))
 		}
 	}
-	return errors.Join(errs...)
+	return all(errs...)
 }

@@ -5,6 +5,8 @@ import (
 	"io"
 	"os"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/weirstor/weir/appliance/strict"
 )
 
@@ -26,17 +28,29 @@ func (c *Config) ReadFile(path string) error {
 	if len(b) > fileBytesMax {
 		return fmt.Errorf("configuration: %s is larger than %d bytes", path, fileBytesMax)
 	}
-	if err := c.parse(b); err != nil {
+	entries, err := c.read(b)
+	if err != nil {
 		return fmt.Errorf("configuration %s: %w", path, err)
 	}
+	c.source = source{file: path, entries: entries}
 	return nil
 }
 
-func (c *Config) parse(b []byte) error {
+// read lays the YAML in b over c, and returns what stands where in it.
+func (c *Config) read(b []byte) (map[string]entry, error) {
+	root, err := strict.Parse(b)
+	if err != nil {
+		return nil, err
+	}
+	entries := make(map[string]entry)
+	walk(root, "", func(path string, line int, value *yaml.Node) {
+		normalize(path, value)
+		entries[path] = entry{line, value.Value, value.ShortTag() == "!!null"}
+	})
 	next := *c
-	if err := strict.Decode(b, &next); err != nil {
-		return err
+	if err := strict.DecodeNode(root, &next); err != nil {
+		return nil, err
 	}
 	*c = next
-	return nil
+	return entries, nil
 }

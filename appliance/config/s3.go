@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/weirstor/weir/raftstore/bucket"
 )
 
 // S3 says in which bucket a provider keeps its store packs. Off while URL is empty. The keys of the account are never part
@@ -28,13 +30,16 @@ func (s *S3) check() error {
 	case s.URL == "":
 		return nil
 	case strings.Contains(s.URL, "@"):
-		return errors.New("s3: keys do not belong into the URL: give AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment, or credentials: FILE")
+		return in(errors.New("s3: keys do not belong into the URL: give AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment, or credentials: FILE"), "url")
 	case s.LiftAfter < Duration(time.Second):
-		return fmt.Errorf("s3: lift_after %v is shorter than 1s", s.LiftAfter)
+		return in(fmt.Errorf("s3: lift_after %v is shorter than 1s", s.LiftAfter), "lift_after")
 	case s.LocalMax < 64<<20:
-		return fmt.Errorf("s3: local_max %v is less than 64M", s.LocalMax)
+		return in(fmt.Errorf("s3: local_max %v is less than 64M", s.LocalMax), "local_max")
 	case s.Cache < 0:
-		return errors.New("s3: cache is negative; 0 keeps nothing")
+		return in(errors.New("s3: cache is negative; 0 keeps nothing"), "cache")
+	}
+	if _, err := bucket.ParseAddress(s.URL); err != nil {
+		return in(fmt.Errorf("s3: %w", err), "url")
 	}
 	return nil
 }

@@ -31,15 +31,15 @@ type OIDC struct {
 func (c *Config) checkSurface() error {
 	var errs []error
 	if (c.AdminTLSCert == "") != (c.AdminTLSKey == "") {
-		errs = append(errs, errors.New("admin TLS: certificate and key go together: give both files, or neither for one that Weir makes"))
+		errs = append(errs, in(errors.New("admin TLS: certificate and key go together: give both files, or neither for one that Weir makes"), "admin_tls_cert", "admin_tls_key"))
 	}
 	if c.AdminTLS == Off && c.AdminTLSCert != "" {
-		errs = append(errs, errors.New("admin TLS is off and a certificate for it is named: give --admin-tls on, or auto"))
+		errs = append(errs, in(errors.New("admin TLS is off and a certificate for it is named: give --admin-tls on, or auto"), "admin_tls"))
 	}
 	if c.OIDC != nil {
-		errs = append(errs, c.OIDC.check())
+		errs = append(errs, in(c.OIDC.check(), "oidc"))
 	}
-	return errors.Join(errs...)
+	return all(errs...)
 }
 
 // check looks at what can be seen without asking the provider.
@@ -51,12 +51,12 @@ func (o *OIDC) check() error {
 	groups := 0
 	for role, list := range o.Roles {
 		if !slices.Contains([]string{"viewer", "operator", "admin"}, role) {
-			errs = append(errs, fmt.Errorf("oidc: role %q is none of viewer, operator, admin", role))
+			errs = append(errs, in(fmt.Errorf("oidc: role %q is none of viewer, operator, admin", role), below("roles", role)))
 		}
 		groups += len(list)
 	}
 	if groups == 0 {
-		errs = append(errs, errors.New("oidc: roles names no group: nobody could log in"))
+		errs = append(errs, in(errors.New("oidc: roles names no group: nobody could log in"), "roles"))
 	}
-	return errors.Join(errs...)
+	return all(errs...)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -30,29 +31,32 @@ func (r *report) clock() {
 	}
 }
 
-// peer compares the clock with that of an admin port, from the Date of its answer. Nothing secret is sent, so its
-// certificate is not checked.
+// peer compares the clock with that of an admin port, from the Date of its answer.
 func (r *report) peer(ctx context.Context, base string) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	if !strings.Contains(base, "://") {
-		base = "http://" + base
+	urls := []string{base}
+	if !strings.Contains(base, "://") { // an admin port speaks TLS, but not on loopback
+		urls = []string{"https://" + base, "http://" + base}
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(base, "/")+"/healthz", nil)
-	if err != nil {
+	if _, err := url.Parse(urls[0]); err != nil {
 		r.add("clock", Error, "give HOST:PORT or a URL of an admin port", "peer %s: %v", base, err)
 		return
 	}
-	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true} // see above
-	resp, err := (&http.Client{Transport: transport}).Do(req)
+	var date string
+	var err error
+	for _, base = range urls {
+		if date, err = dateOf(ctx, base); err == nil {
+			break
+		}
+	}
 	if err != nil {
 		r.add("clock", Warning, "look at the network, and whether it runs", "peer %s: %v", base, err)
 		return
 	}
-	_ = resp.Body.Close()
-	at, err := http.ParseTime(resp.Header.Get("Date"))
+	at, err := http.ParseTime(date)
 	if err != nil {
-		r.add("clock", Warning, "", "peer %s does not tell its time", base)
+		r.add("clock", Warning, "give its admin port, 8480 by default", "peer %s does not tell its time", base)
 		return
 	}
 	off := time.Since(at).Round(time.Second)
@@ -61,4 +65,18 @@ func (r *report) peer(ctx context.Context, base string) {
 		return
 	}
 	r.add("clock", OK, "", "the clock of %s agrees", base)
+}
+
+// dateOf returns the Date header of the server at base. Nothing secret is sent, so its certificate is not checked.
+func dateOf(ctx context.Context, base string) (string, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(base, "/")+"/healthz", nil)
+	if err != nil {
+		return "", err
+	}
+	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}
+	resp, err := (&http.Client{Transport: transport}).Do(req)
+	if err != nil {
+		return "", err
+	}
+	return resp.Header.Get("Date"), resp.Body.Close()
 }

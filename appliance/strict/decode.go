@@ -2,9 +2,12 @@ package strict
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"sort"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -13,20 +16,53 @@ import (
 // does not have, a key given twice and a value of the wrong form are errors that name their line; of keys and forms all are
 // told at once. After an error v may be changed in part.
 func Decode(b []byte, v any) error {
+	root, err := Parse(b)
+	if err != nil {
+		return err
+	}
+	return DecodeNode(root, v)
+}
+
+// DecodeNode is Decode for what Parse has returned.
+func DecodeNode(root *yaml.Node, v any) error {
+	if err := check(root, v); err != nil {
+		return err
+	}
+	return plain(root.Decode(v))
+}
+
+// Parse returns the root of the one YAML document in b. Its errors name their line.
+func Parse(b []byte) (*yaml.Node, error) {
+	root, err := parse(b)
+	if err == nil || strings.Contains(err.Error(), "line ") {
+		return root, err
+	}
+	// The library names no line for the first one, for bad encodings and for unknown anchors: find the line that brings the error.
+	lines := bytes.SplitAfter(b, []byte("\n"))
+	before := sort.Search(len(lines), func(i int) bool {
+		_, e := parse(bytes.Join(lines[:i+1], nil))
+		return e != nil && e.Error() == err.Error()
+	})
+	return nil, fmt.Errorf("line %d: %w", before+1, err)
+}
+
+func parse(b []byte) (*yaml.Node, error) {
 	d := yaml.NewDecoder(bytes.NewReader(b))
-	var doc yaml.Node
-	if err := d.Decode(&doc); errors.Is(err, io.EOF) {
-		return nil
-	} else if err != nil {
-		return err
+	var root *yaml.Node
+	for {
+		var doc yaml.Node
+		switch err := d.Decode(&doc); {
+		case errors.Is(err, io.EOF):
+			return cmp.Or(root, &yaml.Node{Kind: yaml.MappingNode}), nil
+		case err != nil:
+			return nil, err
+		case doc.Content[0].ShortTag() == "!!null":
+		case root != nil:
+			return nil, misfit(&doc, "more than one document")
+		default:
+			root = doc.Content[0]
+		}
 	}
-	if err := d.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
-		return errors.New("more than one document")
-	}
-	if err := check(doc.Content[0], v); err != nil {
-		return err
-	}
-	return plain(doc.Decode(v))
 }
 
 // plain returns what the library says of values without its heading.

@@ -78,7 +78,7 @@ func TestMisfits(t *testing.T) {
 		"log_budget: [1]":              "line 1: log_budget: want one value",
 		"notes: 1":                     "line 1: notes: want names with values",
 		"- 1":                          "line 1: the file: want keys with values: best, log_budget, notes, rest, servers, share, verbose",
-		"verbose: true\n---\nrest: 1":  "more than one document",
+		"verbose: true\n---\nrest: 1":  "line 2: more than one document",
 		"servers: &a [*a]":             "line 1: servers: want keys with values: host, port, to",
 		"verbose: true\nverbose: true": `line 2: mapping key "verbose" already defined at line 1`,
 	} {

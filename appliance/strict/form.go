@@ -1,10 +1,13 @@
 package strict
 
 import (
+	"encoding"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -92,10 +95,16 @@ func (f *former) entries(n *yaml.Node, t reflect.Type, name string) {
 }
 
 func (f *former) scalar(n *yaml.Node, t reflect.Type, name string) {
+	retype(n, t.Kind())
 	tag := n.ShortTag()
+	text, readsText := reflect.New(t).Interface().(encoding.TextUnmarshaler)
 	switch {
 	case n.Kind != yaml.ScalarNode:
 		f.want(n, name, "one value")
+	case readsText && tag == "!!str":
+		if err := text.UnmarshalText([]byte(n.Value)); err != nil {
+			f.errs = append(f.errs, misfit(n, "%v", err))
+		}
 	case t.Kind() == reflect.Bool && tag != "!!bool":
 		f.want(n, name, fmt.Sprintf("true or false, not %q", n.Value))
 	case t.Kind() == reflect.Int && tag != "!!int":
@@ -103,6 +112,31 @@ func (f *former) scalar(n *yaml.Node, t reflect.Type, name string) {
 	case t.Kind() == reflect.Float64 && tag != "!!int" && tag != "!!float":
 		f.want(n, name, fmt.Sprintf("a number, not %q", n.Value))
 	}
+}
+
+// retype makes the number or the switch that is wanted of a string that spells one, such as "50" or yes.
+func retype(n *yaml.Node, want reflect.Kind) {
+	if n.ShortTag() != "!!str" {
+		return
+	}
+	if on, ok := Bool(n.Value); ok && want == reflect.Bool {
+		n.Tag, n.Value = "!!bool", strconv.FormatBool(on)
+	} else if i, err := strconv.Atoi(n.Value); err == nil && want == reflect.Int {
+		n.Tag, n.Value = "!!int", strconv.Itoa(i)
+	} else if x, err := strconv.ParseFloat(n.Value, 64); err == nil && want == reflect.Float64 && !math.IsNaN(x) && !math.IsInf(x, 0) {
+		n.Tag, n.Value = "!!float", strconv.FormatFloat(x, 'e', -1, 64)
+	}
+}
+
+// Bool reads on, true and yes, or off, false and no, in any case.
+func Bool(s string) (on, ok bool) {
+	switch strings.ToLower(s) {
+	case "on", "true", "yes":
+		return true, true
+	case "off", "false", "no":
+		return false, true
+	}
+	return false, false
 }
 
 // Keys calls each with every key that a file may give for the struct t, and its field, in the order of the fields.

@@ -7,14 +7,13 @@
 "use strict";
 
 (() => {
-  const units = { "": 1, b: 1, k: 2 ** 10, m: 2 ** 20, g: 2 ** 30, t: 2 ** 40, p: 2 ** 50 };
-
+  // toBytes reads a size as commands and files do: G, Gi and GiB are powers of 1024, GB is one of 1000.
   function toBytes(field) {
     const text = field.value;
-    const m = /^\s*([0-9]+(?:\.[0-9]+)?)\s*([kmgtp]?)(?:i?b)?\s*$/i.exec(text);
+    const m = /^\s*([0-9]+(?:\.[0-9]+)?)\s*(?:([kmgtp])(i?b?)|b)?\s*$/.exec(text.toLowerCase());
     if (!m) throw wrong(`“${text}” is no size: write it like 512 MiB or 10 GiB`, field);
-    const n = Number(m[1]) * units[m[2].toLowerCase()];
-    return Math.ceil(n / 4096) * 4096;
+    const n = Math.round(Number(m[1]) * (m[3] === "b" ? 1000 : 1024) ** (m[2] ? "kmgtp".indexOf(m[2]) + 1 : 0));
+    return n % 512 === 0 ? n : Math.ceil(n / 4096) * 4096; // what is no whole number of sectors is rounded up
   }
 
   function valueOf(field) {

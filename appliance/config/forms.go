@@ -1,0 +1,125 @@
+package config
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/weirstor/weir/appliance/strict"
+)
+
+var listIndex = regexp.MustCompile(`\.\d+`)
+
+// normalize rewrites a value that can mean only one thing into the form that its field reads. What it does not understand it
+// leaves to be refused.
+func normalize(path string, n *yaml.Node) {
+	if n.ShortTag() == "!!null" {
+		return
+	}
+	switch listIndex.ReplaceAllString(path, "[]") {
+	case "volumes", "providers", "hosts":
+		toList(n, strings.Split(n.Value, ","))
+	case "disks", "alerts.smtp[].to": // a comma may be a part of a path or of a name
+		if !strings.Contains(n.Value, ",") {
+			toList(n, []string{n.Value})
+		}
+	case "volumes[]":
+		toWord(n, "name", "size", "block_size")
+	case "disks[]":
+		toWord(n, "volume", "kind", "place", "node", "policy")
+	case "nbd", "iscsi", "iscsi_portals":
+		toCommas(n)
+		rewrite(n, offWord)
+	case "admin", "listen", "serve_nbd", "serve_iscsi":
+		rewrite(n, offWord)
+	case "admin_tls", "nbd_tls", "lending", "writes", "sensitivity", "disks[].kind", "disks[].policy", "alerts.smtp[].tls":
+		rewrite(n, keyword)
+	case "volumes[].block_size", "alerts.rules.scrambled.limit":
+		rewrite(n, inBytes)
+	case "alerts.rules.lag.limit":
+		rewrite(n, inSeconds)
+	}
+	if slices.ContainsFunc(shareRules, func(r RuleName) bool { return path == r.limitKey() }) {
+		rewrite(n, asShare)
+	}
+}
+
+func rewrite(n *yaml.Node, f func(string) string) {
+	if v := f(n.Value); n.Kind == yaml.ScalarNode && v != n.Value {
+		n.SetString(v)
+	}
+}
+
+// toList makes a list of a scalar.
+func toList(n *yaml.Node, items []string) {
+	if n.Kind != yaml.ScalarNode {
+		return
+	}
+	*n = yaml.Node{Kind: yaml.SequenceNode, Line: n.Line}
+	for _, s := range items {
+		n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: strings.TrimSpace(s), Line: n.Line})
+	}
+}
+
+// toCommas makes a scalar of a list of scalars.
+func toCommas(n *yaml.Node) {
+	if n.Kind != yaml.SequenceNode {
+		return
+	}
+	var items []string
+	for _, s := range n.Content {
+		if s.Kind != yaml.ScalarNode {
+			return
+		}
+		items = append(items, s.Value)
+	}
+	*n = yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: strings.Join(items, ","), Line: n.Line}
+}
+
+// toWord reads "web: 20G", which is a mapping to YAML, as web:20G, unless web is one of keys.
+func toWord(n *yaml.Node, keys ...string) {
+	if n.Kind == yaml.MappingNode && len(n.Content) == 2 && n.Content[1].Kind == yaml.ScalarNode && !slices.Contains(keys, n.Content[0].Value) {
+		*n = yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: n.Content[0].Value + ":" + n.Content[1].Value, Line: n.Line}
+	}
+}
+
+func offWord(s string) string {
+	if on, ok := strict.Bool(s); ok && !on {
+		return Off
+	}
+	return s
+}
+
+func keyword(s string) string {
+	if on, ok := strict.Bool(s); ok {
+		return Switch(on).String()
+	}
+	return strings.ToLower(s)
+}
+
+func inBytes(s string) string {
+	if size, err := ParseSize(s); err == nil {
+		return strconv.FormatInt(int64(size), 10)
+	}
+	return s
+}
+
+func inSeconds(s string) string {
+	if d, err := ParseDuration(s); err == nil {
+		return strconv.FormatFloat(time.Duration(d).Seconds(), 'f', -1, 64)
+	}
+	return s
+}
+
+// asShare reads 95% and 95 as 0.95. A number a little above 1 may be meant as a share that is never reached, and stays.
+func asShare(s string) string {
+	number, percent := strings.CutSuffix(s, "%")
+	if f, err := strconv.ParseFloat(strings.TrimSpace(number), 64); err == nil && (percent || f >= 10 && f <= 100) {
+		return strconv.FormatFloat(f/100, 'f', -1, 64)
+	}
+	return s
+}

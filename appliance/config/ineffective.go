@@ -1,0 +1,121 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/appliance/bandwidth"
+	"github.com/weirstor/weir/appliance/strict"
+)
+
+// Ineffective names, each with its line, the settings that would not do what they say under a command: up, gateway or provider.
+// Unlike what the Check methods find, they do not keep a daemon from running.
+func (c *Config) Ineffective(command string) error {
+	errs := []error{c.otherRoles(command), c.source.mistyped(), c.Alerts.checkShares()}
+	if command != "provider" {
+		errs = append(errs, c.checkLimit(), in(checkPortals(c.ISCSIPortals), "iscsi_portals"))
+	}
+	if command != "gateway" {
+		errs = append(errs, c.checkAdvertised())
+		if c.S3.URL == "" && c.S3 != defaultS3() {
+			errs = append(errs, in(errors.New("s3 has no effect without url"), "s3"))
+		}
+	}
+	if command == "up" && !c.Listens() && c.Advertise != "" {
+		errs = append(errs, in(errors.New("advertise has no effect without listen: HOST:PORT"), "advertise"))
+	}
+	if c.Join != "" {
+		errs = append(errs, in(checkPeer("join", c.Join), "join"))
+	}
+	return c.source.locate(all(errs...), "", 0)
+}
+
+// Listens reports whether the provider node of weir up has a port of its own, at which other machines can join it.
+func (c *Config) Listens() bool {
+	return (c.source.given("listen") || c.Listen != Default().Listen) && c.Listen != Off && !strings.HasSuffix(c.Listen, ":0")
+}
+
+// otherRoles finds the keys of the file that the command does not use. Their defaults, and off, ask for nothing.
+func (c *Config) otherRoles(command string) error {
+	var errs []error
+	set, defaults := reflect.ValueOf(*c), reflect.ValueOf(Default())
+	strict.Keys(set.Type(), func(key string, field reflect.StructField) {
+		users := strings.Fields(field.Tag.Get("for"))
+		if len(users) == 0 || slices.Contains(users, command) || !c.source.given(key) {
+			return
+		}
+		v := set.FieldByName(field.Name)
+		if v.String() == Off || v.Kind() == reflect.Slice && v.Len() == 0 || reflect.DeepEqual(v.Interface(), defaults.FieldByName(field.Name).Interface()) {
+			return
+		}
+		errs = append(errs, in(fmt.Errorf("%s has no effect for weir %s: remove it, or move it to the file of weir %s", key, command, users[0]), key))
+	})
+	return all(errs...)
+}
+
+// mistyped finds what YAML reads otherwise than a person does.
+func (s *source) mistyped() error {
+	var errs []error
+	for _, key := range s.keys() {
+		switch e := s.entries[key]; {
+		case slices.Contains(s.flags, key):
+		case e.empty && slices.Contains([]string{"admin", "nbd", "iscsi"}, key):
+			errs = append(errs, in(fmt.Errorf("%s has no value: write %[1]s: off, or %[1]s: HOST:PORT", key), key))
+		case strings.IndexAny(e.value, "“”„‘’‚«»") == 0:
+			errs = append(errs, in(fmt.Errorf(`%s: the quotes of %s would be a part of the value: write straight ones (")`, key, e.value), key))
+		}
+	}
+	return all(errs...)
+}
+
+func (c *Config) checkLimit() error {
+	if _, err := time.LoadLocation(c.LimitZone); err != nil {
+		return in(fmt.Errorf("limit_zone: %q is no time zone such as Europe/Vienna or UTC", c.LimitZone), "limit_zone")
+	}
+	if _, err := bandwidth.Parse(cmp.Or(c.Limit, "unlimited"), c.LimitZone); err != nil {
+		return in(fmt.Errorf("limit: %w", err), "limit")
+	}
+	return nil
+}
+
+// checkAdvertised looks at the address that a node tells others.
+func (c *Config) checkAdvertised() error {
+	if c.Advertise != "" {
+		return in(checkPeer("advertise", c.Advertise), "advertise")
+	}
+	if Wildcard(c.Listen) {
+		return in(fmt.Errorf("listen: %s is every address of this machine, and others need one to call: give advertise: HOST:PORT (--advertise)", c.Listen), "listen")
+	}
+	return nil
+}
+
+func checkPortals(list string) error {
+	for portal := range strings.SplitSeq(list, ",") {
+		if Wildcard(portal) {
+			return checkPeer("iscsi_portals", portal)
+		}
+	}
+	return nil
+}
+
+// checkPeer looks at an address that one machine calls another at.
+func checkPeer(key, addr string) error {
+	if _, port, err := net.SplitHostPort(addr); err != nil || port == "" || Wildcard(addr) {
+		return fmt.Errorf("%s: %q is no address that another machine can call: want HOST:PORT", key, addr)
+	}
+	return nil
+}
+
+// Wildcard reports whether HOST:PORT stands for every address of the machine, as 0.0.0.0:8481, [::]:8481 and :8481 do.
+func Wildcard(addr string) bool {
+	host, _, err := net.SplitHostPort(addr)
+	ip, _ := netip.ParseAddr(host)
+	return err == nil && (host == "" || ip.Unmap().IsUnspecified())
+}
