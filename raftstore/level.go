@@ -16,8 +16,9 @@ const (
 	levelObjects = 2 // objects of a bucket
 	levelQuotas  = 3 // quotas of groups
 	levelSealed  = 4 // objects that are encrypted
+	levelLocks   = 5 // locks, minutes of rules, times of points, rights of certificates; in force by meta.Upgrade
 
-	level = levelSealed
+	level = levelLocks
 )
 
 // meet asks the members that have not reported to this leader yet; those that do not answer now are not known.

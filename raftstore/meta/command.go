@@ -48,6 +48,13 @@ const (
 	KindMarkObjects  Kind = 81
 	KindBanObjects   Kind = 82
 	KindSetQuota     Kind = 96
+
+	KindUpgrade       Kind = 97
+	KindAdoptDefault  Kind = 98
+	KindShiftedCommit Kind = 99
+	KindSetLock       Kind = 100
+	KindTick          Kind = 101
+	KindSetMinuteRule Kind = 102
 )
 
 // Command is one change of the State.
@@ -202,6 +209,18 @@ func newCommand(k Kind) Command {
 		return &BanObjects{}
 	case KindSetQuota:
 		return &SetQuota{}
+	case KindUpgrade:
+		return &Upgrade{}
+	case KindAdoptDefault:
+		return &AdoptDefault{}
+	case KindShiftedCommit:
+		return &ShiftedCommit{}
+	case KindSetLock:
+		return &SetLock{}
+	case KindTick:
+		return &Tick{}
+	case KindSetMinuteRule:
+		return &SetMinuteRule{}
 	}
 	return nil
 }

@@ -38,7 +38,9 @@ func (s *State) Check(term uint64, c *replicate.Commit) (Entry, bool, error) {
 	return Entry{}, false, nil
 }
 
-func (m *Commit) apply(s *State, _ uint64) Result {
+func (m *Commit) apply(s *State, _ uint64) Result { return m.applyShifted(s, 0) }
+
+func (m *Commit) applyShifted(s *State, by int64) Result {
 	c, err := replicate.DecodeCommit(m.Data)
 	if err == nil && c.Group != m.Group {
 		err = errors.New("it is of another group")
@@ -60,11 +62,16 @@ func (m *Commit) apply(s *State, _ uint64) Result {
 	if c.Name != "" {
 		s.described++
 	}
-	return Result{Point: g.append(c, string(m.Data)), Commit: c}
+	if by != g.shiftOf(g.numbers) {
+		s.described++
+		g.dropShifts()
+		g.shifts = append(g.shifts, shift{from: g.numbers + 1, by: by})
+	}
+	return Result{Point: g.append(c, string(m.Data), s.nextTime(g, c.Time)), Commit: c}
 }
 
-// append makes c the group's head.
-func (g *group) append(c *replicate.Commit, data string) Entry {
+// append makes c the group's head, with a time.
+func (g *group) append(c *replicate.Commit, data string, at int64) Entry {
 	if g.timeline(c.Timeline) < 0 {
 		closed := append([]timeline(nil), g.timelines...)
 		if n := len(closed); n > 0 {
@@ -75,7 +82,7 @@ func (g *group) append(c *replicate.Commit, data string) Entry {
 	g.numbers++
 	p := point{
 		timeline: uint32(len(g.timelines) - 1), end: c.End, number: g.numbers,
-		time: max(g.headTime+1, c.Time), commit: data,
+		time: at, commit: data,
 	}
 	s := g.pack(p)
 	g.points.Set(s)

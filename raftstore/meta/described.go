@@ -1,19 +1,23 @@
 package meta
 
 import (
+	"slices"
+
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Described returns what people have said of the groups, and nothing that packs tell: a group's name, who holds it, its rule, its quota and
-// the names of its points. With it Remnant goes on as before; without it nobody knows which points were to stay.
+// Described returns what people have said of the groups, and nothing that packs tell: a group's name, who holds it, its rule, its quota,
+// its lock, the names, pins and times of its points. With it Remnant goes on as before; without it nobody knows which points were to stay.
 func (s *State) Described() *State {
 	c := New()
 	c.cluster, c.replicas, c.keepLast = s.cluster, s.replicas, s.keepLast
+	c.upgrade, c.pins = s.upgrade, cloneMap(s.pins)
 	c.rules, c.quotas = cloneMap(s.rules), cloneMap(s.quotas)
 	for id, g := range s.groups {
 		d := newGroup(id, g.name, g.keepLast, g.replicas)
 		d.term, d.gateway, d.gatewayName = g.term, g.gateway, g.gatewayName
 		d.numbers, d.names = g.numbers, g.names
+		d.origin, d.lock, d.shifts = g.origin, g.lock.anew(), slices.Clip(g.shifts)
 		c.groups[id] = d
 	}
 	return c

@@ -36,6 +36,12 @@ func samples() []Command {
 		&MarkObjects{Mark: Condemn, Numbers: []uint32{1, 300}},
 		&BanObjects{IDs: []pack.ID{packID(1), packID(2)}},
 		&SetQuota{Group: groupID(1), Bytes: 1 << 40},
+		&Upgrade{Level: 5, Default: Rule{Last: 2, Minutely: 60}},
+		&AdoptDefault{Group: groupID(1)},
+		&ShiftedCommit{Commit{Group: groupID(1), Term: 3, Data: []byte{1, 2, 3}}, -1e12},
+		&SetLock{Group: groupID(1), Days: 30, Quota: 1 << 40},
+		&Tick{Seconds: 60, Groups: []TickGroup{{groupID(1), 1 << 30}}},
+		&SetMinuteRule{SetRule{groupID(1), Rule{Last: 1, Minutely: 60}}},
 	}
 }
 

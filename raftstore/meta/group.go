@@ -13,7 +13,8 @@ import (
 
 // group is one consistency group. Slices in it are replaced, never changed in place.
 //
-// Invariant: points in tree order have rising numbers and rising times; the head is the last one and is never hidden.
+// Invariant: points in tree order have rising numbers, and rising times unless a leader's clock went back;
+// the head is the last one and is never hidden.
 type group struct {
 	id          ident.GroupID
 	name        string
@@ -32,6 +33,9 @@ type group struct {
 	hidden      int // points in the tree that are deleted but not released
 	points      *btree.BTreeG[stored]
 	names       map[uint64]string // number → name; replaced, never changed in place
+	origin      RuleOrigin
+	lock        lock
+	shifts      []shift // by number; appended to, so copies clip it
 }
 
 // timeline is one history of a group. End is the last sequence that was committed on it, set when the next one begins.
@@ -50,6 +54,7 @@ func newGroup(id ident.GroupID, name string, keepLast uint32, replicas []string)
 func (g *group) clone() *group {
 	c := *g
 	c.points = g.points.Copy()
+	c.shifts = slices.Clip(g.shifts)
 	return &c
 }
 
@@ -68,6 +73,8 @@ type Group struct {
 	Number      uint64      // of the head
 	Points      int         // kept
 	Released    uint64      // points up to this number need their wire packs no more
+	Origin      RuleOrigin
+	LockDays    uint32 // 0: no lock
 }
 
 // Entry is one kept point.
@@ -96,6 +103,7 @@ func (g *group) info() Group {
 	return Group{
 		ID: g.id, Name: g.name, Term: g.term, Gateway: g.gateway, GatewayName: g.gatewayName, KeepLast: g.keepLast,
 		Replicas: g.replicas, Joining: g.joining, Placed: g.placed, Head: g.head, Number: g.numbers, Points: g.points.Len() - g.hidden, Released: g.released,
+		Origin: g.origin, LockDays: g.lock.days,
 	}
 }
 
@@ -278,7 +286,7 @@ func (s *State) Reached(p ident.Point) (bool, error) {
 	return true, nil
 }
 
-// Excess returns the numbers of the unnamed points of a group that its retention rule does not keep, oldest first, at most limit of them; points for which inUse is true, pinned ones and the head are left out.
+// Excess returns the numbers of the unnamed points of a group that its retention rule does not keep, oldest first, at most limit of them; points for which inUse is true, pinned and locked ones and the head are left out.
 func (s *State) Excess(id ident.GroupID, limit int, inUse func(number uint64) bool) []uint64 {
 	return s.ExcessBy(id, s.RuleOf(id), limit, inUse)
 }
@@ -289,7 +297,7 @@ func (s *State) ExcessBy(id ident.GroupID, r Rule, limit int, inUse func(number 
 	if g == nil || r.IsZero() {
 		return nil
 	}
-	pins := s.pinned(id)
+	pins := s.protected(g)
 	pinned := func(number uint64) bool { return pins[number] || inUse(number) }
 	if r.calendar() {
 		return g.excessByCalendar(r, limit, pinned)
@@ -299,6 +307,7 @@ func (s *State) ExcessBy(id ident.GroupID, r Rule, limit int, inUse func(number 
 
 // excessByCount is ExcessBy for a rule that keeps the last points.
 func (g *group) excessByCount(last, limit int, pinned func(number uint64) bool) []uint64 {
+	head, _ := g.points.Max()
 	over := g.points.Len() - g.hidden - len(g.names) - last
 	var l []uint64
 	g.points.Scan(func(p stored) bool {
@@ -309,7 +318,7 @@ func (g *group) excessByCount(last, limit int, pinned func(number uint64) bool) 
 			return true
 		}
 		over--
-		if n := p.number(); n != g.numbers && !pinned(n) {
+		if n := p.number(); n != head.number() && !pinned(n) {
 			l = append(l, n)
 		}
 		return true

@@ -55,6 +55,7 @@ func (m *AddPin) apply(s *State, _ uint64) Result {
 	if len(s.pins) == MaxPins {
 		return refuse(rpc.ErrFull, "%d pins", MaxPins)
 	}
+	s.described++
 	s.pins[m.Pin.ID] = m.Pin
 	return Result{}
 }
@@ -63,6 +64,7 @@ func (m *RemovePin) apply(s *State, _ uint64) Result {
 	if _, ok := s.pins[m.ID]; !ok {
 		return refuse(rpc.ErrUnknown, "pin %s", m.ID)
 	}
+	s.described++
 	delete(s.pins, m.ID)
 	return Result{}
 }
@@ -95,4 +97,13 @@ func (s *State) pinned(id ident.GroupID) map[uint64]bool {
 		out[s.Number(p.Point)] = true
 	}
 	return out
+}
+
+// takePins copies those pins of another State that are of kept points of a group.
+func (s *State) takePins(from *State, id ident.GroupID) {
+	for _, p := range from.pins {
+		if p.Point.Group == id && s.Number(p.Point) != 0 {
+			s.pins[p.ID] = p
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"math"
 	"slices"
 
 	"github.com/weirstor/weir/replicate"
@@ -27,17 +28,19 @@ func (m *SetRetention) apply(s *State, _ uint64) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	s.described++
-	g.keepLast = m.KeepLast
-	delete(s.rules, m.Group)
+	s.setRule(g, Rule{Last: m.KeepLast})
 	return Result{}
 }
 
 // apply deletes all of the points or, when one is refused, none.
 func (m *DeletePoints) apply(s *State, _ uint64) Result {
 	for _, p := range m.Points {
-		if _, err := s.Find(p); err != nil {
+		e, err := s.Find(p)
+		if err != nil {
 			return Result{Err: err}
+		}
+		if left := s.LockedFor(p.Group, e.Number); left > 0 {
+			return refuse(rpc.ErrInUse, "point %d is locked for %.0f more hours", p.End, math.Ceil(left.Hours()))
 		}
 		if g := s.groups[p.Group]; g.head == p {
 			return refuse(rpc.ErrInUse, "point %s is the head", p)
@@ -80,7 +83,7 @@ func (m *Trim) apply(s *State, _ uint64) Result {
 		if g == nil {
 			continue
 		}
-		if gone := g.trim(t.Delete, s.pinned(t.Group)); len(gone) > 0 {
+		if gone := g.trim(t.Delete, s.protected(g)); len(gone) > 0 {
 			r.Forgotten = append(r.Forgotten, Forgotten{g.id, gone})
 		}
 		s.release(g, t.Release, &r)
@@ -88,27 +91,15 @@ func (m *Trim) apply(s *State, _ uint64) Result {
 	return r
 }
 
-// trim deletes the points with the numbers, named and pinned ones and the head excepted, and returns those that it
+// trim deletes the points with the numbers, named and protected ones and the head excepted, and returns those that it
 // deleted.
-func (g *group) trim(numbers []uint64, pinned map[uint64]bool) (gone []uint64) {
-	if len(numbers) == 0 {
-		return nil
-	}
-	last := slices.Max(numbers)
-	want := make(map[uint64]bool, len(numbers))
-	for _, n := range numbers {
-		want[n] = true
-	}
-	var found []stored
-	g.points.Scan(func(p stored) bool {
-		if n := p.number(); want[n] && !pinned[n] && !p.hidden && g.names[n] == "" && n != g.numbers {
-			found = append(found, p)
+func (g *group) trim(numbers []uint64, protected map[uint64]bool) (gone []uint64) {
+	for _, n := range slices.Sorted(slices.Values(numbers)) {
+		p, ok := g.points.GetAt(g.from(n))
+		if ok && p.number() == n && !protected[n] && !p.hidden && g.names[n] == "" && n != g.numbers {
+			g.forget(p)
+			gone = append(gone, n)
 		}
-		return p.number() <= last
-	})
-	for _, p := range found {
-		g.forget(p)
-		gone = append(gone, p.number())
 	}
 	return gone
 }

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // SetQuota sets how many bytes the points of a group may hold on each of its replicas; 0: as many as there is room for. What
@@ -19,15 +20,23 @@ func (m *SetQuota) code(c *coder) {
 }
 
 func (m *SetQuota) apply(s *State, _ uint64) Result {
-	if _, err := s.group(m.Group); err != nil {
+	g, err := s.group(m.Group)
+	if err != nil {
 		return Result{Err: err}
 	}
-	s.described++
-	delete(s.quotas, m.Group)
-	if m.Bytes > 0 {
-		s.quotas[m.Group] = m.Bytes
+	if g.lock.days > 0 {
+		return refuse(rpc.ErrInUse, "group %s is locked: its quota is set with the lock, at a provider node", g.name)
 	}
+	s.setQuota(m.Group, m.Bytes)
 	return Result{}
+}
+
+func (s *State) setQuota(id ident.GroupID, bytes uint64) {
+	s.described++
+	delete(s.quotas, id)
+	if bytes > 0 {
+		s.quotas[id] = bytes
+	}
 }
 
 // QuotaOf returns the quota of a group in bytes; 0: it has none.

@@ -19,7 +19,10 @@ func (s *State) Only(id ident.GroupID) (*State, error) {
 	}
 	c := New()
 	c.cluster, c.replicas, c.keepLast = s.cluster, s.replicas, s.keepLast
+	c.upgrade = s.upgrade
 	c.groups[id] = g.clone()
+	c.groups[id].lock = g.lock.anew()
+	c.takePins(s, id)
 	if r, ok := s.rules[id]; ok {
 		c.rules[id] = r
 	}
@@ -60,6 +63,8 @@ type Remnant struct {
 	Noted    []*State        // by Described, or whole ones; each may know more of a group than Told does
 	Points   []LeftPoint     // that the node has
 	Objects  map[uint32]bool // numbers of those in the bucket that are needed
+
+	KeepLastSet bool // KeepLast was asked for, and goes before the default rule that the cluster had
 }
 
 // LeftPoint is a point that can be read.
@@ -70,8 +75,8 @@ type LeftPoint struct {
 }
 
 // State returns the State with which the node goes on. Points keep their numbers, and none is given again. A group of which nobody has told
-// or noted a rule keeps every point, until somebody gives it one. Nothing follows a volume any more, and nobody has a session: disks may
-// show points that are lost.
+// or noted a rule keeps every point, until somebody gives it one. Locks begin anew, with their full time.
+// Nothing follows a volume any more, and nobody has a session: disks may show points that are lost.
 func (r *Remnant) State() (*State, error) {
 	s := New()
 	s.cluster, s.replicas, s.keepLast = r.Cluster, max(r.Replicas, 1), r.KeepLast
@@ -98,6 +103,14 @@ func (r *Remnant) State() (*State, error) {
 		}
 	}
 	s.objects.bucket = r.Bucket
+	for _, k := range slices.Concat(r.Told, r.Noted) {
+		if k.Level() > s.Level() {
+			s.upgrade = k.upgrade
+		}
+	}
+	if r.KeepLastSet {
+		s.upgrade.Default = Rule{}
+	}
 	known := describe(told, r.Noted)
 	slices.SortFunc(r.Points, func(a, b LeftPoint) int { return cmp.Compare(a.Number, b.Number) })
 	for _, p := range r.Points {
@@ -107,6 +120,9 @@ func (r *Remnant) State() (*State, error) {
 	}
 	for _, g := range s.groups {
 		g.finishLeft(known[g.id], newest[g.id])
+		if k := known[g.id]; k != nil {
+			s.takePins(k, g.id)
+		}
 	}
 	return s, nil
 }
@@ -124,6 +140,7 @@ func (s *State) left(p LeftPoint, known *State, r *Remnant) error {
 		if known != nil {
 			old := known.groups[p.Group]
 			g.name, g.keepLast, g.gateway, g.gatewayName = old.name, old.keepLast, old.gateway, old.gatewayName
+			g.origin, g.lock, g.shifts = old.origin, old.lock.anew(), slices.Clip(old.shifts)
 			g.term += old.term >> generationShift << generationShift
 			if rule, ok := known.rules[p.Group]; ok {
 				s.rules[p.Group] = rule
@@ -135,7 +152,7 @@ func (s *State) left(p LeftPoint, known *State, r *Remnant) error {
 		s.groups[p.Group] = g
 	}
 	g.numbers = p.Number - 1
-	g.append(c, p.Commit)
+	g.append(c, p.Commit, s.nextTime(g, c.Time))
 	return nil
 }
 
@@ -162,6 +179,7 @@ func (g *group) finishLeft(known *State, newest uint64) {
 			}
 		}
 		g.names = names
+		g.lock.points = slices.DeleteFunc(g.lock.points, func(p lockedPoint) bool { return !there[p.number] })
 		g.numbers = max(g.numbers, old.numbers)
 	}
 	g.numbers = max(g.numbers, newest) + numbersLost

@@ -9,18 +9,19 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Rule says which unnamed points of a group are kept: the newest Last, and of each of the newest hours, days, weeks (from
+// Rule says which unnamed points of a group are kept: the newest Last, and of each of the newest minutes, hours, days, weeks (from
 // Monday), months and years that have points the newest point. Calendars are those of UTC. A point that one part of the
 // rule keeps is kept; the rule of all zeroes keeps everything.
 type Rule struct {
 	Last, Hourly, Daily, Weekly, Monthly, Yearly uint32
+	Minutely                                     uint32
 }
 
 // IsZero reports whether the rule keeps everything.
 func (r Rule) IsZero() bool { return r == Rule{} }
 
 // calendar reports whether the rule looks at the time of points.
-func (r Rule) calendar() bool { return r.Hourly|r.Daily|r.Weekly|r.Monthly|r.Yearly != 0 }
+func (r Rule) calendar() bool { return r.Minutely|r.Hourly|r.Daily|r.Weekly|r.Monthly|r.Yearly != 0 }
 
 func (r *Rule) code(c *coder) {
 	for _, n := range []*uint32{&r.Last, &r.Hourly, &r.Daily, &r.Weekly, &r.Monthly, &r.Yearly} {
@@ -28,7 +29,22 @@ func (r *Rule) code(c *coder) {
 	}
 }
 
-// SetRule replaces the retention rule of a group.
+func (r *Rule) codeWithMinutes(c *coder) {
+	r.code(c)
+	c.uint32(&r.Minutely)
+}
+
+// SetMinuteRule is SetRule for a rule with minutes.
+type SetMinuteRule struct{ SetRule }
+
+func (*SetMinuteRule) Kind() Kind { return KindSetMinuteRule }
+
+func (m *SetMinuteRule) code(c *coder) {
+	c.fixed(m.Group.UUID[:])
+	m.Rule.codeWithMinutes(c)
+}
+
+// SetRule replaces the retention rule of a group. Its encoding has no minutes: see SetMinuteRule.
 type SetRule struct {
 	Group ident.GroupID
 	Rule  Rule
@@ -47,15 +63,19 @@ func (m *SetRule) apply(s *State, _ uint64) Result {
 		return Result{Err: err}
 	}
 	if m.Rule.calendar() && m.Rule.Last == 0 {
-		return refuse(rpc.ErrBadRequest, "a rule with hours, days, weeks, months or years must keep the last point at least")
+		return refuse(rpc.ErrBadRequest, "a rule with minutes, hours, days, weeks, months or years must keep the last point at least")
 	}
-	s.described++
-	g.keepLast = m.Rule.Last
-	delete(s.rules, m.Group)
-	if m.Rule.calendar() {
-		s.rules[m.Group] = m.Rule
-	}
+	s.setRule(g, m.Rule)
 	return Result{}
+}
+
+func (s *State) setRule(g *group, r Rule) {
+	s.described++
+	g.keepLast, g.origin = r.Last, RuleGiven
+	delete(s.rules, g.id)
+	if r.calendar() {
+		s.rules[g.id] = r
+	}
 }
 
 // RuleOf returns the retention rule of a group.
@@ -72,45 +92,44 @@ func (s *State) RuleOf(id ident.GroupID) Rule {
 // bucket numbers the hours, days, … that a time falls into.
 type bucket func(t time.Time) int
 
-func hourOf(t time.Time) int  { return int(t.Unix() / 3600) }
-func dayOf(t time.Time) int   { return int(t.Unix() / 86400) }
-func weekOf(t time.Time) int  { return int((t.Unix()/86400 + 3) / 7) } // 1970-01-01 was a Thursday
-func monthOf(t time.Time) int { return t.Year()*12 + int(t.Month()) }
-func yearOf(t time.Time) int  { return t.Year() }
+func minuteOf(t time.Time) int { return int(t.Unix() / 60) }
+func hourOf(t time.Time) int   { return int(t.Unix() / 3600) }
+func dayOf(t time.Time) int    { return int(t.Unix() / 86400) }
+func weekOf(t time.Time) int   { return int((t.Unix()/86400 + 3) / 7) } // 1970-01-01 was a Thursday
+func monthOf(t time.Time) int  { return t.Year()*12 + int(t.Month()) }
+func yearOf(t time.Time) int   { return t.Year() }
 
 // slots is one calendar part of a rule at work, from the newest point to older ones.
 type slots struct {
-	left uint32
-	of   bucket
-	last int          // bucket of the point before
-	seen map[int]bool // buckets that have their point
+	left  uint32
+	of    bucket
+	last  int // bucket of the point before
+	begun bool
 }
 
-// takes reports whether the part keeps a point of time t: the newest of its hour, day, ….
+// takes reports whether the part keeps a point of time t: the newest of its hour, day, …. An hour that comes twice, because
+// the clock went back, counts twice: the later points do not stand in for the earlier ones.
 func (s *slots) takes(t time.Time) bool {
 	if s.left == 0 {
 		return false
 	}
 	b := s.of(t)
-	if b == s.last && len(s.seen) > 0 || s.seen[b] {
+	if s.begun && b == s.last {
 		return false
 	}
-	if s.seen == nil {
-		s.seen = make(map[int]bool)
-	}
-	s.left, s.last, s.seen[b] = s.left-1, b, true
+	s.left, s.last, s.begun = s.left-1, b, true
 	return true
 }
 
 // keeper decides for one point after the other, from the newest on, whether the rule keeps it.
 type keeper struct {
 	last  uint32
-	parts [5]slots
+	parts [6]slots
 }
 
 func (r Rule) keeper() *keeper {
-	return &keeper{last: r.Last, parts: [5]slots{
-		{left: r.Hourly, of: hourOf}, {left: r.Daily, of: dayOf}, {left: r.Weekly, of: weekOf},
+	return &keeper{last: r.Last, parts: [6]slots{
+		{left: r.Minutely, of: minuteOf}, {left: r.Hourly, of: hourOf}, {left: r.Daily, of: dayOf}, {left: r.Weekly, of: weekOf},
 		{left: r.Monthly, of: monthOf}, {left: r.Yearly, of: yearOf},
 	}}
 }
@@ -129,7 +148,7 @@ func (k *keeper) keeps(at int64) bool {
 	return keep
 }
 
-// sealedAt returns when the gateway sealed a point, by its clock. The time of a point is never before that of another one: when the
+// sealedAt returns when the gateway sealed a point, by its clock. Before the first Upgrade the times of points only rise: when the
 // clock was once ahead, all that follows has the same hour until that has come.
 func (g *group) sealedAt(s stored) int64 {
 	p := g.unpack(s)
@@ -149,12 +168,13 @@ func (g *group) sealedAt(s stored) int64 {
 func (g *group) excessByCalendar(r Rule, limit int, pinned func(number uint64) bool) []uint64 {
 	var drop []uint64 // newest first
 	k := r.keeper()
+	head, _ := g.points.Max()
 	g.points.Reverse(func(p stored) bool {
 		n := p.number()
 		if p.hidden || g.names[n] != "" {
 			return true
 		}
-		if !k.keeps(g.sealedAt(p)) && n != g.numbers && !pinned(n) {
+		if !k.keeps(g.sealedAt(p)+g.shiftOf(n)) && n != head.number() && !pinned(n) {
 			drop = append(drop, n)
 		}
 		return true

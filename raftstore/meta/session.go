@@ -15,6 +15,7 @@ func (m *OpenSession) apply(s *State, _ uint64) Result {
 	if g == nil {
 		g = newGroup(m.Group, m.GroupName, s.keepLast, s.Ideal(m.Group))
 		s.groups[m.Group] = g
+		s.setRule(g, s.DefaultRule())
 	}
 	if m.GroupName != "" && m.GroupName != g.name {
 		s.described++

@@ -17,22 +17,27 @@ import (
 // A snapshot is snapshotMagic, then records: a varint length, and that many bytes beginning with the record's type. The
 // last record is an end record, followed by the CRC-32C of all bytes before, little-endian.
 const (
-	snapshotMagic   = "WEIRMETA\x01"
-	maxRecordBytes  = MaxCommitBytes + 1<<20
-	recordCluster   = 1
-	recordNode      = 2
-	recordGroup     = 3 // its points follow
-	recordPoint     = 4
-	recordDisk      = 5
-	recordEnd       = 6
-	recordPin       = 32
-	recordRule      = 33
-	recordToken     = 48
-	recordAutopilot = 49
-	recordBucket    = 80
-	recordObject    = 81
-	recordQuota     = 96
-	maxTimelineList = 1 << 20
+	snapshotMagic    = "WEIRMETA\x01"
+	maxRecordBytes   = MaxCommitBytes + 1<<20
+	recordCluster    = 1
+	recordNode       = 2
+	recordGroup      = 3 // its points follow
+	recordPoint      = 4
+	recordDisk       = 5
+	recordEnd        = 6
+	recordPin        = 32
+	recordRule       = 33
+	recordToken      = 48
+	recordAutopilot  = 49
+	recordBucket     = 80
+	recordObject     = 81
+	recordQuota      = 96
+	recordUpgrade    = 97
+	recordOrigin     = 98
+	recordShift      = 99
+	recordLock       = 100
+	recordMinuteRule = 102
+	maxTimelineList  = 1 << 20
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -56,6 +61,9 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 
 func (s *State) writeRecords(e *recordWriter) {
 	e.record(recordCluster, s.codeCluster)
+	if s.Level() > 0 {
+		e.record(recordUpgrade, s.upgrade.code)
+	}
 	for _, n := range s.Nodes() {
 		e.record(recordNode, n.code)
 	}
@@ -64,6 +72,7 @@ func (s *State) writeRecords(e *recordWriter) {
 	for _, id := range ids {
 		g := s.groups[id]
 		e.record(recordGroup, g.code)
+		g.writeRetention(e)
 		g.points.Scan(func(kept stored) bool {
 			p := g.unpack(kept)
 			e.record(recordPoint, p.code)
@@ -77,7 +86,9 @@ func (s *State) writeRecords(e *recordWriter) {
 		e.record(recordPin, p.code)
 	}
 	for _, id := range ids {
-		if r, ok := s.rules[id]; ok {
+		if r, ok := s.rules[id]; r.Minutely > 0 {
+			e.record(recordMinuteRule, (&SetMinuteRule{SetRule{id, r}}).code)
+		} else if ok {
 			e.record(recordRule, (&SetRule{id, r}).code)
 		}
 	}
@@ -97,6 +108,19 @@ func (s *State) writeRecords(e *recordWriter) {
 		if bytes := s.quotas[id]; bytes > 0 {
 			e.record(recordQuota, (&SetQuota{id, bytes}).code)
 		}
+	}
+}
+
+// writeRetention writes the records that stand between a group and its points.
+func (g *group) writeRetention(e *recordWriter) {
+	if g.origin != RuleGiven {
+		e.record(recordOrigin, g.codeOrigin)
+	}
+	for _, s := range g.shifts {
+		e.record(recordShift, s.code)
+	}
+	if g.lock.days > 0 {
+		e.record(recordLock, g.lock.code)
 	}
 }
 
@@ -323,6 +347,14 @@ func (b *builder) take(typ byte, c *coder) error {
 		var q SetQuota
 		q.code(c)
 		b.s.quotas[q.Group] = q.Bytes
+	case recordMinuteRule:
+		var r SetMinuteRule
+		r.code(c)
+		b.s.rules[r.Group] = r.Rule
+	case recordUpgrade:
+		b.s.upgrade.code(c)
+	case recordOrigin, recordShift, recordLock:
+		b.retention(typ, c)
 	default:
 		return fmt.Errorf("%w: unknown snapshot record %d", ErrBadEncoding, typ)
 	}
@@ -330,6 +362,22 @@ func (b *builder) take(typ byte, c *coder) error {
 		c.fail("snapshot record %d is longer than its fields", typ)
 	}
 	return c.err
+}
+
+// retention reads what writeRetention wrote.
+func (b *builder) retention(typ byte, c *coder) {
+	switch {
+	case b.g == nil:
+		c.fail("snapshot record %d outside a group", typ)
+	case typ == recordOrigin:
+		b.g.codeOrigin(c)
+	case typ == recordLock:
+		b.g.lock.code(c)
+	default:
+		var s shift
+		s.code(c)
+		b.g.shifts = append(b.g.shifts, s)
+	}
 }
 
 func (b *builder) point(p point) error {

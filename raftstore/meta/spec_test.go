@@ -32,19 +32,21 @@ func TestSpecification(t *testing.T) {
 		recordCluster: "cluster", recordNode: "node", recordGroup: "group", recordPoint: "point", recordDisk: "disk", recordEnd: "end",
 		recordPin: "pin", recordRule: "rule", recordToken: "token", recordAutopilot: "autopilot",
 		recordBucket: "bucket", recordObject: "object", recordQuota: "quota",
+		recordUpgrade: "upgrade", recordOrigin: "origin", recordShift: "shift", recordLock: "lock", recordMinuteRule: "minute rule",
 	} {
 		has(fmt.Sprintf("| %d | %s |", typ, name))
 	}
 	for name, value := range map[string]int{
 		"Version": Version, "MaxNodes": MaxNodes, "MaxDisks": MaxDisks, "MaxPins": MaxPins, "MaxTokens": MaxTokens, "MaxTextBytes": MaxTextBytes,
 		"MaxCommitBytes": MaxCommitBytes, "MaxListItems": MaxListItems, "deletionsMax": deletionsMax, "MaxObjectNumber": MaxObjectNumber, "bansMax": bansMax,
+		"MaxLockDays": MaxLockDays,
 	} {
 		has(fmt.Sprintf("| `%s` | %d |", name, value))
 	}
 	if snapshotMagic != "WEIRMETA\x01" {
 		t.Errorf("magic is %q, the specification says otherwise", snapshotMagic)
 	}
-	if rows := strings.Count(text, "\n| ") - strings.Count(text, "\n| kind") - strings.Count(text, "\n| type") - strings.Count(text, "\n| name"); rows != kinds+13+12 {
-		t.Errorf("%d rows in the tables, want %d", rows, kinds+13+12)
+	if rows := strings.Count(text, "\n| ") - strings.Count(text, "\n| kind") - strings.Count(text, "\n| type") - strings.Count(text, "\n| name"); rows != kinds+18+13 {
+		t.Errorf("%d rows in the tables, want %d", rows, kinds+18+13)
 	}
 }

@@ -25,6 +25,7 @@ type State struct {
 	quotas   map[ident.GroupID]uint64 // bytes; none is 0
 	tokens   map[TokenHash]Token
 
+	upgrade   Upgrade // the level, and the default rule, that upgrades have led to
 	autopilot Autopilot
 	objects   objects
 

@@ -21,7 +21,7 @@ func TestStored(t *testing.T) {
 			rc.Time = rapid.Int64().Draw(rt, "time") / 2
 			rc.Name = rapid.StringN(0, 20, 40).Draw(rt, "name")
 			data := string(rc.Encode())
-			g.append(rc, data)
+			g.append(rc, data, max(g.headTime+1, rc.Time))
 			last, _ := g.points.Max()
 			p := g.unpack(last)
 			if p.commit != data || p.number != g.numbers || p.time != g.headTime || last.number() != g.numbers {
