@@ -10,12 +10,12 @@ import (
 // providers are the addresses to begin with: the configured ones, and those that a gateway has learnt before. Nodes can have
 // moved since the configuration was written; a name in it is looked up anew at each attempt to connect.
 func (s *System) providers() []string {
-	if s.provider != nil {
-		return []string{s.provider.Address()}
-	}
 	list := slices.Clone(s.cfg.Providers)
-	if s.role != api.RoleGateway {
-		return list
+	if s.provider != nil {
+		list = []string{s.provider.Address()}
+		if s.role == api.RoleProvider || s.provider.Alone() {
+			return list
+		}
 	}
 	learnt, err := certs.Members(s.cfg.Data)
 	if err != nil {
@@ -35,7 +35,7 @@ func (s *System) remember(addresses []string) {
 	if len(addresses) == 0 {
 		return
 	}
-	if s.role == api.RoleGateway {
+	if s.role == api.RoleGateway || s.role == api.RoleAll && s.cfg.Listens() {
 		s.keepMembers(s.cfg.Data, addresses)
 	}
 	if known, err := certs.Members(CertsDir(s.cfg)); err == nil && len(known) > 0 {

@@ -101,7 +101,7 @@ func (a *alerting) look(ctx context.Context, now time.Time) {
 	changes := a.mu.engine.Step(now, seen)
 	told := a.mu.engine.Tell(now, changes)
 	for _, c := range told { // with mu held, so that what is saved has each either to be told or waiting
-		a.sender.Send(alerts.MessageOf(a.system.name, now, c))
+		a.sender.Send(alerts.MessageOf(a.system.shownName(), now, c))
 	}
 	a.mu.Unlock()
 	if len(changes)+len(told) > 0 {
@@ -272,7 +272,7 @@ func (s *System) TestAlerts(ctx context.Context) (api.AlertTest, error) {
 	if err != nil {
 		return api.AlertTest{}, err
 	}
-	return api.AlertTest{Receivers: describeOutcomes(a.sender.Test(ctx, alerts.TestMessage(s.name, time.Now())))}, nil
+	return api.AlertTest{Receivers: describeOutcomes(a.sender.Test(ctx, alerts.TestMessage(s.shownName(), time.Now())))}, nil
 }
 
 func describeOutcomes(of []alerts.Outcome) (out []api.AlertReceiver) {

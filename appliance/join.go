@@ -73,22 +73,28 @@ func joinError(err error) error {
 	return fmt.Errorf("%w: no member of the cluster could be asked: %w", api.ErrUnavailable, err)
 }
 
-// learnt fills in where the cluster is, when the certificates were got by joining and nothing else was said.
+// learnt fills in where the cluster is, as joining or the last run has noted it, when nothing else was said.
 func learnt(role api.Role, cfg *config.Config) error {
 	if role != api.RoleGateway || len(cfg.Providers) > 0 {
 		return nil
 	}
 	members, err := certs.Members(CertsDir(*cfg))
+	if len(members) == 0 && err == nil && cfg.Data != "" {
+		members, err = certs.Members(cfg.Data)
+	}
 	cfg.Providers = members
 	return err
 }
 
 // enrollment gives a provider what it needs to admit others, and where it may join itself.
 func (s *System) enrollment(opt *raftstore.Options, l *certs.Loaded) error {
-	if s.role != api.RoleProvider {
-		return nil
-	}
 	dir := CertsDir(s.cfg)
+	if s.role == api.RoleAll {
+		if !s.cfg.Listens() {
+			return nil
+		}
+		dir = filepath.Join(dir, "ca")
+	}
 	opt.AuthorityCertificate = l.Authority()
 	a, err := certs.OpenAuthority(dir)
 	switch {
@@ -99,7 +105,7 @@ func (s *System) enrollment(opt *raftstore.Options, l *certs.Loaded) error {
 	case !errors.Is(err, os.ErrNotExist):
 		return err
 	}
-	if s.cfg.Bootstrap || len(opt.Join) > 0 {
+	if opt.Bootstrap || len(opt.Join) > 0 {
 		return nil
 	}
 	opt.Join, err = certs.Members(dir)

@@ -150,7 +150,7 @@ func (c *cluster) health() api.Health {
 // Status implements admin.Overview.
 func (s *System) Status() api.Status {
 	st := api.Status{
-		Version: Version(), Role: s.role, Node: s.name, Started: s.started, Now: s.clock.Now(), Data: s.cfg.Data,
+		Version: Version(), Role: s.role, Node: s.shownName(), Started: s.started, Now: s.clock.Now(), Data: s.cfg.Data,
 		Health: s.Health(), Addresses: s.Addresses(), Alerts: s.firing(),
 	}
 	if s.phase() == api.HealthStarting || s.cluster == nil {

@@ -89,6 +89,10 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	if err := check(role, &cfg); err != nil {
 		return nil, err
 	}
+	warnings, err := vetSettings(role, &cfg)
+	if err != nil {
+		return nil, err
+	}
 	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), runtime.NumCPU()+backgroundWorkers))
 	clock, err := wallclock.FromEnvironment(log)
 	if err != nil {
@@ -97,8 +101,9 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	s := &System{role: role, cfg: cfg, log: log, clock: clock, token: l.token, journal: l.journal, sessions: l.sessions, started: time.Now(), failed: make(chan error, 4), fills: newFills()}
 	s.mu.phase = api.HealthStarting
 	if err := s.start(ctx); err != nil {
-		return nil, errors.Join(fmt.Errorf("start of the %s: %w", role.Words(), err), s.Close())
+		return nil, errors.Join(fmt.Errorf("start of the %s: %w", role.Words(), cfg.Blame(err)), s.Close())
 	}
+	s.noteSettings(warnings)
 	return s, nil
 }
 
@@ -112,9 +117,9 @@ func (s *System) start(ctx context.Context) error {
 	if err := s.takeSockets(); err != nil {
 		return err
 	}
-	for _, d := range s.cfg.Disks {
+	for i, d := range s.cfg.Disks {
 		if err := s.checkPlace(d); err != nil {
-			return err
+			return s.cfg.At(fmt.Sprint("disks.", i), err)
 		}
 	}
 	node, gateway, err := s.certificates()
@@ -152,7 +157,7 @@ func (s *System) start(ctx context.Context) error {
 // certificates loads what the role needs; role all makes its own.
 func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
 	dir := CertsDir(s.cfg)
-	if s.role == api.RoleAll {
+	if s.role == api.RoleAll || s.role == api.RoleGateway && madeByUp(dir) {
 		s.name = localGateway
 		return ownCertificates(dir, s.clock.Now())
 	}
@@ -164,7 +169,7 @@ func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
 		l.At(s.clock.Now)
 	}
 	if s.cfg.Name != "" && s.cfg.Name != l.Identity.Name {
-		return nil, nil, fmt.Errorf("%w: --name is %q and the certificate in %s is of %q", api.ErrInvalid, s.cfg.Name, dir, l.Identity.Name)
+		return nil, nil, s.cfg.At("name", fmt.Errorf("%w: --name is %q and the certificate in %s is of %q", api.ErrInvalid, s.cfg.Name, dir, l.Identity.Name))
 	}
 	want := certs.Node
 	if s.role == api.RoleGateway {
@@ -199,7 +204,9 @@ func (s *System) startProvider(ctx context.Context, l *certs.Loaded) error {
 		opt.Join = []string{s.cfg.Join}
 	}
 	if s.role == api.RoleAll {
-		opt.Listen, opt.Bootstrap, opt.ReplicationFactor = "127.0.0.1:0", true, 1
+		if err := ownNodeOptions(&opt, s.cfg); err != nil {
+			return err
+		}
 	}
 	if err := s.enrollment(&opt, l); err != nil {
 		return err
@@ -217,7 +224,7 @@ func (s *System) startProvider(ctx context.Context, l *certs.Loaded) error {
 	s.mu.addresses.Provider = node.Address()
 	s.mu.Unlock()
 	if s.role == api.RoleAll {
-		return node.WaitReady(ctx)
+		return awaitOwnNode(ctx, node)
 	}
 	return nil
 }

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance"
@@ -93,6 +95,7 @@ func (f *daemonFlags) config(c *cobra.Command) (config.Config, error) {
 			set()
 		}
 	}
+	c.Flags().Visit(func(flag *pflag.Flag) { cfg.SetByFlag(keyOf(flag.Name)) })
 	f.doorSettings(&cfg, given)
 	f.packagingSettings(&cfg, given)
 	f.bucketSettings(&cfg, given)
@@ -100,6 +103,14 @@ func (f *daemonFlags) config(c *cobra.Command) (config.Config, error) {
 		cfg.Data = environment("WEIR_DATA")
 	}
 	return cfg, f.lists(&cfg)
+}
+
+// keyOf is the path in the configuration file of what a flag sets.
+func keyOf(flag string) string {
+	if flag == "s3" {
+		return "s3.url"
+	}
+	return strings.NewReplacer("s3-", "s3.", "-", "_").Replace(flag)
 }
 
 // lists adds the volumes and disks of the flags to those of the file.
@@ -174,6 +185,9 @@ func upCommand() *cobra.Command {
 	f.lendingFlag(c)
 	f.bucket(c)
 	f.scrubFlag(c)
+	c.Flags().StringVar(&f.flags.Listen, "listen", "", "`HOST:PORT` at which other machines join this one's provider node (default: none can)")
+	c.Flags().StringVar(&f.flags.Advertise, "advertise", "", "`HOST:PORT` at which they reach it (default: --listen)")
+	c.Flags().IntVar(&f.flags.Replicas, "replicas", 0, "nodes that hold each group once others have joined; 0 is the default, 3")
 	c.Flags().IntVar(&f.flags.KeepLast, "keep-last", 0, "unnamed points that the provider keeps of a new group; 0 is its default, -1 all")
 	return c
 }

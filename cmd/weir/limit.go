@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance/config"
 )
 
 // groupLimit shows or sets the limit of the link.
@@ -73,11 +74,11 @@ func groupObjective(r *remote) *cobra.Command {
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
 			seconds := 0.0
 			if args[0] != "off" {
-				t, err := time.ParseDuration(args[0])
+				t, err := config.ParseDuration(args[0])
 				if err != nil {
 					return api.Group{}, fmt.Errorf("%w: %w", errUsage, err)
 				}
-				seconds = t.Seconds()
+				seconds = time.Duration(t).Seconds()
 			}
 			return d.ChangeGroup(c.Context(), "main", api.GroupChange{Objective: &seconds})
 		}, func(p *printer, g api.Group) {

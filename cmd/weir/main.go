@@ -135,6 +135,7 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 	watchable(root)
 	complete(root)
 	usageArgs(root)
+	sameDurations(root)
 	return root
 }
 

@@ -1,0 +1,43 @@
+package appliance
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/raftstore"
+)
+
+// ownNodeOptions makes opt those of the provider node inside weir up. Without an address to listen at, only its own gateway finds it.
+func ownNodeOptions(opt *raftstore.Options, cfg config.Config) error {
+	opt.Bootstrap = true
+	if cfg.Listens() {
+		return nil
+	}
+	if members, _ := certs.Members(cfg.Data); len(members) > 1 {
+		return api.Advise(fmt.Errorf("%w: the provider in this folder is one node of a cluster (%s), and the others have to reach it", api.ErrInvalid,
+			strings.Join(members, ", ")), "give --listen HOST:PORT as before; if node %s was removed, start weir gateway on this folder", localNode)
+	}
+	opt.Listen, opt.Advertise, opt.ReplicationFactor = "127.0.0.1:0", "", max(cfg.Replicas, 1)
+	return nil
+}
+
+// awaitOwnNode waits until the node inside weir up works, unless that depends on others: hosts need their volumes without those too.
+func awaitOwnNode(ctx context.Context, node *raftstore.Node) error {
+	if !node.Alone() {
+		return nil
+	}
+	return node.WaitReady(ctx)
+}
+
+// madeByUp reports whether dir holds the certificates that weir up makes for itself. A gateway goes on with them.
+func madeByUp(dir string) bool {
+	own, _ := exists(filepath.Join(dir, localGateway))
+	authority, _ := exists(filepath.Join(dir, "ca"))
+	joined, _ := exists(filepath.Join(dir, "node.crt"))
+	return own && authority && !joined
+}
