@@ -138,7 +138,7 @@ func (g *Group) await(ctx context.Context) (*Epoch, error) {
 		if e != nil || err != nil {
 			return e, err
 		}
-		if g.syncing.any() { // there is something to send though no host writes
+		if g.syncing.any() && g.currentSpan().committedBy(g.settledEnd()) { // there is something to send though no host writes
 			if err := g.sealEmpty(ctx); err != nil {
 				return nil, err
 			}
@@ -166,7 +166,7 @@ func (g *Group) gather() (e *Epoch, changed chan struct{}, err error) {
 		if len(run) > 1 && run[0].busy {
 			run = run[:1]
 		}
-		if len(run) <= 1 || g.keptPointLocked() != nil {
+		if len(run) <= 1 || g.keptPointLocked() != nil || g.currentSpan().splits(run[len(run)-1].end) {
 			e, err = g.epochLocked(run)
 			g.stacks.Unlock()
 			return e, changed, err
@@ -207,6 +207,9 @@ func (g *Group) epochLocked(run []*layer) (*Epoch, error) {
 	case bottom.first-1 > settled:
 		e.end, e.sealedAt, e.after = bottom.first-1, g.opt.Now(), bottom.before
 	default:
+		return nil, nil
+	}
+	if g.currentSpan().splits(e.end) {
 		return nil, nil
 	}
 	var err error

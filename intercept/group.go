@@ -29,6 +29,7 @@ type Group struct {
 	table   atomic.Pointer[table] // changed under the log's lock
 
 	replicating atomic.Bool
+	span        atomic.Pointer[Span] // nil: there never was one
 	commits     commitWaits
 	epochs      atomic.Uint64 // sealed since the group was opened
 

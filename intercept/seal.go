@@ -12,7 +12,8 @@ import (
 
 // Seal ends the current epoch and returns its last sequence; every write that was acknowledged before the call is in it
 // or in an earlier one. With a name the epoch becomes a named point, even an empty one; without, an empty epoch is not
-// sealed and the end of the one before is returned. ErrArgument for a name of more than 255 bytes.
+// sealed and the end of the one before is returned. ErrArgument for a name of more than 255 bytes, ErrBusy for any name
+// while a Span is open.
 func (g *Group) Seal(ctx context.Context, name string) (ident.Seq, error) {
 	if len(name) > checkpoint.NameBytesMax {
 		return 0, fmt.Errorf("name of a point with %d bytes: %w", len(name), ErrArgument)
@@ -24,6 +25,9 @@ func (g *Group) Seal(ctx context.Context, name string) (ident.Seq, error) {
 	}
 	if err := g.log.Err(); err != nil {
 		return 0, g.deviceError(err)
+	}
+	if name != "" && g.currentSpan().Open() {
+		return 0, fmt.Errorf("point %q inside a span: %w", name, ErrBusy)
 	}
 	since, _ := g.log.Since()
 	if since.Records == 0 && name == "" {

@@ -30,11 +30,13 @@ type Table struct {
 
 	mu struct {
 		sync.Mutex
-		records map[ident.UUID]record
-		closed  map[ident.UUID]bool // nobody gets in any more
-		places  map[uint64]*Place
-		last    uint64
-		changed chan struct{} // closed, and made anew, when a place is given back or rules change
+		records  map[ident.UUID]record
+		closed   map[ident.UUID]bool   // nobody gets in any more
+		reserved map[ident.UUID]string // why nobody gets in for now
+		left     map[ident.UUID]Departure
+		places   map[uint64]*Place
+		last     uint64
+		changed  chan struct{} // closed, and made anew, when a place is given back or rules change
 	}
 }
 
@@ -73,6 +75,7 @@ func Open(dir string) (*Table, error) {
 	t := &Table{dir: dir, key: key, leave: leaveTime}
 	t.mu.records = records
 	t.mu.closed, t.mu.places = make(map[ident.UUID]bool), make(map[uint64]*Place)
+	t.mu.reserved, t.mu.left = make(map[ident.UUID]string), make(map[ident.UUID]Departure)
 	t.mu.changed = make(chan struct{})
 	return t, nil
 }
@@ -134,6 +137,9 @@ func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut
 	if err != nil {
 		return nil, nil, err
 	}
+	if why := t.mu.reserved[volume]; why != "" && name == base(name) {
+		return nil, nil, &Refusal{Busy: true, Text: "volume " + name + " " + why}
+	}
 	rules := t.mu.records[volume].rules
 	p = &Place{Volume: volume, Name: name, Client: c, Since: time.Now(), Reader: readOnly || ro, fixed: readOnly, table: t, cut: cut}
 	if u, ok := rules.user(c.User); ok {
@@ -182,6 +188,9 @@ func (p *Place) Detach() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.mu.places, p.ID)
+	if !p.Reader && p.Name == base(p.Name) {
+		t.mu.left[p.Volume] = Departure{p.Client, time.Now()}
+	}
 	t.wakeLocked()
 }
 

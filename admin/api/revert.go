@@ -1,0 +1,30 @@
+package api
+
+import "time"
+
+// RevertRequest asks for volumes of a group to be what they were at a point.
+type RevertRequest struct {
+	Volume string    // "": all volumes of the point
+	Point  string    // name or end sequence
+	Time   time.Time // unless there is such a Point: the newest one that is not after it
+	DryRun bool
+	Yes    bool // in mode sync, although hosts of other volumes wait meanwhile
+}
+
+// Revert is what a revert has done, or would do.
+type Revert struct {
+	To       Snapshot       `json:"to"`
+	Before   string         `json:"before,omitempty" doc:"name of the point that keeps the state from before; absent in a dry run"`
+	Volumes  []RevertVolume `json:"volumes"`
+	Others   []string       `json:"others,omitempty" doc:"volumes of the group that stay as they are"`
+	Disks    []Disk         `json:"disks,omitempty" doc:"standby disks that have followed"`
+	Warnings []string       `json:"warnings,omitempty"`
+	DryRun   bool           `json:"dry_run,omitempty"`
+}
+
+// RevertVolume is one volume of a revert.
+type RevertVolume struct {
+	Name    string `json:"name"`
+	Bytes   int64  `json:"bytes" doc:"that differ; in a dry run, as of the newest point, and of a deleted volume its size"`
+	Deleted bool   `json:"deleted,omitempty" doc:"it was deleted since the point, and is made anew"`
+}

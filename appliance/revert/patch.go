@@ -1,0 +1,108 @@
+package revert
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/ident"
+)
+
+const (
+	headerBytes  = 36
+	dataBytesMax = 1 << 20
+	roomLeft     = 64 << 20 // bytes of the disk that a patch leaves to hosts in any case
+)
+
+var (
+	errDamaged = errors.New("what was fetched for the revert is damaged")
+	castagnoli = crc32.MakeTable(crc32.Castagnoli)
+)
+
+// write is one entry of a patch.
+type write struct {
+	volume ident.VolumeID
+	off, n int64  // bytes
+	data   []byte // n bytes, or none for zeroes
+}
+
+func (w write) encode() []byte {
+	b := append(make([]byte, 4, headerBytes+len(w.data)), w.volume.UUID[:]...)
+	b = binary.LittleEndian.AppendUint64(b, uint64(w.off))
+	b = binary.LittleEndian.AppendUint32(b, uint32(w.n))
+	b = binary.LittleEndian.AppendUint32(b, uint32(len(w.data)))
+	b = append(b, w.data...)
+	binary.LittleEndian.PutUint32(b, crc32.Checksum(b[4:], castagnoli))
+	return b
+}
+
+// readWrite reads the next entry. Its data lies in buf, which has room for the largest entry.
+func readWrite(r io.Reader, buf []byte) (write, error) {
+	if _, err := io.ReadFull(r, buf[:headerBytes]); err != nil {
+		return write{}, fmt.Errorf("%w: %w", errDamaged, err)
+	}
+	n, stored := binary.LittleEndian.Uint32(buf[28:]), binary.LittleEndian.Uint32(buf[32:])
+	if n > dataBytesMax || stored != 0 && stored != n {
+		return write{}, fmt.Errorf("%w: a write of %d bytes has %d", errDamaged, n, stored)
+	}
+	buf = buf[:headerBytes+stored]
+	if _, err := io.ReadFull(r, buf[headerBytes:]); err != nil {
+		return write{}, fmt.Errorf("%w: %w", errDamaged, err)
+	}
+	if got, want := crc32.Checksum(buf[4:], castagnoli), binary.LittleEndian.Uint32(buf); got != want {
+		return write{}, fmt.Errorf("%w: checksum %08x, want %08x", errDamaged, got, want)
+	}
+	return write{ident.VolumeID{UUID: ident.UUID(buf[4:20])}, int64(binary.LittleEndian.Uint64(buf[20:])), int64(n), buf[headerBytes:]}, nil
+}
+
+// patch is a patch that is being fetched. One call at a time.
+type patch struct {
+	file    *os.File
+	size    int64 // of the file
+	covered int64 // bytes of volumes
+}
+
+// add appends a write, if the disk then still has room to carry out all of them: until they are committed the group keeps both
+// the old and the new content.
+func (p *patch) add(w write) error {
+	var fs unix.Statfs_t
+	if err := unix.Fstatfs(int(p.file.Fd()), &fs); err != nil {
+		return fmt.Errorf("room for %s: %w", p.file.Name(), err)
+	}
+	p.covered += w.n
+	if free := int64(fs.Bavail) * int64(fs.Bsize); free < p.covered+roomLeft {
+		return api.Advise(fmt.Errorf("%w: the gateway's disk has no room for the revert: %d MiB differ so far, and %d MiB are left", api.ErrConflict, p.covered>>20, free>>20),
+			"make room for twice what differs; --dry-run says how much that is")
+	}
+	n, err := p.file.Write(w.encode())
+	p.size += int64(n)
+	return err
+}
+
+// readPatch calls do with each write of a patch of size bytes, and with how many of these are read.
+func readPatch(path string, size int64, do func(w write, read int64) error) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	r, buf := bufio.NewReaderSize(f, dataBytesMax), make([]byte, headerBytes+dataBytesMax)
+	for at := int64(0); at < size; {
+		w, err := readWrite(r, buf)
+		if err != nil {
+			return fmt.Errorf("%s at %d: %w", path, at, err)
+		}
+		at += int64(headerBytes + len(w.data))
+		if err := do(w, at); err != nil {
+			return err
+		}
+	}
+	return nil
+}

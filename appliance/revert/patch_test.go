@@ -1,0 +1,53 @@
+package revert
+
+import (
+	"bytes"
+	"encoding/hex"
+	"errors"
+	"os"
+	"testing"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/ident"
+)
+
+var sample = write{ident.VolumeID{UUID: ident.UUID{15: 7}}, 4096, 2, []byte("ab")}
+
+// TestEntry holds an entry to its specification, and finds each byte that is changed or missing.
+func TestEntry(t *testing.T) {
+	b, buf := sample.encode(), make([]byte, headerBytes+dataBytesMax)
+	if got, want := hex.EncodeToString(b[4:]), "00000000000000000000000000000007"+"0010000000000000"+"02000000"+"02000000"+"6162"; got != want {
+		t.Errorf("entry %s, want %s", got, want)
+	}
+	for i := range b {
+		changed := bytes.Clone(b)
+		changed[i] ^= 2
+		for _, bad := range [][]byte{changed, b[:i]} {
+			if _, err := readWrite(bytes.NewReader(bad), buf); !errors.Is(err, errDamaged) {
+				t.Errorf("%x: %v", bad, err)
+			}
+		}
+	}
+}
+
+func TestPatchLeavesRoom(t *testing.T) {
+	f, err := os.CreateTemp(t.TempDir(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if err := (&patch{file: f, covered: 1 << 60}).add(sample); !errors.Is(err, api.ErrConflict) {
+		t.Errorf("more than the disk has room for: %v", err)
+	}
+}
+
+func FuzzReadWrite(f *testing.F) {
+	f.Add(sample.encode())
+	f.Add(write{n: 4096}.encode())
+	buf := make([]byte, headerBytes+dataBytesMax)
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if w, err := readWrite(bytes.NewReader(b), buf); err == nil && !bytes.HasPrefix(b, w.encode()) {
+			t.Errorf("%x was read as %+v", b, w)
+		}
+	})
+}

@@ -1,0 +1,144 @@
+package revert
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/replicate"
+)
+
+// recently is how long a host that has left may be one that has only lost its connection.
+const recently = 10 * time.Minute
+
+// Provider is where the content of points comes from.
+type Provider interface {
+	replicate.Content
+	replicate.Changes
+}
+
+// Request is one revert.
+type Request struct {
+	To       replicate.Kept // the caller keeps it from being deleted meanwhile
+	Volume   string         // "": all of To
+	Yes      bool           // as in api.RevertRequest
+	Provider Provider
+	Report   func(api.Progress)
+
+	// KeepPresent commits the group's present state as a named point, and returns when the provider can read that.
+	KeepPresent func(ctx context.Context) (name string, p replicate.Kept, err error)
+}
+
+// item is one volume of a revert. Volumes are matched by name.
+type item struct {
+	was    replicate.VolumeState
+	volume *intercept.Volume // nil: it was deleted
+}
+
+// plan finds the volumes of a request, and describes them in the same order. Those of an unfinished revert are among them.
+func (r *Reverter) plan(q Request) (items []item, out api.Revert, err error) {
+	var names, there []string
+	for _, was := range q.To.Volumes {
+		there = append(there, was.Name)
+	}
+	if names = slices.Clone(there); q.Volume != "" {
+		names = []string{q.Volume}
+	}
+	for _, v := range r.opt.Group.Volumes() {
+		switch {
+		case slices.Contains(names, v.Name()):
+		case r.halfWritten(v):
+			names = append(names, v.Name())
+		default:
+			out.Others = append(out.Others, v.Name())
+		}
+	}
+	for _, name := range names {
+		i := slices.Index(there, name)
+		if i < 0 {
+			return nil, out, api.Advise(fmt.Errorf("%w: volume %q in point %d", api.ErrNotFound, name, q.To.Point.End), "it has: %s", strings.Join(there, ", "))
+		}
+		it := item{was: q.To.Volumes[i]}
+		it.volume, _ = r.opt.Group.Volume(name) // its only error is that there is none
+		if err := it.possible(); err != nil {
+			return nil, out, err
+		}
+		items, out.Volumes = append(items, it), append(out.Volumes, api.RevertVolume{Name: name, Deleted: it.volume == nil})
+	}
+	return items, out, nil
+}
+
+func (r *Reverter) halfWritten(v *intercept.Volume) bool {
+	rec := r.latest()
+	return rec.Span.Open() && slices.Contains(rec.Volumes, v.ID())
+}
+
+func (it item) possible() error {
+	switch v := it.volume; {
+	case it.was.Partial:
+		return api.Advise(fmt.Errorf("%w: the first sync of volume %s was not complete at that point", api.ErrConflict, it.was.Name), "choose a later one")
+	case v != nil && (v.Size() < it.was.Size || v.BlockSize() != it.was.BlockSize):
+		return api.Advise(fmt.Errorf("%w: %s was another volume at that point, of %d bytes in blocks of %d, and does not fit into this one",
+			api.ErrConflict, it.was.Name, it.was.Size, it.was.BlockSize), "delete this one first, or use the point as a clone: weir snapshot serve")
+	}
+	return nil
+}
+
+// at returns the item's volume at a later point; false unless it is the same volume at both.
+func (it item) at(p replicate.Kept) (replicate.VolumeState, bool) {
+	i := slices.IndexFunc(p.Volumes, func(v replicate.VolumeState) bool { return v.Volume == it.was.Volume })
+	if i < 0 || it.volume == nil || it.volume.ID() != it.was.Volume {
+		return replicate.VolumeState{}, false
+	}
+	return p.Volumes[i], true
+}
+
+// DryRun says what Run would do if nothing was written behind the point newest.
+func (r *Reverter) DryRun(ctx context.Context, q Request, newest replicate.Kept) (api.Revert, error) {
+	items, out, err := r.plan(q)
+	out.DryRun = true
+	for i, it := range items {
+		now, same := it.at(newest)
+		if !same {
+			out.Volumes[i].Bytes = it.was.Size
+			continue
+		}
+		ranges, err := replicate.Changed(ctx, q.Provider, q.To.Point, newest.Point, now.Volume, now.Size)
+		if err != nil {
+			return out, err
+		}
+		for _, x := range ranges {
+			out.Volumes[i].Bytes += x.Len
+		}
+	}
+	return out, err
+}
+
+// nobodyWaits refuses a revert that would hold up the flushes of hosts of other volumes.
+func (r *Reverter) nobodyWaits(others []string) error {
+	if !r.opt.Group.SyncStatus().On {
+		return nil
+	}
+	for _, p := range r.opt.Access.Places() {
+		if !p.ReadOnly() && slices.Contains(others, p.Name) {
+			return api.Advise(fmt.Errorf("%w: the group is in mode sync, so %s at volume %s would wait until the revert is committed", api.ErrConflict, p.Client, p.Name),
+				"accept that with --yes, or switch to weir group mode async meanwhile")
+		}
+	}
+	return nil
+}
+
+// departures names the hosts that may come back by themselves, and write what they have cached over the reverted volume.
+func (r *Reverter) departures(items []item) (warnings []string) {
+	for _, it := range items {
+		if d := r.opt.Access.LastWriter(it.volume.ID().UUID); time.Since(d.At) < recently {
+			warnings = append(warnings, fmt.Sprintf("%s left %s %s ago: if it still has the volume mounted, restart it before it connects again",
+				d.Client, it.was.Name, time.Since(d.At).Round(time.Second)))
+		}
+	}
+	return warnings
+}

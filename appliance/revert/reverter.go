@@ -1,0 +1,207 @@
+package revert
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/access"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target"
+)
+
+// The steps of a revert, as its progress names them.
+const (
+	StepKeep   = "keeping the present state"
+	StepFetch  = "fetching what differs"
+	StepWrite  = "writing"
+	StepCommit = "committing the revert"
+)
+
+// beingReverted is what hosts are told that want to attach meanwhile.
+const beingReverted = "is being reverted to a recovery point"
+
+// Options say whose volumes a Reverter reverts.
+type Options struct {
+	Dir    string // the group's folder
+	Group  *intercept.Group
+	Access *access.Table
+	Event  func(level, kind, text string)
+}
+
+// Reverter reverts volumes of one group, one revert at a time. Safe for concurrent use.
+type Reverter struct {
+	opt     Options
+	life    context.Context // ends with Close
+	end     context.CancelFunc
+	working sync.WaitGroup
+
+	mu struct {
+		sync.Mutex
+		running bool
+		record  record
+		stopped error // why the record's span is still open
+	}
+}
+
+// Open returns the group's Reverter, which finishes in the background what an earlier process left. It is called before hosts attach
+// and before anything is shipped.
+func Open(opt Options) (*Reverter, error) {
+	rec, err := loadRecord(opt.Dir)
+	if err != nil {
+		return nil, api.Advise(err, "remove the file; if a revert was under way, give it again before hosts attach")
+	}
+	r := &Reverter{opt: opt}
+	r.life, r.end = context.WithCancel(context.Background())
+	r.note(rec)
+	if !rec.Span.Open() {
+		rec.sweep(opt.Dir)
+		return r, nil
+	}
+	for _, v := range rec.Volumes {
+		opt.Access.Reserve(r.life, v.UUID, beingReverted)
+	}
+	opt.Event("warning", "revert.resumed", fmt.Sprintf("the revert to point %d was cut off, and is finished before hosts can attach its volumes", rec.To))
+	r.mu.running = true
+	r.working.Add(1)
+	go func() {
+		defer r.release()
+		_ = r.finish(rec, func(api.Progress) {}) // an event and Health tell
+	}()
+	return r, nil
+}
+
+// Close ends a revert that runs, and waits for that. One that has come to write is finished after the next Open.
+func (r *Reverter) Close() error {
+	r.mu.Lock()
+	r.end()
+	r.mu.Unlock()
+	r.working.Wait()
+	return nil
+}
+
+// Busy reports whether a revert runs or is unfinished.
+func (r *Reverter) Busy() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mu.running || r.mu.record.Span.Open()
+}
+
+// Health is degraded while a revert has stopped half way.
+func (r *Reverter) Health() api.Health {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.stopped == nil {
+		return api.Health{State: api.HealthOK}
+	}
+	return api.Health{State: api.HealthDegraded, Reason: r.mu.stopped.Error(), Action: api.ProblemOf(r.mu.stopped).Action}
+}
+
+// claim makes the caller the only one who reverts, until release.
+func (r *Reverter) claim() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case r.life.Err() != nil:
+		return fmt.Errorf("%w: weir is stopping", api.ErrUnavailable)
+	case r.mu.running:
+		return api.Advise(fmt.Errorf("%w: another revert is running", api.ErrConflict), "wait for its end; weir events tells it")
+	}
+	r.mu.running = true
+	r.working.Add(1)
+	return nil
+}
+
+func (r *Reverter) release() {
+	defer r.working.Done()
+	r.latest().sweep(r.opt.Dir)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.running = false
+}
+
+func (r *Reverter) latest() record {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mu.record
+}
+
+// note makes rec the latest record, and its span the group's.
+func (r *Reverter) note(rec record) {
+	r.opt.Group.SetSpan(rec.Span)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.record, r.mu.stopped = rec, nil
+}
+
+// finish carries out a record whose span is open, and lets hosts in. Only Close interrupts it: the volumes are of no use until it is through.
+func (r *Reverter) finish(rec record, report func(api.Progress)) error {
+	r.note(rec) // whatever store says: one that fails may have stored it
+	err := rec.store(r.opt.Dir)
+	if err == nil {
+		err = r.apply(rec, report)
+	}
+	if err == nil {
+		rec.Span, err = r.opt.Group.SealSpan(r.life)
+	}
+	if err == nil {
+		err = rec.store(r.opt.Dir)
+	}
+	if err != nil {
+		return r.stop(rec, err)
+	}
+	r.note(rec)
+	for _, v := range rec.Volumes {
+		r.opt.Access.Unreserve(v.UUID)
+	}
+	r.opt.Event("warning", "revert.done", fmt.Sprintf("reverted to point %d; the state from before is kept as %s", rec.To, rec.Before))
+	return nil
+}
+
+// stop tells why a revert is unfinished.
+func (r *Reverter) stop(rec record, err error) error {
+	if r.life.Err() != nil {
+		return fmt.Errorf("%w: weir is stopping, and finishes the revert at its next start", api.ErrUnavailable)
+	}
+	err = api.Advise(fmt.Errorf("a revert has stopped half way, so its volumes are closed and the group makes no points: %w", err),
+		"remove the cause, then: weir volume revert VOLUME@%d; or back to before it: weir volume revert VOLUME@%s", rec.To, rec.Before)
+	r.opt.Event("error", "revert.stopped", err.Error())
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.stopped = err
+	return err
+}
+
+// apply writes the record's patch to those of its volumes that are still there. Not durable: SealSpan is.
+func (r *Reverter) apply(rec record, report func(api.Progress)) error {
+	places := map[ident.VolumeID]target.Place{}
+	for _, v := range r.opt.Group.Volumes() {
+		places[v.ID()] = v.Place(func() bool { return r.life.Err() != nil })
+	}
+	report(api.Progress{What: StepWrite, Total: rec.PatchBytes, Unit: "bytes"})
+	return readPatch(filepath.Join(r.opt.Dir, rec.Patch), rec.PatchBytes, func(w write, read int64) error {
+		if places[w.volume] == nil {
+			return nil
+		}
+		err := w.to(places[w.volume])
+		for errors.Is(err, target.ErrNoSpace) && r.opt.Group.Pending().NoSpace == "" && r.life.Err() == nil {
+			err = w.to(places[w.volume]) // the disk has room: the log is emptied more slowly than a host would wait for
+		}
+		report(api.Progress{What: StepWrite, Done: read, Total: rec.PatchBytes, Unit: "bytes"})
+		return errors.Join(err, r.life.Err())
+	})
+}
+
+// to logs w without waiting for stable storage.
+func (w write) to(p target.Place) error {
+	p.Take()
+	defer p.Leave()
+	if len(w.data) == 0 {
+		return p.WriteZeroes(w.off, w.n, 0)
+	}
+	return p.WriteAt(w.data, w.off, false)
+}

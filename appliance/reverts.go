@@ -1,0 +1,193 @@
+package appliance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/revert"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// errReverting refuses what would make a point of volumes that are being reverted.
+var errReverting = api.Advise(fmt.Errorf("%w: a revert is under way", api.ErrConflict), "try again when it has ended; weir status says if it has stopped")
+
+// Revert implements admin.Reverter.
+func (s *System) Revert(ctx context.Context, group string, in api.RevertRequest, report func(api.Progress)) (api.Revert, error) {
+	m, err := s.migrationUp(ctx, group)
+	if err == nil {
+		err = m.following()
+	}
+	if err != nil {
+		return api.Revert{}, err
+	}
+	x := reverting{m.g, report}
+	to, err := x.choose(ctx, in)
+	if err != nil {
+		return api.Revert{}, err
+	}
+	kept, release, err := x.pin(ctx, to)
+	if err != nil {
+		return api.Revert{}, err
+	}
+	defer release()
+	do := x.run
+	if in.DryRun {
+		do = x.dryRun
+	}
+	out, err := do(ctx, revert.Request{To: kept, Volume: in.Volume, Yes: in.Yes, Provider: m.g.remote, Report: report, KeepPresent: x.keepPresent})
+	out.To = describeSnapshot(groupName, to, false)
+	return out, err
+}
+
+// reverting is what one revert asks of the gateway and its cluster.
+type reverting struct {
+	g      *gateway
+	report func(api.Progress)
+}
+
+func (x reverting) find(ctx context.Context, point string) (*rpc.PointInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
+	defer cancel()
+	id := x.g.group.ID()
+	return findPoint(ctx, x.g.system.cluster.calls, id.UUID[:], point)
+}
+
+// choose finds the point that is meant: a name wins over a time.
+func (x reverting) choose(ctx context.Context, in api.RevertRequest) (*rpc.PointInfo, error) {
+	if in.Point == "" {
+		return x.newestBy(ctx, in.Time)
+	}
+	p, err := x.find(ctx, in.Point)
+	switch {
+	case !errors.Is(err, api.ErrNotFound):
+		return p, err
+	case in.Time.IsZero():
+		return nil, api.Advise(err, "give a name or an end from weir snapshot list, or a time: %s", revert.TimeForms)
+	}
+	return x.newestBy(ctx, in.Time)
+}
+
+// newestBy returns the newest point that is not after t.
+func (x reverting) newestBy(ctx context.Context, t time.Time) (*rpc.PointInfo, error) {
+	text := func(u time.Time) string { return u.In(t.Location()).Format("2006-01-02 15:04:05 -0700") }
+	if now := x.g.system.clock.Now(); t.Truncate(time.Second).After(now) {
+		return nil, api.Advise(fmt.Errorf("%w: %s lies ahead: it is %s", api.ErrInvalid, text(t), text(now)), `for another day say so: "yesterday 14:00"`)
+	}
+	var oldest *rpc.PointInfo
+	for more := true; more; {
+		page, err := pointsBefore(ctx, x.g.system.cluster.calls, x.g.group.ID(), oldest.GetNumber(), pointsMax, false)
+		if err != nil {
+			return nil, clusterError(err)
+		}
+		for _, oldest = range page.points {
+			if !time.Unix(0, oldest.GetTime()).After(t) {
+				return oldest, nil
+			}
+		}
+		more = page.more && len(page.points) > 0
+	}
+	if oldest == nil {
+		return nil, fmt.Errorf("%w: the group has no point yet", api.ErrNotFound)
+	}
+	return nil, api.Advise(fmt.Errorf("%w: no point is as old as %s: the oldest is of %s", api.ErrNotFound, text(t), text(time.Unix(0, oldest.GetTime()))),
+		"choose one from weir snapshot list; weir snapshot retention keeps more from now on")
+}
+
+// pin keeps a point until release is called, and returns when the provider can read it.
+func (x reverting) pin(ctx context.Context, p *rpc.PointInfo) (kept replicate.Kept, release func(), err error) {
+	if release, err = x.g.system.keep(ctx, "a revert", p.GetPoint()); err != nil {
+		return kept, nil, err
+	}
+	if kept, err = x.readable(ctx, p); err != nil {
+		release()
+	}
+	return kept, release, err
+}
+
+// readable waits until a replica has taken in a point, which it does some time after the commit.
+func (x reverting) readable(ctx context.Context, p *rpc.PointInfo) (replicate.Kept, error) {
+	kept, err := replicate.KeptOf(p)
+	if err != nil || len(kept.Volumes) == 0 {
+		return kept, err
+	}
+	for {
+		if _, err := x.g.remote.Leaves(ctx, kept.Point, kept.Volumes[0].Volume, 0, 1); !errors.Is(err, rpc.ErrNotIngested) {
+			return kept, clusterError(err)
+		}
+		x.report(api.Progress{What: fmt.Sprintf("the provider takes in point %d", kept.Point.End)})
+		select {
+		case <-ctx.Done():
+			return kept, waitError(ctx, "the provider has not taken in what was committed")
+		case <-time.After(firstReadRetry):
+		}
+	}
+}
+
+// keepPresent is revert.Request.KeepPresent. The reverter is busy by now, so a cutover that has not begun yet is refused.
+func (x reverting) keepPresent(ctx context.Context) (name string, kept replicate.Kept, err error) {
+	if x.g.migration.busy() {
+		return "", kept, fmt.Errorf("%w: a cutover is running", api.ErrConflict)
+	}
+	for at := x.g.system.clock.Now().UTC(); err == nil; at = at.Add(time.Second) { // until a name is free
+		name = at.Format("before-revert-20060102-150405")
+		_, err = x.find(ctx, name)
+	}
+	if _, err := x.g.system.CreateSnapshot(ctx, groupName, name); err != nil {
+		return "", kept, fmt.Errorf("nothing was reverted: keeping the present state: %w", err)
+	}
+	p, err := x.find(ctx, name)
+	if err == nil {
+		kept, err = x.readable(ctx, p)
+	}
+	return name, kept, err
+}
+
+func (x reverting) dryRun(ctx context.Context, q revert.Request) (api.Revert, error) {
+	page, err := pointsBefore(ctx, x.g.system.cluster.calls, x.g.group.ID(), 0, 1, false)
+	if err != nil || len(page.points) == 0 {
+		return api.Revert{}, clusterError(err)
+	}
+	newest, release, err := x.pin(ctx, page.points[0])
+	if err != nil {
+		return api.Revert{}, err
+	}
+	defer release()
+	return x.g.reverter.DryRun(ctx, q, newest)
+}
+
+// run reverts, and waits for the standby side. The volumes are reverted whatever becomes of that.
+func (x reverting) run(ctx context.Context, q revert.Request) (api.Revert, error) {
+	out, end, err := x.g.reverter.Run(ctx, q)
+	if err != nil {
+		return out, err
+	}
+	x.report(api.Progress{What: revert.StepCommit})
+	if out.Disks, err = x.followed(ctx, end, out.Volumes); err != nil {
+		return out, fmt.Errorf("the revert is done, with the state from before kept as %s, but the standby side has not followed: %w", out.Before, err)
+	}
+	return out, nil
+}
+
+func (x reverting) followed(ctx context.Context, end ident.Seq, volumes []api.RevertVolume) (all []api.Disk, err error) {
+	point, err := x.g.committed(ctx, end, x.report)
+	if err != nil {
+		return nil, err
+	}
+	for _, told := range volumes {
+		v, err := x.g.volume(told.Name)
+		if err != nil {
+			return nil, err
+		}
+		disks, err := x.g.followed(ctx, point, v.ID(), x.report)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, disks...)
+	}
+	return all, nil
+}

@@ -1,0 +1,179 @@
+package replicate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
+)
+
+const (
+	rewindReads = 16   // pieces that are asked for at once: most are a few blocks
+	leavesAhead = 2048 // asked for at least, since changes lie near each other
+)
+
+// Kept is a point that the provider keeps, with its volumes.
+type Kept struct {
+	Point   ident.Point
+	Volumes []VolumeState
+}
+
+// KeptOf reads what the provider tells of a point.
+func KeptOf(m *rpc.PointInfo) (k Kept, err error) {
+	if k.Point, err = rpc.ToPoint(m.GetPoint()); err == nil {
+		k.Volumes, err = toVolumes(m.GetVolumes())
+	}
+	return k, err
+}
+
+// Changed returns all ranges in which a volume of size bytes differs between the point since and the later one, p.
+func Changed(ctx context.Context, c Changes, since, p ident.Point, v ident.VolumeID, size int64) ([]Range, error) {
+	var all []Range
+	for off := int64(0); off < size; {
+		ranges, end, err := c.Changes(ctx, since, p, v, off)
+		if err != nil {
+			return nil, err
+		}
+		if end <= off {
+			return nil, fmt.Errorf("%w: changes of volume %s from %d on end at %d", rpc.ErrBadRequest, v, off, end)
+		}
+		all, off = append(all, ranges...), end
+	}
+	return all, nil
+}
+
+// Rewind finds the writes that make a volume what a volume was at a point. Nobody may write to it meanwhile. One call at a time.
+type Rewind struct {
+	Content Content
+	Volume  *intercept.Volume
+	Point   ident.Point
+	Was     VolumeState // at Point; not larger than Volume, of which the rest becomes zeroes
+
+	// Write is given each write, one at a time and in any order: n bytes at off, at most 1 MiB; zeroes when data is nil.
+	Write  func(off, n int64, data []byte) error
+	Report func(done, total int64) // bytes
+
+	writing sync.Mutex
+	first   int64       // block of leaves[0]
+	leaves  []leaf.Leaf // of Point, as last asked for
+}
+
+// Within looks at ranges of whole blocks only; now is the volume's state hash. ErrStateMismatch when the writes do not lead to the
+// point's: more differs.
+func (r *Rewind) Within(ctx context.Context, ranges []Range, now leaf.State) error {
+	err := r.compare(ctx, ranges, func(block uint64, have, want leaf.Leaf) { now = now.Replace(r.Was.Volume, block, have, want) })
+	return cmp.Or(err, r.reaches(now))
+}
+
+// All looks at the whole volume, of which nothing need be known.
+func (r *Rewind) All(ctx context.Context) error {
+	var sum leaf.State
+	err := r.compare(ctx, []Range{{0, r.Volume.Size()}}, func(block uint64, _, want leaf.Leaf) { sum = sum.Replace(r.Was.Volume, block, 0, want) })
+	return cmp.Or(err, r.reaches(sum))
+}
+
+func (r *Rewind) reaches(s leaf.State) error {
+	if s != r.Was.State {
+		return fmt.Errorf("%w: volume %s would have state %s, point %s has %s", ErrStateMismatch, r.Was.Name, s, r.Point, r.Was.State)
+	}
+	return nil
+}
+
+// compare fetches what differs in the ranges, and tells seen of each of their blocks.
+func (r *Rewind) compare(ctx context.Context, ranges []Range, seen func(block uint64, have, want leaf.Leaf)) error {
+	var done, total int64
+	for _, x := range ranges {
+		total += x.Len
+	}
+	reads, ctx := errgroup.WithContext(ctx)
+	reads.SetLimit(rewindReads)
+	buf := make([]byte, readBytesMax)
+	for _, x := range ranges {
+		for off, end := x.Off, x.Off+x.Len; off < end; off += readBytesMax {
+			part, first := buf[:min(readBytesMax, end-off)], off/leaf.BlockSize
+			want, err := r.wanted(ctx, first, blocksOf(int64(len(part))), blocksOf(end))
+			if err != nil {
+				return cmp.Or(reads.Wait(), err)
+			}
+			have, err := r.held(part, off, want)
+			if err != nil {
+				return cmp.Or(reads.Wait(), err)
+			}
+			for i := range want {
+				seen(uint64(first)+uint64(i), have[i], want[i])
+			}
+			for at, run := range pieces(want, have) {
+				reads.Go(func() error { return r.fetch(ctx, off+int64(at)*leaf.BlockSize, run) })
+			}
+			done += int64(len(part))
+			r.Report(done, total)
+		}
+	}
+	return reads.Wait()
+}
+
+// wanted returns n leaves of the point from block first on. Those up to block end will be wanted next.
+func (r *Rewind) wanted(ctx context.Context, first, n, end int64) ([]leaf.Leaf, error) {
+	if first < r.first || first+n > r.first+int64(len(r.leaves)) {
+		leaves := make([]leaf.Leaf, min(max(end-first, leavesAhead), leavesAtOnce))
+		if there := min(int64(len(leaves)), blocksOf(r.Was.Size)-first); there > 0 {
+			got, err := r.Content.Leaves(ctx, r.Point, r.Was.Volume, uint64(first), int(there))
+			if err != nil {
+				return nil, err
+			}
+			copy(leaves, got)
+		}
+		r.first, r.leaves = first, leaves
+	}
+	return r.leaves[first-r.first:][:n], ctx.Err()
+}
+
+// held returns the leaves of the volume at off, read through buf. What is damaged differs from want, and so is written anew.
+func (r *Rewind) held(buf []byte, off int64, want []leaf.Leaf) ([]leaf.Leaf, error) {
+	have := make([]leaf.Leaf, len(want))
+	if end := off + int64(len(buf)); r.Volume.DataFrom(off, end) == end {
+		return have, nil
+	}
+	err := r.Volume.Inspect(buf, off)
+	damaged := errors.As(err, new(*target.MediumError))
+	if err != nil && !damaged {
+		return nil, err
+	}
+	for i := range have {
+		if have[i] = leaf.Of(blockOf(buf, i)); damaged {
+			have[i] = ^want[i]
+		}
+	}
+	return have, nil
+}
+
+// fetch passes on one run of blocks of the point, which must have the leaves given.
+func (r *Rewind) fetch(ctx context.Context, off int64, want []leaf.Leaf) error {
+	n := min(int64(len(want))*leaf.BlockSize, r.Volume.Size()-off)
+	var data []byte
+	if want[0] != 0 {
+		got, err := r.Content.ReadPoint(ctx, r.Point, r.Was.Volume, off, int(min(n, r.Was.Size-off)))
+		if err != nil {
+			return err
+		}
+		data = slices.Concat(got, leaf.ZeroPage[:int(n)-len(got)]) // the volume may have grown within its last block
+		for i, l := range want {
+			if have := leaf.Of(blockOf(data, i)); have != l {
+				return fmt.Errorf("%w: block at %d came with leaf %x, the point has %x", rpc.ErrDamaged, off+int64(i)*leaf.BlockSize, have, l)
+			}
+		}
+	}
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	return r.Write(off, n, data)
+}
