@@ -91,6 +91,9 @@ func ToStatus(err error) error {
 		if errors.As(err, &nl) {
 			info.Metadata = map[string]string{LeaderKey: nl.Address}
 		}
+		if d := (*denial)(nil); r.err == ErrBadRequest && errors.As(err, &d) {
+			info.Metadata = map[string]string{denialKey: d.name}
+		}
 		if st, derr := status.New(r.code, err.Error()).WithDetails(info); derr == nil {
 			return st.Err()
 		}
@@ -120,6 +123,9 @@ func FromStatus(err error) error {
 			}
 			if r.err == ErrNotLeader {
 				return &NotLeader{Address: info.GetMetadata()[LeaderKey]}
+			}
+			if d, ok := denials[info.GetMetadata()[denialKey]]; ok {
+				return &remoteError{text: st.Message(), sentinel: d}
 			}
 			return &remoteError{text: st.Message(), sentinel: r.err}
 		}
