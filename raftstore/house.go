@@ -29,6 +29,8 @@ const (
 
 // house is what the leader knows of the nodes for its housekeeping. Safe for concurrent use.
 type house struct {
+	locking sync.Mutex // held while a lock is set, so that two do not count on the same room
+
 	mu      sync.Mutex
 	reports map[string]nodeReport // by server ID; of a node that does not answer, its last one
 
@@ -42,9 +44,30 @@ type nodeReport struct {
 	level    uint32
 	format   uint32
 	objects  objectReport
+
+	held                            map[ident.GroupID]uint64
+	diskBytes, freeBytes, packBytes uint64
+	keepLastSet                     bool
 }
 
 func newHouse() *house { return &house{reports: make(map[string]nodeReport)} }
+
+// lastReport returns what a node has reported last; the zero value if it never has.
+func (h *house) lastReport(id string) nodeReport {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.reports[id]
+}
+
+// held returns the bytes that a group holds where it holds most; 0: not known.
+func (h *house) held(group ident.GroupID) (most uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, r := range h.reports {
+		most = max(most, r.held[group])
+	}
+	return most
+}
 
 // pinned reports whether a disk shows a point, as far as is known.
 func (h *house) pinned(group ident.GroupID, number uint64) bool {
@@ -130,6 +153,7 @@ func (h *house) keep(reports map[string]nodeReport, members []meta.Node) {
 // keepHouse runs while this node leads.
 func (n *Node) keepHouse(ctx context.Context) {
 	defer n.keepBucket(ctx)()
+	locks, turns := &lockClock{}, thinning{}
 	for sleep(ctx, houseInterval) {
 		n.collect(ctx)
 		if err := n.settleVotes(); err != nil {
@@ -138,10 +162,16 @@ func (n *Node) keepHouse(ctx context.Context) {
 		if err := n.cleanUp(); err != nil {
 			n.log.Info("housekeeping", "err", err)
 		}
-		if err := n.trim(ctx); err != nil {
+		if err := n.upgrade(); err != nil {
+			n.log.Debug("housekeeping", "err", err)
+		}
+		if err := n.trim(ctx, turns); err != nil {
 			n.log.Info("housekeeping", "err", err)
 		}
-		cmds := n.moves()
+		cmds := view(n.fsm, func(s *meta.State) []meta.Command {
+			return append(locks.tick(s, time.Now(), n.house.held), n.house.adoptions(s)...)
+		})
+		cmds = append(cmds, n.moves()...)
 		cmds = append(cmds, n.markObjects()...)
 		if drop := n.house.takeStrays(); len(drop.Packs) > 0 {
 			cmds = append(cmds, drop)
@@ -159,9 +189,9 @@ func (n *Node) keepHouse(ctx context.Context) {
 }
 
 // trim deletes and releases what can be, as far as it comes in one round.
-func (n *Node) trim(ctx context.Context) error {
+func (n *Node) trim(ctx context.Context, turns thinning) error {
 	for range trimsPerRound {
-		cmd, more := n.tidy()
+		cmd, more := n.tidy(turns)
 		if len(cmd.Groups) == 0 || ctx.Err() != nil {
 			return nil
 		}
@@ -246,6 +276,8 @@ func readReport(r *peer.ReportReply) nodeReport {
 	out := nodeReport{
 		verified: make(map[ident.GroupID]uint64), pinned: make(map[ident.GroupID][]uint64),
 		level: r.GetLevel(), format: max(r.GetWireFormat(), 1), objects: readObjects(r),
+		held: mostHeld([]*peer.ReportReply{r}), diskBytes: r.GetDiskBytes(), freeBytes: r.GetFreeBytes(), packBytes: r.GetPackBytes(),
+		keepLastSet: r.GetKeepLastSet(),
 	}
 	for _, g := range r.GetGroups() {
 		u, err := rpc.ToUUID(g.GetGroup())
@@ -264,7 +296,7 @@ func readReport(r *peer.ReportReply) nodeReport {
 }
 
 // tidy decides what can be deleted and released; more says that not all of that fitted the entry.
-func (n *Node) tidy() (cmd *meta.Trim, more bool) {
+func (n *Node) tidy(turns thinning) (cmd *meta.Trim, more bool) {
 	cmd = &meta.Trim{}
 	budget := deletesPerEntry
 	n.fsm.read(func(s *meta.State) {
@@ -274,7 +306,7 @@ func (n *Node) tidy() (cmd *meta.Trim, more bool) {
 			if r := n.house.releasable(g, nodes); r > g.Released {
 				t.Release = r
 			}
-			t.Delete = s.Excess(g.ID, budget, func(number uint64) bool { return n.house.pinned(g.ID, number) })
+			t.Delete = turns.excess(s, g, budget, func(number uint64) bool { return n.house.pinned(g.ID, number) })
 			budget -= len(t.Delete)
 			if t.Release > 0 || len(t.Delete) > 0 {
 				cmd.Groups = append(cmd.Groups, t)

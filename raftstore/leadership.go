@@ -131,7 +131,13 @@ func (n *Node) takeOffice() error {
 			return fmt.Errorf("founding the cluster: %w", err)
 		}
 	}
-	return n.admit(meta.Node{Name: n.opt.Name, ID: n.ID(), Address: n.address})
+	if err := n.admit(meta.Node{Name: n.opt.Name, ID: n.ID(), Address: n.address}); err != nil {
+		return err
+	}
+	if len(view(n.fsm, (*meta.State).Nodes)) > 1 {
+		return nil // the others have to report first
+	}
+	return n.upgrade()
 }
 
 // requireLeader returns nil on the leader, once it may answer, and NotLeader elsewhere.
@@ -177,7 +183,7 @@ func (n *Node) notLeader() error {
 // effect; commands may be proposed again.
 func (n *Node) propose(cmd meta.Command) (meta.Result, error) {
 	f := n.raft.Apply(meta.Encode(cmd), proposeTimeout)
-	if _, commit := cmd.(*meta.Commit); commit {
+	if k := cmd.Kind(); k == meta.KindCommit || k == meta.KindShiftedCommit {
 		if err := n.opt.fault(stepProposed); err != nil {
 			return meta.Result{}, err
 		}

@@ -12,7 +12,7 @@ import (
 // Defaults of Options.
 const (
 	DefaultReplicationFactor = 3
-	DefaultKeepLast          = 24
+	DefaultKeepLast          = 24 // until all members know DefaultRule
 )
 
 // Options configure a Node. Name, DataDir, TLS and one of Listener and Listen are required.
@@ -38,7 +38,7 @@ type Options struct {
 	Join      []string // HOST:PORT of members: to join, if the folder holds no membership yet, else to find when all have moved
 
 	ReplicationFactor int   // of a cluster founded here; default 3
-	KeepLast          int   // unnamed points that new groups of a cluster founded here keep; default 24; -1: all
+	KeepLast          int   // unnamed points that new groups of a cluster founded here keep; default: by DefaultRule; -1: all
 	PackBytesMax      int64 // limit of the wire packs kept here; 0: none
 	ReserveBytes      int64 // space of the file system that packs leave free, at most an eighth of it; 0: none, and nothing is kept back
 
@@ -58,6 +58,8 @@ type Options struct {
 
 	copies func(*Node) (copies, error) // opens the node's copy of groups; tests replace it
 	fault  func(step) error            // called at each step of a commit; tests make it fail
+
+	keepLastSet bool // KeepLast was given
 
 	strayAge       time.Duration // default strayAge
 	voterGoneAfter time.Duration // default voterGoneAfter
@@ -107,6 +109,7 @@ func (o *Options) complete() error {
 	if o.ReplicationFactor == 0 {
 		o.ReplicationFactor = DefaultReplicationFactor
 	}
+	o.keepLastSet = o.KeepLast != 0
 	switch {
 	case o.KeepLast == 0:
 		o.KeepLast = DefaultKeepLast

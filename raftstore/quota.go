@@ -77,6 +77,10 @@ func (s *server) SetQuota(ctx context.Context, r *rpc.SetQuotaRequest) (*rpc.Set
 	if err := s.requireLevel(ctx, levelQuotas); err != nil {
 		return nil, err
 	}
+	if days := lockDays(s.fsm, group); days > 0 && r.GetBytes() > 0 {
+		_, err = s.SetLock(ctx, &rpc.SetLockRequest{Group: r.GetGroup(), Days: days, QuotaBytes: r.GetBytes()})
+		return &rpc.SetQuotaReply{}, err
+	}
 	_, err = s.propose(&meta.SetQuota{Group: group, Bytes: r.GetBytes()})
 	return &rpc.SetQuotaReply{}, err
 }

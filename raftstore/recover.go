@@ -110,7 +110,7 @@ func (n *Node) raftThere() (bool, error) {
 func (r *remains) state(ctx context.Context, n *Node) (*meta.State, error) {
 	left := &meta.Remnant{Cluster: n.folder.Cluster, Replicas: uint32(n.opt.ReplicationFactor), KeepLast: uint32(n.opt.KeepLast),
 		Node: meta.Node{Name: n.opt.Name, ID: n.folder.server(), Address: n.recoveredAddress()}, Objects: map[uint32]bool{},
-		Noted: n.notes()}
+		KeepLastSet: n.opt.keepLastSet, Noted: n.notes()}
 	db, err := index.Open(filepath.Join(r.opt.Dir, "index"), index.Options{Logger: n.log})
 	if err != nil {
 		return nil, err

@@ -68,7 +68,7 @@ func (n *Node) report() *peer.ReportReply {
 	held := n.StoreUsage()
 	index, _ := n.fsm.applied()
 	r := &peer.ReportReply{AppliedIndex: index, Packs: uint64(held.WirePacks + held.Packs), PackBytes: uint64(held.WirePackBytes + held.PackBytes),
-		Level: level, WireFormat: formatMax}
+		Level: level, WireFormat: formatMax, KeepLastSet: n.opt.keepLastSet}
 	r.DiskBytes, r.FreeBytes = diskRoom(n.opt.DataDir)
 	for _, id := range n.strayPacks() {
 		r.Strays = append(r.Strays, id[:])
@@ -115,6 +115,7 @@ func (n *Node) Status(ctx context.Context) (*rpc.StatusReply, error) {
 			return nil, err
 		}
 		gs.HeldBytes = held[g.ID]
+		gs.Kept = view(n.fsm, func(s *meta.State) *rpc.Kept { return keptOf(s, g, gs.HeldBytes) })
 		r.Groups = append(r.Groups, gs)
 	}
 	return r, nil

@@ -17,6 +17,7 @@ const acksRounds = 4
 
 // Commit implements rpc.ProviderServer.
 func (s *server) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc.CommitReply, error) {
+	arrived := s.opt.Now().UnixNano()
 	c, err := replicate.DecodeCommit(r.GetCommit())
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
@@ -47,7 +48,8 @@ func (s *server) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc.CommitR
 			return nil, err
 		}
 		began := time.Now()
-		made, err = s.commit(ctx, r.GetTerm(), c, r.GetCommit())
+		shift := view(s.fsm, func(st *meta.State) int64 { return st.ShiftFor(c.Group, c.Time, r.GetClock(), arrived) })
+		made, err = s.commit(ctx, r.GetTerm(), c, r.GetCommit(), shift)
 		if errors.Is(err, rpc.ErrMissing) {
 			made, err = s.settled(r.GetTerm(), c, err)
 		}
@@ -132,7 +134,7 @@ func (s *server) putInline(ctx context.Context, p placement, c *replicate.Commit
 }
 
 // commit gathers the acknowledgements of c's packs and has it agreed on.
-func (s *server) commit(ctx context.Context, term uint64, c *replicate.Commit, data []byte) (meta.Entry, error) {
+func (s *server) commit(ctx context.Context, term uint64, c *replicate.Commit, data []byte, shift int64) (meta.Entry, error) {
 	for round := 1; ; round++ {
 		t, err := try(s.fsm, func(st *meta.State) (*tally, error) { return newTally(st, c.Group, c.Packs) })
 		if err != nil {
@@ -150,10 +152,18 @@ func (s *server) commit(ctx context.Context, term uint64, c *replicate.Commit, d
 		if err := s.opt.fault(stepCounted); err != nil {
 			return meta.Entry{}, err
 		}
-		r, err := s.propose(&meta.Commit{Group: c.Group, Term: term, Data: data, Acks: t.acks, Masks: t.compact()})
+		r, err := s.propose(shifted(meta.Commit{Group: c.Group, Term: term, Data: data, Acks: t.acks, Masks: t.compact()}, shift))
 		if errors.Is(err, meta.ErrOldAcks) && round < acksRounds {
 			continue
 		}
 		return r.Point, err
 	}
+}
+
+// shifted returns the command for a commit whose time is to be corrected by so many nanoseconds.
+func shifted(c meta.Commit, shift int64) meta.Command {
+	if shift == 0 {
+		return &c
+	}
+	return &meta.ShiftedCommit{Commit: c, Shift: shift}
 }

@@ -24,6 +24,9 @@ func (s *server) Mend(ctx context.Context, r *rpc.MendRequest) (*rpc.MendReply, 
 	if err := s.ownGroup(ctx, group); err != nil {
 		return nil, err
 	}
+	if lockDays(s.fsm, group) > 0 { // content is taken by a leaf of 64 bits, for which other content can be made up
+		return nil, fmt.Errorf("%w: the group is locked, and is mended from other nodes only; to trust the gateway, take the lock away meanwhile", rpc.ErrInUse)
+	}
 	if r.GetNode() != s.opt.Name {
 		if forwarded(ctx) {
 			return nil, fmt.Errorf("%w: this is node %s, not %s", rpc.ErrUnknown, s.opt.Name, r.GetNode())

@@ -88,7 +88,7 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 			return nil
 		}
 		if err == nil {
-			_, err = p.put(e, verified)
+			_, err = p.put(st, e, verified)
 		}
 		return err
 	}
@@ -100,7 +100,7 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 			return false
 		}
 		var fits bool
-		fits, failed = p.put(e, verified)
+		fits, failed = p.put(st, e, verified)
 		return fits && failed == nil
 	})
 	slices.Reverse(p.reply.Points[first:])
@@ -108,12 +108,13 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 }
 
 // put adds a point if it fits. The first one always does: a point has at most some thousand volumes.
-func (p *page) put(e meta.Entry, verified uint64) (fits bool, err error) {
+func (p *page) put(st *meta.State, e meta.Entry, verified uint64) (fits bool, err error) {
 	info, err := fromEntry(e)
 	if err != nil {
 		return false, err
 	}
 	info.Verified = e.Number <= verified
+	info.LockedSeconds = uint64(st.LockedFor(e.Point.Group, e.Number).Seconds())
 	if p.ask.GetBrief() {
 		info.Volumes = nil
 	}

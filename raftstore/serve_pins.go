@@ -79,7 +79,12 @@ func (s *server) SetRule(ctx context.Context, r *rpc.SetRuleRequest) (*rpc.SetRu
 	if err := s.requireLeader(ctx); err != nil {
 		return nil, err
 	}
-	_, err = s.propose(&meta.SetRule{Group: group, Rule: toRule(r.GetRule())})
+	cmd := meta.SetRule{Group: group, Rule: toRule(r.GetRule())}
+	if cmd.Rule.Minutely == 0 {
+		_, err = s.propose(&cmd)
+	} else if err = s.requireUpgrade(ctx); err == nil {
+		_, err = s.propose(&meta.SetMinuteRule{SetRule: cmd})
+	}
 	return &rpc.SetRuleReply{}, err
 }
 
@@ -108,10 +113,10 @@ func (n *Node) diskShows(group ident.GroupID) func(number uint64) bool {
 }
 
 func toRule(m *rpc.RetentionRule) meta.Rule {
-	return meta.Rule{Last: m.GetLast(), Hourly: m.GetHourly(), Daily: m.GetDaily(), Weekly: m.GetWeekly(),
+	return meta.Rule{Last: m.GetLast(), Minutely: m.GetMinutely(), Hourly: m.GetHourly(), Daily: m.GetDaily(), Weekly: m.GetWeekly(),
 		Monthly: m.GetMonthly(), Yearly: m.GetYearly()}
 }
 
 func fromRule(r meta.Rule) *rpc.RetentionRule {
-	return &rpc.RetentionRule{Last: r.Last, Hourly: r.Hourly, Daily: r.Daily, Weekly: r.Weekly, Monthly: r.Monthly, Yearly: r.Yearly}
+	return &rpc.RetentionRule{Last: r.Last, Minutely: r.Minutely, Hourly: r.Hourly, Daily: r.Daily, Weekly: r.Weekly, Monthly: r.Monthly, Yearly: r.Yearly}
 }

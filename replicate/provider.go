@@ -64,6 +64,9 @@ var _ Provider = (*Remote)(nil)
 
 // Remote is a Provider at the other end of a client.
 type Remote struct {
+	// Now is the clock that the times of commits are of. The provider corrects them by it; nil: it is not told. Set before the first call.
+	Now func() time.Time
+
 	client *rpc.Client
 	calls  rpc.ProviderClient
 }
@@ -162,6 +165,9 @@ func (r *Remote) CheckSession(ctx context.Context, group ident.GroupID, term uin
 
 func (r *Remote) Commit(ctx context.Context, term uint64, c *Commit, inline []pack.Pack) (uint64, error) {
 	q := &rpc.CommitRequest{Group: c.Group.UUID[:], Term: term, Commit: c.Encode()}
+	if r.Now != nil {
+		q.Clock = r.Now().UnixNano()
+	}
 	for _, p := range inline {
 		q.Packs = append(q.Packs, p.Bytes)
 	}

@@ -302,6 +302,7 @@ type ReportReply struct {
 	WireFormat       uint32                 `protobuf:"varint,7,opt,name=wire_format,json=wireFormat,proto3" json:"wire_format,omitempty"` // highest version of wire formats that the node decodes; 0: 1
 	DiskBytes        uint64                 `protobuf:"varint,10,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`   // of the file system under the data folder; 0: not known
 	FreeBytes        uint64                 `protobuf:"varint,11,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
+	KeepLastSet      bool                   `protobuf:"varint,30,opt,name=keep_last_set,json=keepLastSet,proto3" json:"keep_last_set,omitempty"`                     // the node's settings say how many points new groups keep
 	DeadObjects      []uint32               `protobuf:"varint,20,rep,packed,name=dead_objects,json=deadObjects,proto3" json:"dead_objects,omitempty"`                // of the bucket, that nothing on the node refers to
 	ConfirmedObjects []uint32               `protobuf:"varint,21,rep,packed,name=confirmed_objects,json=confirmedObjects,proto3" json:"confirmed_objects,omitempty"` // condemned, and nothing refers to them for good
 	NeededObjects    []uint32               `protobuf:"varint,22,rep,packed,name=needed_objects,json=neededObjects,proto3" json:"needed_objects,omitempty"`          // condemned, and something refers to them
@@ -400,6 +401,13 @@ func (x *ReportReply) GetFreeBytes() uint64 {
 		return x.FreeBytes
 	}
 	return 0
+}
+
+func (x *ReportReply) GetKeepLastSet() bool {
+	if x != nil {
+		return x.KeepLastSet
+	}
+	return false
 }
 
 func (x *ReportReply) GetDeadObjects() []uint32 {
@@ -874,7 +882,7 @@ const file_peer_proto_rawDesc = "" +
 	"\bHasReply\x12\x12\n" +
 	"\x04have\x18\x01 \x03(\bR\x04have\x12\x14\n" +
 	"\x05freed\x18\x02 \x01(\x04R\x05freed\"\x0f\n" +
-	"\rReportRequest\"\x99\x03\n" +
+	"\rReportRequest\"\xbd\x03\n" +
 	"\vReportReply\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12\x14\n" +
 	"\x05packs\x18\x02 \x01(\x04R\x05packs\x12\x1d\n" +
@@ -889,7 +897,8 @@ const file_peer_proto_rawDesc = "" +
 	"disk_bytes\x18\n" +
 	" \x01(\x04R\tdiskBytes\x12\x1d\n" +
 	"\n" +
-	"free_bytes\x18\v \x01(\x04R\tfreeBytes\x12!\n" +
+	"free_bytes\x18\v \x01(\x04R\tfreeBytes\x12\"\n" +
+	"\rkeep_last_set\x18\x1e \x01(\bR\vkeepLastSet\x12!\n" +
 	"\fdead_objects\x18\x14 \x03(\rR\vdeadObjects\x12+\n" +
 	"\x11confirmed_objects\x18\x15 \x03(\rR\x10confirmedObjects\x12%\n" +
 	"\x0eneeded_objects\x18\x16 \x03(\rR\rneededObjects\"k\n" +

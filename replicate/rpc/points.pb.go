@@ -356,6 +356,7 @@ type RetentionRule struct {
 	Weekly        uint32                 `protobuf:"varint,4,opt,name=weekly,proto3" json:"weekly,omitempty"`
 	Monthly       uint32                 `protobuf:"varint,5,opt,name=monthly,proto3" json:"monthly,omitempty"`
 	Yearly        uint32                 `protobuf:"varint,6,opt,name=yearly,proto3" json:"yearly,omitempty"`
+	Minutely      uint32                 `protobuf:"varint,7,opt,name=minutely,proto3" json:"minutely,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -428,6 +429,13 @@ func (x *RetentionRule) GetMonthly() uint32 {
 func (x *RetentionRule) GetYearly() uint32 {
 	if x != nil {
 		return x.Yearly
+	}
+	return 0
+}
+
+func (x *RetentionRule) GetMinutely() uint32 {
+	if x != nil {
+		return x.Minutely
 	}
 	return 0
 }
@@ -712,6 +720,251 @@ func (*SetQuotaReply) Descriptor() ([]byte, []int) {
 	return file_points_proto_rawDescGZIP(), []int{13}
 }
 
+type SetLockRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Days          uint32                 `protobuf:"varint,2,opt,name=days,proto3" json:"days,omitempty"`                               // 0: no lock
+	QuotaBytes    uint64                 `protobuf:"varint,3,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // 0: the quota stays
+	Shorten       bool                   `protobuf:"varint,4,opt,name=shorten,proto3" json:"shorten,omitempty"`                         // days may be fewer than they are; for nodes only
+	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetLockRequest) Reset() {
+	*x = SetLockRequest{}
+	mi := &file_points_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetLockRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetLockRequest) ProtoMessage() {}
+
+func (x *SetLockRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_points_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetLockRequest.ProtoReflect.Descriptor instead.
+func (*SetLockRequest) Descriptor() ([]byte, []int) {
+	return file_points_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *SetLockRequest) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *SetLockRequest) GetDays() uint32 {
+	if x != nil {
+		return x.Days
+	}
+	return 0
+}
+
+func (x *SetLockRequest) GetQuotaBytes() uint64 {
+	if x != nil {
+		return x.QuotaBytes
+	}
+	return 0
+}
+
+func (x *SetLockRequest) GetShorten() bool {
+	if x != nil {
+		return x.Shorten
+	}
+	return false
+}
+
+func (x *SetLockRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type SetLockReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	DaysBefore    uint32                 `protobuf:"varint,1,opt,name=days_before,json=daysBefore,proto3" json:"days_before,omitempty"`
+	QuotaBytes    uint64                 `protobuf:"varint,2,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`
+	LockedPoints  uint32                 `protobuf:"varint,3,opt,name=locked_points,json=lockedPoints,proto3" json:"locked_points,omitempty"`
+	Room          *LockRoom              `protobuf:"bytes,4,opt,name=room,proto3" json:"room,omitempty"`       // absent without days
+	Refusal       string                 `protobuf:"bytes,5,opt,name=refusal,proto3" json:"refusal,omitempty"` // of a dry run: why the quota will not do
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetLockReply) Reset() {
+	*x = SetLockReply{}
+	mi := &file_points_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetLockReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetLockReply) ProtoMessage() {}
+
+func (x *SetLockReply) ProtoReflect() protoreflect.Message {
+	mi := &file_points_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetLockReply.ProtoReflect.Descriptor instead.
+func (*SetLockReply) Descriptor() ([]byte, []int) {
+	return file_points_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *SetLockReply) GetDaysBefore() uint32 {
+	if x != nil {
+		return x.DaysBefore
+	}
+	return 0
+}
+
+func (x *SetLockReply) GetQuotaBytes() uint64 {
+	if x != nil {
+		return x.QuotaBytes
+	}
+	return 0
+}
+
+func (x *SetLockReply) GetLockedPoints() uint32 {
+	if x != nil {
+		return x.LockedPoints
+	}
+	return 0
+}
+
+func (x *SetLockReply) GetRoom() *LockRoom {
+	if x != nil {
+		return x.Room
+	}
+	return nil
+}
+
+func (x *SetLockReply) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
+}
+
+// LockRoom is what a lock needs on each replica, in bytes.
+type LockRoom struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Held          uint64                 `protobuf:"varint,1,opt,name=held,proto3" json:"held,omitempty"`
+	Content       uint64                 `protobuf:"varint,2,opt,name=content,proto3" json:"content,omitempty"` // of the volumes, uncompressed
+	Daily         uint64                 `protobuf:"varint,3,opt,name=daily,proto3" json:"daily,omitempty"`     // what a day of points takes, by the last one
+	DailyKnown    bool                   `protobuf:"varint,4,opt,name=daily_known,json=dailyKnown,proto3" json:"daily_known,omitempty"`
+	Least         uint64                 `protobuf:"varint,5,opt,name=least,proto3" json:"least,omitempty"` // quota
+	Advised       uint64                 `protobuf:"varint,6,opt,name=advised,proto3" json:"advised,omitempty"`
+	Most          uint64                 `protobuf:"varint,7,opt,name=most,proto3" json:"most,omitempty"` // 2^63-1: no bound is known
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LockRoom) Reset() {
+	*x = LockRoom{}
+	mi := &file_points_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LockRoom) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LockRoom) ProtoMessage() {}
+
+func (x *LockRoom) ProtoReflect() protoreflect.Message {
+	mi := &file_points_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LockRoom.ProtoReflect.Descriptor instead.
+func (*LockRoom) Descriptor() ([]byte, []int) {
+	return file_points_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *LockRoom) GetHeld() uint64 {
+	if x != nil {
+		return x.Held
+	}
+	return 0
+}
+
+func (x *LockRoom) GetContent() uint64 {
+	if x != nil {
+		return x.Content
+	}
+	return 0
+}
+
+func (x *LockRoom) GetDaily() uint64 {
+	if x != nil {
+		return x.Daily
+	}
+	return 0
+}
+
+func (x *LockRoom) GetDailyKnown() bool {
+	if x != nil {
+		return x.DailyKnown
+	}
+	return false
+}
+
+func (x *LockRoom) GetLeast() uint64 {
+	if x != nil {
+		return x.Least
+	}
+	return 0
+}
+
+func (x *LockRoom) GetAdvised() uint64 {
+	if x != nil {
+		return x.Advised
+	}
+	return 0
+}
+
+func (x *LockRoom) GetMost() uint64 {
+	if x != nil {
+		return x.Most
+	}
+	return 0
+}
+
 type RepairDiskReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Found         *VerifyDiskReply       `protobuf:"bytes,1,opt,name=found,proto3" json:"found,omitempty"` // before
@@ -723,7 +976,7 @@ type RepairDiskReply struct {
 
 func (x *RepairDiskReply) Reset() {
 	*x = RepairDiskReply{}
-	mi := &file_points_proto_msgTypes[14]
+	mi := &file_points_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -735,7 +988,7 @@ func (x *RepairDiskReply) String() string {
 func (*RepairDiskReply) ProtoMessage() {}
 
 func (x *RepairDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[14]
+	mi := &file_points_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -748,7 +1001,7 @@ func (x *RepairDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairDiskReply.ProtoReflect.Descriptor instead.
 func (*RepairDiskReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{14}
+	return file_points_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RepairDiskReply) GetFound() *VerifyDiskReply {
@@ -782,7 +1035,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_points_proto_msgTypes[15]
+	mi := &file_points_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -794,7 +1047,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[15]
+	mi := &file_points_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -807,7 +1060,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{15}
+	return file_points_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ScrubRequest) GetEverywhere() bool {
@@ -833,7 +1086,7 @@ type ScrubbedRequest struct {
 
 func (x *ScrubbedRequest) Reset() {
 	*x = ScrubbedRequest{}
-	mi := &file_points_proto_msgTypes[16]
+	mi := &file_points_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -845,7 +1098,7 @@ func (x *ScrubbedRequest) String() string {
 func (*ScrubbedRequest) ProtoMessage() {}
 
 func (x *ScrubbedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[16]
+	mi := &file_points_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -858,7 +1111,7 @@ func (x *ScrubbedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubbedRequest.ProtoReflect.Descriptor instead.
 func (*ScrubbedRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{16}
+	return file_points_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ScrubbedRequest) GetEverywhere() bool {
@@ -881,7 +1134,7 @@ type MendRequest struct {
 
 func (x *MendRequest) Reset() {
 	*x = MendRequest{}
-	mi := &file_points_proto_msgTypes[17]
+	mi := &file_points_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -893,7 +1146,7 @@ func (x *MendRequest) String() string {
 func (*MendRequest) ProtoMessage() {}
 
 func (x *MendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[17]
+	mi := &file_points_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -906,7 +1159,7 @@ func (x *MendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MendRequest.ProtoReflect.Descriptor instead.
 func (*MendRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{17}
+	return file_points_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *MendRequest) GetNode() string {
@@ -954,7 +1207,7 @@ type MendReply struct {
 
 func (x *MendReply) Reset() {
 	*x = MendReply{}
-	mi := &file_points_proto_msgTypes[18]
+	mi := &file_points_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -966,7 +1219,7 @@ func (x *MendReply) String() string {
 func (*MendReply) ProtoMessage() {}
 
 func (x *MendReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[18]
+	mi := &file_points_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -979,7 +1232,7 @@ func (x *MendReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MendReply.ProtoReflect.Descriptor instead.
 func (*MendReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{18}
+	return file_points_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MendReply) GetMended() int64 {
@@ -1012,7 +1265,7 @@ type Damage struct {
 
 func (x *Damage) Reset() {
 	*x = Damage{}
-	mi := &file_points_proto_msgTypes[19]
+	mi := &file_points_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1024,7 +1277,7 @@ func (x *Damage) String() string {
 func (*Damage) ProtoMessage() {}
 
 func (x *Damage) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[19]
+	mi := &file_points_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1037,7 +1290,7 @@ func (x *Damage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damage.ProtoReflect.Descriptor instead.
 func (*Damage) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{19}
+	return file_points_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Damage) GetGroup() []byte {
@@ -1105,7 +1358,7 @@ type NodeScrub struct {
 
 func (x *NodeScrub) Reset() {
 	*x = NodeScrub{}
-	mi := &file_points_proto_msgTypes[20]
+	mi := &file_points_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1117,7 +1370,7 @@ func (x *NodeScrub) String() string {
 func (*NodeScrub) ProtoMessage() {}
 
 func (x *NodeScrub) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[20]
+	mi := &file_points_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1130,7 +1383,7 @@ func (x *NodeScrub) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeScrub.ProtoReflect.Descriptor instead.
 func (*NodeScrub) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{20}
+	return file_points_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *NodeScrub) GetNode() string {
@@ -1198,7 +1451,7 @@ type ScrubReply struct {
 
 func (x *ScrubReply) Reset() {
 	*x = ScrubReply{}
-	mi := &file_points_proto_msgTypes[21]
+	mi := &file_points_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1210,7 +1463,7 @@ func (x *ScrubReply) String() string {
 func (*ScrubReply) ProtoMessage() {}
 
 func (x *ScrubReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[21]
+	mi := &file_points_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1223,7 +1476,7 @@ func (x *ScrubReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubReply.ProtoReflect.Descriptor instead.
 func (*ScrubReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{21}
+	return file_points_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ScrubReply) GetNodes() []*NodeScrub {
@@ -1253,14 +1506,15 @@ const file_points_proto_rawDesc = "" +
 	"\vPinsRequest\x12\x10\n" +
 	"\x03own\x18\x01 \x01(\bR\x03own\"-\n" +
 	"\tPinsReply\x12 \n" +
-	"\x04pins\x18\x01 \x03(\v2\f.weir.v1.PinR\x04pins\"\x9b\x01\n" +
+	"\x04pins\x18\x01 \x03(\v2\f.weir.v1.PinR\x04pins\"\xb7\x01\n" +
 	"\rRetentionRule\x12\x12\n" +
 	"\x04last\x18\x01 \x01(\rR\x04last\x12\x16\n" +
 	"\x06hourly\x18\x02 \x01(\rR\x06hourly\x12\x14\n" +
 	"\x05daily\x18\x03 \x01(\rR\x05daily\x12\x16\n" +
 	"\x06weekly\x18\x04 \x01(\rR\x06weekly\x12\x18\n" +
 	"\amonthly\x18\x05 \x01(\rR\amonthly\x12\x16\n" +
-	"\x06yearly\x18\x06 \x01(\rR\x06yearly\"R\n" +
+	"\x06yearly\x18\x06 \x01(\rR\x06yearly\x12\x1a\n" +
+	"\bminutely\x18\a \x01(\rR\bminutely\"R\n" +
 	"\x0eSetRuleRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12*\n" +
 	"\x04rule\x18\x02 \x01(\v2\x16.weir.v1.RetentionRuleR\x04rule\"\x0e\n" +
@@ -1274,7 +1528,31 @@ const file_points_proto_rawDesc = "" +
 	"\x0fSetQuotaRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\x0f\n" +
-	"\rSetQuotaReply\"\x87\x01\n" +
+	"\rSetQuotaReply\"\x8e\x01\n" +
+	"\x0eSetLockRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
+	"\x04days\x18\x02 \x01(\rR\x04days\x12\x1f\n" +
+	"\vquota_bytes\x18\x03 \x01(\x04R\n" +
+	"quotaBytes\x12\x18\n" +
+	"\ashorten\x18\x04 \x01(\bR\ashorten\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"\xb6\x01\n" +
+	"\fSetLockReply\x12\x1f\n" +
+	"\vdays_before\x18\x01 \x01(\rR\n" +
+	"daysBefore\x12\x1f\n" +
+	"\vquota_bytes\x18\x02 \x01(\x04R\n" +
+	"quotaBytes\x12#\n" +
+	"\rlocked_points\x18\x03 \x01(\rR\flockedPoints\x12%\n" +
+	"\x04room\x18\x04 \x01(\v2\x11.weir.v1.LockRoomR\x04room\x12\x18\n" +
+	"\arefusal\x18\x05 \x01(\tR\arefusal\"\xb3\x01\n" +
+	"\bLockRoom\x12\x12\n" +
+	"\x04held\x18\x01 \x01(\x04R\x04held\x12\x18\n" +
+	"\acontent\x18\x02 \x01(\x04R\acontent\x12\x14\n" +
+	"\x05daily\x18\x03 \x01(\x04R\x05daily\x12\x1f\n" +
+	"\vdaily_known\x18\x04 \x01(\bR\n" +
+	"dailyKnown\x12\x14\n" +
+	"\x05least\x18\x05 \x01(\x04R\x05least\x12\x18\n" +
+	"\aadvised\x18\x06 \x01(\x04R\aadvised\x12\x12\n" +
+	"\x04most\x18\a \x01(\x04R\x04most\"\x87\x01\n" +
 	"\x0fRepairDiskReply\x12.\n" +
 	"\x05found\x18\x01 \x01(\v2\x18.weir.v1.VerifyDiskReplyR\x05found\x12.\n" +
 	"\x05after\x18\x02 \x01(\v2\x18.weir.v1.VerifyDiskReplyR\x05after\x12\x14\n" +
@@ -1317,7 +1595,7 @@ const file_points_proto_rawDesc = "" +
 	"\x05ended\x18\b \x01(\x03R\x05ended\"6\n" +
 	"\n" +
 	"ScrubReply\x12(\n" +
-	"\x05nodes\x18\x01 \x03(\v2\x12.weir.v1.NodeScrubR\x05nodes2\xc4\x04\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x12.weir.v1.NodeScrubR\x05nodes2\xff\x04\n" +
 	"\x06Points\x126\n" +
 	"\x06AddPin\x12\x16.weir.v1.AddPinRequest\x1a\x14.weir.v1.AddPinReply\x12?\n" +
 	"\tRemovePin\x12\x19.weir.v1.RemovePinRequest\x1a\x17.weir.v1.RemovePinReply\x120\n" +
@@ -1329,7 +1607,8 @@ const file_points_proto_rawDesc = "" +
 	"\n" +
 	"RepairDisk\x12\x1a.weir.v1.VerifyDiskRequest\x1a\x18.weir.v1.RepairDiskReply\x120\n" +
 	"\x04Rule\x12\x14.weir.v1.RuleRequest\x1a\x12.weir.v1.RuleReply\x12<\n" +
-	"\bSetQuota\x12\x18.weir.v1.SetQuotaRequest\x1a\x16.weir.v1.SetQuotaReplyB(Z&github.com/weirstor/weir/replicate/rpcb\x06proto3"
+	"\bSetQuota\x12\x18.weir.v1.SetQuotaRequest\x1a\x16.weir.v1.SetQuotaReply\x129\n" +
+	"\aSetLock\x12\x17.weir.v1.SetLockRequest\x1a\x15.weir.v1.SetLockReplyB(Z&github.com/weirstor/weir/replicate/rpcb\x06proto3"
 
 var (
 	file_points_proto_rawDescOnce sync.Once
@@ -1343,7 +1622,7 @@ func file_points_proto_rawDescGZIP() []byte {
 	return file_points_proto_rawDescData
 }
 
-var file_points_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_points_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_points_proto_goTypes = []any{
 	(*Pin)(nil),               // 0: weir.v1.Pin
 	(*AddPinRequest)(nil),     // 1: weir.v1.AddPinRequest
@@ -1359,55 +1638,61 @@ var file_points_proto_goTypes = []any{
 	(*RuleReply)(nil),         // 11: weir.v1.RuleReply
 	(*SetQuotaRequest)(nil),   // 12: weir.v1.SetQuotaRequest
 	(*SetQuotaReply)(nil),     // 13: weir.v1.SetQuotaReply
-	(*RepairDiskReply)(nil),   // 14: weir.v1.RepairDiskReply
-	(*ScrubRequest)(nil),      // 15: weir.v1.ScrubRequest
-	(*ScrubbedRequest)(nil),   // 16: weir.v1.ScrubbedRequest
-	(*MendRequest)(nil),       // 17: weir.v1.MendRequest
-	(*MendReply)(nil),         // 18: weir.v1.MendReply
-	(*Damage)(nil),            // 19: weir.v1.Damage
-	(*NodeScrub)(nil),         // 20: weir.v1.NodeScrub
-	(*ScrubReply)(nil),        // 21: weir.v1.ScrubReply
-	(*Point)(nil),             // 22: weir.v1.Point
-	(*VerifyDiskReply)(nil),   // 23: weir.v1.VerifyDiskReply
-	(*VerifyDiskRequest)(nil), // 24: weir.v1.VerifyDiskRequest
+	(*SetLockRequest)(nil),    // 14: weir.v1.SetLockRequest
+	(*SetLockReply)(nil),      // 15: weir.v1.SetLockReply
+	(*LockRoom)(nil),          // 16: weir.v1.LockRoom
+	(*RepairDiskReply)(nil),   // 17: weir.v1.RepairDiskReply
+	(*ScrubRequest)(nil),      // 18: weir.v1.ScrubRequest
+	(*ScrubbedRequest)(nil),   // 19: weir.v1.ScrubbedRequest
+	(*MendRequest)(nil),       // 20: weir.v1.MendRequest
+	(*MendReply)(nil),         // 21: weir.v1.MendReply
+	(*Damage)(nil),            // 22: weir.v1.Damage
+	(*NodeScrub)(nil),         // 23: weir.v1.NodeScrub
+	(*ScrubReply)(nil),        // 24: weir.v1.ScrubReply
+	(*Point)(nil),             // 25: weir.v1.Point
+	(*VerifyDiskReply)(nil),   // 26: weir.v1.VerifyDiskReply
+	(*VerifyDiskRequest)(nil), // 27: weir.v1.VerifyDiskRequest
 }
 var file_points_proto_depIdxs = []int32{
-	22, // 0: weir.v1.Pin.point:type_name -> weir.v1.Point
+	25, // 0: weir.v1.Pin.point:type_name -> weir.v1.Point
 	0,  // 1: weir.v1.AddPinRequest.pin:type_name -> weir.v1.Pin
 	0,  // 2: weir.v1.PinsReply.pins:type_name -> weir.v1.Pin
 	7,  // 3: weir.v1.SetRuleRequest.rule:type_name -> weir.v1.RetentionRule
 	7,  // 4: weir.v1.RuleRequest.instead:type_name -> weir.v1.RetentionRule
 	7,  // 5: weir.v1.RuleReply.rule:type_name -> weir.v1.RetentionRule
-	23, // 6: weir.v1.RepairDiskReply.found:type_name -> weir.v1.VerifyDiskReply
-	23, // 7: weir.v1.RepairDiskReply.after:type_name -> weir.v1.VerifyDiskReply
-	19, // 8: weir.v1.MendReply.damages:type_name -> weir.v1.Damage
-	19, // 9: weir.v1.NodeScrub.damages:type_name -> weir.v1.Damage
-	20, // 10: weir.v1.ScrubReply.nodes:type_name -> weir.v1.NodeScrub
-	1,  // 11: weir.v1.Points.AddPin:input_type -> weir.v1.AddPinRequest
-	3,  // 12: weir.v1.Points.RemovePin:input_type -> weir.v1.RemovePinRequest
-	5,  // 13: weir.v1.Points.Pins:input_type -> weir.v1.PinsRequest
-	8,  // 14: weir.v1.Points.SetRule:input_type -> weir.v1.SetRuleRequest
-	15, // 15: weir.v1.Points.Scrub:input_type -> weir.v1.ScrubRequest
-	16, // 16: weir.v1.Points.Scrubbed:input_type -> weir.v1.ScrubbedRequest
-	17, // 17: weir.v1.Points.Mend:input_type -> weir.v1.MendRequest
-	24, // 18: weir.v1.Points.RepairDisk:input_type -> weir.v1.VerifyDiskRequest
-	10, // 19: weir.v1.Points.Rule:input_type -> weir.v1.RuleRequest
-	12, // 20: weir.v1.Points.SetQuota:input_type -> weir.v1.SetQuotaRequest
-	2,  // 21: weir.v1.Points.AddPin:output_type -> weir.v1.AddPinReply
-	4,  // 22: weir.v1.Points.RemovePin:output_type -> weir.v1.RemovePinReply
-	6,  // 23: weir.v1.Points.Pins:output_type -> weir.v1.PinsReply
-	9,  // 24: weir.v1.Points.SetRule:output_type -> weir.v1.SetRuleReply
-	21, // 25: weir.v1.Points.Scrub:output_type -> weir.v1.ScrubReply
-	21, // 26: weir.v1.Points.Scrubbed:output_type -> weir.v1.ScrubReply
-	18, // 27: weir.v1.Points.Mend:output_type -> weir.v1.MendReply
-	14, // 28: weir.v1.Points.RepairDisk:output_type -> weir.v1.RepairDiskReply
-	11, // 29: weir.v1.Points.Rule:output_type -> weir.v1.RuleReply
-	13, // 30: weir.v1.Points.SetQuota:output_type -> weir.v1.SetQuotaReply
-	21, // [21:31] is the sub-list for method output_type
-	11, // [11:21] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	16, // 6: weir.v1.SetLockReply.room:type_name -> weir.v1.LockRoom
+	26, // 7: weir.v1.RepairDiskReply.found:type_name -> weir.v1.VerifyDiskReply
+	26, // 8: weir.v1.RepairDiskReply.after:type_name -> weir.v1.VerifyDiskReply
+	22, // 9: weir.v1.MendReply.damages:type_name -> weir.v1.Damage
+	22, // 10: weir.v1.NodeScrub.damages:type_name -> weir.v1.Damage
+	23, // 11: weir.v1.ScrubReply.nodes:type_name -> weir.v1.NodeScrub
+	1,  // 12: weir.v1.Points.AddPin:input_type -> weir.v1.AddPinRequest
+	3,  // 13: weir.v1.Points.RemovePin:input_type -> weir.v1.RemovePinRequest
+	5,  // 14: weir.v1.Points.Pins:input_type -> weir.v1.PinsRequest
+	8,  // 15: weir.v1.Points.SetRule:input_type -> weir.v1.SetRuleRequest
+	18, // 16: weir.v1.Points.Scrub:input_type -> weir.v1.ScrubRequest
+	19, // 17: weir.v1.Points.Scrubbed:input_type -> weir.v1.ScrubbedRequest
+	20, // 18: weir.v1.Points.Mend:input_type -> weir.v1.MendRequest
+	27, // 19: weir.v1.Points.RepairDisk:input_type -> weir.v1.VerifyDiskRequest
+	10, // 20: weir.v1.Points.Rule:input_type -> weir.v1.RuleRequest
+	12, // 21: weir.v1.Points.SetQuota:input_type -> weir.v1.SetQuotaRequest
+	14, // 22: weir.v1.Points.SetLock:input_type -> weir.v1.SetLockRequest
+	2,  // 23: weir.v1.Points.AddPin:output_type -> weir.v1.AddPinReply
+	4,  // 24: weir.v1.Points.RemovePin:output_type -> weir.v1.RemovePinReply
+	6,  // 25: weir.v1.Points.Pins:output_type -> weir.v1.PinsReply
+	9,  // 26: weir.v1.Points.SetRule:output_type -> weir.v1.SetRuleReply
+	24, // 27: weir.v1.Points.Scrub:output_type -> weir.v1.ScrubReply
+	24, // 28: weir.v1.Points.Scrubbed:output_type -> weir.v1.ScrubReply
+	21, // 29: weir.v1.Points.Mend:output_type -> weir.v1.MendReply
+	17, // 30: weir.v1.Points.RepairDisk:output_type -> weir.v1.RepairDiskReply
+	11, // 31: weir.v1.Points.Rule:output_type -> weir.v1.RuleReply
+	13, // 32: weir.v1.Points.SetQuota:output_type -> weir.v1.SetQuotaReply
+	15, // 33: weir.v1.Points.SetLock:output_type -> weir.v1.SetLockReply
+	23, // [23:34] is the sub-list for method output_type
+	12, // [12:23] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_points_proto_init() }
@@ -1422,7 +1707,7 @@ func file_points_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_points_proto_rawDesc), len(file_points_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -31,6 +31,7 @@ const (
 	Points_RepairDisk_FullMethodName = "/weir.v1.Points/RepairDisk"
 	Points_Rule_FullMethodName       = "/weir.v1.Points/Rule"
 	Points_SetQuota_FullMethodName   = "/weir.v1.Points/SetQuota"
+	Points_SetLock_FullMethodName    = "/weir.v1.Points/SetLock"
 )
 
 // PointsClient is the client API for Points service.
@@ -60,6 +61,8 @@ type PointsClient interface {
 	Rule(ctx context.Context, in *RuleRequest, opts ...grpc.CallOption) (*RuleReply, error)
 	// SetQuota sets how many bytes the points of a group may hold on each of its replicas. Leader only.
 	SetQuota(ctx context.Context, in *SetQuotaRequest, opts ...grpc.CallOption) (*SetQuotaReply, error)
+	// SetLock sets for how many days the cluster locks points of a group, or tells what room that needs. Not for gateways. Leader only.
+	SetLock(ctx context.Context, in *SetLockRequest, opts ...grpc.CallOption) (*SetLockReply, error)
 }
 
 type pointsClient struct {
@@ -170,6 +173,16 @@ func (c *pointsClient) SetQuota(ctx context.Context, in *SetQuotaRequest, opts .
 	return out, nil
 }
 
+func (c *pointsClient) SetLock(ctx context.Context, in *SetLockRequest, opts ...grpc.CallOption) (*SetLockReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetLockReply)
+	err := c.cc.Invoke(ctx, Points_SetLock_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PointsServer is the server API for Points service.
 // All implementations must embed UnimplementedPointsServer
 // for forward compatibility.
@@ -197,6 +210,8 @@ type PointsServer interface {
 	Rule(context.Context, *RuleRequest) (*RuleReply, error)
 	// SetQuota sets how many bytes the points of a group may hold on each of its replicas. Leader only.
 	SetQuota(context.Context, *SetQuotaRequest) (*SetQuotaReply, error)
+	// SetLock sets for how many days the cluster locks points of a group, or tells what room that needs. Not for gateways. Leader only.
+	SetLock(context.Context, *SetLockRequest) (*SetLockReply, error)
 	mustEmbedUnimplementedPointsServer()
 }
 
@@ -236,6 +251,9 @@ func (UnimplementedPointsServer) Rule(context.Context, *RuleRequest) (*RuleReply
 }
 func (UnimplementedPointsServer) SetQuota(context.Context, *SetQuotaRequest) (*SetQuotaReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method SetQuota not implemented")
+}
+func (UnimplementedPointsServer) SetLock(context.Context, *SetLockRequest) (*SetLockReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method SetLock not implemented")
 }
 func (UnimplementedPointsServer) mustEmbedUnimplementedPointsServer() {}
 func (UnimplementedPointsServer) testEmbeddedByValue()                {}
@@ -438,6 +456,24 @@ func _Points_SetQuota_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Points_SetLock_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetLockRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PointsServer).SetLock(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Points_SetLock_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PointsServer).SetLock(ctx, req.(*SetLockRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Points_ServiceDesc is the grpc.ServiceDesc for Points service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -484,6 +520,10 @@ var Points_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetQuota",
 			Handler:    _Points_SetQuota_Handler,
+		},
+		{
+			MethodName: "SetLock",
+			Handler:    _Points_SetLock_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

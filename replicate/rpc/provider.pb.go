@@ -622,6 +622,7 @@ type CommitRequest struct {
 	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
 	Commit        []byte                 `protobuf:"bytes,3,opt,name=commit,proto3" json:"commit,omitempty"` // replicate.Commit, canonical encoding
 	Packs         [][]byte               `protobuf:"bytes,4,rep,name=packs,proto3" json:"packs,omitempty"`   // packs that were not put before
+	Clock         int64                  `protobuf:"fixed64,5,opt,name=clock,proto3" json:"clock,omitempty"` // the gateway's when it sends this, Unix nanoseconds; 0: not told
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -682,6 +683,13 @@ func (x *CommitRequest) GetPacks() [][]byte {
 		return x.Packs
 	}
 	return nil
+}
+
+func (x *CommitRequest) GetClock() int64 {
+	if x != nil {
+		return x.Clock
+	}
+	return 0
 }
 
 type CommitReply struct {
@@ -745,6 +753,7 @@ type PointInfo struct {
 	Verified      bool                   `protobuf:"varint,5,opt,name=verified,proto3" json:"verified,omitempty"` // the answering node has compared the state hash
 	Volumes       []*VolumeState         `protobuf:"bytes,6,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	PackBytes     uint64                 `protobuf:"varint,7,opt,name=pack_bytes,json=packBytes,proto3" json:"pack_bytes,omitempty"`
+	LockedSeconds uint64                 `protobuf:"varint,8,opt,name=locked_seconds,json=lockedSeconds,proto3" json:"locked_seconds,omitempty"` // for which it stays locked at least; 0: it is not
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -824,6 +833,13 @@ func (x *PointInfo) GetVolumes() []*VolumeState {
 func (x *PointInfo) GetPackBytes() uint64 {
 	if x != nil {
 		return x.PackBytes
+	}
+	return 0
+}
+
+func (x *PointInfo) GetLockedSeconds() uint64 {
+	if x != nil {
+		return x.LockedSeconds
 	}
 	return 0
 }
@@ -2838,6 +2854,91 @@ func (x *NodeStatus) GetFreeBytes() uint64 {
 	return 0
 }
 
+// Kept says how far the points of a group reach, and what locks them.
+type Kept struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Oldest        int64                  `protobuf:"varint,1,opt,name=oldest,proto3" json:"oldest,omitempty"` // time of the oldest point without a name, Unix nanoseconds; 0: there is no point
+	LockDays      uint32                 `protobuf:"varint,2,opt,name=lock_days,json=lockDays,proto3" json:"lock_days,omitempty"`
+	LockedPoints  uint32                 `protobuf:"varint,3,opt,name=locked_points,json=lockedPoints,proto3" json:"locked_points,omitempty"`
+	Growth        uint64                 `protobuf:"varint,4,opt,name=growth,proto3" json:"growth,omitempty"`                           // of a locked group, bytes a day; 0: none, or not known
+	OldDefault    bool                   `protobuf:"varint,5,opt,name=old_default,json=oldDefault,proto3" json:"old_default,omitempty"` // its rule is the default of an earlier version, and nobody has confirmed it
+	Adopted       bool                   `protobuf:"varint,6,opt,name=adopted,proto3" json:"adopted,omitempty"`                         // the cluster has replaced such a rule by its default
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Kept) Reset() {
+	*x = Kept{}
+	mi := &file_provider_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Kept) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Kept) ProtoMessage() {}
+
+func (x *Kept) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Kept.ProtoReflect.Descriptor instead.
+func (*Kept) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *Kept) GetOldest() int64 {
+	if x != nil {
+		return x.Oldest
+	}
+	return 0
+}
+
+func (x *Kept) GetLockDays() uint32 {
+	if x != nil {
+		return x.LockDays
+	}
+	return 0
+}
+
+func (x *Kept) GetLockedPoints() uint32 {
+	if x != nil {
+		return x.LockedPoints
+	}
+	return 0
+}
+
+func (x *Kept) GetGrowth() uint64 {
+	if x != nil {
+		return x.Growth
+	}
+	return 0
+}
+
+func (x *Kept) GetOldDefault() bool {
+	if x != nil {
+		return x.OldDefault
+	}
+	return false
+}
+
+func (x *Kept) GetAdopted() bool {
+	if x != nil {
+		return x.Adopted
+	}
+	return false
+}
+
 type GroupStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -2855,13 +2956,14 @@ type GroupStatus struct {
 	QuotaBytes    uint64                 `protobuf:"varint,13,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // of store packs that the group may hold on each replica; 0: no quota
 	HeldBytes     uint64                 `protobuf:"varint,14,opt,name=held_bytes,json=heldBytes,proto3" json:"held_bytes,omitempty"`    // of store packs that it holds on the replica that holds most, of those that answer and know
 	Gateway       []byte                 `protobuf:"bytes,15,opt,name=gateway,proto3" json:"gateway,omitempty"`                          // UUID that the group's session was granted to: of a gateway's data folder, or of a cutover
+	Kept          *Kept                  `protobuf:"bytes,30,opt,name=kept,proto3" json:"kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_provider_proto_msgTypes[43]
+	mi := &file_provider_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2873,7 +2975,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[43]
+	mi := &file_provider_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2886,7 +2988,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{43}
+	return file_provider_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GroupStatus) GetGroup() []byte {
@@ -2994,6 +3096,13 @@ func (x *GroupStatus) GetGateway() []byte {
 	return nil
 }
 
+func (x *GroupStatus) GetKept() *Kept {
+	if x != nil {
+		return x.Kept
+	}
+	return nil
+}
+
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -3002,7 +3111,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_provider_proto_msgTypes[44]
+	mi := &file_provider_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3014,7 +3123,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[44]
+	mi := &file_provider_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3027,7 +3136,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{44}
+	return file_provider_proto_rawDescGZIP(), []int{45}
 }
 
 type StatusReply struct {
@@ -3045,7 +3154,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3057,7 +3166,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3070,7 +3179,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{45}
+	return file_provider_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *StatusReply) GetCluster() []byte {
@@ -3133,7 +3242,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3145,7 +3254,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3158,7 +3267,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{46}
+	return file_provider_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -3191,7 +3300,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3203,7 +3312,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3216,7 +3325,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{47}
+	return file_provider_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *JoinReply) GetCluster() []byte {
@@ -3236,7 +3345,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3248,7 +3357,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3261,7 +3370,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{48}
+	return file_provider_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -3286,7 +3395,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3298,7 +3407,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3311,7 +3420,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{49}
+	return file_provider_proto_rawDescGZIP(), []int{50}
 }
 
 // The small halves of the bulk calls of bulk.go.
@@ -3324,7 +3433,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3336,7 +3445,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3349,7 +3458,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{50}
+	return file_provider_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PutPackReply) GetNodes() []string {
@@ -3369,7 +3478,7 @@ type FetchPackRequest struct {
 
 func (x *FetchPackRequest) Reset() {
 	*x = FetchPackRequest{}
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3381,7 +3490,7 @@ func (x *FetchPackRequest) String() string {
 func (*FetchPackRequest) ProtoMessage() {}
 
 func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3394,7 +3503,7 @@ func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchPackRequest.ProtoReflect.Descriptor instead.
 func (*FetchPackRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{51}
+	return file_provider_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FetchPackRequest) GetGroup() []byte {
@@ -3471,15 +3580,16 @@ const file_provider_proto_rawDesc = "" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12&\n" +
 	"\x05packs\x18\x03 \x03(\v2\x10.weir.v1.PackRefR\x05packs\"*\n" +
 	"\x0eHavePacksReply\x12\x18\n" +
-	"\amissing\x18\x01 \x03(\rR\amissing\"g\n" +
+	"\amissing\x18\x01 \x03(\rR\amissing\"}\n" +
 	"\rCommitRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
 	"\x06commit\x18\x03 \x01(\fR\x06commit\x12\x14\n" +
-	"\x05packs\x18\x04 \x03(\fR\x05packs\"K\n" +
+	"\x05packs\x18\x04 \x03(\fR\x05packs\x12\x14\n" +
+	"\x05clock\x18\x05 \x01(\x10R\x05clock\"K\n" +
 	"\vCommitReply\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xdc\x01\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\x83\x02\n" +
 	"\tPointInfo\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x12\n" +
@@ -3488,7 +3598,8 @@ const file_provider_proto_rawDesc = "" +
 	"\bverified\x18\x05 \x01(\bR\bverified\x12.\n" +
 	"\avolumes\x18\x06 \x03(\v2\x14.weir.v1.VolumeStateR\avolumes\x12\x1d\n" +
 	"\n" +
-	"pack_bytes\x18\a \x01(\x04R\tpackBytes\"\x97\x01\n" +
+	"pack_bytes\x18\a \x01(\x04R\tpackBytes\x12%\n" +
+	"\x0elocked_seconds\x18\b \x01(\x04R\rlockedSeconds\"\x97\x01\n" +
 	"\rPointsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x14\n" +
@@ -3636,7 +3747,15 @@ const file_provider_proto_rawDesc = "" +
 	"disk_bytes\x18\n" +
 	" \x01(\x04R\tdiskBytes\x12\x1d\n" +
 	"\n" +
-	"free_bytes\x18\v \x01(\x04R\tfreeBytes\"\xd4\x03\n" +
+	"free_bytes\x18\v \x01(\x04R\tfreeBytes\"\xb3\x01\n" +
+	"\x04Kept\x12\x16\n" +
+	"\x06oldest\x18\x01 \x01(\x03R\x06oldest\x12\x1b\n" +
+	"\tlock_days\x18\x02 \x01(\rR\blockDays\x12#\n" +
+	"\rlocked_points\x18\x03 \x01(\rR\flockedPoints\x12\x16\n" +
+	"\x06growth\x18\x04 \x01(\x04R\x06growth\x12\x1f\n" +
+	"\vold_default\x18\x05 \x01(\bR\n" +
+	"oldDefault\x12\x18\n" +
+	"\aadopted\x18\x06 \x01(\bR\aadopted\"\xf7\x03\n" +
 	"\vGroupStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\"\n" +
@@ -3655,7 +3774,8 @@ const file_provider_proto_rawDesc = "" +
 	"quotaBytes\x12\x1d\n" +
 	"\n" +
 	"held_bytes\x18\x0e \x01(\x04R\theldBytes\x12\x18\n" +
-	"\agateway\x18\x0f \x01(\fR\agateway\"\x0f\n" +
+	"\agateway\x18\x0f \x01(\fR\agateway\x12!\n" +
+	"\x04kept\x18\x1e \x01(\v2\r.weir.v1.KeptR\x04kept\"\x0f\n" +
 	"\rStatusRequest\"\xf8\x01\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
@@ -3715,7 +3835,7 @@ func file_provider_proto_rawDescGZIP() []byte {
 	return file_provider_proto_rawDescData
 }
 
-var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_provider_proto_goTypes = []any{
 	(*Point)(nil),               // 0: weir.v1.Point
 	(*PackRef)(nil),             // 1: weir.v1.PackRef
@@ -3760,15 +3880,16 @@ var file_provider_proto_goTypes = []any{
 	(*VerifyDiskRequest)(nil),   // 40: weir.v1.VerifyDiskRequest
 	(*VerifyDiskReply)(nil),     // 41: weir.v1.VerifyDiskReply
 	(*NodeStatus)(nil),          // 42: weir.v1.NodeStatus
-	(*GroupStatus)(nil),         // 43: weir.v1.GroupStatus
-	(*StatusRequest)(nil),       // 44: weir.v1.StatusRequest
-	(*StatusReply)(nil),         // 45: weir.v1.StatusReply
-	(*JoinRequest)(nil),         // 46: weir.v1.JoinRequest
-	(*JoinReply)(nil),           // 47: weir.v1.JoinReply
-	(*RemoveRequest)(nil),       // 48: weir.v1.RemoveRequest
-	(*RemoveReply)(nil),         // 49: weir.v1.RemoveReply
-	(*PutPackReply)(nil),        // 50: weir.v1.PutPackReply
-	(*FetchPackRequest)(nil),    // 51: weir.v1.FetchPackRequest
+	(*Kept)(nil),                // 43: weir.v1.Kept
+	(*GroupStatus)(nil),         // 44: weir.v1.GroupStatus
+	(*StatusRequest)(nil),       // 45: weir.v1.StatusRequest
+	(*StatusReply)(nil),         // 46: weir.v1.StatusReply
+	(*JoinRequest)(nil),         // 47: weir.v1.JoinRequest
+	(*JoinReply)(nil),           // 48: weir.v1.JoinReply
+	(*RemoveRequest)(nil),       // 49: weir.v1.RemoveRequest
+	(*RemoveReply)(nil),         // 50: weir.v1.RemoveReply
+	(*PutPackReply)(nil),        // 51: weir.v1.PutPackReply
+	(*FetchPackRequest)(nil),    // 52: weir.v1.FetchPackRequest
 }
 var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
@@ -3807,51 +3928,52 @@ var file_provider_proto_depIdxs = []int32{
 	0,  // 33: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
 	3,  // 34: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
 	0,  // 35: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
-	42, // 36: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	43, // 37: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	4,  // 38: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	6,  // 39: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	8,  // 40: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	11, // 41: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	13, // 42: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	15, // 43: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	17, // 44: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	19, // 45: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	22, // 46: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	24, // 47: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	26, // 48: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	28, // 49: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	34, // 50: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	36, // 51: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	38, // 52: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	40, // 53: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	44, // 54: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	46, // 55: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	48, // 56: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	5,  // 57: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	7,  // 58: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	9,  // 59: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	12, // 60: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	14, // 61: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	16, // 62: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	18, // 63: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	20, // 64: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	23, // 65: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	25, // 66: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	27, // 67: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	31, // 68: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	35, // 69: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	37, // 70: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	39, // 71: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	41, // 72: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	45, // 73: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	47, // 74: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	49, // 75: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	57, // [57:76] is the sub-list for method output_type
-	38, // [38:57] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	43, // 36: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
+	42, // 37: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	44, // 38: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	4,  // 39: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	6,  // 40: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	8,  // 41: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	11, // 42: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	13, // 43: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	15, // 44: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	17, // 45: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	19, // 46: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	22, // 47: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	24, // 48: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	26, // 49: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	28, // 50: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	34, // 51: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	36, // 52: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	38, // 53: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	40, // 54: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	45, // 55: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	47, // 56: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	49, // 57: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	5,  // 58: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	7,  // 59: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	9,  // 60: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	12, // 61: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	14, // 62: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	16, // 63: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	18, // 64: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	20, // 65: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	23, // 66: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	25, // 67: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	27, // 68: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	31, // 69: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	35, // 70: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	37, // 71: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	39, // 72: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	41, // 73: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	46, // 74: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	48, // 75: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	50, // 76: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	58, // [58:77] is the sub-list for method output_type
+	39, // [39:58] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }
@@ -3865,7 +3987,7 @@ func file_provider_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_provider_proto_rawDesc), len(file_provider_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   52,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,104 @@
+package raftstore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// defaultRule reaches back a week. That takes nine days: today is one, and of the oldest only its last point is kept.
+var defaultRule = meta.Rule{Last: 120, Minutely: 60, Hourly: 24, Daily: 9}
+
+// upgrade puts this build's level in force, or names by rpc.ErrTooOld a member that is not known to apply it. One that does not answer
+// counts as old: it would stop when it comes back. For the leader.
+func (n *Node) upgrade() error {
+	if view(n.fsm, (*meta.State).Level) >= level {
+		return nil
+	}
+	chosen := n.opt.keepLastSet || view(n.fsm, (*meta.State).DefaultRule) != meta.Rule{Last: DefaultKeepLast}
+	for _, node := range view(n.fsm, (*meta.State).Nodes) {
+		r := n.house.lastReport(node.ID)
+		if node.ID != n.ID() && (r.level < level || n.house.silent(node.ID)) {
+			return fmt.Errorf("%w: node %s has not said that it applies level %d of the metadata", rpc.ErrTooOld, node.Name, level)
+		}
+		chosen = chosen || r.keepLastSet
+	}
+	cmd := &meta.Upgrade{Level: level}
+	if !chosen {
+		cmd.Default = defaultRule
+	}
+	_, err := n.propose(cmd)
+	return err
+}
+
+// requireUpgrade refuses what takes levelLocks while that can not be put in force. For the leader.
+func (n *Node) requireUpgrade(ctx context.Context) error {
+	if view(n.fsm, (*meta.State).Level) < level {
+		n.collect(ctx)
+	}
+	return n.upgrade()
+}
+
+// adoptions gives the default rule to groups that have the one of an earlier version, where room is not short: what was not kept can
+// not be had later, and more points do harm only by the room they take.
+func (h *house) adoptions(s *meta.State) (cmds []meta.Command) {
+	nodes := nodeIDs(s)
+	short := func(name string) bool {
+		r := h.lastReport(nodes[name])
+		return !r.roomForAWeek()
+	}
+	for _, g := range s.Groups() {
+		if g.Origin == meta.RuleOutdated && s.QuotaOf(g.ID) == 0 && !slices.ContainsFunc(g.Replicas, short) && len(cmds) < movesMax {
+			cmds = append(cmds, &meta.AdoptDefault{Group: g.ID})
+		}
+	}
+	return cmds
+}
+
+// roomForAWeek reports whether 30 % of a node's disk are free, and a week of points of all its groups fits into half of that. The week is
+// taken for twice what the node stores: so it is when a quarter of all content is replaced each day.
+func (r nodeReport) roomForAWeek() bool {
+	return r.diskBytes > 0 && r.freeBytes >= r.diskBytes/10*3 && 2*r.packBytes <= r.freeBytes/2
+}
+
+// walkedPerRound is how many points of a group the leader holds against the calendar in a round of housekeeping, on the mean.
+const walkedPerRound = 256
+
+// thinning spaces the walks over all points that a rule with a calendar takes, so that a round costs the same however many points there are.
+// Points then stay a little longer: a round for each walkedPerRound points. It has the groups that rest.
+type thinning map[ident.GroupID]rest
+
+type rest struct {
+	rule   meta.Rule
+	rounds int
+}
+
+// excess is meta.State.Excess when it is the group's turn, or when its rule has changed.
+func (t thinning) excess(s *meta.State, g meta.Group, limit int, inUse func(uint64) bool) []uint64 {
+	rule := s.RuleOf(g.ID)
+	if r := t[g.ID]; r.rounds > 0 && r.rule == rule {
+		t[g.ID] = rest{rule, r.rounds - 1}
+		return nil
+	}
+	delete(t, g.ID)
+	drop := s.Excess(g.ID, limit, inUse)
+	if len(drop) < limit && rule != (meta.Rule{Last: rule.Last}) {
+		t[g.ID] = rest{rule, (g.Points - len(drop)) / walkedPerRound}
+	}
+	return drop
+}
+
+// keptOf describes how far the points of a group reach, and its lock. It holds so many bytes.
+func keptOf(s *meta.State, g meta.Group, held uint64) *rpc.Kept {
+	k := &rpc.Kept{Oldest: s.Oldest(g.ID), LockDays: g.LockDays, LockedPoints: uint32(len(s.Locked(g.ID))),
+		OldDefault: g.Origin == meta.RuleOutdated, Adopted: g.Origin == meta.RuleAdopted}
+	k.Growth, _ = s.Growth(g.ID, held)
+	return k
+}
+
+// DefaultRule returns the retention rule of new groups, unless Options.KeepLast says otherwise.
+func DefaultRule() *rpc.RetentionRule { return fromRule(defaultRule) }
