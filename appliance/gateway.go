@@ -215,7 +215,7 @@ func (g *gateway) startShipper(l *certs.Loaded) error {
 		},
 		Act: g.act(file), Holder: file.holder(), OnAct: g.actDone,
 		Term: file.Session.termOf(g.group.ID()), OnTerm: g.keepTerm, OnWentBack: g.clusterWentBack,
-		SendAll: s.cfg.Lending == "off", Codec: packaging,
+		SendAll: s.cfg.Lending == "off", Codec: packaging, Carried: g.traffic.Carried,
 		Logger: s.log.With("room", "replicate", "group", groupName),
 	})
 	g.shipper.SetSensitivity(file.sensitivities())

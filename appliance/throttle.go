@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/lag"
 	"github.com/weirstor/weir/intercept"
 )
 
@@ -43,7 +44,8 @@ func (s *System) ChangeGroup(ctx context.Context, group string, change api.Group
 
 // describeRates says whether the group catches up.
 func (g *gateway) describeRates(p intercept.Pending) api.Rates {
-	return api.Rates{DirtyingBytes: p.Dirtying, DrainingBytes: p.Draining, Overflow: p.Overflow, Throttle: g.group.Throttle()}
+	return api.Rates{DirtyingBytes: p.Dirtying, DrainingBytes: p.Draining, Overflow: p.Overflow, Throttle: g.group.Throttle(),
+		CatchUp: lag.Explain(g.lagFacts(g.system.clock.Now())).CatchUp}
 }
 
 // spaceHealth says what is wrong with the room for what hosts write; ok if nothing is.

@@ -32,11 +32,15 @@ func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint6
 		return timed(ctx, m, func(ctx context.Context) error {
 			if o.again {
 				if has, err := to.HasPack(ctx, group, term, p.Ref); err == nil && has {
+					m.Spared(int64(p.Size))
 					return nil
 				} // without an answer it is sent, which tells what is wrong
 			}
 			if len(p.Lent) > 0 {
 				if err := loans.lender.PutBorrowed(ctx, group, term, on, p); err == nil || ctx.Err() != nil {
+					for _, l := range p.Lent {
+						m.Spared(int64(l.Blocks) * pack.LentBlock)
+					}
 					return err
 				} // whatever kept it from being lent: a whole pack does not depend on that
 			}

@@ -38,6 +38,7 @@ type Options struct {
 	Content     Content                           // of the provider's points; needed by Overwrite
 	CheckEvery  time.Duration                     // how often an idle session is checked; 0: 5 s
 	SendAll     bool                              // borrow nothing that the provider holds already
+	Carried     func() int64                      // bytes that have arrived at the provider in all; nil: not known
 	Codec       codec.Options
 	Logger      *slog.Logger
 }
@@ -350,7 +351,12 @@ func (s *Shipper) pack(ctx context.Context, p *packager, term uint64, volumes []
 	p.loans = s.borrow(term, volumes)
 	out := newOutbox(ctx, s.opt.Provider, group.ID(), term, p.loans, s.stages)
 	out.again = s.again
-	c, err := p.pack(out.ctx, s.held.epoch, volumes, previous, group.ID(), group.Timeline(), states, out.put)
+	s.stages.Begin(hostBytes(s.held.epoch), s.opt.Carried)
+	put := func(made pack.Pack) error {
+		s.stages.Made(int64(made.Size), p.encoder.Packaged())
+		return out.put(made)
+	}
+	c, err := p.pack(out.ctx, s.held.epoch, volumes, previous, group.ID(), group.Timeline(), states, put)
 	s.stages.Enter(stages.Sending)
 	inline, putErr := out.wait()
 	s.stages.Divide(stages.Log)

@@ -86,6 +86,7 @@ type Pending struct {
 type Rates struct {
 	DirtyingBytes float64 `json:"dirtying_bytes_per_second" doc:"that hosts write, of late"`
 	DrainingBytes float64 `json:"draining_bytes_per_second" doc:"of what hosts wrote, that were committed of late; 0 while nothing was"`
+	CatchUp       float64 `json:"catch_up_seconds,omitempty" doc:"until the lag is gone; absent when it is not behind or that is not known yet, -1 when it grows"`
 	Overflow      bool    `json:"overflow" doc:"the log ran full: epochs are moved to the base before they are committed"`
 	Throttle      bool    `json:"throttle" doc:"hosts are slowed down while the group is behind"`
 }

@@ -11,7 +11,7 @@ type Lag struct {
 	Bottleneck string    `json:"bottleneck" doc:"what bounds how fast the group can follow; source: nothing does, hosts write less than all stages can carry" enum:"off,source,packaging,gateway_disk,link,provider_disk,quorum,operator"`
 	Reason     string    `json:"reason" doc:"the bottleneck in words, with its figures"`
 	Action     string    `json:"action,omitempty" doc:"what to do about it"`
-	CatchUp    float64   `json:"catch_up_seconds,omitempty" doc:"until the lag is gone at present rates; absent when it is not behind, -1 when it grows"`
+	CatchUp    float64   `json:"catch_up_seconds,omitempty" doc:"until the lag is gone at present rates; absent when it is not behind or that is not known yet, -1 when it grows"`
 
 	ObjectiveSeconds float64 `json:"objective_seconds,omitempty" doc:"the recovery point objective; absent: none is set"`
 	ObjectiveMet     bool    `json:"objective_met" doc:"the lag is within the objective, or none is set"`

@@ -106,7 +106,7 @@ func TestWords(t *testing.T) {
 		{api.Group{Replication: "on"}, "ok"},
 		{api.Group{Replication: "on", LagSeconds: 2, Pending: api.Pending{Bytes: 10}}, "ok"},
 		{api.Group{Replication: "on", LagSeconds: 60, Rates: api.Rates{DirtyingBytes: 1, DrainingBytes: 2}}, "busy"},
-		{api.Group{Replication: "on", LagSeconds: 60, Rates: api.Rates{DirtyingBytes: 2, DrainingBytes: 1}}, "warn"},
+		{api.Group{Replication: "on", LagSeconds: 60, Rates: api.Rates{DirtyingBytes: 2, DrainingBytes: 1, CatchUp: -1}}, "warn"},
 		{api.Group{Replication: "on", LagSeconds: 60}, "busy"},
 		{api.Group{Replication: "on", Error: "refused"}, "warn"},
 		{api.Group{Replication: "on", Rates: api.Rates{Overflow: true}}, "warn"},

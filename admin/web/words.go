@@ -57,14 +57,13 @@ func followWord(g api.Group) word {
 		return word{"ok", "In step: the providers hold every write", ""}
 	case g.LagSeconds <= inStep:
 		return word{"ok", "Following closely", ""}
-	case g.Rates.DrainingBytes > g.Rates.DirtyingBytes:
-		left := float64(behind) / (g.Rates.DrainingBytes - g.Rates.DirtyingBytes)
-		return word{"busy", "Catching up, about " + spanText(left) + " left", ""}
-	case g.Rates.DrainingBytes > 0:
-		return word{"warn", "Falling behind: hosts write " + rateText(g.Rates.DirtyingBytes) + ", " + rateText(g.Rates.DrainingBytes) + " get through",
+	case g.Rates.CatchUp > 0:
+		return word{"busy", "Catching up, about " + spanText(g.Rates.CatchUp) + " left", ""}
+	case g.Rates.CatchUp < 0 && g.Rates.DirtyingBytes > 0:
+		return word{"warn", "Falling behind: hosts write " + rateText(g.Rates.DirtyingBytes) + ", more than gets through",
 			"A lower bandwidth of writes, a faster link or a more thorough sensitivity helps."}
 	}
-	return word{"busy", "Sending what is behind", ""}
+	return word{"busy", "Sending what is behind; how long that takes is not known yet", ""}
 }
 
 // diskWord says how a disk is.

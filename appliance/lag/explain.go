@@ -76,12 +76,3 @@ func describe(t stages.Times, hostBytes int64) []api.LagStage {
 	}
 	return out
 }
-
-// catchUp is how many seconds it takes until the lag is gone; -1: never at present rates.
-func (f *Facts) catchUp() float64 {
-	gain := f.Draining - f.Dirtying
-	if gain <= 0 {
-		return -1
-	}
-	return float64(f.Waiting) / gain
-}

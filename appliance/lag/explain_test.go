@@ -71,6 +71,7 @@ func TestBottleneck(t *testing.T) {
 
 func TestFigures(t *testing.T) {
 	f := behind(map[stages.Stage]float64{stages.Idle: 30, stages.Packaging: 10, stages.Link: 20})
+	f.Stages.Last.HostBytes, f.Stages.Last.Times[stages.Link] = 5<<20, time.Second
 	got := Explain(f)
 	if got.WindowSeconds != 60 || !got.Behind || got.CatchUp != -1 || !got.ObjectiveMet {
 		t.Errorf("%+v", got)
@@ -86,7 +87,7 @@ func TestFigures(t *testing.T) {
 	if sum < 0.999 || sum > 1.001 {
 		t.Errorf("shares add up to %v", sum)
 	}
-	f.Draining, f.Objective = 16<<20, 30*time.Second
+	f.Stages.Last.HostBytes, f.Objective = 16<<20, 30*time.Second
 	if got = Explain(f); got.CatchUp != 100 || got.ObjectiveMet {
 		t.Errorf("catches up in %v s, want 600 MiB / 6 MiB/s; objective met: %v", got.CatchUp, got.ObjectiveMet)
 	}

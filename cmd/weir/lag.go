@@ -53,6 +53,8 @@ func catchUp(l api.Lag) string {
 	switch {
 	case !l.Behind:
 		return ""
+	case l.CatchUp == 0:
+		return fmt.Sprintf("%s wait; how long they take is not known yet", size(l.WaitingBytes))
 	case l.CatchUp < 0:
 		return fmt.Sprintf("%s wait, and it grows at present rates", size(l.WaitingBytes))
 	}

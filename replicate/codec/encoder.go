@@ -27,8 +27,9 @@ type Encoder struct {
 	pending []addition // of the epoch that was encoded last
 	past    map[ident.VolumeID]*[numPass]past
 
-	frameType uint8 // that is written
-	hurry     bool  // less effort for long columns
+	frameType uint8   // that is written
+	hurry     bool    // less effort for long columns
+	packaged  float64 // see Packaged
 
 	inodeLogs inodeLogs
 	logged    []loggedItem // of the epoch that was encoded last
@@ -73,6 +74,9 @@ func (e *Encoder) WriteUpTo(formatMax uint32) {
 // Hurry has long columns of the next epochs compressed with less effort at Balanced: for when the link waits for packaging, not
 // packaging for the link.
 func (e *Encoder) Hurry(on bool) { e.hurry = on }
+
+// Packaged is about the share of the epoch that the packs hold which put has got. It is for put to call.
+func (e *Encoder) Packaged() float64 { return e.packaged }
 
 // Accept is to be called when the epoch that was encoded last has been committed: its content is earlier content now.
 func (e *Encoder) Accept() {

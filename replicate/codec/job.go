@@ -75,6 +75,7 @@ type job struct {
 	deflated int64 // bytes that went through the compressor
 	seen     int64 // host bytes of the windows that are done
 	gone     int64 // host bytes that are done
+	finished bool  // nothing comes behind the open frame
 	zeroes   zeroRun
 	hole     hole
 	notices  []notice // by index of changes
@@ -89,6 +90,7 @@ func newJob(e *Encoder, changes []VolumeChange, put func(pack.Pack) error) *job 
 	j.summary.Volumes = make([]VolumeSummary, len(changes))
 	j.notices = make([]notice, len(changes))
 	j.sensitivity, j.reach = e.opt.Sensitivity, windowBytes
+	e.packaged = 1 // of a short pack, which has no frame that is closed
 	j.frame.startEpoch()
 	for i := range changes {
 		c := &changes[i]
@@ -148,6 +150,7 @@ func (j *job) run(ctx context.Context) error {
 			}
 		}
 	}
+	j.finished = true
 	for i, n := range j.notices {
 		if n.blocks > 0 {
 			j.frame.notice(j.changes[i].Volume, n.off, n.end-n.off, n.blocks)
@@ -222,6 +225,10 @@ func (j *job) closeFrame() error {
 	size[colRaw] -= j.lent.bytes
 	j.price(size, total-j.lent.bytes)
 	j.lent.closeFrame(len(j.open) - len(j.frame.cols[colRaw]))
+	j.enc.packaged = 1
+	if !j.finished {
+		j.enc.packaged = min(1, float64(j.gone)/float64(max(j.written, 1)))
+	}
 	j.frame.startFrame()
 	j.touched, j.before = 0, j.made.total
 	return nil

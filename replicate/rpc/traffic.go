@@ -32,6 +32,9 @@ func (t *Traffic) Queued() int64 {
 	return sum
 }
 
+// Carried returns the bytes that have arrived at the other end in all.
+func (t *Traffic) Carried() int64 { return int64(t.Sent.Load()) - t.Queued() }
+
 // counted is transport credentials whose connections count into traffic.
 type counted struct {
 	credentials.TransportCredentials

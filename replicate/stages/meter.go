@@ -24,6 +24,7 @@ type Meter struct {
 		total    Times   // of all epochs that ended
 		counted  Totals
 		answered Spent // since the last Divide
+		progress progress
 	}
 }
 
@@ -105,6 +106,7 @@ func (m *Meter) End(hostBytes, packBytes int64) {
 	e.Times.divide(m.mu.answered)
 	e.Ended, e.HostBytes, e.PackBytes = m.mu.since, hostBytes, packBytes
 	m.mu.open, m.mu.answered, m.mu.stage = Epoch{}, Spent{}, Idle
+	m.mu.progress = progress{}
 	m.mu.total.Add(&e.Times)
 	m.mu.counted.CPU += e.CPU
 	m.mu.counted.HostBytes += hostBytes
@@ -123,6 +125,8 @@ type Snapshot struct {
 	Recent Epoch         // their sum, and what the epoch under way took so far
 	Last   Epoch         // the latest that ended, whenever that was; zero: none did
 	Totals Totals        // of everything, the epoch under way included
+
+	UnderWay UnderWay
 }
 
 // Snapshot sums up the epochs that ended within Window and the one under way. Stages that have gone on for longer than
@@ -132,15 +136,16 @@ func (m *Meter) Snapshot() Snapshot {
 	defer m.mu.Unlock()
 	now := m.now()
 	open := m.mu.open
-	s := Snapshot{Stage: m.mu.stage, For: max(now.Sub(m.mu.since), 0)}
+	s := Snapshot{Stage: m.mu.stage, For: max(now.Sub(m.mu.since), 0), UnderWay: m.mu.progress.at(now)}
 	open.Times[m.mu.stage] += s.For
 	s.Totals = m.mu.counted
 	s.Totals.Times = m.mu.total
 	s.Totals.Times.Add(&open.Times)
 	s.Totals.CPU += open.CPU
-	if m.mu.answered.Wall > 0 {
-		open.Times.divide(m.mu.answered)
-	}
+	unanswered := max(open.Times[Sending]-m.mu.answered.Wall, 0) // a short answer says nothing of a long wait
+	open.Times[Sending] -= unanswered
+	open.Times.divide(m.mu.answered)
+	open.Times[Sending] = unanswered
 	for i := range open.Times {
 		open.Times[i] = min(open.Times[i], Window)
 	}
