@@ -71,6 +71,11 @@ func (e Encryption) open(ctx context.Context, dir string, rewrap bool, log *slog
 	if opt.Older, err = e.older(); err != nil {
 		return nil, fmt.Errorf("encryption: %w", err)
 	}
+	for _, w := range append([]keys.Wrapper{opt.Wrapper}, opt.Older...) {
+		if c, ok := w.(*keys.Command); ok {
+			c.Logger = log
+		}
+	}
 	return keys.Open(ctx, dir, opt)
 }
 

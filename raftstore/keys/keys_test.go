@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"errors"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -232,12 +233,21 @@ case $2 in wrap) echo sealed; od -An -v -tx1;; unwrap) read head; xxd -r -p;; es
 		"says much":   "cat >/dev/null; head -c 100000 /dev/zero",
 		"another key": "cat >/dev/null; head -c 32 /dev/zero",
 	} {
-		_, err := Open(t.Context(), "keys", Options{FS: fs, Wrapper: script(t, text)})
+		var log strings.Builder
+		c := script(t, text)
+		c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		_, err := Open(t.Context(), "keys", Options{FS: fs, Wrapper: c})
 		if !errors.Is(err, ErrKey) || !strings.Contains(err.Error(), g.String()) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if name == "refuses" && !strings.Contains(err.Error(), "the service is away") {
-			t.Errorf("the command's complaint is not told: %v", err)
+		if strings.Contains(err.Error()+log.String(), "an argument") || strings.Contains(err.Error(), "the service is away") {
+			t.Errorf("%s: arguments or output are given away: %v\n%s", name, err, &log)
+		}
+		if name == "refuses" && !strings.Contains(log.String(), "the service is away") {
+			t.Errorf("the command's complaint is not in the log: %s", &log)
+		}
+		if name == "says much" && !strings.Contains(err.Error(), "bytes or more") {
+			t.Errorf("output without bound is taken: %v", err)
 		}
 	}
 	// A command that wraps but can not unwrap must not make a key that is lost at once.

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"strings"
@@ -83,14 +84,20 @@ func (f *File) Unwrap(_ context.Context, group ident.GroupID, id ID, wrapped []b
 
 const (
 	commandTimeout  = 30 * time.Second
-	complaintMax    = 300 // bytes of a command's standard error in a message
+	complaintMax    = 300 // bytes of a command's standard error in the log
 	commandPipeWait = 2 * time.Second
 )
 
 // Command wraps keys by running a program, such as one that asks a key service: it is given the word wrap or unwrap
 // behind its own arguments, the bytes on standard input, and writes the result to standard output. WEIR_GROUP and
 // WEIR_KEY in its environment name the key. It has 30 seconds.
-type Command struct{ args []string }
+//
+// Errors name the program alone: they reach viewers and support bundles, and arguments and output may hold secrets.
+type Command struct {
+	Logger *slog.Logger // gets the standard error of a run that fails; set before the first use
+
+	args []string
+}
 
 // NewCommand returns the command with its arguments, which no shell sees.
 func NewCommand(args []string) (*Command, error) {
@@ -128,25 +135,28 @@ func (c *Command) run(ctx context.Context, what string, group ident.GroupID, id 
 	err := cmd.Run()
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("%s %s: %w: %s", strings.Join(c.args, " "), what, err, strings.TrimSpace(complaint.String()))
-	case out.Len() == 0 || out.more:
-		return nil, fmt.Errorf("%s %s: wrote %d bytes or more, want 1 to %d", strings.Join(c.args, " "), what, out.Len(), out.max)
+		if c.Logger != nil {
+			c.Logger.Error("the key command has failed", "program", c.args[0], "action", what, "error", err, "output", strings.TrimSpace(string(complaint.kept)))
+		}
+		return nil, fmt.Errorf("%w; the node's log has its output", err)
+	case len(out.kept) == 0 || out.more:
+		return nil, fmt.Errorf("it wrote %d bytes or more, want 1 to %d", len(out.kept), out.max)
 	}
-	return out.Bytes(), nil
+	return out.kept, nil
 }
 
 // limited keeps the first bytes that are written to it.
 type limited struct {
-	bytes.Buffer
+	kept []byte
 	max  int
 	more bool
 }
 
 func (l *limited) Write(p []byte) (int, error) {
-	n := min(len(p), l.max-l.Len())
+	n := min(len(p), l.max-len(l.kept))
 	l.more = l.more || n < len(p)
-	_, err := l.Buffer.Write(p[:n])
-	return len(p), err
+	l.kept = append(l.kept, p[:n]...)
+	return len(p), nil
 }
 
 // wrapping wraps key under w and has it unwrapped again before it counts.
