@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/auth"
 )
 
 // Failbacks brings a group back to the gateway that it was cut over from.
@@ -28,6 +29,10 @@ func (s *Server) failbackRoutes() []route {
 			Summary: "Fill this gateway while another one goes on with the group, follow, and take the group when it is handed over",
 			Request: api.FailbackStart{}, Response: api.Failback{}, Status: http.StatusAccepted,
 			serve: taking(func(ctx context.Context, r *request, in api.FailbackStart) (any, error) {
+				// Taking a group that was not handed over is a decision like those of decideGroup.
+				if who := auth.From(ctx); in.Lost && !who.Role.May(auth.Admin) {
+					return nil, forbidden(who, auth.Admin)
+				}
 				return s.backend.StartFailback(ctx, r.segment("group"), in)
 			})},
 		{Method: http.MethodDelete, Path: path, ID: "stopFailback", Summary: "End the return of a group; the gateway stays as it was",

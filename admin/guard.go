@@ -24,8 +24,9 @@ const csrfHeader = "X-CSRF-Token"
 // guard checks Host and origin, finds out who calls, and lets through whom the path is for. The routes of the API look
 // at the role; everything else that is not open is for viewers.
 func (s *Server) guard(next http.Handler) http.Handler {
-	origin := http.NewCrossOriginProtection()
+	origin, bodies := http.NewCrossOriginProtection(), newBodies(s.routes())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r = s.proxies.original(r)
 		secureHeaders(w.Header(), r.TLS != nil)
 		w = &patient{ResponseWriter: w, control: http.NewResponseController(w)}
 		if err := s.checkSource(r, origin); err != nil {
@@ -37,24 +38,23 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			s.turnAway(w, r, err)
 			return
 		}
-		most := int64(strangerBytesMax)
-		if caller.Known() {
-			most = bodyBytesMax
-		}
-		if err := takeBody(w, r, most); err != nil {
-			s.refuse(w, err)
-			return
-		}
 		ctx, done, err := s.gate.Hold(r.Context(), caller)
 		if err != nil {
 			s.refuse(w, err)
 			return
 		}
 		defer done()
+		r = r.WithContext(ctx)
+		answered, err := bodies.take(w, r, caller)
+		if err != nil {
+			s.refuse(w, err)
+			return
+		}
+		defer answered()
 		if caller.Known() {
 			defer s.conns.serving(ctx)()
 		}
-		next.ServeHTTP(w, r.WithContext(ctx))
+		next.ServeHTTP(w, r)
 	})
 }
 
@@ -75,7 +75,7 @@ func (s *Server) checkSource(r *http.Request, origin *http.CrossOriginProtection
 
 // admit says whether caller may ask for a path at all.
 func (s *Server) admit(r *http.Request, caller auth.Caller) error {
-	if s.open(r.URL.Path) {
+	if s.open(r) {
 		return nil
 	}
 	if !caller.Known() && r.Header.Get("Authorization") != "" {
@@ -96,12 +96,13 @@ func (s *Server) admit(r *http.Request, caller auth.Caller) error {
 }
 
 // open reports whether a path is for everybody. /logout checks its caller itself, since its form has no header.
-func (s *Server) open(path string) bool {
+func (s *Server) open(r *http.Request) bool {
+	path := r.URL.Path
 	switch path {
 	case "/healthz", "/login", "/setup", "/logout":
 		return true
 	case "/metrics":
-		return s.loopback
+		return s.local(r)
 	}
 	return strings.HasPrefix(path, "/login/") || strings.HasPrefix(path, "/assets/")
 }
@@ -197,7 +198,7 @@ func writeProblem(w http.ResponseWriter, p *api.Problem, err error) {
 // alone: the reason may name volumes and places.
 func (s *Server) healthz(w http.ResponseWriter, r *http.Request) {
 	h := s.backend.Health()
-	if !s.loopback && !auth.From(r.Context()).Known() {
+	if !s.local(r) && !auth.From(r.Context()).Known() {
 		h = api.Health{State: h.State}
 	}
 	status := http.StatusServiceUnavailable

@@ -15,9 +15,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// bodyBytesMax bounds what a request may carry.
-const bodyBytesMax = 1 << 20
-
 // request is one call, free of the web framework.
 type request struct {
 	http   *http.Request

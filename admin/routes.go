@@ -158,7 +158,8 @@ func (s *Server) explain(ctx context.Context, r *request) (any, error) {
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, err
 	}
-	return s.backend.Explain(ctx, r.segment("volume"), off, n)
+	e, err := s.backend.Explain(ctx, r.segment("volume"), off, n)
+	return explanationFor(ctx, e), err
 }
 
 func (s *Server) snapshotRoutes() []route {

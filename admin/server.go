@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"path/filepath"
 	"sync"
 	"time"
@@ -31,8 +32,10 @@ type Options struct {
 
 	// SSO is a provider of identities that people may log in by; nil without.
 	SSO login.SSO
-	// Loopback opens /metrics to everybody; set exactly when the listener is on loopback.
+	// Loopback opens /metrics to this machine, unless there are Proxies; set exactly when the listener is on loopback.
 	Loopback bool
+	// Proxies are the reverse proxies whose X-Forwarded-For and X-Forwarded-Proto are believed.
+	Proxies []netip.Prefix
 	// Hosts are names that a request may give as Host besides addresses and localhost.
 	Hosts []string
 }
@@ -46,6 +49,7 @@ type Server struct {
 	gate     *auth.Gate
 	sso      login.SSO
 	loopback bool
+	proxies  proxies
 	hosts    map[string]bool
 	jobs     *jobs.Manager
 	dir      string
@@ -72,7 +76,7 @@ func New(opt Options) (*Server, error) {
 	}
 	s := &Server{
 		backend: opt.Backend, journal: opt.Journal, log: opt.Logger,
-		gate: opt.Gate, sso: opt.SSO, loopback: opt.Loopback, hosts: map[string]bool{"localhost": true},
+		gate: opt.Gate, sso: opt.SSO, loopback: opt.Loopback, proxies: opt.Proxies, hosts: map[string]bool{"localhost": true},
 	}
 	for _, h := range opt.Hosts {
 		s.hosts[h] = true

@@ -14,8 +14,6 @@ import (
 const (
 	bodyTimeout  = 30 * time.Second // for the whole body of a request
 	writeTimeout = 60 * time.Second // for a client to take what is written at once
-
-	strangerBytesMax = 16 << 10 // of a body while nobody knows whose it is: a name, passwords, a token
 )
 
 // patient is a ResponseWriter whose client has to take what it is given within writeTimeout.

@@ -27,7 +27,7 @@ type counter struct {
 }
 
 // backoff makes those wait who fail to log in: each address (an IPv6 /64 counts as one), and each account, where an
-// address that has logged in to it before is judged by its own failures alone. Safe for concurrent use.
+// address that has logged in to it before is judged by its failures at that account alone. Safe for concurrent use.
 type backoff struct {
 	mu struct {
 		sync.Mutex
@@ -62,8 +62,11 @@ func (b *backoff) begin(account, address string, now time.Time) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	a, u := "address "+network(address), "account "+account
-	wait := b.waitLocked(a, freeTries, waitMax, now)
 	_, known := b.mu.familiar[pair(account, address)]
+	if known { // others may share the address, behind a proxy or NAT
+		a = "pair " + pair(account, address)
+	}
+	wait := b.waitLocked(a, freeTries, waitMax, now)
 	if !known {
 		wait = max(wait, b.waitLocked(u, freeAccount, waitAccount, now))
 	}
@@ -122,6 +125,7 @@ func (b *backoff) succeed(account, address string, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.mu.counters, "address "+network(address))
+	delete(b.mu.counters, "pair "+pair(account, address))
 	if u := "account " + account; b.mu.counters[u].failures > 1 {
 		b.mu.counters[u] = counter{b.mu.counters[u].failures - 1, b.mu.counters[u].latest}
 	} else {
@@ -131,6 +135,14 @@ func (b *backoff) succeed(account, address string, now time.Time) {
 		clear(b.mu.familiar) // they are then strangers, and no worse off than those
 	}
 	b.mu.familiar[pair(account, address)] = now
+}
+
+// familiar reports whether an account was logged in to from an address.
+func (b *backoff) familiar(account, address string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	_, known := b.mu.familiar[pair(account, address)]
+	return known
 }
 
 func pair(account, address string) string { return account + " " + network(address) }

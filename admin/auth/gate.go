@@ -31,6 +31,7 @@ type Gate struct {
 	store    *store
 	sessions *Sessions
 	backoff  *backoff
+	turns    *turns
 	streams  streams
 	used     lastUse
 	log      *slog.Logger
@@ -54,7 +55,7 @@ func Open(o Options) (*Gate, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	return &Gate{local: sum(o.Local), store: st, sessions: o.Sessions, backoff: newBackoff(), log: o.Logger, now: o.Now}, nil
+	return &Gate{local: sum(o.Local), store: st, sessions: o.Sessions, backoff: newBackoff(), turns: newTurns(), log: o.Logger, now: o.Now}, nil
 }
 
 // SetupToken returns a token with which the first user can be made, once; it replaces one that was returned before.
@@ -111,6 +112,13 @@ func (g *Gate) checkLogin(ctx context.Context, name, password, address string) e
 	}
 	if err := g.backoff.begin(name, address, g.now()); err != nil {
 		return err
+	}
+	if !g.backoff.familiar(name, address) {
+		done, err := g.turns.take(ctx, address)
+		if err != nil {
+			return err
+		}
+		defer done()
 	}
 	u, ok := g.store.user(name)
 	if !ok {

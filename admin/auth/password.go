@@ -67,14 +67,7 @@ func hashPassword(ctx context.Context, password string) (string, error) {
 	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, hashKiB, hashTime, hashThreads, b64(salt), b64(key)), nil
 }
 
-func enter(ctx context.Context) error {
-	select {
-	case hashing <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("%w: too many logins at a time: %w", api.ErrUnavailable, ctx.Err())
-	}
-}
+func enter(ctx context.Context) error { return occupy(ctx, hashing) }
 
 func leave() { <-hashing }
 

@@ -1,0 +1,68 @@
+package admin
+
+import (
+	"net/http"
+	"reflect"
+	"slices"
+
+	"github.com/weirstor/weir/admin/auth"
+)
+
+// Bytes that the body of a request may have.
+const (
+	strangerBytesMax = 16 << 10 // while nobody knows whose it is: a name, passwords, a token
+	plainBytesMax    = 64 << 10 // of a call that takes no list
+	bodyBytesMax     = 1 << 20  // of one that does
+)
+
+// bodies bounds what requests carry. Decoded JSON takes many times its size, so a caller's large bodies are read and served one
+// after the other.
+type bodies struct {
+	lists *http.ServeMux // matches the calls that take lists
+	turns *locks         // by caller
+}
+
+func newBodies(routes []route) bodies {
+	b := bodies{lists: http.NewServeMux(), turns: newLocks()}
+	for _, r := range routes {
+		if r.Request != nil && hasList(reflect.TypeOf(r.Request)) {
+			b.lists.Handle(r.Method+" "+apiRoot+r.Path, http.NotFoundHandler())
+		}
+	}
+	return b
+}
+
+func hasList(t reflect.Type) bool {
+	switch t.Kind() {
+	case reflect.Pointer:
+		return hasList(t.Elem())
+	case reflect.Struct:
+		return slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool { return f.IsExported() && hasList(f.Type) })
+	}
+	return t.Kind() == reflect.Slice || t.Kind() == reflect.Map
+}
+
+func (b bodies) limit(r *http.Request, caller auth.Caller) int64 {
+	if !caller.Known() {
+		return strangerBytesMax
+	}
+	if _, pattern := b.lists.Handler(r); pattern == "" {
+		return plainBytesMax
+	}
+	return bodyBytesMax
+}
+
+// take reads the body of a request when it is its turn; unless it fails, done is to be called behind the answer.
+func (b bodies) take(w http.ResponseWriter, r *http.Request, caller auth.Caller) (done func(), err error) {
+	most, done := b.limit(r, caller), func() {}
+	if most > plainBytesMax && (r.ContentLength < 0 || r.ContentLength > plainBytesMax) {
+		if done, err = b.turns.lock(r.Context(), caller.Via+" "+caller.Name); err != nil {
+			return nil, err
+		}
+	}
+	if err := takeBody(w, r, most); err != nil {
+		done()
+		return nil, err
+	}
+	return done, nil
+}
