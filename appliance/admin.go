@@ -50,8 +50,12 @@ func (s *System) startAdmin() error {
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
+	proxies, err := s.cfg.ProxyNetworks()
+	if err != nil {
+		return errors.Join(err, l.Close())
+	}
 	server, err := admin.New(admin.Options{
-		Backend: s, Journal: s.journal, Logger: log, Gate: gate, SSO: provider, Dir: dir, Loopback: local, Hosts: s.hosts(),
+		Backend: s, Journal: s.journal, Logger: log, Gate: gate, SSO: provider, Dir: dir, Loopback: local, Proxies: proxies, Hosts: s.hosts(),
 	})
 	if err != nil {
 		return errors.Join(err, l.Close())

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/clone"
+	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
@@ -243,6 +244,10 @@ func (s *System) clonePlace(place string) (string, error) {
 	if !filepath.IsAbs(place) {
 		return "", api.Advise(fmt.Errorf("%w: place %q is not an absolute path", api.ErrInvalid, place),
 			"give the whole path, as the machine of the daemon sees it")
+	}
+	places, err := s.cfg.Places()
+	if err = errors.Join(err, disk.CheckName(place), places.AllowPath(filepath.Clean(place))); err != nil {
+		return "", fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
 	place = resolved(filepath.Clean(place))
 	return place, s.outsideData(config.Disk{Kind: "raw", Place: place})

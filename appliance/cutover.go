@@ -309,11 +309,11 @@ func (c *cutover) promote(ctx context.Context, id ident.UUID, d migrate.Disk) er
 func (c *cutover) Start(ctx context.Context, m *migrate.Migration) error {
 	places, nbd, iscsi := []string{}, []string{}, []string{}
 	for _, d := range m.Disks {
-		places = append(places, d.Volume+"="+d.Place)
+		places = append(places, hookLine(d.Volume, d.Place))
 	}
 	if to := m.Clone; to != nil {
 		for _, v := range slices.Sorted(maps.Keys(to.Places)) {
-			places, nbd, iscsi = append(places, v+"="+to.Places[v]), append(nbd, v+"="+to.NBD[v]), append(iscsi, v+"="+to.ISCSI[v])
+			places, nbd, iscsi = append(places, hookLine(v, to.Places[v])), append(nbd, hookLine(v, to.NBD[v])), append(iscsi, hookLine(v, to.ISCSI[v]))
 		}
 	}
 	return c.g.system.runHook(ctx, hookStart, "WEIR_POINT="+m.Point, "WEIR_DISKS="+strings.Join(places, "\n"),

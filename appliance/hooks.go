@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -31,7 +30,7 @@ func (s *System) runHook(ctx context.Context, name string, env ...string) error 
 	}
 	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()
-	c := exec.CommandContext(ctx, path)
+	c := hookCommand(ctx, path)
 	c.Env = append(append(os.Environ(), "WEIR_GROUP="+groupName, "WEIR_HOOK="+name), env...)
 	// Of a group of its own: what the hook has started ends with it and can not freeze what is thawed by then, and a Ctrl-C at
 	// the terminal of weir ends no thaw.
@@ -49,6 +48,12 @@ func (s *System) runHook(ctx context.Context, name string, env ...string) error 
 		return api.Advise(fmt.Errorf("hook %s: %w: %s", name, err, lastPart(out)), "see what %s does, and try again", path)
 	}
 	return nil
+}
+
+// hookLine is one line of a list in a hook's environment. New places have no line ends; one in the name of an older disk is
+// written as \n, so that it makes no entry of its own.
+func hookLine(volume, value string) string {
+	return volume + "=" + strings.ReplaceAll(value, "\n", `\n`)
 }
 
 func lastPart(out []byte) string {

@@ -33,7 +33,7 @@ func (s *server) AddDisk(ctx context.Context, r *rpc.AddDiskRequest) (*rpc.AddDi
 	if d.Node == "" {
 		d.Node = s.opt.Name
 	}
-	if err := diskSpec(d).Valid(); err != nil {
+	if err := errors.Join(diskSpec(d).Valid(), disk.CheckName(d.Place)); err != nil {
 		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
 	}
 	_, err = s.propose(&meta.AddDisk{Disk: d})

@@ -66,6 +66,8 @@ type Config struct {
 	Lending    string     `yaml:"lending"`                      // whose content is borrowed instead of sent: cluster, gateway or off
 	S3         S3         `yaml:"s3" for:"provider up"`         // where store packs end up
 
+	DiskPlaces []string `yaml:"disk_places" for:"provider up"` // folders, devices and NBD servers that may take disks; empty: any
+
 	ServeNBD   string `yaml:"serve_nbd" for:"provider"`   // HOST:PORT at which a provider serves its clones
 	ServeISCSI string `yaml:"serve_iscsi" for:"provider"` // the same over iSCSI
 
@@ -235,6 +237,9 @@ func (c *Config) check() error {
 		errs = append(errs, in(fmt.Errorf("admin TLS is %q, want auto, on or off", c.AdminTLS), "admin_tls"))
 	}
 	errs = append(errs, in(checkLending(c.Lending), "lending"))
+	if _, err := c.Places(); err != nil {
+		errs = append(errs, in(err, "disk_places"))
+	}
 	if c.Replicas < 0 {
 		errs = append(errs, in(fmt.Errorf("replicas is %d, want 1 or more", c.Replicas), "replicas"))
 	}

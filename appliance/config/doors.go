@@ -11,11 +11,11 @@ import (
 
 // Doors is how clients reach volumes, beside the addresses.
 type Doors struct {
-	NBDTLS        string `yaml:"nbd_tls" for:"gateway up"`         // off, allow or require
-	NBDTLSCert    string `yaml:"nbd_tls_cert" for:"gateway up"`    // PEM file with the certificate of the door and what leads to its authority
-	NBDTLSKey     string `yaml:"nbd_tls_key" for:"gateway up"`     // PEM file
-	NBDTLSClients string `yaml:"nbd_tls_clients" for:"gateway up"` // PEM file with authorities; clients have to show a certificate of one of them
-	ISCSIPortals  string `yaml:"iscsi_portals" for:"gateway up"`   // HOST:PORT,… that discovery tells instead of where the door listens
+	NBDTLS        string `yaml:"nbd_tls"`                        // off, allow or require
+	NBDTLSCert    string `yaml:"nbd_tls_cert"`                   // PEM file with the certificate of the door and what leads to its authority
+	NBDTLSKey     string `yaml:"nbd_tls_key"`                    // PEM file
+	NBDTLSClients string `yaml:"nbd_tls_clients"`                // PEM file with authorities; clients have to show a certificate of one of them
+	ISCSIPortals  string `yaml:"iscsi_portals" for:"gateway up"` // HOST:PORT,… that discovery tells instead of where the door listens
 }
 
 // TLSModes are the values of Doors.NBDTLS.

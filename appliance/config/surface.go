@@ -3,14 +3,33 @@ package config
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 )
 
-// Surface is how the admin port speaks TLS with certificates of others.
+// Surface is how others reach the admin port.
 type Surface struct {
 	AdminTLSCert string `yaml:"admin_tls_cert"` // PEM file with the certificate of the admin port and what leads to its authority
 	AdminTLSKey  string `yaml:"admin_tls_key"`  // PEM file
 	OIDC         *OIDC  `yaml:"oidc"`           // provider of identities that people log in by; nil without
+
+	Proxies []string `yaml:"proxies"` // addresses and networks of reverse proxies before the admin port
+}
+
+// ProxyNetworks returns Proxies as networks.
+func (s *Surface) ProxyNetworks() ([]netip.Prefix, error) {
+	var out []netip.Prefix
+	for _, entry := range s.Proxies {
+		n, err := netip.ParsePrefix(entry)
+		if a, notOne := netip.ParseAddr(entry); notOne == nil {
+			n, err = a.Unmap().Prefix(a.Unmap().BitLen())
+		}
+		if err != nil {
+			return nil, fmt.Errorf("proxies: %q is neither an address nor a network such as 10.0.0.0/24", entry)
+		}
+		out = append(out, n)
+	}
+	return out, nil
 }
 
 // OIDC is a provider of identities by OpenID Connect.
@@ -29,7 +48,8 @@ type OIDC struct {
 
 // checkSurface looks at all that concerns the admin port beside its address.
 func (c *Config) checkSurface() error {
-	var errs []error
+	_, err := c.ProxyNetworks()
+	errs := []error{in(err, "proxies")}
 	if (c.AdminTLSCert == "") != (c.AdminTLSKey == "") {
 		errs = append(errs, in(errors.New("admin TLS: certificate and key go together: give both files, or neither for one that Weir makes"), "admin_tls_cert", "admin_tls_key"))
 	}

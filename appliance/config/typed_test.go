@@ -65,7 +65,7 @@ func TestRefusalsNameLineAndForm(t *testing.T) {
 	for _, tc := range [][3]string{
 		{"gateway", "encryption: {key_file: /k}", "line 2: encryption has no effect for weir gateway"},
 		{"provider", "limit: 20Mbit", "line 2: limit has no effect for weir provider"},
-		{"provider", "nbd_tls: require", "line 2: nbd_tls has no effect"},
+		{"provider", "iscsi_portals: a.example:3260", "line 2: iscsi_portals has no effect"},
 		{"provider", "volumes: [a:1G]", "line 2: volumes, disks and providers"},
 		{"up", "serve_nbd: a:1", "line 2: serve_nbd has no effect for weir up"},
 		{"up", "advertise: a:1", "line 2: advertise has no effect without listen"},

@@ -32,6 +32,7 @@ func (f *daemonFlags) common(c *cobra.Command) {
 	p.StringVar(&f.flags.AdminTLS, "admin-tls", f.flags.AdminTLS, "TLS at the admin port: auto (outside loopback), on, off")
 	p.StringVar(&f.flags.AdminTLSCert, "admin-tls-cert", "", "PEM `FILE` with the certificate of the admin port (default: one that Weir makes); read again when it changes")
 	p.StringVar(&f.flags.AdminTLSKey, "admin-tls-key", "", "PEM `FILE` with its key")
+	p.StringSliceVar(&f.flags.Proxies, "proxies", nil, "`ADDRESS,...` or networks of reverse proxies before the admin port, whose X-Forwarded-For is believed")
 	p.StringVar(&f.flags.Certs, "certs", "", "`DIR` with ca.crt, node.crt, node.key (default DATA/certs)")
 	p.BoolVarP(&f.verbose, "verbose", "v", false, "log more")
 }
@@ -50,6 +51,19 @@ func (f *daemonFlags) gateway(c *cobra.Command) {
 	p.StringVar(&f.flags.LimitZone, "limit-zone", "", "time `ZONE` of the schedule, such as Europe/Vienna (default: the machine's)")
 	f.packaging(c)
 	f.doors(c)
+}
+
+func (f *daemonFlags) placesFlag(c *cobra.Command) {
+	c.Flags().StringArrayVar(&f.flags.DiskPlaces, "disk-places", nil, "`PLACE` that may take disks: a folder, a device or an NBD URI; may be repeated; off is none (default: any)")
+}
+
+// keepsData reports whether the arguments start a daemon, or a command that works in the folder of a stopped node.
+func keepsData(args []string) bool {
+	c, _, _ := newRoot(io.Discard, io.Discard).Find(args) // what is wrong with them is told when they are run
+	for c.HasParent() && c.Parent().HasParent() {
+		c = c.Parent()
+	}
+	return c.Name() == "up" || c.Name() == "gateway" || c.Name() == "provider"
 }
 
 // config lays defaults, file and flags over each other.
@@ -88,6 +102,8 @@ func (f *daemonFlags) config(c *cobra.Command) (config.Config, error) {
 		"keep-last":   func() { cfg.KeepLast = f.flags.KeepLast },
 		"scrub-every": func() { cfg.ScrubEvery = f.flags.ScrubEvery },
 		"lending":     func() { cfg.Lending = f.flags.Lending },
+		"proxies":     func() { cfg.Proxies = f.flags.Proxies },
+		"disk-places": func() { cfg.DiskPlaces = f.flags.DiskPlaces },
 		"serve-nbd":   func() { cfg.ServeNBD = f.flags.ServeNBD },
 		"serve-iscsi": func() { cfg.ServeISCSI = f.flags.ServeISCSI },
 	} {
@@ -185,6 +201,7 @@ func upCommand() *cobra.Command {
 	f.lendingFlag(c)
 	f.bucket(c)
 	f.scrubFlag(c)
+	f.placesFlag(c)
 	c.Flags().StringVar(&f.flags.Listen, "listen", "", "`HOST:PORT` at which other machines join this one's provider node (default: none can)")
 	c.Flags().StringVar(&f.flags.Advertise, "advertise", "", "`HOST:PORT` at which they reach it (default: --listen)")
 	c.Flags().IntVar(&f.flags.Replicas, "replicas", 0, "nodes that hold each group once others have joined; 0 is the default, 3")
@@ -233,6 +250,8 @@ func providerCommand() *cobra.Command {
 	p.StringVar(&f.flags.ServeISCSI, "serve-iscsi", f.flags.ServeISCSI, "the same over iSCSI")
 	p.IntVar(&f.flags.KeepLast, "keep-last", 0, "unnamed points that are kept of a new group; 0 is the default, -1 all")
 	f.scrubFlag(c)
+	f.placesFlag(c)
+	f.nbdTLS(c)
 	c.AddCommand(keysCommand(), indexCommand(), recoverCommand())
 	return c
 }

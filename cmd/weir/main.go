@@ -14,9 +14,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance"
 )
 
-func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
+func main() {
+	if keepsData(os.Args[1:]) {
+		appliance.KeepFilesPrivate()
+	}
+	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
+}
 
 // The exit codes; docs and --help name them.
 const (

@@ -1,0 +1,16 @@
+package config
+
+import (
+	"fmt"
+
+	"github.com/weirstor/weir/raftstore/disk"
+)
+
+// Places returns where this machine keeps disks.
+func (c *Config) Places() (disk.Places, error) {
+	p, err := disk.ParsePlaces(c.DiskPlaces)
+	if err != nil {
+		return p, fmt.Errorf("disk_places: %w", err)
+	}
+	return p, nil
+}
