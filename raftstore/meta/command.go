@@ -55,6 +55,7 @@ const (
 	KindSetLock       Kind = 100
 	KindTick          Kind = 101
 	KindSetMinuteRule Kind = 102
+	KindSetReplicas   Kind = 103
 )
 
 // Command is one change of the State.
@@ -221,6 +222,8 @@ func newCommand(k Kind) Command {
 		return &Tick{}
 	case KindSetMinuteRule:
 		return &SetMinuteRule{}
+	case KindSetReplicas:
+		return &SetReplicas{}
 	}
 	return nil
 }
