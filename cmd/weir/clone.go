@@ -10,6 +10,9 @@ import (
 	"github.com/weirstor/weir/admin/client"
 )
 
+// sameUUIDs is for who mounts a clone at the host of its original.
+const sameUUIDs = "A clone has the same UUIDs as its original. Beside it, XFS needs mount -o nouuid, LVM vgimportclone; btrfs needs another machine."
+
 // serveCommand is weir snapshot serve.
 func serveCommand(r *remote) *cobra.Command {
 	var in api.CloneCreate
@@ -19,7 +22,7 @@ func serveCommand(r *remote) *cobra.Command {
 		Use: "serve VOLUME@POINT", Short: "Serve a point over NBD and iSCSI, read-only or as a writable clone", Args: cobra.ExactArgs(1),
 		Long: "Serves a point, by name or end, under VOLUME@NAME: at once, without a copy, and until weir clone delete. The point is\n" +
 			"kept meanwhile. With --writable, what is written stays with the clone; the point does not change.\n" +
-			"With --all-volumes, all volumes of the group are served as they were together.",
+			"With --all-volumes, all volumes of the group are served as they were together.\n\n" + sameUUIDs,
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Clone, error) {
 			group, point, err := pointOf(c.Context(), d, args[0])
 			if err != nil {
@@ -34,7 +37,10 @@ func serveCommand(r *remote) *cobra.Command {
 				return api.Clone{}, err
 			}
 			return d.CreateClone(c.Context(), in)
-		}, func(p *printer, x api.Clone) { showClones(p, []api.Clone{x}) }),
+		}, func(p *printer, x api.Clone) {
+			showClones(p, []api.Clone{x})
+			p.line("%s", sameUUIDs)
+		}),
 	}
 	f := c.Flags()
 	f.StringVar(&in.Name, "name", "", "`NAME` of the clone (default: clone-1, clone-2, …)")
