@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -23,6 +24,9 @@ const RaftBefore = "raft.before"
 
 // ErrRaftThere says that a node still has what its cluster has agreed on.
 var ErrRaftThere = errors.New("what the cluster has agreed on is there")
+
+// ErrBucketNeeded says that Recover was not given the bucket of a cluster that has one: it would go on without the points there.
+var ErrBucketNeeded = errors.New("the cluster keeps its packs in a bucket, and none is given")
 
 // Recovered is what Recover has found.
 type Recovered struct {
@@ -45,6 +49,9 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 	defer func() { err = errors.Join(err, closeLock(n.lock)) }()
 	if there, err := n.raftThere(); err != nil || there && !aside {
 		return out, errors.Join(err, fmt.Errorf("%w: %s", ErrRaftThere, n.path("raft")))
+	}
+	if !opt.Bucket.set() && slices.ContainsFunc(n.notes(), func(s *meta.State) bool { return !s.Bucket().IsZero() }) {
+		return out, ErrBucketNeeded
 	}
 	r, err := openRemains(ctx, opt.DataDir, n.folder, opt.Encryption, opt.Bucket, n.log)
 	if err != nil {

@@ -43,6 +43,7 @@ func indexRebuild() *cobra.Command {
 				}
 				return err
 			}
+			defer asDaemon(cfg.Data)()
 			b := newBar(c.ErrOrStderr(), asJSON)
 			r, err := appliance.RebuildIndex(c.Context(), cfg, slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil)), b.report)
 			b.close()

@@ -98,6 +98,7 @@ func clusterJoin() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			defer asOwner(dir)()
 			id, members, err := appliance.Join(c.Context(), dir, token, name)
 			if err != nil {
 				return err

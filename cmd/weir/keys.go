@@ -47,6 +47,7 @@ func keysDo(use, short string, rotate, rewrap bool) *cobra.Command {
 			if err := cfg.CheckKeys(); err != nil {
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
+			defer asDaemon(cfg.Data)()
 			log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
 			list, err := appliance.Keys(c.Context(), cfg, rotate, rewrap, group, log)
 			if err != nil {
