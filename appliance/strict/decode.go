@@ -34,16 +34,32 @@ func DecodeNode(root *yaml.Node, v any) error {
 // Parse returns the root of the one YAML document in b. Its errors name their line.
 func Parse(b []byte) (*yaml.Node, error) {
 	root, err := parse(b)
-	if err == nil || strings.Contains(err.Error(), "line ") {
-		return root, err
+	if err == nil {
+		return root, nil
+	}
+	lines := bytes.SplitAfter(b, []byte("\n"))
+	if cause := pasted(lines); cause != nil || strings.Contains(err.Error(), "line ") {
+		return nil, errors.Join(cause, err)
 	}
 	// The library names no line for the first one, for bad encodings and for unknown anchors: find the line that brings the error.
-	lines := bytes.SplitAfter(b, []byte("\n"))
 	before := sort.Search(len(lines), func(i int) bool {
 		_, e := parse(bytes.Join(lines[:i+1], nil))
 		return e != nil && e.Error() == err.Error()
 	})
 	return nil, fmt.Errorf("line %d: %w", before+1, err)
+}
+
+// pasted finds what comes along with text that is copied from a web page, and is no YAML.
+func pasted(lines [][]byte) error {
+	for i, line := range lines {
+		if bytes.HasPrefix(line, []byte("```")) {
+			return fmt.Errorf("line %d: remove the lines with ```, which are Markdown", i+1)
+		}
+		if bytes.ContainsRune(line, '\u00a0') {
+			return fmt.Errorf("line %d: it has a no-break space; type its blanks again", i+1)
+		}
+	}
+	return nil
 }
 
 func parse(b []byte) (*yaml.Node, error) {

@@ -2,6 +2,7 @@ package strict
 
 import (
 	"reflect"
+	"strings"
 	"testing"
 
 	"go.yaml.in/yaml/v3"
@@ -84,6 +85,17 @@ func TestMisfits(t *testing.T) {
 	} {
 		if err := Decode([]byte(text), &settings{}); err == nil || err.Error() != want {
 			t.Errorf("%q:\n%v\nwant:\n%s", text, err, want)
+		}
+	}
+}
+
+func TestPasted(t *testing.T) {
+	for text, want := range map[string]string{
+		"```yaml\nshare: 1\n```\n":     "line 1: remove the lines with ```",
+		"share:\u00a01\nverbose: true": "line 1: it has a no-break space",
+	} {
+		if err := Decode([]byte(text), &settings{}); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%q: %v, want %s", text, err, want)
 		}
 	}
 }
