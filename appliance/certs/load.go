@@ -9,13 +9,16 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 )
 
 // Loaded is one identity with what it takes to prove it.
 type Loaded struct {
 	Identity Identity
-	NotAfter time.Time
+	NotAfter time.Time // as it was loaded
+	dir      string
+	current  atomic.Pointer[tls.Certificate] // changes when it is renewed
 	config   *tls.Config
 	ca       *x509.Certificate
 }
@@ -25,6 +28,18 @@ func (l *Loaded) Authority() []byte { return l.ca.Raw }
 
 // Load reads the identity in folder dir and checks that it is signed by the authority beside it and valid now.
 func Load(dir string, now time.Time) (*Loaded, error) {
+	l, err := Open(dir)
+	if err == nil {
+		err = l.Valid(now)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+// Open is Load for a certificate that may have ended, or not begun.
+func Open(dir string) (*Loaded, error) {
 	ca, err := readCert(filepath.Join(dir, caFile))
 	if err != nil {
 		return nil, missing(dir, err)
@@ -42,21 +57,23 @@ func Load(dir string, now time.Time) (*Loaded, error) {
 	}
 	roots := x509.NewCertPool()
 	roots.AddCert(ca)
-	if err := verify(cert, roots, now); err != nil {
-		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, certFile), err)
+	if err := cert.CheckSignatureFrom(ca); err != nil {
+		return nil, fmt.Errorf("%s is not signed by the authority beside it: %w", filepath.Join(dir, certFile), err)
 	}
 	id, err := IdentityOf(cert)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, certFile), err)
 	}
-	return &Loaded{Identity: id, NotAfter: cert.NotAfter, ca: ca, config: &tls.Config{
+	l := &Loaded{Identity: id, dir: dir, NotAfter: cert.NotAfter, ca: ca, config: &tls.Config{
 		MinVersion:   tls.VersionTLS13,
 		Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert}},
 		RootCAs:      roots,
 		ServerName:   ServerName(id.Cluster),
 		ClientCAs:    roots,
 		ClientAuth:   tls.RequireAndVerifyClientCert,
-	}}, nil
+	}}
+	l.current.Store(&l.config.Certificates[0])
+	return l, nil
 }
 
 func missing(dir string, err error) error {
@@ -66,14 +83,22 @@ func missing(dir string, err error) error {
 	return err
 }
 
-func verify(cert *x509.Certificate, roots *x509.CertPool, now time.Time) error {
-	_, err := cert.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
-	var inv x509.CertificateInvalidError
-	if errors.As(err, &inv) && inv.Reason == x509.Expired {
-		return fmt.Errorf("valid from %s to %s, and it is %s (issue a new one with weir cert issue): %w",
-			cert.NotBefore.Format(time.DateTime), cert.NotAfter.Format(time.DateTime), now.Format(time.DateTime), err)
+// Valid returns why the cluster would not take the certificate at a time, with the way out.
+func (l *Loaded) Valid(now time.Time) error {
+	cert, file := l.leaf(), certFile
+	var advice string
+	switch {
+	case now.Before(cert.NotBefore):
+		advice = "it has not begun: set the clock of this machine"
+	case now.After(l.ca.NotAfter):
+		cert, file, advice = l.ca, caFile, "it has ended: if the clock is right, the cluster needs a new authority"
+	case now.After(cert.NotAfter):
+		advice = "it has ended: if the clock is right, run weir cert renew or weir cert issue where the authority's key is"
+	default:
+		return nil
 	}
-	return err
+	return fmt.Errorf("%s: valid from %s to %s, and it is %s; %s", filepath.Join(l.dir, file),
+		cert.NotBefore.Format(time.DateTime), cert.NotAfter.Format(time.DateTime), now.UTC().Format(time.DateTime), advice)
 }
 
 // TLS returns a configuration for both ends of the provider port: as client it accepts only provider nodes of the

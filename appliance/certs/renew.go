@@ -1,0 +1,87 @@
+package certs
+
+import (
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"github.com/weirstor/weir/intercept/durable"
+)
+
+// Renew returns a certificate, DER, for the key and identity of old that ends two years from now, or with the authority. It begins
+// when old did: so a clock that is ahead makes none that is useless once the clock is right, and what was revoked by its time of
+// issue stays so.
+func (a *Authority) Renew(old *x509.Certificate, now time.Time) ([]byte, error) {
+	if err := old.CheckSignatureFrom(a.cert); err != nil {
+		return nil, fmt.Errorf("the certificate is not of this authority: %w", err)
+	}
+	id, err := IdentityOf(old)
+	if err != nil {
+		return nil, err
+	}
+	t := leafTemplate(id, now)
+	t.NotBefore = old.NotBefore
+	if t.NotAfter.After(a.cert.NotAfter) {
+		t.NotAfter = a.cert.NotAfter
+	}
+	if t.NotAfter.Before(old.NotAfter) {
+		t.NotAfter = old.NotAfter
+	}
+	return x509.CreateCertificate(rand.Reader, t, a.cert, old.PublicKey, a.key)
+}
+
+// RenewIn renews the certificate in folder dir, where its key need not be, and describes the new one. Durable on return.
+func (a *Authority) RenewIn(dir string, now time.Time) (Info, error) {
+	path := filepath.Join(dir, certFile)
+	old, err := readCert(path)
+	if err != nil {
+		return Info{}, err
+	}
+	der, err := a.Renew(old, now)
+	if err == nil {
+		err = replaceCert(path, der)
+	}
+	if err != nil {
+		return Info{}, fmt.Errorf("%s: %w", path, err)
+	}
+	return showFile(path)
+}
+
+func replaceCert(path string, der []byte) error {
+	return durable.ReplaceWith(path, durable.ForAll, func(w io.Writer) error {
+		return pem.Encode(w, &pem.Block{Type: "CERTIFICATE", Bytes: der})
+	})
+}
+
+// FollowRenewals has configurations that TLS returns from here on show the newest certificate that a Renewer has got.
+func (l *Loaded) FollowRenewals() {
+	l.config.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return l.current.Load(), nil }
+	l.config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return l.current.Load(), nil }
+}
+
+func (l *Loaded) leaf() *x509.Certificate { return l.current.Load().Leaf }
+
+// use shows cert in all handshakes from now on, if it is a renewal of the present one.
+func (l *Loaded) use(cert *x509.Certificate) error {
+	old := l.current.Load()
+	id, err := IdentityOf(cert)
+	switch {
+	case err != nil:
+		return err
+	case id != l.Identity || string(cert.RawSubjectPublicKeyInfo) != string(old.Leaf.RawSubjectPublicKeyInfo):
+		return errors.New("the new certificate is for another name or key")
+	case !cert.NotAfter.After(old.Leaf.NotAfter):
+		return fmt.Errorf("the new certificate ends no later; look at the clocks, and at the authority, which ends on %s", l.ca.NotAfter.Format(time.DateOnly))
+	}
+	if err := cert.CheckSignatureFrom(l.ca); err != nil {
+		return err
+	}
+	l.current.Store(&tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: old.PrivateKey, Leaf: cert})
+	return nil
+}

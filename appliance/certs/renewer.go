@@ -1,0 +1,105 @@
+package certs
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+)
+
+const (
+	renewBefore = leafDays / 2 * 24 * time.Hour // its end
+	lookEvery   = time.Second                   // at the clock, which may be set
+	// After a failure the wait doubles, up to these.
+	retryValidMax = time.Hour
+	retryEndedMax = 10 * time.Second
+)
+
+// Renewer renews a certificate at half of its life. All fields are required. One call at a time.
+type Renewer struct {
+	Loaded       *Loaded
+	AuthorityDir string                                             // where this machine may have the authority's key
+	Ask          func(context.Context, *tls.Config) ([]byte, error) // has the cluster renew it; DER
+	Now          func() time.Time
+	Tell         func(end time.Time, err error) // of each renewal, and of the first failure in a row
+
+	failing bool
+}
+
+// Keep renews the certificate whenever that is due, until ctx ends. It also takes up one that was renewed in the folder.
+func (r *Renewer) Keep(ctx context.Context) {
+	var tried time.Time
+	for wait := lookEvery; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(lookEvery):
+		}
+		left := r.Loaded.leaf().NotAfter.Sub(r.Now())
+		if left < 0 {
+			wait = min(wait, retryEndedMax)
+		}
+		if left > renewBefore || r.reread() {
+			wait = lookEvery
+		} else if time.Since(tried) >= wait {
+			r.Renew(ctx)
+			tried, wait = time.Now(), min(2*wait, retryValidMax)
+		}
+	}
+}
+
+func (r *Renewer) reread() bool {
+	cert, err := readCert(filepath.Join(r.Loaded.dir, certFile))
+	if err != nil || r.Loaded.use(cert) != nil {
+		return false
+	}
+	r.tell(nil)
+	return true
+}
+
+// Renew tries once: with the authority's key where this machine has it, else at the cluster.
+func (r *Renewer) Renew(ctx context.Context) {
+	if err := r.renew(ctx); ctx.Err() == nil {
+		r.tell(err)
+	}
+}
+
+func (r *Renewer) tell(err error) {
+	if err == nil || !r.failing {
+		r.Tell(r.Loaded.leaf().NotAfter, err)
+	}
+	r.failing = err != nil
+}
+
+func (r *Renewer) renew(ctx context.Context) error {
+	var der []byte
+	a, err := OpenAuthority(r.AuthorityDir)
+	if err == nil {
+		der, err = a.Renew(r.Loaded.leaf(), r.Now())
+	} else if errors.Is(err, os.ErrNotExist) {
+		der, err = r.Ask(ctx, r.Loaded.TLS())
+	}
+	if err != nil {
+		return err
+	}
+	cert, err := x509.ParseCertificate(der)
+	if err != nil {
+		return err
+	}
+	if err := r.Loaded.use(cert); err != nil {
+		return err
+	}
+	r.failing = false
+	path := filepath.Join(r.Loaded.dir, certFile)
+	if there, err := readCert(path); err == nil && string(there.RawSubjectPublicKeyInfo) != string(cert.RawSubjectPublicKeyInfo) {
+		return nil // one with a new key waits for the next start
+	}
+	if err := replaceCert(path, der); err != nil {
+		return fmt.Errorf("the new certificate is in use but not saved, so each start renews it again: %w", err)
+	}
+	return nil
+}
