@@ -101,6 +101,10 @@ func (f *fakeCopies) Advance(e replica.Entry) {
 
 func (f *fakeCopies) Reconcile(_ ident.GroupID, kept []replica.Entry) {
 	for _, e := range kept {
+		var err error
+		if e.Commit, err = e.From.Commit(e.Number); err != nil {
+			panic(err)
+		}
 		f.Advance(e)
 	}
 }

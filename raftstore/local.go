@@ -159,12 +159,16 @@ func (l *local) reconcile(g ident.GroupID, kept map[ident.GroupID][]replica.Entr
 		}
 		return
 	}
-	points, err := l.state.Points(g, 0)
+	history, err := l.state.History(g)
 	if err != nil {
 		l.log.Error("points of a followed group", "group", g, "err", err)
 		return
 	}
-	kept[g] = l.decode(points)
+	numbers := history.Numbers()
+	kept[g] = make([]replica.Entry, len(numbers))
+	for i, n := range numbers {
+		kept[g][i] = replica.Entry{Number: n, From: history}
+	}
 }
 
 // sweep has the copies forget, once, the groups that this node left without their hearing of it: it was stopped before. Those that

@@ -33,9 +33,11 @@ type group struct {
 	hidden      int // points in the tree that are deleted but not released
 	points      *btree.BTreeG[stored]
 	names       map[uint64]string // number → name; replaced, never changed in place
-	origin      RuleOrigin
-	lock        lock
-	shifts      []shift // by number; appended to, so copies clip it
+
+	dictionaries dictionaries
+	origin       RuleOrigin
+	lock         lock
+	shifts       []shift // by number; appended to, so copies clip it
 }
 
 // timeline is one history of a group. End is the last sequence that was committed on it, set when the next one begins.

@@ -67,7 +67,7 @@ func (m *DeletePoints) apply(s *State, _ uint64) Result {
 // forget deletes a point, or hides it while later ones may have to be decoded against it.
 func (g *group) forget(p stored) {
 	if p.number() <= g.released {
-		g.points.Delete(p)
+		g.remove(p)
 		return
 	}
 	p.hidden = true
@@ -125,7 +125,7 @@ func (s *State) release(g *group, upTo uint64, r *Result) {
 	})
 	g.released = upTo
 	for _, p := range hidden {
-		g.points.Delete(p)
+		g.remove(p)
 		g.hidden--
 	}
 }

@@ -25,6 +25,7 @@ type point struct {
 //	svarint   time; in formShort its distance from the commit's time
 //	          formWhole: the commit
 //	          formShort: the commit without its first commitHeadBytes, which follow from group and timeline
+//	          with formCompressed: of that plainBytes, then the rest as dictionaries compress it
 type stored struct {
 	end      ident.Seq
 	data     string
@@ -35,6 +36,8 @@ type stored struct {
 const (
 	formWhole = 0
 	formShort = 1
+
+	formCompressed = 2 // a flag beside these
 )
 
 // What replicate.Commit begins with when it builds on a point of its own timeline: a version byte, group, timeline, a
@@ -62,35 +65,46 @@ const commitHeadVersion = 1
 // pack returns p as it is kept. What can not be told again from a short form is kept whole.
 func (g *group) pack(p point) stored {
 	s := stored{end: p.end, timeline: p.timeline, hidden: p.hidden}
-	b := binary.AppendUvarint(nil, p.number)
-	if at, ok := commitTime(p.commit); ok && bytes.Equal(g.commitHead(commitHeadVersion, p.timeline), []byte(p.commit[:commitHeadBytes])) {
-		b = binary.AppendVarint(append(b, formShort), p.time-at)
-		b = append(b, p.commit[commitHeadBytes:]...)
-	} else {
-		b = binary.AppendVarint(append(b, formWhole), p.time)
-		b = append(b, p.commit...)
+	form, time, commit := byte(formWhole), p.time, p.commit
+	if at, ok := commitTime(commit); ok && bytes.Equal(g.commitHead(commitHeadVersion, p.timeline), []byte(commit[:commitHeadBytes])) {
+		form, time, commit = formShort, time-at, commit[commitHeadBytes:]
 	}
-	s.data = string(b)
+	if last, ok := g.points.Max(); ok && (p.number <= last.number() || !storedLess(last, s)) {
+		g.dictionaries.frozen = true
+	}
+	if len(commit) >= compressFrom && !g.dictionaries.frozen {
+		form, commit = form|formCompressed, commit[:plainBytes]+string(g.dictionaries.compress(p.number, []byte(commit[plainBytes:])))
+	}
+	s.data = string(binary.AppendVarint(append(binary.AppendUvarint(nil, p.number), form), time)) + commit
 	return s
 }
 
 // unpack is the reverse of pack.
 func (g *group) unpack(s stored) point {
-	p := point{end: s.end, timeline: s.timeline, hidden: s.hidden}
-	b := []byte(s.data)
-	n, size := binary.Uvarint(b)
-	p.number, b = n, b[size:]
-	form := b[0]
-	d, size := binary.Varint(b[1:])
-	p.time, b = d, b[1+size:]
-	if form == formWhole {
-		p.commit = string(b)
-		return p
+	p, compressed := g.unpackStart(s)
+	if compressed != "" {
+		p.commit += string(g.dictionaries.expand(p.number, compressed))
 	}
-	p.commit = string(append(g.commitHead(commitHeadVersion, s.timeline), b...))
-	at, _ := commitTime(p.commit)
-	p.time += at
 	return p
+}
+
+// unpackStart is unpack for those who need the commit up to its time only; what it leaves out is in compressed.
+func (g *group) unpackStart(s stored) (p point, compressed string) {
+	p = point{end: s.end, timeline: s.timeline, hidden: s.hidden}
+	b := []byte(s.data[:min(len(s.data), 2*binary.MaxVarintLen64+1)])
+	number, n := binary.Uvarint(b)
+	form := b[n]
+	time, m := binary.Varint(b[n+1:])
+	p.number, p.time, p.commit = number, time, s.data[n+1+m:]
+	if form&formCompressed != 0 {
+		p.commit, compressed = p.commit[:plainBytes], p.commit[plainBytes:]
+	}
+	if form&formShort != 0 {
+		p.commit = string(g.commitHead(commitHeadVersion, s.timeline)) + p.commit
+		at, _ := commitTime(p.commit)
+		p.time += at
+	}
+	return p, compressed
 }
 
 // number reads the point's number alone.
@@ -111,7 +125,7 @@ func commitTime(commit string) (at int64, ok bool) {
 	if len(commit) < commitHeadBytes {
 		return 0, false
 	}
-	b := []byte(commit[commitHeadBytes:])
+	b := []byte(commit[commitHeadBytes:min(len(commit), plainBytes)])
 	for i := range 3 {
 		_, size := binary.Uvarint(b)
 		if size <= 0 {

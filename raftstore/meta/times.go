@@ -121,7 +121,8 @@ func (s *State) Oldest(id ident.GroupID) int64 {
 		if p.hidden || g.names[p.number()] != "" {
 			return true
 		}
-		at = g.unpack(p).time
+		start, _ := g.unpackStart(p)
+		at = start.time
 		return false
 	})
 	return at

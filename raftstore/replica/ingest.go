@@ -25,6 +25,12 @@ func (s *Set) ingest(ctx context.Context, t *turn, e Entry, newest *held) (*held
 	if newest != nil && e.Number <= newest.Number {
 		return nil, nil
 	}
+	if e.Commit == nil {
+		var err error
+		if e.Commit, err = e.From.Commit(e.Number); err != nil {
+			return nil, err
+		}
+	}
 	p := e.Commit.Point()
 	base, err := s.baseOf(e.Commit, newest)
 	if err == nil {

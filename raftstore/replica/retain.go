@@ -58,6 +58,9 @@ func (s *Set) Forget(id ident.GroupID, numbers ...uint64) {
 	}
 	g.mu.Lock()
 	g.drop = append(g.drop, numbers...)
+	for _, n := range numbers {
+		delete(g.kept, n)
+	}
 	g.mu.Unlock()
 	s.queue.add(g)
 }
@@ -90,9 +93,6 @@ func (g *group) forgetStep() error {
 	g.mu.Lock()
 	todo, recheck := g.drop, g.recheck && g.kept != nil
 	g.drop, g.recheck = nil, g.recheck && !recheck
-	for _, n := range todo {
-		delete(g.kept, n)
-	}
 	g.mu.Unlock()
 	if recheck {
 		err := g.s.index.Numbers(g.id, func(n uint64, forgetting bool) error {
@@ -110,25 +110,33 @@ func (g *group) forgetStep() error {
 	return g.forget(todo)
 }
 
+// forgetsMax is how many points are forgotten in one step. A shorter retention rule may drop very many, and new points must not
+// wait for all of them.
+const forgetsMax = 64
+
 func (g *group) forget(numbers []uint64) error {
 	var later []uint64
-	forgot := false
+	forgot := 0
 	var err error
-	for _, n := range numbers {
-		if err != nil || g.s.ctx.Err() != nil || g.needed(n) {
+	for ; len(numbers) > 0 && forgot < forgetsMax && err == nil && g.s.ctx.Err() == nil; numbers = numbers[1:] {
+		n := numbers[0]
+		if g.needed(n) {
 			later = append(later, n)
 			continue
 		}
 		if err = g.forgetOne(n); err != nil {
 			later = append(later, n)
 		}
-		forgot = true
+		forgot++
 	}
 	g.mu.Lock()
-	g.drop = append(g.drop, later...)
+	g.drop = slices.Concat(later, numbers, g.drop)
 	g.mu.Unlock()
-	if !forgot || err != nil {
+	if forgot == 0 || err != nil {
 		return err
+	}
+	if len(numbers) > 0 {
+		g.s.queue.add(g)
 	}
 	g.s.compactor.signal()
 	return g.s.sweep()

@@ -34,6 +34,12 @@ type (
 type Entry struct {
 	Number uint64
 	Commit *replicate.Commit
+	From   Commits // for Reconcile, in place of Commit: it is asked when the point is to be taken in
+}
+
+// Commits has the commits of a group's points, by number.
+type Commits interface {
+	Commit(number uint64) (*replicate.Commit, error)
 }
 
 // FetchFunc returns a wire pack of the group from wherever it can be had. An error that is packs.ErrNotFound says that

@@ -1,0 +1,48 @@
+package meta
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// History is the kept points of a group at one moment. It decodes a commit only when that is asked for: all of them may be more
+// than memory holds. Safe for concurrent use, also while the State changes.
+type History struct {
+	group  group // what unpack needs of it
+	points []stored
+}
+
+// History returns the kept points of a group, or ErrUnknown.
+func (s *State) History(id ident.GroupID) (*History, error) {
+	g, err := s.group(id)
+	if err != nil {
+		return nil, err
+	}
+	return &History{
+		group:  group{id: g.id, timelines: g.timelines, dictionaries: g.dictionaries},
+		points: slices.DeleteFunc(g.points.Items(), func(p stored) bool { return p.hidden }),
+	}, nil
+}
+
+// Numbers are those of the points, ascending.
+func (h *History) Numbers() []uint64 {
+	out := make([]uint64, len(h.points))
+	for i, p := range h.points {
+		out[i] = p.number()
+	}
+	return out
+}
+
+// Commit returns the commit of the point with the number, or ErrUnknown.
+func (h *History) Commit(number uint64) (*replicate.Commit, error) {
+	i, ok := slices.BinarySearchFunc(h.points, number, func(p stored, n uint64) int { return cmp.Compare(p.number(), n) })
+	if !ok {
+		return nil, fmt.Errorf("%w: point number %d of group %s", rpc.ErrUnknown, number, h.group.id)
+	}
+	return replicate.DecodeCommit([]byte(h.group.unpack(h.points[i]).commit))
+}
