@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/origin"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
@@ -83,7 +84,7 @@ func (g *gateway) explained(name string) (target.Device, string, error) {
 
 // explainFileSystem says what file system is on d, which of its regions lie in the range, and what files they belong to.
 func explainFileSystem(ctx context.Context, out *api.Explanation, d target.Device) {
-	t, err := readTree(ctx, d)
+	t, err := readTree(ctx, d, []fs.Span{{Off: out.Range.Off, Len: out.Range.Len}}, explainParts)
 	switch {
 	case err != nil:
 		out.Notes = append(out.Notes, err.Error())

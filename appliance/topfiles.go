@@ -29,7 +29,11 @@ func (s *System) TopFiles(ctx context.Context, volume string, limit int) (api.To
 	}
 	out := api.TopFiles{Volume: v.Name(), Since: g.shipper.Since()}
 	spent, rest := g.shipper.Spent(v.ID())
-	tree, err := readTree(ctx, v)
+	places := make([]fs.Span, len(spent))
+	for i, x := range spent {
+		places[i] = fs.Span{Off: x.Off, Len: x.Len}
+	}
+	tree, err := readTree(ctx, v, places, 0)
 	if err != nil {
 		return out, err
 	}

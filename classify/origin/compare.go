@@ -123,6 +123,7 @@ func (c *comparison) system(d *Difference, old, new *system) {
 				before = nil
 			}
 			if ch, ok := c.file(before, f); ok {
+				ch.Path = f.Path()
 				d.Files = append(d.Files, ch)
 			}
 		}
@@ -143,7 +144,7 @@ func deleted(f *File) FileChange {
 
 // file compares a file with what it was, nil if it is new; false if nothing differs.
 func (c *comparison) file(before, f *File) (FileChange, bool) {
-	out := FileChange{Path: f.Path(), Type: f.Type, Number: f.Number, Size: f.Size}
+	out := FileChange{Type: f.Type, Number: f.Number, Size: f.Size}
 	if b := c.bytes[f]; b != nil {
 		out.Bytes = *b
 	}

@@ -92,6 +92,11 @@ func FuzzRead(f *testing.F) {
 				_ = o.File.Path()
 			}
 		})
+		for _, o := range tree.owned[:min(len(tree.owned), 8)] {
+			if _, err := ReadRanges(context.Background(), view, int64(len(view)), []fs.Span{{Off: o.off, Len: 512}}, 2); err != nil {
+				t.Fatal(err)
+			}
+		}
 		if _, err := Compare(context.Background(), tree, tree, nil); err != nil {
 			t.Fatal(err)
 		}

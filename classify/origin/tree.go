@@ -71,6 +71,13 @@ type owned struct {
 
 // Read looks at a volume of size bytes. Errors are those of r and of ctx; structures that make no sense are left out.
 func Read(ctx context.Context, r fs.View, size int64) (*Tree, error) {
+	return read(ctx, r, size, func(t *Tree, found layout.Found, s *system) error {
+		return t.readInodes(ctx, found, s, func(*fs.Inode) bool { return true })
+	})
+}
+
+// read makes a Tree; fill gives it the files of one file system.
+func read(ctx context.Context, r fs.View, size int64, fill func(*Tree, layout.Found, *system) error) (*Tree, error) {
 	regions, found, err := classify.ReadReplayed(r, size)
 	if err != nil {
 		return nil, err
@@ -81,7 +88,7 @@ func Read(ctx context.Context, r fs.View, size int64) (*Tree, error) {
 		return nil, err
 	}
 	for i, s := range found.Systems {
-		if err := t.read(ctx, s, places[i]); err != nil {
+		if err := fill(t, s, t.addSystem(s, places[i])); err != nil {
 			return nil, fmt.Errorf("%s %s: %w", s.Kind(), s.Label, err)
 		}
 	}
@@ -106,11 +113,16 @@ func dropOverlaps(runs []owned) []owned {
 // FileSystem names what was recognised; "" for nothing.
 func (t *Tree) FileSystem() string { return t.name }
 
-// read adds one file system.
-func (t *Tree) read(ctx context.Context, found layout.Found, at place) error {
+// addSystem adds a file system without its files.
+func (t *Tree) addSystem(found layout.Found, at place) *system {
 	s := &system{place: at, kind: found.Kind(), root: found.Root(), files: map[uint64]*File{}, replayed: found.Replayed.Blocks}
 	t.Complete = t.Complete && found.Replayed.Cut == ""
 	t.systems = append(t.systems, s)
+	return s
+}
+
+// readInodes reads all inodes of a file system, and adds those that are wanted.
+func (t *Tree) readInodes(ctx context.Context, found layout.Found, s *system, wanted func(*fs.Inode) bool) error {
 	var dirs []*fs.Inode
 	err := found.Inodes(func(ino *fs.Inode) bool {
 		if len(s.files) >= maxFiles {
@@ -119,6 +131,10 @@ func (t *Tree) read(ctx context.Context, found layout.Found, at place) error {
 		}
 		if found.Reserved(ino.Number) {
 			return true
+		}
+		if !wanted(ino) {
+			t.Complete = t.Complete && !ino.Partial
+			return ctx.Err() == nil
 		}
 		s.files[ino.Number] = t.add(s, found, ino)
 		if ino.Type == fs.Dir {

@@ -1,0 +1,109 @@
+package origin
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/classify/fs/fstest"
+)
+
+var manyFiles = flag.Int("files", 8000, "files on the file systems of TestRangeAmongManyFiles")
+
+// sameParts holds the first parts of a range against the tree of all files.
+func sameParts(t *testing.T, got, all *Tree, r fs.Span, first int) {
+	t.Helper()
+	for off, stop := r.Off, r.Off+r.Len; off < stop && first > 0; first-- {
+		g, gotEnd := got.At(off)
+		w, end := all.At(off)
+		if min(gotEnd, stop) != min(end, stop) || g.Kind != w.Kind || g.Off != w.Off || (g.File == nil) != (w.File == nil) {
+			t.Fatalf("of %+v, at %d: %+v up to %d, want %+v up to %d", r, off, g, gotEnd, w, end)
+		}
+		if g.File != nil && g.File.Path() != w.File.Path() && !slices.Contains(w.File.Paths(), g.File.Path()) {
+			t.Fatalf("at %d lies %s, want %s", off, g.File.Path(), w.File.Path())
+		}
+		off = end
+	}
+}
+
+func TestRangesAnswerAsAllFilesDo(t *testing.T) {
+	for _, m := range []made{systems[2], systems[4], systems[6]} {
+		t.Run(m.name, func(t *testing.T) {
+			path := m.image(t)
+			dir, unmount := fstest.Mount(t, path, m.kind)
+			fstest.Populate(t, dir, 5)
+			unmount()
+			view, rnd := fstest.Open(t, path), rand.New(rand.NewPCG(1, 2))
+			all, err := Read(t.Context(), view, m.size)
+			if err != nil {
+				t.Fatal(err)
+			}
+			ranges := []fs.Span{{Len: m.size}, {Len: 512}, {Off: m.size - 8192, Len: 4096}}
+			for range 8 {
+				ranges = append(ranges, all.records[rnd.IntN(len(all.records))].record,
+					fs.Span{Off: all.owned[rnd.IntN(len(all.owned))].off, Len: 512 << rnd.IntN(10)})
+			}
+			for _, r := range ranges {
+				got, err := ReadRanges(t.Context(), view, m.size, []fs.Span{r}, 40)
+				if err != nil {
+					t.Fatal(err)
+				}
+				sameParts(t, got, all, r, 40)
+			}
+		})
+	}
+}
+
+// A question about 4 KiB reads the inodes near them, beside the map of regions, which has a bound of its own.
+func TestRangeAmongManyFiles(t *testing.T) {
+	for _, m := range []made{
+		{"ext4", "ext4", 64 << 30, []string{"mkfs.ext4", "-q", "-F", "-O", "^has_journal"}, "e2fsprogs"},
+		{"xfs", "xfs", 64 << 30, []string{"mkfs.xfs", "-q", "-f"}, "xfsprogs"},
+	} {
+		t.Run(m.name, func(t *testing.T) {
+			path := m.image(t)
+			dir, unmount := fstest.Mount(t, path, m.kind)
+			asked := ""
+			for i := range *manyFiles {
+				name, content := fmt.Sprintf("/%d/%d/%d", 40*i / *manyFiles, i/100, i), []byte(nil)
+				if i == *manyFiles*3/4 {
+					asked, content = name, make([]byte, 4096)
+				}
+				if err := os.MkdirAll(filepath.Dir(dir+name), 0o700); err != nil {
+					t.Fatal(err)
+				}
+				if err := os.WriteFile(dir+name, content, 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			unmount()
+			view := &counted{View: fstest.Open(t, path)}
+			cost := func(tree *Tree, err error) (_ *Tree, bytes int64) {
+				if err != nil {
+					t.Fatal(err)
+				}
+				bytes, view.bytes = view.bytes, 0
+				return tree, bytes
+			}
+			_, regions := cost(ReadRanges(t.Context(), view, m.size, nil, 0))
+			all, whole := cost(Read(t.Context(), view, m.size))
+			r := fs.Span{Off: all.Runs(all.File(asked))[0].Off, Len: 4096}
+			got, near := cost(ReadRanges(t.Context(), view, m.size, []fs.Span{r}, 0))
+			sameParts(t, got, all, r, 1)
+			files, err := OpenFiles(t.Context(), view, m.size)
+			if err == nil {
+				_, err = files.Find(t.Context(), asked)
+			}
+			_, byPath := cost(nil, err)
+			t.Logf("%d files; KiB read: by path %d, regions %d, with a range %d, with all files %d", *manyFiles, byPath>>10, regions>>10, near>>10, whole>>10)
+			if kept := len(got.systems[0].files); kept != 4 || 3*(near-regions) > whole-regions {
+				t.Errorf("%d inodes are kept, want a file and three directories, for a third of the reading at most", kept)
+			}
+		})
+	}
+}
