@@ -29,6 +29,7 @@ type cluster struct {
 	calls  rpc.ProviderClient
 	cancel context.CancelFunc
 	joined chan struct{}
+	self   selfReport
 
 	mu struct {
 		sync.Mutex
@@ -59,6 +60,7 @@ func (s *System) startCluster(l *certs.Loaded) error {
 	s.closing.add("view of the cluster", func() error {
 		cancel()
 		<-c.joined
+		c.self.farewell(c.calls)
 		return client.Close()
 	})
 	return nil
@@ -138,7 +140,7 @@ func (c *cluster) look(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	began := time.Now()
-	status, err := c.calls.Status(ctx, &rpc.StatusRequest{})
+	status, err := c.calls.Status(ctx, c.self.request())
 	took := time.Since(began)
 	var disks *rpc.DisksReply
 	if err == nil {

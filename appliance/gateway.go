@@ -125,6 +125,7 @@ func (s *System) startGateway(ctx context.Context, l *certs.Loaded) error {
 	s.closing.add("attaching of disks", g.disks.close)
 	g.startOwed()
 	s.gateway = g
+	s.cluster.self.gateway.Store(g)
 	if s.cfg.Replication {
 		g.scrubs = startScrubWatch(s)
 		s.closing.add("scrubs of the nodes", g.scrubs.close)

@@ -51,6 +51,7 @@ func Run(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger
 		select {
 		case <-ctx.Done():
 			log.Info("shutting down", "reason", context.Cause(ctx))
+			s.cluster.self.stopped.Store(true)
 		case failed = <-s.failed:
 			log.Warn("shutting down", "reason", failed)
 		}

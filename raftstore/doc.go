@@ -11,6 +11,7 @@
 //	DATA/node.json    the identity of this folder: a folder that is lost comes back as a new server
 //	DATA/raft/        log (raft-wal), the mark of its end, and snapshots; beside the votes, the identity once more
 //	DATA/whereabouts.json  where other nodes said that they are, while Raft's configuration says otherwise
+//	DATA/gateways.json  when each gateway was last heard (package contact); it may be missing
 //	DATA/freed        log index up to which deletions of packs have been carried out
 //	DATA/keys/        data keys, wrapped, of a node that encrypts (package keys)
 //	DATA/packs/       wire packs (package packs)

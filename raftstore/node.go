@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/packs"
@@ -67,6 +68,7 @@ type Node struct {
 	sending   *sending
 	house     *house
 	strays    *strays
+	contacts  *contact.Book
 	lenders   *lenders
 	lead      *leadership
 	transfers transfers  // of the lead
@@ -119,6 +121,7 @@ func (n *Node) open() error {
 	}
 	n.port = newPort(ln, n.opt.TLS, n.self.cluster, n.opt.AuthorityCertificate, n.log)
 	n.peers = newPeers(n.opt.TLS)
+	n.contacts = keepContacts(n)
 	if err := n.openContent(); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/raftstore/peer"
 	"github.com/weirstor/weir/replicate/rpc"
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 )
 
 // Join implements rpc.ProviderServer.
@@ -59,7 +60,8 @@ func (s *server) Remove(ctx context.Context, r *rpc.RemoveRequest) (*rpc.RemoveR
 }
 
 // Report implements peer.PeerServer.
-func (s *server) Report(context.Context, *peer.ReportRequest) (*peer.ReportReply, error) {
+func (s *server) Report(_ context.Context, r *peer.ReportRequest) (*peer.ReportReply, error) {
+	s.contacts.Merge(toCalls(r.GetCalls()))
 	return s.report(), nil
 }
 
@@ -74,6 +76,7 @@ func (n *Node) report() *peer.ReportReply {
 		r.Strays = append(r.Strays, id[:])
 	}
 	n.reportObjects(r)
+	r.Calls, r.ListenedMs = fromCalls(n.contacts.Calls()), proto.Int64(n.contacts.Listened().Milliseconds())
 	pins := make(map[ident.GroupID][]uint64)
 	for _, d := range n.copies.Disks() {
 		if d.Number > 0 {
@@ -90,7 +93,8 @@ func (n *Node) report() *peer.ReportReply {
 }
 
 // Status implements rpc.ProviderServer.
-func (s *server) Status(ctx context.Context, _ *rpc.StatusRequest) (*rpc.StatusReply, error) {
+func (s *server) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.StatusReply, error) {
+	hearGateway(s.contacts, caller(ctx), r)
 	return s.Node.Status(ctx)
 }
 
@@ -107,22 +111,24 @@ func (n *Node) Status(ctx context.Context) (*rpc.StatusReply, error) {
 		Cluster: cluster.UUID[:], Node: n.opt.Name, Leader: memberName(raft.Server{ID: leader}), LeaderAddress: string(addr),
 		AppliedIndex: index,
 	}
-	var held map[ident.GroupID]uint64
-	r.Nodes, held = n.nodeStatus(ctx, r.Leader)
+	var reports []*peer.ReportReply
+	r.Nodes, reports = n.nodeStatus(ctx, r.Leader)
+	held := mostHeld(reports)
 	for _, g := range view(n.fsm, (*meta.State).Groups) {
 		gs, err := n.groupStatus(g)
 		if err != nil {
 			return nil, err
 		}
 		gs.HeldBytes = held[g.ID]
+		gs.Contact = groupContact(g, n.contacts.Of(g.GatewayName, listened(reports)))
 		gs.Kept = view(n.fsm, func(s *meta.State) *rpc.Kept { return keptOf(s, g, gs.HeldBytes) })
 		r.Groups = append(r.Groups, gs)
 	}
 	return r, nil
 }
 
-// nodeStatus describes the members, and tells what groups hold where they hold most.
-func (n *Node) nodeStatus(ctx context.Context, leader string) ([]*rpc.NodeStatus, map[ident.GroupID]uint64) {
+// nodeStatus describes the members, and returns the report of each, nil of those that do not answer.
+func (n *Node) nodeStatus(ctx context.Context, leader string) ([]*rpc.NodeStatus, []*peer.ReportReply) {
 	voters := make(map[string]bool)
 	for _, v := range n.voters() {
 		voters[string(v.ID)] = true
@@ -149,7 +155,7 @@ func (n *Node) nodeStatus(ctx context.Context, leader string) ([]*rpc.NodeStatus
 		}()
 	}
 	wg.Wait()
-	return out, mostHeld(reports)
+	return out, reports
 }
 
 // mostHeld returns what each group holds on the node that holds most of it.
@@ -166,7 +172,7 @@ func mostHeld(reports []*peer.ReportReply) map[ident.GroupID]uint64 {
 	return held
 }
 
-// reportOf asks a node, this one too, for its report.
+// reportOf asks a node, this one too, for its report. The two tell each other which gateways they have heard.
 func (n *Node) reportOf(ctx context.Context, node meta.Node) (*peer.ReportReply, error) {
 	if node.ID == n.ID() {
 		return n.report(), nil
@@ -174,7 +180,9 @@ func (n *Node) reportOf(ctx context.Context, node meta.Node) (*peer.ReportReply,
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
 	defer cancel()
 	return call(ctx, n.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*peer.ReportReply, error) {
-		return peer.NewPeerClient(cc).Report(ctx, &peer.ReportRequest{})
+		r, err := peer.NewPeerClient(cc).Report(ctx, &peer.ReportRequest{Calls: fromCalls(n.contacts.Calls())})
+		n.contacts.Merge(toCalls(r.GetCalls()))
+		return r, err
 	})
 }
 
@@ -199,6 +207,6 @@ func (n *Node) groupStatus(g meta.Group) (*rpc.GroupStatus, error) {
 	if err != nil {
 		return nil, fmt.Errorf("head of group %s: %w", g.ID, err)
 	}
-	m.Volumes = fromVolumes(c.Volumes)
+	m.Volumes, m.HeadTime = fromVolumes(c.Volumes), head.Time
 	return m, nil
 }

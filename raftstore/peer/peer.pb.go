@@ -255,15 +255,108 @@ func (x *HasReply) GetFreed() uint64 {
 	return 0
 }
 
+type GatewayCall struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Gateway       string                 `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	Stamp         int64                  `protobuf:"varint,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	AgeMs         int64                  `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	Group         []byte                 `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"` // this and the rest as in GatewayReport; empty: the gateway said nothing
+	LagMs         int64                  `protobuf:"varint,5,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
+	Moved         bool                   `protobuf:"varint,6,opt,name=moved,proto3" json:"moved,omitempty"`
+	Leaving       bool                   `protobuf:"varint,7,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GatewayCall) Reset() {
+	*x = GatewayCall{}
+	mi := &file_peer_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GatewayCall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GatewayCall) ProtoMessage() {}
+
+func (x *GatewayCall) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GatewayCall.ProtoReflect.Descriptor instead.
+func (*GatewayCall) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *GatewayCall) GetGateway() string {
+	if x != nil {
+		return x.Gateway
+	}
+	return ""
+}
+
+func (x *GatewayCall) GetStamp() int64 {
+	if x != nil {
+		return x.Stamp
+	}
+	return 0
+}
+
+func (x *GatewayCall) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+func (x *GatewayCall) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *GatewayCall) GetLagMs() int64 {
+	if x != nil {
+		return x.LagMs
+	}
+	return 0
+}
+
+func (x *GatewayCall) GetMoved() bool {
+	if x != nil {
+		return x.Moved
+	}
+	return false
+}
+
+func (x *GatewayCall) GetLeaving() bool {
+	if x != nil {
+		return x.Leaving
+	}
+	return false
+}
+
 type ReportRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Calls         []*GatewayCall         `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_peer_proto_msgTypes[4]
+	mi := &file_peer_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -275,7 +368,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[4]
+	mi := &file_peer_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -288,7 +381,14 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{4}
+	return file_peer_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ReportRequest) GetCalls() []*GatewayCall {
+	if x != nil {
+		return x.Calls
+	}
+	return nil
 }
 
 type ReportReply struct {
@@ -306,13 +406,15 @@ type ReportReply struct {
 	DeadObjects      []uint32               `protobuf:"varint,20,rep,packed,name=dead_objects,json=deadObjects,proto3" json:"dead_objects,omitempty"`                // of the bucket, that nothing on the node refers to
 	ConfirmedObjects []uint32               `protobuf:"varint,21,rep,packed,name=confirmed_objects,json=confirmedObjects,proto3" json:"confirmed_objects,omitempty"` // condemned, and nothing refers to them for good
 	NeededObjects    []uint32               `protobuf:"varint,22,rep,packed,name=needed_objects,json=neededObjects,proto3" json:"needed_objects,omitempty"`          // condemned, and something refers to them
+	Calls            []*GatewayCall         `protobuf:"bytes,50,rep,name=calls,proto3" json:"calls,omitempty"`
+	ListenedMs       *int64                 `protobuf:"varint,51,opt,name=listened_ms,json=listenedMs,proto3,oneof" json:"listened_ms,omitempty"` // for gateways, without a pause; absent: the node does not note their calls
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ReportReply) Reset() {
 	*x = ReportReply{}
-	mi := &file_peer_proto_msgTypes[5]
+	mi := &file_peer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -324,7 +426,7 @@ func (x *ReportReply) String() string {
 func (*ReportReply) ProtoMessage() {}
 
 func (x *ReportReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[5]
+	mi := &file_peer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -337,7 +439,7 @@ func (x *ReportReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportReply.ProtoReflect.Descriptor instead.
 func (*ReportReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{5}
+	return file_peer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ReportReply) GetAppliedIndex() uint64 {
@@ -431,6 +533,20 @@ func (x *ReportReply) GetNeededObjects() []uint32 {
 	return nil
 }
 
+func (x *ReportReply) GetCalls() []*GatewayCall {
+	if x != nil {
+		return x.Calls
+	}
+	return nil
+}
+
+func (x *ReportReply) GetListenedMs() int64 {
+	if x != nil && x.ListenedMs != nil {
+		return *x.ListenedMs
+	}
+	return 0
+}
+
 type GroupReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -443,7 +559,7 @@ type GroupReport struct {
 
 func (x *GroupReport) Reset() {
 	*x = GroupReport{}
-	mi := &file_peer_proto_msgTypes[6]
+	mi := &file_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -455,7 +571,7 @@ func (x *GroupReport) String() string {
 func (*GroupReport) ProtoMessage() {}
 
 func (x *GroupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[6]
+	mi := &file_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -468,7 +584,7 @@ func (x *GroupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReport.ProtoReflect.Descriptor instead.
 func (*GroupReport) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{6}
+	return file_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GroupReport) GetGroup() []byte {
@@ -511,7 +627,7 @@ type EnrollRequest struct {
 
 func (x *EnrollRequest) Reset() {
 	*x = EnrollRequest{}
-	mi := &file_peer_proto_msgTypes[7]
+	mi := &file_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -523,7 +639,7 @@ func (x *EnrollRequest) String() string {
 func (*EnrollRequest) ProtoMessage() {}
 
 func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[7]
+	mi := &file_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -536,7 +652,7 @@ func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
 func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{7}
+	return file_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *EnrollRequest) GetSecret() []byte {
@@ -578,7 +694,7 @@ type EnrollReply struct {
 
 func (x *EnrollReply) Reset() {
 	*x = EnrollReply{}
-	mi := &file_peer_proto_msgTypes[8]
+	mi := &file_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -590,7 +706,7 @@ func (x *EnrollReply) String() string {
 func (*EnrollReply) ProtoMessage() {}
 
 func (x *EnrollReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[8]
+	mi := &file_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -603,7 +719,7 @@ func (x *EnrollReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollReply.ProtoReflect.Descriptor instead.
 func (*EnrollReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{8}
+	return file_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *EnrollReply) GetCertificate() []byte {
@@ -637,7 +753,7 @@ type SignRequest struct {
 
 func (x *SignRequest) Reset() {
 	*x = SignRequest{}
-	mi := &file_peer_proto_msgTypes[9]
+	mi := &file_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +765,7 @@ func (x *SignRequest) String() string {
 func (*SignRequest) ProtoMessage() {}
 
 func (x *SignRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[9]
+	mi := &file_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +778,7 @@ func (x *SignRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignRequest.ProtoReflect.Descriptor instead.
 func (*SignRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{9}
+	return file_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SignRequest) GetHash() []byte {
@@ -689,7 +805,7 @@ type SignReply struct {
 
 func (x *SignReply) Reset() {
 	*x = SignReply{}
-	mi := &file_peer_proto_msgTypes[10]
+	mi := &file_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -701,7 +817,7 @@ func (x *SignReply) String() string {
 func (*SignReply) ProtoMessage() {}
 
 func (x *SignReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[10]
+	mi := &file_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -714,7 +830,7 @@ func (x *SignReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignReply.ProtoReflect.Descriptor instead.
 func (*SignReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{10}
+	return file_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SignReply) GetCertificate() []byte {
@@ -741,7 +857,7 @@ type HereRequest struct {
 
 func (x *HereRequest) Reset() {
 	*x = HereRequest{}
-	mi := &file_peer_proto_msgTypes[11]
+	mi := &file_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -753,7 +869,7 @@ func (x *HereRequest) String() string {
 func (*HereRequest) ProtoMessage() {}
 
 func (x *HereRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[11]
+	mi := &file_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -766,7 +882,7 @@ func (x *HereRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HereRequest.ProtoReflect.Descriptor instead.
 func (*HereRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{11}
+	return file_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HereRequest) GetId() string {
@@ -796,7 +912,7 @@ type HereReply struct {
 
 func (x *HereReply) Reset() {
 	*x = HereReply{}
-	mi := &file_peer_proto_msgTypes[12]
+	mi := &file_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -808,7 +924,7 @@ func (x *HereReply) String() string {
 func (*HereReply) ProtoMessage() {}
 
 func (x *HereReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[12]
+	mi := &file_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -821,7 +937,7 @@ func (x *HereReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HereReply.ProtoReflect.Descriptor instead.
 func (*HereReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{12}
+	return file_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HereReply) GetId() string {
@@ -881,8 +997,17 @@ const file_peer_proto_rawDesc = "" +
 	"\x05freed\x18\x02 \x01(\x04R\x05freed\"4\n" +
 	"\bHasReply\x12\x12\n" +
 	"\x04have\x18\x01 \x03(\bR\x04have\x12\x14\n" +
-	"\x05freed\x18\x02 \x01(\x04R\x05freed\"\x0f\n" +
-	"\rReportRequest\"\xbd\x03\n" +
+	"\x05freed\x18\x02 \x01(\x04R\x05freed\"\xb1\x01\n" +
+	"\vGatewayCall\x12\x18\n" +
+	"\agateway\x18\x01 \x01(\tR\agateway\x12\x14\n" +
+	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x15\n" +
+	"\x06age_ms\x18\x03 \x01(\x03R\x05ageMs\x12\x14\n" +
+	"\x05group\x18\x04 \x01(\fR\x05group\x12\x15\n" +
+	"\x06lag_ms\x18\x05 \x01(\x03R\x05lagMs\x12\x14\n" +
+	"\x05moved\x18\x06 \x01(\bR\x05moved\x12\x18\n" +
+	"\aleaving\x18\a \x01(\bR\aleaving\";\n" +
+	"\rReportRequest\x12*\n" +
+	"\x05calls\x18\x01 \x03(\v2\x14.weir.v1.GatewayCallR\x05calls\"\x9f\x04\n" +
 	"\vReportReply\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12\x14\n" +
 	"\x05packs\x18\x02 \x01(\x04R\x05packs\x12\x1d\n" +
@@ -901,7 +1026,11 @@ const file_peer_proto_rawDesc = "" +
 	"\rkeep_last_set\x18\x1e \x01(\bR\vkeepLastSet\x12!\n" +
 	"\fdead_objects\x18\x14 \x03(\rR\vdeadObjects\x12+\n" +
 	"\x11confirmed_objects\x18\x15 \x03(\rR\x10confirmedObjects\x12%\n" +
-	"\x0eneeded_objects\x18\x16 \x03(\rR\rneededObjects\"k\n" +
+	"\x0eneeded_objects\x18\x16 \x03(\rR\rneededObjects\x12*\n" +
+	"\x05calls\x182 \x03(\v2\x14.weir.v1.GatewayCallR\x05calls\x12$\n" +
+	"\vlistened_ms\x183 \x01(\x03H\x00R\n" +
+	"listenedMs\x88\x01\x01B\x0e\n" +
+	"\f_listened_ms\"k\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x1a\n" +
 	"\bverified\x18\x02 \x01(\x04R\bverified\x12\x16\n" +
@@ -952,41 +1081,44 @@ func file_peer_proto_rawDescGZIP() []byte {
 	return file_peer_proto_rawDescData
 }
 
-var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_peer_proto_goTypes = []any{
 	(*ShareRequest)(nil),  // 0: weir.v1.ShareRequest
 	(*ShareReply)(nil),    // 1: weir.v1.ShareReply
 	(*HasRequest)(nil),    // 2: weir.v1.HasRequest
 	(*HasReply)(nil),      // 3: weir.v1.HasReply
-	(*ReportRequest)(nil), // 4: weir.v1.ReportRequest
-	(*ReportReply)(nil),   // 5: weir.v1.ReportReply
-	(*GroupReport)(nil),   // 6: weir.v1.GroupReport
-	(*EnrollRequest)(nil), // 7: weir.v1.EnrollRequest
-	(*EnrollReply)(nil),   // 8: weir.v1.EnrollReply
-	(*SignRequest)(nil),   // 9: weir.v1.SignRequest
-	(*SignReply)(nil),     // 10: weir.v1.SignReply
-	(*HereRequest)(nil),   // 11: weir.v1.HereRequest
-	(*HereReply)(nil),     // 12: weir.v1.HereReply
+	(*GatewayCall)(nil),   // 4: weir.v1.GatewayCall
+	(*ReportRequest)(nil), // 5: weir.v1.ReportRequest
+	(*ReportReply)(nil),   // 6: weir.v1.ReportReply
+	(*GroupReport)(nil),   // 7: weir.v1.GroupReport
+	(*EnrollRequest)(nil), // 8: weir.v1.EnrollRequest
+	(*EnrollReply)(nil),   // 9: weir.v1.EnrollReply
+	(*SignRequest)(nil),   // 10: weir.v1.SignRequest
+	(*SignReply)(nil),     // 11: weir.v1.SignReply
+	(*HereRequest)(nil),   // 12: weir.v1.HereRequest
+	(*HereReply)(nil),     // 13: weir.v1.HereReply
 }
 var file_peer_proto_depIdxs = []int32{
-	6,  // 0: weir.v1.ReportReply.groups:type_name -> weir.v1.GroupReport
-	2,  // 1: weir.v1.Peer.Has:input_type -> weir.v1.HasRequest
-	4,  // 2: weir.v1.Peer.Report:input_type -> weir.v1.ReportRequest
-	7,  // 3: weir.v1.Peer.Enroll:input_type -> weir.v1.EnrollRequest
-	9,  // 4: weir.v1.Peer.Sign:input_type -> weir.v1.SignRequest
-	11, // 5: weir.v1.Peer.Here:input_type -> weir.v1.HereRequest
-	0,  // 6: weir.v1.Peer.Share:input_type -> weir.v1.ShareRequest
-	3,  // 7: weir.v1.Peer.Has:output_type -> weir.v1.HasReply
-	5,  // 8: weir.v1.Peer.Report:output_type -> weir.v1.ReportReply
-	8,  // 9: weir.v1.Peer.Enroll:output_type -> weir.v1.EnrollReply
-	10, // 10: weir.v1.Peer.Sign:output_type -> weir.v1.SignReply
-	12, // 11: weir.v1.Peer.Here:output_type -> weir.v1.HereReply
-	1,  // 12: weir.v1.Peer.Share:output_type -> weir.v1.ShareReply
-	7,  // [7:13] is the sub-list for method output_type
-	1,  // [1:7] is the sub-list for method input_type
-	1,  // [1:1] is the sub-list for extension type_name
-	1,  // [1:1] is the sub-list for extension extendee
-	0,  // [0:1] is the sub-list for field type_name
+	4,  // 0: weir.v1.ReportRequest.calls:type_name -> weir.v1.GatewayCall
+	7,  // 1: weir.v1.ReportReply.groups:type_name -> weir.v1.GroupReport
+	4,  // 2: weir.v1.ReportReply.calls:type_name -> weir.v1.GatewayCall
+	2,  // 3: weir.v1.Peer.Has:input_type -> weir.v1.HasRequest
+	5,  // 4: weir.v1.Peer.Report:input_type -> weir.v1.ReportRequest
+	8,  // 5: weir.v1.Peer.Enroll:input_type -> weir.v1.EnrollRequest
+	10, // 6: weir.v1.Peer.Sign:input_type -> weir.v1.SignRequest
+	12, // 7: weir.v1.Peer.Here:input_type -> weir.v1.HereRequest
+	0,  // 8: weir.v1.Peer.Share:input_type -> weir.v1.ShareRequest
+	3,  // 9: weir.v1.Peer.Has:output_type -> weir.v1.HasReply
+	6,  // 10: weir.v1.Peer.Report:output_type -> weir.v1.ReportReply
+	9,  // 11: weir.v1.Peer.Enroll:output_type -> weir.v1.EnrollReply
+	11, // 12: weir.v1.Peer.Sign:output_type -> weir.v1.SignReply
+	13, // 13: weir.v1.Peer.Here:output_type -> weir.v1.HereReply
+	1,  // 14: weir.v1.Peer.Share:output_type -> weir.v1.ShareReply
+	9,  // [9:15] is the sub-list for method output_type
+	3,  // [3:9] is the sub-list for method input_type
+	3,  // [3:3] is the sub-list for extension type_name
+	3,  // [3:3] is the sub-list for extension extendee
+	0,  // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }
@@ -994,13 +1126,14 @@ func file_peer_proto_init() {
 	if File_peer_proto != nil {
 		return
 	}
+	file_peer_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_proto_rawDesc), len(file_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -2957,6 +2957,8 @@ type GroupStatus struct {
 	HeldBytes     uint64                 `protobuf:"varint,14,opt,name=held_bytes,json=heldBytes,proto3" json:"held_bytes,omitempty"`    // of store packs that it holds on the replica that holds most, of those that answer and know
 	Gateway       []byte                 `protobuf:"bytes,15,opt,name=gateway,proto3" json:"gateway,omitempty"`                          // UUID that the group's session was granted to: of a gateway's data folder, or of a cutover
 	Kept          *Kept                  `protobuf:"bytes,30,opt,name=kept,proto3" json:"kept,omitempty"`
+	Contact       *Contact               `protobuf:"bytes,50,opt,name=contact,proto3" json:"contact,omitempty"`                    // with its gateway
+	HeadTime      int64                  `protobuf:"varint,51,opt,name=head_time,json=headTime,proto3" json:"head_time,omitempty"` // Unix nanoseconds; 0: there is no head
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3103,15 +3105,90 @@ func (x *GroupStatus) GetKept() *Kept {
 	return nil
 }
 
+func (x *GroupStatus) GetContact() *Contact {
+	if x != nil {
+		return x.Contact
+	}
+	return nil
+}
+
+func (x *GroupStatus) GetHeadTime() int64 {
+	if x != nil {
+		return x.HeadTime
+	}
+	return 0
+}
+
+type Contact struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`                     // unknown, heard, stopped, silent or moved
+	AgeMs         *int64                 `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3,oneof" json:"age_ms,omitempty"` // of the gateway's latest call; absent: none is known
+	LagMs         *int64                 `protobuf:"varint,3,opt,name=lag_ms,json=lagMs,proto3,oneof" json:"lag_ms,omitempty"` // of the group at that call; absent: the gateway did not say
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Contact) Reset() {
+	*x = Contact{}
+	mi := &file_provider_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Contact) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Contact) ProtoMessage() {}
+
+func (x *Contact) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Contact.ProtoReflect.Descriptor instead.
+func (*Contact) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *Contact) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Contact) GetAgeMs() int64 {
+	if x != nil && x.AgeMs != nil {
+		return *x.AgeMs
+	}
+	return 0
+}
+
+func (x *Contact) GetLagMs() int64 {
+	if x != nil && x.LagMs != nil {
+		return *x.LagMs
+	}
+	return 0
+}
+
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Gateway       *GatewayReport         `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"` // what a gateway says of itself, once a second
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3123,7 +3200,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3136,7 +3213,82 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{45}
+	return file_provider_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *StatusRequest) GetGateway() *GatewayReport {
+	if x != nil {
+		return x.Gateway
+	}
+	return nil
+}
+
+type GatewayReport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`               // empty: none is open yet
+	LagMs         int64                  `protobuf:"varint,2,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"` // age of its oldest write that is not committed
+	Moved         bool                   `protobuf:"varint,3,opt,name=moved,proto3" json:"moved,omitempty"`              // the group was cut over
+	Leaving       bool                   `protobuf:"varint,4,opt,name=leaving,proto3" json:"leaving,omitempty"`          // the last call of a gateway that was stopped
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GatewayReport) Reset() {
+	*x = GatewayReport{}
+	mi := &file_provider_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GatewayReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GatewayReport) ProtoMessage() {}
+
+func (x *GatewayReport) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GatewayReport.ProtoReflect.Descriptor instead.
+func (*GatewayReport) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *GatewayReport) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *GatewayReport) GetLagMs() int64 {
+	if x != nil {
+		return x.LagMs
+	}
+	return 0
+}
+
+func (x *GatewayReport) GetMoved() bool {
+	if x != nil {
+		return x.Moved
+	}
+	return false
+}
+
+func (x *GatewayReport) GetLeaving() bool {
+	if x != nil {
+		return x.Leaving
+	}
+	return false
 }
 
 type StatusReply struct {
@@ -3154,7 +3306,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3166,7 +3318,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3179,7 +3331,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{46}
+	return file_provider_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *StatusReply) GetCluster() []byte {
@@ -3242,7 +3394,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3254,7 +3406,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3267,7 +3419,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{47}
+	return file_provider_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -3300,7 +3452,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3312,7 +3464,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3325,7 +3477,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{48}
+	return file_provider_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *JoinReply) GetCluster() []byte {
@@ -3345,7 +3497,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3357,7 +3509,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3370,7 +3522,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{49}
+	return file_provider_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -3395,7 +3547,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3407,7 +3559,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3420,7 +3572,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{50}
+	return file_provider_proto_rawDescGZIP(), []int{52}
 }
 
 // The small halves of the bulk calls of bulk.go.
@@ -3433,7 +3585,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3445,7 +3597,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3458,7 +3610,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{51}
+	return file_provider_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PutPackReply) GetNodes() []string {
@@ -3478,7 +3630,7 @@ type FetchPackRequest struct {
 
 func (x *FetchPackRequest) Reset() {
 	*x = FetchPackRequest{}
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3490,7 +3642,7 @@ func (x *FetchPackRequest) String() string {
 func (*FetchPackRequest) ProtoMessage() {}
 
 func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3503,7 +3655,7 @@ func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchPackRequest.ProtoReflect.Descriptor instead.
 func (*FetchPackRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{52}
+	return file_provider_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FetchPackRequest) GetGroup() []byte {
@@ -3755,7 +3907,7 @@ const file_provider_proto_rawDesc = "" +
 	"\x06growth\x18\x04 \x01(\x04R\x06growth\x12\x1f\n" +
 	"\vold_default\x18\x05 \x01(\bR\n" +
 	"oldDefault\x12\x18\n" +
-	"\aadopted\x18\x06 \x01(\bR\aadopted\"\xf7\x03\n" +
+	"\aadopted\x18\x06 \x01(\bR\aadopted\"\xc0\x04\n" +
 	"\vGroupStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\"\n" +
@@ -3775,8 +3927,22 @@ const file_provider_proto_rawDesc = "" +
 	"\n" +
 	"held_bytes\x18\x0e \x01(\x04R\theldBytes\x12\x18\n" +
 	"\agateway\x18\x0f \x01(\fR\agateway\x12!\n" +
-	"\x04kept\x18\x1e \x01(\v2\r.weir.v1.KeptR\x04kept\"\x0f\n" +
-	"\rStatusRequest\"\xf8\x01\n" +
+	"\x04kept\x18\x1e \x01(\v2\r.weir.v1.KeptR\x04kept\x12*\n" +
+	"\acontact\x182 \x01(\v2\x10.weir.v1.ContactR\acontact\x12\x1b\n" +
+	"\thead_time\x183 \x01(\x03R\bheadTime\"m\n" +
+	"\aContact\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12\x1a\n" +
+	"\x06age_ms\x18\x02 \x01(\x03H\x00R\x05ageMs\x88\x01\x01\x12\x1a\n" +
+	"\x06lag_ms\x18\x03 \x01(\x03H\x01R\x05lagMs\x88\x01\x01B\t\n" +
+	"\a_age_msB\t\n" +
+	"\a_lag_ms\"A\n" +
+	"\rStatusRequest\x120\n" +
+	"\agateway\x18\x01 \x01(\v2\x16.weir.v1.GatewayReportR\agateway\"l\n" +
+	"\rGatewayReport\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
+	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
+	"\x05moved\x18\x03 \x01(\bR\x05moved\x12\x18\n" +
+	"\aleaving\x18\x04 \x01(\bR\aleaving\"\xf8\x01\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x16\n" +
@@ -3835,7 +4001,7 @@ func file_provider_proto_rawDescGZIP() []byte {
 	return file_provider_proto_rawDescData
 }
 
-var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_provider_proto_goTypes = []any{
 	(*Point)(nil),               // 0: weir.v1.Point
 	(*PackRef)(nil),             // 1: weir.v1.PackRef
@@ -3882,14 +4048,16 @@ var file_provider_proto_goTypes = []any{
 	(*NodeStatus)(nil),          // 42: weir.v1.NodeStatus
 	(*Kept)(nil),                // 43: weir.v1.Kept
 	(*GroupStatus)(nil),         // 44: weir.v1.GroupStatus
-	(*StatusRequest)(nil),       // 45: weir.v1.StatusRequest
-	(*StatusReply)(nil),         // 46: weir.v1.StatusReply
-	(*JoinRequest)(nil),         // 47: weir.v1.JoinRequest
-	(*JoinReply)(nil),           // 48: weir.v1.JoinReply
-	(*RemoveRequest)(nil),       // 49: weir.v1.RemoveRequest
-	(*RemoveReply)(nil),         // 50: weir.v1.RemoveReply
-	(*PutPackReply)(nil),        // 51: weir.v1.PutPackReply
-	(*FetchPackRequest)(nil),    // 52: weir.v1.FetchPackRequest
+	(*Contact)(nil),             // 45: weir.v1.Contact
+	(*StatusRequest)(nil),       // 46: weir.v1.StatusRequest
+	(*GatewayReport)(nil),       // 47: weir.v1.GatewayReport
+	(*StatusReply)(nil),         // 48: weir.v1.StatusReply
+	(*JoinRequest)(nil),         // 49: weir.v1.JoinRequest
+	(*JoinReply)(nil),           // 50: weir.v1.JoinReply
+	(*RemoveRequest)(nil),       // 51: weir.v1.RemoveRequest
+	(*RemoveReply)(nil),         // 52: weir.v1.RemoveReply
+	(*PutPackReply)(nil),        // 53: weir.v1.PutPackReply
+	(*FetchPackRequest)(nil),    // 54: weir.v1.FetchPackRequest
 }
 var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
@@ -3929,51 +4097,53 @@ var file_provider_proto_depIdxs = []int32{
 	3,  // 34: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
 	0,  // 35: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
 	43, // 36: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
-	42, // 37: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	44, // 38: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	4,  // 39: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	6,  // 40: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	8,  // 41: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	11, // 42: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	13, // 43: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	15, // 44: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	17, // 45: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	19, // 46: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	22, // 47: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	24, // 48: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	26, // 49: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	28, // 50: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	34, // 51: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	36, // 52: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	38, // 53: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	40, // 54: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	45, // 55: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	47, // 56: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	49, // 57: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	5,  // 58: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	7,  // 59: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	9,  // 60: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	12, // 61: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	14, // 62: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	16, // 63: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	18, // 64: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	20, // 65: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	23, // 66: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	25, // 67: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	27, // 68: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	31, // 69: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	35, // 70: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	37, // 71: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	39, // 72: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	41, // 73: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	46, // 74: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	48, // 75: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	50, // 76: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	58, // [58:77] is the sub-list for method output_type
-	39, // [39:58] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	45, // 37: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
+	47, // 38: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
+	42, // 39: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	44, // 40: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	4,  // 41: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	6,  // 42: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	8,  // 43: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	11, // 44: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	13, // 45: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	15, // 46: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	17, // 47: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	19, // 48: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	22, // 49: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	24, // 50: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	26, // 51: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	28, // 52: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	34, // 53: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	36, // 54: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	38, // 55: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	40, // 56: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	46, // 57: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	49, // 58: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	51, // 59: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	5,  // 60: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	7,  // 61: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	9,  // 62: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	12, // 63: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	14, // 64: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	16, // 65: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	18, // 66: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	20, // 67: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	23, // 68: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	25, // 69: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	27, // 70: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	31, // 71: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	35, // 72: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	37, // 73: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	39, // 74: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	41, // 75: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	48, // 76: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	50, // 77: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	52, // 78: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	60, // [60:79] is the sub-list for method output_type
+	41, // [41:60] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }
@@ -3981,13 +4151,14 @@ func file_provider_proto_init() {
 	if File_provider_proto != nil {
 		return
 	}
+	file_provider_proto_msgTypes[45].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_provider_proto_rawDesc), len(file_provider_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   53,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

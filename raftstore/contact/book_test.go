@@ -1,0 +1,121 @@
+package contact
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+type clock struct{ at time.Time }
+
+func newClock() *clock          { return &clock{time.Unix(1_800_000_000, 0)} }
+func (c *clock) now() time.Time { return c.at }
+
+// run lets time pass for a node that runs.
+func (c *clock) run(b *Book, d time.Duration) {
+	for range d / time.Second {
+		c.at = c.at.Add(time.Second)
+		b.tick()
+	}
+}
+
+func want(t *testing.T, b *Book, state State, age time.Duration) {
+	t.Helper()
+	if got := b.Of("gw", b.Listened()); got.State != state || got.Age != age {
+		t.Fatalf("%s for %s, want %s for %s", got.State, got.Age, state, age)
+	}
+}
+
+func TestSilenceCountsOnlyWhileTheNodeListens(t *testing.T) {
+	c := newClock()
+	b := NewBook(c.now)
+	want(t, b, Unknown, 0)
+	c.run(b, SilentAfter)
+	want(t, b, Silent, 0)
+	b.Hear("gw", nil)
+	c.run(b, 14*time.Second)
+	want(t, b, Heard, 14*time.Second)
+	c.run(b, time.Second)
+	want(t, b, Silent, 15*time.Second)
+
+	b.Hear("gw", nil)
+	c.at = c.at.Add(time.Hour) // frozen
+	want(t, b, Unknown, time.Hour)
+	c.run(b, 10*time.Second)
+	want(t, b, Unknown, time.Hour+10*time.Second)
+	c.run(b, 10*time.Second)
+	want(t, b, Silent, time.Hour+20*time.Second)
+}
+
+func TestRestart(t *testing.T) {
+	for state, r := range map[State]*Report{Stopped: {Leaving: true}, Unknown: {}} {
+		c, path := newClock(), filepath.Join(t.TempDir(), "gateways.json")
+		b := NewBook(c.now)
+		b.Hear("gw", r)
+		b.Hear("gw", nil)
+		if err := b.save(path); err != nil {
+			t.Fatal(err)
+		}
+		c.at = c.at.Add(time.Hour)
+		b = NewBook(c.now)
+		if err := b.Load(path); err != nil {
+			t.Fatal(err)
+		}
+		want(t, b, state, time.Hour)
+		b.Hear("gw", nil)
+		want(t, b, Heard, 0)
+	}
+}
+
+func TestCallsThatArePassedOn(t *testing.T) {
+	c := newClock()
+	a, ahead := NewBook(c.now), NewBook(func() time.Time { return c.at.Add(time.Hour) })
+	pass := func(from, to *Book) {
+		calls := from.Calls()
+		c.run(a, time.Second)
+		to.Merge(calls)
+	}
+	a.Hear("gw", &Report{})
+	pass(a, ahead)
+	a.Hear("gw", &Report{Leaving: true})
+	for range 10 {
+		pass(ahead, a)
+		pass(a, ahead)
+	}
+	want(t, a, Stopped, 20*time.Second)
+	want(t, ahead, Stopped, 19*time.Second) // younger by one way, not by ten
+
+	ahead.Hear("gw", &Report{})
+	c.run(a, time.Minute)
+	a.Hear("gw", &Report{})
+	pass(ahead, a) // an old call with a higher stamp
+	want(t, a, Heard, time.Second)
+}
+
+func TestBookIsBounded(t *testing.T) {
+	c := newClock()
+	b := NewBook(c.now)
+	for i := range gatewaysMax + 1 {
+		b.Hear(fmt.Sprint(i), nil)
+		c.run(b, time.Second)
+	}
+	if n, first := len(b.Calls()), b.Of("0", 0); n != gatewaysMax || first.Stamp != 0 {
+		t.Fatalf("%d calls, the oldest: %+v", n, first)
+	}
+}
+
+func FuzzLoad(f *testing.F) {
+	f.Add(`{"saved":"2026-01-01T00:00:00Z","calls":[{"gateway":"gw","stamp":1,"age":-5,"report":{"leaving":true}}]}`)
+	path := filepath.Join(f.TempDir(), "gateways.json")
+	f.Fuzz(func(t *testing.T, content string) {
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		b := NewBook(newClock().now)
+		_ = b.Load(path) // either way it has to work
+		b.Hear("gw", &Report{})
+		want(t, b, Heard, 0)
+	})
+}
