@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -61,6 +62,7 @@ type Node struct {
 	transport *hearing
 	present   *present
 	doubt     doubt
+	removed   atomic.Bool // see checkMembership
 	raft      *raft.Raft
 	peers     *peers
 	server    *grpc.Server

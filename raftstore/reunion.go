@@ -41,8 +41,9 @@ func (n *Node) reunite() {
 	defer n.wg.Done()
 	lost, said := time.Now(), false
 	for {
+		n.checkMembership()
 		switch {
-		case n.settled():
+		case n.settled(), n.Removed():
 			lost, said = time.Now(), false
 		default:
 			n.tellWhere()

@@ -76,6 +76,7 @@ func (n *Node) report() *peer.ReportReply {
 		r.Strays = append(r.Strays, id[:])
 	}
 	n.reportObjects(r)
+	n.reportFaults(r)
 	r.Calls, r.ListenedMs = fromCalls(n.contacts.Calls()), proto.Int64(n.contacts.Listened().Milliseconds())
 	pins := make(map[ident.GroupID][]uint64)
 	for _, d := range n.copies.Disks() {
@@ -94,6 +95,9 @@ func (n *Node) report() *peer.ReportReply {
 
 // Status implements rpc.ProviderServer.
 func (s *server) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.StatusReply, error) {
+	if s.Removed() {
+		return nil, s.notLeader() // it would describe a cluster of the past, without a majority
+	}
 	hearGateway(s.contacts, caller(ctx), r)
 	return s.Node.Status(ctx)
 }
@@ -152,6 +156,7 @@ func (n *Node) nodeStatus(ctx context.Context, leader string) ([]*rpc.NodeStatus
 			reports[i] = rep
 			out[i].Reachable, out[i].Packs, out[i].PackBytes = true, rep.GetPacks(), rep.GetPackBytes()
 			out[i].DiskBytes, out[i].FreeBytes = rep.GetDiskBytes(), rep.GetFreeBytes()
+			out[i].Full, out[i].BucketError, out[i].BucketAdvice = rep.GetFull(), rep.GetBucketError(), rep.GetBucketAdvice()
 		}()
 	}
 	wg.Wait()

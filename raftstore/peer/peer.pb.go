@@ -408,6 +408,9 @@ type ReportReply struct {
 	NeededObjects    []uint32               `protobuf:"varint,22,rep,packed,name=needed_objects,json=neededObjects,proto3" json:"needed_objects,omitempty"`          // condemned, and something refers to them
 	Calls            []*GatewayCall         `protobuf:"bytes,50,rep,name=calls,proto3" json:"calls,omitempty"`
 	ListenedMs       *int64                 `protobuf:"varint,51,opt,name=listened_ms,json=listenedMs,proto3,oneof" json:"listened_ms,omitempty"` // for gateways, without a pause; absent: the node does not note their calls
+	Full             bool                   `protobuf:"varint,40,opt,name=full,proto3" json:"full,omitempty"`                                     // its disk takes no more packs
+	BucketError      string                 `protobuf:"bytes,41,opt,name=bucket_error,json=bucketError,proto3" json:"bucket_error,omitempty"`     // why it can not use the bucket; empty: it can, or has none
+	BucketAdvice     string                 `protobuf:"bytes,42,opt,name=bucket_advice,json=bucketAdvice,proto3" json:"bucket_advice,omitempty"`  // what to do about that
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -545,6 +548,27 @@ func (x *ReportReply) GetListenedMs() int64 {
 		return *x.ListenedMs
 	}
 	return 0
+}
+
+func (x *ReportReply) GetFull() bool {
+	if x != nil {
+		return x.Full
+	}
+	return false
+}
+
+func (x *ReportReply) GetBucketError() string {
+	if x != nil {
+		return x.BucketError
+	}
+	return ""
+}
+
+func (x *ReportReply) GetBucketAdvice() string {
+	if x != nil {
+		return x.BucketAdvice
+	}
+	return ""
 }
 
 type GroupReport struct {
@@ -1007,7 +1031,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x05moved\x18\x06 \x01(\bR\x05moved\x12\x18\n" +
 	"\aleaving\x18\a \x01(\bR\aleaving\";\n" +
 	"\rReportRequest\x12*\n" +
-	"\x05calls\x18\x01 \x03(\v2\x14.weir.v1.GatewayCallR\x05calls\"\x9f\x04\n" +
+	"\x05calls\x18\x01 \x03(\v2\x14.weir.v1.GatewayCallR\x05calls\"\xfb\x04\n" +
 	"\vReportReply\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12\x14\n" +
 	"\x05packs\x18\x02 \x01(\x04R\x05packs\x12\x1d\n" +
@@ -1029,7 +1053,10 @@ const file_peer_proto_rawDesc = "" +
 	"\x0eneeded_objects\x18\x16 \x03(\rR\rneededObjects\x12*\n" +
 	"\x05calls\x182 \x03(\v2\x14.weir.v1.GatewayCallR\x05calls\x12$\n" +
 	"\vlistened_ms\x183 \x01(\x03H\x00R\n" +
-	"listenedMs\x88\x01\x01B\x0e\n" +
+	"listenedMs\x88\x01\x01\x12\x12\n" +
+	"\x04full\x18( \x01(\bR\x04full\x12!\n" +
+	"\fbucket_error\x18) \x01(\tR\vbucketError\x12#\n" +
+	"\rbucket_advice\x18* \x01(\tR\fbucketAdviceB\x0e\n" +
 	"\f_listened_ms\"k\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x1a\n" +

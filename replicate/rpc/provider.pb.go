@@ -2743,6 +2743,9 @@ type NodeStatus struct {
 	Error         string                 `protobuf:"bytes,9,opt,name=error,proto3" json:"error,omitempty"`
 	DiskBytes     uint64                 `protobuf:"varint,10,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"` // of the file system under its data folder; 0: it does not tell
 	FreeBytes     uint64                 `protobuf:"varint,11,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
+	Full          bool                   `protobuf:"varint,20,opt,name=full,proto3" json:"full,omitempty"`                                    // its disk takes no more packs
+	BucketError   string                 `protobuf:"bytes,21,opt,name=bucket_error,json=bucketError,proto3" json:"bucket_error,omitempty"`    // why it can not use the bucket; empty: it can, or has none
+	BucketAdvice  string                 `protobuf:"bytes,22,opt,name=bucket_advice,json=bucketAdvice,proto3" json:"bucket_advice,omitempty"` // what to do about that
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2852,6 +2855,27 @@ func (x *NodeStatus) GetFreeBytes() uint64 {
 		return x.FreeBytes
 	}
 	return 0
+}
+
+func (x *NodeStatus) GetFull() bool {
+	if x != nil {
+		return x.Full
+	}
+	return false
+}
+
+func (x *NodeStatus) GetBucketError() string {
+	if x != nil {
+		return x.BucketError
+	}
+	return ""
+}
+
+func (x *NodeStatus) GetBucketAdvice() string {
+	if x != nil {
+		return x.BucketAdvice
+	}
+	return ""
 }
 
 // Kept says how far the points of a group reach, and what locks them.
@@ -3882,7 +3906,7 @@ const file_provider_proto_rawDesc = "" +
 	"\vdifferences\x18\x03 \x03(\v2\x0f.weir.v1.ExtentR\vdifferences\x12&\n" +
 	"\x0fstate_hash_want\x18\x04 \x01(\fR\rstateHashWant\x12$\n" +
 	"\x0estate_hash_got\x18\x05 \x01(\fR\fstateHashGot\x12\x14\n" +
-	"\x05known\x18\x06 \x01(\bR\x05known\"\x9f\x02\n" +
+	"\x05known\x18\x06 \x01(\bR\x05known\"\xfb\x02\n" +
 	"\n" +
 	"NodeStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
@@ -3899,7 +3923,10 @@ const file_provider_proto_rawDesc = "" +
 	"disk_bytes\x18\n" +
 	" \x01(\x04R\tdiskBytes\x12\x1d\n" +
 	"\n" +
-	"free_bytes\x18\v \x01(\x04R\tfreeBytes\"\xb3\x01\n" +
+	"free_bytes\x18\v \x01(\x04R\tfreeBytes\x12\x12\n" +
+	"\x04full\x18\x14 \x01(\bR\x04full\x12!\n" +
+	"\fbucket_error\x18\x15 \x01(\tR\vbucketError\x12#\n" +
+	"\rbucket_advice\x18\x16 \x01(\tR\fbucketAdvice\"\xb3\x01\n" +
 	"\x04Kept\x12\x16\n" +
 	"\x06oldest\x18\x01 \x01(\x03R\x06oldest\x12\x1b\n" +
 	"\tlock_days\x18\x02 \x01(\rR\blockDays\x12#\n" +

@@ -1,0 +1,50 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Removed reports whether the cluster has said that this node is no member any more.
+func (n *Node) Removed() bool { return n.removed.Load() && n.LeaderAddress() == "" }
+
+// checkMembership asks the others, while no leader speaks to this node, whether it is still one of them: Raft tells nothing to a
+// server that was removed in its absence.
+func (n *Node) checkMembership() {
+	if n.LeaderAddress() != "" {
+		n.removed.Store(false)
+		return
+	}
+	ctx, cancel := context.WithTimeout(n.ctx, hereTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, addr := range n.elsewhere() {
+		wg.Go(func() {
+			if !n.removed.Load() && n.disownedAt(ctx, addr) && !n.removed.Swap(true) {
+				n.log.Warn("this node was removed from its cluster; weir status says what to do", "told by", addr)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// disownedAt reports whether the node at addr refuses this one's certificate, or leads a cluster without it. A node that has never
+// been a member is only waiting to become one.
+func (n *Node) disownedAt(ctx context.Context, addr string) bool {
+	cc, err := rpc.DialNode(addr, n.opt.TLS, nil)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = cc.Close() }() // nothing is left to do on it
+	wasMember := len(n.members()) > 0
+	lead, err := rpc.NewClusterClient(cc).Lead(ctx, &rpc.LeadRequest{})
+	if !lead.GetLeading() || !wasMember {
+		return errors.Is(rpc.FromStatus(err), rpc.ErrRevoked)
+	}
+	st, err := rpc.NewProviderClient(cc).Status(ctx, &rpc.StatusRequest{})
+	return err == nil && !slices.ContainsFunc(st.GetNodes(), func(m *rpc.NodeStatus) bool { return m.GetId() == n.ID() })
+}
