@@ -56,6 +56,8 @@ const (
 	KindTick          Kind = 101
 	KindSetMinuteRule Kind = 102
 	KindSetReplicas   Kind = 103
+	KindSetKeys       Kind = 112
+	KindSetHolders    Kind = 113
 )
 
 // Command is one change of the State.
@@ -224,6 +226,10 @@ func newCommand(k Kind) Command {
 		return &SetMinuteRule{}
 	case KindSetReplicas:
 		return &SetReplicas{}
+	case KindSetKeys:
+		return &SetKeys{}
+	case KindSetHolders:
+		return &SetHolders{}
 	}
 	return nil
 }

@@ -13,11 +13,13 @@ func (s *State) Described() *State {
 	c.cluster, c.replicas, c.keepLast = s.cluster, s.replicas, s.keepLast
 	c.upgrade, c.pins = s.upgrade, cloneMap(s.pins)
 	c.rules, c.quotas = cloneMap(s.rules), cloneMap(s.quotas)
+	c.roster = s.roster
 	for id, g := range s.groups {
 		d := newGroup(id, g.name, g.keepLast, g.replicas)
 		d.term, d.gateway, d.gatewayName = g.term, g.gateway, g.gatewayName
 		d.numbers, d.names = g.numbers, g.names
 		d.origin, d.lock, d.shifts = g.origin, g.lock.anew(), slices.Clip(g.shifts)
+		d.holders = g.holders.kept()
 		c.groups[id] = d
 	}
 	return c

@@ -21,6 +21,7 @@ type group struct {
 	term        uint64
 	gateway     ident.UUID
 	gatewayName string
+	holders     holders
 	keepLast    uint32
 	replicas    []string // node names; they count for a quorum
 	joining     []string // node names; they take the group in and become replicas when they hold it

@@ -19,7 +19,7 @@ func (s *State) Only(id ident.GroupID) (*State, error) {
 	}
 	c := New()
 	c.cluster, c.replicas, c.keepLast = s.cluster, s.replicas, s.keepLast
-	c.upgrade = s.upgrade
+	c.upgrade, c.roster = s.upgrade, s.roster
 	c.groups[id] = g.clone()
 	c.groups[id].lock = g.lock.anew()
 	c.takePins(s, id)
@@ -104,6 +104,9 @@ func (r *Remnant) State() (*State, error) {
 	}
 	s.objects.bucket = r.Bucket
 	for _, k := range slices.Concat(r.Told, r.Noted) {
+		if k.roster.version > s.roster.version {
+			s.roster = k.roster
+		}
 		if k.Level() > s.Level() {
 			s.upgrade = k.upgrade
 		}
@@ -141,6 +144,7 @@ func (s *State) left(p LeftPoint, known *State, r *Remnant) error {
 			old := known.groups[p.Group]
 			g.name, g.keepLast, g.gateway, g.gatewayName = old.name, old.keepLast, old.gateway, old.gatewayName
 			g.origin, g.lock, g.shifts = old.origin, old.lock.anew(), slices.Clip(old.shifts)
+			g.holders = old.holders.kept()
 			g.term += old.term >> generationShift << generationShift
 			if rule, ok := known.rules[p.Group]; ok {
 				s.rules[p.Group] = rule

@@ -21,7 +21,7 @@ func (m *OpenSession) apply(s *State, _ uint64) Result {
 		s.described++
 		g.name = m.GroupName
 	}
-	if g.gateway != m.Gateway {
+	if g.pass(m) || g.gateway != m.Gateway {
 		s.described++
 	}
 	g.gateway, g.gatewayName = m.Gateway, m.GatewayName

@@ -37,6 +37,8 @@ const (
 	recordShift      = 99
 	recordLock       = 100
 	recordMinuteRule = 102
+	recordRoster     = 112
+	recordHolders    = 113
 	maxTimelineList  = 1 << 20
 )
 
@@ -64,6 +66,9 @@ func (s *State) writeRecords(e *recordWriter) {
 	if s.Level() > 0 {
 		e.record(recordUpgrade, s.upgrade.code)
 	}
+	if s.roster.version > 0 {
+		e.record(recordRoster, s.roster.code)
+	}
 	for _, n := range s.Nodes() {
 		e.record(recordNode, n.code)
 	}
@@ -72,6 +77,9 @@ func (s *State) writeRecords(e *recordWriter) {
 	for _, id := range ids {
 		g := s.groups[id]
 		e.record(recordGroup, g.code)
+		if g.holders.agreed {
+			e.record(recordHolders, g.setHolders().code)
+		}
 		g.writeRetention(e)
 		g.points.Scan(func(kept stored) bool {
 			p := g.unpack(kept)
@@ -351,6 +359,10 @@ func (b *builder) take(typ byte, c *coder) error {
 		var r SetMinuteRule
 		r.code(c)
 		b.s.rules[r.Group] = r.Rule
+	case recordRoster:
+		b.s.roster.code(c)
+	case recordHolders:
+		b.holders(c)
 	case recordUpgrade:
 		b.s.upgrade.code(c)
 	case recordOrigin, recordShift, recordLock:

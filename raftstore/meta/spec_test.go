@@ -32,6 +32,7 @@ func TestSpecification(t *testing.T) {
 		recordCluster: "cluster", recordNode: "node", recordGroup: "group", recordPoint: "point", recordDisk: "disk", recordEnd: "end",
 		recordPin: "pin", recordRule: "rule", recordToken: "token", recordAutopilot: "autopilot",
 		recordBucket: "bucket", recordObject: "object", recordQuota: "quota",
+		recordRoster: "roster", recordHolders: "holders",
 		recordUpgrade: "upgrade", recordOrigin: "origin", recordShift: "shift", recordLock: "lock", recordMinuteRule: "minute rule",
 	} {
 		has(fmt.Sprintf("| %d | %s |", typ, name))
@@ -39,14 +40,14 @@ func TestSpecification(t *testing.T) {
 	for name, value := range map[string]int{
 		"Version": Version, "MaxNodes": MaxNodes, "MaxDisks": MaxDisks, "MaxPins": MaxPins, "MaxTokens": MaxTokens, "MaxTextBytes": MaxTextBytes,
 		"MaxCommitBytes": MaxCommitBytes, "MaxListItems": MaxListItems, "deletionsMax": deletionsMax, "MaxObjectNumber": MaxObjectNumber, "bansMax": bansMax,
-		"MaxLockDays": MaxLockDays,
+		"MaxLockDays": MaxLockDays, "MaxKeys": MaxKeys, "MaxFormer": MaxFormer,
 	} {
 		has(fmt.Sprintf("| `%s` | %d |", name, value))
 	}
 	if snapshotMagic != "WEIRMETA\x01" {
 		t.Errorf("magic is %q, the specification says otherwise", snapshotMagic)
 	}
-	if rows := strings.Count(text, "\n| ") - strings.Count(text, "\n| kind") - strings.Count(text, "\n| type") - strings.Count(text, "\n| name"); rows != kinds+18+13 {
-		t.Errorf("%d rows in the tables, want %d", rows, kinds+18+13)
+	if rows := strings.Count(text, "\n| ") - strings.Count(text, "\n| kind") - strings.Count(text, "\n| type") - strings.Count(text, "\n| name"); rows != kinds+20+15 {
+		t.Errorf("%d rows in the tables, want %d", rows, kinds+20+15)
 	}
 }

@@ -27,6 +27,7 @@ type State struct {
 
 	upgrade   Upgrade // the level, and the default rule, that upgrades have led to
 	autopilot Autopilot
+	roster    Roster
 	objects   objects
 
 	// packs counts, per wire pack, how many points that are not released reference it.

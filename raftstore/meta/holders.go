@@ -1,0 +1,170 @@
+package meta
+
+import (
+	"slices"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// MaxFormer bounds the gateways that a group remembers beside its holder.
+const MaxFormer = 16
+
+// holders is what a group remembers of changing hands.
+//
+// Every node works it out from the sessions in its log, also from those that an earlier build has granted. Nodes whose logs begin
+// at different entries may differ in it until a SetHolders makes it the same on all. Until then it is in no snapshot, which members
+// of that build would have to read, and no command depends on it.
+type holders struct {
+	founder string   // the gateway that began the group; "": its holder
+	former  []string // have held it, or were granted it; the oldest first. Replaced, never changed in place
+	cutOver uint64   // number of the head at which its holder cut it over; 0: none
+	agreed  bool
+}
+
+func (h holders) empty() bool { return h.founder == "" && len(h.former) == 0 && h.cutOver == 0 }
+
+// kept is h as it is noted for a recovery, behind which there is one node, and no other to agree with.
+func (h holders) kept() holders {
+	h.agreed = !h.empty()
+	return h
+}
+
+// pass takes note of a session that is about to be granted, and reports whether that changed anything. A cutover is known by
+// its form: the holder takes the group, by name, for another ID. The way back looks the same, but begins with a group that was left.
+func (g *group) pass(m *OpenSession) bool {
+	h, other := &g.holders, g.gatewayName != m.GatewayName
+	if g.gateway.IsZero() || !other && g.gateway == m.Gateway && (m.Takeover || h.cutOver == 0) {
+		return false
+	}
+	cutOver := !other && m.Takeover && m.GroupName != "" && !g.left()
+	if h.cutOver = 0; cutOver {
+		h.cutOver = g.numbers
+	}
+	if other {
+		if h.founder == "" {
+			h.founder = g.gatewayName
+		}
+		h.former = append(without(h.former, g.gatewayName, m.GatewayName), g.gatewayName)
+		h.former = h.former[max(0, len(h.former)-MaxFormer):]
+	}
+	return true
+}
+
+func without(names []string, drop ...string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return slices.Contains(drop, n) })
+}
+
+func (g *group) left() bool {
+	return g.gateway.IsZero() || g.holders.cutOver != 0 && g.holders.cutOver == g.numbers ||
+		g.gateway == replicate.FailedOver(g.id) || replicate.Head{Point: g.head, Gateway: g.gateway}.HandedOver()
+}
+
+// Left reports whether no gateway writes to a group: it was cut over, handed over, failed over, or recovered without its holder.
+func (s *State) Left(id ident.GroupID) bool {
+	g := s.groups[id]
+	return g != nil && g.left()
+}
+
+// HasHeld reports whether a gateway holds a group, has held it, or was granted it.
+func (s *State) HasHeld(id ident.GroupID, gateway string) bool {
+	g := s.groups[id]
+	return g != nil && (g.gatewayName == gateway || slices.Contains(g.holders.former, gateway))
+}
+
+// HeldBy lists the groups of which HasHeld is true.
+func (s *State) HeldBy(gateway string) []Group {
+	return slices.DeleteFunc(s.Groups(), func(g Group) bool { return !s.HasHeld(g.ID, gateway) })
+}
+
+// Standby reports whether a gateway has begun no group that has a point.
+func (s *State) Standby(gateway string) bool {
+	for _, g := range s.groups {
+		if founder := g.holders.founder; !g.head.IsZero() && (founder == gateway || founder == "" && g.gatewayName == gateway) {
+			return false
+		}
+	}
+	return true
+}
+
+// SetHolders says who has held a group. It is refused when a session was granted since Term.
+type SetHolders struct {
+	Group   ident.GroupID
+	Term    uint64
+	Founder string
+	Former  []string
+	CutOver uint64
+}
+
+func (*SetHolders) Kind() Kind { return KindSetHolders }
+
+func (m *SetHolders) code(c *coder) {
+	c.fixed(m.Group.UUID[:])
+	c.uvarint(&m.Term)
+	c.text(&m.Founder, MaxTextBytes)
+	codeNames(c, &m.Former)
+	c.uvarint(&m.CutOver)
+}
+
+func (m *SetHolders) apply(s *State, _ uint64) Result {
+	g, err := s.group(m.Group)
+	switch {
+	case err != nil:
+		return Result{Err: err}
+	case g.term != m.Term:
+		return refuse(rpc.ErrInUse, "group %s got another session meanwhile; try again", m.Group)
+	case len(m.Former) > MaxFormer:
+		return refuse(rpc.ErrInUse, "a group is open to at most %d gateways beside its holder; withdraw it from one", MaxFormer)
+	}
+	g.holders = m.holders()
+	s.described++
+	return Result{}
+}
+
+func (m *SetHolders) holders() holders {
+	return holders{founder: m.Founder, former: m.Former, cutOver: m.CutOver, agreed: true}
+}
+
+func (g *group) setHolders() *SetHolders {
+	return &SetHolders{Group: g.id, Term: g.term, Founder: g.holders.founder, Former: g.holders.former, CutOver: g.holders.cutOver}
+}
+
+// HoldersToAgree returns the commands that make lasting what this State has worked out.
+func (s *State) HoldersToAgree() (cmds []Command) {
+	for _, g := range s.groups {
+		if !g.holders.agreed && !g.holders.empty() {
+			cmds = append(cmds, g.setHolders())
+		}
+	}
+	return cmds
+}
+
+// Grant returns the command that has a gateway count as one that has held a group, or with withdraw as one that has not.
+func (s *State) Grant(id ident.GroupID, gateway string, withdraw bool) (*SetHolders, error) {
+	g, err := s.group(id)
+	switch {
+	case err != nil:
+		return nil, err
+	case g.gatewayName == gateway:
+		return nil, refuse(rpc.ErrInUse, "gateway %s holds the group", gateway).Err
+	case withdraw && !s.HasHeld(id, gateway):
+		return nil, refuse(rpc.ErrUnknown, "gateway %s has no right to the group", gateway).Err
+	}
+	cmd := g.setHolders()
+	if cmd.Former = without(cmd.Former, gateway); !withdraw {
+		cmd.Former = append(cmd.Former, gateway)
+	}
+	return cmd, nil
+}
+
+// holders reads the record of a group's holders.
+func (b *builder) holders(c *coder) {
+	var m SetHolders
+	m.code(c)
+	if b.g == nil || b.g.id != m.Group {
+		c.fail("holders of group %s outside of it", m.Group)
+		return
+	}
+	b.g.holders = m.holders()
+}

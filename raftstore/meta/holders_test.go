@@ -1,0 +1,115 @@
+package meta
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate"
+)
+
+// handedAround is a State with one group of gateway a, which has a point.
+type handedAround struct {
+	*State
+	t     *testing.T
+	point *replicate.Commit
+}
+
+func newHandedAround(t *testing.T) handedAround {
+	h := handedAround{New(), t, &replicate.Commit{Group: groupID(1), Timeline: ident.Timeline{UUID: ident.UUID{1}}, First: 1, End: 1}}
+	h.do(&Init{Cluster: ident.ClusterID{UUID: ident.UUID{1}}, Replicas: 1})
+	h.do(&SetNode{Node{"n", "n/1", "n:1"}})
+	h.take("a", 1, "main")
+	h.do(&Commit{Group: groupID(1), Term: 1, Data: h.point.Encode()})
+	return h
+}
+
+func (h handedAround) do(cmd Command) {
+	h.t.Helper()
+	if err := h.Apply(1, Encode(cmd)).Err; err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+func (h handedAround) take(gateway string, id byte, groupName string) {
+	h.t.Helper()
+	h.do(&OpenSession{Group: groupID(1), GroupName: groupName, Gateway: ident.UUID{id}, GatewayName: gateway, Takeover: true})
+}
+
+func (h handedAround) reread(s *State) *State {
+	h.t.Helper()
+	var b bytes.Buffer
+	_, err := s.WriteTo(&b)
+	if err == nil {
+		s, err = Restore(&b)
+	}
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	return s
+}
+
+func TestCutoverLeavesTheGroup(t *testing.T) {
+	h := newHandedAround(t)
+	for _, step := range []struct {
+		what, gateway string
+		id            byte
+		groupName     string
+		left          bool
+	}{
+		{"a new session", "a", 1, "main", false},
+		{"a cutover", "a", 2, "main", true},
+		{"the cutover again", "a", 2, "main", true},
+		{"the way back", "a", 1, "main", false},
+		{"a restore into a new folder", "a", 3, "", false},
+		{"the session behind the restore", "a", 3, "main", false},
+		{"another cutover", "a", 4, "main", true},
+		{"a standby gateway", "b", 5, "", false},
+	} {
+		if h.take(step.gateway, step.id, step.groupName); h.Left(groupID(1)) != step.left {
+			t.Errorf("after %s: left is %v", step.what, !step.left)
+		}
+	}
+	if h.Standby("a") || !h.Standby("b") || !h.HasHeld(groupID(1), "a") || h.HasHeld(groupID(1), "c") {
+		t.Errorf("holders are %+v", h.groups[groupID(1)].holders)
+	}
+}
+
+// TestRightsLast: holders and revoked keys outlive snapshots and recoveries, and holders are in no snapshot before they are agreed on.
+func TestRightsLast(t *testing.T) {
+	h := newHandedAround(t)
+	h.take("b", 2, "")
+	if h.reread(h.State).HasHeld(groupID(1), "a") {
+		t.Error("a snapshot has a record that nodes of an earlier build can not read")
+	}
+	h.do(h.HoldersToAgree()[0])
+	h.take("c", 3, "")
+	thief := Bearer{"gateway", "x"}
+	h.do(&SetKeys{Keys: []Key{{Hash: KeyHash{1}, Bearer: thief, Standing: Revoked}}, Bans: []Ban{{thief, 100}}, Close: true})
+	h.do(&SetKeys{Keys: []Key{{Hash: KeyHash{1}, Bearer: thief}}})
+	only, err := h.Only(groupID(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	states := map[string]*State{"snapshot": h.State}
+	for name, r := range map[string]Remnant{"notes": {Noted: []*State{h.reread(h.Described())}}, "bucket": {Told: []*State{h.reread(only)}}} {
+		r.Node, r.Points = Node{"n", "n/2", "n:1"}, []LeftPoint{{Group: groupID(1), Number: 1, Commit: string(h.point.Encode())}}
+		if states[name], err = r.State(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, s := range states {
+		if s = h.reread(s); !s.HasHeld(groupID(1), "a") || !s.HasHeld(groupID(1), "b") || s.Standby("a") || !s.Roster().Closed() {
+			t.Errorf("%s: holders are %+v, closed: %v", name, s.groups[groupID(1)].holders, s.Roster().Closed())
+		}
+		for k, want := range map[Key]Standing{
+			{Hash: KeyHash{1}, Bearer: thief, Issued: 200}: Revoked,
+			{Hash: KeyHash{2}, Bearer: thief, Issued: 99}:  Revoked,
+			{Hash: KeyHash{3}, Bearer: thief, Issued: 100}: Accepted,
+		} {
+			if got, _ := s.Roster().Find(k); got.Standing != want {
+				t.Errorf("%s: key %d is %s, want %s", name, k.Hash[0], got.Standing, want)
+			}
+		}
+	}
+}

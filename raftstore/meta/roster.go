@@ -1,0 +1,178 @@
+package meta
+
+import (
+	"cmp"
+	"encoding/hex"
+	"maps"
+	"slices"
+
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// MaxKeys bounds the keys and the bans of a cluster together.
+const MaxKeys = 1 << 16
+
+// Bearer is whom a certificate names.
+type Bearer struct {
+	Role string `json:"role"`
+	Name string `json:"name"`
+}
+
+// String returns ROLE/NAME, as pins and tokens have it.
+func (b Bearer) String() string { return b.Role + "/" + b.Name }
+
+func (b *Bearer) code(c *coder) {
+	c.text(&b.Role, MaxTextBytes)
+	c.text(&b.Name, MaxTextBytes)
+}
+
+// KeyHash is the SHA-256 of a public key, PKIX. It stays the same when a certificate is renewed.
+type KeyHash [32]byte
+
+func (h KeyHash) String() string { return hex.EncodeToString(h[:]) }
+
+// Standing is what a key is worth. The numbers are part of the format.
+type Standing uint32
+
+const (
+	Accepted Standing = 0
+	Removed  Standing = 1 // of a node that was removed, and may still join again
+	Revoked  Standing = 2 // for good
+)
+
+func (s Standing) String() string { return [...]string{"accepted", "removed", "revoked"}[s] }
+
+// Key is the public key of a certificate. Times are Unix seconds.
+type Key struct {
+	Hash KeyHash
+	Bearer
+	Issued   int64
+	Standing Standing
+	Since    int64 // when it was removed or revoked
+}
+
+func (k *Key) code(c *coder) {
+	c.fixed(k.Hash[:])
+	k.Bearer.code(c)
+	c.varint(&k.Issued)
+	c.uint32((*uint32)(&k.Standing))
+	c.varint(&k.Since)
+	if k.Standing > Revoked {
+		c.fail("standing %d", k.Standing)
+	}
+}
+
+// Ban revokes the certificates of a bearer that were issued before a time, Unix seconds, and that the cluster has never seen.
+type Ban struct {
+	Bearer
+	Before int64
+}
+
+// Roster says whose certificates count. It is immutable. By the zero Roster all do.
+type Roster struct {
+	version uint64
+	closed  bool
+	keys    map[KeyHash]Key
+	bans    map[Bearer]int64
+}
+
+// Roster returns the cluster's Roster.
+func (s *State) Roster() Roster { return s.roster }
+
+// Version counts the changes, over recoveries too.
+func (r Roster) Version() uint64 { return r.version }
+
+// Closed reports whether a machine has left with the authority's key, so that a signature alone proves nothing.
+func (r Roster) Closed() bool { return r.closed }
+
+// Find returns what is listed of k's hash. A key that is not listed comes back as it is, or revoked if a Ban covers it.
+func (r Roster) Find(k Key) (found Key, listed bool) {
+	if have, ok := r.keys[k.Hash]; ok {
+		return have, true
+	}
+	if before, ok := r.bans[k.Bearer]; ok && k.Issued < before {
+		k.Standing, k.Since = Revoked, before
+	}
+	return k, false
+}
+
+// Knows reports whether a bearer has a key or a ban.
+func (r Roster) Knows(b Bearer) bool {
+	for _, k := range r.keys {
+		if k.Bearer == b {
+			return true
+		}
+	}
+	_, banned := r.bans[b]
+	return banned
+}
+
+// Keys lists the keys in the order of CompareKeys.
+func (r Roster) Keys() []Key { return sorted(r.keys, CompareKeys) }
+
+// CompareKeys orders by role, name, time of issue and hash.
+func CompareKeys(a, b Key) int {
+	return cmp.Or(compareBearers(a.Bearer, b.Bearer), cmp.Compare(a.Issued, b.Issued), slices.Compare(a.Hash[:], b.Hash[:]))
+}
+
+func compareBearers(a, b Bearer) int {
+	return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.Name, b.Name))
+}
+
+func (r *Roster) code(c *coder) {
+	version, all := r.version, SetKeys{Keys: r.Keys(), Close: r.closed}
+	for _, b := range slices.SortedFunc(maps.Keys(r.bans), compareBearers) {
+		all.Bans = append(all.Bans, Ban{b, r.bans[b]})
+	}
+	c.uvarint(&version)
+	all.code(c)
+	if c.reading {
+		*r = Roster{}.With(&all)
+		r.version = version
+	}
+}
+
+// With returns the Roster that m makes of r.
+func (r Roster) With(m *SetKeys) Roster {
+	next := Roster{version: r.version + 1, closed: r.closed || m.Close, keys: cloneMap(r.keys), bans: cloneMap(r.bans)}
+	for _, k := range m.Keys {
+		if next.keys[k.Hash].Standing != Revoked {
+			next.keys[k.Hash] = k
+		}
+	}
+	for _, b := range m.Bans {
+		next.bans[b.Bearer] = max(next.bans[b.Bearer], b.Before)
+	}
+	return next
+}
+
+// SetKeys changes the Roster. A key that is revoked stays so, and a Roster that is closed. Tokens end with a ban of who made them.
+type SetKeys struct {
+	Keys  []Key
+	Bans  []Ban
+	Close bool
+}
+
+func (*SetKeys) Kind() Kind { return KindSetKeys }
+
+func (m *SetKeys) code(c *coder) {
+	list(c, &m.Keys, MaxListItems, 37, func(k *Key) { k.code(c) })
+	list(c, &m.Bans, MaxListItems, 3, func(b *Ban) {
+		b.Bearer.code(c)
+		c.varint(&b.Before)
+	})
+	c.flag(&m.Close)
+}
+
+func (m *SetKeys) apply(s *State, _ uint64) Result {
+	next := s.roster.With(m)
+	if len(next.keys)+len(next.bans) > MaxKeys {
+		return refuse(rpc.ErrFull, "%d keys", MaxKeys)
+	}
+	for _, b := range m.Bans {
+		maps.DeleteFunc(s.tokens, func(_ TokenHash, t Token) bool { return t.Issuer == b.String() })
+	}
+	s.roster = next
+	s.described++
+	return Result{}
+}
