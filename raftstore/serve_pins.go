@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 	"fmt"
+	"math"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/meta"
@@ -102,9 +103,10 @@ func (s *server) Rule(ctx context.Context, r *rpc.RuleRequest) (*rpc.RuleReply, 
 		if r.GetInstead() != nil {
 			rule = toRule(r.GetInstead())
 		}
-		return rule, st.ExcessBy(group, rule, deletesMax, s.diskShows(group))
+		return rule, st.ExcessBy(group, rule, math.MaxInt, s.diskShows(group))
 	})
-	return &rpc.RuleReply{Rule: fromRule(rule), Drops: drops}, nil
+	listed := min(len(drops), deletesMax)
+	return &rpc.RuleReply{Rule: fromRule(rule), Drops: drops[:listed], Unlisted: uint64(len(drops) - listed)}, nil
 }
 
 // diskShows reports of points of a group whether a disk shows them, as far as is known.

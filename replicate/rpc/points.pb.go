@@ -583,7 +583,8 @@ func (x *RuleRequest) GetInstead() *RetentionRule {
 type RuleReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Rule          *RetentionRule         `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
-	Drops         []uint64               `protobuf:"varint,2,rep,packed,name=drops,proto3" json:"drops,omitempty"` // numbers of the points that the rule does not keep
+	Drops         []uint64               `protobuf:"varint,2,rep,packed,name=drops,proto3" json:"drops,omitempty"` // numbers of the points that the rule does not keep, the oldest 16384
+	Unlisted      uint64                 `protobuf:"varint,20,opt,name=unlisted,proto3" json:"unlisted,omitempty"` // further ones
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -630,6 +631,13 @@ func (x *RuleReply) GetDrops() []uint64 {
 		return x.Drops
 	}
 	return nil
+}
+
+func (x *RuleReply) GetUnlisted() uint64 {
+	if x != nil {
+		return x.Unlisted
+	}
+	return 0
 }
 
 type SetQuotaRequest struct {
@@ -1521,10 +1529,11 @@ const file_points_proto_rawDesc = "" +
 	"\fSetRuleReply\"U\n" +
 	"\vRuleRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x120\n" +
-	"\ainstead\x18\x02 \x01(\v2\x16.weir.v1.RetentionRuleR\ainstead\"M\n" +
+	"\ainstead\x18\x02 \x01(\v2\x16.weir.v1.RetentionRuleR\ainstead\"i\n" +
 	"\tRuleReply\x12*\n" +
 	"\x04rule\x18\x01 \x01(\v2\x16.weir.v1.RetentionRuleR\x04rule\x12\x14\n" +
-	"\x05drops\x18\x02 \x03(\x04R\x05drops\"=\n" +
+	"\x05drops\x18\x02 \x03(\x04R\x05drops\x12\x1a\n" +
+	"\bunlisted\x18\x14 \x01(\x04R\bunlisted\"=\n" +
 	"\x0fSetQuotaRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\x0f\n" +
