@@ -87,11 +87,22 @@ func (g *goingOn) round(t *testing.T, ctx context.Context, round int) {
 	if round == *goesOnRounds {
 		return
 	}
-	power := time.AfterFunc(time.Duration(500+g.rng.IntN(2500))*time.Millisecond, machine.Cut)
-	defer power.Stop()
+	writing, stop := context.WithCancel(ctx)
+	defer stop()
+	go g.cutAfter(writing, 20+g.rng.IntN(200), machine.Cut)
 	w := stamp.Workload{Seed: g.rng.Uint64(), InFlight: 4, Blocks: goesOnVolume / stamp.BlockSize}
 	if err := w.Run(ctx, g.history, []stamp.Device{nbdDevice{n}, iscsiDevice{i}}, []uint32{0, 1}); !onlyLost(err) {
 		t.Fatal(err)
+	}
+}
+
+// cutAfter cuts the power when so many writes are answered: on a busy machine a time would leave nothing to lose.
+func (g *goingOn) cutAfter(ctx context.Context, writes int, cut func()) {
+	for tick := time.Tick(5 * time.Millisecond); ctx.Err() == nil; <-tick {
+		if _, answered := g.history.Ops(); answered >= writes {
+			cut()
+			return
+		}
 	}
 }
 
