@@ -44,6 +44,7 @@ func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint6
 					return err
 				} // whatever kept it from being lent: a whole pack does not depend on that
 			}
+			m.Offered(int64(p.Size))
 			return to.PutPack(ctx, group, term, p)
 		})
 	}

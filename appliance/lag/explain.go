@@ -50,6 +50,8 @@ func (f *Facts) bottleneck(t stages.Times) string {
 		return api.LagLink
 	case !f.behind():
 		return api.LagSource
+	case f.Stages.Stage == stages.Sending && f.Stages.For > 2*slack && f.Stages.UnderWay.OnLink():
+		return api.LagLink // whatever held up the epochs before
 	}
 	name, most := api.LagSource, time.Duration(0)
 	for _, b := range bottlenecks {

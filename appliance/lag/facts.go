@@ -54,7 +54,7 @@ func (f *Facts) times() stages.Times {
 	switch {
 	case f.quorumLost():
 		t[stages.Quorum] += open
-	case f.unreachable(), f.Queued > 0, f.Stages.UnderWay.Carried < f.Stages.UnderWay.Made:
+	case f.unreachable(), f.Queued > 0, f.Stages.UnderWay.OnLink():
 		t[stages.Link] += open
 	case open > 0 && f.Stages.Epochs > 0 && t[stages.ProviderDisk] < t[stages.Link]:
 		t[stages.Link] += open // as its predecessors

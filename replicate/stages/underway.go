@@ -14,9 +14,13 @@ type UnderWay struct {
 	For       time.Duration // since it was begun
 	Packaged  float64       // the share of it that packs were made of
 	Made      int64         // bytes of these packs that the link has to carry
+	Offered   int64         // bytes of them that it was given: the others wait for answers of the provider
 	Carried   int64         // bytes that it has carried
 	LinkRate  float64       // bytes per second, of late; 0: not known
 }
+
+// OnLink reports whether the link has yet to carry something that it was given.
+func (u *UnderWay) OnLink() bool { return u.Carried < u.Offered }
 
 // mark is what the link had carried in all at some time.
 type mark struct {
@@ -70,6 +74,13 @@ func (m *Meter) Made(bytes int64, packaged float64) {
 	defer m.mu.Unlock()
 	m.mu.progress.Made += bytes
 	m.mu.progress.Packaged = packaged
+}
+
+// Offered notes that a pack is given to the link.
+func (m *Meter) Offered(bytes int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.progress.Offered += bytes
 }
 
 // Spared notes bytes of packs that did not have to travel: the provider had them.
