@@ -189,11 +189,16 @@ const packReserve = 128 << 20
 // startProvider opens the provider node and waits until its cluster works; a node that joins is waited for in the
 // background, since it may be started before the others.
 func (s *System) startProvider(ctx context.Context, l *certs.Loaded) error {
+	places, err := s.cfg.Places()
+	if err != nil {
+		return err
+	}
 	opt := raftstore.Options{
 		Name: l.Identity.Name, DataDir: filepath.Join(s.cfg.Data, "provider"),
 		Listen: s.cfg.Listen, Advertise: s.cfg.Advertise, TLS: l.TLS(),
 		ReserveBytes: packReserve, ScrubEvery: time.Duration(s.cfg.ScrubEvery),
 		DiskPlace:  func(path string) error { return s.outsideData(config.Disk{Place: path}) },
+		DiskPlaces: places,
 		Encryption: encryption(s.cfg.Encryption),
 		Lending:    raftstore.Lending(s.cfg.Lending),
 		Bucket:     bucketOf(s.cfg.S3),

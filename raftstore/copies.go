@@ -55,6 +55,9 @@ func (n *Node) openDisk(ctx context.Context, s disk.Spec, isNew bool) (b disk.Ba
 			return nil, false, fmt.Errorf("%w: %w", disk.ErrSpec, err)
 		}
 	}
+	if err := n.opt.DiskPlaces.Allow(s); err != nil {
+		return nil, false, err
+	}
 	return disk.OpenBacking(ctx, s, isNew)
 }
 

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"net"
 	"time"
+
+	"github.com/weirstor/weir/raftstore/disk"
 )
 
 // Defaults of Options.
@@ -52,6 +54,8 @@ type Options struct {
 
 	// DiskPlace says why a path of this machine can not be a disk that follows, each time before it is opened; nil: all can.
 	DiskPlace func(path string) error
+	// DiskPlaces are the places that the node's owner has given for disks.
+	DiskPlaces disk.Places
 
 	Now    func() time.Time // the wall clock, for times that are written down; default time.Now
 	Logger *slog.Logger     // default: discard
