@@ -150,6 +150,9 @@ func (d *destager) destage(l *layer, kept ident.Seq) error {
 	if err := g.log.Sync(l.end); err != nil {
 		return err
 	}
+	if l.end > g.settledEnd() && l.first == kept+1 { // an epoch can begin here
+		noteArrival(g, l.first, l.began)
+	}
 	err := d.save(l, kept)
 	g.stacks.saved()
 	if err != nil {

@@ -59,6 +59,7 @@ type Group struct {
 
 	merging  sync.Mutex // one merge of layers at a time
 	syncing  syncing
+	arrivals *arrivals
 	meter    meter
 	throttle throttle
 	space    space

@@ -27,6 +27,7 @@ type layer struct {
 	name     string // of the point; "" unnamed
 	sealedAt time.Time
 	oldest   time.Time // when the first epoch that was merged into this one was sealed
+	began    time.Time // when its first write came; of an open layer only if that was before the start
 
 	merged   bool        // of several; set before others see it
 	complete atomic.Bool // every write is in, and the maps are sealed
@@ -114,7 +115,7 @@ func mergeLayers(run []*layer) *layer {
 	m := newLayer(first.first, first.start, first.before)
 	m.end, m.endPos, m.after = last.end, last.endPos, last.after
 	m.merged = true
-	m.name, m.sealedAt, m.oldest = last.name, last.sealedAt, first.oldest
+	m.name, m.sealedAt, m.oldest, m.began = last.name, last.sealedAt, first.oldest, first.began
 	width := 0
 	for _, l := range run {
 		width = max(width, len(*l.volumes.Load()))

@@ -25,6 +25,7 @@ func newGroup(dir string, opt Options) (*Group, error) {
 	g.volumes.bases = make(map[uint32]*base)
 	g.replicating.Store(true)
 	g.stacks.init()
+	g.arrivals = newArrivals(opt.FS, dir)
 	g.shadows.chain.Store(new([]*shadow))
 	lock, err := opt.FS.Lock(filepath.Join(dir, lockName))
 	switch {
@@ -122,6 +123,7 @@ func Open(dir string, opt Options) (*Group, error) {
 }
 
 func (g *Group) open() error {
+	written := onClock(logWritten(g.opt.FS, g.dir), g.opt.Now())
 	if err := durable.Reread(g.opt.FS, g.dir, inPlace.MatchString); err != nil {
 		return err
 	}
@@ -164,6 +166,7 @@ func (g *Group) open() error {
 	}
 	g.opt.Logger.Info("write log read", "group", g.id, "records", found.Records, "bytes", found.Bytes,
 		"dropped", found.Dropped, "took", time.Since(began))
+	r.date(written)
 	g.begin(r.layers, r.since)
 	return nil
 }

@@ -1,12 +1,16 @@
 package intercept
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Pending is what waits in the log.
 type Pending struct {
 	Epochs       int       // sealed, not known to be committed
 	Bytes        int64     // that hosts wrote in them
 	OldestSealed time.Time // of them; zero: none
+	OldestWrite  time.Time // when the first write came that is sealed and not committed, destaged or not; zero: none
 	LogUsed      int64     // bytes of segments in use
 	LogBudget    int64     // bytes
 	EpochsSealed uint64    // since the group was opened
@@ -19,13 +23,10 @@ type Pending struct {
 	FullSince    time.Time // since when writes wait for room in the log; zero: they do not
 }
 
-// Oldest is when the oldest write that is not committed came, as far as it is known: the seal of its epoch, if that is
-// sealed; zero: all is committed.
+// Oldest is when the oldest write that is not committed came. For a write from before the start it may be late by one
+// epoch. Zero: all is committed.
 func (p *Pending) Oldest() time.Time {
-	if p.Epochs > 0 {
-		return p.OldestSealed
-	}
-	return p.OldestActive
+	return cmp.Or(p.OldestWrite, p.OldestSealed, p.OldestActive)
 }
 
 // Pending returns what waits in the log.
@@ -33,20 +34,24 @@ func (g *Group) Pending() Pending {
 	p := Pending{EpochsSealed: g.epochs.Load()}
 	p.LogUsed, p.LogBudget = g.log.Used()
 	since, _ := g.log.Since()
-	p.ActiveBytes, p.OldestActive = since.Bytes, since.Began
+	p.ActiveBytes, p.OldestActive = since.Bytes, onClock(since.Began, g.opt.Now())
 	p.Dirtying, p.Draining = g.meter.rates()
 	p.NoSpace, p.FullSince = g.noSpace()
 	p.Overflow = g.baseEnd.Load() > g.settled.Load()
-	settled := g.settledEnd()
 	g.stacks.Lock()
 	defer g.stacks.Unlock()
-	for _, l := range g.stacks.current.Load().layers {
+	settled, layers := g.settledEnd(), g.stacks.current.Load().layers
+	if layers[0].first > settled+1 {
+		p.OldestWrite = g.arrivals.upTo(settled + 1).At
+	}
+	p.OldestActive = cmp.Or(g.stacks.topLocked().began, p.OldestActive)
+	for _, l := range layers {
 		if l.end == 0 || l.end <= settled {
 			continue
 		}
 		p.Epochs++
 		if p.OldestSealed.IsZero() {
-			p.OldestSealed = l.oldest
+			p.OldestSealed, p.OldestWrite = l.oldest, cmp.Or(p.OldestWrite, l.began)
 		}
 		for _, v := range *l.volumes.Load() {
 			if v != nil {

@@ -1,6 +1,7 @@
 package intercept
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -73,6 +74,7 @@ func (g *Group) sealNow(name string) (*layer, error) {
 		g.stacks.Lock()
 		defer g.stacks.Unlock()
 		ended = g.stacks.topLocked()
+		ended.began = cmp.Or(ended.began, onClock(b.Since.Began, now))
 		ended.seal(b.Last(), b.End, next.before, name, now)
 		g.stacks.pushLocked(next)
 		return next
@@ -90,6 +92,7 @@ func (g *Group) sealNow(name string) (*layer, error) {
 // seal sets the end of the interval; called with the stacks locked.
 func (l *layer) seal(end ident.Seq, endPos wal.Pos, after *table, name string, at time.Time) {
 	l.end, l.endPos, l.after, l.name, l.sealedAt, l.oldest = end, endPos, after, name, at, at
+	l.began = cmp.Or(l.began, at)
 }
 
 // sealSoon asks the sealer to end the current epoch now.

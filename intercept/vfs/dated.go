@@ -1,0 +1,23 @@
+package vfs
+
+import (
+	"os"
+	"time"
+)
+
+// Dated is a file system that keeps when files were written.
+type Dated interface {
+	// Modified returns when the content of a file last changed, by the machine's clock.
+	Modified(name string) (time.Time, error)
+}
+
+var _ Dated = OS{}
+
+// Modified implements Dated.
+func (OS) Modified(name string) (time.Time, error) {
+	info, err := os.Stat(name)
+	if err != nil {
+		return time.Time{}, err
+	}
+	return info.ModTime(), nil
+}
