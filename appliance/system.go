@@ -22,6 +22,7 @@ import (
 	"github.com/weirstor/weir/appliance/wallclock"
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/raftstore/clone"
+	"github.com/weirstor/weir/replicate"
 )
 
 // System is one running role. Its methods are safe for concurrent use; Close is called once.
@@ -93,7 +94,7 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	if err != nil {
 		return nil, err
 	}
-	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), runtime.NumCPU()+backgroundWorkers))
+	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), runtime.NumCPU()+backgroundWorkers+replicate.Workers()))
 	clock, err := wallclock.FromEnvironment(log)
 	if err != nil {
 		return nil, err

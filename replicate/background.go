@@ -11,21 +11,33 @@ import (
 // section 4: beside busy goroutines a 4 KiB echo falls from 27k/s to 2k/s, beside niced threads it keeps its pace).
 const backgroundNice = 15
 
+// Workers is how many threads compress beside the one that searches. With more than four that one would not keep up.
+func Workers() int {
+	if runtime.NumCPU() == 1 {
+		return 0
+	}
+	return min(runtime.NumCPU(), 4)
+}
+
 // inBackground runs f on an operating-system thread of its own at backgroundNice and returns what f returns. The
 // thread ends with f, so its priority is never lent to another goroutine.
 func inBackground(f func() error) error {
 	done := make(chan error, 1)
+	goBackground(func() { done <- f() })
+	return <-done
+}
+
+// goBackground is inBackground without waiting for f.
+func goBackground(f func()) {
 	go func() {
 		runtime.LockOSThread() // not unlocked: the thread ends with this goroutine
 		// A failure only means that packaging keeps the normal priority.
 		_ = unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), backgroundNice)
-		done <- f()
+		f()
 	}()
-	return <-done
 }
 
-// threadTime is the processor time of the calling thread; 0 when it can not be told. On a thread of inBackground that is
-// what f took so far.
+// threadTime is the processor time of the calling thread, which may have run other goroutines before; 0 when it can not be told.
 func threadTime() time.Duration {
 	var u unix.Rusage
 	if unix.Getrusage(unix.RUSAGE_THREAD, &u) != nil {

@@ -49,7 +49,8 @@ func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []inter
 	}
 	var sum codec.Summary
 	err := inBackground(func() (err error) {
-		defer func() { p.stages.Packaged(threadTime()) }()
+		before := threadTime()
+		defer func() { p.stages.Packaged(threadTime() - before) }()
 		sum, err = p.encode(ctx, changes, traced, put)
 		return err
 	})

@@ -106,8 +106,15 @@ func NewShipper(opt Options) *Shipper {
 	if !opt.SendAll {
 		s.borrowing.lender, _ = opt.Provider.(Lender)
 	}
+	s.opt.Codec.Workers, s.opt.Codec.Go = Workers(), func(work func()) {
+		goBackground(func() {
+			before := threadTime()
+			work()
+			s.stages.Packaged(threadTime() - before)
+		})
+	}
 	s.packager = &packager{
-		encoder: codec.NewEncoder(opt.Codec),
+		encoder: codec.NewEncoder(s.opt.Codec),
 		maps:    make(map[ident.VolumeID]*classify.Map),
 		ages:    make(map[ident.VolumeID]int),
 		learn:   s.teach,

@@ -55,7 +55,7 @@ func (f *Facts) packaging(t stages.Times) (reason, action string) {
 			"look for other work on the gateway (packaging gives way to everything), and at the disk of the data folder"
 	}
 	return reason + fmt.Sprintf(", at %.0f %% of a processor", 100*cpu) + f.rates(),
-		"weir volume sensitivity NAME fast makes it look less hard; a faster processor helps, more of them do not"
+		"weir volume sensitivity NAME fast makes it look less hard; a faster processor helps, and for new content up to five cores do"
 }
 
 func (f *Facts) link(t stages.Times) (reason, action string) {

@@ -84,17 +84,17 @@ func (s *Shares) of(m *match) *int64 {
 	return &s.Copy
 }
 
-// settle shares the compressed columns of the frame, of which column i takes size[i], among its chunks, and keeps what
+// keepDecisions shares the compressed columns of the frame, of which column i takes size[i], among its chunks, and keeps what
 // was decided.
-func (j *job) settle(size [numColumns]int) {
+func (j *job) keepDecisions(b *bill, size [numColumns]int) {
 	k := &j.enc.decisions
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for i := range j.decisions {
-		d := &j.decisions[i]
+	for i := range b.decisions {
+		d := &b.decisions[i]
 		out := 0.0
 		for col, got := range d.got {
-			if all := len(j.frame.cols[col]); all > 0 {
+			if all := b.plain[col]; all > 0 {
 				out += float64(got) / float64(all) * float64(size[col])
 			}
 		}
@@ -107,7 +107,6 @@ func (j *job) settle(size [numColumns]int) {
 		k.ring[k.next] = *d
 		k.next = (k.next + 1) % keptDecisions
 	}
-	j.decisions = j.decisions[:0]
 }
 
 // Decisions returns what was decided last for chunks of volume v within [off, off+n), the latest first, at most limit.

@@ -161,6 +161,13 @@ func (d *decoder) frameOf(ctx context.Context, frameType uint8, payload []byte) 
 	return d.content(ctx)
 }
 
+// plainFrame decodes a frame that is not compressed yet.
+func (d *decoder) plainFrame(ctx context.Context, f *frameContent) error {
+	d.table = append(d.table, f.fresh...)
+	d.frame = frameReader{cols: f.cols, segments: uint64(f.segments), baseDigest: digestBytes, room: d.frame.room}
+	return d.content(ctx)
+}
+
 // shortFrame decodes the frame of a short pack.
 func (d *decoder) shortFrame(ctx context.Context, payload []byte) (err error) {
 	if d.table, err = d.frame.openShort(payload, d.volumes, d.table); err != nil {

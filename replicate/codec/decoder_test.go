@@ -183,6 +183,7 @@ func TestRefused(t *testing.T) {
 		w := &frameWriter{}
 		w.startEpoch()
 		build(w)
+		w.closeSegment()
 		b, _, _ := w.appendTo(nil, nil, FrameType, [numColumns]engine.Squeeze{})
 		return b
 	}
@@ -262,6 +263,7 @@ func FuzzDecode(f *testing.F) {
 	w.leaves(leaf.Of(old[:blockSize]), leaf.Of(old[blockSize:2*blockSize]))
 	w.dataChunk(0, classify.LargeData, make([]byte, blockSize), 0, []match{{n: blockSize, op: opNear, from: place{0, blockSize}}})
 	w.notice(volumeID(2), 0, 4096, 1)
+	w.closeSegment()
 	small, _, _ := w.appendTo(nil, nil, FrameType, [numColumns]engine.Squeeze{})
 	f.Add(small)
 	for b := range engine.NumSqueeze {

@@ -97,14 +97,6 @@ func (j *job) unlent() int {
 	return all - j.lent.bytes
 }
 
-// closeFrame notes what the frame that was closed last borrows; its raw literals begin at byte raw of the pack.
-func (l *lending) closeFrame(raw int) {
-	for _, r := range l.frame {
-		l.pack = pack.AppendLent(l.pack, raw+r.at, r.places)
-	}
-	l.frame, l.bytes = l.frame[:0], 0
-}
-
 // closePack returns what the pack borrows.
 func (l *lending) closePack() []pack.Lent {
 	lent := l.pack

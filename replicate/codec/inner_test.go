@@ -136,6 +136,7 @@ func TestInnerRefused(t *testing.T) {
 		w.leaves(0, leaf.Of(page[:]))
 		content := make([]byte, m.n)
 		w.dataChunk(0, classify.LargeData, content, 0, []match{m})
+		w.closeSegment()
 		payload, _, _ := w.appendTo(nil, nil, FrameType, [numColumns]engine.Squeeze{})
 		b := pack.AppendFrame(pack.AppendHeader(nil, pack.Wire), FrameType, payload)
 		var chunks []Chunk

@@ -66,6 +66,8 @@ type job struct {
 	answer    engine.Search
 	decisions []pendingDecision // of the open frame
 
+	closed []*closedFrame // not in a pack yet, in order
+
 	lent     lending
 	mixed    bool  // of the window before, not every block became a part of the stream of results
 	written  int64 // by hosts, of all changes, bytes
@@ -119,6 +121,9 @@ func newJob(e *Encoder, changes []VolumeChange, put func(pack.Pack) error) *job 
 
 // release gives the memory back.
 func (j *job) release() {
+	for _, f := range j.closed { // an epoch that failed leaves some
+		f.wait()
+	}
 	j.matcher.start(nil, nil)
 	j.unpacker.start(nil, nil)
 	j.verify.start(Target{})
@@ -163,6 +168,9 @@ func (j *job) run(ctx context.Context) error {
 	if err := j.closeFrame(); err != nil {
 		return err
 	}
+	if err := j.finishFrames(0); err != nil {
+		return err
+	}
 	return j.closePack()
 }
 
@@ -182,78 +190,4 @@ func (j *job) grown(touched int64) error {
 		return nil
 	}
 	return j.closeFrame()
-}
-
-// closeFrame compresses the open frame into the open pack, and decodes it again.
-func (j *job) closeFrame() error {
-	if j.frame.empty() {
-		return nil
-	}
-	j.frame.closeSegment()
-	if len(j.open)+pack.FrameHeadBytes+len(j.frame.cols[colRaw]) > pack.MaxBytes {
-		if err := j.closePack(); err != nil {
-			return err
-		}
-	}
-	j.openPack()
-	at := len(j.open)
-	j.open = pack.BeginFrame(j.open)
-	payload := len(j.open)
-	var size [numColumns]int
-	j.open, j.scratch, size = j.frame.appendTo(j.open, j.scratch, j.enc.frameType, j.squeezes())
-	pack.EndFrame(j.open, at, j.enc.frameType)
-	j.verify.known = j.frame.known
-	if err := j.verify.frameOf(context.Background(), j.enc.frameType, j.open[payload:]); err != nil {
-		return fmt.Errorf("what was encoded does not decode to what was read: %w", err)
-	}
-	total := len(j.open) - at
-	if len(j.open) > pack.MaxBytes { // it begins another pack instead
-		frame := j.open[at:]
-		j.open = j.open[:at]
-		if err := j.closePack(); err != nil {
-			return err
-		}
-		j.openPack()
-		at = len(j.open)
-		j.open = append(j.open, frame...)
-	}
-	j.namer.Add(j.open[at:])
-	if at == pack.HeaderBytes {
-		total += pack.HeaderBytes
-	}
-	j.settle(size)
-	size[colRaw] -= j.lent.bytes
-	j.price(size, total-j.lent.bytes)
-	j.lent.closeFrame(len(j.open) - len(j.frame.cols[colRaw]))
-	j.enc.packaged = 1
-	if !j.finished {
-		j.enc.packaged = min(1, float64(j.gone)/float64(max(j.written, 1)))
-	}
-	j.frame.startFrame()
-	j.touched, j.before = 0, j.made.total
-	return nil
-}
-
-// openPack begins a pack unless one is open.
-func (j *job) openPack() {
-	if len(j.open) > 0 {
-		return
-	}
-	j.open = pack.AppendHeader(j.open, pack.Wire)
-	j.namer.Reset()
-	j.namer.Add(j.open)
-}
-
-// closePack hands the open pack out, in memory of its own that is as large as the pack.
-func (j *job) closePack() error {
-	if len(j.open) == 0 {
-		return nil
-	}
-	p := pack.Pack{Ref: pack.Ref{ID: j.namer.ID(), Size: uint32(len(j.open))}, Bytes: append([]byte(nil), j.open...), Lent: j.lent.closePack()}
-	j.open = j.open[:0]
-	j.summary.Packs = append(j.summary.Packs, p.Ref)
-	if err := j.put(p); err != nil {
-		return fmt.Errorf("pack %d of the epoch: %w", len(j.summary.Packs)-1, err)
-	}
-	return nil
 }

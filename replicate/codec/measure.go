@@ -106,7 +106,7 @@ func addFixed(f *FixedCost, old, new []byte) {
 	for len(new) > 0 {
 		n := min(len(new), f.BlockBytes)
 		if !bytes.Equal(old[:n], new[:n]) {
-			out = compressor(engine.SqueezeNormal).EncodeAll(new[:n], out[:0])
+			out = appendZstd(out[:0], new[:n], engine.SqueezeNormal)
 			f.Raw += int64(n)
 			f.Zstd += int64(min(n, len(out)))
 		}

@@ -34,7 +34,10 @@ type Options struct {
 	// WarmBytes is how much old content the index learns with each epoch until it has seen all. 0: 32 MiB; negative:
 	// none.
 	WarmBytes int64
-	Logger    *slog.Logger // nil: none
+	// Workers is how many frames are compressed beside the search for the next, for some 15 MiB each; 0: Encode does all by itself.
+	Workers int
+	Go      func(work func()) // starts a worker; nil: as a goroutine
+	Logger  *slog.Logger      // nil: none
 }
 
 const (
@@ -59,6 +62,9 @@ var machineBytes = sync.OnceValue(func() int64 {
 func (o *Options) setDefaults() {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.Go == nil {
+		o.Go = func(work func()) { go work() }
 	}
 	if o.Model == nil {
 		o.Model = engine.Shipped()

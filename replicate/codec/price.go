@@ -1,17 +1,39 @@
 package codec
 
+// bill says who put what into a frame.
+type bill struct {
+	plain     [numColumns]int // bytes of the columns before compression
+	lent      int             // bytes of raw literals that the provider has
+	shares    map[share]*[numColumns]int
+	decisions []pendingDecision
+}
+
+// takeBill returns that of the open frame, which is about to be closed.
+func (j *job) takeBill() bill {
+	b := bill{j.frame.sizes(), j.lent.bytes, j.frame.shares, j.decisions}
+	j.decisions = nil
+	return b
+}
+
+// book counts what a frame has cost: total bytes of its pack, of which column i takes size[i].
+func (j *job) book(b *bill, size [numColumns]int, total int) {
+	j.keepDecisions(b, size)
+	size[colRaw] -= b.lent
+	j.price(b.shares, size, total-b.lent)
+}
+
 // price shares the total bytes of a frame, of which column i takes size[i], among the volumes, classes and encodings that caused
 // them: a column by how much each put into it, the rest by what each pays for columns.
-func (j *job) price(size [numColumns]int, total int) {
+func (j *job) price(shares map[share]*[numColumns]int, size [numColumns]int, total int) {
 	var sums [numColumns]float64
-	for _, s := range j.frame.shares {
+	for _, s := range shares {
 		for i, n := range s {
 			sums[i] += float64(n)
 		}
 	}
-	paid := make(map[share]float64, len(j.frame.shares))
+	paid := make(map[share]float64, len(shares))
 	all := 0.0
-	for k, s := range j.frame.shares {
+	for k, s := range shares {
 		for i, n := range s {
 			if n > 0 {
 				paid[k] += float64(n) / sums[i] * float64(size[i])

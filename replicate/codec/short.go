@@ -139,7 +139,7 @@ func (r *frameReader) readShort(t *tight.Reader, volumes, table []ident.VolumeID
 
 // closeShort ends the epoch with a short pack, if what is open fits into one.
 func (j *job) closeShort() (done bool, err error) {
-	if j.enc.frameType < shortFrameType || j.frame.empty() || len(j.open) > 0 || j.lent.bytes > 0 {
+	if j.enc.frameType < shortFrameType || j.frame.empty() || len(j.open) > 0 || len(j.closed) > 0 || j.lent.bytes > 0 {
 		return false, nil
 	}
 	b, size, ok := j.frame.appendShort(pack.AppendShort(j.open, j.enc.frameType), j.verify.volumes)
@@ -153,8 +153,8 @@ func (j *job) closeShort() (done bool, err error) {
 	}
 	j.namer.Reset()
 	j.namer.Add(b)
-	j.settle(size)
-	j.price(size, len(b))
+	bill := j.takeBill()
+	j.book(&bill, size, len(b))
 	j.frame.startFrame()
 	j.touched, j.before = 0, j.made.total
 	return true, j.closePack()

@@ -84,7 +84,7 @@ func (j *job) trySqueezes(col []byte) (out [engine.NumSqueeze]engine.Outcome) {
 			j.scratch = appendSplit(j.scratch[:0], col, engine.Squeeze(e) == engine.SqueezeSplitBetter)
 			size = min(size, len(j.scratch))
 		default:
-			j.scratch = compressor(engine.Squeeze(e)).EncodeAll(col, j.scratch[:0])
+			j.scratch = appendZstd(j.scratch[:0], col, engine.Squeeze(e))
 			size = min(size, len(j.scratch)-4)
 		}
 		out[e] = engine.Outcome{Bytes: int64(size), Work: squeezeStart[e] + n*squeezeWork[e]/1000}

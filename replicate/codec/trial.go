@@ -131,7 +131,7 @@ func (t *trial) squeezed(b []byte) int {
 	if len(b) < minDeflate {
 		return len(b)
 	}
-	t.scratch = compressor(engine.SqueezeNormal).EncodeAll(b, t.scratch[:0])
+	t.scratch = appendZstd(t.scratch[:0], b, engine.SqueezeNormal)
 	return min(len(b), len(t.scratch)-4)
 }
 

@@ -26,10 +26,16 @@ type share struct {
 	encoding Encoding
 }
 
+// frameContent is what a frame holds, before it is compressed.
+type frameContent struct {
+	fresh    []ident.VolumeID // named for the first time in this frame
+	segments int
+	cols     columns
+}
+
 // frameWriter collects the chunks of one frame after the other. Volumes keep their numbers for a whole epoch.
 type frameWriter struct {
-	cols    columns
-	fresh   []ident.VolumeID // named for the first time in this frame
+	frameContent
 	numbers map[ident.VolumeID]int
 	recent  recent
 	shares  map[share]*[numColumns]int
@@ -37,13 +43,12 @@ type frameWriter struct {
 	own    [numColumns][]byte // memory of columns that are a part of the content instead
 	stable bool               // content of the chunk that is being written stays as it is until the frame is closed
 
-	known    []leaf.Leaf // of the old content of the blocks that the frame touches, in order
-	segments int
-	seg      segment
-	rest     uint8 // class of tokens that begin no chunk: classSame, or classInner within a deflate stream
-	pass     int   // of the last chunk in this frame; with volume and end the origin of the next gap
-	volume   int
-	end      int64
+	known  []leaf.Leaf // of the old content of the blocks that the frame touches, in order
+	seg    segment
+	rest   uint8 // class of tokens that begin no chunk: classSame, or classInner within a deflate stream
+	pass   int   // of the last chunk in this frame; with volume and end the origin of the next gap
+	volume int
+	end    int64
 }
 
 // segment is the part of a frame that one pair of digests guards.
@@ -303,9 +308,8 @@ func (w *frameWriter) notice(v ident.VolumeID, off, n, blocks int64) {
 	w.account(classify.ZeroBlock, EncodedNotice, before)
 }
 
-// appendTo closes the frame and appends its payload to dst.
-func (w *frameWriter) appendTo(dst, scratch []byte, frameType uint8, e [numColumns]engine.Squeeze) (out, kept []byte, size [numColumns]int) {
-	w.closeSegment()
+// appendTo appends the payload of the frame, whose last segment is closed, to dst.
+func (w *frameContent) appendTo(dst, scratch []byte, frameType uint8, e [numColumns]engine.Squeeze) (out, kept []byte, size [numColumns]int) {
 	dst = binary.AppendUvarint(dst, uint64(len(w.fresh)))
 	for _, v := range w.fresh {
 		dst = append(dst, v.UUID[:]...)

@@ -25,28 +25,30 @@ var squeezeLevels = [engine.NumSqueeze]zstd.EncoderLevel{
 	engine.SqueezeMost:   zstd.SpeedBestCompression,
 }
 
-var compressors [engine.NumSqueeze]struct {
-	once sync.Once
-	enc  *zstd.Encoder
-}
+var compressors = func() (all [engine.NumSqueeze]*kept[zstd.Encoder]) {
+	for e, level := range squeezeLevels {
+		all[e] = newKept(func() *zstd.Encoder {
+			enc, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(level), zstd.WithWindowSize(zstdWindow),
+				zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false), zstd.WithLowerEncoderMem(true),
+				zstd.WithSingleSegment(true))
+			if err != nil {
+				panic(fmt.Sprintf("codec: zstd options: %v", err)) // the options are constants
+			}
+			return enc
+		})
+	}
+	return all
+}()
 
-// compressor returns the shared encoder of an answer from engine.SqueezeLow on; EncodeAll may be called concurrently and waits for its turn.
-func compressor(e engine.Squeeze) *zstd.Encoder {
-	c := &compressors[e]
-	c.once.Do(func() {
-		enc, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(squeezeLevels[e]), zstd.WithWindowSize(zstdWindow),
-			zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false), zstd.WithLowerEncoderMem(true),
-			zstd.WithSingleSegment(true))
-		if err != nil {
-			panic(fmt.Sprintf("codec: zstd options: %v", err)) // the options are constants
-		}
-		c.enc = enc
-	})
-	return c.enc
+// appendZstd appends src to dst as a zstd frame, for an answer from engine.SqueezeLow on.
+func appendZstd(dst, src []byte, e engine.Squeeze) []byte {
+	enc := compressors[e].get()
+	defer compressors[e].put(enc)
+	return enc.EncodeAll(src, dst)
 }
 
 var decompressor = sync.OnceValue(func() *zstd.Decoder {
-	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(2), zstd.WithDecoderMaxMemory(MaxColumnBytes),
+	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(4), zstd.WithDecoderMaxMemory(MaxColumnBytes),
 		zstd.WithDecodeAllCapLimit(true))
 	if err != nil {
 		panic(fmt.Sprintf("codec: zstd options: %v", err)) // the options are constants
@@ -56,7 +58,7 @@ var decompressor = sync.OnceValue(func() *zstd.Decoder {
 
 // compress returns src, compressed and without the magic number, in the memory of scratch, which it also returns.
 func compress(src, scratch []byte, e engine.Squeeze) (out, kept []byte) {
-	scratch = compressor(e).EncodeAll(src, scratch[:0])
+	scratch = appendZstd(scratch[:0], src, e)
 	return scratch[4:], scratch
 }
 

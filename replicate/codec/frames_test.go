@@ -1,0 +1,71 @@
+package codec
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"sync/atomic"
+	"testing"
+
+	"github.com/weirstor/weir/classify/engine"
+	"github.com/weirstor/weir/replicate/pack"
+)
+
+// newContent is an epoch of n bytes, 4 MiB of text and as much of what nothing compresses in turns, or of text alone.
+func newContent(n int, mixed bool) []VolumeChange {
+	rnd := rand.NewChaCha8([32]byte{1})
+	b := make([]byte, 0, n)
+	for len(b) < n {
+		b = fmt.Appendf(b, "order %d of customer %d is paid\n", rnd.Uint64()>>40, rnd.Uint64()>>50)
+	}
+	for at := 4 << 20; mixed && at < n; at += 8 << 20 {
+		_, _ = rnd.Read(b[at:min(n, at+4<<20)])
+	}
+	return []VolumeChange{{Volume: volumeID(1), Size: int64(n), Extents: []Extent{{Len: int64(n)}}, New: memView(b[:n])}}
+}
+
+// Packs that are made anew after a break have to be those that were sent, also by a machine with other cores.
+func TestWorkersChangeNothing(t *testing.T) {
+	changes := newContent(20<<20, true)
+	var started atomic.Int32
+	encode := func(workers int, refusal error) (Summary, []float64, error) {
+		e := NewEncoder(Options{Sensitivity: Fast, Workers: workers, Go: func(work func()) { started.Add(1); go work() }})
+		var parts []float64
+		sum, err := e.Encode(t.Context(), changes, func(pack.Pack) error { parts = append(parts, e.Packaged()); return refusal })
+		return sum, parts, err
+	}
+	want, parts, err := encode(0, nil)
+	if err != nil || len(parts) != 2 || parts[0] < 0.4 || parts[0] > 0.9 || parts[1] != 1 {
+		t.Fatalf("packs that end at %v of the epoch, %v", parts, err)
+	}
+	refusal := errors.New("refused")
+	if _, _, err := encode(3, refusal); !errors.Is(err, refusal) {
+		t.Errorf("a pack that is refused: %v", err)
+	}
+	started.Store(0)
+	if got, _, err := encode(3, nil); err != nil || !reflect.DeepEqual(got, want) || started.Load() < 3 {
+		t.Errorf("by %d workers: %+v, %v\nwant %+v", started.Load(), got, err, want)
+	}
+}
+
+func TestCompressedFrameIsCompared(t *testing.T) {
+	var f closedFrame
+	f.cols[colData], f.how[colData] = make([]byte, 1000), engine.SqueezeS2
+	payload, _, _ := f.appendTo(nil, nil, FrameType, f.how)
+	if err := f.readsAs(payload, FrameType); err != nil {
+		t.Fatal(err)
+	}
+	f.cols[colData][500] = 1
+	if f.readsAs(payload, FrameType) == nil {
+		t.Error("a frame that expands to other content passes")
+	}
+}
+
+// BenchmarkWorkers packages 64 MiB of new text.
+func BenchmarkWorkers(b *testing.B) {
+	changes := newContent(64<<20, false)
+	for _, workers := range []int{0, 2, 4} {
+		b.Run(fmt.Sprint(workers), func(b *testing.B) { benchEpochs(b, NewEncoder(Options{Workers: workers}), changes, changes[0].Size) })
+	}
+}
