@@ -21,6 +21,8 @@ type Backend interface {
 	Importer
 	Retention
 	Quotas
+	Locks
+	Reverter
 	Scrubber
 	DiskRepairer
 	Disks

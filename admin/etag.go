@@ -60,6 +60,10 @@ func (s *Server) allStates() map[string]func(context.Context, *request) (any, er
 			p, err := s.backend.Retention(ctx, r.segment("group"))
 			return p.Retention, err
 		},
+		"/groups/{group}/lock": func(ctx context.Context, r *request) (any, error) {
+			l, err := s.backend.Lock(ctx, r.segment("group"))
+			return map[string]any{"days": l.Days, "quota_bytes": l.QuotaBytes}, err
+		},
 		"/groups/{group}/migration": func(ctx context.Context, r *request) (any, error) {
 			m, err := s.backend.Migration(ctx, r.segment("group"))
 			return map[string]any{"group": m.Group, "state": m.State}, err

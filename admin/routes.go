@@ -51,7 +51,7 @@ func (s *Server) routes() []route {
 		s.jobRoutes(),
 		s.membershipRoutes(),
 		s.lagRoutes(), s.alertRoutes(), s.supportRoutes(), s.backupRoutes(),
-		s.auditRoutes(), s.pinRoutes(), s.quotaRoutes(),
+		s.auditRoutes(), s.pinRoutes(), s.quotaRoutes(), s.lockRoutes(), s.revertRoutes(),
 	} {
 		all = append(all, part...)
 	}

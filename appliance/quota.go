@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -46,8 +47,15 @@ func (s *System) withQuota(ctx context.Context, group string, set *api.QuotaSet)
 		return api.Quota{}, err
 	}
 	if set != nil {
+		client := c.client
+		if s.role == api.RoleAll { // as a gateway it has no say in the quota of a locked group
+			if client, err = raftstore.DialAs(s.provider); err != nil {
+				return api.Quota{}, err
+			}
+			defer client.Close()
+		}
 		req := &rpc.SetQuotaRequest{Group: id.UUID[:], Bytes: uint64(set.Bytes)}
-		if _, err := rpc.NewPointsClient(c.client).SetQuota(ctx, req); err != nil {
+		if _, err := rpc.NewPointsClient(client).SetQuota(ctx, req); err != nil {
 			return api.Quota{}, clusterError(err)
 		}
 	}
@@ -96,10 +104,19 @@ func (g *gateway) quota() *api.Quota {
 	return q
 }
 
+// kept is quota for how far the points reach.
+func (g *gateway) kept() *api.Kept {
+	if g.system.cluster == nil {
+		return nil
+	}
+	st, _, _ := g.system.cluster.latest()
+	return describeKept(groupByID(st, g.group.ID().String()))
+}
+
 // tellQuotas returns a function that looks at the latest status of the cluster and makes an event of a group that has come to its
-// quota since the last call, or away from it.
+// quota since the last call, or away from it, or whose lock has changed.
 func (s *System) tellQuotas(c *cluster) func() {
-	full := map[string]bool{}
+	full, kept := map[string]bool{}, keptWatch{}
 	return func() {
 		if s.phase() == api.HealthStarting {
 			return
@@ -110,6 +127,7 @@ func (s *System) tellQuotas(c *cluster) func() {
 			if err != nil || s.gateway != nil && s.gateway.group.ID() != (ident.GroupID{UUID: id}) {
 				continue
 			}
+			kept.look(g, s.event)
 			q := describeQuota(g)
 			switch was := full[id.String()]; {
 			case q.Full && !was:

@@ -37,7 +37,8 @@ type RecoveredGroup struct {
 	Points int       `json:"points"`
 	Newest api.Point `json:"newest"`
 
-	KeepsAll bool `json:"keeps_all,omitempty"` // no rule is known: every point stays until somebody sets one
+	KeepsAll bool   `json:"keeps_all,omitempty"` // no rule is known: every point stays until somebody sets one
+	LockDays uint32 `json:"lock_days,omitempty"` // its locked points have their full time again
 }
 
 // Recover makes a cluster of one node again whose agreement is lost, of the packs in its folder and of what its bucket tells. The daemon
@@ -65,7 +66,7 @@ func Recover(ctx context.Context, cfg config.Config, how Recovery, log *slog.Log
 	}
 	out := Recovered{IndexRebuilt: describeRebuilt(cfg, r.Rebuilt), Cluster: l.Identity.Cluster.String()}
 	for _, g := range r.Groups {
-		out.Groups = append(out.Groups, RecoveredGroup{ID: g.ID.String(), Name: g.Name, Points: g.Points, Newest: apiPoint(g.Head), KeepsAll: g.KeepLast == 0})
+		out.Groups = append(out.Groups, RecoveredGroup{ID: g.ID.String(), Name: g.Name, Points: g.Points, Newest: apiPoint(g.Head), KeepsAll: g.KeepLast == 0, LockDays: g.LockDays})
 	}
 	return out, nil
 }

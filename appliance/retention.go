@@ -21,12 +21,15 @@ func (s *System) Retention(ctx context.Context, group string) (api.RetentionPlan
 func (s *System) SetRetention(ctx context.Context, group string, in api.RetentionSet) (api.RetentionPlan, error) {
 	r := in.Retention
 	if r.Last == 0 && r != (api.Retention{}) {
-		return api.RetentionPlan{}, api.Advise(fmt.Errorf("%w: a rule with hours, days, weeks, months or years keeps the last point at least", api.ErrInvalid),
+		return api.RetentionPlan{}, api.Advise(fmt.Errorf("%w: a rule with minutes, hours, days, weeks, months or years keeps the last point at least", api.ErrInvalid),
 			"give --keep-last 1 or more")
 	}
 	return s.withGroup(ctx, group, func(ctx context.Context, id ident.GroupID, name string) (api.RetentionPlan, error) {
-		rule := &rpc.RetentionRule{Last: r.Last, Hourly: r.Hourly, Daily: r.Daily, Weekly: r.Weekly, Monthly: r.Monthly, Yearly: r.Yearly}
+		rule := &rpc.RetentionRule{Last: r.Last, Minutely: r.Minutely, Hourly: r.Hourly, Daily: r.Daily, Weekly: r.Weekly, Monthly: r.Monthly, Yearly: r.Yearly}
 		plan, err := s.retentionPlan(ctx, id, name, rule)
+		if err == nil && plan.Retention != r { // it would keep less than was asked for
+			return api.RetentionPlan{}, clusterError(fmt.Errorf("%w: the leader knows no minutes in a rule", rpc.ErrTooOld))
+		}
 		if err != nil || in.DryRun {
 			return plan, err
 		}
@@ -58,7 +61,7 @@ func (s *System) retentionPlan(ctx context.Context, id ident.GroupID, name strin
 		return api.RetentionPlan{}, clusterError(err)
 	}
 	rule := r.GetRule()
-	out := api.RetentionPlan{Group: name, Retention: api.Retention{Last: rule.GetLast(), Hourly: rule.GetHourly(), Daily: rule.GetDaily(),
+	out := api.RetentionPlan{Group: name, Retention: api.Retention{Last: rule.GetLast(), Minutely: rule.GetMinutely(), Hourly: rule.GetHourly(), Daily: rule.GetDaily(),
 		Weekly: rule.GetWeekly(), Monthly: rule.GetMonthly(), Yearly: rule.GetYearly()}}
 	numbers := r.GetDrops()[:min(len(r.GetDrops()), dropsMax)]
 	out.Unlisted = len(r.GetDrops()) - len(numbers)

@@ -197,7 +197,7 @@ func (g *gateway) describe() api.Group {
 	if err := g.group.Err(); err != nil {
 		out.Error = err.Error()
 	}
-	out.Mode, out.Quota = g.mode(), g.quota()
+	out.Mode, out.Quota, out.Kept = g.mode(), g.quota(), g.kept()
 	out.Deciding, out.DecidingProgress = string(g.file.get().Act), g.overwriting()
 	out.Choices, out.Branches = g.choices(), g.branches()
 	out.Moved = g.moved()
@@ -302,7 +302,7 @@ func countsOf(m *rpc.VolumeState) codec.ClassCounts {
 func describeGroups(st *rpc.StatusReply) (groups []api.Group, volumes []api.Volume) {
 	for _, g := range st.GetGroups() {
 		out := api.Group{Name: g.GetName(), ID: uuidText(g.GetGroup()), Replication: "on", Committed: describePoint(g.GetHead()),
-			Error: g.GetIngestError(), Quota: describeQuota(g)}
+			Error: g.GetIngestError(), Quota: describeQuota(g), Kept: describeKept(g)}
 		out.Timeline = out.Committed.Timeline
 		for _, v := range g.GetVolumes() {
 			out.Volumes = append(out.Volumes, v.GetName())

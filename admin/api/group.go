@@ -19,6 +19,7 @@ type Group struct {
 	Error       string    `json:"error,omitempty" doc:"latched or latest failure"`
 	Mode        GroupMode `json:"mode" doc:"when a flush is answered"`
 	Limit       *Limit    `json:"limit,omitempty" doc:"limit of the link; absent: none is set"`
+	Kept        *Kept     `json:"kept,omitempty" doc:"how far its points reach back; absent while the provider does not tell"`
 	Quota       *Quota    `json:"quota,omitempty" doc:"what the group may hold at the provider, and holds; absent while the provider does not answer"`
 
 	ObjectiveSeconds float64     `json:"objective_seconds,omitempty" doc:"the recovery point objective; absent: none is set"`

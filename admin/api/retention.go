@@ -1,7 +1,7 @@
 package api
 
-// Retention says which unnamed points of a group are kept: the newest ones, and of each of the newest hours, days, weeks
-// (from Monday), months and years with points the newest point, by UTC. All 0 keeps everything. Named points, the head, and
+// Retention says which unnamed points of a group are kept: the newest ones, and of each of the newest minutes, hours, days, weeks
+// (from Monday), months and years with points the newest point, by UTC. All 0 keeps everything. Named and locked points, the head, and
 // points that a disk shows or that are served stay anyway.
 type Retention struct {
 	Last    uint32 `json:"keep_last" doc:"at least 1 when another part is not 0"`
@@ -10,6 +10,8 @@ type Retention struct {
 	Weekly  uint32 `json:"keep_weekly"`
 	Monthly uint32 `json:"keep_monthly"`
 	Yearly  uint32 `json:"keep_yearly"`
+
+	Minutely uint32 `json:"keep_minutely,omitempty"`
 }
 
 // RetentionSet asks for a rule.

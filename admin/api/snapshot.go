@@ -13,6 +13,8 @@ type Snapshot struct {
 	Verified  bool             `json:"verified" doc:"the provider that answered has compared its bytes with the state hash"`
 	PackBytes uint64           `json:"pack_bytes" doc:"bytes of the packs that made the point"`
 	Volumes   []SnapshotVolume `json:"volumes"`
+
+	LockedUntil time.Time `json:"locked_until,omitzero" doc:"it can not be deleted before about then; absent: it is not locked"`
 }
 
 // SnapshotVolume is a volume within a point.

@@ -98,7 +98,7 @@ func TestStreamOfSettings(t *testing.T) {
 	t.Cleanup(h.Close)
 	g, v := f.status.Groups[0].ID, f.status.Volumes[0].ID
 	for path, want := range map[string][]string{
-		"/settings":              {"sens-of-" + v, "rule-of-" + g, "mode-of-" + g, "quota-of-" + g, "alerts", "users", "tokens"},
+		"/settings":              {"sens-of-" + v, "rule-of-" + g, "mode-of-" + g, "quota-of-" + g, "lock-of-" + g, "alerts", "users", "tokens"},
 		"/audit":                 {"changes"},
 		"/groups/g0/points/9990": {"about"}, // it has neither trouble nor clones
 	} {

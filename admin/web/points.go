@@ -158,10 +158,12 @@ func lineOf(all []api.Snapshot) timeLine {
 		if p.Time.IsZero() {
 			continue
 		}
-		if l.To.IsZero() {
+		if p.Time.After(l.To) { // they are out of order where the provider's clock went back
 			l.To = p.Time
 		}
-		l.From = p.Time
+		if l.From.IsZero() || p.Time.Before(l.From) {
+			l.From = p.Time
+		}
 	}
 	span := l.To.Sub(l.From)
 	if span <= 0 {

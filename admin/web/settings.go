@@ -21,6 +21,7 @@ func (s *Site) settingsPage() *page {
 type settingsView struct {
 	Volumes []volumeSetting
 	Groups  []groupSetting
+	Locks   bool // are set here
 	Alerts  api.Alerts
 	Users   []api.User // for admins, as the tokens
 	Tokens  []api.Token
@@ -36,7 +37,7 @@ type groupSetting struct {
 
 func settingsOf(ctx context.Context, v *visit) settingsView {
 	src := v.site.opt.Source
-	view := settingsView{Alerts: src.Alerts()}
+	view := settingsView{Alerts: src.Alerts(), Locks: v.status.Role != api.RoleGateway}
 	for _, x := range v.status.Volumes {
 		p, err := remember(v, "packaging "+x.ID, settingsEvery, func() (api.Packaging, error) { return src.Packaging(ctx, x.Name) })
 		if err == nil { // a provider packages nothing
@@ -72,7 +73,8 @@ func settingsParts(ctx context.Context, v *visit) ([]part, error) {
 		if !g.Known && !had[g.ID] {
 			known = "no-rule-of-"
 		}
-		parts = append(parts, part{known + g.ID, "rulenow", g}, part{"mode-of-" + g.ID, "modenow", g}, part{"quota-of-" + g.ID, "quotanow", g})
+		parts = append(parts, part{known + g.ID, "rulenow", g}, part{"mode-of-" + g.ID, "modenow", g}, part{"quota-of-" + g.ID, "quotanow", g},
+			part{"lock-of-" + g.ID, "locknow", g})
 	}
 	parts = append(parts, part{"alerts", "alertsnow", view.Alerts})
 	if v.viewer.MayAdminister() {

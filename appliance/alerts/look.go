@@ -32,6 +32,7 @@ func Look(f *Facts) (out []Observation) {
 	}
 	for _, g := range f.Status.Groups {
 		lookAtGroup(f, g, see)
+		out = append(out, lookAtLock(g)...)
 	}
 	for _, d := range f.Status.Disks {
 		bad := d.State == "conflict" || d.State == "failed"

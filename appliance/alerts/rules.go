@@ -27,6 +27,7 @@ const (
 	RuleNodeDown    = "node_down"
 	RuleCapacity    = "capacity"
 	RuleQuota       = "quota"
+	RuleLockRoom    = "lock_room"
 	RuleCertificate = "certificate"
 	RuleScrambled   = "scrambled"
 	RuleTwins       = "initiator_name"
@@ -45,6 +46,7 @@ var defaults = []Rule{
 	{RuleNodeDown, "warning", 0, 0, "", 30 * time.Second, "a provider node does not answer"},
 	{RuleCapacity, "warning", 0.9, 0, "of the file system", time.Minute, "how full the file system of the data folder is"},
 	{RuleQuota, "warning", 0.9, 0, "of the quota", 30 * time.Second, "how much of its quota at the provider a group's points take"},
+	{RuleLockRoom, "warning", 0.7, 0, "of the quota", 30 * time.Second, "how much of its quota a locked group takes, which deleting can not relieve"},
 	{RuleCertificate, "warning", -14, 0, "days", 0, "a certificate ends: days from its end on, so -14 is two weeks before it"},
 	{RuleScrambled, "error", 64 << 20, 0, "bytes in 5 minutes", 0,
 		"content that could be compressed was overwritten by content that can not: what malware that encrypts does"},

@@ -22,7 +22,7 @@ type Alerts struct {
 type RuleName string
 
 // RuleNames are those that there are; package alerts says what each watches.
-var RuleNames = []RuleName{"lag", "log_budget", "read_only", "verify_mismatch", "disk_conflict", "node_down", "capacity", "quota", "certificate", "scrambled", "initiator_name"}
+var RuleNames = []RuleName{"lag", "log_budget", "read_only", "verify_mismatch", "disk_conflict", "node_down", "capacity", "quota", "lock_room", "certificate", "scrambled", "initiator_name"}
 
 // Check refuses a name that no rule has.
 func (r RuleName) Check() error {
@@ -42,7 +42,7 @@ func (r *RuleName) Set(s string) error {
 func (r *RuleName) UnmarshalYAML(n *yaml.Node) error { return scalar(n, r) }
 
 // shareRules are the rules whose limit is a share, from 0 to 1.
-var shareRules = []RuleName{"log_budget", "capacity", "quota"}
+var shareRules = []RuleName{"log_budget", "capacity", "quota", "lock_room"}
 
 func (r RuleName) limitKey() string { return "alerts.rules." + string(r) + ".limit" }
 

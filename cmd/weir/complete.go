@@ -158,7 +158,7 @@ var completed = map[string][]offer{
 	"clone fill":    {cloneNames}, "clone delete": {cloneNames},
 	"disk add": {volumeNames, words("raw", "block", "nbd"), files}, "disk verify": {diskNames}, "disk repair": {diskNames}, "disk detach": {diskNames},
 	"disk conflict show": {diskNames}, "disk conflict resolve": {diskNames},
-	"group show": {groupNames}, "group mode": {words("async", "sync"), groupNames}, "group throttle": {words("on", "off")}, "group limit": {words("unlimited", "default")}, "group objective": {words("off")}, "group lag": {groupNames}, "group quota": {groupNames, words("none")},
+	"group show": {groupNames}, "group mode": {words("async", "sync"), groupNames}, "group throttle": {words("on", "off")}, "group limit": {words("unlimited", "default")}, "group objective": {words("off")}, "group lag": {groupNames}, "group lock": {groupNames, words("none")}, "group quota": {groupNames, words("none")},
 	"group restore": {groupNames}, "group takeover": {groupNames}, "group overwrite": {groupNames}, "migrate failback": {groupNames},
 	"cluster remove": {nodeNames}, "cluster replace": {nodeNames}, "cluster transfer": {nodeNames}, "cluster token revoke": {joinTokenNames}, "cluster join": {free},
 	"job start": {words("verify", "scrub", "verify-disk", "fill", "diff", "import", "cutover"), free},

@@ -18,7 +18,7 @@ import (
 func groupCommand() *cobra.Command {
 	r := &remote{}
 	c := &cobra.Command{
-		Use: "group", Short: "Consistency groups: show, lag, mode, throttle, limit, objective, quota, restore, takeover, overwrite",
+		Use: "group", Short: "Consistency groups: show, lag, mode, throttle, limit, objective, quota, lock, restore, takeover, overwrite",
 		Long: "A group becomes read-only when its history and the cluster's have parted: another gateway has taken it, the\n" +
 			"gateway's folder is new or from a backup, or the cluster is another one. Then an operator decides:\n\n" +
 			"  restore    the cluster is right: the gateway is filled from the cluster's newest point; what it held stays on\n" +
@@ -40,6 +40,7 @@ func groupCommand() *cobra.Command {
 		groupLimit(r),
 		groupObjective(r),
 		groupQuota(r),
+		groupLock(r),
 		groupLag(r),
 		groupRestore(r),
 		groupAct(r, api.ActTakeover, "Take the group from the gateway that holds it; the histories must be the same"),
@@ -67,6 +68,9 @@ func showDecidable(p *printer, g api.Group) {
 	showMode(p, g.Mode)
 	if g.Quota != nil {
 		p.row("quota", quotaText(*g.Quota))
+	}
+	if g.Kept != nil {
+		p.row("points", "back to "+when(g.Kept.Oldest), g.Kept.LockText())
 	}
 	if len(g.Choices) > 0 {
 		p.row("to decide", "weir group "+strings.Join(g.Choices, " | "))

@@ -54,8 +54,13 @@ func showRecovered(p *printer, r appliance.Recovered) {
 		p.row(g.ID, name, fmt.Sprintf("%d points", g.Points), fmt.Sprintf("newest at %d", g.Newest.End))
 	}
 	for _, g := range r.Groups {
+		if g.LockDays > 0 {
+			p.line("group %s keeps its %d-day lock; the locked points have their full time again", g.ID, g.LockDays)
+		}
+	}
+	for _, g := range r.Groups {
 		if g.KeepsAll {
-			p.line("a group without a known rule keeps every point: weir snapshot retention sets one")
+			p.line("a group without a known rule keeps every point: weir snapshot retention sets one; see with weir group lock that a lock is there again")
 			break
 		}
 	}

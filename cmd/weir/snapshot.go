@@ -69,19 +69,19 @@ func pointOf(ctx context.Context, d *client.Client, s string) (group, point stri
 	if !ok || volume == "" || point == "" {
 		return "", "", fmt.Errorf("%w: %q is not VOLUME@POINT, such as %s@before-upgrade", errUsage, s, cmp.Or(volume, "web"))
 	}
-	v, err := d.Volume(ctx, volume)
-	return v.Group, point, err
+	group, err = groupOfVolume(ctx, d, volume, point)
+	return group, point, err
 }
 
 // listSnapshots lists the points of a volume's group, or of all groups.
 func listSnapshots(c *cobra.Command, d *client.Client, args []string) ([]api.Snapshot, error) {
 	ctx := c.Context()
 	if len(args) == 1 {
-		v, err := d.Volume(ctx, args[0])
+		group, err := groupOfVolume(ctx, d, args[0], "")
 		if err != nil {
 			return nil, err
 		}
-		return d.Snapshots(ctx, v.Group)
+		return d.Snapshots(ctx, group)
 	}
 	st, err := d.Status(ctx)
 	if err != nil {
@@ -89,7 +89,7 @@ func listSnapshots(c *cobra.Command, d *client.Client, args []string) ([]api.Sna
 	}
 	var all []api.Snapshot
 	for _, g := range st.Groups {
-		list, err := d.Snapshots(ctx, g.Name)
+		list, err := d.Snapshots(ctx, g.ID)
 		if err != nil {
 			return nil, err
 		}
@@ -113,6 +113,6 @@ func showSnapshots(p *printer, list []api.Snapshot) {
 		for _, v := range s.Volumes {
 			volumes = append(volumes, v.Name)
 		}
-		p.row(s.Group, name, s.Point.End, when(s.Time), s.KeptBy, strings.Join(volumes, ", "))
+		p.row(s.Group, name, s.Point.End, when(s.Time), keptBy(s), strings.Join(volumes, ", "))
 	}
 }

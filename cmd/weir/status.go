@@ -112,6 +112,7 @@ func showGroup(p *printer, g api.Group) {
 	if g.Limit != nil {
 		p.line("  %s", limitText(g.Limit))
 	}
+	showKept(p, g.Kept)
 	if g.Quota != nil && g.Quota.Bytes > 0 {
 		p.line("  quota: %s", quotaText(*g.Quota))
 	}

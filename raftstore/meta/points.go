@@ -15,6 +15,9 @@ func (m *NamePoint) apply(s *State, _ uint64) Result {
 		return Result{Err: err}
 	}
 	g := s.groups[m.Point.Group]
+	if e.Name != "" && m.Name != e.Name && g.lock.leftOf(e.Number) > 0 {
+		return refuse(rpc.ErrInUse, "point %q is locked, and its name with it", e.Name)
+	}
 	if m.Name != "" && m.Name != e.Name && g.named(m.Name) {
 		return refuse(rpc.ErrExists, "a point of group %s is called %q", g.id, m.Name)
 	}

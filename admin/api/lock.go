@@ -1,0 +1,56 @@
+package api
+
+import (
+	"fmt"
+	"time"
+)
+
+// Kept says how far the points of a group reach back, and what locks them.
+type Kept struct {
+	Oldest       time.Time `json:"oldest,omitzero" doc:"time of the oldest point without a name; absent: there is no point yet"`
+	LockDays     uint32    `json:"lock_days" doc:"0: the group has no lock"`
+	LockedPoints uint32    `json:"locked_points"`
+	GrowthBytes  int64     `json:"growth_bytes,omitempty" doc:"of a locked group: by how much what it holds grows in a day, judged by the last one"`
+	Note         string    `json:"note,omitempty" doc:"what an update has done to the retention rule, or has left to be done"`
+}
+
+// LockText says in words what is locked.
+func (k Kept) LockText() string {
+	switch k.LockDays {
+	case 0:
+		return "no lock"
+	case 1:
+		return fmt.Sprintf("a lock of 1 day (locked points: %d)", k.LockedPoints)
+	}
+	return fmt.Sprintf("a lock of %d days (locked points: %d)", k.LockDays, k.LockedPoints)
+}
+
+// Lock is the retention lock of a group. Once an hour the cluster locks the group's newest point for two days, and once a day for Days.
+// Nothing at the gateway deletes a locked point.
+type Lock struct {
+	Group      string    `json:"group"`
+	Days       uint32    `json:"days" doc:"0: no lock"`
+	Points     uint32    `json:"locked_points"`
+	QuotaBytes int64     `json:"quota_bytes"`
+	Room       *LockRoom `json:"room,omitempty" doc:"in the answer to a request with days"`
+	Refusal    string    `json:"refusal,omitempty" doc:"of a dry run: why the lock would be refused"`
+	Text       string    `json:"text" doc:"all of it in words, some lines"`
+}
+
+// LockRoom is what a lock needs on each node that has the group.
+type LockRoom struct {
+	HeldBytes    int64  `json:"held_bytes"`
+	ContentBytes int64  `json:"content_bytes" doc:"of the volumes, uncompressed: what malware writes anew"`
+	DailyBytes   *int64 `json:"daily_bytes,omitempty" doc:"what a day of points takes; absent until points reach back an hour"`
+	LeastBytes   int64  `json:"least_bytes" doc:"the smallest quota that is taken"`
+	AdvisedBytes int64  `json:"advised_bytes" doc:"a quota with room for all days too"`
+	MostBytes    *int64 `json:"most_bytes,omitempty" doc:"the largest quota that fits on the disks; absent with a bucket"`
+}
+
+// LockSet asks for a lock.
+type LockSet struct {
+	Days       uint32 `json:"days" doc:"0: no lock; at most 3650"`
+	QuotaBytes int64  `json:"quota_bytes,omitempty" doc:"absent: the quota stays"`
+	Shorten    bool   `json:"shorten,omitempty" doc:"days may be fewer than they are; only with the token in the data folder of a provider node"`
+	DryRun     bool   `json:"dry_run,omitempty" doc:"change nothing: only tell the room that the lock needs"`
+}

@@ -1,0 +1,15 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+func (f *fake) Lock(_ context.Context, group string) (api.Lock, error) {
+	return api.Lock{Group: group}, nil
+}
+
+func (f *fake) SetLock(_ context.Context, group string, in api.LockSet) (api.Lock, error) {
+	return api.Lock{Group: group, Days: in.Days}, nil
+}

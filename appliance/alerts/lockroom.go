@@ -1,0 +1,23 @@
+package alerts
+
+import (
+	"fmt"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// lookAtLock tells earlier than the rule on quotas does: a locked group gets no room by deleting, and larger disks take time.
+func lookAtLock(g api.Group) []Observation {
+	q := g.Quota
+	if g.Kept == nil || g.Kept.LockDays == 0 || q == nil || q.Bytes == 0 {
+		return nil
+	}
+	text := fmt.Sprintf("the points of the locked group %s take %s of a quota of %s", g.Name, humanize.IBytes(uint64(q.Held)), humanize.IBytes(uint64(q.Bytes)))
+	if growth := g.Kept.GrowthBytes; growth > 0 && !q.Full {
+		text += fmt.Sprintf("; at %s a day it is full in %.1f days", humanize.IBytes(uint64(growth)), float64(q.Bytes-q.Held)/float64(growth))
+	}
+	return []Observation{{RuleLockRoom, g.ID, float64(q.Held) / float64(q.Bytes), text,
+		fmt.Sprintf("at a provider node: weir group quota %s BYTES; at the quota replication waits, and no locked point is given up", g.ID)}}
+}
