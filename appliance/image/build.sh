@@ -60,22 +60,12 @@ root() {
 
 # The initramfs finds the partition, mounts the root file system of its version and hands over to systemd.
 initramfs() {
-	local tree=$work/initramfs kernel=$work/kernel release module path
-	release=$(ls "$kernel/lib/modules")
-	mkdir -p "$tree"/{bin,proc,sys,dev,boot,ro,rw,new,"lib/modules/$release"}
+	local tree=$work/initramfs
+	mkdir -p "$tree"/{bin,proc,sys,dev,boot,ro,rw,new}
 	cp "$(command -v busybox)" "$tree/bin/busybox"
 	install -m 755 "$here/init" "$tree/init"
-	depmod -b "$kernel" "$release"
-	for module in $(cat "$here/modules" "$here/drivers"); do
-		modprobe -d "$kernel" -S "$release" --show-depends --ignore-install "$module" 2>/dev/null | sed -n 's/^insmod \([^ ]*\).*/\1/p' >"$work/depends" || continue
-		while read -r path; do
-			path=${path#"$kernel"/}
-			install -D -m 644 "$kernel/$path" "$tree/$path"
-		done <"$work/depends"
-	done
-	cp "$kernel/lib/modules/$release"/modules.{order,builtin,builtin.modinfo} "$tree/lib/modules/$release/"
-	depmod -b "$tree" "$release"
-	rm -f "$tree/lib/modules/$release"/*.bin
+	"$here/modules.sh" "$work/kernel" "$tree" "$here"/{modules,drivers}
+	rm -f "$tree"/lib/modules/*/*.bin
 	cp "$here/modules" "$tree/modules"
 	find "$tree" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
 	(cd "$tree" && find . | sort | cpio --quiet -o -H newc --reproducible -R 0:0) | zstd -q -19 >"$work/initrd"
@@ -171,7 +161,8 @@ identify() {
 	dd if="$work/descriptor" of="$1" bs=512 seek=1 conv=notrunc status=none
 }
 
-# ova packs the disk, and an empty one for data, for VirtualBox and VMware.
+# ova packs the disk, and an empty one for data, for VMware, VirtualBox and Proxmox. Devices have VMware's names in weir.ovf:
+# vSphere refuses others, and the other two take these or choose a device of their own.
 ova() {
 	local d=$work/ova file
 	mkdir -p "$d"

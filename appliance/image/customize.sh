@@ -3,14 +3,15 @@
 set -euo pipefail
 root=$1 work=$2
 here=$(dirname "$(realpath "$0")")
-kernel=$(APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-cache depends linux-image-cloud-amd64 | sed -n 's/^ *Depends: \(linux-image-[^ ]*\)$/\1/p' | head -n 1)
+# Not the kernel for clouds: it has no driver for SATA, nor for the network cards that VirtualBox and QEMU give by default.
+kernel=$(APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-cache depends linux-image-amd64 | sed -n 's/^ *Depends: \(linux-image-[^ ]*\)$/\1/p' | head -n 1)
 mkdir -p "$work/debs" "$work/kernel"
 # The kernel's package would bring the tools that make an initramfs; only its files are wanted.
 (cd "$work/debs" && APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get download -q "$kernel")
 dpkg-deb -x "$work"/debs/linux-image-*.deb "$work/kernel"
 cp "$work"/kernel/boot/vmlinuz-* "$work/vmlinuz"
 mkdir -p "$root/usr/lib/modules" "$root/boot/weir"
-cp -a "$work"/kernel/lib/modules/* "$root/usr/lib/modules/"
+"$here/modules.sh" "$work/kernel" "$root" "$here"/{modules,drivers,kept}
 
 chroot "$root" systemd-sysusers
 : >"$root/etc/machine-id"
@@ -29,7 +30,6 @@ chroot "$root" systemctl -q mask $(grep -v '^#' "$here/masked")
 grep -v '^#' "$here/removed" | while read -r path; do
 	rm -rf "$root"/$path # may be a pattern
 done
-depmod -b "$root" "$(ls "$work/kernel/lib/modules")"
 chroot "$root" passwd -q -l root
 {
 	chroot "$root" dpkg-query -W -f '${Package}\t${Version}\t${Architecture}\t${source:Package}\n'

@@ -58,7 +58,7 @@ func TestApplianceSetsItsClock(t *testing.T) {
 	ctx := testContext(t, 20*time.Minute)
 	page := freeAddress(t)
 	m := newMachine(t, image, map[int]string{8480: page})
-	m.late = 24 * time.Hour
+	m.late, m.calls = 24*time.Hour, true
 	m.seed(t, ctx, "weir:\n  format_data_disk: true\n  ntp: [10.0.2.2]\n  roles:\n    up: {admin: \"0.0.0.0:8480\"}\n")
 	m.boot(t, ctx)
 	h := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}, Timeout: 10 * time.Second}

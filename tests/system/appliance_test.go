@@ -25,6 +25,7 @@ type machine struct {
 	dir     string
 	image   string
 	forward string // of QEMU's user network
+	calls   bool   // servers of the test; else its network leads nowhere
 	uefi    bool
 	keeps   bool          // its own disk over starts; else that is as new each time
 	reboots bool          // by itself; else it stays off then
@@ -99,7 +100,7 @@ func (m *machine) boot(t *testing.T, ctx context.Context) {
 		"-chardev", "socket,id=s,server=on,wait=off,path=" + filepath.Join(m.dir, "serial.sock") + ",logfile=" + filepath.Join(m.dir, "console"),
 		"-serial", "chardev:s", "-serial", "file:" + filepath.Join(m.dir, "second"), "-device", "virtio-rng-pci",
 		"-drive", "file=" + system + ",if=virtio,format=qcow2", "-drive", "file=nbd+unix:///?socket=" + socket + ",if=virtio,format=raw",
-		"-netdev", "user,id=n" + m.forward, "-device", "virtio-net-pci,netdev=n"}
+		"-netdev", fmt.Sprintf("user,id=n,restrict=%t%s", !m.calls, m.forward), "-device", "virtio-net-pci,netdev=n"}
 	if _, err := os.Stat(filepath.Join(m.dir, "seed")); err == nil {
 		args = append(args, "-drive", "file="+filepath.Join(m.dir, "seed")+",if=virtio,format=raw")
 	}
@@ -275,12 +276,14 @@ func TestAppliances(t *testing.T) {
 	provider := newMachine(t, image, map[int]string{8481: port})
 	provider.seed(t, ctx, "weir:\n  format_data_disk: true\n"+files(t, dir, "p1")+
 		"  roles:\n    provider: {certs: /etc/weir/certs, listen: \"0.0.0.0:8481\", advertise: \"10.0.2.2:"+number+"\", bootstrap: true}\n")
+	provider.calls = true
 	provider.boot(t, ctx)
 	provider.run(t, exec.CommandContext(ctx, "nbdkit", "-f", "-i", "127.0.0.1", "-p", exportNumber, "file", disk))
 	gateway := newMachine(t, image, map[int]string{10809: door})
 	gateway.seed(t, ctx, "weir:\n  format_data_disk: true\n"+files(t, dir, "gw1")+
 		"  roles:\n    gateway: {certs: /etc/weir/certs, nbd: \"0.0.0.0:10809\", epoch: 200ms, providers: [\"10.0.2.2:"+number+"\"], "+
 		"volumes: [{name: v, size: 32M}], disks: [{volume: v, kind: nbd, place: \"nbd://10.0.2.2:"+exportNumber+"/\", node: p1}]}\n")
+	gateway.calls = true
 	gateway.boot(t, ctx)
 	c := gateway.dial(t, ctx, door, "v")
 	want := pattern(1, 4<<20)

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"context"
 	_ "embed"
 	"errors"
 	"os"
@@ -26,19 +27,13 @@ StandardOutput=tty
 TTYPath=/dev/ttyS1
 `
 
-// TestApplianceInside sets an appliance up at its console, by typing at the serial port, and looks inside: what its units, settings
-// and limits promise is in force, and a service that hangs is started anew.
-func TestApplianceInside(t *testing.T) {
-	image := applianceImage(t)
-	ctx := testContext(t, 40*time.Minute)
+// withExtra returns a raw copy of the image in which files are laid over the root file system.
+func withExtra(t *testing.T, ctx context.Context, image string, files map[string]string) string {
+	t.Helper()
 	raw := filepath.Join(t.TempDir(), "image.raw")
 	run(t, ctx, "cp", "--sparse=always", filepath.Join(filepath.Dir(image), "weir.raw"), raw)
 	dir := filepath.Join(t.TempDir(), "extra")
-	for path, text := range map[string]string{
-		"etc/inside.sh":                                    insideScript,
-		"etc/systemd/system/inside.service":                insideUnit,
-		"etc/systemd/system/multi-user.target.d/test.conf": "[Unit]\nWants=inside.service\n",
-	} {
+	for path, text := range files {
 		path = filepath.Join(dir, path)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
 			t.Fatal(err)
@@ -46,7 +41,19 @@ func TestApplianceInside(t *testing.T) {
 	}
 	t.Setenv("MTOOLS_SKIP_CHECK", "1")
 	run(t, ctx, "mcopy", "-s", "-i", raw+"@@1M", dir, "::")
+	return raw
+}
 
+// TestApplianceInside sets an appliance up at its console, by typing at the serial port, and looks inside: what its units, settings
+// and limits promise is in force, and a service that hangs is started anew.
+func TestApplianceInside(t *testing.T) {
+	image := applianceImage(t)
+	ctx := testContext(t, 40*time.Minute)
+	raw := withExtra(t, ctx, image, map[string]string{
+		"etc/inside.sh":                                    insideScript,
+		"etc/systemd/system/inside.service":                insideUnit,
+		"etc/systemd/system/multi-user.target.d/test.conf": "[Unit]\nWants=inside.service\n",
+	})
 	m := newMachine(t, raw, nil)
 	m.boot(t, ctx)
 	m.says(t, ctx, 0, `not set up: .*\r?\n[^$]*weir> `)

@@ -1,0 +1,23 @@
+#!/bin/bash
+# Copies the kernel modules that lists name, and those that they need, from one tree to another. A name that the kernel does not
+# have ends the build: the image would lack a driver without a word.
+#
+#   modules.sh FROM TO LIST...
+set -euo pipefail
+from=$1 to=$2
+shift 2
+release=$(ls "$from/lib/modules")
+folder=lib/modules/$release
+[ -e "$from/$folder/modules.dep" ] || depmod -b "$from" "$release"
+names=
+for word in $(grep -hv '^#' "$@"); do
+	case $word in
+	*/) names+=" $(find "$from/$folder/kernel/$word" -name '*.ko' -printf '%f\n' | sed 's/\.ko$//')" ;;
+	*) names+=" $word" ;;
+	esac
+done
+mkdir -p "$to/$folder"
+# shellcheck disable=SC2086 # one module a word
+modprobe -C /dev/null -d "$from" -S "$release" --show-depends --all $names | sed -n "s|^insmod .*/$folder/\([^ ]*\).*|\1|p" | sort -u |
+	(cd "$from/$folder" && xargs cp --parents -t "$to/$folder" modules.{order,builtin,builtin.modinfo})
+depmod -b "$to" "$release"
