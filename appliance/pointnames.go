@@ -3,10 +3,28 @@ package appliance
 import (
 	"context"
 	"fmt"
+	"regexp"
+	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/replicate/rpc"
 )
+
+// pointName takes dates and times as date(1) and backup tools write them.
+var pointName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:+-]{0,63}$`)
+
+// checkPointName keeps names apart from end sequences, from volume names with an @, and from the escapes of target names.
+func checkPointName(name string) error {
+	switch {
+	case !pointName.MatchString(name) || strings.Contains(name, nameEscape):
+		return fmt.Errorf("%w: point name %q: want a letter or digit, then up to 63 letters, digits, dots, dashes, underscores, plus signs "+
+			"and single colons, like before-upgrade or 2026-12-23T19:41", api.ErrInvalid, name)
+	case strings.Trim(name, "0123456789") == "":
+		return api.Advise(fmt.Errorf("%w: point name %q: digits alone stand for the end of a point", api.ErrInvalid, name),
+			"add a letter or a dash, like at-%s", name)
+	}
+	return nil
+}
 
 // NameSnapshot implements admin.PointNames.
 func (s *System) NameSnapshot(ctx context.Context, group, point, name string) (api.Snapshot, error) {
@@ -18,8 +36,8 @@ func (s *System) NameSnapshot(ctx context.Context, group, point, name string) (a
 	if err != nil {
 		return api.Snapshot{}, err
 	}
-	if name != "" && !pointName.MatchString(name) {
-		return api.Snapshot{}, fmt.Errorf("%w: point name %q: want a letter, then up to 63 of a-z, 0-9, dot, dash, underscore", api.ErrInvalid, name)
+	if err := checkPointName(name); name != "" && err != nil {
+		return api.Snapshot{}, err
 	}
 	if name != "" && s.clones.Find(name) != nil {
 		return api.Snapshot{}, api.Advise(fmt.Errorf("%w: a clone is called %q", api.ErrConflict, name), "take another name")

@@ -4,16 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
-
-// pointName keeps names apart from end sequences and from volume names with an @.
-var pointName = regexp.MustCompile(`^[a-z][a-z0-9._-]{0,63}$`)
 
 // groupID finds a group by name or UUID: the gateway's own, or, on a provider, any.
 func (s *System) groupID(ctx context.Context, name string) (ident.GroupID, string, error) {
@@ -142,8 +138,8 @@ func (s *System) makePoint(ctx context.Context, group, name string, seal func(*g
 	if err != nil {
 		return api.Snapshot{}, err
 	}
-	if !pointName.MatchString(name) {
-		return api.Snapshot{}, fmt.Errorf("%w: point name %q: want a letter, then up to 63 of a-z, 0-9, dot, dash, underscore", api.ErrInvalid, name)
+	if err := checkPointName(name); err != nil {
+		return api.Snapshot{}, err
 	}
 	id, _, err := s.groupID(ctx, group)
 	if err != nil {

@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"encoding/hex"
+	"slices"
 	"strings"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -11,6 +12,21 @@ import (
 // pointMark stands for the @ of VOLUME@POINT in target names: iSCSI names have no @ (RFC 3722), and libiscsi takes the
 // one of a URL for the end of a user name. Volume names have no colon.
 const pointMark = ":point:"
+
+// nameEscape stands before what names of points have and iSCSI names do not (RFC 3722, section 3.2): "T" is "::t", "+" is "::-".
+const nameEscape = "::"
+
+var escapeName, unescapeName = nameEscapes()
+
+func nameEscapes() (to, from *strings.Replacer) {
+	pairs := []string{"+", nameEscape + "-"}
+	for c := 'A'; c <= 'Z'; c++ {
+		pairs = append(pairs, string(c), nameEscape+strings.ToLower(string(c)))
+	}
+	to = strings.NewReplacer(pairs...)
+	slices.Reverse(pairs)
+	return to, strings.NewReplacer(pairs...)
+}
 
 // markDigits is how much of a volume's ID stands in the names of its targets, in hexadecimal digits.
 const markDigits = 16
@@ -25,10 +41,13 @@ func targetName(device string, volume ident.UUID) string {
 		name = strings.ReplaceAll(name, "_", ":") + ":" + markOf(volume)
 	}
 	if isPart {
-		name += pointMark + of
+		name += PointInTarget(of)
 	}
 	return iscsi.IQN(name)
 }
+
+// PointInTarget is what the name of the target of a point or clone has behind that of its volume.
+func PointInTarget(point string) string { return pointMark + escapeName.Replace(point) }
 
 func markOf(volume ident.UUID) string { return hex.EncodeToString(volume[:])[:markDigits] }
 
@@ -55,7 +74,7 @@ func deviceName(iqn string) (name, mark string, ok bool) {
 	}
 	name = strings.ReplaceAll(name, ":", "_")
 	if isPart {
-		name += "@" + of
+		name += "@" + unescapeName.Replace(of)
 	}
 	return name, mark, true
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance"
 )
 
 // instructions say how other machines attach a volume.
@@ -51,7 +52,7 @@ func instruct(c *cobra.Command, d *client.Client, name string) (instructions, er
 	in := instructions{Volume: name, NBD: v.Attach.NBD, ISCSI: v.Attach.ISCSI}
 	if isPoint {
 		in.NBD = strings.Replace(in.NBD, "/"+volume, "/"+name, 1)
-		in.ISCSI = strings.TrimSuffix(in.ISCSI, "/0") + ":point:" + point + "/0"
+		in.ISCSI = strings.TrimSuffix(in.ISCSI, "/0") + appliance.PointInTarget(point) + "/0"
 	}
 	w := way{export: name, isPart: isPoint, blockSize: v.BlockSize}
 	if len(a.Users) > 0 {
