@@ -61,7 +61,7 @@ func (d *Device) ReadAt(p []byte, off int64) error {
 	}
 	defer leave()
 	if d.over == nil {
-		return d.base.ReadAt(p, off)
+		return await(d.base, p, off, func() bool { return false }) // close does not wait for it
 	}
 	return d.over.read(p, off)
 }
@@ -135,6 +135,7 @@ func (d *Device) close() error {
 		return nil
 	}
 	o := d.over
+	o.closing.Store(true)
 	o.life.Lock()
 	defer o.life.Unlock()
 	if o.closed {

@@ -49,7 +49,8 @@ type overlay struct {
 	arrivals atomic.Uint64 // flushes asked for
 	flushed  uint64        // arrivals that the last flush served; guarded by flushMu
 	failed   atomic.Pointer[error]
-	closed   bool // guarded by life
+	closing  atomic.Bool // calls that wait for the base give up
+	closed   bool        // guarded by life
 }
 
 func newOverlay(base Base, size int64, data vfs.File, maps *mapFile, present *roaring64.Bitmap) *overlay {
@@ -111,7 +112,7 @@ func (o *overlay) read(p []byte, off int64) error {
 		part := p[:min(int64(len(p)), int64(first+n)*BlockBytes-off)]
 		var err error
 		if c == absent {
-			err = o.base.ReadAt(part, off)
+			err = await(o.base, part, off, o.closing.Load)
 		} else {
 			_, err = o.data.ReadAt(part, off)
 		}

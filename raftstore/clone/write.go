@@ -37,7 +37,7 @@ func (o *overlay) baseBlock(b uint64) ([]byte, error) {
 	}
 	off, n := o.blockRange(b)
 	p := make([]byte, n)
-	if err := o.base.ReadAt(p, off); err != nil {
+	if err := await(o.base, p, off, o.closing.Load); err != nil {
 		return nil, ioError("read", off, n, err)
 	}
 	return p, nil
