@@ -19,7 +19,7 @@ var networkCards = []string{"virtio-net-pci", "vmxnet3", "e1000", "e1000-82544gc
 
 // diskControllers are its models of their controllers, each with its kind of disk; "": it is both.
 var diskControllers = map[string]string{"virtio-blk-pci": "", "nvme": "", "ahci": "ide-hd", "virtio-scsi-pci": "scsi-hd",
-	"pvscsi": "scsi-hd", "lsi53c895a": "scsi-hd", "lsi53c810": "scsi-hd", "mptsas1068": "scsi-hd", "megasas": "scsi-hd",
+	"pvscsi": "scsi-hd", "lsi53c895a": "scsi-hd", "lsi53c810": "scsi-hd", "mptsas1068": "scsi-hd,wwn=0x5000c50015ea71ac", "megasas": "scsi-hd",
 	"megasas-gen2": "scsi-hd", "am53c974": "scsi-hd", "qemu-xhci": "usb-storage", "usb-ehci": "usb-storage"}
 
 // marksDisks answers on each disk that asks for it. It ends before udev begins, so that it has the drivers of the initramfs alone: a
