@@ -29,13 +29,15 @@ import (
 
 // Bucket says where the nodes of a cluster keep their store packs together. All nodes of a cluster have the same one.
 type Bucket struct {
-	Address     string        // http[s]://HOST[:PORT]/BUCKET[/PREFIX]; "": none
-	Region      string        // default us-east-1
-	CAFile      string        // certificates of the server's authority, PEM; default: those of the system
-	Credentials string        // file with the keys; default: the environment
-	CacheBytes  int64         // of local disk, for what was read; default 1 GiB; below 0: none
-	LiftAfter   time.Duration // how long content stays on the nodes at least; default 1 min
-	LocalMax    int64         // bytes of content that may wait on a node for the bucket; default 8 GiB
+	Address      string        // http[s]://HOST[:PORT]/BUCKET[/PREFIX]; "": none
+	Region       string        // default: the one that the server names
+	CAFile       string        // certificates of the server's authority, PEM; default: those of the system
+	Credentials  string        // file with the keys; default: the environment
+	Role         bool          // the keys are those of the machine's role
+	RoleEndpoint string        // as in bucket.Account
+	CacheBytes   int64         // of local disk, for what was read; default 1 GiB; below 0: none
+	LiftAfter    time.Duration // how long content stays on the nodes at least; default 1 min
+	LocalMax     int64         // bytes of content that may wait on a node for the bucket; default 8 GiB
 
 	client      bucket.Client // tests replace it
 	strayAge    time.Duration // default objectStrayAge
@@ -101,22 +103,22 @@ func (n *Node) openBucket() (*sharedPacks, error) {
 
 // connect returns the part of the bucket that belongs to the cluster of a node's folder. It makes no call.
 func (b *Bucket) connect(f folder, cache *bucket.Cache, log *slog.Logger) (*bucket.Bucket, error) {
-	client, prefix := b.client, ""
+	client, name, prefix := b.client, "", ""
 	if client == nil {
 		a, err := bucket.ParseAddress(b.Address)
 		if err != nil {
 			return nil, err
 		}
-		account, err := bucket.LoadCredentials(b.Credentials)
+		account, err := bucket.Account{File: b.Credentials, Role: b.Role, RoleEndpoint: b.RoleEndpoint}.Credentials()
 		if err != nil {
 			return nil, err
 		}
 		if client, err = bucket.NewS3(bucket.S3Options{Address: a, Keys: account, Region: b.Region, CAFile: b.CAFile}); err != nil {
 			return nil, err
 		}
-		prefix = a.Prefix
+		name, prefix = a.Bucket, a.Prefix
 	}
-	return bucket.New(bucket.Options{Client: client, Cluster: f.Cluster, Node: f.Name, Prefix: prefix, Cache: cache,
+	return bucket.New(bucket.Options{Client: client, Cluster: f.Cluster, Node: f.Name, Name: name, Prefix: prefix, Cache: cache,
 		CallTimeout: b.callTimeout, Logger: log})
 }
 
@@ -131,10 +133,12 @@ func (p *sharedPacks) identity(ctx context.Context) (ident.UUID, error) {
 	p.mu.Lock()
 	id := p.id
 	p.mu.Unlock()
-	if id.IsZero() {
-		err := p.unknownPast(ctx, agreed)
-		if err == nil {
-			id, err = p.Bucket.Identity(ctx, agreed.IsZero())
+	if id.IsZero() || !agreed.IsZero() && id != agreed {
+		var err error
+		if agreed.IsZero() {
+			id, err = p.firstIdentity(ctx)
+		} else {
+			id, err = p.Bucket.Identity(ctx, false)
 		}
 		if errors.Is(err, bucket.ErrNotFound) {
 			return id, fmt.Errorf("%w: it has no identity, the store packs of this cluster are in bucket %s", errOtherBucket, agreed)
@@ -164,12 +168,50 @@ func (p *sharedPacks) identityNow(ctx context.Context) (ident.UUID, error) {
 // errForgotten says that this cluster knows nothing of what it has in the bucket, and would take it for rubbish.
 var errForgotten = fmt.Errorf("%w: it tells of groups of this cluster, which has forgotten them: weir provider recover brings them back", bucket.ErrRefused)
 
-// unknownPast returns errForgotten when a cluster that has agreed on no bucket finds one that tells of groups which it does not know.
-func (p *sharedPacks) unknownPast(ctx context.Context, agreed ident.UUID) error {
-	if !agreed.IsZero() {
+// How often, and how long, a node looks whether the leader has given the bucket its identity.
+const (
+	namingPoll = 200 * time.Millisecond
+	namingWait = 10 * bucketInterval
+)
+
+// errUnnamed says that the leader of the cluster has not been at this bucket.
+var errUnnamed = fmt.Errorf("%w: the leader of the cluster has not used it yet; give all nodes the same s3 settings", bucket.ErrAway)
+
+// name gives a bucket that the cluster has not agreed on yet its identity. Only the leader does, so that a node with the address of
+// another bucket finds none there; with the first object Raft makes it the cluster's.
+func (p *sharedPacks) name(ctx context.Context) error {
+	p.mu.Lock()
+	known := !p.id.IsZero()
+	p.mu.Unlock()
+	if known || !view(p.n.fsm, (*meta.State).Bucket).IsZero() {
 		return nil
 	}
-	return p.forgotten(ctx)
+	if err := errors.Join(p.forgotten(ctx), p.n.consistent(ctx)); err != nil {
+		return err
+	}
+	id, err := p.Bucket.Identity(ctx, view(p.n.fsm, (*meta.State).Bucket).IsZero())
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.id = id
+	return err
+}
+
+// firstIdentity waits for the identity that the leader gives.
+func (p *sharedPacks) firstIdentity(ctx context.Context) (ident.UUID, error) {
+	if err := p.forgotten(ctx); err != nil {
+		return ident.UUID{}, err
+	}
+	for range namingWait / namingPoll {
+		if id, err := p.Bucket.Identity(ctx, false); !errors.Is(err, bucket.ErrNotFound) {
+			return id, err
+		}
+		select {
+		case <-ctx.Done():
+			return ident.UUID{}, ctx.Err()
+		case <-time.After(namingPoll):
+		}
+	}
+	return ident.UUID{}, errUnnamed
 }
 
 // forgotten returns errForgotten when the bucket tells of groups that this cluster does not know.

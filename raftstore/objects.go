@@ -253,7 +253,10 @@ func (n *Node) keepBucket(ctx context.Context) (wait func()) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		looked := time.Now()
-		for sleep(ctx, bucketInterval) {
+		for goOn := true; goOn; goOn = sleep(ctx, bucketInterval) {
+			if err := n.shared.name(ctx); err != nil { // calls that fail show in BucketErr
+				n.log.Debug("naming the bucket", "err", err)
+			}
 			err := n.deleteObjects(ctx)
 			if err == nil && time.Since(looked) >= n.opt.Bucket.strayEvery {
 				err = n.deleteStrays(ctx)

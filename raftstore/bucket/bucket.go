@@ -3,6 +3,7 @@ package bucket
 import (
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -23,11 +24,12 @@ type Options struct {
 	Client  Client
 	Cluster ident.ClusterID
 	Node    string // name, for its probe
+	Name    string // of the bucket at its server
 	Prefix  string
 	Cache   *Cache // nil: nothing is kept
 	Logger  *slog.Logger
 
-	CallTimeout time.Duration // of one try of a call; default 30 s
+	CallTimeout time.Duration // for which nothing may move in one try of a call; default 30 s
 	Tries       int           // of a call; default 4
 	RetryMin    time.Duration // before the second try, doubled before each further one; default 200 ms
 }
@@ -73,16 +75,16 @@ func (b *Bucket) object(id pack.ID) string {
 	return b.name("packs", s[2:4], s)
 }
 
-// Identity returns the random name of the bucket. With found a bucket that has none gets one; two nodes that come at the
-// same time agree on one. Without, it is ErrNotFound.
+// Identity returns the name by which the cluster knows the bucket. With found a bucket that has none gets one; without, it is
+// ErrNotFound. Whoever gives it writes the same bytes, so that it does not matter whose come last, or late: not every server has
+// conditional writes.
 func (b *Bucket) Identity(ctx context.Context, found bool) (ident.UUID, error) {
 	name := b.name("bucket")
 	var id ident.UUID
 	got, err := b.get(ctx, name, 0, -1)
 	if errors.Is(err, ErrNotFound) && found {
-		if _, err := rand.Read(id[:]); err != nil {
-			return id, err
-		}
+		sum := sha256.Sum256([]byte(path.Join(b.opt.Name, name)))
+		copy(id[:], sum[:])
 		if err := b.put(ctx, name, id[:]); err != nil && !errors.Is(err, ErrExists) {
 			return ident.UUID{}, fmt.Errorf("name the bucket: %w", err)
 		}
@@ -114,11 +116,7 @@ func (b *Bucket) Stat(ctx context.Context, id pack.ID) (int64, error) {
 // Put stores an object under its ID, durable on return.
 func (b *Bucket) Put(ctx context.Context, content []byte) (pack.ID, error) {
 	id := pack.Sum(content)
-	err := b.put(ctx, b.object(id), content)
-	if errors.Is(err, ErrExists) {
-		err = nil // an earlier try, whose answer was lost: nothing else has this name
-	}
-	return id, err
+	return id, b.overwrite(ctx, b.object(id), content) // what has this name has this content
 }
 
 // Fetch returns n bytes of an object at off, past the cache. ErrNotFound when there is no such object.
@@ -181,7 +179,7 @@ func (b *Bucket) List(ctx context.Context, f func(Found) error) error {
 	if err != nil {
 		return err
 	}
-	return b.opt.Client.List(ctx, b.name("packs")+"/", func(i Info) error {
+	return b.list(ctx, b.name("packs")+"/", func(i Info) error {
 		id, err := pack.ParseID(i.Name[strings.LastIndexByte(i.Name, '/')+1:])
 		if err != nil || b.object(id) != i.Name {
 			return nil

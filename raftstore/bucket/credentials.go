@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"os"
 	"strings"
+
+	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
 // ErrCredentials says that there are no usable keys.
@@ -15,11 +17,14 @@ var ErrCredentials = errors.New("no keys for the bucket")
 // Credentials are the keys of an account of an S3 server. They format as nothing, so that they reach no log.
 type Credentials struct {
 	access, secret, session string
+
+	file string               // that has newer ones; "": none
+	role credentials.Provider // that has them; nil: none
 }
 
 // NewCredentials returns keys; session may be "".
 func NewCredentials(access, secret, session string) Credentials {
-	return Credentials{access, secret, session}
+	return Credentials{access: access, secret: secret, session: session}
 }
 
 // String keeps the keys out of what is printed.
@@ -47,9 +52,9 @@ func LoadCredentials(file string) (Credentials, error) {
 		}
 		get, where = func(name string) string { return m[name] }, file
 	}
-	c := Credentials{get(envAccess), get(envSecret), get(envSession)}
+	c := Credentials{access: get(envAccess), secret: get(envSecret), session: get(envSession)}
 	if c.access == "" || c.secret == "" {
-		return Credentials{}, fmt.Errorf("%w: %s and %s must be set in %s", ErrCredentials, envAccess, envSecret, where)
+		return Credentials{}, fmt.Errorf("%w: %s and %s must be set in %s; for those of the machine's role set s3.role", ErrCredentials, envAccess, envSecret, where)
 	}
 	return c, nil
 }

@@ -30,7 +30,7 @@ func (b *Bucket) Key(ctx context.Context, id keys.ID) ([]byte, error) {
 func (b *Bucket) Keys(ctx context.Context) ([]keys.ID, error) {
 	var out []keys.ID
 	prefix := b.name("keys") + "/"
-	err := b.opt.Client.List(ctx, prefix, func(i Info) error {
+	err := b.list(ctx, prefix, func(i Info) error {
 		if id, err := keys.ParseID(strings.TrimPrefix(i.Name, prefix)); err == nil {
 			out = append(out, id)
 		}

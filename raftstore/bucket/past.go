@@ -24,7 +24,7 @@ func (b *Bucket) DeletePast(ctx context.Context, name string) error {
 func (b *Bucket) Pasts(ctx context.Context, prefix string) ([]string, error) {
 	root := b.name("past") + "/"
 	var out []string
-	err := b.opt.Client.List(ctx, root+prefix, func(i Info) error {
+	err := b.list(ctx, root+prefix, func(i Info) error {
 		out = append(out, strings.TrimPrefix(i.Name, root))
 		return nil
 	})

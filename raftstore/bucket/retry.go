@@ -8,6 +8,10 @@ import (
 	"time"
 )
 
+// bufferedMin is the size from which an upload may seem to stand while it goes on: buffers on the way take megabytes at once, and a
+// slow line empties them unseen. Each further try of it waits twice as long.
+const bufferedMin = 64 << 10
+
 // final reports whether an error will be the same at the next try.
 func final(err error) bool {
 	return errors.Is(err, ErrNotFound) || errors.Is(err, ErrExists) || errors.Is(err, ErrRefused) || errors.Is(err, ErrDamaged)
@@ -16,10 +20,10 @@ func final(err error) bool {
 // try makes a call until it succeeds, fails for good, or the tries are used up: ErrAway then. written is what a call that
 // succeeds has written, bytes.
 func try[T any](ctx context.Context, b *Bucket, what string, written int, call func(context.Context) (T, error)) (T, error) {
-	wait := b.opt.RetryMin
+	wait, limit := b.opt.RetryMin, b.opt.CallTimeout
 	for n := 1; ; n++ {
 		began := time.Now()
-		got, err := once(ctx, b.opt.CallTimeout, call)
+		got, err := whileMoving(ctx, limit, call)
 		b.stats.call(what, time.Since(began), err)
 		switch {
 		case err == nil:
@@ -38,11 +42,16 @@ func try[T any](ctx context.Context, b *Bucket, what string, written int, call f
 		case <-time.After(wait/2 + rand.N(wait/2+1)):
 		}
 		wait *= 2
+		if written > bufferedMin && errors.Is(err, errStalled) {
+			limit *= 2
+		}
 	}
 }
 
-func once[T any](ctx context.Context, limit time.Duration, call func(context.Context) (T, error)) (T, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	return call(ctx)
+// list makes one try: f would hear of objects twice.
+func (b *Bucket) list(ctx context.Context, prefix string, f func(Info) error) error {
+	_, err := whileMoving(ctx, 2*b.opt.CallTimeout, func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, b.opt.Client.List(ctx, prefix, f)
+	})
+	return err
 }

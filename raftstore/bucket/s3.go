@@ -2,6 +2,7 @@ package bucket
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -10,7 +11,7 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"time"
+	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -20,35 +21,67 @@ import (
 type S3Options struct {
 	Address Address
 	Keys    Credentials
-	Region  string // default us-east-1
+	Region  string // "": the one that the server names
 	CAFile  string // certificates that the server's leads to, PEM; "": those of the system
 }
 
 // s3 is a Client of an S3 server.
 type s3 struct {
-	c      *minio.Client
-	bucket string
+	opt       S3Options
+	bucket    string
+	keys      *keyring
+	transport http.RoundTripper
+	now       atomic.Pointer[regional]
+}
+
+// regional is a client that signs for one region.
+type regional struct {
+	*minio.Client
+	region string
 }
 
 var _ Client = (*s3)(nil)
 
-// NewS3 returns a Client. It makes no call yet. It never looks for the server's region, and makes one try for each call.
+// NewS3 returns a Client. It makes no call yet, and one try for each call.
 func NewS3(opt S3Options) (Client, error) {
-	if opt.Region == "" {
-		opt.Region = "us-east-1"
-	}
 	t, err := transport(opt)
 	if err != nil {
 		return nil, err
 	}
-	c, err := minio.New(opt.Address.Host, &minio.Options{
-		Creds:  credentials.NewStaticV4(opt.Keys.access, opt.Keys.secret, opt.Keys.session),
-		Secure: opt.Address.TLS, Transport: t, Region: opt.Region, MaxRetries: 1, TrailingHeaders: false,
+	s := &s3{opt: opt, bucket: opt.Address.Bucket, keys: &keyring{from: opt.Keys, keys: opt.Keys.value()}, transport: watchedTransport{t}}
+	if err := s.signFor(cmp.Or(opt.Region, "us-east-1")); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func (s *s3) signFor(region string) error {
+	c, err := minio.New(s.opt.Address.Host, &minio.Options{
+		Creds: credentials.New(s.keys), Secure: s.opt.Address.TLS, Transport: s.transport, Region: region, MaxRetries: 1,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("S3 client for %s: %w", opt.Address, err)
+		return fmt.Errorf("S3 client for %s: %w", s.opt.Address, err)
 	}
-	return &s3{c: c, bucket: opt.Address.Bucket}, nil
+	s.now.Store(&regional{c, region})
+	return nil
+}
+
+// inRegion makes a call, and once more when the server refuses it and names another region. Asking for the region beforehand
+// would take a right that accounts need not have.
+func (s *s3) inRegion(call func(*minio.Client) error) error {
+	c := s.now.Load()
+	err := call(c.Client)
+	r := minio.ToErrorResponse(err)
+	switch {
+	case r.Region == "" || r.Region == c.region || r.StatusCode != http.StatusBadRequest && r.StatusCode != http.StatusMovedPermanently:
+		return err
+	case s.opt.Region != "":
+		return fmt.Errorf("%w: the bucket is in region %q; correct s3.region, or leave it out: %w", ErrRefused, r.Region, err)
+	}
+	if err := s.signFor(r.Region); err != nil {
+		return err
+	}
+	return call(s.now.Load().Client)
 }
 
 func transport(opt S3Options) (*http.Transport, error) {
@@ -56,7 +89,7 @@ func transport(opt S3Options) (*http.Transport, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.ResponseHeaderTimeout = time.Minute
+	t.ResponseHeaderTimeout = 0 // whileMoving decides
 	t.MaxIdleConnsPerHost = 16
 	if opt.CAFile == "" {
 		return t, nil
@@ -77,9 +110,15 @@ func transport(opt S3Options) (*http.Transport, error) {
 func (s *s3) Put(ctx context.Context, name string, b []byte, fresh bool) error {
 	opt := minio.PutObjectOptions{SendContentMd5: true, DisableMultipart: true, ContentType: "application/octet-stream"}
 	if fresh {
+		if _, err := s.Stat(ctx, name); err == nil { // some servers refuse the condition, others pass over it
+			return fmt.Errorf("put %s: %w", name, ErrExists)
+		}
 		opt.SetMatchETagExcept("*")
 	}
-	_, err := s.c.PutObject(ctx, s.bucket, name, bytes.NewReader(b), int64(len(b)), opt)
+	err := s.inRegion(func(c *minio.Client) error {
+		_, err := c.PutObject(ctx, s.bucket, name, bytes.NewReader(b), int64(len(b)), opt)
+		return err
+	})
 	if fresh && minio.ToErrorResponse(err).StatusCode == http.StatusNotImplemented {
 		return s.Put(ctx, name, b, false)
 	}
@@ -94,8 +133,11 @@ func (s *s3) Get(ctx context.Context, name string, off, n int64) ([]byte, error)
 			return nil, fmt.Errorf("get %s at %d+%d: %w", name, off, n, err)
 		}
 	}
-	core := minio.Core{Client: s.c}
-	body, _, _, err := core.GetObject(ctx, s.bucket, name, opt)
+	var body io.ReadCloser
+	err := s.inRegion(func(c *minio.Client) (err error) {
+		body, _, _, err = minio.Core{Client: c}.GetObject(ctx, s.bucket, name, opt)
+		return err
+	})
 	if err != nil {
 		return nil, s.named("get", name, err)
 	}
@@ -116,13 +158,19 @@ func (s *s3) Get(ctx context.Context, name string, off, n int64) ([]byte, error)
 
 // Stat implements Client.
 func (s *s3) Stat(ctx context.Context, name string) (Info, error) {
-	i, err := s.c.StatObject(ctx, s.bucket, name, minio.StatObjectOptions{})
+	var i minio.ObjectInfo
+	err := s.inRegion(func(c *minio.Client) (err error) {
+		i, err = c.StatObject(ctx, s.bucket, name, minio.StatObjectOptions{})
+		return err
+	})
 	return Info{Name: name, Size: i.Size, Changed: i.LastModified}, s.named("stat", name, err)
 }
 
 // Delete implements Client.
 func (s *s3) Delete(ctx context.Context, name string) error {
-	err := s.named("delete", name, s.c.RemoveObject(ctx, s.bucket, name, minio.RemoveObjectOptions{}))
+	err := s.named("delete", name, s.inRegion(func(c *minio.Client) error {
+		return c.RemoveObject(ctx, s.bucket, name, minio.RemoveObjectOptions{})
+	}))
 	if errors.Is(err, ErrNotFound) {
 		return nil
 	}
@@ -133,15 +181,19 @@ func (s *s3) Delete(ctx context.Context, name string) error {
 func (s *s3) List(ctx context.Context, prefix string, f func(Info) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	for o := range s.c.ListObjects(ctx, s.bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
-		if o.Err != nil {
-			return s.named("list", prefix, o.Err)
+	var ended error
+	err := s.inRegion(func(c *minio.Client) error {
+		for o := range c.ListObjects(ctx, s.bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
+			if o.Err != nil {
+				return o.Err
+			}
+			if ended = f(Info{Name: o.Key, Size: o.Size, Changed: o.LastModified}); ended != nil {
+				break
+			}
 		}
-		if err := f(Info{Name: o.Key, Size: o.Size, Changed: o.LastModified}); err != nil {
-			return err
-		}
-	}
-	return ctx.Err()
+		return nil
+	})
+	return cmp.Or(ended, s.named("list", prefix, err), ctx.Err())
 }
 
 // named gives what the server answers the meaning that callers know.
@@ -160,8 +212,14 @@ func (s *s3) named(what, name string, err error) error {
 		kind = ErrExists
 	case r.StatusCode == http.StatusRequestedRangeNotSatisfiable:
 		kind = ErrDamaged
-	case r.StatusCode == http.StatusForbidden, r.StatusCode == http.StatusUnauthorized, r.StatusCode == http.StatusMethodNotAllowed:
+	case r.StatusCode == http.StatusMethodNotAllowed:
 		kind = ErrRefused
+	case r.StatusCode == http.StatusForbidden, r.StatusCode == http.StatusUnauthorized,
+		r.Code == "ExpiredToken", r.Code == "InvalidToken", r.Code == "TokenRefreshRequired": // these come with status 400
+		kind = ErrRefused
+		if why := s.keys.refuse(); why != nil {
+			err = fmt.Errorf("%w (%w)", err, why)
+		}
 	default:
 		return fmt.Errorf("%s %s: %w", what, name, err)
 	}
