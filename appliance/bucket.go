@@ -19,7 +19,7 @@ func bucketOf(s config.S3) raftstore.Bucket {
 		cache = -1 // of a node: none
 	}
 	return raftstore.Bucket{Address: s.URL, Region: s.Region, Credentials: s.Credentials, CAFile: s.CAFile, CacheBytes: cache,
-		LiftAfter: time.Duration(s.LiftAfter), LocalMax: int64(s.LocalMax)}
+		Role: s.Role, RoleEndpoint: s.RoleEndpoint, LiftAfter: time.Duration(s.LiftAfter), LocalMax: int64(s.LocalMax)}
 }
 
 // describeBucket says what this process's provider node does with the bucket; nil if it has none.

@@ -27,7 +27,7 @@ func (r *report) bucket(ctx context.Context, cfg config.Config) {
 		r.add("bucket", Error, "correct s3: url: in the settings, or --s3", "%v", err)
 		return
 	}
-	keys, err := bucket.LoadCredentials(cfg.S3.Credentials)
+	keys, err := bucket.Account{File: cfg.S3.Credentials, Role: cfg.S3.Role, RoleEndpoint: cfg.S3.RoleEndpoint}.Credentials()
 	if err != nil {
 		r.add("bucket", Error, "give the keys of an account that may read, write, list and delete in the bucket", "%v", err)
 		return
@@ -53,6 +53,8 @@ func (r *report) probe(ctx context.Context, a bucket.Address, client bucket.Clie
 	took := time.Since(began)
 	var network *url.Error
 	switch {
+	case errors.Is(err, bucket.ErrCredentials):
+		r.add("bucket", Error, "give the machine a role that may use the bucket, or set s3.credentials instead of s3.role", "%s: %v", a, err)
 	case errors.Is(err, bucket.ErrRefused):
 		r.add("bucket", Error, "make the bucket, and give the keys of an account that may read, write, list and delete in it", "%s: %v", a, err)
 	case errors.As(err, &network), errors.Is(err, bucket.ErrAway):
