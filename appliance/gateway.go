@@ -206,6 +206,7 @@ func (g *gateway) startShipper(l *certs.Loaded) error {
 		return err
 	}
 	file, remote := g.file.get(), replicate.NewRemote(client)
+	remote.Now = s.clock.Now
 	g.remote, g.client = remote, client
 	g.comparing = &comparing{Content: remote, at: make(map[ident.VolumeID]int64)}
 	g.shipper = replicate.NewShipper(replicate.Options{

@@ -91,6 +91,9 @@ func describeSnapshot(group string, p *rpc.PointInfo, head bool) api.Snapshot {
 	if p.GetTime() != 0 {
 		out.Time = time.Unix(0, p.GetTime())
 	}
+	if left := p.GetLockedSeconds(); left > 0 {
+		out.LockedUntil = time.Now().Add(time.Duration(left) * time.Second).Truncate(time.Minute)
+	}
 	switch {
 	case out.Name != "":
 		out.KeptBy = "name"
@@ -225,6 +228,9 @@ func (s *System) DeleteSnapshot(ctx context.Context, group, point string) error 
 	p, err := findPoint(ctx, c.calls, id.UUID[:], point)
 	if err != nil {
 		return err
+	}
+	if until := describeSnapshot(group, p, false).LockedUntil; !until.IsZero() {
+		return api.Advise(fmt.Errorf("%w: point %s is locked until about %s", api.ErrConflict, point, until.Format("2006-01-02 15:04")), "it can be deleted then")
 	}
 	if who, err := s.pinsOf(ctx, p); err != nil || who != "" {
 		if err != nil {

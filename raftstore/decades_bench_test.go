@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
-// BenchmarkDecades commits b.N small epochs of 200 groups on one node, which keeps 24 points of each as it does by default, and logs at
+// BenchmarkDecades commits b.N small epochs of 200 groups on one node, which keeps points by the default rule, and logs at
 // 1,000, 10,000, … and at the end what an epoch has taken since the mark before, and how large things are. An epoch that takes longer
 // the more there were would show here. Run it with -benchtime 100000x, or 1000000x and -timeout 1h.
 func BenchmarkDecades(b *testing.B) {

@@ -1,0 +1,124 @@
+package raftstore
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/meta"
+)
+
+// stateModel is the State of a node n1 with one group, as an earlier version left it, without Raft.
+type stateModel struct {
+	t     testing.TB
+	s     *meta.State
+	g     *testGateway
+	turns thinning
+}
+
+func newStateModel(t testing.TB) *stateModel {
+	g := &testGateway{group: ident.GroupID{UUID: ident.NewUUID()}, volume: ident.VolumeID{UUID: ident.NewUUID()}, timeline: ident.Timeline{UUID: ident.NewUUID()}}
+	m := &stateModel{t: t, s: meta.New(), g: g, turns: thinning{}}
+	m.apply(&meta.Init{Cluster: ident.ClusterID{UUID: ident.NewUUID()}, Replicas: 1, KeepLast: DefaultKeepLast},
+		&meta.SetNode{Node: meta.Node{Name: "n1", ID: "n1/1", Address: "n1:1"}}, &meta.OpenSession{Group: g.group, Gateway: ident.NewUUID()})
+	return m
+}
+
+func (m *stateModel) apply(cmds ...meta.Command) {
+	for _, cmd := range cmds {
+		if r := m.s.Apply(1, meta.Encode(cmd)); r.Err != nil {
+			m.t.Fatalf("%T: %v", cmd, r.Err)
+		}
+	}
+}
+
+func (m *stateModel) commit(at time.Time) {
+	c := m.g.next("")
+	c.Time = at.UnixNano()
+	m.apply(&meta.Commit{Group: c.Group, Term: 1, Data: c.Encode()})
+	m.g.head = c.Point()
+}
+
+// round is one of housekeeping. It returns how many points went.
+func (m *stateModel) round() int {
+	g := m.s.Groups()[0]
+	drop := m.turns.excess(m.s, g, deletesPerEntry, func(uint64) bool { return false })
+	m.apply(&meta.Trim{Groups: []meta.TrimGroup{{Group: g.ID, Delete: drop, Release: g.Number}}})
+	return len(drop)
+}
+
+// fill gives the group so many points, and a rule with a calendar that keeps them.
+func (m *stateModel) fill(points int, at time.Time) {
+	m.apply(&meta.SetRule{Group: m.g.group, Rule: meta.Rule{Last: uint32(points), Daily: 7}})
+	for range points {
+		m.commit(at)
+	}
+	m.round()
+}
+
+func TestDefaultRuleReachesBackAWeek(t *testing.T) {
+	m := newStateModel(t)
+	m.apply(&meta.Upgrade{Level: level, Default: defaultRule}, &meta.AdoptDefault{Group: m.g.group})
+	began := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+	for age := time.Duration(0); age < 12*day; age += 10 * time.Minute {
+		m.commit(began.Add(age))
+		m.round()
+		if reach := began.Add(age).Sub(time.Unix(0, m.s.Oldest(m.g.group))); age > 8*day && (reach < 7*day || reach > 8*day) {
+			t.Fatalf("after %v points reach back %v", age, reach)
+		}
+	}
+}
+
+func TestOldDefaultGoesWhereThereIsRoom(t *testing.T) {
+	for name, x := range map[string]struct {
+		report nodeReport
+		quota  uint64
+		want   int
+	}{
+		"room":         {nodeReport{diskBytes: 1000, freeBytes: 400, packBytes: 100}, 0, 1},
+		"quota":        {nodeReport{diskBytes: 1000, freeBytes: 400, packBytes: 100}, 500, 0},
+		"large store":  {nodeReport{diskBytes: 1000, freeBytes: 400, packBytes: 101}, 0, 0},
+		"full of else": {nodeReport{diskBytes: 1000, freeBytes: 299}, 0, 0},
+		"not known":    {},
+	} {
+		m, h := newStateModel(t), newHouse()
+		m.apply(&meta.SetQuota{Group: m.g.group, Bytes: x.quota}, &meta.Upgrade{Level: level, Default: defaultRule})
+		h.reports["n1/1"] = x.report
+		if got := len(h.adoptions(m.s)); got != x.want {
+			t.Errorf("%s: %d groups take the default", name, got)
+		}
+	}
+}
+
+func TestManyPointsAreWalkedSeldom(t *testing.T) {
+	const points, rounds = 20 * walkedPerRound, 105
+	m, now := newStateModel(t), time.Now()
+	m.fill(points, now)
+	walks, gone := 0, 0
+	for range rounds {
+		m.commit(now)
+		n := m.round()
+		walks, gone = walks+min(n, 1), gone+n
+	}
+	if walks*points > rounds*walkedPerRound || gone != rounds {
+		t.Errorf("%d walks in %d rounds deleted %d points", walks, rounds, gone)
+	}
+	if m.apply(&meta.SetRule{Group: m.g.group, Rule: meta.Rule{Last: 1, Daily: 1}}); m.round()+m.round() != points-1 {
+		t.Error("a new rule waits for its turn")
+	}
+}
+
+// BenchmarkRetention measures an epoch with its round of housekeeping.
+func BenchmarkRetention(b *testing.B) {
+	for _, points := range []int{200, 10_000, 100_000} {
+		b.Run(fmt.Sprint(points), func(b *testing.B) {
+			m, now := newStateModel(b), time.Now()
+			m.fill(points, now)
+			for b.Loop() {
+				m.commit(now)
+				m.round()
+			}
+		})
+	}
+}
