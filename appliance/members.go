@@ -18,21 +18,21 @@ const (
 
 // CreateJoinToken implements admin.Membership.
 func (s *System) CreateJoinToken(ctx context.Context, t api.JoinTokenCreate) (api.JoinToken, error) {
-	c, err := s.clusterUp()
-	if err != nil {
-		return api.JoinToken{}, err
+	if s.role == api.RoleAll && !s.cfg.Listens() {
+		return api.JoinToken{}, api.Advise(fmt.Errorf("%w: no other machine can reach the provider of this weir up", api.ErrUnsupported),
+			"start weir up with --listen HOST:8481, then ask again")
 	}
-	if s.role != api.RoleProvider {
+	if s.role == api.RoleGateway {
 		return api.JoinToken{}, api.Advise(fmt.Errorf("%w: only the admin port of a provider makes tokens", api.ErrUnsupported),
 			"weir cluster token --admin HOST:PORT of a provider")
 	}
-	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
-	defer cancel()
-	r, err := rpc.NewClusterClient(c.client).AddToken(ctx, &rpc.AddTokenRequest{
-		Role: t.Role, Name: t.Name, Ttl: int64(time.Duration(t.Seconds) * time.Second),
+	r, err := operate(ctx, s, clusterTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.AddTokenReply, error) {
+		return rpc.NewClusterClient(c).AddToken(ctx, &rpc.AddTokenRequest{
+			Role: t.Role, Name: t.Name, Ttl: int64(time.Duration(t.Seconds) * time.Second),
+		})
 	})
 	if err != nil {
-		return api.JoinToken{}, clusterError(err)
+		return api.JoinToken{}, err
 	}
 	s.event("info", "cluster.token", fmt.Sprintf("token %s for a %s was issued", r.GetId(), t.Role))
 	return api.JoinToken{ID: r.GetId(), Token: r.GetToken(), Role: t.Role, Name: t.Name, Expires: time.Unix(0, r.GetExpires()).UTC()}, nil
@@ -40,15 +40,11 @@ func (s *System) CreateJoinToken(ctx context.Context, t api.JoinTokenCreate) (ap
 
 // Tokens implements admin.Membership.
 func (s *System) JoinTokens(ctx context.Context) ([]api.JoinToken, error) {
-	c, err := s.clusterUp()
+	r, err := operate(ctx, s, clusterTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.TokensReply, error) {
+		return rpc.NewClusterClient(c).Tokens(ctx, &rpc.TokensRequest{})
+	})
 	if err != nil {
 		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
-	defer cancel()
-	r, err := rpc.NewClusterClient(c.client).Tokens(ctx, &rpc.TokensRequest{})
-	if err != nil {
-		return nil, clusterError(err)
 	}
 	var out []api.JoinToken
 	for _, t := range r.GetTokens() {
@@ -62,14 +58,11 @@ func (s *System) JoinTokens(ctx context.Context) ([]api.JoinToken, error) {
 
 // RevokeJoinToken implements admin.Membership.
 func (s *System) RevokeJoinToken(ctx context.Context, id string) error {
-	c, err := s.clusterUp()
+	_, err := operate(ctx, s, clusterTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.RemoveTokenReply, error) {
+		return rpc.NewClusterClient(c).RemoveToken(ctx, &rpc.RemoveTokenRequest{Id: id})
+	})
 	if err != nil {
 		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
-	defer cancel()
-	if _, err := rpc.NewClusterClient(c.client).RemoveToken(ctx, &rpc.RemoveTokenRequest{Id: id}); err != nil {
-		return clusterError(err)
 	}
 	s.event("info", "cluster.token", "token "+id+" was revoked")
 	return nil
@@ -77,15 +70,11 @@ func (s *System) RevokeJoinToken(ctx context.Context, id string) error {
 
 // TransferLead implements admin.Membership.
 func (s *System) TransferLead(ctx context.Context, node string) (api.Cluster, error) {
-	c, err := s.clusterUp()
+	r, err := operate(ctx, s, transferTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.TransferReply, error) {
+		return rpc.NewClusterClient(c).Transfer(ctx, &rpc.TransferRequest{Name: node})
+	})
 	if err != nil {
 		return api.Cluster{}, err
-	}
-	call, cancel := context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
-	r, err := rpc.NewClusterClient(c.client).Transfer(call, &rpc.TransferRequest{Name: node})
-	if err != nil {
-		return api.Cluster{}, clusterError(err)
 	}
 	s.event("info", "cluster.leader", "node "+r.GetLeader()+" was made the leader")
 	return s.Cluster(ctx)
@@ -93,14 +82,11 @@ func (s *System) TransferLead(ctx context.Context, node string) (api.Cluster, er
 
 // ReplaceNode implements admin.Membership.
 func (s *System) ReplaceNode(ctx context.Context, node string, force bool) (api.Placement, error) {
-	c, err := s.clusterUp()
+	_, err := operate(ctx, s, removalTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.ReplaceReply, error) {
+		return rpc.NewClusterClient(c).Replace(ctx, &rpc.ReplaceRequest{Name: node, Force: force})
+	})
 	if err != nil {
 		return api.Placement{}, err
-	}
-	call, cancel := context.WithTimeout(ctx, removalTimeout)
-	defer cancel()
-	if _, err := rpc.NewClusterClient(c.client).Replace(call, &rpc.ReplaceRequest{Name: node, Force: force}); err != nil {
-		return api.Placement{}, clusterError(err)
 	}
 	s.event("warning", "node.replaced", "node "+node+" was removed from the cluster; others take in its groups")
 	return s.Placement(ctx)
@@ -108,15 +94,11 @@ func (s *System) ReplaceNode(ctx context.Context, node string, force bool) (api.
 
 // Placement implements admin.Membership.
 func (s *System) Placement(ctx context.Context) (api.Placement, error) {
-	c, err := s.clusterUp()
+	r, err := operate(ctx, s, clusterTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.PlacementReply, error) {
+		return rpc.NewClusterClient(c).Placement(ctx, &rpc.PlacementRequest{})
+	})
 	if err != nil {
 		return api.Placement{}, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
-	defer cancel()
-	r, err := rpc.NewClusterClient(c.client).Placement(ctx, &rpc.PlacementRequest{})
-	if err != nil {
-		return api.Placement{}, clusterError(err)
 	}
 	p := api.Placement{Replicas: int(r.GetReplicas()), Groups: r.GetGroups()}
 	for _, g := range r.GetMoving() {
@@ -127,19 +109,15 @@ func (s *System) Placement(ctx context.Context) (api.Placement, error) {
 
 // Autopilot implements admin.Membership.
 func (s *System) Autopilot(ctx context.Context, set *api.Autopilot) (api.Autopilot, error) {
-	c, err := s.clusterUp()
-	if err != nil {
-		return api.Autopilot{}, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
-	defer cancel()
 	req := &rpc.AutopilotRequest{}
 	if set != nil {
 		req.Set = &rpc.AutopilotSettings{Cleanup: set.Cleanup, Grace: int64(time.Duration(set.GraceSeconds) * time.Second), Keep: uint32(set.Keep)}
 	}
-	r, err := rpc.NewClusterClient(c.client).Autopilot(ctx, req)
+	r, err := operate(ctx, s, clusterTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.AutopilotReply, error) {
+		return rpc.NewClusterClient(c).Autopilot(ctx, req)
+	})
 	if err != nil {
-		return api.Autopilot{}, clusterError(err)
+		return api.Autopilot{}, err
 	}
 	a := r.GetSettings()
 	return api.Autopilot{Cleanup: a.GetCleanup(), GraceSeconds: int64(time.Duration(a.GetGrace()) / time.Second), Keep: int64(a.GetKeep())}, nil

@@ -31,7 +31,10 @@ func awaitOwnNode(ctx context.Context, node *raftstore.Node) error {
 	if !node.Alone() {
 		return nil
 	}
-	return node.WaitReady(ctx)
+	if err := node.WaitReady(ctx); err != nil {
+		return err
+	}
+	return node.ApplyReplicationFactor(ctx)
 }
 
 // madeByUp reports whether dir holds the certificates that weir up makes for itself. A gateway goes on with them.

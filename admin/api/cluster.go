@@ -6,7 +6,25 @@ type Cluster struct {
 	Leader  string `json:"leader,omitempty" doc:"empty while there is none"`
 	Applied uint64 `json:"applied" doc:"Raft index applied"`
 	Nodes   []Node `json:"nodes"`
+
+	Faults []ClusterFault `json:"faults,omitempty" doc:"what is wrong with the nodes, the worst first"`
 }
+
+// ClusterFault is something that is wrong with the nodes of a cluster.
+type ClusterFault struct {
+	Kind   string `json:"kind" doc:"majority, node_down, node_full or bucket: the name of the alert rule that watches it"`
+	Node   string `json:"node" doc:"that has the fault; for majority the one that is left and says so"`
+	Reason string `json:"reason"`
+	Action string `json:"action"`
+}
+
+// The kinds of a ClusterFault.
+const (
+	FaultMajority = "majority"
+	FaultNodeDown = "node_down"
+	FaultNodeFull = "node_full"
+	FaultBucket   = "bucket"
+)
 
 // Node is a member of the provider cluster.
 type Node struct {

@@ -106,6 +106,7 @@ func clusterInit() *cobra.Command {
 // foundHere makes this machine the first node of a new cluster.
 func foundHere(c *cobra.Command, data, name string, asJSON bool) error {
 	dir := filepath.Join(data, "certs")
+	defer asOwner(dir)()
 	id, err := appliance.Found(dir, name)
 	if err != nil {
 		return err
@@ -138,6 +139,9 @@ func showMade(p *printer, m made) {
 func showCluster(p *printer, c api.Cluster) {
 	p.line("cluster %s, leader %s, %s", c.ID, orDash(c.Leader), english.Plural(len(c.Nodes), "node", ""))
 	showNodes(p, c)
+	for _, f := range c.Faults {
+		p.line("%s\n  do: %s", f.Reason, f.Action)
+	}
 }
 
 func showNodes(p *printer, c api.Cluster) {

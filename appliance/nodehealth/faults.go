@@ -1,0 +1,71 @@
+package nodehealth
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Faults lists what is wrong with a cluster as one of its nodes describes it, the worst first.
+func Faults(st *rpc.StatusReply) []api.ClusterFault {
+	var full, buckets, down []api.ClusterFault
+	majority, lost := Majority(st)
+	for _, n := range st.GetNodes() {
+		name := n.GetName()
+		if n.GetFull() {
+			full = append(full, api.ClusterFault{Kind: api.FaultNodeFull, Node: name,
+				Reason: fmt.Sprintf("the disk of provider node %s is full (%s free of %s): it stores no new points", name,
+					humanize.IBytes(n.GetFreeBytes()), humanize.IBytes(n.GetDiskBytes())),
+				Action: "make room on the disk of " + name + ", delete snapshots, or shorten retention; it catches up by itself"})
+		}
+		if text := n.GetBucketError(); text != "" {
+			buckets = append(buckets, api.ClusterFault{Kind: api.FaultBucket, Node: name,
+				Reason: fmt.Sprintf("provider node %s can not use the bucket: %s", name, text), Action: n.GetBucketAdvice()})
+		}
+		if !n.GetReachable() && !lost {
+			down = append(down, api.ClusterFault{Kind: api.FaultNodeDown, Node: name, Reason: "provider node " + name + " does not answer",
+				Action: "start it again; if its machine is lost, at a provider node: weir cluster replace " + name})
+		}
+	}
+	if lost {
+		return slices.Concat([]api.ClusterFault{majority}, full, buckets)
+	}
+	return slices.Concat(down, full, buckets)
+}
+
+// Majority reports whether too few voters answer to agree on anything, the removal of the others included.
+func Majority(st *rpc.StatusReply) (fault api.ClusterFault, lost bool) {
+	var silent []string
+	voters := 0
+	for _, n := range st.GetNodes() {
+		if n.GetVoter() {
+			voters++
+			if !n.GetReachable() {
+				silent = append(silent, n.GetName())
+			}
+		}
+	}
+	if len(silent) == 0 || voters-len(silent) > voters/2 || st.GetLeader() != "" {
+		return fault, false
+	}
+	names := strings.Join(silent, ", ")
+	return api.ClusterFault{Kind: api.FaultMajority, Node: st.GetNode(),
+		Reason: fmt.Sprintf("the provider cluster has lost its majority and takes in no points: node %s has no answer from %s", st.GetNode(), names),
+		Action: fmt.Sprintf("start the provider nodes that do not answer; only if they are lost for good, stop %s and run there: weir provider recover --force",
+			st.GetNode())}, true
+}
+
+// Removed is the health of a process whose node is no member of its cluster any more.
+func Removed(role api.Role, node string) api.Health {
+	reason := "node " + node + " was removed from its cluster: it gets no points, and what it holds is out of date"
+	if role == api.RoleAll {
+		return api.Health{State: api.HealthDegraded, Reason: reason, Action: "stop weir up, and start weir gateway on the same data folder"}
+	}
+	return api.Health{State: api.HealthFailed, Reason: reason,
+		Action: "stop it; to use the machine again, empty its data folder and let it join: weir cluster token at a member, weir cluster join here"}
+}

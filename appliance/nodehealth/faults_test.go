@@ -1,0 +1,39 @@
+package nodehealth
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+func TestFaults(t *testing.T) {
+	// A letter for each node: well, down, full, without its bucket, or a learner that is well.
+	for _, tc := range []struct{ nodes, leader, want string }{
+		{"www", "p1", ""},
+		{"www", "", ""},
+		{"wwd", "", "node_down p3"},
+		{"wdd", "", "majority p1"},
+		{"wd", "", "majority p1"},
+		{"wwdddll", "", "majority p1"},
+		{"wwddd", "p2", "node_down p3, node_down p4, node_down p5"}, // the leader reaches whom p1 does not
+		{"bfw", "p1", "node_full p2, bucket p1"},
+	} {
+		st := &rpc.StatusReply{Node: "p1", Leader: tc.leader}
+		for i, c := range tc.nodes {
+			n := &rpc.NodeStatus{Name: fmt.Sprint("p", i+1), Voter: c != 'l', Reachable: c != 'd', Full: c == 'f'}
+			if c == 'b' {
+				n.BucketError = "refused"
+			}
+			st.Nodes = append(st.Nodes, n)
+		}
+		var got []string
+		for _, f := range Faults(st) {
+			got = append(got, f.Kind+" "+f.Node)
+		}
+		if strings.Join(got, ", ") != tc.want {
+			t.Errorf("%s led by %q: %q, want %s", tc.nodes, tc.leader, got, tc.want)
+		}
+	}
+}

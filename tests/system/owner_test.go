@@ -1,0 +1,24 @@
+package system
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+// TestRootLeavesFilesToTheService: what root makes in the folder of a service's user is that user's.
+func TestRootLeavesFilesToTheService(t *testing.T) {
+	needRoot(t)
+	ctx := testContext(t, time.Minute)
+	dir := t.TempDir()
+	if err := os.Chmod(filepath.Dir(dir), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	run(t, ctx, "chown", "nobody:", dir)
+	run(t, ctx, weirBinary, "cluster", "init", "--data", filepath.Join(dir, "node"), "--name", "p1")
+	run(t, ctx, weirBinary, "provider", "recover", "--data", filepath.Join(dir, "node"))
+	if out := run(t, ctx, "find", dir, "-user", "root"); out != "" {
+		t.Errorf("of root:\n%s", out)
+	}
+}
