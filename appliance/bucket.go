@@ -54,7 +54,7 @@ func bucketHealth(n *raftstore.Node) api.Health {
 	}
 	if err := n.BucketErr(); err != nil {
 		return api.Health{State: api.HealthDegraded, Reason: "the bucket of the store packs can not be used: " + err.Error(),
-			Action: "look at the S3 server, the network and the keys (weir doctor --config FILE); it is tried again by itself, and content waits on the nodes"}
+			Action: raftstore.BucketAdvice(err)}
 	}
 	return api.Health{State: api.HealthOK}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/appliance/nodehealth"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -204,14 +205,11 @@ func (s *System) Cluster(ctx context.Context) (api.Cluster, error) {
 
 // RemoveNode implements admin.Cluster.
 func (s *System) RemoveNode(ctx context.Context, name string, force bool) (api.Cluster, error) {
-	c, err := s.clusterUp()
+	_, err := operate(ctx, s, removalTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.RemoveReply, error) {
+		return rpc.NewProviderClient(c).Remove(ctx, &rpc.RemoveRequest{Name: name, Force: force})
+	})
 	if err != nil {
 		return api.Cluster{}, err
-	}
-	call, cancel := context.WithTimeout(ctx, removalTimeout)
-	defer cancel()
-	if _, err := c.calls.Remove(call, &rpc.RemoveRequest{Name: name, Force: force}); err != nil {
-		return api.Cluster{}, clusterError(err)
 	}
 	s.event("warning", "node.removed", "node "+name+" was removed from the cluster")
 	return s.Cluster(ctx)
@@ -221,11 +219,15 @@ func (s *System) clusterUp() (*cluster, error) {
 	if s.phase() == api.HealthStarting || s.cluster == nil {
 		return nil, fmt.Errorf("%w: the system is starting", api.ErrUnavailable)
 	}
+	if s.role == api.RoleProvider && s.provider.Removed() {
+		h := nodehealth.Removed(s.role, s.name)
+		return nil, api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, h.Reason), "%s", h.Action)
+	}
 	return s.cluster, nil
 }
 
 func describeCluster(st *rpc.StatusReply) api.Cluster {
-	c := api.Cluster{ID: uuidText(st.GetCluster()), Leader: st.GetLeader(), Applied: st.GetAppliedIndex()}
+	c := api.Cluster{ID: uuidText(st.GetCluster()), Leader: st.GetLeader(), Applied: st.GetAppliedIndex(), Faults: nodehealth.Faults(st)}
 	for _, n := range st.GetNodes() {
 		c.Nodes = append(c.Nodes, api.Node{
 			Name: n.GetName(), ID: n.GetId(), Address: n.GetAddress(), Voter: n.GetVoter(), Leader: n.GetLeader(),

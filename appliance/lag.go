@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/lag"
+	"github.com/weirstor/weir/appliance/nodehealth"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/stages"
 )
@@ -43,6 +44,7 @@ func (g *gateway) lagFacts(now time.Time) lag.Facts {
 	}
 	f.Stages, f.Queued, f.Trouble = g.shipper.Stages(), g.traffic.Queued(), g.client.Trouble()
 	if seen, _, _ := g.system.cluster.latest(); seen != nil {
+		f.Refused, f.Faults = st.Refused, nodehealth.Faults(seen)
 		for _, n := range seen.GetNodes() {
 			f.Nodes++
 			if n.GetReachable() {

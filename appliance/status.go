@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/lab"
 	"github.com/weirstor/weir/appliance/lag"
+	"github.com/weirstor/weir/appliance/nodehealth"
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/replicate"
@@ -32,6 +33,9 @@ func (s *System) Health() api.Health {
 		if h := s.gateway.health(); h.State != api.HealthOK {
 			return h
 		}
+	}
+	if s.provider != nil && s.provider.Removed() {
+		return nodehealth.Removed(s.role, s.provider.Name())
 	}
 	if h := bucketHealth(s.provider); h.State != api.HealthOK {
 		return h
@@ -58,6 +62,9 @@ func (g *gateway) health() api.Health {
 		return api.Health{State: api.HealthOK}
 	}
 	st := g.shipper.Status()
+	if h := g.system.cluster.faultHealth(api.FaultMajority); h.State != api.HealthOK {
+		return h
+	}
 	if h := refusedHealth(cmp.Or(st.Refused, held(g.client.Trouble()))); h.State != api.HealthOK {
 		return h
 	}
@@ -129,6 +136,9 @@ func (c *cluster) health() api.Health {
 		}
 		return api.Health{State: api.HealthDegraded, Reason: reason, Action: "look at the providers and at the network"}
 	}
+	if h := c.faultHealth(api.FaultMajority, api.FaultNodeDown); h.State != api.HealthOK {
+		return h // before the disks, which fail with their node
+	}
 	for _, d := range disks {
 		switch d.GetState() {
 		case "conflict":
@@ -138,13 +148,7 @@ func (c *cluster) health() api.Health {
 			return api.Health{State: api.HealthDegraded, Reason: fmt.Sprintf("disk %s: %s", d.GetDisk().GetPlace(), d.GetError())}
 		}
 	}
-	for _, n := range st.GetNodes() {
-		if !n.GetReachable() {
-			return api.Health{State: api.HealthDegraded, Reason: fmt.Sprintf("provider node %s does not answer", n.GetName()),
-				Action: "start it again; if its machine is lost: weir cluster replace " + n.GetName()}
-		}
-	}
-	return api.Health{State: api.HealthOK}
+	return c.faultHealth(api.FaultNodeFull, api.FaultBucket)
 }
 
 // Status implements admin.Overview.

@@ -30,7 +30,7 @@ func BucketAdvice(err error) string {
 			"weir provider recover --force --config FILE"
 	case errors.Is(err, errForgotten):
 		return "stop all nodes, and run on one of them: weir provider recover --force --config FILE"
-	case errors.Is(err, keys.ErrKey):
+	case errors.Is(err, errUnnamed), errors.Is(err, keys.ErrKey):
 		return "give all nodes the same s3 and encryption settings, and restart them one after the other"
 	case errors.Is(err, bucket.ErrRefused):
 		return "give the node keys that may read, write, list and delete in the bucket, and restart it; weir doctor --config FILE tries them"

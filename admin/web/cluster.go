@@ -12,10 +12,15 @@ import (
 func (s *Site) clusterPage() *page {
 	return &page{path: "/cluster", file: "cluster.html", nav: "cluster", role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
-			v.title = "Cluster"
+			v.title, v.model = "Cluster", clusterFrame{HasNode: v.status.Role != api.RoleGateway}
 			return nil
 		},
 		parts: clusterParts}
+}
+
+// clusterFrame is what does not change on the page of the cluster.
+type clusterFrame struct {
+	HasNode bool // only a node changes who is a member
 }
 
 // clusterView is what is live on the page of the cluster.
@@ -26,7 +31,8 @@ type clusterView struct {
 	Nodes     []nodeRow
 	Work      []api.Job // that checks or repairs what is stored, and runs
 	Store     *api.Store
-	Forecast  forecast
+	Health    api.Health
+	Volumes   []api.Volume
 	Disks     []api.Disk
 	Admin     bool
 	Role      api.Role
@@ -49,7 +55,8 @@ const (
 )
 
 func clusterParts(ctx context.Context, v *visit) ([]part, error) {
-	view := clusterView{Cluster: v.status.Cluster, Store: v.status.Store, Disks: v.status.Disks, Admin: v.viewer.MayAdminister(), Role: v.status.Role}
+	view := clusterView{Cluster: v.status.Cluster, Store: v.status.Store, Disks: v.status.Disks, Admin: v.viewer.MayAdminister(), Role: v.status.Role,
+		Health: v.status.Health, Volumes: v.status.Volumes}
 	if view.Cluster != nil {
 		for _, n := range view.Cluster.Nodes {
 			if n.Reachable {
@@ -62,9 +69,6 @@ func clusterParts(ctx context.Context, v *visit) ([]part, error) {
 	view.Placement, _ = remember(v, "placement", placementEvery, func() (api.Placement, error) { // none without a cluster
 		return v.site.opt.Source.Placement(ctx)
 	})
-	if view.Store != nil {
-		view.Forecast = v.site.history.forecast(*view.Store)
-	}
 	return []part{{"nodes", "nodes", view}, {"placement", "placement", view}, {"work", "work", view}, {"store", "store", view}, {"disks", "clusterdisks", view}}, nil
 }
 
@@ -87,13 +91,6 @@ func checking(all []api.Job) (out []api.Job) {
 	return out
 }
 
-// forecast looks at how the store has grown.
-func (h *history) forecast(now api.Store) forecast {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return forecastOf(now.DiskBytes, now.FreeBytes, &h.mu.store)
-}
-
 // forecastNode looks at how what lies on a node's disk has grown.
 func (h *history) forecastNode(n api.Node) forecast {
 	h.mu.Lock()
@@ -105,12 +102,9 @@ func (h *history) forecastNode(n api.Node) forecast {
 	return forecastOf(n.DiskBytes, n.FreeBytes, r)
 }
 
-// noteStoresLocked adds what this node's store and the disks of all nodes hold.
+// noteStoresLocked adds what the disks of all nodes hold.
 func (h *history) noteStoresLocked(st api.Status) {
 	h.mu.stored = st.Now
-	if st.Store != nil {
-		h.mu.store.add(storeSample{st.Now, st.Store.WirePackBytes + st.Store.StorePackBytes})
-	}
 	if st.Cluster == nil {
 		return
 	}

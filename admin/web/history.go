@@ -22,7 +22,6 @@ type history struct {
 		sync.Mutex
 		volumes map[string]*volumeHistory
 		groups  map[string]*ring[wireSample]
-		store   ring[storeSample]
 		nodes   map[string]*ring[storeSample] // what lies on the disk of each node of the cluster
 		stored  time.Time                     // when the latest of both were added
 	}
@@ -48,7 +47,7 @@ type wireSample struct {
 	Sent, Host uint64
 }
 
-// storeSample is what this node's store held.
+// storeSample is what a node's disk held.
 type storeSample struct {
 	At    time.Time
 	Bytes uint64
@@ -95,7 +94,6 @@ func newHistory() *history {
 	h := &history{}
 	h.mu.volumes = map[string]*volumeHistory{}
 	h.mu.groups = map[string]*ring[wireSample]{}
-	h.mu.store.kept = storeKept
 	h.mu.nodes = map[string]*ring[storeSample]{}
 	return h
 }

@@ -130,22 +130,6 @@ func TestWords(t *testing.T) {
 	}
 }
 
-func TestForecast(t *testing.T) {
-	h, now := newHistory(), time.Unix(1000, 0)
-	store := api.Store{DiskBytes: 1000, FreeBytes: 600}
-	if f := h.forecast(store); f.Left != 0 || f.Used != 40 {
-		t.Errorf("without a past %+v", f)
-	}
-	for range 11 { // 10 bytes in 30 seconds
-		h.note(api.Status{Now: now, Store: &store})
-		store.StorePackBytes += 10
-		now = now.Add(storeEvery)
-	}
-	if f := h.forecast(store); f.Over != 5*time.Minute || f.Left != 1800 {
-		t.Errorf("%+v, want 1800 s at the rate of 5 minutes", f)
-	}
-}
-
 // TestForecastOfNodes: each node has a forecast of its own disk; one that is gone is forgotten.
 func TestForecastOfNodes(t *testing.T) {
 	h, now := newHistory(), time.Unix(1000, 0)

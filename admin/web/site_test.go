@@ -20,6 +20,7 @@ func TestPages(t *testing.T) {
 	st := manyGroups(3)
 	st.Store = &api.Store{DiskBytes: 100 << 30, FreeBytes: 25 << 30}
 	st.Cluster = &api.Cluster{Leader: "p1", Nodes: []api.Node{{Name: "p1", Leader: true, Voter: true, Reachable: true}, {Name: "p2", Voter: true}, {Name: "p3", Reachable: true}}}
+	st.Cluster.Faults = []api.ClusterFault{{Kind: api.FaultNodeDown, Node: "p2", Action: "weir cluster replace p2"}}
 	f := &fake{status: st, sessions: []api.Session{{Volume: "vm1@point", Remote: "10.0.0.7:5", Door: "iscsi"}},
 		decisions: []api.Decision{{Offset: 1 << 39, Length: 4096, Class: "SmallData"}},
 		events:    []api.Event{{Seq: 1, Level: "warning", Text: "first"}, {Seq: 2, Level: "info", Text: "second"}}}
@@ -42,7 +43,7 @@ func TestPages(t *testing.T) {
 		{"/groups/g1/points/9990/files?volume=vm1&path=/home/x", []string{"c&amp;d", `path=%2Fhome%2Fx%2Fa&#43;b`, "/api/v1/groups/g1/snapshots/9990/file?volume=vm1&amp;path=%2Fhome%2Fx%2Fc%26d"}},
 		{"/groups/g1/diff?volume=vm1&from=a", []string{"/etc/&lt;hosts&gt;"}},
 		{"/volumes/vm1/topfiles", []string{"/var/lib/db"}},
-		{"/cluster", []string{"2 of 3 nodes answer", "does not answer", "weir cluster replace", "late", "p3 taking it in", "Room on its disk", "no forecast"}},
+		{"/cluster", []string{"2 of 3 nodes answer", "does not answer", "weir cluster replace", "late", "p3 taking it in", "Room on its disk"}},
 		{"/jobs", []string{"scrub", `value="1"`, `data-call="DELETE /api/v1/jobs/7"`}},
 		{"/migrations", []string{"following", "not begun", "fenced"}},
 		{"/groups/g0/migration", []string{"Begin the move"}},

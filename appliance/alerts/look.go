@@ -40,10 +40,7 @@ func Look(f *Facts) (out []Observation) {
 			"disk %s of volume %s: %s %s", d.Place, d.Volume, d.State, d.Error)
 	}
 	if c := f.Status.Cluster; c != nil {
-		for _, n := range c.Nodes {
-			see(RuleNodeDown, n.Name, truth(!n.Reachable), "start it again, or remove it with weir cluster remove", "provider node %s at %s does not answer: %s",
-				n.Name, n.Address, n.Error)
-		}
+		out = append(out, lookAtNodes(c)...)
 	}
 	for folder, s := range f.Space {
 		if s.Size > 0 {

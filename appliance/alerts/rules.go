@@ -3,6 +3,7 @@ package alerts
 import (
 	"time"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 )
 
@@ -24,7 +25,10 @@ const (
 	RuleReadOnly    = "read_only"
 	RuleMismatch    = "verify_mismatch"
 	RuleConflict    = "disk_conflict"
-	RuleNodeDown    = "node_down"
+	RuleNodeDown    = api.FaultNodeDown
+	RuleMajority    = api.FaultMajority
+	RuleNodeFull    = api.FaultNodeFull
+	RuleBucket      = api.FaultBucket
 	RuleCapacity    = "capacity"
 	RuleQuota       = "quota"
 	RuleLockRoom    = "lock_room"
@@ -44,6 +48,9 @@ var defaults = []Rule{
 	{RuleMismatch, "error", 0, 0, "", 0, "gateway and provider differ in the content of a point, or a replica is damaged"},
 	{RuleConflict, "error", 0, 0, "", 0, "a disk was changed by somebody else, or can not be written"},
 	{RuleNodeDown, "warning", 0, 0, "", 30 * time.Second, "a provider node does not answer"},
+	{RuleMajority, "error", 0, 0, "", 30 * time.Second, "too few provider nodes answer to commit points"},
+	{RuleNodeFull, "error", 0, 0, "", 30 * time.Second, "the disk of a provider node is full: new points have a copy less"},
+	{RuleBucket, "warning", 0, 0, "", time.Minute, "a provider node can not use the bucket"},
 	{RuleCapacity, "warning", 0.9, 0, "of the file system", time.Minute, "how full the file system of the data folder is"},
 	{RuleQuota, "warning", 0.9, 0, "of the quota", 30 * time.Second, "how much of its quota at the provider a group's points take"},
 	{RuleLockRoom, "warning", 0.7, 0, "of the quota", 30 * time.Second, "how much of its quota a locked group takes, which deleting can not relieve"},

@@ -22,7 +22,8 @@ type Alerts struct {
 type RuleName string
 
 // RuleNames are those that there are; package alerts says what each watches.
-var RuleNames = []RuleName{"lag", "log_budget", "read_only", "verify_mismatch", "disk_conflict", "node_down", "capacity", "quota", "lock_room", "certificate", "scrambled", "initiator_name"}
+var RuleNames = []RuleName{"lag", "log_budget", "read_only", "verify_mismatch", "disk_conflict", "node_down", "majority", "node_full", "bucket",
+	"capacity", "quota", "lock_room", "certificate", "scrambled", "initiator_name"}
 
 // Check refuses a name that no rule has.
 func (r RuleName) Check() error {

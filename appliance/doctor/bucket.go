@@ -55,6 +55,8 @@ func (r *report) probe(ctx context.Context, a bucket.Address, client bucket.Clie
 	switch {
 	case errors.Is(err, bucket.ErrCredentials):
 		r.add("bucket", Error, "give the machine a role that may use the bucket, or set s3.credentials instead of s3.role", "%s: %v", a, err)
+	case bucket.ClockRefused(err):
+		r.add("bucket", Error, "set the clock of this machine, or that of the S3 server", "%s: %v", a, err)
 	case errors.Is(err, bucket.ErrRefused):
 		r.add("bucket", Error, "make the bucket, and give the keys of an account that may read, write, list and delete in it", "%s: %v", a, err)
 	case errors.As(err, &network), errors.Is(err, bucket.ErrAway):

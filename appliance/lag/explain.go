@@ -44,6 +44,8 @@ func (f *Facts) bottleneck(t stages.Times) string {
 		return api.LagOff
 	case f.State == replicate.Blocked || f.State == replicate.Fenced || f.State == replicate.Stopped:
 		return api.LagOperator
+	case f.behind() && f.noRoom():
+		return api.LagProviderDisk
 	case f.behind() && f.quorumLost():
 		return api.LagQuorum
 	case f.behind() && f.unreachable():

@@ -1,8 +1,11 @@
 package lag
 
 import (
+	"errors"
+	"slices"
 	"time"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/replicate/stages"
@@ -28,6 +31,9 @@ type Facts struct {
 	Queued  int64       // bytes that the kernel holds for the link
 
 	Nodes, Reachable int // provider nodes, and those that answer; 0 and 0: not known
+
+	Refused error              // why the provider takes in no points; nil: it does
+	Faults  []api.ClusterFault // of the provider nodes
 }
 
 // slack is what a lag may have beyond two intervals before a group counts as behind: a commit takes its time too.
@@ -39,6 +45,17 @@ func (f *Facts) behind() bool { return f.Lag > 2*f.Interval+slack }
 // quorumLost reports whether too few nodes answer to agree on anything.
 func (f *Facts) quorumLost() bool {
 	return f.Trouble.Err != nil && f.Trouble.Quorum || f.Nodes > 0 && f.Reachable > 0 && f.Reachable <= f.Nodes/2
+}
+
+// noRoom reports whether points wait for room at the provider: on the disks of its nodes, or in the group's quota.
+func (f *Facts) noRoom() bool {
+	refused := errors.Is(f.Refused, rpc.ErrFull) || errors.Is(f.Refused, rpc.ErrQuota)
+	return refused && f.Trouble.Err == nil || 2*len(f.faults(api.FaultNodeFull)) > f.Nodes // full nodes elect no leader either
+}
+
+// faults are those of one kind.
+func (f *Facts) faults(kind string) []api.ClusterFault {
+	return slices.DeleteFunc(slices.Clone(f.Faults), func(x api.ClusterFault) bool { return x.Kind != kind })
 }
 
 // unreachable reports whether no provider is reached.

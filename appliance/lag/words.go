@@ -1,12 +1,15 @@
 package lag
 
 import (
+	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/replicate/stages"
 )
 
@@ -30,6 +33,9 @@ func (f *Facts) words(bottleneck string, t stages.Times) (reason, action string)
 	case api.LagLink:
 		return f.link(t)
 	case api.LagProviderDisk:
+		if f.noRoom() {
+			return f.room()
+		}
 		return fmt.Sprintf("the provider's disk: waiting until what was sent is on stable storage took %s of the time", share(t, stages.ProviderDisk)) + f.rates(),
 			"weir doctor on the provider measures its disk; look for what else writes there, or move the data folder to a faster one"
 	}
@@ -79,8 +85,29 @@ func (f *Facts) link(t stages.Times) (reason, action string) {
 	return reason + f.rates(), "weir volume sensitivity NAME thorough sends fewer bytes; weir plan says what a faster link would bring"
 }
 
+func (f *Facts) room() (reason, action string) {
+	if errors.Is(f.Refused, rpc.ErrQuota) {
+		return "the group is at its quota: " + f.Refused.Error(), "weir group quota raises it, weir snapshot retention keeps fewer points"
+	}
+	var reasons []string
+	action = "make room on the disks of the provider nodes, delete snapshots, or shorten retention; it goes on by itself"
+	for _, x := range f.faults(api.FaultNodeFull) {
+		reasons = append(reasons, x.Reason)
+	}
+	if len(reasons) > 0 {
+		return strings.Join(reasons, "; "), action
+	}
+	if away := f.faults(api.FaultBucket); len(away) > 0 {
+		return "as much waits for the bucket as may: " + away[0].Reason, away[0].Action
+	}
+	return fmt.Sprintf("the provider has no room: %v", f.Refused), action
+}
+
 func (f *Facts) quorum(t stages.Times) (reason, action string) {
 	action = "start the nodes that do not answer, or look at the network between the nodes: weir cluster status names them"
+	if lost := f.faults(api.FaultMajority); len(lost) > 0 {
+		action = lost[0].Action
+	}
 	if f.quorumLost() {
 		reason = "the provider cluster has no quorum"
 		if f.Nodes > 0 {

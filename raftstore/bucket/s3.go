@@ -205,7 +205,7 @@ func (s *s3) named(what, name string, err error) error {
 	kind := error(nil)
 	switch {
 	case r.Code == "NoSuchBucket":
-		return fmt.Errorf("%s %s: %w: there is no bucket %q", what, name, ErrRefused, s.bucket)
+		return fmt.Errorf("%s %s: %w %q", what, name, ErrNoBucket, s.bucket)
 	case r.StatusCode == http.StatusNotFound:
 		kind = ErrNotFound
 	case r.StatusCode == http.StatusPreconditionFailed:

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -91,7 +92,9 @@ func TestCluster(t *testing.T) {
 	gw := start(t, ctx, "gw", "gateway", "--providers", strings.Join(addrs, ","), "--certs", filepath.Join(certs, "gw"),
 		"--nbd", "127.0.0.1:0", "--iscsi", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--volume", "vm1:32M")
 	victim := follower(t, ctx, gw)
+	left := nodes[names[(slices.Index(names, victim)+1)%len(names)]]
 	play(t, ctx, "cluster", map[string]any{"base": "http://" + gw.Addresses.Admin, "setup": setupURL(t, gw),
+		"node":   map[string]any{"base": "http://" + left.Addresses.Admin, "setup": setupURL(t, left)},
 		"victim": map[string]any{"name": victim, "pid": nodes[victim].PID()}})
 }
 

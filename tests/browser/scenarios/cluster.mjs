@@ -25,4 +25,21 @@ await scenario(async () => {
     await sees(page, "#health", "start it again");
     await accessible(page, "overview-lost");
   });
+
+  const node = await open({ baseURL: facts.node.base });
+  await step("the page of a node replaces the lost one, and admits another", node, async () => {
+    facts.setup = facts.node.setup;
+    await firstLogin(node);
+    await node.getByRole("link", { name: "Cluster", exact: true }).click();
+    await sees(node, "#nodes", "weir cluster replace " + facts.victim.name);
+    await node.getByText("Replace a lost node").click();
+    await node.getByLabel("Name of the lost node").fill(facts.victim.name);
+    await node.getByRole("button", { name: "Replace node" }).click();
+    await sees(node, "#nodes", "2 of 2 nodes answer");
+    await node.getByText("Add a machine", { exact: true }).click();
+    await node.getByLabel("Name of the new machine").fill("p4");
+    await accessible(node, "cluster-members");
+    await node.getByRole("button", { name: "Make a token" }).click();
+    await sees(node, "#jointoken", /\S{40}/);
+  });
 });

@@ -1,0 +1,30 @@
+package alerts
+
+import (
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// lookAtNodes lists what the rules about provider nodes see.
+func lookAtNodes(c *api.Cluster) (out []Observation) {
+	for _, n := range c.Nodes {
+		action := "start it again"
+		if i := slices.IndexFunc(c.Faults, func(f api.ClusterFault) bool {
+			return f.Kind == api.FaultMajority || f.Kind == api.FaultNodeDown && f.Node == n.Name
+		}); i >= 0 {
+			action = c.Faults[i].Action
+		}
+		out = append(out, Observation{RuleNodeDown, n.Name, truth(!n.Reachable),
+			"provider node " + n.Name + " at " + n.Address + " does not answer: " + n.Error, action})
+	}
+	for _, f := range c.Faults {
+		switch f.Kind {
+		case RuleMajority:
+			out = append(out, Observation{f.Kind, "cluster", 1, f.Reason, f.Action})
+		case RuleNodeFull, RuleBucket:
+			out = append(out, Observation{f.Kind, f.Node, 1, f.Reason, f.Action})
+		}
+	}
+	return out
+}

@@ -1,0 +1,19 @@
+package appliance
+
+import (
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/nodehealth"
+)
+
+// faultHealth is the health of a system whose cluster has a fault of one of the kinds, by the latest look.
+func (c *cluster) faultHealth(kinds ...string) api.Health {
+	st, _, _ := c.latest()
+	for _, f := range nodehealth.Faults(st) {
+		if slices.Contains(kinds, f.Kind) {
+			return api.Health{State: api.HealthDegraded, Reason: f.Reason, Action: f.Action}
+		}
+	}
+	return api.Health{State: api.HealthOK}
+}
