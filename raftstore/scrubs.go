@@ -116,7 +116,7 @@ func (s *scrubs) ended(n *rpc.NodeScrub) {
 func (s *scrubs) last() *rpc.NodeScrub {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.seen
+	return proto.CloneOf(s.seen) // the server may cut its lists
 }
 
 // keepScrubbed has this node scrub itself when it is time: what is on its own disk.

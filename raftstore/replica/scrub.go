@@ -17,6 +17,9 @@ import (
 // damagesMax bounds the damages that one scrub lists.
 const damagesMax = 4096
 
+// damagePointsMax bounds the points that are listed for a damage.
+const damagePointsMax = 256
+
 // Damage is a range of a volume that this node can not read, at some of its points.
 type Damage struct {
 	Group    ident.GroupID
@@ -233,6 +236,10 @@ func (k *scrub) name(repair bool) error {
 		if shows == nil {
 			continue
 		}
+		if n := len(d.Points); n > damagePointsMax {
+			d.Points = slices.Concat(d.Points[:damagePointsMax/2], d.Points[n-damagePointsMax/2:])
+			d.Err = fmt.Errorf("%w; also at the %d points between the oldest and the newest that are listed", d.Err, n-damagePointsMax)
+		}
 		if !repair {
 			k.add(d)
 			continue
@@ -298,6 +305,7 @@ func (s *Set) scrubVolumes() (map[uint32]*scrubVolume, error) {
 	}
 	out := map[uint32]*scrubVolume{}
 	for _, g := range groups {
+		var before []index.Volume
 		err := s.index.Numbers(g, func(number uint64, forgetting bool) error {
 			if forgetting {
 				return nil
@@ -306,6 +314,10 @@ func (s *Set) scrubVolumes() (map[uint32]*scrubVolume, error) {
 			if err != nil {
 				return ignoreNoPoint(err)
 			}
+			if slices.Equal(before, p.Volumes) { // there may be very many points
+				p.Volumes = before
+			}
+			before, p.Commit = p.Volumes, nil
 			for _, v := range p.Volumes {
 				if out[v.Number] == nil {
 					out[v.Number] = &scrubVolume{group: g, id: v.ID}
