@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/importer"
+	"github.com/weirstor/weir/appliance/revert"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore"
@@ -44,6 +45,7 @@ type gateway struct {
 	forecast  *forecast
 	imports   *imports
 	limiter   *limiter
+	reverter  *revert.Reverter
 
 	twins        twins
 	refusals     refusals
@@ -105,6 +107,10 @@ func (s *System) startGateway(ctx context.Context, l *certs.Loaded) error {
 	if err := startLimiter(g); err != nil {
 		return err
 	}
+	if g.reverter, err = revert.Open(revert.Options{Dir: s.groupFolder(groupName), Group: g.group, Access: g.access, Event: s.event}); err != nil {
+		return err
+	}
+	s.closing.add("revert", g.reverter.Close)
 	if s.cfg.Replication {
 		g.fenceIfReadOnly()
 		if err := g.startShipper(l); err != nil {

@@ -81,6 +81,8 @@ func (x *migration) begin(ctx context.Context) (context.Context, *migrate.Migrat
 		return nil, nil, fmt.Errorf("%w: weir is stopping", api.ErrUnavailable)
 	case x.running != nil:
 		return nil, nil, fmt.Errorf("%w: a cutover is running", api.ErrConflict)
+	case x.m.Active() && x.m.State != migrate.Fenced && x.g.reverter.Busy():
+		return nil, nil, errReverting
 	case !x.m.Active():
 		return nil, nil, api.Advise(fmt.Errorf("%w: no migration is active", api.ErrConflict), "begin with: weir migrate start")
 	}

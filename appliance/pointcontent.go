@@ -19,7 +19,7 @@ const readingKept = time.Minute
 // pointContent is a volume at a point for the admin port.
 type pointContent struct {
 	target.Device
-	touch func() // before each piece; nil: the point is kept anyway
+	reading *reading // nil: the point is kept anyway
 }
 
 var _ admin.Content = pointContent{}
@@ -38,7 +38,14 @@ type reading struct {
 	release func()
 	until   atomic.Int64 // Unix time in nanoseconds
 	timer   *time.Timer  // that looks whether it is over; guarded by readings.mu
+
+	// An export lists the ranges that hold data from the first byte to the last, and reads them in that order.
+	begun, ended atomic.Int32 // exports
+	dataEnd      atomic.Int64 // of the last range, once that was listed
 }
+
+// exported reports whether the point was read by exports, and each of them has all of it.
+func (r *reading) exported() bool { return r.begun.Load() > 0 && r.ended.Load() >= r.begun.Load() }
 
 func (r *reading) touch() { r.until.Store(time.Now().Add(readingKept).UnixNano()) }
 
@@ -71,7 +78,7 @@ func (s *System) PointContent(ctx context.Context, group, point, volume string) 
 		s.readings.lookLocked(key, r, readingKept)
 	}
 	r.touch()
-	return pointContent{r.device, r.touch}, nil
+	return pointContent{r.device, r}, nil
 }
 
 // lookLocked has end called for r after a while.
@@ -98,6 +105,23 @@ func (x *readings) end(key string) {
 	}
 	x.mu.Unlock()
 	if r != nil {
+		r.release()
+	}
+}
+
+// dropExported lets the points go whose exports have ended, without waiting for their time.
+func (x *readings) dropExported() {
+	var over []*reading
+	x.mu.Lock()
+	for key, r := range x.open {
+		if r.exported() {
+			x.stopLocked(r)
+			delete(x.open, key)
+			over = append(over, r)
+		}
+	}
+	x.mu.Unlock()
+	for _, r := range over {
 		r.release()
 	}
 }
@@ -146,10 +170,15 @@ const rangeGap = 64 << 10
 
 // ReadAt implements admin.Content.
 func (c pointContent) ReadAt(p []byte, off int64) error {
-	if c.touch != nil {
-		c.touch()
+	if c.reading == nil {
+		return c.Device.ReadAt(p, off)
 	}
-	return c.Device.ReadAt(p, off)
+	c.reading.touch()
+	err := c.Device.ReadAt(p, off)
+	if end := c.reading.dataEnd.Load(); off < end && end <= off+int64(len(p)) {
+		c.reading.ended.Add(1)
+	}
+	return err
 }
 
 // DataRanges implements admin.Content.
@@ -169,5 +198,22 @@ func (c pointContent) DataRanges(off, n int64) ([]api.Range, error) {
 		}
 		out = append(out, api.Range{Off: e.Off, Len: e.Len})
 	}
+	if c.reading != nil {
+		c.reading.listed(off, n, out)
+	}
 	return out, nil
+}
+
+// listed takes note of the ranges that were found in n bytes at off.
+func (r *reading) listed(off, n int64, data []api.Range) {
+	if off == 0 {
+		r.begun.Add(1)
+	}
+	switch last := len(data) - 1; {
+	case off+n < r.device.Size():
+	case last < 0:
+		r.ended.Add(1)
+	default:
+		r.dataEnd.Store(data[last].Off + data[last].Len)
+	}
 }

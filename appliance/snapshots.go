@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -163,6 +164,9 @@ func (s *System) makePoint(ctx context.Context, group, name string, seal func(*g
 		return api.Snapshot{}, err
 	}
 	end, err := seal(g)
+	if errors.Is(err, intercept.ErrBusy) {
+		return api.Snapshot{}, errReverting
+	}
 	if err != nil && end == 0 {
 		return api.Snapshot{}, fmt.Errorf("sealing: %w", err)
 	}
@@ -232,6 +236,7 @@ func (s *System) DeleteSnapshot(ctx context.Context, group, point string) error 
 	if until := describeSnapshot(group, p, false).LockedUntil; !until.IsZero() {
 		return api.Advise(fmt.Errorf("%w: point %s is locked until about %s", api.ErrConflict, point, until.Format("2006-01-02 15:04")), "it can be deleted then")
 	}
+	s.readings.dropExported()
 	if who, err := s.pinsOf(ctx, p); err != nil || who != "" {
 		if err != nil {
 			return clusterError(err)

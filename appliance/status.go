@@ -55,6 +55,9 @@ func (g *gateway) health() api.Health {
 		return api.Health{State: api.HealthFailed, Reason: "writes are refused: " + err.Error(),
 			Action: "look at the disk under the data folder; a restart recovers the log"}
 	}
+	if h := g.reverter.Health(); h.State != api.HealthOK {
+		return h
+	}
 	if h := g.spaceHealth(); h.State != api.HealthOK {
 		return h
 	}

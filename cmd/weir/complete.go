@@ -149,7 +149,7 @@ func askVolumeOrPoint(ctx context.Context, d *client.Client, typed string) ([]st
 
 // completed says what the arguments of each command are, in their order; files may be repeated.
 var completed = map[string][]offer{
-	"volume create": {free}, "volume import": {free, files}, "volume show": {volumeNames}, "volume resize": {volumeNames, free}, "volume delete": {volumeNames},
+	"volume create": {free}, "volume import": {free, files}, "volume show": {volumeNames}, "volume resize": {volumeNames, free}, "volume delete": {volumeNames}, "volume revert": {pointNames},
 	"volume access show": {volumeNames}, "volume access set": {volumeNames}, "volume access clear": {volumeNames},
 	"volume sensitivity": {volumeNames, words("fast", "balanced", "thorough")}, "volume writes": {volumeNames, words("stable", "cached")}, "volume attach": {volumeOrPoint}, "volume detach": {files},
 	"snapshot create": {newPoint}, "snapshot list": {volumeNames}, "snapshot retention": {volumeNames}, "snapshot serve": {pointNames},

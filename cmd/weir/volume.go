@@ -64,7 +64,7 @@ func volumeCommand() *cobra.Command {
 	}
 	remove.Flags().BoolVar(&force, "yes", false, "yes, remove it")
 	remove.Flags().BoolVar(&drop, "drop-sessions", false, "end the sessions of clients that are attached")
-	c.AddCommand(sensitivityCommand(r), writesCommand(r), create, importCommand(r), remove, accessCommand(r), attachCommand(r), detachCommand(),
+	c.AddCommand(sensitivityCommand(r), writesCommand(r), create, importCommand(r), revertCommand(r), remove, accessCommand(r), attachCommand(r), detachCommand(),
 		&cobra.Command{Use: "list", Short: "List volumes", Args: cobra.NoArgs,
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Volume, error) {
 				return d.Volumes(c.Context())
