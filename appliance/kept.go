@@ -20,6 +20,12 @@ func groupByID(st *rpc.StatusReply, id string) *rpc.GroupStatus {
 	return nil
 }
 
+// DefaultRetention is the rule that reaches back a week.
+func DefaultRetention() api.Retention {
+	r := raftstore.DefaultRule()
+	return api.Retention{Last: r.GetLast(), Minutely: r.GetMinutely(), Hourly: r.GetHourly(), Daily: r.GetDaily()}
+}
+
 // describeKept says how far the points of a group reach; nil where the provider does not tell.
 func describeKept(g *rpc.GroupStatus) *api.Kept {
 	k := g.GetKept()
@@ -34,10 +40,10 @@ func describeKept(g *rpc.GroupStatus) *api.Kept {
 		return out
 	}
 	command := "weir snapshot retention " + g.GetVolumes()[0].GetName()
-	switch r := raftstore.DefaultRule(); {
+	switch {
 	case k.GetOldDefault():
-		out.Note = fmt.Sprintf("only the newest %d points are kept; a week of them may take %s more: %s --keep-last %d --keep-minutely %d --keep-hourly %d --keep-daily %d",
-			g.GetKeepLast(), humanize.IBytes(2*g.GetHeldBytes()), command, r.GetLast(), r.GetMinutely(), r.GetHourly(), r.GetDaily())
+		out.Note = fmt.Sprintf("only the newest %d points are kept; a week of them may take %s more: %s --default",
+			g.GetKeepLast(), humanize.IBytes(2*g.GetHeldBytes()), command)
 	case k.GetAdopted() && time.Since(out.Oldest) < 7*24*time.Hour:
 		out.Note = fmt.Sprintf("since the update a week of points is kept; to go back: %s --keep-last %d", command, raftstore.DefaultKeepLast)
 	}

@@ -71,6 +71,9 @@ func showDecidable(p *printer, g api.Group) {
 	}
 	if g.Kept != nil {
 		p.row("points", "back to "+when(g.Kept.Oldest), g.Kept.LockText())
+		if g.Kept.Note != "" {
+			p.row("retention", g.Kept.Note)
+		}
 	}
 	if len(g.Choices) > 0 {
 		p.row("to decide", "weir group "+strings.Join(g.Choices, " | "))

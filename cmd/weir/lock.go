@@ -64,9 +64,13 @@ func showKept(p *printer, k *api.Kept) {
 	if k == nil || k.Oldest.IsZero() {
 		return
 	}
-	p.line("  points reach back to %s (%s), with %s", when(k.Oldest), humanize.Time(k.Oldest), k.LockText())
-	if k.Note != "" {
-		p.line("  %s", k.Note)
+	p.line("  points reach back to %s (%s)", when(k.Oldest), humanize.Time(k.Oldest))
+	if k.LockDays > 0 {
+		p.line("  it has %s", k.LockText())
+	}
+	if text, command, ok := strings.Cut(k.Note, ": "); ok { // a screen cuts long lines off
+		p.line("  %s:", text)
+		p.line("    %s", command)
 	}
 }
 

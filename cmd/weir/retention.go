@@ -8,11 +8,13 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance"
 )
 
 // retentionCommand is weir snapshot retention.
 func retentionCommand(r *remote) *cobra.Command {
 	var in api.RetentionSet
+	var week bool
 	c := &cobra.Command{
 		Use: "retention VOLUME", Short: "Show the retention rule of a volume's group, or set it", Args: cobra.ExactArgs(1),
 		Long: "Without a --keep flag, shows the rule. With any, replaces the whole rule: what is not given is 0. All 0 keeps every\n" +
@@ -27,7 +29,12 @@ func retentionCommand(r *remote) *cobra.Command {
 			for _, name := range []string{"last", "minutely", "hourly", "daily", "weekly", "monthly", "yearly"} {
 				set = set || c.Flags().Changed("keep-"+name)
 			}
-			if !set {
+			switch {
+			case week && set:
+				return api.RetentionPlan{}, fmt.Errorf("%w: give --default or --keep flags, not both", errUsage)
+			case week:
+				in.Retention = appliance.DefaultRetention()
+			case !set:
 				return d.Retention(c.Context(), group)
 			}
 			return d.SetRetention(c.Context(), group, in)
@@ -42,6 +49,7 @@ func retentionCommand(r *remote) *cobra.Command {
 	f.Uint32Var(&k.Weekly, "keep-weekly", 0, "the same for weeks")
 	f.Uint32Var(&k.Monthly, "keep-monthly", 0, "the same for months")
 	f.Uint32Var(&k.Yearly, "keep-yearly", 0, "the same for years")
+	f.BoolVar(&week, "default", false, "set the default rule, which reaches back a week")
 	f.BoolVar(&in.DryRun, "dry-run", false, "only show which points the rule would drop")
 	return c
 }

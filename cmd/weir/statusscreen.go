@@ -7,6 +7,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/weirstor/weir/admin/api"
 )
 
@@ -161,12 +163,20 @@ func groupPart(all []api.Group) part {
 	}
 	ill := func(g api.Group) bool { return g.Error != "" || g.Bottleneck != "" || g.Replication != "on" }
 	return table(len(all), "weir group show", func(p *printer) {
-		p.row("GROUP", "REPLICATION", "LAG", "WAITING", "POINT", "PROBLEM")
+		p.row("GROUP", "REPLICATION", "LAG", "WAITING", "POINT", "OLDEST", "PROBLEM")
 		for _, g := range sortedBy(all, ill) {
 			problem := cmpOr(g.Error, g.BottleneckText)
-			p.row(g.Name, g.Replication, lag(g.LagSeconds), size(g.Pending.Bytes), g.Committed.End, orDash(problem))
+			p.row(g.Name, g.Replication, lag(g.LagSeconds), size(g.Pending.Bytes), g.Committed.End, oldest(g.Kept), orDash(problem))
 		}
 	})
+}
+
+// oldest is the age of the oldest point that a group's rule has kept.
+func oldest(k *api.Kept) string {
+	if k == nil || k.Oldest.IsZero() {
+		return "-"
+	}
+	return strings.TrimSuffix(humanize.Time(k.Oldest), " ago")
 }
 
 // listDisks shows one line per disk, those with a problem first.

@@ -1,0 +1,23 @@
+package admin
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+func TestNoAdminTokenShortensALock(t *testing.T) {
+	s, h := start(t, newFake(), true)
+	token, err := s.gate.AddToken("test", api.TokenCreate{Name: "boss", Role: "admin"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := connect(t, h, token.Secret)
+	if _, err := c.SetLock(t.Context(), "main", api.LockSet{Days: 30}); err != nil {
+		t.Error(err)
+	}
+	if _, err := c.SetLock(t.Context(), "main", api.LockSet{Shorten: true}); !errors.Is(err, api.ErrForbidden) {
+		t.Errorf("shortening: %v", err)
+	}
+}
