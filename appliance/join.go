@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/raftstore"
@@ -47,7 +48,7 @@ func Join(ctx context.Context, dir, token, name string) (certs.Identity, []strin
 	key, err := certs.PrepareKey(dir)
 	if errors.Is(err, os.ErrExist) {
 		return certs.Identity{}, nil, api.Advise(fmt.Errorf("%w: %s holds a certificate already", api.ErrConflict, dir),
-			"this machine has joined; weir cert show %s says which cluster. To join another one give another folder", dir)
+			"this machine has joined; weir cert show %s says which cluster. To join another one give another folder", shell.Word(dir))
 	}
 	if err != nil {
 		return certs.Identity{}, nil, err

@@ -22,6 +22,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/runfile"
+	"github.com/weirstor/weir/admin/shell"
 )
 
 // DefaultAddress is where a daemon listens, and a command looks, unless told otherwise.
@@ -52,7 +53,7 @@ func New(opt Options) (*Client, error) {
 	if opt.Data != "" && opt.Address == "" {
 		d, err := runfile.InFolder(opt.Data)
 		if err != nil {
-			return nil, api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, err), "start it with: weir up --data %s", opt.Data)
+			return nil, api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, err), "start it with: weir up --data %s", shell.Word(opt.Data))
 		}
 		opt.Address = d.Addresses.Admin
 		opt.adopt(d)

@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/intercept/durable"
 )
 
@@ -41,7 +42,7 @@ func Read(path string) (*Set, error) {
 		return nil, err
 	}
 	if mode := st.Mode().Perm(); mode&0o077 != 0 {
-		return nil, fmt.Errorf("%w: %s has mode %04o, others may read or write it: chmod 600 %s", ErrInvalid, path, mode, path)
+		return nil, fmt.Errorf("%w: %s has mode %04o, others may read or write it: chmod 600 %s", ErrInvalid, path, mode, shell.Word(path))
 	}
 	b, err := io.ReadAll(io.LimitReader(f, fileBytesMax+1))
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/admin/runfile"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 )
 
@@ -125,7 +126,7 @@ func (r *report) permissions(dir string) {
 		return
 	}
 	if st.Mode().Perm()&0o077 != 0 {
-		r.add("permissions", Warning, "chmod 700 "+dir, "%s can be used by others (mode %04o)", dir, st.Mode().Perm())
+		r.add("permissions", Warning, "chmod 700 "+shell.Word(dir), "%s can be used by others (mode %04o)", dir, st.Mode().Perm())
 	} else {
 		r.add("permissions", OK, "", "%s is for its user alone", dir)
 	}
@@ -137,7 +138,7 @@ func (r *report) permissions(dir string) {
 			return nil
 		}
 		if i, err := d.Info(); err == nil && i.Mode().Perm()&0o077 != 0 {
-			r.add("permissions", Error, "chmod 600 "+path, "%s can be read by others (mode %04o)", path, i.Mode().Perm())
+			r.add("permissions", Error, "chmod 600 "+shell.Word(path), "%s can be read by others (mode %04o)", path, i.Mode().Perm())
 		}
 		return nil
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/certs"
 )
@@ -74,7 +75,7 @@ func clusterInit() *cobra.Command {
 			if there, err := certs.OpenAuthority(ca); err == nil {
 				return api.Advise(fmt.Errorf("%w: %s holds the authority of cluster %s", api.ErrConflict, ca, there.Cluster),
 					"for one more machine of it: weir cert issue --ca %s --out %s --role node --name NAME; for another cluster give another --out",
-					ca, filepath.Join(out, "NAME"))
+					shell.Word(ca), shell.Word(filepath.Join(out, "NAME")))
 			}
 			a, err := certs.NewAuthority(ca, time.Now())
 			if err != nil {
@@ -114,7 +115,7 @@ func foundHere(c *cobra.Command, data, name string, asJSON bool) error {
 	m := made{Cluster: id.Cluster.String(), Authority: dir, Identities: []string{id.String()}, Folders: []string{dir}}
 	return printEither(c, asJSON, m, func(p *printer) {
 		showMade(p, m)
-		p.line("start it: weir provider --data %s --listen HOST:PORT --bootstrap", data)
+		p.line("start it: weir provider --data %s --listen HOST:PORT --bootstrap", shell.Word(data))
 	})
 }
 

@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance/config"
 )
 
@@ -118,22 +120,27 @@ func placesOf(m api.Migration) []string {
 }
 
 func (o *domainOptions) commandLine(places []string) string {
-	parts := []string{"qemu-system-x86_64 -accel kvm -cpu host", "-name " + quoted(o.name), fmt.Sprintf("-smp %d", o.cpus),
+	parts := []string{"qemu-system-x86_64 -accel kvm -cpu host", "-name " + shell.Quote(nameOption(o.name)), fmt.Sprintf("-smp %d", o.cpus),
 		fmt.Sprintf("-m %d", int64(o.memory)>>20)}
+	if slices.ContainsFunc(places, overTLS) {
+		parts = append(parts, tlsObject)
+	}
 	for i, p := range places {
 		if o.overlay != "" {
-			parts = append(parts, "-blockdev "+quoted(fmt.Sprintf("driver=qcow2,node-name=disk%d,file.driver=file,file.filename=%s,file.cache.direct=on", i, doubled(o.overlayOf(i)))),
+			parts = append(parts, "-blockdev "+shell.Quote(fmt.Sprintf("driver=qcow2,node-name=disk%d,file.driver=file,file.filename=%s,file.cache.direct=on", i, doubled(o.overlayOf(i)))),
 				fmt.Sprintf("-device virtio-blk-pci,drive=disk%d", i))
 			continue
 		}
 		option := fmt.Sprintf("driver=host_device,filename=%s,cache.direct=on", doubled(p))
 		switch {
+		case overTLS(p):
+			option = "driver=nbd," + nbdOptions(p) + tlsOption
 		case isURI(p):
 			option = fmt.Sprintf("driver=nbd,%s", nbdOptions(p))
 		case !strings.HasPrefix(p, "/dev/"):
 			option = fmt.Sprintf("driver=file,filename=%s,cache.direct=on", doubled(p))
 		}
-		parts = append(parts, "-blockdev "+quoted(fmt.Sprintf("%s,node-name=place%d", option, i)),
+		parts = append(parts, "-blockdev "+shell.Quote(fmt.Sprintf("%s,node-name=place%d", option, i)),
 			fmt.Sprintf("-blockdev driver=raw,node-name=disk%d,file=place%d", i, i), fmt.Sprintf("-device virtio-blk-pci,drive=disk%d", i))
 	}
 	return strings.Join(append(parts, "-nic user,model=virtio-net-pci"), " \\\n  ")
@@ -150,7 +157,7 @@ func (o *domainOptions) makeOverlays(places []string) (out []string) {
 		return nil
 	}
 	for i, p := range places {
-		out = append(out, fmt.Sprintf("qemu-img create -q -f qcow2 -F raw -b %s %s", quoted(p), quoted(o.overlayOf(i))))
+		out = append(out, fmt.Sprintf("qemu-img create -q -f qcow2 -F raw -b %s %s", shell.Quote(p), shell.Quote(o.overlayOf(i))))
 	}
 	return out
 }
@@ -158,10 +165,17 @@ func (o *domainOptions) makeOverlays(places []string) (out []string) {
 // doubled is a value of a QEMU option: a comma ends it unless there are two.
 func doubled(s string) string { return strings.ReplaceAll(s, ",", ",,") }
 
-// quoted is a word of a shell.
-func quoted(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+func isURI(place string) bool { return !filepath.IsAbs(place) && strings.Contains(place, "://") }
 
-func isURI(place string) bool { return strings.Contains(place, "://") }
+func overTLS(place string) bool { return isURI(place) && strings.HasPrefix(place, "nbds") }
+
+// nameOption is the value of QEMU's -name, which reads what stands before a first = or comma as a key.
+func nameOption(name string) string {
+	if strings.ContainsAny(name, "=,") {
+		return "guest=" + doubled(name)
+	}
+	return name
+}
 
 // reconnectSeconds is how long QEMU keeps requests when a server is gone; without it, each is an error of the disk at once.
 const reconnectSeconds = 300
@@ -176,7 +190,7 @@ func nbdOptions(uri string) string {
 	if socket := u.Query().Get("socket"); socket != "" {
 		return "server.type=unix,server.path=" + doubled(socket) + export
 	}
-	return "server.type=inet,server.host=" + u.Hostname() + ",server.port=" + cmp.Or(u.Port(), "10809") + export
+	return "server.type=inet,server.host=" + doubled(u.Hostname()) + ",server.port=" + cmp.Or(u.Port(), "10809") + export
 }
 
 // The parts of libvirt's domain XML that are used (libvirt.org/formatdomain.html).
@@ -290,6 +304,9 @@ func diskOf(place string, number int) diskXML {
 		d.Type, d.Source = "network", sourceXML{Protocol: "nbd", Name: strings.TrimPrefix(u.Path, "/"), Host: &hostXML{Name: u.Hostname(), Port: cmp.Or(u.Port(), "10809")}}
 		if socket := u.Query().Get("socket"); socket != "" {
 			d.Source.Host = &hostXML{Transport: "unix", Socket: socket}
+		}
+		if overTLS(place) {
+			d.Source.TLS = "yes"
 		}
 	case strings.HasPrefix(place, "/dev/"):
 		d.Type, d.Source = "block", sourceXML{Dev: place}

@@ -177,6 +177,9 @@ func showMigrationClone(p *printer, c *api.MigrationClone) {
 	for _, v := range c.Volumes {
 		p.row("    "+v.Volume, v.Place, v.Attach.NBD, v.Attach.ISCSI)
 	}
+	if c.Total == 0 {
+		p.line("  access rules hold at %s too: they have to let in the host that takes over (weir volume access show VOLUME)", c.Node)
+	}
 	if c.Filled {
 		p.line("  when the server runs on the disks themselves, at %s: weir clone delete %s", c.Node, c.Name)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance"
 )
 
@@ -51,7 +52,7 @@ func instruct(c *cobra.Command, d *client.Client, name string) (instructions, er
 	}
 	in := instructions{Volume: name, NBD: v.Attach.NBD, ISCSI: v.Attach.ISCSI}
 	if isPoint {
-		in.NBD = strings.Replace(in.NBD, "/"+volume, "/"+name, 1)
+		in.NBD = withExport(in.NBD, name)
 		in.ISCSI = strings.TrimSuffix(in.ISCSI, "/0") + appliance.PointInTarget(point) + "/0"
 	}
 	w := way{export: name, isPart: isPoint, blockSize: v.BlockSize}
@@ -70,6 +71,16 @@ func instruct(c *cobra.Command, d *client.Client, name string) (instructions, er
 	return in, nil
 }
 
+// withExport returns an NBD URI for another export of the same server.
+func withExport(uri, export string) string {
+	u, err := url.Parse(uri)
+	if err != nil || uri == "" {
+		return uri
+	}
+	u.Path = "/" + export
+	return u.String()
+}
+
 // way is what the recipes need to know beside the address.
 type way struct {
 	export    string // VOLUME or VOLUME@POINT
@@ -81,6 +92,12 @@ type way struct {
 
 // pkiFolder is where libnbd looks for certificates; QEMU is told to.
 const pkiFolder = "$HOME/.pki/libnbd"
+
+// What QEMU needs for an NBD server with TLS: once, and among the options of each disk.
+const (
+	tlsObject = `-object tls-creds-x509,id=weir-tls,endpoint=client,dir="` + pkiFolder + `"`
+	tlsOption = ",tls-creds=weir-tls"
+)
 
 // overNBD are the recipes for the NBD door.
 func (w *way) overNBD(uri string) []recipe {
@@ -98,7 +115,7 @@ func (w *way) overNBD(uri string) []recipe {
 		return append(out, recipe{"Linux over NBD: the kernel's client has no TLS, which this door requires; use iSCSI", nil})
 	}
 	return append(out, recipe{"Linux over NBD, on this machine, as root; it runs until it is ended, and detaching is: weir volume detach /dev/nbdN",
-		[]string{"weir volume attach " + word(w.export) + " --device auto --stay --nbd " + word(door)}})
+		[]string{"weir volume attach " + shell.Word(w.export) + " --device auto --stay --nbd " + shell.Word(door)}})
 }
 
 // qemu gives the options of QEMU. Requests wait for a gateway that is restarted.
@@ -106,13 +123,13 @@ func (w *way) qemu(uri string, tls bool) recipe {
 	r, object, creds := recipe{On: "QEMU, as options of its command line"}, "", ""
 	if tls {
 		r.On += "; ca-cert.pem, and client-cert.pem and client-key.pem if the door asks for them, are in ~/.pki/libnbd"
-		object, creds = `-object tls-creds-x509,id=weir-tls,endpoint=client,dir="`+pkiFolder+`" `, ",tls-creds=weir-tls"
+		object, creds = tlsObject+" ", tlsOption
 	}
 	blocks := ""
 	if w.blockSize > 512 {
 		blocks = fmt.Sprintf(",logical_block_size=%d,physical_block_size=%d", w.blockSize, w.blockSize)
 	}
-	r.Lines = []string{object + "-blockdev " + word("driver=nbd,node-name=weir0,"+nbdOptions(uri)+creds+",discard=unmap,auto-read-only=on") +
+	r.Lines = []string{object + "-blockdev " + shell.Word("driver=nbd,node-name=weir0,"+nbdOptions(uri)+creds+",discard=unmap,auto-read-only=on") +
 		" -device virtio-blk-pci,drive=weir0" + blocks}
 	return r
 }
@@ -122,7 +139,6 @@ func (w *way) libvirt(uri string, tls bool) recipe {
 	d := diskOf(uri, 1)
 	on := "libvirt, among the devices of a domain (virsh edit, or virsh attach-device with a file)"
 	if tls {
-		d.Source.TLS = "yes"
 		on += "; the certificates are in /etc/pki/libvirt-nbd, or where nbd_tls_x509_cert_dir of qemu.conf says"
 	}
 	d.Driver.Discard, d.Source.Reconnect = "unmap", &reconnectXML{reconnectSeconds}
@@ -164,8 +180,8 @@ func (w *way) secrets() string {
 }
 
 func (w *way) openISCSI(iqn string, u *url.URL) recipe {
-	node := "iscsiadm -m node -T " + word(iqn) + " -p " + word(u.Host)
-	r := recipe{On: "Linux over iSCSI (open-iscsi), as root" + w.secrets(), Lines: []string{"iscsiadm -m discovery -t sendtargets -p " + word(u.Host)}}
+	node := "iscsiadm -m node -T " + shell.Word(iqn) + " -p " + shell.Word(u.Host)
+	r := recipe{On: "Linux over iSCSI (open-iscsi), as root" + w.secrets(), Lines: []string{"iscsiadm -m discovery -t sendtargets -p " + shell.Word(u.Host)}}
 	if w.isPart { // discovery does not list points
 		r.Lines[0] = node + ",1 -o new"
 	}
@@ -174,11 +190,11 @@ func (w *way) openISCSI(iqn string, u *url.URL) recipe {
 	}
 	if w.user != "" {
 		set("session.auth.authmethod", "CHAP")
-		set("session.auth.username", word(w.user))
+		set("session.auth.username", shell.Word(w.user))
 		set("session.auth.password", fileContent(w.user))
 	}
 	if w.user != "" && w.gateway != "" {
-		set("session.auth.username_in", word(w.gateway))
+		set("session.auth.username_in", shell.Word(w.gateway))
 		set("session.auth.password_in", fileContent(w.gateway))
 	}
 	r.Lines = append(r.Lines, node+" --login")
@@ -187,7 +203,7 @@ func (w *way) openISCSI(iqn string, u *url.URL) recipe {
 }
 
 // fileContent is a shell's word for a secret.
-func fileContent(user string) string { return `"$(cat ` + word(user+".secret") + `)"` }
+func fileContent(user string) string { return `"$(cat ` + shell.Word(user+".secret") + `)"` }
 
 func (w *way) windows(iqn string, u *url.URL) recipe {
 	r := recipe{On: "Windows over iSCSI (PowerShell; from its documentation, not tried)" + w.secrets(), Lines: []string{
@@ -214,8 +230,8 @@ func (w *way) esxi(iqn string, u *url.URL) recipe {
 		"esxcli iscsi software set --enabled=true", "esxcli iscsi adapter list",
 		"esxcli iscsi adapter discovery sendtarget add --adapter=ADAPTER --address=" + u.Host, "esxcli iscsi adapter discovery rediscover --adapter=ADAPTER"}}
 	chap := func(direction, user string) {
-		r.Lines = append(r.Lines, "esxcli iscsi adapter target portal auth chap set --adapter=ADAPTER --address="+u.Host+" --name="+word(iqn)+
-			" --direction="+direction+" --level=required --authname="+word(user)+" --secret="+fileContent(user))
+		r.Lines = append(r.Lines, "esxcli iscsi adapter target portal auth chap set --adapter=ADAPTER --address="+u.Host+" --name="+shell.Word(iqn)+
+			" --direction="+direction+" --level=required --authname="+shell.Word(user)+" --secret="+fileContent(user))
 	}
 	if w.user != "" {
 		chap("uni", w.user)
@@ -225,16 +241,6 @@ func (w *way) esxi(iqn string, u *url.URL) recipe {
 	}
 	r.Lines = append(r.Lines, "esxcli storage core adapter rescan --adapter=ADAPTER")
 	return r
-}
-
-// word is s as a word of a shell, quoted only where it has to be.
-func word(s string) string {
-	for _, c := range s {
-		if !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:=,@+%", c) {
-			return quoted(s)
-		}
-	}
-	return s
 }
 
 // powerShell is a word of PowerShell.

@@ -30,13 +30,3 @@ func TestDiskForLibvirtIsValid(t *testing.T) {
 		}
 	}
 }
-
-// Whatever text there is stays one word of a shell, as it is.
-func TestWordsOfAShell(t *testing.T) {
-	for _, s := range []string{"", "web", "a b", "it's", "$HOME `id` \"x\"", "a;b", "[::1]:3260", "*", "~", "#a", "a\nb", "a,b=c"} {
-		out, err := exec.Command("sh", "-ec", "cd /; printf %s "+word(s)).Output()
-		if err != nil || string(out) != s {
-			t.Errorf("%q became %q as %s, %v", s, out, word(s), err)
-		}
-	}
-}

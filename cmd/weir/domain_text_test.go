@@ -1,0 +1,56 @@
+package main
+
+import (
+	"encoding/xml"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestDomainKeepsText gives the printed commands to a shell, and asks QEMU what has arrived.
+func TestDomainKeepsText(t *testing.T) {
+	if _, err := exec.LookPath("qemu-system-x86_64"); err != nil && os.Getenv("WEIR_REQUIRE_TOOLS") != "1" {
+		t.Skip(err)
+	}
+	const odd = "a=b c'd\"e;f$(echo g),h\ni<&"
+	dir := t.TempDir()
+	places := []string{filepath.Join(dir, odd)}
+	if err := os.WriteFile(places[0], make([]byte, 4096), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	anywhere := strings.NewReplacer("-accel kvm -cpu host", "-S -nodefaults -display none -monitor stdio", "direct=on", "direct=off", "-nic user,model=virtio-net-pci", "")
+	for _, overlay := range []string{"", dir} {
+		o := domainOptions{name: odd, memory: 16 << 20, cpus: 1, overlay: overlay}
+		c := exec.CommandContext(t.Context(), "sh", "-ec", strings.Join(append(o.makeOverlays(places), anywhere.Replace(o.commandLine(places))), "\n"))
+		c.Stdin = strings.NewReader("info name\ninfo block\nquit\n")
+		b, err := c.CombinedOutput()
+		if out := strings.ReplaceAll(string(b), "\r", ""); err != nil || !strings.Contains(out, "\n"+odd+"\n") || !strings.Contains(out, places[0]+" (") {
+			t.Errorf("overlay %q: %v\n%s", overlay, err, out)
+		}
+	}
+	var d domainXML
+	text, err := (&domainOptions{name: odd}).domain(places)
+	if err != nil || xml.Unmarshal([]byte(text), &d) != nil || d.Name != odd || d.Disks[0].Source.File != places[0] {
+		t.Errorf("%v\n%s", err, text)
+	}
+}
+
+func TestDomainOverTLS(t *testing.T) {
+	o, places := domainOptions{name: "web"}, []string{"nbds://p1.example/web@cutover-1"}
+	text, err := o.domain(places)
+	if line := o.commandLine(places); err != nil || !strings.Contains(text, `tls="yes"`) || !strings.Contains(line, tlsObject) || !strings.Contains(line, tlsOption) {
+		t.Errorf("%v\n%s\n%s", err, text, line)
+	}
+}
+
+func TestExportInURI(t *testing.T) {
+	for uri, want := range map[string]string{
+		"": "", "nbd://web.example:1/web": "nbd://web.example:1/web@p", "nbd+unix:///web?socket=/a%20b": "nbd+unix:///web@p?socket=/a%20b",
+	} {
+		if got := withExport(uri, "web@p"); got != want {
+			t.Errorf("%s: %s, want %s", uri, got, want)
+		}
+	}
+}
