@@ -19,29 +19,25 @@ type cloneDoors struct{ system *System }
 var _ nbd.Exports = cloneDoors{}
 
 // startCloneDoors opens the doors of a provider that are configured.
-func (s *System) startCloneDoors() error {
-	if s.cfg.ServeNBD != config.Off {
-		list, err := s.listeners("serve-nbd", "NBD door for clones", s.cfg.ServeNBD)
-		if err != nil {
-			return err
-		}
-		s.served.nbd = nbd.NewServer(cloneDoors{s}, nbd.Options{Logger: s.log.With("room", "nbd")})
-		s.serve("NBD door for clones", list, s.served.nbd)
-		s.mu.Lock()
-		s.mu.addresses.NBD, s.mu.addresses.NBDListeners = addressesOf(list)
-		s.mu.Unlock()
+func (s *System) startCloneDoors() (err error) {
+	if s.served.guests, err = openNodeRules(s); err != nil {
+		return err
+	}
+	if err := s.startNBD(&s.served, cloneDoors{s}, "serve-nbd", "NBD door for clones", s.cfg.ServeNBD); err != nil {
+		return err
 	}
 	if s.cfg.ServeISCSI != config.Off {
 		list, err := s.listeners("serve-iscsi", "iSCSI door for clones", s.cfg.ServeISCSI)
 		if err != nil {
 			return err
 		}
-		s.served.iscsi = iscsi.NewServer(cloneTargets{cloneDoors{s}}, iscsi.Options{Logger: s.log.With("room", "iscsi")})
+		s.served.iscsi = iscsi.NewServer(cloneTargets{cloneDoors{s}}, iscsi.Options{Logger: s.log.With("room", "iscsi"), Attach: s.served.guests.attachISCSI})
 		s.serve("iSCSI door for clones", list, s.served.iscsi)
 		s.mu.Lock()
 		s.mu.addresses.ISCSI, s.mu.addresses.ISCSIListeners = addressesOf(list)
 		s.mu.Unlock()
 	}
+	tellExposed(s)
 	return nil
 }
 
@@ -66,14 +62,14 @@ func (c cloneDoors) Export(name string) (target.Device, nbd.ExportInfo, error) {
 	if err != nil {
 		return nil, nbd.ExportInfo{}, err
 	}
-	return d, nbd.ExportInfo{Name: name}, nil
+	return d, nbd.ExportInfo{Name: name, Owner: rulesKey(d)}, nil
 }
 
 // List implements nbd.Exports.
 func (c cloneDoors) List() []nbd.ExportInfo {
 	var out []nbd.ExportInfo
 	for _, d := range c.system.cloneDevices() {
-		out = append(out, nbd.ExportInfo{Name: d.Name(), Description: "clone"})
+		out = append(out, nbd.ExportInfo{Name: d.Name(), Description: "clone", Owner: rulesKey(d)})
 	}
 	return out
 }
@@ -99,20 +95,21 @@ func (t cloneTargets) Target(iqn string) (target.Device, iscsi.TargetInfo, error
 	if !names(mark, ownerOf(d)) {
 		return nil, iscsi.TargetInfo{}, fmt.Errorf("%w: %s is another volume now", iscsi.ErrUnknownTarget, name)
 	}
-	return d, cloneTarget(d), nil
+	return d, t.info(d), nil
 }
 
 // List implements iscsi.Targets.
 func (t cloneTargets) List() []iscsi.TargetInfo {
 	var out []iscsi.TargetInfo
 	for _, d := range t.doors.system.cloneDevices() {
-		out = append(out, cloneTarget(d))
+		out = append(out, t.info(d))
 	}
 	return out
 }
 
-func cloneTarget(d *clone.Device) iscsi.TargetInfo {
-	return iscsi.TargetInfo{IQN: targetName(d.Name(), ownerOf(d)), Unit: unitName(d.Name(), ownerOf(d), d.ID()), Alias: d.Name(), ID: d.ID()}
+func (t cloneTargets) info(d *clone.Device) iscsi.TargetInfo {
+	return iscsi.TargetInfo{IQN: targetName(d.Name(), ownerOf(d)), Unit: unitName(d.Name(), ownerOf(d), d.ID()), Alias: d.Name(), ID: d.ID(),
+		Owner: rulesKey(d), Access: iscsiAccess(t.doors.system.served.guests.table.Rules(rulesKey(d)))}
 }
 
 // attachedTo returns who is attached to an export, at the doors of a gateway or of a provider; empty when nobody is.
@@ -120,20 +117,6 @@ func (s *System) attachedTo(export string) string {
 	for _, x := range s.Sessions() {
 		if x.Volume == export {
 			return x.Remote
-		}
-	}
-	if s.served.nbd != nil {
-		for _, x := range s.served.nbd.Sessions() {
-			if x.Export == export {
-				return x.Peer.String()
-			}
-		}
-	}
-	if s.served.iscsi != nil {
-		for _, x := range s.served.iscsi.Sessions() {
-			if name, _, _ := deviceName(x.IQN); name == export {
-				return x.Peer
-			}
 		}
 	}
 	return ""

@@ -192,6 +192,9 @@ func (s *System) CreateClone(ctx context.Context, in api.CloneCreate) (api.Clone
 	}
 	s.event("info", "clone.created", fmt.Sprintf("clone %s of point %s at %d is served after %d ms", c.Spec().Name, in.Point,
 		info.GetPoint().GetEnd(), time.Since(started).Milliseconds()))
+	if s.gateway == nil {
+		tellExposed(s)
+	}
 	return s.describeClone(c), nil
 }
 

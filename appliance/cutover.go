@@ -228,7 +228,10 @@ func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) er
 	defer cancel()
 	_, err = c.g.migration.clones().ServeClone(ctx, &rpc.ServeCloneRequest{Node: c.to.Node, Point: p.GetPoint(), Name: c.to.Name, Places: c.to.Places,
 		Check: true})
-	return clusterError(err)
+	if err != nil {
+		return clusterError(err)
+	}
+	return c.g.doors.rules.prepare(ctx, c.to.Node)
 }
 
 // Fence ends writing here first, then takes the group in the cluster, under the migration's own ID, so that no gateway

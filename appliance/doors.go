@@ -9,40 +9,63 @@ import (
 	"strings"
 	"weak"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/nbd"
 )
 
 // doors are the servers through which hosts reach the volumes.
 type doors struct {
-	nbd   *nbd.Server
-	iscsi *iscsi.Server
+	nbd    *nbd.Server
+	iscsi  *iscsi.Server
+	guests *guests
+	rules  *ruleSender // nil at a cluster node
+}
+
+// doorsUp returns the servers of a gateway's volumes, or of a node's clones.
+func (s *System) doorsUp() (*doors, error) {
+	if s.phase() != api.HealthStarting {
+		if g := s.gateway; g != nil && g.doors.guests != nil {
+			return &g.doors, nil
+		}
+		if s.served.guests != nil {
+			return &s.served, nil
+		}
+	}
+	return nil, fmt.Errorf("%w: the system is starting", api.ErrUnavailable)
 }
 
 // startDoors opens the doors that are configured.
 func (s *System) startDoors() error {
-	if err := s.startNBD(); err != nil {
+	g := s.gateway
+	g.doors.guests, g.doors.rules = &guests{system: s, table: g.access}, startRuleSender(g)
+	if err := s.startNBD(&g.doors, exports{g}, "nbd", "NBD door", s.cfg.NBD); err != nil {
 		return err
 	}
-	return s.startISCSI()
+	if err := s.startISCSI(); err != nil {
+		return err
+	}
+	tellExposed(s)
+	return nil
 }
 
-func (s *System) startNBD() error {
-	list, err := s.listeners("nbd", "NBD door", s.cfg.NBD)
+// startNBD opens the NBD server of d; name, title and addresses are as for listeners.
+func (s *System) startNBD(d *doors, e nbd.Exports, name, title, addresses string) error {
+	list, err := s.listeners(name, title, addresses)
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	g := s.gateway
-	opt := nbd.Options{Logger: s.log.With("room", "nbd"), Authorize: g.authorize, Attach: g.attachNBD}
+	opt := nbd.Options{Logger: s.log.With("room", "nbd"), Authorize: d.guests.authorize, Attach: d.guests.attachNBD}
 	if opt.TLSMode, opt.TLS, err = s.nbdTLS(list); err != nil {
 		return errors.Join(err, closeAll(list))
 	}
-	g.doors.nbd = nbd.NewServer(exports{g}, opt)
-	s.serve("NBD door", list, g.doors.nbd)
+	d.nbd = nbd.NewServer(e, opt)
+	s.serve(title, list, d.nbd)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.addresses.NBD, s.mu.addresses.NBDListeners = addressesOf(list)
 	s.mu.addresses.NBDTLS = opt.TLSMode.String()
+	s.mu.addresses.NBDCertified = s.cfg.NBDTLS == "require" && s.knowsTLSClients()
 	return nil
 }
 
@@ -56,7 +79,7 @@ func (s *System) startISCSI() error {
 	t := &targets{gateway: g}
 	t.mu.points = make(map[string]weak.Pointer[pointDevice])
 	g.doors.iscsi = iscsi.NewServer(t, iscsi.Options{
-		Logger: s.log.With("room", "iscsi"), Attach: g.attachISCSI, Reservations: g.reservations, Modes: keptModes{g},
+		Logger: s.log.With("room", "iscsi"), Attach: g.doors.guests.attachISCSI, Reservations: g.reservations, Modes: keptModes{g},
 		PortalAddress: s.cfg.ISCSIPortals, Portals: portalsOf(list),
 	})
 	s.serve("iSCSI door", list, g.doors.iscsi)

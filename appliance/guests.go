@@ -15,6 +15,13 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
+// guests lets hosts in by the access rules, at the servers of a gateway or of a cluster node.
+type guests struct {
+	system   *System
+	table    *access.Table
+	refusals refusals
+}
+
 // nbdClient describes a client of the NBD door.
 func nbdClient(p nbd.Peer) access.Client {
 	c := access.Client{Door: access.NBD, Addr: addressOf(p.Addr), Process: p.Process, Remote: p.String()}
@@ -67,15 +74,15 @@ func addressOf(a net.Addr) netip.Addr {
 }
 
 // authorize is asked by the NBD door before an export is shown.
-func (g *gateway) authorize(p nbd.Peer, e nbd.ExportInfo) (nbd.Access, error) {
-	ro, err := g.access.Check(e.Owner, e.Name, nbdClient(p))
+func (g *guests) authorize(p nbd.Peer, e nbd.ExportInfo) (nbd.Access, error) {
+	ro, err := g.table.Check(e.Owner, e.Name, nbdClient(p))
 	return nbd.Access{ReadOnly: ro}, g.turnedAway("nbd", e.Name, nbdClient(p), err)
 }
 
 // attachNBD is asked by the NBD door before the first request.
-func (g *gateway) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachment, error) {
+func (g *guests) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachment, error) {
 	c := nbdClient(a.Peer)
-	p, err := g.access.Attach(ctx, a.Export.Owner, a.Export.Name, c, a.Access.ReadOnly, a.Cut)
+	p, err := g.table.Attach(ctx, a.Export.Owner, a.Export.Name, c, a.Access.ReadOnly, a.Cut)
 	if err != nil {
 		return nil, g.turnedAway("nbd", a.Export.Name, c, err)
 	}
@@ -87,10 +94,10 @@ func (g *gateway) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachment,
 }
 
 // attachISCSI is asked by the iSCSI door before a session begins.
-func (g *gateway) attachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
+func (g *guests) attachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 	name := a.Target.Alias
 	c := iscsiClient(a)
-	p, err := g.access.Attach(context.Background(), a.Target.Owner, name, c, g.readOnly(name), func(error) { a.Cut() })
+	p, err := g.table.Attach(context.Background(), a.Target.Owner, name, c, g.readOnly(name), func(error) { a.Cut() })
 	var r *access.Refusal
 	if errors.As(err, &r) && r.Busy {
 		return nil, fmt.Errorf("%w: %w", iscsi.ErrBusy, g.turnedAway("iscsi", name, c, err))
@@ -98,12 +105,14 @@ func (g *gateway) attachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 	if err != nil {
 		return nil, g.turnedAway("iscsi", name, c, err)
 	}
-	g.twins.look(g, p, a.Replaced)
+	if gw := g.system.gateway; gw != nil {
+		gw.twins.look(gw, p, a.Replaced)
+	}
 	return p, nil
 }
 
 // readOnly reports whether what is served under name takes no writes from anybody: a point, or a clone that is only read.
-func (g *gateway) readOnly(name string) bool {
+func (g *guests) readOnly(name string) bool {
 	_, of, isPoint := strings.Cut(name, "@")
 	if c := g.system.clones.Find(of); isPoint && c != nil {
 		return c.Spec().ReadOnly
@@ -112,7 +121,7 @@ func (g *gateway) readOnly(name string) bool {
 }
 
 // turnedAway tells operators of a client that was refused, and gives the client its reason.
-func (g *gateway) turnedAway(door, volume string, c access.Client, err error) error {
+func (g *guests) turnedAway(door, volume string, c access.Client, err error) error {
 	var r *access.Refusal
 	if !errors.As(err, &r) {
 		return err
@@ -125,21 +134,22 @@ func (g *gateway) turnedAway(door, volume string, c access.Client, err error) er
 
 // DropSession implements admin.Access.
 func (s *System) DropSession(ctx context.Context, id string) error {
-	g, err := s.gatewayUp()
+	d, err := s.doorsUp()
 	if err != nil {
 		return err
 	}
+	g := d.guests
 	n, err := parseSession(id)
 	if err != nil {
 		return err
 	}
 	var who string
-	for _, p := range g.access.Places() {
+	for _, p := range g.table.Places() {
 		if p.ID == n {
 			who = p.Client.String() + " at volume " + p.Name
 		}
 	}
-	there, err := g.access.Drop(ctx, n, errors.New("an operator has ended the session"))
+	there, err := g.table.Drop(ctx, n, errors.New("an operator has ended the session"))
 	if !there {
 		return api.Advise(noSession(id), "see: weir session list")
 	}

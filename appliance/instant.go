@@ -42,6 +42,9 @@ func (x *migration) checkInstant(ctx context.Context, in api.MigrationStart) (*m
 	if err != nil {
 		return nil, clusterError(err)
 	}
+	if err := x.g.doors.rules.prepare(ctx, c.GetNode()); err != nil {
+		return nil, err
+	}
 	return &migrate.Clone{Node: c.GetNode(), Places: in.Places}, nil
 }
 

@@ -14,46 +14,52 @@ import (
 
 // Access implements admin.Access.
 func (s *System) Access(_ context.Context, volume string) (api.Access, error) {
-	g, err := s.gatewayUp()
+	d, err := s.doorsUp()
 	if err != nil {
 		return api.Access{}, err
 	}
-	id, _, err := g.ruled(volume)
+	id, _, err := d.guests.ruled(volume)
 	if err != nil {
 		return api.Access{}, err
 	}
-	return describeRules(g.access.Rules(id)), nil
+	return describeRules(d.guests.table.Rules(id)), nil
 }
 
 // SetAccess implements admin.Access.
 func (s *System) SetAccess(ctx context.Context, volume string, in api.Access) (api.Access, error) {
-	g, err := s.gatewayUp()
+	d, err := s.doorsUp()
 	if err != nil {
 		return api.Access{}, err
 	}
-	id, name, err := g.ruled(volume)
+	id, name, err := d.guests.ruled(volume)
 	if err != nil {
 		return api.Access{}, err
 	}
 	if len(in.TLS) > 0 && !s.knowsTLSClients() {
-		return api.Access{}, api.Advise(fmt.Errorf("%w: rules of client certificates, and this gateway knows no authority of clients: nobody could attach", api.ErrInvalid),
+		return api.Access{}, api.Advise(fmt.Errorf("%w: rules of client certificates, and this daemon knows no authority of clients: nobody could attach", api.ErrInvalid),
 			"start it with --nbd-tls require (or allow) and --nbd-tls-clients FILE")
 	}
-	r, err := g.access.Set(ctx, id, name, rulesOf(in))
+	r, err := d.guests.table.Set(ctx, id, name, rulesOf(in))
 	if err != nil {
 		return api.Access{}, accessError(err)
 	}
 	s.event("info", "access.changed", fmt.Sprintf("access rules of volume %s, revision %d", name, r.Revision))
+	if d.rules != nil {
+		d.rules.spread(ctx)
+	}
 	return describeRules(r), nil
 }
 
 // ruled finds a volume by name or UUID; of deleted volumes the points may still be there, and so are the rules.
-func (g *gateway) ruled(volume string) (ident.UUID, string, error) {
-	v, err := g.volume(volume)
+func (g *guests) ruled(volume string) (ident.UUID, string, error) {
+	if g.system.gateway == nil {
+		return clonedVolume(g.system.cloneDevices(), volume)
+	}
+	v, err := g.system.gateway.volume(volume)
 	if err == nil {
 		return v.ID().UUID, v.Name(), nil
 	}
-	if ids := g.access.Find(volume); len(ids) == 1 {
+	if ids := g.table.Find(volume); len(ids) == 1 {
 		return ids[0], volume, nil
 	}
 	return ident.UUID{}, "", err

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"net/url"
 	"os"
 	"strconv"
 	"strings"
@@ -15,20 +16,20 @@ import (
 
 // Sessions implements admin.Overview.
 func (s *System) Sessions() []api.Session {
-	if s.phase() == api.HealthStarting || s.gateway == nil {
+	doors, err := s.doorsUp()
+	if err != nil {
 		return nil
 	}
-	g := s.gateway
 	at := make(map[uint64]*api.Session)
 	var out []api.Session
-	places := g.access.Places()
+	places := doors.guests.table.Places()
 	for _, p := range places {
 		out = append(out, describePlace(p))
 	}
 	for i := range out {
 		at[places[i].ID] = &out[i]
 	}
-	if d := g.doors.nbd; d != nil {
+	if d := doors.nbd; d != nil {
 		for _, x := range d.Sessions() {
 			if o := sessionOf(at, x.Attachment); o != nil {
 				o.TLS = x.TLS
@@ -36,7 +37,7 @@ func (s *System) Sessions() []api.Session {
 			}
 		}
 	}
-	if d := g.doors.iscsi; d != nil {
+	if d := doors.iscsi; d != nil {
 		for _, x := range d.Sessions() {
 			if o := sessionOf(at, x.Attachment); o != nil {
 				o.Commands, o.ReadBytes, o.WrittenBytes, o.InFlight = x.Commands, x.BytesRead, x.BytesWritten, x.InFlight
@@ -88,12 +89,17 @@ func attachOf(a api.Addresses, volume string, id ident.UUID) api.Attach {
 	case a.NBD != "":
 		out.NBD = scheme + "://" + reachable(a.NBD) + "/" + volume
 	case isUnix:
-		out.NBD = scheme + "+unix:///" + volume + "?socket=" + socket
+		out.NBD = scheme + "+unix:///" + volume + "?socket=" + queryPath(socket)
 	}
 	if a.ISCSI != "" {
 		out.ISCSI = "iscsi://" + reachable(a.ISCSI) + "/" + targetName(volume, id) + "/0"
 	}
 	return out
+}
+
+// queryPath is a path as a value in a URI's query. A blank is %20: only forms read + as one.
+func queryPath(path string) string {
+	return strings.NewReplacer("+", "%20", "%2F", "/").Replace(url.QueryEscape(path))
 }
 
 // reachable puts the name of this machine in the place of an address that stands for all of its addresses.

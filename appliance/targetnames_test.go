@@ -130,7 +130,7 @@ func TestMachinesOfOneName(t *testing.T) {
 	}
 	attach := func(a iscsi.Attempt) iscsi.Attachment {
 		t.Helper()
-		p, err := s.gateway.attachISCSI(a)
+		p, err := s.gateway.doors.guests.attachISCSI(a)
 		if err != nil {
 			t.Fatal(err)
 		}

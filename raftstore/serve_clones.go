@@ -16,6 +16,21 @@ type Clones interface {
 	DeleteClone(ctx context.Context, r *rpc.FindCloneRequest) (*rpc.DeleteCloneReply, error)
 }
 
+// CloneAccess is Clones that follow the access rules of their volumes.
+type CloneAccess interface {
+	SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rpc.SetAccessReply, error)
+}
+
+// SetAccess implements rpc.ClonesServer.
+func (s *server) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rpc.SetAccessReply, error) {
+	return atNode(ctx, s, r, func(c Clones, ctx context.Context, r *rpc.SetAccessRequest) (*rpc.SetAccessReply, error) {
+		if a, ok := c.(CloneAccess); ok {
+			return a.SetAccess(ctx, r)
+		}
+		return nil, fmt.Errorf("%w: node %s keeps no access rules", rpc.ErrBadRequest, s.opt.Name)
+	}, rpc.ClonesClient.SetAccess)
+}
+
 // ServeClone implements rpc.ClonesServer.
 func (s *server) ServeClone(ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.Clone, error) {
 	return atNode(ctx, s, r, Clones.ServeClone, rpc.ClonesClient.ServeClone)

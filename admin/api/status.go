@@ -67,4 +67,5 @@ type Addresses struct {
 
 	NBDListeners   string `json:"nbd_listeners,omitempty" doc:"all places of the NBD door, HOST:PORT and unix:/PATH, separated by commas"`
 	ISCSIListeners string `json:"iscsi_listeners,omitempty" doc:"all places of the iSCSI door, separated by commas"`
+	NBDCertified   bool   `json:"nbd_certified,omitempty" doc:"every NBD client has to show a certificate"`
 }

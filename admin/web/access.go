@@ -14,6 +14,8 @@ const accessEvery = 3 * time.Second // between two readings for one reader
 type accessView struct {
 	Problem  string // why the rules are not known
 	Open     bool   // everybody may
+	Exposed  string // that they may from other machines; empty when they may not
+	Restrict string // the command that ends it
 	ReadOnly bool
 	Sharing  bool
 	Rules    []string
@@ -27,6 +29,7 @@ func accessOf(ctx context.Context, v *visit, volume string) accessView {
 	}
 	out := accessView{ReadOnly: a.ReadOnly, Sharing: a.Sharing, Rules: rulesOf(a)}
 	out.Open = len(out.Rules) == 0
+	out.Exposed, out.Restrict = api.Exposure(volume, a, v.status.Addresses)
 	if out.Open || len(a.Hosts) > 0 {
 		return out
 	}

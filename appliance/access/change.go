@@ -34,7 +34,7 @@ func (t *Table) Set(ctx context.Context, volume ident.UUID, name string, r Rules
 	}
 	if err == nil {
 		r.Revision = old.Revision + 1
-		err = t.writeLocked(volume, record{name, r})
+		err = t.writeLocked(map[ident.UUID]record{volume: {name, r, t.mu.records[volume].from}})
 	}
 	if err != nil {
 		t.mu.Unlock()
@@ -90,10 +90,10 @@ func (t *Table) sharedLocked(volume ident.UUID, r *Rules) error {
 	return nil
 }
 
-// writeLocked makes a record the one in force, and durable.
-func (t *Table) writeLocked(volume ident.UUID, rec record) error {
+// writeLocked makes records the ones in force, and durable.
+func (t *Table) writeLocked(records map[ident.UUID]record) error {
 	next := maps.Clone(t.mu.records)
-	next[volume] = rec
+	maps.Copy(next, records)
 	if err := save(t.dir, t.key, next); err != nil {
 		return err
 	}

@@ -23,6 +23,10 @@
 //
 // When the rules change, places that they do not allow any more, or not as they are, are cut off.
 //
+// # Copies
+//
+// A cluster node has a Table of its own, with copies of the gateways' rules, for the clones that it serves: OpenCopy, Copy.
+//
 // # Secrets
 //
 // CHAP (RFC 1994) needs the secret itself on both sides, so it can not be kept as a hash. The file holds secrets sealed

@@ -23,7 +23,7 @@ const (
 // known must not be open to everybody.
 var ErrDamaged = errors.New("access rules are damaged")
 
-// fileForm is the file DATA/access/rules.json.
+// fileForm is the file DATA/access/rules.json, and DATA/clone-access/rules.json of a cluster node.
 type fileForm struct {
 	Version int          `json:"version"`
 	Volumes []volumeForm `json:"volumes"`
@@ -40,6 +40,7 @@ type volumeForm struct {
 	ReadOnly   bool       `json:"read_only,omitempty"`
 	Sharing    bool       `json:"sharing,omitempty"`
 	Revision   uint64     `json:"revision"`
+	From       origin     `json:"from,omitzero"`
 }
 
 type userForm struct {
@@ -52,6 +53,7 @@ type userForm struct {
 type record struct {
 	name  string
 	rules Rules
+	from  origin // zero at a gateway
 }
 
 // load reads the rules in dir.
@@ -97,7 +99,7 @@ func decode(b []byte, key cipher.AEAD) (map[ident.UUID]record, error) {
 		if _, twice := records[v.ID]; twice || v.ID.IsZero() {
 			return nil, fmt.Errorf("%w: volume %s has the id %s", ErrDamaged, v.Name, v.ID)
 		}
-		records[v.ID] = record{v.Name, r}
+		records[v.ID] = record{v.Name, r, v.From}
 	}
 	return records, nil
 }
@@ -149,7 +151,7 @@ func save(dir string, key cipher.AEAD, records map[ident.UUID]record) error {
 func formOf(id ident.UUID, rec record, key cipher.AEAD) (volumeForm, error) {
 	r := rec.rules
 	v := volumeForm{ID: id, Name: rec.name, Initiators: r.Initiators, TLS: r.TLS, Hosts: r.Hosts, ReadOnly: r.ReadOnly,
-		Sharing: r.Sharing, Revision: r.Revision}
+		Sharing: r.Sharing, Revision: r.Revision, From: rec.from}
 	for _, u := range r.Users {
 		s, err := seal(key, label(id, "in", u.Name), u.Secret)
 		if err != nil {

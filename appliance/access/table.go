@@ -27,6 +27,7 @@ type Table struct {
 	dir   string
 	key   cipher.AEAD
 	leave time.Duration
+	unset Rules // of a volume that has none
 
 	mu struct {
 		sync.Mutex
@@ -84,7 +85,14 @@ func Open(dir string) (*Table, error) {
 func (t *Table) Rules(volume ident.UUID) Rules {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.mu.records[volume].rules.clone()
+	return t.rulesLocked(volume).clone()
+}
+
+func (t *Table) rulesLocked(volume ident.UUID) Rules {
+	if rec, ok := t.mu.records[volume]; ok {
+		return rec.rules
+	}
+	return t.unset
 }
 
 // Check says whether a client may attach a volume now, and whether it may only read; it does not look at who is
@@ -99,7 +107,7 @@ func (t *Table) checkLocked(volume ident.UUID, name string, c Client) (bool, err
 	if t.mu.closed[volume] {
 		return false, refuse("volume %s is being deleted", name)
 	}
-	r := t.mu.records[volume].rules
+	r := t.rulesLocked(volume)
 	return r.check(base(name), c)
 }
 
@@ -140,7 +148,7 @@ func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut
 	if why := t.mu.reserved[volume]; why != "" && name == base(name) {
 		return nil, nil, &Refusal{Busy: true, Text: "volume " + name + " " + why}
 	}
-	rules := t.mu.records[volume].rules
+	rules := t.rulesLocked(volume)
 	p = &Place{Volume: volume, Name: name, Client: c, Since: time.Now(), Reader: readOnly || ro, fixed: readOnly, table: t, cut: cut}
 	if u, ok := rules.user(c.User); ok {
 		p.secret = u.Secret

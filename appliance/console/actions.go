@@ -45,6 +45,7 @@ func (c *Console) setUp(ctx context.Context) error {
 		return err
 	}
 	c.say("set up as %s; other roles are set up by seed or by browser", strings.Join(roles, " and "))
+	c.say("everybody who reaches this machine may read and write a volume until you give it access rules on its page")
 	return errors.Join(c.Run(ctx, "systemctl", "stop", "weir-welcome.service"), c.Machine.Start(ctx, roles))
 }
 

@@ -38,6 +38,7 @@ func Examine(ctx context.Context, opt Options) []Finding {
 	r.limits()
 	r.modules()
 	r.ports(opt.Config)
+	r.access(ctx, opt.Config)
 	r.clock()
 	for _, p := range opt.Peers {
 		r.peer(ctx, p)

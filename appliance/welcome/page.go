@@ -34,5 +34,6 @@ address in a few seconds; the link to make the first user of it stands on the co
 <label for="gateway">Gateway</label><input type="text" id="gateway" name="gateway" value="{{.Answers.Gateway}}">
 <label for="dns">DNS servers, separated by spaces</label><input type="text" id="dns" name="dns" value="{{join .Answers.DNS " "}}">
 <label for="roles">Roles and their settings</label><textarea id="roles" name="roles" spellcheck="false">{{.Answers.Roles}}</textarea>
+<p>With nbd and iscsi at 0.0.0.0, everybody who reaches this machine may read and write a volume until you give it access rules on its page.</p>
 <button>Set up</button></form>{{end}}</main></body></html>
 `))

@@ -13,6 +13,7 @@ import (
 type Device struct {
 	name  string // VOLUME@CLONE
 	clone ident.UUID
+	group ident.GroupID
 	spec  Volume
 	base  Base
 	over  *overlay // nil: read-only
@@ -30,6 +31,9 @@ func (d *Device) ID() [16]byte {
 	h := sha256.Sum256(append(append([]byte("weir clone"), d.clone[:]...), d.spec.ID.UUID[:]...))
 	return [16]byte(h[:16])
 }
+
+// Group is the group whose point it is a clone of.
+func (d *Device) Group() ident.GroupID { return d.group }
 
 // Spec describes the volume.
 func (d *Device) Spec() Volume { return d.spec }

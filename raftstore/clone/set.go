@@ -183,7 +183,7 @@ func (s *Set) assemble(spec *Spec, overlayOf func(*Volume, Base) (*overlay, erro
 	c := &Clone{spec: spec}
 	for i := range spec.Volumes {
 		v := &spec.Volumes[i]
-		d := &Device{name: v.Name + "@" + spec.Name, clone: spec.ID, spec: *v, base: s.opt.Base(spec.Point, *v), cached: s.opt.Cached}
+		d := &Device{name: v.Name + "@" + spec.Name, clone: spec.ID, group: spec.Point.Group, spec: *v, base: s.opt.Base(spec.Point, *v), cached: s.opt.Cached}
 		if !spec.ReadOnly {
 			var err error
 			if d.over, err = overlayOf(v, d.base); err != nil {

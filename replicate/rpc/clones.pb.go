@@ -372,6 +372,302 @@ func (x *CloneVolume) GetIscsi() string {
 	return ""
 }
 
+type SetAccessRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Group         []byte                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	Gateway       []byte                 `protobuf:"bytes,3,opt,name=gateway,proto3" json:"gateway,omitempty"` // UUID of the gateway that counts the revisions
+	Volumes       []*VolumeAccess        `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetAccessRequest) Reset() {
+	*x = SetAccessRequest{}
+	mi := &file_clones_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetAccessRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetAccessRequest) ProtoMessage() {}
+
+func (x *SetAccessRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_clones_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetAccessRequest.ProtoReflect.Descriptor instead.
+func (*SetAccessRequest) Descriptor() ([]byte, []int) {
+	return file_clones_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SetAccessRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *SetAccessRequest) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *SetAccessRequest) GetGateway() []byte {
+	if x != nil {
+		return x.Gateway
+	}
+	return nil
+}
+
+func (x *SetAccessRequest) GetVolumes() []*VolumeAccess {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+type SetAccessReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Changed       bool                   `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"` // the node did not have all of it yet
+	Shut          []string               `protobuf:"bytes,2,rep,name=shut,proto3" json:"shut,omitempty"`        // volumes whose rules no client could meet at the node's servers
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetAccessReply) Reset() {
+	*x = SetAccessReply{}
+	mi := &file_clones_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetAccessReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetAccessReply) ProtoMessage() {}
+
+func (x *SetAccessReply) ProtoReflect() protoreflect.Message {
+	mi := &file_clones_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetAccessReply.ProtoReflect.Descriptor instead.
+func (*SetAccessReply) Descriptor() ([]byte, []int) {
+	return file_clones_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *SetAccessReply) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
+func (x *SetAccessReply) GetShut() []string {
+	if x != nil {
+		return x.Shut
+	}
+	return nil
+}
+
+type VolumeAccess struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Volume        []byte                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"` // 0: never set
+	Hosts         []*AccessEntry         `protobuf:"bytes,4,rep,name=hosts,proto3" json:"hosts,omitempty"`
+	Initiators    []*AccessEntry         `protobuf:"bytes,5,rep,name=initiators,proto3" json:"initiators,omitempty"`
+	Tls           []*AccessEntry         `protobuf:"bytes,6,rep,name=tls,proto3" json:"tls,omitempty"`
+	Users         []*AccessEntry         `protobuf:"bytes,7,rep,name=users,proto3" json:"users,omitempty"`
+	Mutual        *AccessEntry           `protobuf:"bytes,8,opt,name=mutual,proto3" json:"mutual,omitempty"`
+	ReadOnly      bool                   `protobuf:"varint,9,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	Sharing       bool                   `protobuf:"varint,10,opt,name=sharing,proto3" json:"sharing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeAccess) Reset() {
+	*x = VolumeAccess{}
+	mi := &file_clones_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeAccess) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeAccess) ProtoMessage() {}
+
+func (x *VolumeAccess) ProtoReflect() protoreflect.Message {
+	mi := &file_clones_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeAccess.ProtoReflect.Descriptor instead.
+func (*VolumeAccess) Descriptor() ([]byte, []int) {
+	return file_clones_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *VolumeAccess) GetVolume() []byte {
+	if x != nil {
+		return x.Volume
+	}
+	return nil
+}
+
+func (x *VolumeAccess) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *VolumeAccess) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *VolumeAccess) GetHosts() []*AccessEntry {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+func (x *VolumeAccess) GetInitiators() []*AccessEntry {
+	if x != nil {
+		return x.Initiators
+	}
+	return nil
+}
+
+func (x *VolumeAccess) GetTls() []*AccessEntry {
+	if x != nil {
+		return x.Tls
+	}
+	return nil
+}
+
+func (x *VolumeAccess) GetUsers() []*AccessEntry {
+	if x != nil {
+		return x.Users
+	}
+	return nil
+}
+
+func (x *VolumeAccess) GetMutual() *AccessEntry {
+	if x != nil {
+		return x.Mutual
+	}
+	return nil
+}
+
+func (x *VolumeAccess) GetReadOnly() bool {
+	if x != nil {
+		return x.ReadOnly
+	}
+	return false
+}
+
+func (x *VolumeAccess) GetSharing() bool {
+	if x != nil {
+		return x.Sharing
+	}
+	return false
+}
+
+type AccessEntry struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	ReadOnly      bool                   `protobuf:"varint,2,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	Secret        string                 `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"` // CHAP, of users and mutual
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessEntry) Reset() {
+	*x = AccessEntry{}
+	mi := &file_clones_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessEntry) ProtoMessage() {}
+
+func (x *AccessEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_clones_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessEntry.ProtoReflect.Descriptor instead.
+func (*AccessEntry) Descriptor() ([]byte, []int) {
+	return file_clones_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *AccessEntry) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *AccessEntry) GetReadOnly() bool {
+	if x != nil {
+		return x.ReadOnly
+	}
+	return false
+}
+
+func (x *AccessEntry) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
 var File_clones_proto protoreflect.FileDescriptor
 
 const file_clones_proto_rawDesc = "" +
@@ -405,13 +701,40 @@ const file_clones_proto_rawDesc = "" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x14\n" +
 	"\x05place\x18\x03 \x01(\tR\x05place\x12\x10\n" +
 	"\x03nbd\x18\x04 \x01(\tR\x03nbd\x12\x14\n" +
-	"\x05iscsi\x18\x05 \x01(\tR\x05iscsi2\xf7\x01\n" +
+	"\x05iscsi\x18\x05 \x01(\tR\x05iscsi\"\x87\x01\n" +
+	"\x10SetAccessRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\fR\x05group\x12\x18\n" +
+	"\agateway\x18\x03 \x01(\fR\agateway\x12/\n" +
+	"\avolumes\x18\x04 \x03(\v2\x15.weir.v1.VolumeAccessR\avolumes\">\n" +
+	"\x0eSetAccessReply\x12\x18\n" +
+	"\achanged\x18\x01 \x01(\bR\achanged\x12\x12\n" +
+	"\x04shut\x18\x02 \x03(\tR\x04shut\"\xf1\x02\n" +
+	"\fVolumeAccess\x12\x16\n" +
+	"\x06volume\x18\x01 \x01(\fR\x06volume\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
+	"\brevision\x18\x03 \x01(\x04R\brevision\x12*\n" +
+	"\x05hosts\x18\x04 \x03(\v2\x14.weir.v1.AccessEntryR\x05hosts\x124\n" +
+	"\n" +
+	"initiators\x18\x05 \x03(\v2\x14.weir.v1.AccessEntryR\n" +
+	"initiators\x12&\n" +
+	"\x03tls\x18\x06 \x03(\v2\x14.weir.v1.AccessEntryR\x03tls\x12*\n" +
+	"\x05users\x18\a \x03(\v2\x14.weir.v1.AccessEntryR\x05users\x12,\n" +
+	"\x06mutual\x18\b \x01(\v2\x14.weir.v1.AccessEntryR\x06mutual\x12\x1b\n" +
+	"\tread_only\x18\t \x01(\bR\breadOnly\x12\x18\n" +
+	"\asharing\x18\n" +
+	" \x01(\bR\asharing\"V\n" +
+	"\vAccessEntry\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
+	"\tread_only\x18\x02 \x01(\bR\breadOnly\x12\x16\n" +
+	"\x06secret\x18\x03 \x01(\tR\x06secret2\xb8\x02\n" +
 	"\x06Clones\x128\n" +
 	"\n" +
 	"ServeClone\x12\x1a.weir.v1.ServeCloneRequest\x1a\x0e.weir.v1.Clone\x126\n" +
 	"\tFindClone\x12\x19.weir.v1.FindCloneRequest\x1a\x0e.weir.v1.Clone\x126\n" +
 	"\tFillClone\x12\x19.weir.v1.FindCloneRequest\x1a\x0e.weir.v1.Clone\x12C\n" +
-	"\vDeleteClone\x12\x19.weir.v1.FindCloneRequest\x1a\x19.weir.v1.DeleteCloneReplyB(Z&github.com/weirstor/weir/replicate/rpcb\x06proto3"
+	"\vDeleteClone\x12\x19.weir.v1.FindCloneRequest\x1a\x19.weir.v1.DeleteCloneReply\x12?\n" +
+	"\tSetAccess\x12\x19.weir.v1.SetAccessRequest\x1a\x17.weir.v1.SetAccessReplyB(Z&github.com/weirstor/weir/replicate/rpcb\x06proto3"
 
 var (
 	file_clones_proto_rawDescOnce sync.Once
@@ -425,34 +748,46 @@ func file_clones_proto_rawDescGZIP() []byte {
 	return file_clones_proto_rawDescData
 }
 
-var file_clones_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_clones_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_clones_proto_goTypes = []any{
 	(*ServeCloneRequest)(nil), // 0: weir.v1.ServeCloneRequest
 	(*FindCloneRequest)(nil),  // 1: weir.v1.FindCloneRequest
 	(*DeleteCloneReply)(nil),  // 2: weir.v1.DeleteCloneReply
 	(*Clone)(nil),             // 3: weir.v1.Clone
 	(*CloneVolume)(nil),       // 4: weir.v1.CloneVolume
-	nil,                       // 5: weir.v1.ServeCloneRequest.PlacesEntry
-	(*Point)(nil),             // 6: weir.v1.Point
+	(*SetAccessRequest)(nil),  // 5: weir.v1.SetAccessRequest
+	(*SetAccessReply)(nil),    // 6: weir.v1.SetAccessReply
+	(*VolumeAccess)(nil),      // 7: weir.v1.VolumeAccess
+	(*AccessEntry)(nil),       // 8: weir.v1.AccessEntry
+	nil,                       // 9: weir.v1.ServeCloneRequest.PlacesEntry
+	(*Point)(nil),             // 10: weir.v1.Point
 }
 var file_clones_proto_depIdxs = []int32{
-	6, // 0: weir.v1.ServeCloneRequest.point:type_name -> weir.v1.Point
-	5, // 1: weir.v1.ServeCloneRequest.places:type_name -> weir.v1.ServeCloneRequest.PlacesEntry
-	6, // 2: weir.v1.Clone.point:type_name -> weir.v1.Point
-	4, // 3: weir.v1.Clone.volumes:type_name -> weir.v1.CloneVolume
-	0, // 4: weir.v1.Clones.ServeClone:input_type -> weir.v1.ServeCloneRequest
-	1, // 5: weir.v1.Clones.FindClone:input_type -> weir.v1.FindCloneRequest
-	1, // 6: weir.v1.Clones.FillClone:input_type -> weir.v1.FindCloneRequest
-	1, // 7: weir.v1.Clones.DeleteClone:input_type -> weir.v1.FindCloneRequest
-	3, // 8: weir.v1.Clones.ServeClone:output_type -> weir.v1.Clone
-	3, // 9: weir.v1.Clones.FindClone:output_type -> weir.v1.Clone
-	3, // 10: weir.v1.Clones.FillClone:output_type -> weir.v1.Clone
-	2, // 11: weir.v1.Clones.DeleteClone:output_type -> weir.v1.DeleteCloneReply
-	8, // [8:12] is the sub-list for method output_type
-	4, // [4:8] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	10, // 0: weir.v1.ServeCloneRequest.point:type_name -> weir.v1.Point
+	9,  // 1: weir.v1.ServeCloneRequest.places:type_name -> weir.v1.ServeCloneRequest.PlacesEntry
+	10, // 2: weir.v1.Clone.point:type_name -> weir.v1.Point
+	4,  // 3: weir.v1.Clone.volumes:type_name -> weir.v1.CloneVolume
+	7,  // 4: weir.v1.SetAccessRequest.volumes:type_name -> weir.v1.VolumeAccess
+	8,  // 5: weir.v1.VolumeAccess.hosts:type_name -> weir.v1.AccessEntry
+	8,  // 6: weir.v1.VolumeAccess.initiators:type_name -> weir.v1.AccessEntry
+	8,  // 7: weir.v1.VolumeAccess.tls:type_name -> weir.v1.AccessEntry
+	8,  // 8: weir.v1.VolumeAccess.users:type_name -> weir.v1.AccessEntry
+	8,  // 9: weir.v1.VolumeAccess.mutual:type_name -> weir.v1.AccessEntry
+	0,  // 10: weir.v1.Clones.ServeClone:input_type -> weir.v1.ServeCloneRequest
+	1,  // 11: weir.v1.Clones.FindClone:input_type -> weir.v1.FindCloneRequest
+	1,  // 12: weir.v1.Clones.FillClone:input_type -> weir.v1.FindCloneRequest
+	1,  // 13: weir.v1.Clones.DeleteClone:input_type -> weir.v1.FindCloneRequest
+	5,  // 14: weir.v1.Clones.SetAccess:input_type -> weir.v1.SetAccessRequest
+	3,  // 15: weir.v1.Clones.ServeClone:output_type -> weir.v1.Clone
+	3,  // 16: weir.v1.Clones.FindClone:output_type -> weir.v1.Clone
+	3,  // 17: weir.v1.Clones.FillClone:output_type -> weir.v1.Clone
+	2,  // 18: weir.v1.Clones.DeleteClone:output_type -> weir.v1.DeleteCloneReply
+	6,  // 19: weir.v1.Clones.SetAccess:output_type -> weir.v1.SetAccessReply
+	15, // [15:20] is the sub-list for method output_type
+	10, // [10:15] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_clones_proto_init() }
@@ -467,7 +802,7 @@ func file_clones_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_clones_proto_rawDesc), len(file_clones_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

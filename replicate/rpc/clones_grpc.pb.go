@@ -26,6 +26,7 @@ const (
 	Clones_FindClone_FullMethodName   = "/weir.v1.Clones/FindClone"
 	Clones_FillClone_FullMethodName   = "/weir.v1.Clones/FillClone"
 	Clones_DeleteClone_FullMethodName = "/weir.v1.Clones/DeleteClone"
+	Clones_SetAccess_FullMethodName   = "/weir.v1.Clones/SetAccess"
 )
 
 // ClonesClient is the client API for Clones service.
@@ -41,6 +42,9 @@ type ClonesClient interface {
 	FillClone(ctx context.Context, in *FindCloneRequest, opts ...grpc.CallOption) (*Clone, error)
 	// DeleteClone removes a clone; one that somebody is attached to is refused.
 	DeleteClone(ctx context.Context, in *FindCloneRequest, opts ...grpc.CallOption) (*DeleteCloneReply, error)
+	// SetAccess tells a node who may attach clones of a group's volumes, those that it serves and later ones. It returns when
+	// that is on stable storage. Volumes that are not named keep their rules.
+	SetAccess(ctx context.Context, in *SetAccessRequest, opts ...grpc.CallOption) (*SetAccessReply, error)
 }
 
 type clonesClient struct {
@@ -91,6 +95,16 @@ func (c *clonesClient) DeleteClone(ctx context.Context, in *FindCloneRequest, op
 	return out, nil
 }
 
+func (c *clonesClient) SetAccess(ctx context.Context, in *SetAccessRequest, opts ...grpc.CallOption) (*SetAccessReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetAccessReply)
+	err := c.cc.Invoke(ctx, Clones_SetAccess_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ClonesServer is the server API for Clones service.
 // All implementations must embed UnimplementedClonesServer
 // for forward compatibility.
@@ -104,6 +118,9 @@ type ClonesServer interface {
 	FillClone(context.Context, *FindCloneRequest) (*Clone, error)
 	// DeleteClone removes a clone; one that somebody is attached to is refused.
 	DeleteClone(context.Context, *FindCloneRequest) (*DeleteCloneReply, error)
+	// SetAccess tells a node who may attach clones of a group's volumes, those that it serves and later ones. It returns when
+	// that is on stable storage. Volumes that are not named keep their rules.
+	SetAccess(context.Context, *SetAccessRequest) (*SetAccessReply, error)
 	mustEmbedUnimplementedClonesServer()
 }
 
@@ -125,6 +142,9 @@ func (UnimplementedClonesServer) FillClone(context.Context, *FindCloneRequest) (
 }
 func (UnimplementedClonesServer) DeleteClone(context.Context, *FindCloneRequest) (*DeleteCloneReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method DeleteClone not implemented")
+}
+func (UnimplementedClonesServer) SetAccess(context.Context, *SetAccessRequest) (*SetAccessReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method SetAccess not implemented")
 }
 func (UnimplementedClonesServer) mustEmbedUnimplementedClonesServer() {}
 func (UnimplementedClonesServer) testEmbeddedByValue()                {}
@@ -219,6 +239,24 @@ func _Clones_DeleteClone_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Clones_SetAccess_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetAccessRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClonesServer).SetAccess(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Clones_SetAccess_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClonesServer).SetAccess(ctx, req.(*SetAccessRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Clones_ServiceDesc is the grpc.ServiceDesc for Clones service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -241,6 +279,10 @@ var Clones_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeleteClone",
 			Handler:    _Clones_DeleteClone_Handler,
+		},
+		{
+			MethodName: "SetAccess",
+			Handler:    _Clones_SetAccess_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -1,0 +1,50 @@
+package access
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/weirstor/weir/intercept/ident"
+)
+
+func TestCopiesAtANode(t *testing.T) {
+	dir, group, gateway, volume := t.TempDir(), ident.NewUUID(), ident.NewUUID(), ident.NewUUID()
+	key := Key(group, volume)
+	node := func() *Table { // anew for each step: all of it has to outlive a restart
+		table, err := OpenCopy(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return table
+	}
+	only := func(host string, revision uint64) Rules {
+		return Rules{Hosts: []Entry{{Name: host}}, Revision: revision}
+	}
+	send := func(what string, group, gateway ident.UUID, r Rules, wantErr error, want string) {
+		t.Helper()
+		_, err := node().Copy(t.Context(), group, gateway, []Volume{{volume, "v", r}})
+		if got := node().Rules(key); !errors.Is(err, wantErr) || len(got.Hosts) != 1 || got.Hosts[0].Name != want || got.Sharing {
+			t.Fatalf("%s: %+v, %v; want %s", what, got, err, want)
+		}
+	}
+	if r := node().Rules(key); !r.open() || !r.Sharing {
+		t.Errorf("before any: %+v", r)
+	}
+	send("the first", group, gateway, only("192.0.2.1", 1), nil, "192.0.2.1")
+	send("another group's with the same ID", ident.NewUUID(), gateway, Rules{Revision: 9}, nil, "192.0.2.1")
+	send("a standby gateway without rules", group, ident.NewUUID(), Rules{}, nil, "192.0.2.1")
+	send("wrong ones", group, gateway, only("nobody", 2), ErrRule, "192.0.2.1")
+	if _, err := node().Set(t.Context(), key, "v", only("192.0.2.2", 0)); err != nil {
+		t.Fatal(err)
+	}
+	send("the same again, behind a change at the node", group, gateway, only("192.0.2.1", 1), nil, "192.0.2.2")
+	send("a change at the gateway", group, gateway, only("192.0.2.3", 2), nil, "192.0.2.3")
+	send("a change at its successor", group, ident.NewUUID(), only("192.0.2.4", 2), nil, "192.0.2.4")
+	many := make([]Volume, copiesMax)
+	for i := range many {
+		many[i].ID = ident.NewUUID()
+	}
+	if _, err := node().Copy(t.Context(), group, gateway, many); !errors.Is(err, ErrRule) {
+		t.Errorf("too many: %v", err)
+	}
+}

@@ -1,0 +1,77 @@
+package appliance
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/doctor"
+)
+
+// TestOpenVolumesAreTold by event, doctor and page. The system listens on loopback, and is only said to listen everywhere.
+func TestOpenVolumesAreTold(t *testing.T) {
+	c := testConfig(t)
+	c.Volumes = []config.Volume{{Name: "open", Size: 1 << 20}, {Name: "ruled", Size: 1 << 20}}
+	s := start(t, api.RoleAll, c)
+	defer stop(t, s)
+	if _, err := s.SetAccess(t.Context(), "ruled", api.Access{Hosts: []api.AccessEntry{{Name: "192.0.2.1"}}}); err != nil {
+		t.Fatal(err)
+	}
+	s.mu.Lock()
+	s.mu.addresses.NBDListeners = "0.0.0.0:10809"
+	s.mu.Unlock()
+	tellExposed(s)
+	for where, text := range map[string]string{
+		"events": fmt.Sprint(s.journal.Since(0)), "doctor": fmt.Sprint(doctor.Examine(t.Context(), doctor.Options{Config: c})),
+		"pages": volumePage(t, s, "open") + volumePage(t, s, "ruled"),
+	} {
+		if !strings.Contains(text, "everybody who reaches 0.0.0.0:10809 may read and write volume open") || strings.Count(text, "may read and write volume") != 1 ||
+			!strings.Contains(text, "weir volume access set open") {
+			t.Errorf("%s: %s", where, text)
+		}
+	}
+}
+
+func volumePage(t *testing.T, s *System, volume string) string {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.Addresses().Page+"volumes/"+volume, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Header.Set("Authorization", "Bearer "+s.token)
+	r.Close = true
+	resp, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, err := io.ReadAll(resp.Body)
+	if err = errors.Join(err, resp.Body.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+// TestHugeVolumesAreRefusedPlainly, where they are refused: as the caller's mistake, and without a path of the machine.
+func TestHugeVolumesAreRefusedPlainly(t *testing.T) {
+	c := testConfig(t)
+	c.Volumes, c.Replication = []config.Volume{{Name: "v", Size: 1 << 20}}, false
+	s := start(t, api.RoleAll, c)
+	defer stop(t, s)
+	for _, size := range []int64{1 << 50, 1 << 62} {
+		_, created := s.CreateVolume(t.Context(), api.VolumeCreate{Name: fmt.Sprint(size), Size: size, BlockSize: 512})
+		_, grown := s.ResizeVolume(t.Context(), "v", size)
+		for _, err := range []error{created, grown} {
+			if t.Log(err); err != nil && (!errors.Is(err, api.ErrInvalid) || strings.Contains(err.Error(), c.Data)) {
+				t.Errorf("%d bytes: %v", size, err)
+			}
+		}
+	}
+	if err := s.gateway.group.Err(); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,89 @@
+package appliance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/access"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/raftstore/clone"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+var _ raftstore.CloneAccess = nodeClones{}
+
+// openNodeRules reads what a cluster node was told of who may attach which volume.
+func openNodeRules(s *System) (*guests, error) {
+	dir := filepath.Join(s.cfg.Data, "clone-access")
+	table, err := access.OpenCopy(dir)
+	if err != nil {
+		return nil, api.Advise(err, "move the folder %s away and start again: clones are open to everybody until their gateways have sent the rules anew", dir)
+	}
+	return &guests{system: s, table: table}, nil
+}
+
+// SetAccess implements raftstore.CloneAccess.
+func (n nodeClones) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rpc.SetAccessReply, error) {
+	if _, err := n.s.clonesUp(); err != nil {
+		return nil, cloneStatus(err)
+	}
+	group, err1 := rpc.ToUUID(r.GetGroup())
+	gateway, err2 := rpc.ToUUID(r.GetGateway())
+	if err := errors.Join(err1, err2); err != nil {
+		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
+	}
+	if n.s.gateway != nil {
+		return &rpc.SetAccessReply{}, nil // gateway and node in one: it serves its own group only, by its own rules
+	}
+	var volumes []access.Volume
+	for _, m := range r.GetVolumes() {
+		v, err := rulesFromWire(m)
+		if err != nil {
+			return nil, err
+		}
+		volumes = append(volumes, v)
+	}
+	table := n.s.served.guests.table
+	changed, err := table.Copy(ctx, group, gateway, volumes)
+	if err != nil {
+		return nil, cloneStatus(accessError(err))
+	}
+	reply := &rpc.SetAccessReply{Changed: len(changed) > 0}
+	if reply.Changed {
+		n.s.log.Info("a gateway has sent access rules", "group", group, "volumes", changed)
+	}
+	for _, v := range volumes {
+		if !attachable(table.Rules(access.Key(group, v.ID)), n.s.Addresses(), n.s.knowsTLSClients()) {
+			reply.Shut = append(reply.Shut, v.Name)
+		}
+	}
+	return reply, nil
+}
+
+// attachable reports whether any client could meet the rules at a machine's servers.
+func attachable(r access.Rules, at api.Addresses, knowsTLSClients bool) bool {
+	return at.ISCSIListeners != "" && r.Opens(access.ISCSI) || at.NBDListeners != "" && r.Opens(access.NBD) && (len(r.TLS) == 0 || knowsTLSClients)
+}
+
+// rulesKey names the rules of a clone's volume at a node.
+func rulesKey(d *clone.Device) ident.UUID { return access.Key(d.Group().UUID, d.Spec().ID.UUID) }
+
+// clonedVolume finds the rules of a volume that a node serves a clone of, by VOLUME or VOLUME@CLONE.
+func clonedVolume(served []*clone.Device, name string) (key ident.UUID, volume string, err error) {
+	volume, _, _ = strings.Cut(name, "@")
+	served = slices.DeleteFunc(served, func(d *clone.Device) bool { return d.Name() != name && d.Spec().Name != name })
+	if len(served) == 0 {
+		return key, "", api.Advise(fmt.Errorf("%w: this is a provider, and serves no clone of volume %q", api.ErrUnsupported, name), "ask the gateway")
+	}
+	key = rulesKey(served[0])
+	if slices.ContainsFunc(served, func(d *clone.Device) bool { return rulesKey(d) != key }) {
+		return key, "", api.Advise(fmt.Errorf("%w: clones of several volumes called %s are served here", api.ErrConflict, name), "name one, such as %s", served[0].Name())
+	}
+	return key, volume, nil
+}
