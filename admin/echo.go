@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"errors"
 	"net/http"
+	"reflect"
 	"strings"
 
 	"github.com/labstack/echo/v4"
@@ -111,6 +112,9 @@ func (s *Server) answer(c echo.Context, r route, req *request) error {
 func (s *Server) call(ctx context.Context, r route, req *request) (any, error) {
 	v, err := r.serve(ctx, req)
 	if err != nil || v == nil {
+		return nil, err
+	}
+	if err := checkLists(reflect.ValueOf(v)); err != nil {
 		return nil, err
 	}
 	return api.Filled(v), nil

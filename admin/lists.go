@@ -1,0 +1,60 @@
+package admin
+
+import (
+	"fmt"
+	"reflect"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// listMax is the most items that a list in an answer has, unless listLimits names its items. It is as many groups, standby disks or pins as a
+// cluster admits.
+const listMax = 1 << 16
+
+// listLimits has the lists that come in pages or have a limit in their query, and those that may be longer than listMax.
+var listLimits = map[reflect.Type]int{
+	reflect.TypeFor[api.Snapshot]():   pageMax,
+	reflect.TypeFor[api.Session]():    pageMax,
+	reflect.TypeFor[api.Job]():        pageMax,
+	reflect.TypeFor[api.AuditEntry](): pageMax,
+	reflect.TypeFor[api.Decision]():   decisionsMax,
+	reflect.TypeFor[api.TopFile]():    topFilesMax,
+	reflect.TypeFor[api.PointFile]():  pointFilesMax,
+	reflect.TypeFor[api.FileChange](): diffFilesMax,
+	reflect.TypeFor[api.FileRun]():    1 << 21, // what is read of one file, in pieces of a volume manager
+	reflect.TypeFor[api.Volume]():     1 << 18, // of all groups, at a cluster node
+}
+
+func listLimit(item reflect.Type) int {
+	if limit, ok := listLimits[item]; ok {
+		return limit
+	}
+	return listMax
+}
+
+// checkLists refuses an answer that has a list above its limit. Those who make lists bound them; none gets past here if they do not.
+func checkLists(v reflect.Value) (err error) {
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		return checkLists(v.Elem())
+	case reflect.Struct:
+		for i := 0; i < v.NumField() && err == nil; i++ {
+			if f := v.Field(i); f.CanInterface() {
+				err = checkLists(f)
+			}
+		}
+	case reflect.Slice:
+		item := v.Type().Elem()
+		if item.Kind() == reflect.Uint8 { // a text in JSON
+			return nil
+		}
+		if limit := listLimit(item); v.Len() > limit {
+			return fmt.Errorf("the answer has a list of %d items (%s), at most %d are sent", v.Len(), item.Name(), limit)
+		}
+		for i := 0; i < v.Len() && err == nil; i++ {
+			err = checkLists(v.Index(i))
+		}
+	default: // no list within
+	}
+	return err
+}
