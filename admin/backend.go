@@ -75,6 +75,7 @@ type Snapshots interface {
 	// SnapshotsBefore lists the newest points with a number below before, 0 for all, newest first: at most limit, and not more than come
 	// at a time. more tells that there are older ones.
 	SnapshotsBefore(ctx context.Context, group string, before uint64, limit int) (list []api.Snapshot, more bool, err error)
+	PointOutline(ctx context.Context, group string) (api.PointOutline, error)
 	// Snapshot describes one point, with what its epoch did to each volume.
 	Snapshot(ctx context.Context, group, point string) (api.Snapshot, error)
 	// CreateSnapshot returns when the point is committed.

@@ -64,12 +64,13 @@ func (s *System) retentionPlan(ctx context.Context, id ident.GroupID, name strin
 	out := api.RetentionPlan{Group: name, Retention: api.Retention{Last: rule.GetLast(), Minutely: rule.GetMinutely(), Hourly: rule.GetHourly(), Daily: rule.GetDaily(),
 		Weekly: rule.GetWeekly(), Monthly: rule.GetMonthly(), Yearly: rule.GetYearly()}}
 	numbers := r.GetDrops()[:min(len(r.GetDrops()), dropsMax)]
-	out.Unlisted = len(r.GetDrops()) - len(numbers)
+	all := len(r.GetDrops()) + int(r.GetUnlisted())
+	out.Unlisted = all - len(numbers)
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout/2)
 	defer cancel()
 	if out.Drops, err = s.describeDrops(ctx, id, name, numbers); err != nil { // a rule that helps a busy provider must not wait for it
 		s.log.Warn("the points that a retention rule drops are not listed", "err", err)
-		out.Unlisted = len(r.GetDrops()) - len(out.Drops)
+		out.Unlisted = all - len(out.Drops)
 	}
 	return out, nil
 }

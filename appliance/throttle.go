@@ -53,7 +53,7 @@ func (g *gateway) spaceHealth() api.Health {
 	switch p := g.group.Pending(); {
 	case p.NoSpace != "":
 		return api.Health{State: api.HealthDegraded, Reason: "the disk of the data folder has no room for what hosts write: " + p.NoSpace,
-			Action: "make room there; it goes on by itself"}
+			Action: "make room there, have hosts discard what they do not need (fstrim), or keep fewer points if their store is on that disk; it goes on by itself"}
 	case !p.FullSince.IsZero() && time.Since(p.FullSince) > fullGrace && g.shipper != nil:
 		return api.Health{State: api.HealthDegraded, Reason: "the write log is full: writes wait, and fail when that takes too long",
 			Action: "bring the provider back, or make room for what waits; a larger --log-budget gives more time"}

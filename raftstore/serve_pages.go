@@ -22,6 +22,12 @@ const (
 // pagePointsMax bounds the points in an answer for those who ask on, brief as they may be: each is decoded while no entry is applied.
 const pagePointsMax = 1000
 
+// What an outline has.
+const (
+	outlinePoints = 500
+	outlineNames  = 40
+)
+
 // Points implements rpc.ProviderServer.
 func (s *server) Points(ctx context.Context, r *rpc.PointsRequest) (*rpc.PointsReply, error) {
 	var only ident.GroupID
@@ -89,6 +95,14 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 		}
 		if err == nil {
 			_, err = p.put(st, e, verified)
+		}
+		return err
+	}
+	if p.ask.GetOutline() {
+		points, named, err := st.Outline(id, outlinePoints, outlineNames)
+		p.reply.Kept, p.reply.Named = uint64(g.Points), uint64(named)
+		for i := 0; i < len(points) && err == nil; i++ {
+			_, err = p.put(st, points[i], verified)
 		}
 		return err
 	}

@@ -85,6 +85,11 @@ func TestPointsComeInPages(t *testing.T) {
 			}
 			t.Logf("%d volumes, %d points, brief %v: %d pages", c.volumes, c.points, brief, pages)
 		}
+		o := ask(&rpc.PointsRequest{Paged: true, Brief: true, Outline: true}, 1<<17)
+		if l := o.GetPoints(); int(o.GetKept()) != c.points || int(o.GetNamed()) != c.points/100 || len(l) < outlinePoints || len(l) > outlinePoints+outlineNames ||
+			l[0].GetNumber() != 1 || l[len(l)-1].GetNumber() != o.GetNewest() {
+			t.Errorf("an outline has %d of %d points, of which %d have a name", len(l), o.GetKept(), o.GetNamed())
+		}
 		for called, want := range map[string]uint64{"point-700": 700, "7010": 701, "nobody": 0, "7011": 0} {
 			r := ask(&rpc.PointsRequest{Paged: true, Called: called}, 1<<16)
 			if want == 0 && len(r.GetPoints()) == 0 {

@@ -34,6 +34,20 @@ func (f *fake) Snapshots(_ context.Context, group string) ([]api.Snapshot, error
 	return points(group), nil
 }
 
+func (f *fake) SnapshotsBefore(_ context.Context, group string, before uint64, limit int) (list []api.Snapshot, more bool, err error) {
+	for _, p := range points(group) {
+		if p.Number = p.Point.End; before == 0 || p.Number < before {
+			list = append(list, p)
+		}
+	}
+	return list[:min(limit, len(list))], len(list) > limit, nil
+}
+
+func (f *fake) PointOutline(_ context.Context, group string) (api.PointOutline, error) {
+	all := points(group)
+	return api.PointOutline{All: len(all), Named: len(all) / 100, Points: all}, nil
+}
+
 func (f *fake) Snapshot(_ context.Context, group, point string) (api.Snapshot, error) {
 	for _, p := range points(group) {
 		if p.Name == point || fmt.Sprint(p.Point.End) == point {

@@ -58,7 +58,7 @@ type pointsView struct {
 	Problem  *api.Problem // why there is no list
 	Line     timeLine
 	Rows     []api.Snapshot
-	Older    uint64 // end before which there are more; 0 when there are none
+	Older    uint64 // number before which there are more; 0 when there are none
 	Clones   []api.Clone
 	Operator bool
 }
@@ -69,18 +69,21 @@ func pointsParts(ctx context.Context, v *visit) ([]part, error) {
 		return []part{{"gone", "gone", v.http.PathValue("group")}}, nil
 	}
 	view := pointsView{Group: g, Word: groupWord(g), Operator: v.viewer.MayOperate()}
-	all, err := remember(v, "points", pointsEvery, func() ([]api.Snapshot, error) { return v.site.opt.Source.Snapshots(ctx, g.ID) })
+	points, err := remember(v, "points", pointsEvery, func() (p pointsView, err error) {
+		if p.Rows, p.Older, err = v.site.pageOf(ctx, g, 0); err != nil {
+			return p, err
+		}
+		o, err := v.site.opt.Source.PointOutline(ctx, g.ID)
+		p.All, p.Named, p.Line = o.All, o.Named, lineOf(o.Points)
+		for i := range p.Line.Steps { // each point of the outline stands for as many
+			p.Line.Steps[i].Points = p.Line.Steps[i].Points * o.All / len(o.Points)
+		}
+		return p, err
+	})
 	if err != nil {
 		view.Problem = api.ProblemOf(err)
 	}
-	view.All = len(all)
-	for _, p := range all {
-		if p.Name != "" {
-			view.Named++
-		}
-	}
-	view.Line = lineOf(all)
-	view.Rows, view.Older = pageOf(all, 0)
+	view.All, view.Named, view.Line, view.Rows, view.Older = points.All, points.Named, points.Line, points.Rows, points.Older
 	clones, _ := remember(v, "clones", pointsEvery, func() ([]api.Clone, error) { return v.site.opt.Source.Clones(ctx) })
 	for _, c := range clones {
 		if c.Group == g.Name || c.Group == g.ID {
@@ -90,18 +93,13 @@ func pointsParts(ctx context.Context, v *visit) ([]part, error) {
 	return []part{{"line", "timeline", view}, {"points", "pointlist", view}, {"clones", "clonelist", view}}, nil
 }
 
-// pageOf returns the newest points that end before an end, 0 for all, and the end from which an older page goes on.
-func pageOf(all []api.Snapshot, before uint64) (rows []api.Snapshot, older uint64) {
-	for _, p := range all {
-		if before != 0 && p.Point.End >= before {
-			continue
-		}
-		if len(rows) == pointsShown {
-			return rows, rows[len(rows)-1].Point.End
-		}
-		rows = append(rows, p)
+// pageOf returns the newest points before a number, 0 for all, and the number from which an older page goes on.
+func (s *Site) pageOf(ctx context.Context, g api.Group, before uint64) (rows []api.Snapshot, older uint64, err error) {
+	rows, more, err := s.opt.Source.SnapshotsBefore(ctx, g.ID, before, pointsShown)
+	if more {
+		older = rows[len(rows)-1].Number
 	}
-	return rows, 0
+	return rows, older, err
 }
 
 // olderFragment is further rows of the list of points.
@@ -116,12 +114,11 @@ func (s *Site) olderFragment() *page {
 			if err != nil {
 				return fmt.Errorf("%w: before: %w", api.ErrInvalid, err)
 			}
-			all, err := v.site.opt.Source.Snapshots(ctx, g.ID)
+			rows, older, err := s.pageOf(ctx, g, before)
 			if err != nil {
 				return err
 			}
-			rows, older := pageOf(all, before)
-			v.model = pointsView{Group: g, Rows: rows, Older: older, All: len(all), Operator: v.viewer.MayOperate()}
+			v.model = pointsView{Group: g, Rows: rows, Older: older, Operator: v.viewer.MayOperate()}
 			return nil
 		}}
 }

@@ -24,6 +24,9 @@ type Source interface {
 
 	// Snapshots lists the kept points of a group, newest first.
 	Snapshots(ctx context.Context, group string) ([]api.Snapshot, error)
+	// SnapshotsBefore lists at most limit of them, with numbers below before unless that is 0; more tells that there are older ones.
+	SnapshotsBefore(ctx context.Context, group string, before uint64, limit int) (list []api.Snapshot, more bool, err error)
+	PointOutline(ctx context.Context, group string) (api.PointOutline, error)
 	Snapshot(ctx context.Context, group, point string) (api.Snapshot, error)
 	Clones(ctx context.Context) ([]api.Clone, error)
 	Retention(ctx context.Context, group string) (api.RetentionPlan, error)

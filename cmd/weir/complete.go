@@ -127,7 +127,7 @@ func askPoints(ctx context.Context, d *client.Client, typed string) ([]string, b
 	if err != nil {
 		return nil, false, err
 	}
-	points, err := d.Snapshots(ctx, v.Group)
+	points, _, err := pointList{budget: completedMax}.of(ctx, d, v.Group)
 	var out []string
 	for _, p := range points {
 		name := p.Name

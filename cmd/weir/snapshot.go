@@ -22,8 +22,7 @@ func snapshotCommand() *cobra.Command {
 	r.flags(c)
 	c.AddCommand(diffCommand(r), listFilesCommand(r), getFileCommand(r),
 		createSnapshotCommand(r),
-		&cobra.Command{Use: "list [VOLUME]", Short: "List points, newest first", Args: cobra.MaximumNArgs(1),
-			RunE: calling(r, listSnapshots, showSnapshots)},
+		listSnapshotsCommand(r),
 		serveCommand(r),
 		exportCommand(r),
 		retentionCommand(r),
@@ -71,31 +70,6 @@ func pointOf(ctx context.Context, d *client.Client, s string) (group, point stri
 	}
 	group, err = groupOfVolume(ctx, d, volume, point)
 	return group, point, err
-}
-
-// listSnapshots lists the points of a volume's group, or of all groups.
-func listSnapshots(c *cobra.Command, d *client.Client, args []string) ([]api.Snapshot, error) {
-	ctx := c.Context()
-	if len(args) == 1 {
-		group, err := groupOfVolume(ctx, d, args[0], "")
-		if err != nil {
-			return nil, err
-		}
-		return d.Snapshots(ctx, group)
-	}
-	st, err := d.Status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var all []api.Snapshot
-	for _, g := range st.Groups {
-		list, err := d.Snapshots(ctx, g.ID)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, list...)
-	}
-	return all, nil
 }
 
 func showSnapshots(p *printer, list []api.Snapshot) {

@@ -48,7 +48,7 @@ func pointsHave(ctx context.Context, d *client.Client, group, volume, point stri
 		return slices.ContainsFunc(s.Volumes, func(v api.SnapshotVolume) bool { return v.Name == volume })
 	}
 	if point == "" {
-		all, err := d.Snapshots(ctx, group)
+		all, _, err := pointList{budget: listedMax}.of(ctx, d, group)
 		return slices.ContainsFunc(all, has), err
 	}
 	s, err := d.Snapshot(ctx, group, point)

@@ -2,6 +2,8 @@ package meta
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"sort"
 	"strconv"
 
@@ -25,6 +27,29 @@ func (s *State) Back(id ident.GroupID, before uint64, f func(Entry) bool) error 
 		g.points.Descend(last, each)
 	}
 	return nil
+}
+
+// Outline returns some kept points of a group, oldest first: up to spread, at least 2, at even distances from the oldest to the head, and the
+// newest marks of those that have a name. named is how many have one.
+func (s *State) Outline(id ident.GroupID, spread, marks int) (points []Entry, named int, err error) {
+	g, err := s.group(id)
+	if err != nil {
+		return nil, 0, err
+	}
+	var places []int
+	for i := range spread {
+		places = append(places, i*(g.points.Len()-1)/(spread-1))
+	}
+	for _, number := range slices.Sorted(maps.Keys(g.names))[max(0, len(g.names)-marks):] {
+		places = append(places, g.from(number))
+	}
+	slices.Sort(places)
+	for _, i := range slices.Compact(places) {
+		if p, ok := g.points.GetAt(i); ok && !p.hidden {
+			points = append(points, g.entry(p))
+		}
+	}
+	return points, len(g.names), nil
 }
 
 // from returns the place in the tree of the first point whose number is not below the one given.

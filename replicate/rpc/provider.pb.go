@@ -846,12 +846,13 @@ func (x *PointInfo) GetLockedSeconds() uint64 {
 
 type PointsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`    // empty: all groups
-	Limit         uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`   // newest so many; 0: all
-	Paged         bool                   `protobuf:"varint,3,opt,name=paged,proto3" json:"paged,omitempty"`   // the caller asks on while there is more: an answer has at most 1 MiB instead of 8
-	Before        uint64                 `protobuf:"varint,4,opt,name=before,proto3" json:"before,omitempty"` // points with lower numbers only; 0: from the newest on; wants a group
-	Called        string                 `protobuf:"bytes,5,opt,name=called,proto3" json:"called,omitempty"`  // the newest point with this name or, in decimal digits, this end only; wants a group
-	Brief         bool                   `protobuf:"varint,6,opt,name=brief,proto3" json:"brief,omitempty"`   // without their volumes
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`       // empty: all groups
+	Limit         uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`      // newest so many; 0: all
+	Paged         bool                   `protobuf:"varint,3,opt,name=paged,proto3" json:"paged,omitempty"`      // the caller asks on while there is more: an answer has at most 1 MiB instead of 8
+	Before        uint64                 `protobuf:"varint,4,opt,name=before,proto3" json:"before,omitempty"`    // points with lower numbers only; 0: from the newest on; wants a group
+	Called        string                 `protobuf:"bytes,5,opt,name=called,proto3" json:"called,omitempty"`     // the newest point with this name or, in decimal digits, this end only; wants a group
+	Brief         bool                   `protobuf:"varint,6,opt,name=brief,proto3" json:"brief,omitempty"`      // without their volumes
+	Outline       bool                   `protobuf:"varint,20,opt,name=outline,proto3" json:"outline,omitempty"` // of many points 500 that are spread evenly, and the newest 40 with a name
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -928,11 +929,20 @@ func (x *PointsRequest) GetBrief() bool {
 	return false
 }
 
+func (x *PointsRequest) GetOutline() bool {
+	if x != nil {
+		return x.Outline
+	}
+	return false
+}
+
 type PointsReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Points        []*PointInfo           `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
 	More          bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`     // older points did not fit, or are beyond the limit
 	Newest        uint64                 `protobuf:"varint,3,opt,name=newest,proto3" json:"newest,omitempty"` // number of the group's newest point; 0: the node is of a build that answers by all points
+	Kept          uint64                 `protobuf:"varint,20,opt,name=kept,proto3" json:"kept,omitempty"`    // of an outline: points of the group
+	Named         uint64                 `protobuf:"varint,21,opt,name=named,proto3" json:"named,omitempty"`  // and those with a name
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -984,6 +994,20 @@ func (x *PointsReply) GetMore() bool {
 func (x *PointsReply) GetNewest() uint64 {
 	if x != nil {
 		return x.Newest
+	}
+	return 0
+}
+
+func (x *PointsReply) GetKept() uint64 {
+	if x != nil {
+		return x.Kept
+	}
+	return 0
+}
+
+func (x *PointsReply) GetNamed() uint64 {
+	if x != nil {
+		return x.Named
 	}
 	return 0
 }
@@ -3775,18 +3799,21 @@ const file_provider_proto_rawDesc = "" +
 	"\avolumes\x18\x06 \x03(\v2\x14.weir.v1.VolumeStateR\avolumes\x12\x1d\n" +
 	"\n" +
 	"pack_bytes\x18\a \x01(\x04R\tpackBytes\x12%\n" +
-	"\x0elocked_seconds\x18\b \x01(\x04R\rlockedSeconds\"\x97\x01\n" +
+	"\x0elocked_seconds\x18\b \x01(\x04R\rlockedSeconds\"\xb1\x01\n" +
 	"\rPointsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x14\n" +
 	"\x05paged\x18\x03 \x01(\bR\x05paged\x12\x16\n" +
 	"\x06before\x18\x04 \x01(\x04R\x06before\x12\x16\n" +
 	"\x06called\x18\x05 \x01(\tR\x06called\x12\x14\n" +
-	"\x05brief\x18\x06 \x01(\bR\x05brief\"e\n" +
+	"\x05brief\x18\x06 \x01(\bR\x05brief\x12\x18\n" +
+	"\aoutline\x18\x14 \x01(\bR\aoutline\"\x8f\x01\n" +
 	"\vPointsReply\x12*\n" +
 	"\x06points\x18\x01 \x03(\v2\x12.weir.v1.PointInfoR\x06points\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x16\n" +
-	"\x06newest\x18\x03 \x01(\x04R\x06newest\"L\n" +
+	"\x06newest\x18\x03 \x01(\x04R\x06newest\x12\x12\n" +
+	"\x04kept\x18\x14 \x01(\x04R\x04kept\x12\x14\n" +
+	"\x05named\x18\x15 \x01(\x04R\x05named\"L\n" +
 	"\x10NamePointRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\x10\n" +
