@@ -20,7 +20,7 @@ var _ raftstore.CloneAccess = nodeClones{}
 
 // openNodeRules reads what a cluster node was told of who may attach which volume.
 func openNodeRules(s *System) (*guests, error) {
-	dir := filepath.Join(s.cfg.Data, "clone-access")
+	dir := filepath.Join(s.cfg.Data, "access")
 	table, err := access.OpenCopy(dir)
 	if err != nil {
 		return nil, api.Advise(err, "move the folder %s away and start again: clones are open to everybody until their gateways have sent the rules anew", dir)

@@ -23,7 +23,7 @@ const (
 // known must not be open to everybody.
 var ErrDamaged = errors.New("access rules are damaged")
 
-// fileForm is the file DATA/access/rules.json, and DATA/clone-access/rules.json of a cluster node.
+// fileForm is the file DATA/access/rules.json.
 type fileForm struct {
 	Version int          `json:"version"`
 	Volumes []volumeForm `json:"volumes"`
