@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/enroll"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 	"google.golang.org/grpc"
 )
@@ -51,11 +53,15 @@ func (s *server) Enroll(ctx context.Context, r *peer.EnrollRequest) (*peer.Enrol
 		return nil, err
 	}
 	hash := meta.TokenHash(enroll.Hash(r.GetSecret()))
-	if err := s.mayEnroll(hash, r); err != nil {
+	newcomer := meta.Key{Hash: key, Bearer: meta.Bearer{Role: r.GetRole(), Name: r.GetName()}, Issued: s.opt.Now().Unix()}
+	if err := s.mayEnroll(ctx, hash, newcomer); err != nil {
 		return nil, err
 	}
 	use := &meta.UseToken{Hash: hash, Role: r.GetRole(), Name: r.GetName(), Key: key, Now: s.opt.Now().UnixNano()}
 	if _, err := s.propose(use); err != nil {
+		return nil, err
+	}
+	if err := s.registrar.enrolled(ctx, newcomer); err != nil {
 		return nil, err
 	}
 	signed, err := s.signSomewhere(ctx, hash, r.GetCsr())
@@ -66,24 +72,48 @@ func (s *server) Enroll(ctx context.Context, r *peer.EnrollRequest) (*peer.Enrol
 	return &peer.EnrollReply{Certificate: signed.GetCertificate(), Key: signed.GetKey(), Addresses: s.addresses()}, nil
 }
 
-// mayEnroll keeps a newcomer from taking the place of a node that answers, or with a token that was not made for that name
-// of one that may only be starting. Whether its token is good is not told before.
-func (s *server) mayEnroll(hash meta.TokenHash, r *peer.EnrollRequest) error {
-	if r.GetRole() != string(roleNode) {
-		return nil
-	}
+// mayEnroll keeps a newcomer from taking the place of another machine, and a key that was ended from coming back by the token
+// that it once used. Nothing is told to who has no token.
+func (s *server) mayEnroll(ctx context.Context, hash meta.TokenHash, k meta.Key) error {
 	token, ok := try(s.fsm, func(st *meta.State) (meta.Token, bool) { return st.Token(hash) })
-	if !ok || token.Used() {
+	have, listed := s.registrar.roster().Find(k)
+	switch {
+	case ok && listed && have.Standing != meta.Accepted:
+		return fmt.Errorf("%w: the key of this machine was revoked; move its folder of certificates away, and join again", rpc.ErrToken)
+	case !ok || token.Used():
+		return nil
+	case k.Role == rights.Node:
+		return freeForNode(ctx, s.Node, k.Name, token)
+	case k.Role == rights.Gateway && token.Name == "":
+		return freeForGateway(ctx, s.Node, k.Name)
+	}
+	return nil
+}
+
+// freeForNode refuses the name of a member that answers, and without a token for that name of one that may only be starting.
+func freeForNode(ctx context.Context, n *Node, name string, token meta.Token) error {
+	known, err := n.node(name)
+	if err != nil {
 		return nil
 	}
-	known, ok := try(s.fsm, func(st *meta.State) (meta.Node, bool) { return st.Node(r.GetName()) })
-	if ok && (known.ID == s.ID() || s.house.answers(known.ID)) {
+	if _, err := n.reportOf(ctx, known); err == nil {
 		return fmt.Errorf("%w: node %s is a member of the cluster and answers; take another name, or stop it first if it is to be replaced",
-			rpc.ErrExists, r.GetName())
+			rpc.ErrExists, name)
 	}
-	if ok && token.Name == "" {
+	if token.Name == "" {
 		return fmt.Errorf("%w: node %s is a member of the cluster that does not answer now; a machine that takes its place needs a token "+
-			"for that name (weir cluster token --name %s)", rpc.ErrExists, r.GetName(), r.GetName())
+			"for that name (weir cluster token --name %s)", rpc.ErrExists, name, name)
+	}
+	return nil
+}
+
+// freeForGateway refuses a name that opens a group which is in use: groups belong to names.
+func freeForGateway(ctx context.Context, n *Node, name string) error {
+	for _, g := range view(n.fsm, func(s *meta.State) []meta.Group { return s.HeldBy(name) }) {
+		if n.Contact(ctx, g.GatewayName).State == contact.Heard {
+			return fmt.Errorf("%w: the name %s opens group %s, whose gateway runs; take another name, or a token for that one "+
+				"(weir cluster token --role gateway --name %s)", rpc.ErrExists, name, rights.Title(g), name)
+		}
 	}
 	return nil
 }

@@ -42,6 +42,7 @@ func (n *Node) cleanUp() error {
 	if err := n.expel(gone); err != nil {
 		return err
 	}
+	noteDone(n.ctx, n.opt.Audit, Change{Role: "autopilot", Action: "remove", Target: gone})
 	n.log.Warn("a node that did not answer was removed", "name", gone, "grace", settings.Grace)
 	return nil
 }

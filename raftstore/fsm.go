@@ -20,6 +20,8 @@ type fsm struct {
 	delivering sync.Mutex    // held while the copies are told
 	installing atomic.Uint64 // last entry in the snapshot that Raft restores next
 
+	roster atomic.Pointer[meta.Roster] // of the State, for Raft's heartbeats, which must not wait for mu
+
 	mu      sync.RWMutex
 	state   *meta.State
 	index   uint64        // of the last command applied
@@ -31,7 +33,17 @@ var _ raft.BatchingFSM = (*fsm)(nil)
 
 func newFSM(l *local, log interface{ Agree(index uint64) }) *fsm {
 	l.state = meta.New()
-	return &fsm{local: l, log: log, state: l.state, changed: make(chan struct{})}
+	f := &fsm{local: l, log: log, state: l.state, changed: make(chan struct{})}
+	f.roster.Store(&meta.Roster{})
+	return f
+}
+
+// changedLocked tells those who wait, or look without the lock.
+func (f *fsm) changedLocked() {
+	roster := f.state.Roster()
+	f.roster.Store(&roster)
+	close(f.changed)
+	f.changed = make(chan struct{})
 }
 
 // Apply implements raft.FSM.
@@ -48,8 +60,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			out[i] = r
 		}
 	}
-	close(f.changed)
-	f.changed = make(chan struct{})
+	f.changedLocked()
 	f.mu.Unlock()
 	f.log.Agree(logs[len(logs)-1].Index)
 	f.deliver()
@@ -98,8 +109,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	f.state, f.err = s, nil
 	f.index = max(f.index, f.installing.Load())
 	f.local.restored(s)
-	close(f.changed)
-	f.changed = make(chan struct{})
+	f.changedLocked()
 	f.mu.Unlock()
 	f.deliver()
 	return nil
@@ -157,8 +167,7 @@ func (f *fsm) fail(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.err = err
-	close(f.changed)
-	f.changed = make(chan struct{})
+	f.changedLocked()
 }
 
 // wait returns when done says so of the State, or with its error, or when ctx ends.

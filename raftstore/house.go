@@ -159,6 +159,9 @@ func (n *Node) keepHouse(ctx context.Context) {
 		if err := n.settleVotes(); err != nil {
 			n.log.Info("housekeeping", "err", err)
 		}
+		if err := n.registrar.keep(ctx); err != nil {
+			n.log.Info("housekeeping", "err", err)
+		}
 		if err := n.cleanUp(); err != nil {
 			n.log.Info("housekeeping", "err", err)
 		}

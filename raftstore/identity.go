@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/rights"
 	"golang.org/x/sys/unix"
 )
 
@@ -20,9 +23,9 @@ import (
 type role string
 
 const (
-	roleNode     role = "node"
-	roleGateway  role = "gateway"
-	roleOperator role = "operator"
+	roleNode     role = rights.Node
+	roleGateway  role = rights.Gateway
+	roleOperator role = rights.Operator
 )
 
 // identity is who stands at the other end of a connection.
@@ -30,6 +33,8 @@ type identity struct {
 	cluster string
 	role    role
 	name    string
+	key     meta.Key
+	issuer  meta.KeyHash // as the certificate says, so to be believed of our own only
 }
 
 var errIdentity = errors.New("certificate has no weir://CLUSTER/ROLE/NAME")
@@ -38,7 +43,8 @@ func identityOf(cert *x509.Certificate) (identity, error) {
 	for _, u := range cert.URIs {
 		r, name, ok := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
 		if u.Scheme == "weir" && ok && name != "" {
-			return identity{cluster: u.Host, role: role(r), name: name}, nil
+			return identity{cluster: u.Host, role: role(r), name: name, key: keyIn(cert, meta.Bearer{Role: r, Name: name}),
+				issuer: sha256.Sum256(cert.AuthorityKeyId)}, nil
 		}
 	}
 	return identity{}, errIdentity

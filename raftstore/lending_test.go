@@ -39,7 +39,7 @@ func (c *testCluster) borrowingGateway(name string, size int64, change func(*own
 		c.t.Fatal(err)
 	}
 	c.t.Cleanup(func() { _ = client.Close() })
-	remote := &ownGroup{replicate.NewRemote(client), ident.NewUUID().String()}
+	remote := &ownGroup{replicate.NewRemote(client), ident.NewUUID().String(), name}
 	var provider replicate.Provider = remote
 	if change != nil {
 		provider = change(remote)
@@ -51,11 +51,11 @@ func (c *testCluster) borrowingGateway(name string, size int64, change func(*own
 // ownGroup lets gateways of the same name each have a group of another name.
 type ownGroup struct {
 	*replicate.Remote
-	name string
+	name, gateway string
 }
 
 func (o *ownGroup) OpenSession(ctx context.Context, q replicate.SessionRequest) (replicate.Session, error) {
-	q.GroupName = o.name
+	q.GroupName, q.GatewayName = o.name, o.gateway
 	return o.Remote.OpenSession(ctx, q)
 }
 

@@ -68,7 +68,7 @@ func TestReplace(t *testing.T) {
 	w := newWriter(t, c.gateway(), 4<<20, rand.Uint64())
 	w.mustOpen()
 	w.epoch("")
-	calls := rpc.NewClusterClient(w.cl)
+	calls := c.operatorCalls()
 	before, _ := c.replicas(w.group)
 	leader := c.leader()
 	dead := before[slices.IndexFunc(before, func(n string) bool { return n != leader })]
@@ -151,8 +151,7 @@ func TestRebalance(t *testing.T) {
 	t.Logf("%d of %d groups moved to the fifth node", moved, groups)
 
 	gone := c.follower()
-	calls := rpc.NewProviderClient(c.client())
-	if _, err := calls.Remove(t.Context(), &rpc.RemoveRequest{Name: gone}); err != nil {
+	if _, err := rpc.NewProviderClient(c.operator()).Remove(t.Context(), &rpc.RemoveRequest{Name: gone}); err != nil {
 		t.Fatal(err)
 	}
 	c.stop(gone)
@@ -254,7 +253,7 @@ func (h *house) backdate(id string, by time.Duration) {
 // operatorCalls are the calls of an operator.
 func (c *testCluster) operatorCalls() rpc.ClusterClient {
 	c.t.Helper()
-	return rpc.NewClusterClient(c.clientAs(c.ca.issue(roleOperator, "op")))
+	return rpc.NewClusterClient(c.operator())
 }
 
 // TestReplaceUnasked has a leader that has not asked anybody yet leave a node alone that answers.
@@ -264,6 +263,6 @@ func TestReplaceUnasked(t *testing.T) {
 	n.house.mu.Lock()
 	clear(n.house.reports)
 	n.house.mu.Unlock()
-	_, err := rpc.NewClusterClient(c.client()).Replace(t.Context(), &rpc.ReplaceRequest{Name: alive})
+	_, err := c.operatorCalls().Replace(t.Context(), &rpc.ReplaceRequest{Name: alive})
 	wantErr(t, err, rpc.ErrInUse)
 }

@@ -157,7 +157,7 @@ func (n *Node) quiet(node meta.Node) (settle func()) {
 	}
 }
 
-// expel ends a node's membership. Called again after a failure it finishes what is left.
+// expel ends a node's membership, and its certificate. Called again after a failure it finishes what is left.
 func (n *Node) expel(name string) error {
 	if name == n.opt.Name {
 		if len(n.voters()) == 1 {
@@ -178,6 +178,9 @@ func (n *Node) expel(name string) error {
 			continue
 		}
 		found = true
+		if err := n.registrar.removed(name); err != nil {
+			return err
+		}
 		if err := n.raft.RemoveServer(m.ID, 0, proposeTimeout).Error(); err != nil {
 			return fmt.Errorf("%w: removing %s: %w", rpc.ErrNoQuorum, m.ID, err)
 		}

@@ -69,7 +69,7 @@ func TestRemoveNode(t *testing.T) {
 	w.epoch("")
 	before, _ := c.replicas(w.group)
 	gone := before[0]
-	calls := rpc.NewProviderClient(w.cl)
+	calls := rpc.NewProviderClient(c.operator())
 	if _, err := calls.Remove(w.ctx(), &rpc.RemoveRequest{Name: gone}); err != nil {
 		t.Fatal(err)
 	}

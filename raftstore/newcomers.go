@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/raftstore/enroll"
+	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/peer"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -27,9 +28,15 @@ func forNewcomers(conf *tls.Config, authority []byte) func(*tls.ClientHelloInfo)
 	open.ClientAuth = tls.NoClientCert
 	open.NextProtos = []string{enroll.Protocol}
 	open.SessionTicketsDisabled = true
-	own := open.Certificates[0]
-	own.Certificate = append(slices.Clone(own.Certificate), authority)
-	open.Certificates = []tls.Certificate{own}
+	open.Certificates = nil
+	open.GetCertificate = func(h *tls.ClientHelloInfo) (own *tls.Certificate, err error) {
+		if own = &conf.Certificates[0]; conf.GetCertificate != nil {
+			if own, err = conf.GetCertificate(h); err != nil {
+				return nil, err
+			}
+		}
+		return &tls.Certificate{Certificate: append(slices.Clone(own.Certificate), authority), PrivateKey: own.PrivateKey}, nil
+	}
 	return func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 		if slices.Equal(h.SupportedProtos, open.NextProtos) {
 			return open, nil
@@ -96,10 +103,15 @@ func (n *Node) greetNewcomer(s *server, conn net.Conn) error {
 		return err
 	}
 	reply, err := s.admitNewcomer(ctx, &peer.EnrollRequest{Secret: req.Secret, Role: req.Role, Name: req.Name, Csr: req.CSR})
+	change := Change{Role: "newcomer", From: conn.RemoteAddr().String(), Action: "enroll", Target: req.Role + "/" + req.Name,
+		Request: map[string]any{"id": meta.TokenHash(enroll.Hash(req.Secret)).String()}}
 	if err != nil {
+		n.opt.Audit.Refused(change, err)
 		n.log.Warn("newcomer refused", "peer", conn.RemoteAddr(), "role", req.Role, "name", req.Name, "err", err)
 		return enroll.WriteMessage(conn, enroll.Reply{Error: err.Error()})
 	}
+	change.Role, change.Name = req.Role, req.Name
+	noteDone(n.ctx, n.opt.Audit, change)
 	return enroll.WriteMessage(conn, enroll.Reply{
 		Certificate: reply.GetCertificate(), Authority: n.opt.AuthorityCertificate, Key: reply.GetKey(), Addresses: reply.GetAddresses(),
 	})

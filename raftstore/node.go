@@ -66,6 +66,8 @@ type Node struct {
 	raft      *raft.Raft
 	peers     *peers
 	server    *grpc.Server
+	admission *admission
+	registrar *registrar
 	acks      *ackCache
 	sending   *sending
 	house     *house
@@ -122,6 +124,7 @@ func (n *Node) open() error {
 		n.address = ln.Addr().String()
 	}
 	n.port = newPort(ln, n.opt.TLS, n.self.cluster, n.opt.AuthorityCertificate, n.log)
+	n.admission, n.registrar = newAdmission(n), &registrar{n: n}
 	n.peers = newPeers(n.opt.TLS)
 	n.contacts = keepContacts(n)
 	if err := n.openContent(); err != nil {
@@ -213,6 +216,7 @@ func (n *Node) openRaft() error {
 		return fmt.Errorf("raft snapshots: %w", err)
 	}
 	n.stream = newRaftStream(n.port.raft, n.opt.TLS, n.address, n.opt.raftStall)
+	n.stream.admit = n.admission.raft
 	n.where = openWhereabouts(n.path("whereabouts.json"), conf.LocalID, raft.ServerAddress(n.address), n.log)
 	n.transport = hear(n, newRaftTransport(n.stream, n.where, conf.Logger))
 	n.fsm = newFSM(newLocal(n.opt.Name, n.removal, n.copies, n.present, n.log), n.wal)

@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -35,6 +36,12 @@ type Options struct {
 	// Authority is the authority itself, where its key is; some node must have it for tokens to be of use.
 	AuthorityCertificate []byte
 	Authority            Authority
+	// Renew gives a certificate a later end, DER; Issued lists those that were issued by hand on this machine. Both are nil where
+	// the authority's key is not.
+	Renew  func(*x509.Certificate) ([]byte, error)
+	Issued func() []*x509.Certificate
+
+	Audit Audit // is told of each change and who asked for it; nil: nobody is
 
 	Bootstrap bool     // found a new cluster if the folder holds none yet
 	Join      []string // HOST:PORT of members: to join, if the folder holds no membership yet, else to find when all have moved
@@ -135,6 +142,9 @@ func (o *Options) complete() error {
 	}
 	if o.copies == nil {
 		o.copies = openCopies
+	}
+	if o.Audit == nil {
+		o.Audit = noAudit{}
 	}
 	if o.Now == nil {
 		o.Now = time.Now

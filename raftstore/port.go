@@ -12,13 +12,14 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/raftstore/enroll"
+	"github.com/weirstor/weir/raftstore/rights"
 	"google.golang.org/grpc/credentials"
 )
 
 // Protocols of the port, as the TLS handshake names them.
 const (
-	protoRaft = "weir-raft/1"
-	protoRPC  = "h2"
+	protoRaft = rights.ProtocolRaft
+	protoRPC  = rights.ProtocolRPC
 )
 
 const (
@@ -37,6 +38,7 @@ type port struct {
 	raft    *branch
 	server  addressee // that answers Raft here
 	join    *branch   // of newcomers with a token; nobody gets there when the authority's certificate is not known
+	renew   *branch
 
 	greeting greeting
 
@@ -53,15 +55,19 @@ func newPort(ln net.Listener, conf *tls.Config, cluster string, authority []byte
 	conf.MinVersion = tls.VersionTLS13
 	p := &port{
 		ln: ln, conf: conf, log: log, cluster: cluster,
-		rpc: newBranch(ln.Addr()), raft: newBranch(ln.Addr()), join: newBranch(ln.Addr()),
+		rpc: newBranch(ln.Addr()), raft: newBranch(ln.Addr()), join: newBranch(ln.Addr()), renew: newBranch(ln.Addr()),
 	}
 	newcomers := func(*tls.ClientHelloInfo) (*tls.Config, error) { return nil, nil }
 	if authority != nil {
 		newcomers = forNewcomers(conf, authority)
 	}
+	renewals := forRenewals(conf)
 	conf.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 		if err := p.server.meant(h.SupportedProtos); err != nil {
 			return nil, err
+		}
+		if slices.Equal(h.SupportedProtos, renewals.NextProtos) {
+			return renewals, nil
 		}
 		return newcomers(h)
 	}
@@ -132,21 +138,25 @@ func (p *port) greet(raw net.Conn) {
 		return
 	}
 	state := conn.ConnectionState()
-	if state.NegotiatedProtocol == enroll.Protocol {
-		p.join.deliver(ctx, conn)
-		return
+	var id identity
+	var err error
+	if right := rights.Protocols[state.NegotiatedProtocol]; !right.Token {
+		if id, err = peerIdentity(state); err == nil {
+			err = right.Who.Allow(id.key.Bearer)
+		}
 	}
-	id, err := peerIdentity(state)
-	switch {
-	case err == nil && state.NegotiatedProtocol == protoRPC:
-		p.rpc.deliver(ctx, conn)
-	case err == nil && state.NegotiatedProtocol == protoRaft && id.role == roleNode:
-		p.raft.deliver(ctx, conn)
-	default:
+	if err != nil {
 		p.log.Warn("connection refused", "peer", raw.RemoteAddr(), "role", id.role, "name", id.name,
 			"protocol", state.NegotiatedProtocol, "err", err)
 		_ = conn.Close()
+		return
 	}
+	p.branches()[state.NegotiatedProtocol].deliver(ctx, conn, id)
+}
+
+// branches has who answers each protocol. They ask whether the certificate still counts, since a connection outlives that.
+func (p *port) branches() map[string]*branch {
+	return map[string]*branch{protoRPC: p.rpc, protoRaft: p.raft, enroll.Protocol: p.join, enroll.RenewProtocol: p.renew}
 }
 
 // close stops accepting; connections that were handed over live on.
@@ -154,7 +164,7 @@ func (p *port) close() error {
 	p.cancel()
 	err := p.ln.Close()
 	p.wg.Wait()
-	return errors.Join(err, p.rpc.Close(), p.raft.Close(), p.join.Close())
+	return errors.Join(err, p.rpc.Close(), p.raft.Close(), p.join.Close(), p.renew.Close())
 }
 
 // branch is the listener of one protocol. It knows the connections that it handed out, and closes them when it closes.
@@ -172,8 +182,8 @@ func newBranch(addr net.Addr) *branch {
 	return &branch{addr: addr, conns: make(chan net.Conn), done: make(chan struct{}), live: make(map[*branchConn]struct{})}
 }
 
-func (b *branch) deliver(ctx context.Context, conn *tls.Conn) {
-	c := &branchConn{Conn: conn, branch: b}
+func (b *branch) deliver(ctx context.Context, conn *tls.Conn, peer identity) {
+	c := &branchConn{Conn: conn, peer: peer, branch: b}
 	b.mu.Lock()
 	closed := b.closed
 	if !closed {
@@ -223,6 +233,7 @@ func (b *branch) Addr() net.Addr { return b.addr }
 // branchConn is a connection that its branch forgets when it is closed.
 type branchConn struct {
 	*tls.Conn
+	peer   identity // zero for a newcomer
 	branch *branch
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"io"
 	"net"
 	"sync"
 	"time"
@@ -40,6 +41,7 @@ type raftStream struct {
 	conf     *tls.Config
 	addr     advertised
 	stallMax time.Duration
+	admit    func(*branchConn) error // whether a peer may speak; set before the first Accept; nil: all may
 
 	ctx    context.Context // ends with shut
 	cancel context.CancelFunc
@@ -74,7 +76,24 @@ func (s *raftStream) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	if s.admit != nil {
+		conn = admittedConn{conn.(*branchConn), s.admit}
+	}
 	return &requestConn{Conn: conn, stallMax: s.stallMax}, nil
+}
+
+// admittedConn hands on what a peer sends as long as the peer is admitted.
+type admittedConn struct {
+	*branchConn
+	admit func(*branchConn) error
+}
+
+func (c admittedConn) Read(p []byte) (int, error) {
+	n, err := c.branchConn.Read(p)
+	if n > 0 && c.admit(c.branchConn) != nil {
+		return 0, io.EOF // any other error would be in Raft's log once a second
+	}
+	return n, err
 }
 
 // Dial connects to a node. Another one that answers at its address is refused, and so is the same one that has lost what it had promised,

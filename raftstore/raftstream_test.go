@@ -136,7 +136,7 @@ func TestRefusalsDoNotStopReplication(t *testing.T) {
 // halfSnapshot lets a peer begin to send the node a snapshot and go silent, and returns when the node waits for the rest.
 func halfSnapshot(t *testing.T, c *testCluster, n *Node) {
 	t.Helper()
-	stream := testStream(t, c.ca, "n9")
+	stream := testStream(t, c.ca, n.Name()) // only members speak Raft
 	sender := newRaftTransport(stream, nil, raftLogger(testLogger(t)))
 	rest, silent := io.Pipe()
 	var wg sync.WaitGroup

@@ -252,10 +252,13 @@ func TestBadInput(t *testing.T) {
 		want error
 		call func() error
 	}{
-		"session of no group":  {rpc.ErrBadRequest, func() error { _, err := calls.OpenSession(ctx, &rpc.OpenSessionRequest{}); return err }},
-		"session, short group": {rpc.ErrBadRequest, func() error { _, err := calls.OpenSession(ctx, &rpc.OpenSessionRequest{Group: short}); return err }},
+		"session of no group": {rpc.ErrBadRequest, func() error { _, err := calls.OpenSession(ctx, &rpc.OpenSessionRequest{GatewayName: "gw"}); return err }},
+		"session, short group": {rpc.ErrBadRequest, func() error {
+			_, err := calls.OpenSession(ctx, &rpc.OpenSessionRequest{Group: short, GatewayName: "gw"})
+			return err
+		}},
 		"session, endless name": {rpc.ErrBadRequest, func() error {
-			_, err := calls.OpenSession(ctx, &rpc.OpenSessionRequest{Group: g.group.UUID[:], Gateway: g.id[:], GroupName: big})
+			_, err := calls.OpenSession(ctx, &rpc.OpenSessionRequest{Group: g.group.UUID[:], Gateway: g.id[:], GatewayName: "gw", GroupName: big})
 			return err
 		}},
 		"commit of nothing": {rpc.ErrBadRequest, func() error { _, err := calls.Commit(ctx, &rpc.CommitRequest{}); return err }},
@@ -322,7 +325,7 @@ func TestBadInput(t *testing.T) {
 		}},
 		"remove unknown disk": {rpc.ErrUnknown, func() error { _, err := calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: g.id[:]}); return err }},
 		"verify unknown disk": {rpc.ErrUnknown, func() error { _, err := calls.VerifyDisk(ctx, &rpc.VerifyDiskRequest{Id: g.id[:]}); return err }},
-		"remove unknown node": {rpc.ErrUnknown, func() error { _, err := calls.Remove(ctx, &rpc.RemoveRequest{Name: "nobody"}); return err }},
+		"remove unknown node": {rpc.ErrUnknown, func() error { return c.ask(c.operator(), "Provider/Remove", &rpc.RemoveRequest{Name: "nobody"}) }},
 		"wait for no group": {rpc.ErrUnknown, func() error {
 			_, err := calls.WaitPoint(ctx, &rpc.WaitPointRequest{Point: &rpc.Point{Group: g.id[:], Timeline: g.id[:], Digest: make([]byte, 32)}})
 			return err
@@ -357,7 +360,7 @@ func TestRandomBytes(t *testing.T) {
 		}
 		conn := raw
 		if i%3 > 0 {
-			conf := c.ca.issue(roleNode, "x")
+			conf := c.ca.issue(roleNode, "n1")
 			conf.NextProtos = []string{[]string{protoRPC, protoRaft}[i%2]}
 			conn = tls.Client(raw, conf)
 		}

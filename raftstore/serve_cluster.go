@@ -16,9 +16,6 @@ import (
 
 // Join implements rpc.ProviderServer.
 func (s *server) Join(ctx context.Context, r *rpc.JoinRequest) (*rpc.JoinReply, error) {
-	if err := requireNode(ctx); err != nil {
-		return nil, err
-	}
 	node := meta.Node{Name: r.GetName(), ID: r.GetId(), Address: r.GetAddress()}
 	if id := caller(ctx); id.name != node.Name {
 		return nil, fmt.Errorf("%w: node %s asks to join as %q", rpc.ErrBadRequest, id.name, node.Name)
@@ -34,7 +31,11 @@ func (s *server) Join(ctx context.Context, r *rpc.JoinRequest) (*rpc.JoinReply, 
 	if err := s.requireLeader(ctx); err != nil {
 		return nil, err
 	}
+	before, _ := s.node(node.Name) // zero: the name is new
 	if err := s.admit(node); err != nil {
+		return nil, err
+	}
+	if err := s.registrar.joining(ctx, caller(ctx).key, before.ID != "" && before.ID != node.ID); err != nil {
 		return nil, err
 	}
 	s.log.Info("node admitted", "name", node.Name, "id", node.ID, "address", node.Address)

@@ -22,7 +22,7 @@ func (s *server) OpenSession(ctx context.Context, r *rpc.OpenSessionRequest) (*r
 	if err := s.requireLeader(ctx); err != nil {
 		return nil, err
 	}
-	granted, err := s.grant(cmd, r)
+	granted, err := s.grant(ctx, cmd, r)
 	if err != nil {
 		return nil, err
 	}
@@ -48,9 +48,12 @@ func (s *server) OpenSession(ctx context.Context, r *rpc.OpenSessionRequest) (*r
 
 // grant gives a gateway a term of its own, if it may have one. Only the leader does, for each group one at a time, so that nobody
 // takes it between the look at it and the grant.
-func (s *server) grant(cmd *meta.OpenSession, r *rpc.OpenSessionRequest) (meta.Result, error) {
+func (s *server) grant(ctx context.Context, cmd *meta.OpenSession, r *rpc.OpenSessionRequest) (meta.Result, error) {
 	defer s.opening.lock(cmd.Group)()
 	if err := s.held(cmd, r); err != nil {
+		return meta.Result{}, err
+	}
+	if err := (gate{s}).stillOpen(ctx); err != nil {
 		return meta.Result{}, err
 	}
 	if err := s.welcome(cmd, r); err != nil {

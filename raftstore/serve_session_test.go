@@ -20,7 +20,7 @@ func TestTakenFromOneGateway(t *testing.T) {
 	calls := rpc.NewProviderClient(first.cl)
 	take := func(id ident.UUID) error {
 		_, err := calls.OpenSession(first.ctx(), &rpc.OpenSessionRequest{
-			Group: first.group.UUID[:], Gateway: id[:], GatewayName: "other", Takeover: true, Replace: true, Holder: first.id[:],
+			Group: first.group.UUID[:], Gateway: id[:], GatewayName: "gw", Takeover: true, Replace: true, Holder: first.id[:],
 		})
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 	"net"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/weirstor/weir/raftstore/packs"
@@ -70,6 +69,7 @@ func (n *Node) serve() {
 	rpc.RegisterClusterServer(n.server, s)
 	rpc.RegisterBulkServer(n.server, s)
 	rpc.RegisterLendingServer(n.server, s)
+	rpc.RegisterRightsServer(n.server, rightsServer{s: s})
 	peer.RegisterPeerServer(n.server, s)
 	n.wg.Add(1)
 	go func() {
@@ -80,6 +80,7 @@ func (n *Node) serve() {
 	}()
 	n.wg.Add(1)
 	go n.serveNewcomers(s)
+	n.wg.Go(func() { serveRenewals(n) })
 }
 
 func (n *Node) stopServing() {
@@ -87,6 +88,7 @@ func (n *Node) stopServing() {
 		return
 	}
 	_ = n.port.join.Close() // nothing is lost: a newcomer asks again
+	_ = n.port.renew.Close()
 	timer := time.AfterFunc(stopTimeout, n.server.Stop)
 	defer timer.Stop()
 	n.server.GracefulStop()
@@ -107,7 +109,7 @@ func requireNode(ctx context.Context) error {
 	return nil
 }
 
-// intercept surrounds every call: who calls, for how long at most, what its error means, and no panic gets out.
+// intercept surrounds every call: who calls and whether they may, for how long at most, what its error means, and no panic gets out.
 func (n *Node) intercept(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (reply any, err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -118,9 +120,6 @@ func (n *Node) intercept(ctx context.Context, req any, info *grpc.UnaryServerInf
 	id, err := callerOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(fmt.Errorf("%w: %w", rpc.ErrBadRequest, err))
-	}
-	if strings.HasPrefix(info.FullMethod, "/"+peer.Peer_ServiceDesc.ServiceName+"/") && id.role != roleNode {
-		return nil, rpc.ToStatus(requireNode(ctx))
 	}
 	ctx, cancel := context.WithCancel(context.WithValue(ctx, callerKey{}, id))
 	defer cancel()
@@ -135,7 +134,7 @@ func (n *Node) intercept(ctx context.Context, req any, info *grpc.UnaryServerInf
 		ctx, done = context.WithTimeout(ctx, limit)
 		defer done()
 	}
-	reply, err = handle(ctx, req)
+	reply, err = gate{&server{Node: n}}.pass(ctx, info.FullMethod, req, handle)
 	rpc.TellBook(ctx, n.addresses)
 	if err != nil {
 		return nil, n.statusOf(err)

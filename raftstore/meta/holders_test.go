@@ -85,7 +85,7 @@ func TestRightsLast(t *testing.T) {
 	h.do(h.HoldersToAgree()[0])
 	h.take("c", 3, "")
 	thief := Bearer{"gateway", "x"}
-	h.do(&SetKeys{Keys: []Key{{Hash: KeyHash{1}, Bearer: thief, Standing: Revoked}}, Bans: []Ban{{thief, 100}}, Close: true})
+	h.do(&SetKeys{Keys: []Key{{Hash: KeyHash{1}, Bearer: thief, Standing: Revoked}}, Bans: []Ban{{thief, 100}}, Leaked: KeyHash{7}})
 	h.do(&SetKeys{Keys: []Key{{Hash: KeyHash{1}, Bearer: thief}}})
 	only, err := h.Only(groupID(1))
 	if err != nil {
@@ -99,8 +99,8 @@ func TestRightsLast(t *testing.T) {
 		}
 	}
 	for name, s := range states {
-		if s = h.reread(s); !s.HasHeld(groupID(1), "a") || !s.HasHeld(groupID(1), "b") || s.Standby("a") || !s.Roster().Closed() {
-			t.Errorf("%s: holders are %+v, closed: %v", name, s.groups[groupID(1)].holders, s.Roster().Closed())
+		if s = h.reread(s); !s.HasHeld(groupID(1), "a") || !s.HasHeld(groupID(1), "b") || s.Standby("a") || !s.Roster().Closed(KeyHash{7}) {
+			t.Errorf("%s: holders are %+v, closed: %v", name, s.groups[groupID(1)].holders, s.Roster().Closed(KeyHash{7}))
 		}
 		for k, want := range map[Key]Standing{
 			{Hash: KeyHash{1}, Bearer: thief, Issued: 200}: Revoked,

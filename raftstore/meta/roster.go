@@ -71,7 +71,7 @@ type Ban struct {
 // Roster says whose certificates count. It is immutable. By the zero Roster all do.
 type Roster struct {
 	version uint64
-	closed  bool
+	leaked  KeyHash
 	keys    map[KeyHash]Key
 	bans    map[Bearer]int64
 }
@@ -82,8 +82,8 @@ func (s *State) Roster() Roster { return s.roster }
 // Version counts the changes, over recoveries too.
 func (r Roster) Version() uint64 { return r.version }
 
-// Closed reports whether a machine has left with the authority's key, so that a signature alone proves nothing.
-func (r Roster) Closed() bool { return r.closed }
+// Closed reports whether a machine has left with the key of an authority, so that its signature alone proves nothing.
+func (r Roster) Closed(authority KeyHash) bool { return r.leaked == authority }
 
 // Find returns what is listed of k's hash. A key that is not listed comes back as it is, or revoked if a Ban covers it.
 func (r Roster) Find(k Key) (found Key, listed bool) {
@@ -120,7 +120,7 @@ func compareBearers(a, b Bearer) int {
 }
 
 func (r *Roster) code(c *coder) {
-	version, all := r.version, SetKeys{Keys: r.Keys(), Close: r.closed}
+	version, all := r.version, SetKeys{Keys: r.Keys(), Leaked: r.leaked}
 	for _, b := range slices.SortedFunc(maps.Keys(r.bans), compareBearers) {
 		all.Bans = append(all.Bans, Ban{b, r.bans[b]})
 	}
@@ -134,7 +134,7 @@ func (r *Roster) code(c *coder) {
 
 // With returns the Roster that m makes of r.
 func (r Roster) With(m *SetKeys) Roster {
-	next := Roster{version: r.version + 1, closed: r.closed || m.Close, keys: cloneMap(r.keys), bans: cloneMap(r.bans)}
+	next := Roster{version: r.version + 1, leaked: cmp.Or(m.Leaked, r.leaked), keys: cloneMap(r.keys), bans: cloneMap(r.bans)}
 	for _, k := range m.Keys {
 		if next.keys[k.Hash].Standing != Revoked {
 			next.keys[k.Hash] = k
@@ -146,11 +146,11 @@ func (r Roster) With(m *SetKeys) Roster {
 	return next
 }
 
-// SetKeys changes the Roster. A key that is revoked stays so, and a Roster that is closed. Tokens end with a ban of who made them.
+// SetKeys changes the Roster. A key that is revoked stays so. Tokens end with a ban of who made them.
 type SetKeys struct {
-	Keys  []Key
-	Bans  []Ban
-	Close bool
+	Keys   []Key
+	Bans   []Ban
+	Leaked KeyHash // the authority whose key a machine has left with, by the SHA-256 of its key identifier; zero: as before
 }
 
 func (*SetKeys) Kind() Kind { return KindSetKeys }
@@ -161,7 +161,7 @@ func (m *SetKeys) code(c *coder) {
 		b.Bearer.code(c)
 		c.varint(&b.Before)
 	})
-	c.flag(&m.Close)
+	c.fixed(m.Leaked[:])
 }
 
 func (m *SetKeys) apply(s *State, _ uint64) Result {

@@ -1,0 +1,128 @@
+package raftstore
+
+import (
+	"crypto/tls"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	"github.com/weirstor/weir/raftstore/enroll"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// raftVoice returns what asks a node for a vote in a term long past, over a connection that stays open.
+func raftVoice(t *testing.T, conf *tls.Config, addr string) func() error {
+	stream := newRaftStream(newBranch(&net.TCPAddr{}), conf, "127.0.0.1:1", raftStallMax)
+	transport := newRaftTransport(stream, nil, hclog.NewNullLogger())
+	t.Cleanup(func() {
+		_ = transport.Close()
+		stream.shut()
+	})
+	return func() error {
+		ask := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, LastLogTerm: 1 << 40}
+		return transport.RequestPreVote("", raft.ServerAddress(addr), ask, &raft.RequestPreVoteResponse{})
+	}
+}
+
+// TestRemovedNodeIsOut: its certificate opens no method and no protocol, nor does one that it signs itself. Emptied, it joins
+// again within the hour, and not later.
+func TestRemovedNodeIsOut(t *testing.T) {
+	c := newTestCluster(t)
+	c.tokens, c.signers = true, []string{"n1", "n2"}
+	var ahead atomic.Int64
+	opt := c.options("n1")
+	opt.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+	n1 := c.openWith("n1", opt)
+	conf := c.start("n2").opt.TLS
+	g, operator, speak := c.gateway(), c.operator(), raftVoice(t, conf, n1.Address())
+	g.mustOpen()
+	wantErr(t, speak(), nil)
+	remove := func() {
+		wantErr(t, c.ask(operator, "Provider/Remove", &rpc.RemoveRequest{Name: "n2", Force: true}), nil)
+		c.stop("n2")
+		delete(c.addrs, "n2")
+	}
+	remove()
+
+	removed := c.clientAs(conf)
+	for _, method := range served(t, n1) {
+		request := map[string]any{"Bulk/PutPack": &rpc.PutPackRequest{Forwarded: true}}[method]
+		if err := c.ask(removed, method, request); errors.Is(err, rpc.ErrRevoked) == (method == "Provider/Join") {
+			t.Errorf("%s: %v", method, err)
+		}
+	}
+	for _, connection := range []string{"an open", "a new"} {
+		if speak() == nil {
+			t.Errorf("it speaks Raft over %s connection", connection)
+		}
+	}
+	if _, err := enroll.Renew(t.Context(), conf, []string{n1.Address()}); err == nil || !strings.Contains(err.Error(), "was removed") {
+		t.Errorf("renewal: %v", err)
+	}
+	for name, r := range map[string]role{"n1": roleNode, "n9": roleNode, "gw": roleGateway, "boss": roleOperator} {
+		wantErr(t, c.ask(c.clientAs(c.ca.issue(r, name)), "Provider/Join", nil), rpc.ErrRevoked)
+	}
+	g.commit("")
+
+	wantErr(t, os.RemoveAll(filepath.Join(c.dir, "n2")), nil)
+	opt = c.options("n2")
+	opt.TLS = conf
+	wantErr(t, c.openWith("n2", opt).WaitReady(g.ctx()), nil)
+	wantErr(t, c.ask(removed, "Cluster/Tokens", nil), nil)
+	eventually(t, "its key is accepted", func() bool {
+		k, _ := n1.registrar.roster().Find(c.nodes["n2"].self.key)
+		return k.Standing == meta.Accepted
+	})
+	remove()
+	ahead.Store(int64(rejoinTime + time.Minute))
+	eventually(t, "it may not join any more", func() bool { return errors.Is(c.ask(removed, "Provider/Join", nil), rpc.ErrRevoked) })
+}
+
+// TestRevokedStaysOut: at once, and at a node that has started anew and finds no leader. The name enters again by a token.
+func TestRevokedStaysOut(t *testing.T) {
+	c := admitting(t, 2, "n1", "n2")
+	g, operator := c.gateway(), c.operator()
+	g.mustOpen()
+	g.commit("")
+	wantErr(t, c.ask(g.cl, "Provider/Status", nil), nil)
+	key := c.ca.newKey()
+	if _, err := enroll.Enroll(t.Context(), c.token("gateway", "", time.Minute), "gw", key); err == nil {
+		t.Fatal("a token for anybody gave the name of a gateway that runs")
+	}
+	wantErr(t, c.ask(operator, "Rights/Revoke", &rpc.RevokeRequest{Name: "gx"}), rpc.ErrUnknown)
+	wantErr(t, c.ask(operator, "Rights/Revoke", &rpc.RevokeRequest{Name: "gw"}), nil)
+	wantErr(t, g.open(false), rpc.ErrRevoked)
+
+	reply, err := enroll.Enroll(t.Context(), c.token("gateway", "gw", time.Minute), "gw", key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stolen := g.cl
+	g.cl = c.clientAs(c.entered(reply, key))
+	g.mustOpen()
+
+	version := c.nodes[c.leader()].registrar.roster().Version()
+	eventually(t, "the node has noted it", func() bool { return newAdmission(c.nodes["n1"]).noted.Version() >= version })
+	c.stop("n2")
+	c.stop("n1")
+	c.open("n1")
+	wantErr(t, c.ask(stolen, "Provider/Status", nil), rpc.ErrRevoked)
+}
+
+// TestNodeThatWasAwayFollowsANewMember: the leader has joined while it was down.
+func TestNodeThatWasAwayFollowsANewMember(t *testing.T) {
+	c := startCluster(t, 3)
+	c.stop("n3")
+	c.start("n4")
+	eventually(t, "n4 leads", func() bool { return c.ask(c.operator(), "Cluster/Transfer", &rpc.TransferRequest{Name: "n4"}) == nil })
+	n3 := c.open("n3")
+	eventually(t, "n3 knows n4", func() bool { _, err := n3.node("n4"); return err == nil })
+}

@@ -1,0 +1,216 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/rpc"
+	"google.golang.org/grpc"
+)
+
+const (
+	// rejoinTime is how long a node that was removed may join again with the same key, as one does that is emptied.
+	rejoinTime = time.Hour
+	// lookForEvery is how often callers with unknown keys can have the members asked.
+	lookForEvery = time.Second
+)
+
+// registrar changes the cluster's roster, at the leader. Safe for concurrent use.
+type registrar struct {
+	n *Node
+
+	mu     sync.Mutex // from the look at the roster until its change is agreed on
+	looked time.Time
+}
+
+// census is every key that the cluster knows of.
+type census struct {
+	keys      []meta.Key
+	authority bool // cluster nodes have the authority's key
+}
+
+// own is this node's part of a census.
+func (r *registrar) own() census {
+	c := census{keys: append(r.n.admission.seen.list(), r.n.self.key), authority: r.n.opt.Authority != nil}
+	if r.n.opt.Issued != nil {
+		for _, cert := range r.n.opt.Issued() {
+			if id, err := identityOf(cert); err == nil {
+				c.keys = append(c.keys, id.key)
+			}
+		}
+	}
+	return c
+}
+
+// count puts the roster together with what the members that answer have seen and issued.
+func (r *registrar) count(ctx context.Context) census {
+	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
+	defer cancel()
+	nodes := view(r.n.fsm, (*meta.State).Nodes)
+	replies := make([]*rpc.KeysReply, len(nodes))
+	var wg sync.WaitGroup
+	for i, node := range nodes {
+		if node.ID == r.n.ID() {
+			continue
+		}
+		wg.Go(func() { // one that does not answer is asked again when a key that it knows calls
+			replies[i], _ = call(ctx, r.n.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.KeysReply, error) {
+				return rpc.NewRightsClient(cc).Keys(ctx, &rpc.KeysRequest{})
+			})
+		})
+	}
+	wg.Wait()
+	c := r.own()
+	for _, reply := range replies {
+		c.keys, c.authority = append(c.keys, toKeys(reply.GetKeys())...), c.authority || reply.GetAuthority()
+	}
+	roster := r.roster()
+	c.keys = roster.With(&meta.SetKeys{Keys: unlisted(roster, c.keys)}).Keys()
+	return c
+}
+
+func (r *registrar) roster() meta.Roster { return view(r.n.fsm, (*meta.State).Roster) }
+
+// unlisted returns the keys that a roster lacks, with the standing that it gives them.
+func unlisted(roster meta.Roster, keys []meta.Key) (out []meta.Key) {
+	for _, k := range keys {
+		if k, listed := roster.Find(k); !listed {
+			out = append(out, k)
+		}
+	}
+	return out
+}
+
+// setLocked has agreed on what cmd changes. rpc.ErrTooOld while a member is of an earlier build.
+func (r *registrar) setLocked(ctx context.Context, cmd *meta.SetKeys) error {
+	roster := r.roster()
+	cmd.Keys = slices.DeleteFunc(cmd.Keys, func(k meta.Key) bool {
+		have, listed := roster.Find(k)
+		return listed && have == k
+	})
+	if len(cmd.Keys) == 0 && len(cmd.Bans) == 0 && (cmd.Leaked == meta.KeyHash{} || roster.Closed(cmd.Leaked)) {
+		return nil
+	}
+	if err := r.n.requireUpgrade(ctx); err != nil {
+		return err
+	}
+	_, err := r.n.propose(cmd)
+	return err
+}
+
+// lookFor lists the keys that members have seen or issued: one of them may be that of a caller.
+func (r *registrar) lookFor(ctx context.Context) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.looked) < lookForEvery {
+		return nil
+	}
+	defer func() { r.looked = time.Now() }()
+	return r.setLocked(ctx, &meta.SetKeys{Keys: r.count(ctx).keys})
+}
+
+// enrolled takes in the key of a machine that has shown a token.
+func (r *registrar) enrolled(ctx context.Context, k meta.Key) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.upgraded() {
+		return nil // nothing is closed, and the key is listed when it calls
+	}
+	return r.setLocked(ctx, &meta.SetKeys{Keys: []meta.Key{k}})
+}
+
+// end gives all keys of a bearer a standing. When that is a node, and nodes have the authority's key, it can sign itself
+// others: so the roster is closed, with all keys that are known by now.
+func (r *registrar) end(ctx context.Context, b meta.Bearer, to meta.Standing) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c, now := r.count(ctx), r.n.opt.Now().Unix()
+	cmd := &meta.SetKeys{Keys: c.keys}
+	if b.Role == rights.Node {
+		cmd.Leaked = r.leaked(c)
+	}
+	for i, k := range cmd.Keys {
+		if k.Bearer == b && k.Standing < to {
+			cmd.Keys[i].Standing, cmd.Keys[i].Since = to, now
+		}
+	}
+	if to == meta.Revoked {
+		cmd.Bans = []meta.Ban{{Bearer: b, Before: now}}
+	}
+	return r.setLocked(ctx, cmd)
+}
+
+// leaked is the authority whose key a node that leaves may take along; zero where that is kept offline.
+func (r *registrar) leaked(c census) meta.KeyHash {
+	if !c.authority {
+		return meta.KeyHash{}
+	}
+	return r.n.self.issuer
+}
+
+// removed ends the keys of a node that is being removed.
+func (r *registrar) removed(name string) error {
+	return r.unlessTooOld(name, r.end(r.n.ctx, meta.Bearer{Role: rights.Node, Name: name}, meta.Removed))
+}
+
+// joining makes k the only key of its node, if that takes the place of another machine or comes back after its removal.
+func (r *registrar) joining(ctx context.Context, k meta.Key, replaces bool) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	removed := slices.ContainsFunc(r.roster().Keys(), func(o meta.Key) bool { return o.Bearer == k.Bearer && o.Standing == meta.Removed })
+	if !replaces && !removed {
+		return nil
+	}
+	c := r.count(ctx)
+	cmd := &meta.SetKeys{Keys: c.keys}
+	for i, o := range cmd.Keys {
+		if o.Hash == k.Hash {
+			cmd.Keys[i] = k
+		} else if o.Bearer == k.Bearer && o.Standing != meta.Revoked {
+			cmd.Keys[i].Standing, cmd.Keys[i].Since, cmd.Leaked = meta.Revoked, r.n.opt.Now().Unix(), r.leaked(c)
+		}
+	}
+	return r.unlessTooOld(k.Name, r.setLocked(ctx, cmd))
+}
+
+// unlessTooOld lets members change in a cluster that is being updated.
+func (r *registrar) unlessTooOld(name string, err error) error {
+	if errors.Is(err, rpc.ErrTooOld) {
+		r.n.log.Warn("the certificate of a machine that has left was not ended; run weir cluster revoke when all nodes are updated", "name", name, "err", err)
+		return nil
+	}
+	return err
+}
+
+// keep is the registrar's part of housekeeping: it revokes the keys of removed nodes whose time is over, lists those that have
+// called, and has agreed on who has held groups.
+func (r *registrar) keep(ctx context.Context) error {
+	if !r.upgraded() || !r.mu.TryLock() {
+		return nil
+	}
+	defer r.mu.Unlock()
+	roster := r.roster()
+	cmd := &meta.SetKeys{Keys: unlisted(roster, r.n.admission.seen.list())}
+	for _, k := range roster.Keys() {
+		if k.Standing == meta.Removed && r.n.opt.Now().Sub(time.Unix(k.Since, 0)) > rejoinTime && !r.n.admission.known(k.Bearer) {
+			k.Standing = meta.Revoked
+			cmd.Keys = append(cmd.Keys, k)
+		}
+	}
+	if err := r.setLocked(ctx, cmd); err != nil {
+		return err
+	}
+	for _, cmd := range view(r.n.fsm, (*meta.State).HoldersToAgree) {
+		if _, err := r.n.propose(cmd); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *registrar) upgraded() bool { return view(r.n.fsm, (*meta.State).Level) >= levelLocks }

@@ -1,0 +1,38 @@
+package rights
+
+import (
+	"slices"
+
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate/rpc"
+	"google.golang.org/protobuf/proto"
+)
+
+// Narrow takes out of a reply to a gateway what belongs to groups that it has not held. The status keeps the groups themselves,
+// without their volumes: a standby gateway finds the one to take by its name.
+func Narrow(s *meta.State, gateway meta.Bearer, reply any) {
+	hidden := func(of withGroup) bool {
+		g, err := findGroup(s, of.GetGroup())
+		return err != nil || !s.HasHeld(g.ID, gateway.Name)
+	}
+	switch r := reply.(type) {
+	case *rpc.StatusReply:
+		for _, g := range r.Groups {
+			if hidden(g) {
+				g.Volumes, g.IngestError = nil, ""
+			}
+		}
+	case *rpc.PointsReply:
+		r.Points = slices.DeleteFunc(r.Points, func(p *rpc.PointInfo) bool { return hidden(p.GetPoint()) })
+	case *rpc.DisksReply:
+		r.Disks = slices.DeleteFunc(r.Disks, func(d *rpc.DiskStatus) bool { return hidden(d.GetDisk()) })
+	case *rpc.PinsReply:
+		r.Pins = slices.DeleteFunc(r.Pins, func(p *rpc.Pin) bool { return p.GetOwner() != gateway.String() && hidden(p.GetPoint()) })
+	case *rpc.ScrubReply:
+		for i := range r.Nodes {
+			n := proto.CloneOf(r.Nodes[i]) // the node keeps the outcome of its last scrub
+			n.Damages = slices.DeleteFunc(n.Damages, func(d *rpc.Damage) bool { return hidden(d) })
+			r.Nodes[i] = n
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package rights
+
+import (
+	"fmt"
+
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Held is the refusal of a standby gateway that gets the group as soon as its holder is gone.
+type Held struct {
+	Holder  string
+	refusal error
+}
+
+func (h *Held) Error() string { return h.refusal.Error() }
+
+func (h *Held) Unwrap() error { return h.refusal }
+
+// inSession is for the holder. A call with a term that is over goes on to its handler too, which answers rpc.ErrStaleTerm: by that
+// error, and no other, a gateway that has lost its group stops acknowledging writes.
+func inSession(s *meta.State, c Call) error {
+	var id []byte
+	var term uint64
+	switch r := c.Request.(type) {
+	case *rpc.PutPackRequest:
+		if r.Forwarded {
+			return nodes.Allow(c.Caller)
+		}
+		id, term = r.Group.UUID[:], r.Term
+	case interface {
+		withGroup
+		GetTerm() uint64
+	}:
+		id, term = r.GetGroup(), r.GetTerm()
+	}
+	g, err := findGroup(s, id)
+	if err != nil || g.GatewayName == c.Caller.Name || term < g.Term {
+		return err
+	}
+	return foreign(g, c)
+}
+
+func mayOpen(s *meta.State, c Call) error {
+	r, name := c.Request.(*rpc.OpenSessionRequest), c.Caller.Name
+	if r.GetGatewayName() != name {
+		return fmt.Errorf("%w: gateway %s asks for a session as %.64q", rpc.ErrDenied, name, r.GetGatewayName())
+	}
+	g, err := findGroup(s, r.GetGroup())
+	switch {
+	case err != nil || s.HasHeld(g.ID, name):
+		return err
+	case g.Gateway.IsZero() && !r.GetReplace():
+		return nil // recovered without its holder: it goes to the gateway that continues its history
+	case !g.Gateway.IsZero() && !r.GetTakeover() && string(r.GetGateway()) != string(g.Gateway[:]):
+		return nil // the handler refuses it, and tells a gateway that lost the group from one that the cluster forgot
+	case !s.Standby(name):
+		return notTaken(r, g, "this gateway has volumes of its own in the cluster. Use one that has none")
+	case restores(r) && partial(s, g):
+		return fmt.Errorf("%w: group %s stays with its gateway: %w", rpc.ErrDenied, Title(g), replicate.ErrPartial)
+	case !s.Left(g.ID) && c.Gone != g.GatewayName:
+		return &Held{g.GatewayName, notTaken(r, g, "gateway "+g.GatewayName+" still runs. Stop it, or hand the group over there")}
+	}
+	return nil
+}
+
+// restores tells a gateway that would fill its folder from one that serves hosts with what it has.
+func restores(r *rpc.OpenSessionRequest) bool { return r.GetReplace() && !r.GetApart() }
+
+// notTaken chooses the error by what gateways do with it: a restore is given up, and a gateway that serves hosts goes read-only.
+func notTaken(r *rpc.OpenSessionRequest, g meta.Group, why string) error {
+	kind := rpc.ErrOwned
+	if restores(r) {
+		kind = rpc.ErrDenied
+	}
+	return fmt.Errorf("%w: %s can not take group %s: %s; or allow it at a provider: weir group grant %s --to %s",
+		kind, r.GetGatewayName(), Title(g), why, Title(g), r.GetGatewayName())
+}
+
+// partial reports whether the holder has the only whole copy of a volume. Other gateways can not see that: Narrow hides the volumes.
+func partial(s *meta.State, g meta.Group) bool {
+	head, err := s.Head(g.ID)
+	if err != nil {
+		return false
+	}
+	c, err := head.Commit()
+	if err != nil {
+		return false // there is no point yet
+	}
+	for _, v := range c.Volumes {
+		if v.Partial {
+			return true
+		}
+	}
+	return false
+}

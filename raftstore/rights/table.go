@@ -1,0 +1,162 @@
+package rights
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstor/weir/raftstore/enroll"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// The roles of certificates.
+const (
+	Node     = "node"
+	Gateway  = "gateway"
+	Operator = "operator"
+)
+
+// Roles are those who may speak a protocol or call a method.
+type Roles []string
+
+var (
+	nodes     = Roles{Node}
+	operators = Roles{Node, Operator}
+	everybody = Roles{Node, Operator, Gateway}
+)
+
+// Protocols of the port, as the TLS handshake names them.
+const (
+	ProtocolRPC  = "h2"
+	ProtocolRaft = "weir-raft/1"
+)
+
+// Protocol says who may speak a protocol.
+type Protocol struct {
+	Who   Roles
+	Token bool // anybody may: a token stands for the certificate
+}
+
+// Protocols has every protocol of the port.
+var Protocols = map[string]Protocol{
+	ProtocolRPC:          {Who: everybody}, // each call by Methods
+	ProtocolRaft:         {Who: nodes},
+	enroll.RenewProtocol: {Who: everybody},
+	enroll.Protocol:      {Token: true},
+}
+
+// Audit says whether a call goes into the audit log. One that is refused for want of a right always does.
+type Audit int
+
+const (
+	Never       Audit = iota // it reads, or carries content within a session
+	AtLeader                 // the leader carries it out
+	AtAnyNode                // the node that is asked does
+	WhenChanged              // it is repeated, and its reply says whether it changed something
+)
+
+// Method says who may call a method.
+type Method struct {
+	Who   Roles
+	whose check // asked of gateways
+	Audit Audit
+}
+
+// Methods has every gRPC method of the port, by service and name. Replies that list things of several groups also pass Narrow.
+var Methods = map[string]Method{
+	"Provider/OpenSession": {everybody, mayOpen, AtLeader},
+	"Provider/HavePacks":   {everybody, inSession, Never},
+	"Provider/Commit":      {everybody, inSession, Never},
+	"Bulk/PutPack":         {everybody, inSession, Never},
+	"Lending/Find":         {everybody, inSession, Never},
+	"Lending/PutBorrowed":  {everybody, inSession, Never},
+	"Points/Mend":          {everybody, holds(theGroup), AtAnyNode},
+
+	"Provider/Points":       {everybody, hasHeld(theGroupIfAny), Never},
+	"Provider/ReadPoint":    {everybody, hasHeld(thePoint), Never},
+	"Provider/PointExtents": {everybody, hasHeld(thePoint), Never},
+	"Provider/Leaves":       {everybody, hasHeld(thePoint), Never},
+	"Provider/WaitPoint":    {everybody, hasHeld(thePoint), Never},
+	"Provider/ExplainPoint": {everybody, hasHeld(bothPoints), Never},
+	"Provider/NamePoint":    {everybody, holds(thePoint), AtLeader},
+	"Provider/DeletePoints": {everybody, holds(allPoints), AtLeader},
+
+	"Provider/SetRetention": {everybody, holds(theGroup), AtLeader},
+	"Points/SetRule":        {everybody, holds(theGroup), AtLeader},
+	"Points/SetQuota":       {everybody, holds(theGroup), AtLeader},
+	"Points/Rule":           {everybody, hasHeld(theGroup), Never},
+
+	"Points/AddPin":    {everybody, hasHeld(thePin), AtLeader},
+	"Points/RemovePin": {everybody, mayUnpin, AtLeader},
+	"Points/Pins":      {everybody, noObject, Never},
+
+	"Provider/AddDisk":    {everybody, mayAddDisk, AtLeader},
+	"Provider/RemoveDisk": {everybody, holds(theDisk), AtLeader},
+	"Provider/VerifyDisk": {everybody, holds(theDisk), Never},
+	"Points/RepairDisk":   {everybody, holds(theDisk), AtAnyNode},
+	"Provider/Disks":      {everybody, hasHeld(theGroupIfAny), Never},
+
+	"Clones/ServeClone":  {everybody, holds(pointAndClone), AtAnyNode},
+	"Clones/SetAccess":   {everybody, holds(theGroup), WhenChanged},
+	"Clones/FindClone":   {everybody, hasHeld(theClone), Never},
+	"Clones/FillClone":   {everybody, hasHeld(theClone), AtAnyNode},
+	"Clones/DeleteClone": {everybody, hasHeld(theClone), AtAnyNode},
+
+	"Provider/Status":   {everybody, noObject, Never},
+	"Cluster/Lead":      {everybody, noObject, Never},
+	"Cluster/Placement": {everybody, noObject, Never},
+	"Cluster/Transfer":  {everybody, noObject, AtLeader},
+	"Cluster/Autopilot": {everybody, readsOnly, AtLeader},
+	"Points/Scrub":      {everybody, noObject, AtAnyNode},
+	"Points/Scrubbed":   {everybody, noObject, Never},
+
+	"Cluster/AddToken":    {operators, nil, AtLeader},
+	"Cluster/RemoveToken": {operators, nil, AtLeader},
+	"Cluster/Tokens":      {operators, nil, Never},
+	"Cluster/Replace":     {operators, nil, AtLeader},
+	"Provider/Remove":     {operators, nil, AtLeader},
+	"Points/SetLock":      {operators, nil, AtLeader},
+	"Rights/Revoke":       {operators, nil, AtLeader},
+	"Rights/Grant":        {operators, nil, AtLeader},
+	"Rights/Keys":         {operators, nil, Never},
+
+	"Provider/Join":  {nodes, nil, AtLeader}, // the only one for a node that is no member
+	"Bulk/FetchPack": {nodes, nil, Never},
+	"Peer/Has":       {nodes, nil, Never},
+	"Peer/Report":    {nodes, nil, Never},
+	"Peer/Here":      {nodes, nil, Never},
+	"Peer/Share":     {nodes, nil, Never},
+	"Peer/Enroll":    {nodes, nil, Never}, // the node that the newcomer asks writes the audit log
+	"Peer/Sign":      {nodes, nil, Never},
+}
+
+// Of returns the entry of a method, given by its full gRPC name. That of an unknown one lets nobody in.
+func Of(fullMethod string) Method { return Methods[strings.TrimPrefix(fullMethod, "/weir.v1.")] }
+
+// Allow refuses a caller of another role, with rpc.ErrDenied.
+func (r Roles) Allow(who meta.Bearer) error {
+	switch {
+	case slices.Contains(r, who.Role):
+		return nil
+	case len(r) == 0:
+		return fmt.Errorf("%w: the table of rights has no entry for this", rpc.ErrDenied)
+	case slices.Equal(r, nodes):
+		return fmt.Errorf("%w: this is for nodes, the caller is %s %s", rpc.ErrDenied, who.Role, who.Name)
+	}
+	return fmt.Errorf("%w: this is for operators and nodes, the caller is %s %s; run it at a provider", rpc.ErrDenied, who.Role, who.Name)
+}
+
+// AuditOf is m.Audit, but Never for a request that only looks.
+func (m Method) AuditOf(request any) Audit {
+	if r, ok := request.(*rpc.AutopilotRequest); ok && r.GetSet() == nil {
+		return Never
+	}
+	if r, ok := request.(interface{ GetCheck() bool }); ok && r.GetCheck() {
+		return Never
+	}
+	if r, ok := request.(interface{ GetDryRun() bool }); ok && r.GetDryRun() {
+		return Never
+	}
+	return m.Audit
+}
