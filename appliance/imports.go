@@ -92,7 +92,8 @@ func (s *System) ImportVolume(ctx context.Context, name string, in api.VolumeImp
 		return api.Volume{}, fmt.Errorf("%w: volume %q exists", api.ErrConflict, name)
 	}
 	if !strings.Contains(in.Source, "://") {
-		if err := s.checkImage(in.Source); err != nil {
+		file, _ := importer.Split(in.Source)
+		if err := s.checkImage(file); err != nil {
 			return api.Volume{}, err
 		}
 	}
@@ -112,7 +113,7 @@ func (s *System) ImportVolume(ctx context.Context, name string, in api.VolumeImp
 // importVolume copies the content into a file that is not a volume, and makes one of it when it is whole.
 func (g *gateway) importVolume(ctx context.Context, name string, in api.VolumeImport, report func(api.Progress)) (v *intercept.Volume, err error) {
 	report(api.Progress{What: "looking at the source"})
-	src, err := importer.Open(ctx, in.Source, in.Format, in.Others)
+	src, err := importer.Options{Format: in.Format, Others: in.Others, Scratch: g.system.cfg.Data}.Open(ctx, in.Source)
 	if err != nil {
 		return nil, err
 	}

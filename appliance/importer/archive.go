@@ -3,11 +3,15 @@ package importer
 import (
 	"archive/tar"
 	"archive/zip"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -15,128 +19,159 @@ import (
 )
 
 // besideDisks are the endings of what lies beside a disk in an archive: an appliance's description, sums, notes.
-var besideDisks = []string{".ovf", ".mf", ".cert", ".nvram", ".txt", ".md", ".json", ".xml", ".yaml", ".yml", ".sha256", ".sha512", ".md5", ".asc", ".sig", ".vbox"}
+var besideDisks = []string{".ovf", ".mf", ".cert", ".nvram", ".txt", ".md", ".json", ".xml", ".yaml", ".yml", ".sha256", ".sha512", ".md5", ".asc", ".sig", ".vbox", ".vmx"}
 
-// mayBeDisk reports whether a file of an archive may be a disk, by its name: its content is looked at when there is but one.
-func mayBeDisk(name string) bool {
-	return !slices.Contains(besideDisks, strings.ToLower(path.Ext(name))) && !strings.HasPrefix(path.Base(name), ".")
-}
+const (
+	noteBytesMax = 64 << 10 // of a file without an ending that is taken for a README or the like
+	namesMax     = 8        // of disks that an error lists
+)
 
-// onlyDisk returns the one disk of an archive.
-func onlyDisk[T any](archive string, found []T, names []string) (T, error) {
-	var none T
-	switch len(found) {
-	case 0:
-		return none, fmt.Errorf("%w: %s holds no disk", ErrSource, archive)
-	case 1:
-		return found[0], nil
-	}
-	return none, fmt.Errorf("%w: %s holds several files that may be disks: %s; unpack it, and import each", ErrSource, archive, strings.Join(names[:min(len(names), 8)], ", "))
-}
-
-// openArchive opens the one disk that an archive holds. One that lies there as it is, is read in its place; else it is unpacked on the way.
-func openArchive(ctx context.Context, at section, found *diskimage.Format, others bool) (Source, error) {
-	var inside section
-	var err error
-	switch found.Name {
-	case diskimage.Tar:
-		inside, err = inTar(at)
-	case diskimage.Zip:
-		var packed *zip.File
-		if inside, packed, err = inZip(at); packed != nil {
-			return openPacked(ctx, at, found, func() (io.ReadCloser, error) { return reopenZip(at.path, packed.Name) })
+// Split takes ARCHIVE/NAME, which stands for one of the files in an archive, apart. Of any other path member is "".
+func Split(place string) (file, member string) {
+	for file = place; file != filepath.Dir(file); file = filepath.Dir(file) {
+		if st, err := os.Stat(file); err == nil {
+			if member, err = filepath.Rel(file, place); err == nil && member != "." && st.Mode().IsRegular() {
+				return file, member
+			}
+			break
 		}
-	default:
-		return openPacked(ctx, at, found, func() (io.ReadCloser, error) { return unpack(ctx, at, found) })
 	}
-	if err != nil {
-		return nil, err
-	}
-	format, err := inside.format()
-	if err != nil {
-		return nil, err
-	}
-	if format != nil && format.Kind == diskimage.Archive {
-		return openPacked(ctx, inside, format, func() (io.ReadCloser, error) { return unpack(ctx, inside, format) })
-	}
-	return openFormat(ctx, inside, format, "", others)
+	return place, ""
 }
 
-// inTar finds the disk in a tar archive, an OVA for example, which has files as they are.
-func inTar(at section) (section, error) {
-	f, err := openRegular(at.path)
+// choice finds the disk among the files of an archive: the one that is asked for, or the only one.
+type choice struct {
+	archive, member string
+	found           []string
+}
+
+// takes reports whether a file may be the disk, by its name: its content is looked at when there is but one.
+func (c *choice) takes(name string, info fs.FileInfo) bool {
+	name = path.Clean("/" + name)[1:]
+	ext := strings.ToLower(path.Ext(name))
+	beside := slices.Contains(besideDisks, ext) || strings.HasPrefix(path.Base(name), ".") || ext == "" && info.Size() < noteBytesMax
+	if !info.Mode().IsRegular() || c.member == "" && beside || c.member != "" && c.member != name {
+		return false
+	}
+	if len(c.found) < namesMax {
+		c.found = append(c.found, name)
+	}
+	return true
+}
+
+// err says, when all files were seen, why there is not one disk.
+func (c *choice) err() error {
+	switch {
+	case len(c.found) == 0 && c.member != "":
+		return fmt.Errorf("%w: %s holds no file %q", ErrSource, c.archive, c.member)
+	case len(c.found) == 0:
+		return fmt.Errorf("%w: %s holds no disk", ErrSource, c.archive)
+	case len(c.found) == 1:
+		return nil
+	}
+	return fmt.Errorf("%w: %s holds several files that may be disks: %s; import each as %q, or unpack the archive if they are parts of one disk",
+		ErrSource, c.archive, strings.Join(c.found, ", "), c.archive+"/"+c.found[0])
+}
+
+// openArchive opens the disk that an archive holds. One that lies there as it is, is read in its place; else it is unpacked on the way.
+func (o Options) openArchive(ctx context.Context, at section, found *diskimage.Format, member string) (Source, error) {
+	if found.Name == diskimage.Tar {
+		inside, plain, err := inTar(at, member)
+		if err != nil {
+			return nil, err
+		}
+		format, err := inside.format()
+		if err != nil {
+			return nil, err
+		}
+		if plain && (format == nil || format.Kind == diskimage.Image) {
+			return o.openFormat(ctx, inside, format)
+		}
+	}
+	return o.openPacked(ctx, at.path, found, func() (io.ReadCloser, error) { return unpack(ctx, at, found, member) })
+}
+
+// inTar finds the disk in a tar archive, an OVA for example. It is plain unless tar has left out its holes.
+func inTar(at section, member string) (disk section, plain bool, err error) {
+	f, err := at.open()
 	if err != nil {
-		return section{}, err
+		return disk, false, err
 	}
 	defer f.Close()
-	var disks []section
-	var names []string
-	t := tar.NewReader(f)
-	for {
+	c := choice{archive: at.path, member: member}
+	for t := tar.NewReader(f); ; {
 		h, err := t.Next()
 		if errors.Is(err, io.EOF) {
-			return onlyDisk(at.path, disks, names)
+			return disk, plain, c.err()
 		}
 		if err != nil {
-			return section{}, fmt.Errorf("%w: %s: %w", ErrSource, at.path, err)
+			return disk, false, fmt.Errorf("%w: %s: %w", ErrSource, at.path, err)
 		}
-		if h.Typeflag != tar.TypeReg || !mayBeDisk(h.Name) {
+		if !c.takes(h.Name, h.FileInfo()) {
 			continue
 		}
-		off, err := f.Seek(0, io.SeekCurrent)
-		if err != nil {
-			return section{}, err
+		disk, plain = section{path: at.path, len: h.Size}, h.Typeflag == tar.TypeReg
+		if disk.off, err = f.Seek(0, io.SeekCurrent); err != nil {
+			return disk, false, err
 		}
-		disks, names = append(disks, section{path: at.path, off: off, len: h.Size}), append(names, h.Name)
-	}
-}
-
-// inZip finds the disk in a zip archive: where it lies, or, if it is compressed, the file.
-func inZip(at section) (section, *zip.File, error) {
-	z, err := zip.OpenReader(at.path)
-	if err != nil {
-		return section{}, nil, fmt.Errorf("%w: %s: %w", ErrSource, at.path, err)
-	}
-	defer z.Close()
-	var disks []*zip.File
-	var names []string
-	for _, f := range z.File {
-		if f.Mode().IsRegular() && mayBeDisk(f.Name) {
-			disks, names = append(disks, f), append(names, f.Name)
+		for key := range h.PAXRecords {
+			plain = plain && !strings.HasPrefix(key, "GNU.sparse.")
+		}
+		if !plain {
+			disk.len = 0
 		}
 	}
-	f, err := onlyDisk(at.path, disks, names)
-	if err != nil || f.Method != zip.Store {
-		return section{}, f, err
-	}
-	off, err := f.DataOffset()
-	if err != nil {
-		return section{}, nil, fmt.Errorf("%w: %s: %w", ErrSource, at.path, err)
-	}
-	return section{path: at.path, off: off, len: int64(f.UncompressedSize64)}, nil, nil
 }
 
-// zipStream is a file of a zip archive that is open with it.
-type zipStream struct {
-	io.ReadCloser
-	archive *zip.ReadCloser
+// tarDisk is the disk of a tar archive that is read from its beginning to its end.
+type tarDisk struct {
+	choice
+	from io.Reader
+	t    *tar.Reader
 }
 
-func (z zipStream) Close() error { return errors.Join(z.ReadCloser.Close(), z.archive.Close()) }
+// Read tells the end of the disk only when no other one follows, and what the archive came out of has ended well: its checksum is last.
+func (d *tarDisk) Read(p []byte) (int, error) {
+	for inDisk := len(d.found) == 1; ; {
+		if inDisk {
+			if n, err := d.t.Read(p); err != io.EOF {
+				return n, err
+			} else if n > 0 {
+				return n, nil
+			}
+		}
+		h, err := d.t.Next()
+		if err == io.EOF {
+			_, err = io.Copy(io.Discard, d.from)
+			return 0, cmp.Or(err, d.err(), io.EOF)
+		} else if err != nil {
+			return 0, err
+		}
+		inDisk = d.takes(h.Name, h.FileInfo()) && len(d.found) == 1
+	}
+}
 
-func reopenZip(archive, name string) (io.ReadCloser, error) {
-	z, err := zip.OpenReader(archive)
+// zipFlagsKnown are the options of deflate, sizes behind the content, and names in UTF-8 (APPNOTE.TXT, section 4.4.4). Of the others
+// three say that a file is encrypted.
+const zipFlagsKnown = 0x2 | 0x4 | 0x8 | 0x800
+
+// inZip returns the content of the disk in a zip archive.
+func inZip(f opened, c choice) (io.Reader, error) {
+	z, err := zip.NewReader(f, f.Size())
 	if err != nil {
 		return nil, err
 	}
+	var disk *zip.File
 	for _, f := range z.File {
-		if f.Name == name {
-			r, err := f.Open()
-			if err != nil {
-				return nil, errors.Join(err, z.Close())
-			}
-			return zipStream{r, z}, nil
+		if c.takes(f.Name, f.FileInfo()) {
+			disk = f
 		}
 	}
-	return nil, errors.Join(fmt.Errorf("%s is not in %s any more", name, archive), z.Close())
+	if err := c.err(); err != nil {
+		return nil, err
+	}
+	if disk.Flags&^zipFlagsKnown != 0 || disk.Method != zip.Store && disk.Method != zip.Deflate {
+		return nil, fmt.Errorf("%s is encrypted, or packed in a way that is not known; unpack the archive first, with unzip or 7z x", disk.Name)
+	}
+	return disk.Open()
 }

@@ -38,7 +38,9 @@ func Copy(ctx context.Context, dst Sink, src Source, report func(done, total int
 	if err != nil {
 		return err
 	}
-	if data < src.Size() { // the source knows of holes
+	if s, ok := src.(*spooledSource); ok { // it has taken the room already
+		s.spool.shrink()
+	} else if data < src.Size() { // the source knows of holes
 		if err := dst.Room(data); err != nil {
 			return err
 		}

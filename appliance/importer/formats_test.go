@@ -190,19 +190,14 @@ func TestWholeVHD(t *testing.T) {
 func TestNotWhole(t *testing.T) {
 	disk, path := plainDisk(t)
 	dir := t.TempDir()
-	avhd, qcow, split := filepath.Join(dir, "c.avhd"), filepath.Join(dir, "d.qcow2"), filepath.Join(dir, "s.vmdk")
+	avhd, split := filepath.Join(dir, "c.avhd"), filepath.Join(dir, "s.vmdk")
 	tool(t, "qemu-img", "convert", "-O", "vpc", "-o", "force_size=on", path, avhd)
 	spoil(t, avhd, func(f []byte) { f[63] = 4 })
-	tool(t, "qemu-img", "convert", "-O", "qcow2", path, qcow)
 	tool(t, "qemu-img", "convert", "-O", "vmdk", "-o", "subformat=twoGbMaxExtentSparse", path, split)
-	image, err := os.ReadFile(qcow)
-	if err != nil {
-		t.Fatal(err)
-	}
 	for name, c := range map[string]struct{ at, says string }{
 		"checkpoint":     {avhd, "merge it first"},
 		"part of a VMDK": {filepath.Join(dir, "s-s001.vmdk"), "one part of a disk"},
-		"qcow2 in gzip":  {file(t, "a", func(w io.Writer) error { return gzipOf(w, image) }), "gzip -dc"},
+		"VMA in gzip":    {file(t, "a", func(w io.Writer) error { return gzipOf(w, []byte("VMA\x00")) }), "gzip -dc"},
 		"two disks":      {file(t, "a", func(w io.Writer) error { return tarOf(w, []string{"a.img", "b.img"}, disk, disk) }), "a.img, b.img"},
 		"no disk":        {file(t, "a", func(w io.Writer) error { return tarOf(w, []string{"a.txt"}, disk) }), "no disk"},
 		"EnCase": {file(t, "a b", func(w io.Writer) error {

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstor/weir/intercept/diskimage"
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
@@ -32,8 +31,9 @@ type imageSource struct {
 	ended chan error
 }
 
-// openImage lets qemu-nbd read an image. It ends with the last connection, so also when this process dies.
-func openImage(ctx context.Context, at section, format string) (Source, error) {
+// openImage lets qemu-nbd read an image. It ends with the last connection, so also when this process dies. It has to see the
+// size that the image states, if that is not 0.
+func openImage(ctx context.Context, at section, format string, stated int64) (Source, error) {
 	file, err := at.forQEMU(format)
 	if err != nil {
 		return nil, err
@@ -61,7 +61,8 @@ func openImage(ctx context.Context, at section, format string) (Source, error) {
 		kill()
 		return nil, errors.Join(fmt.Errorf("%s image %s: %w", format, at.path, err), os.RemoveAll(dir))
 	}
-	if err := at.sameSize(format, s.Size()); err != nil {
+	if stated != 0 && wholeSectors(stated) != s.Size() {
+		err := fmt.Errorf("%w: %s: the disk has %d bytes, %s reads %d; a newer version of it may help", ErrSource, at.path, stated, imageTool, s.Size())
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
@@ -79,6 +80,9 @@ func (s section) forQEMU(format string) (string, error) {
 
 // file is what holds the image, to QEMU.
 func (s section) file() map[string]any {
+	if s.spool != nil {
+		return map[string]any{"driver": "nbd", "server": map[string]any{"type": "unix", "path": s.socket}}
+	}
 	file := map[string]any{"driver": "file", "filename": s.path}
 	if st, err := os.Stat(s.path); err == nil && st.Mode().Type() == os.ModeDevice {
 		file["driver"] = "host_device"
@@ -87,25 +91,6 @@ func (s section) file() map[string]any {
 		file = map[string]any{"driver": "raw", "offset": s.off, "size": s.len, "file": file}
 	}
 	return file
-}
-
-// sameSize holds the size that QEMU sees to what the format says itself.
-func (s section) sameSize(format string, size int64) error {
-	if format != "vpc" {
-		return nil
-	}
-	head, tail, err := s.ends()
-	if err != nil {
-		return err
-	}
-	vhd, err := diskimage.ReadVHD(head, tail)
-	if err == nil && vhd.Size != size {
-		err = fmt.Errorf("the disk has %d bytes, %s reads %d; a newer version of it may help", vhd.Size, imageTool, size)
-	}
-	if err != nil {
-		return fmt.Errorf("%w: %s: %w", ErrSource, s.path, err)
-	}
-	return nil
 }
 
 // reach connects to the program when it serves. On an error the program has ended, or has been told to.

@@ -24,6 +24,7 @@ type imageInfo struct {
 			File    string `json:"data-file"`
 			Extents []struct {
 				File string `json:"filename"`
+				Size int64  `json:"virtual-size"`
 			} `json:"extents"`
 		} `json:"data"`
 	} `json:"format-specific"`
@@ -47,6 +48,9 @@ func (i imageInfo) others(at section) []string {
 
 // isItself reports whether QEMU means the part of an archive that the image lies in.
 func (s section) isItself(file string) bool {
+	if s.spool != nil {
+		return file == "nbd+unix://?socket="+s.socket
+	}
 	text, ok := strings.CutPrefix(file, "json:")
 	var named, own map[string]any
 	if !ok || s.whole || json.Unmarshal([]byte(text), &named) != nil {
@@ -56,16 +60,16 @@ func (s section) isItself(file string) bool {
 	return err == nil && json.Unmarshal(b, &own) == nil && reflect.DeepEqual(named, own)
 }
 
-// alone returns ErrSource for an image that names other files.
-func alone(ctx context.Context, at section, format string) error {
+// inspect asks what files an image consists of.
+func inspect(ctx context.Context, at section, format string) (info imageInfo, err error) {
 	path := at.path
 	file, err := at.forQEMU(format)
 	if err != nil {
-		return err
+		return info, err
 	}
 	tool, err := exec.LookPath(infoTool)
 	if err != nil {
-		return fmt.Errorf("%w: what an image names is asked of %s: apt install qemu-utils, or convert the image: qemu-img convert -O raw", ErrTool, infoTool)
+		return info, fmt.Errorf("%w: what an image names is asked of %s: apt install qemu-utils, or convert the image: qemu-img convert -O raw", ErrTool, infoTool)
 	}
 	ctx, cancel := context.WithTimeout(ctx, infoTimeout)
 	defer cancel()
@@ -73,16 +77,12 @@ func alone(ctx context.Context, at section, format string) error {
 	c.WaitDelay = time.Second
 	b, err := c.Output()
 	if err != nil {
-		return fmt.Errorf("%w: %s of %s: %w%s", ErrSource, infoTool, path, err, saidBy(err))
+		return info, fmt.Errorf("%w: %s of %s: %w%s", ErrSource, infoTool, path, err, saidBy(err))
 	}
-	var info imageInfo
 	if err := json.Unmarshal(b, &info); err != nil {
-		return fmt.Errorf("%w: %s of %s: %w", ErrSource, infoTool, path, err)
+		return info, fmt.Errorf("%w: %s of %s: %w", ErrSource, infoTool, path, err)
 	}
-	if l := info.others(at); len(l) > 0 {
-		return fmt.Errorf("%w: %s is not whole: it takes content from %q", ErrOthers, path, l)
-	}
-	return nil
+	return info, nil
 }
 
 // saidBy is what a program said when it failed.

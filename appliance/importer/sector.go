@@ -9,7 +9,7 @@ import (
 // Sectors are the sizes of a sector that a source is known to have, in bytes; 0: nothing is known.
 type Sectors struct {
 	Table  int // that its partition table was written for
-	Device int // that it tells as a block device
+	Device int // that it tells as a block device or a VHDX
 }
 
 // Size is what a volume with the same content should have: partition tables count in sectors, so with others the partitions are not found.
@@ -28,6 +28,12 @@ var gptMagic = []byte("EFI PART")
 
 // SectorsOf says what sectors src has.
 func SectorsOf(src Source) (s Sectors, err error) {
+	if spooled, ok := src.(*spooledSource); ok {
+		src = spooled.Source
+	}
+	if v, ok := src.(*vhdxSource); ok {
+		s.Device = v.image.Sector
+	}
 	if f, ok := src.(*fileSource); ok {
 		if n, err := unix.IoctlGetInt(int(f.f.Fd()), unix.BLKSSZGET); err == nil && (n == 512 || n == 4096) {
 			s.Device = n

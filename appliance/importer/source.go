@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,6 +55,19 @@ type Source interface {
 // or found out with "". An image that names other files, such as a backing file, is refused unless others is set: who made the
 // image has chosen them. An archive may be read to its end first. It ends with ctx. ErrSource, ErrBusy, ErrTool.
 func Open(ctx context.Context, place, format string, others bool) (Source, error) {
+	return Options{Format: format, Others: others}.Open(ctx, place)
+}
+
+// Options say how a source is opened.
+type Options struct {
+	Format  string // as for Open
+	Others  bool   // as for Open
+	Scratch string // folder on the file system of the new volume, for an image that comes out of an archive; "": the temporary one
+}
+
+// Open is the function of that name. ARCHIVE/NAME stands for one of several disks in an archive.
+func (o Options) Open(ctx context.Context, place string) (Source, error) {
+	format := o.Format
 	if !slices.Contains(Formats, format) {
 		return nil, fmt.Errorf("%w: format %q is none of%s", ErrSource, format, strings.Join(Formats, " "))
 	}
@@ -66,28 +80,32 @@ func Open(ctx context.Context, place, format string, others bool) (Source, error
 	if !filepath.IsAbs(place) {
 		return nil, fmt.Errorf("%w: %q is neither an NBD URI nor an absolute path", ErrSource, place)
 	}
+	place, member := Split(place)
+	if flatPart.MatchString(cmp.Or(member, place)) && format == "" {
+		return nil, fmt.Errorf("%w: %w", ErrSource, partOf(cmp.Or(member, place)))
+	}
 	at, err := whole(place)
 	if err != nil {
 		return nil, err
 	}
-	if format == "raw" {
+	found, err := at.format()
+	switch {
+	case err != nil:
+		return nil, err
+	case found != nil && found.Kind == diskimage.Archive && (format != "raw" || member != ""):
+		return o.openArchive(ctx, at, found, member)
+	case member != "":
+		return nil, fmt.Errorf("%w: %s is neither a folder nor an archive", ErrSource, place)
+	case format == "raw":
 		return openFile(at)
 	}
-	found, err := at.format()
-	if err != nil {
-		return nil, err
-	}
-	if found != nil && found.Kind == diskimage.Archive && format == "" {
-		return openArchive(ctx, at, found, others)
-	}
-	return openFormat(ctx, at, found, format, others)
+	return o.openFormat(ctx, at, found)
 }
 
 // openFormat opens what lies at a place and is no archive, as asked for, or as found.
-func openFormat(ctx context.Context, at section, found *diskimage.Format, format string, others bool) (Source, error) {
+func (o Options) openFormat(ctx context.Context, at section, found *diskimage.Format) (Source, error) {
+	format := o.Format
 	switch {
-	case format == "" && found == nil && flatPart.MatchString(at.path):
-		return nil, fmt.Errorf("%w: %w", ErrSource, partOf(at.path))
 	case format == "" && found == nil:
 		return openFile(at)
 	case format == "" && found.Kind != diskimage.Image:
@@ -95,15 +113,46 @@ func openFormat(ctx context.Context, at section, found *diskimage.Format, format
 	case format == "":
 		format = found.QEMU
 	}
-	if err := at.complete(format); err != nil {
-		return nil, err
-	}
-	if !others {
-		if err := alone(ctx, at, format); err != nil {
-			return nil, err
+	size, err := at.stated(format)
+	if format == "vhdx" && err == nil {
+		var v *vhdxSource
+		switch v, err = openVHDX(at); {
+		case errors.Is(err, diskimage.ErrLog): // QEMU sees whether it is empty, and else tells the command that replays it
+			err = nil
+		case err == nil && v.image.Sector != diskimage.Sector:
+			return v, nil
+		case err == nil:
+			size, err = v.Size(), v.Close()
 		}
 	}
-	return openImage(ctx, at, format)
+	if err != nil {
+		return nil, headerError(at.path, err)
+	}
+	info, err := inspect(ctx, at, format)
+	if err != nil {
+		return nil, err
+	}
+	if l := info.others(at); len(l) > 0 && !o.Others {
+		return nil, fmt.Errorf("%w: %s is not whole: it takes content from %q", ErrOthers, at.path, l)
+	}
+	if err := uncut(ctx, at, format, info); err != nil {
+		return nil, err
+	}
+	return openImage(ctx, at, format, size)
+}
+
+// headerError says what to do about what an image says of itself.
+func headerError(path string, err error) error {
+	advice := ""
+	switch {
+	case errors.Is(err, ErrSource):
+		return err
+	case errors.Is(err, diskimage.ErrCheckpoint):
+		advice = "; merge it first (Hyper-V: delete the checkpoint, or Merge-VHD; VirtualBox: VBoxManage clonemedium), and import the result"
+	case errors.Is(err, diskimage.ErrUnknown):
+		advice = "; have the program that made it export the disk as a raw image"
+	}
+	return fmt.Errorf("%w: %s: %w%s", ErrSource, path, err, advice)
 }
 
 // section is where in a file of this machine a disk lies: all of it, or a part that an archive has as it is.
@@ -111,6 +160,24 @@ type section struct {
 	path     string
 	off, len int64
 	whole    bool
+
+	spool  *spool // has the content instead of the file, which is the archive; nil: none
+	socket string // at which the spool is served
+}
+
+// opened is the content of a section.
+type opened struct {
+	*io.SectionReader
+	io.Closer
+}
+
+func (s section) open() (opened, error) {
+	if s.spool != nil {
+		r := io.NewSectionReader(s.spool, s.off, s.len)
+		return opened{r, io.NopCloser(r)}, nil
+	}
+	f, err := openRegular(s.path)
+	return opened{io.NewSectionReader(f, s.off, s.len), f}, err
 }
 
 func whole(path string) (section, error) {
@@ -128,15 +195,11 @@ func whole(path string) (section, error) {
 
 // ends reads the first and the last sector.
 func (s section) ends() (head, tail []byte, err error) {
-	f, err := openRegular(s.path)
+	r, err := s.open()
 	if err != nil {
 		return nil, nil, err
 	}
-	defer f.Close()
-	return endsOf(io.NewSectionReader(f, s.off, s.len))
-}
-
-func endsOf(r *io.SectionReader) (head, tail []byte, err error) {
+	defer r.Close()
 	head, tail = make([]byte, diskimage.Sector), make([]byte, diskimage.Sector)
 	if err := errors.Join(readAvailable(r, head, 0), readAvailable(r, tail, max(0, r.Size()-diskimage.Sector))); err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", ErrSource, err)
@@ -156,37 +219,28 @@ func (s section) format() (*diskimage.Format, error) {
 // flatPart is what VMware calls a part of a disk whose content is plain.
 var flatPart = regexp.MustCompile(`-f\d{3}\.vmdk$`)
 
-// complete refuses an image that holds a part of its disk only.
-func (s section) complete(format string) error {
+// stated returns the size that an image states for its disk, 0 for none. It refuses one that holds a part of its disk only.
+func (s section) stated(format string) (int64, error) {
 	head, tail, err := s.ends()
 	if err != nil {
-		return err
+		return 0, err
 	}
-	switch format {
-	case "vpc":
-		vhd, err := diskimage.ReadVHD(head, tail)
+	if off, ok := diskimage.Descriptor(head); ok && format == "vmdk" {
+		s.off, s.len = s.off+off, max(0, s.len-off)
+		text, _, err := s.ends()
 		if err != nil {
-			return fmt.Errorf("%w: %s: %w", ErrSource, s.path, err)
+			return 0, err
 		}
-		if vhd.Differencing {
-			return fmt.Errorf("%w: %s is a checkpoint: it holds only what differs from its parent; merge it first (Hyper-V: delete the checkpoint, or Merge-VHD), and import the parent", ErrSource, s.path)
-		}
-	case "vmdk":
-		if off, ok := diskimage.Descriptor(head); ok {
-			text, _, err := section{path: s.path, off: s.off + off, len: max(0, s.len-off)}.ends()
-			if err != nil {
-				return err
-			}
-			if off == 0 || leaf.IsZero(text) {
-				return fmt.Errorf("%w: %w", ErrSource, partOf(s.path))
-			}
+		if off == 0 || leaf.IsZero(text) {
+			return 0, fmt.Errorf("%w: %w", ErrSource, partOf(s.path))
 		}
 	}
-	return nil
+	size, err := diskimage.Stated(format, head, tail)
+	return int64(size), err
 }
 
 func partOf(path string) error {
-	return fmt.Errorf("%s is one part of a disk in several files; give the small file beside it that names them, without a number in its name", path)
+	return fmt.Errorf("%s is one part of a disk in several files; give the small file beside it that names them, without -s001, -f001, -delta or -sesparse in its name", path)
 }
 
 // openRegular opens a file or block device for reading; opening a pipe would wait.

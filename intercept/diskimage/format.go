@@ -3,7 +3,6 @@ package diskimage
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
 	"regexp"
 	"strings"
 )
@@ -41,6 +40,9 @@ const (
 
 const convert = "qemu-img convert -O raw PATH OUT"
 
+// seSparse begins what a snapshot of ESXi holds of a disk; before version 6.5 that began with COWD.
+const seSparse = "\xbe\xba\xfe\xca\x00\x00\x00\x00"
+
 // formats are told by bytes at a place; the first that fits counts. A negative offset counts from the end.
 var formats = []struct {
 	off   int
@@ -53,6 +55,7 @@ var formats = []struct {
 	{0, "KDMV", Format{"a VMDK image", Image, "vmdk", convert}},
 	{0, "# Disk DescriptorFile", Format{"a VMDK image", Image, "vmdk", convert}},
 	{0, "COWD", Format{"a VMDK image", Image, "vmdk", convert}},
+	{0, seSparse, Format{"a VMDK image", Image, "vmdk", convert}},
 	{0, "vhdxfile", Format{"a VHDX image", Image, "vhdx", convert}},
 	{0, "conectix", Format{"a VHD image", Image, "vpc", convert}},
 	{-512, "conectix", Format{"a VHD image", Image, "vpc", convert}},
@@ -67,16 +70,24 @@ var formats = []struct {
 	{0, "\xfd7zXZ\x00", Format{XZ, Archive, "", "xz -dc PATH > OUT"}},
 	{0, "\x1f\x8b\x08", Format{Gzip, Archive, "", "gzip -dc PATH > OUT"}},
 	{0, "\x28\xb5\x2f\xfd", Format{Zstd, Archive, "", "zstd -dc PATH > OUT"}},
+	{0, "\x50\x2a\x4d\x18", Format{Zstd, Archive, "", "zstd -dc PATH > OUT"}}, // pzstd begins with a frame to skip
 	{0, "BZh", Format{Bzip2, Archive, "", "bzip2 -dc PATH > OUT"}},
 	{0, "PK\x03\x04", Format{Zip, Archive, "", "unzip PATH"}},
 	{257, "ustar", Format{Tar, Archive, "", "tar -xf PATH"}},
 	{0, "7z\xbc\xaf\x27\x1c", Format{"a 7-Zip archive", Foreign, "", "7z x PATH"}},
+	{0, "\x04\x22\x4d\x18", Format{"an LZ4 archive", Foreign, "", "lz4 -dc PATH > OUT"}},
+	{0, "\x89LZO\x00\r\n", Format{"an lzop archive", Foreign, "", "lzop -dc PATH > OUT"}},
+	{0, "LZIP\x01", Format{"an lzip archive", Foreign, "", "lzip -dc PATH > OUT"}},
+	{0, "PK\x07\x08", Format{"a zip archive in several files", Foreign, "", "7z x PATH"}},
 	{0, "Rar!\x1a\x07", Format{"a RAR archive", Foreign, "", "unrar x PATH"}},
 
 	{0, "EVF\x09\x0d\x0a\xff\x00", Format{"an EnCase image (E01)", Foreign, "", "ewfexport -u -f raw -t OUT PATH"}},
 	{0, "EVF2\x0d\x0a\x81\x00", Format{"an EnCase image (Ex01)", Foreign, "", "ewfexport -u -f raw -t OUT PATH"}},
 	{0, "VMA\x00", Format{"a backup of Proxmox (VMA)", Foreign, "", "vma extract PATH FOLDER"}},
 	{0, "partclone-image", Format{"an image of Partclone or Clonezilla", Foreign, "", "partclone.restore -C -s PATH -O OUT"}},
+	{0, "\x00ntfsclone-image", Format{"an image of ntfsclone", Foreign, "", "ntfsclone --restore-image --output OUT PATH"}},
+	{0, "\x3a\xff\x26\xed", Format{"a sparse image of Android", Foreign, "", "simg2img PATH OUT"}},
+	{0, "<?xml ", Format{"a text in XML, such as the OVF that names the disks of a machine", Foreign, "", "qemu-img convert -O raw DISK OUT"}},
 	{0, "MSWIM\x00\x00\x00", Format{"a Windows image (WIM)", Foreign, "", "wimlib-imagex apply PATH 1 VOLUME"}},
 }
 
@@ -130,25 +141,12 @@ func Names() []string {
 	return out
 }
 
-// VHD is what the footer of a VHD says.
-type VHD struct {
-	Size         int64 // of the disk, bytes
-	Differencing bool  // it holds only what differs from its parent
-}
-
-// ReadVHD reads the footer that a VHD ends with, or the copy of it that most begin with.
-func ReadVHD(head, tail []byte) (VHD, error) {
-	for _, at := range [][]byte{tail, tail[1:], head} {
-		if bytes.HasPrefix(at, []byte("conectix")) {
-			return VHD{Size: int64(binary.BigEndian.Uint64(at[48:]) & (1<<62 - 1)), Differencing: binary.BigEndian.Uint32(at[60:]) == 4}, nil
-		}
-	}
-	return VHD{}, fmt.Errorf("the VHD has no footer: it is cut off")
-}
-
 // Descriptor is where a VMDK has the text that names its parts, bytes. ok is false for one that is such a text. A part of a disk that is kept in
 // several files has none: 0, or nothing but zeroes there.
 func Descriptor(head []byte) (off int64, ok bool) {
 	const sectorsMax = 1 << 50
+	if bytes.HasPrefix(head, []byte("COWD")) || bytes.HasPrefix(head, []byte(seSparse)) {
+		return 0, true
+	}
 	return int64(binary.LittleEndian.Uint64(head[28:])%sectorsMax) * Sector, bytes.HasPrefix(head, []byte("KDMV"))
 }

@@ -1,0 +1,80 @@
+package importer
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+)
+
+// uncut refuses an image whose tables name content behind the end of its file, as a download or a copy that broke off leaves it. QEMU
+// reads zeroes there without a word.
+func uncut(ctx context.Context, at section, format string, info imageInfo) error {
+	file, err := at.forQEMU(format)
+	if err != nil || info.Specific.Data.File != "" {
+		return err
+	}
+	short := ""
+	err = eachLine(ctx, []string{"map", "--force-share", "--output=json", "--", file}, func(line string) {
+		var e struct {
+			Start, Length, Depth, Offset int64
+			Data                         bool
+		}
+		if json.Unmarshal([]byte(strings.Trim(line, "[],")), &e) != nil || !e.Data || e.Depth > 0 || !strings.Contains(line, `"offset"`) {
+			return
+		}
+		if path, end := info.endOf(at, e.Start); e.Offset+e.Length > wholeSectors(end) {
+			short = path
+		}
+	})
+	if err == nil && short == "" && format == "qcow2" { // a table that is cut off names nothing
+		err = eachLine(ctx, []string{"check", "--force-share", "--", file}, func(line string) {
+			if strings.Contains(line, "exceeding the end of the file") {
+				short = at.path
+			}
+		})
+	}
+	if short != "" {
+		return fmt.Errorf("%w: %s is cut off: the image has content behind its end; copy or download it again", ErrSource, short)
+	}
+	return err
+}
+
+// endOf returns the file that has the byte at off of the disk, and where the image ends in it.
+func (i imageInfo) endOf(at section, off int64) (path string, end int64) {
+	for _, e := range i.Specific.Data.Extents {
+		if off -= e.Size; off >= 0 {
+			continue
+		}
+		if st, err := os.Stat(e.File); err == nil && e.File != at.path {
+			if st.Mode().IsRegular() {
+				return e.File, st.Size()
+			}
+			return e.File, 1 << 62 // a device is not cut off
+		}
+		break
+	}
+	return at.path, at.len
+}
+
+// eachLine hands over what qemu-img prints. Its exit code says nothing here: an image that it can not read fails when it is copied.
+func eachLine(ctx context.Context, args []string, f func(string)) error {
+	c := exec.CommandContext(ctx, infoTool, args...)
+	out, err := c.StdoutPipe()
+	if c.Stderr = c.Stdout; err == nil {
+		err = c.Start()
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrTool, err)
+	}
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		f(lines.Text())
+	}
+	_, _ = io.Copy(io.Discard, out) // behind a line that is too long
+	_ = c.Wait()
+	return context.Cause(ctx)
+}

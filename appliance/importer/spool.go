@@ -1,0 +1,133 @@
+package importer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"sync"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/intercept/diskimage"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
+)
+
+const (
+	spoolChunk = 64 << 10  // bytes that are given back at once
+	spoolLag   = 512       // chunks that stay for a while when they were read: readers of compressed clusters read beyond them
+	spoolSpare = 256 << 20 // bytes of the file system that are left for what hosts write
+)
+
+// spool holds an image that came out of an archive, since an image is not read in the order in which it is unpacked. It is a file
+// without a name that shrinks while the volume grows, so that there need not be room for both. It is only a cache: when something is
+// asked for that was given back, all is unpacked again, and then kept. Safe for concurrent use.
+type spool struct {
+	f      *os.File
+	size   int64
+	unpack func() (int64, error)
+
+	mu      sync.Mutex
+	shrinks bool
+	tables  roaring64.Bitmap // chunks that were read before the copy began: they say where content is, and stay
+	read    roaring64.Bitmap // sectors that were read since
+	done    []uint64         // chunks of which all sectors were, oldest first
+	gone    roaring64.Bitmap // chunks that were given back
+}
+
+func newSpool(ctx context.Context, dir string, open func() (io.ReadCloser, error)) (*spool, error) {
+	f, err := os.CreateTemp(dir, "import-")
+	if err != nil {
+		return nil, err
+	}
+	s := &spool{f: f, unpack: func() (int64, error) { return unpackInto(ctx, f, open) }}
+	if err = os.Remove(f.Name()); err == nil {
+		s.size, err = s.unpack()
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return s, nil
+}
+
+// unpackInto writes a stream to a file, with holes for zeroes, and returns its size.
+func unpackInto(ctx context.Context, f *os.File, open func() (io.ReadCloser, error)) (size int64, err error) {
+	r, err := open()
+	if err != nil {
+		return 0, err
+	}
+	defer r.Close()
+	buf := make([]byte, spoolChunk)
+	for ctx.Err() == nil {
+		n, end := fill(r, buf)
+		if !leaf.IsZero(buf[:n]) {
+			var st unix.Statfs_t
+			if unix.Fstatfs(int(f.Fd()), &st) == nil && st.Bavail*uint64(st.Bsize) < spoolSpare {
+				return 0, fmt.Errorf("%w: %d bytes are unpacked, and %d are to be spared", target.ErrNoSpace, size, spoolSpare)
+			}
+			if _, err := f.WriteAt(buf[:n], size); err != nil {
+				return 0, err
+			}
+		}
+		if size += int64(n); end == io.EOF {
+			return size, f.Truncate(size)
+		} else if end != nil {
+			return 0, end
+		}
+	}
+	return 0, context.Cause(ctx)
+}
+
+// shrink says that what is read from now on is content, which is read once.
+func (s *spool) shrink() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.shrinks = true
+}
+
+// ReadAt implements io.ReaderAt.
+func (s *spool) ReadAt(p []byte, off int64) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	from, to := uint64(off), uint64(off)+uint64(len(p))
+	for c := from / spoolChunk; c*spoolChunk < to; c++ {
+		if s.gone.Contains(c) {
+			if size, err := s.unpack(); err != nil || size != s.size {
+				return 0, errors.Join(errors.New("the archive can not be unpacked again as it was"), err)
+			}
+			s.gone.Clear()
+			s.shrinks = false
+		}
+	}
+	n, err := s.f.ReadAt(p, off)
+	if s.shrinks {
+		s.giveBackLocked(from, to)
+	} else {
+		s.tables.AddRange(from/spoolChunk, (to+spoolChunk-1)/spoolChunk)
+	}
+	return n, err
+}
+
+// giveBackLocked notes that bytes were read, and frees chunks that were read whole a while ago.
+func (s *spool) giveBackLocked(from, to uint64) {
+	const sectors = spoolChunk / diskimage.Sector
+	s.read.AddRange(from/diskimage.Sector, to/diskimage.Sector)
+	for c := from / spoolChunk; c*spoolChunk < to; c++ {
+		whole := !s.tables.Contains(c)
+		for i := c * sectors; whole && i < (c+1)*sectors; i++ {
+			whole = s.read.Contains(i)
+		}
+		if whole {
+			s.read.RemoveRange(c*sectors, (c+1)*sectors)
+			s.done = append(s.done, c)
+		}
+	}
+	for ; len(s.done) > spoolLag; s.done = s.done[1:] {
+		s.gone.Add(s.done[0])
+		// A file system without holes keeps it; the copy sees whether there is room.
+		_ = unix.Fallocate(int(s.f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(s.done[0])*spoolChunk, spoolChunk)
+	}
+}

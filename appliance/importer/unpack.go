@@ -1,0 +1,150 @@
+package importer
+
+import (
+	"archive/tar"
+	"bufio"
+	"compress/bzip2"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+	"slices"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/weirstor/weir/intercept/diskimage"
+)
+
+// layersMax is how many archives may lie around each other: a compressed disk in a compressed OVA has three.
+const layersMax = 4
+
+// stream is what comes out of archives.
+type stream struct {
+	io.Reader
+	ends []func() // of the layers, the outermost first
+}
+
+func (s *stream) Close() error {
+	for _, end := range slices.Backward(s.ends) {
+		end()
+	}
+	return nil
+}
+
+// unpack returns what is inside all archives of a file, from its beginning. member names a file of the outermost one that has files.
+func unpack(ctx context.Context, at section, found *diskimage.Format, member string) (io.ReadCloser, error) {
+	f, err := at.open()
+	if err != nil {
+		return nil, err
+	}
+	s := &stream{Reader: f, ends: []func(){func() { _ = f.Close() }}} // it is only read
+	c := &choice{archive: at.path, member: member}
+	if found.Name == diskimage.Zip {
+		s.Reader, err = inZip(f, *c)
+		c.member = ""
+	}
+	for n, more := 0, true; err == nil && more && n < layersMax; n++ {
+		more, err = s.peel(ctx, c)
+	}
+	if err == nil && c.member != "" {
+		err = c.err()
+	}
+	if err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+// peel takes one archive off the stream, and reports whether there was one.
+func (s *stream) peel(ctx context.Context, c *choice) (bool, error) {
+	in := bufio.NewReaderSize(s.Reader, 1<<20)
+	s.Reader = in
+	first, err := in.Peek(diskimage.Sector)
+	if err != nil && err != io.EOF {
+		return false, err
+	}
+	head := make([]byte, diskimage.Sector)
+	copy(head, first)
+	found := diskimage.Of(head, make([]byte, diskimage.Sector))
+	if found == nil {
+		return false, nil
+	}
+	switch found.Name {
+	case diskimage.Tar:
+		s.Reader = &tarDisk{choice: *c, from: in, t: tar.NewReader(in)}
+		c.member = ""
+	case diskimage.Gzip:
+		s.Reader, err = gzip.NewReader(in)
+		return true, err
+	case diskimage.Bzip2:
+		s.Reader = bzip2.NewReader(in)
+	case diskimage.Zstd:
+		z, err := zstd.NewReader(in, zstd.WithDecoderMaxWindow(512<<20), zstd.WithDecoderConcurrency(1))
+		if err != nil {
+			return false, err
+		}
+		s.Reader, s.ends = z, append(s.ends, z.Close)
+	case diskimage.XZ:
+		return true, s.peelXZ(ctx)
+	default:
+		return false, nil
+	}
+	return true, nil
+}
+
+// peelXZ has xz do it, which comes with Debian.
+func (s *stream) peelXZ(ctx context.Context) error {
+	tool, err := exec.LookPath("xz")
+	if err != nil {
+		return fmt.Errorf("%w: xz archives are read with xz: apt install xz-utils", ErrTool)
+	}
+	ctx, kill := context.WithCancel(ctx)
+	s.ends = append(s.ends, kill)
+	c := exec.CommandContext(ctx, tool, "--decompress", "--stdout")
+	c.Stdin = s.Reader
+	out, err := c.StdoutPipe()
+	if err == nil {
+		err = c.Start()
+	}
+	if err != nil {
+		return err
+	}
+	r := &program{Reader: out, wait: c.Wait}
+	s.Reader, s.ends = r, append(s.ends, func() { kill(); r.end() })
+	return nil
+}
+
+// program is what a program prints. Its end counts as one only when the program says so.
+type program struct {
+	io.Reader
+	wait  func() error
+	ended bool
+	err   error
+}
+
+func (p *program) Read(b []byte) (int, error) {
+	if p.ended {
+		return 0, p.result()
+	}
+	n, err := p.Reader.Read(b)
+	if errors.Is(err, io.EOF) {
+		p.end()
+		err = p.result()
+	}
+	return n, err
+}
+
+func (p *program) result() error {
+	if p.err != nil {
+		return fmt.Errorf("it can not be unpacked: %w", p.err)
+	}
+	return io.EOF
+}
+
+func (p *program) end() {
+	if !p.ended {
+		p.ended, p.err = true, p.wait()
+	}
+}
