@@ -102,6 +102,9 @@ func diskStatus(d meta.Disk, own map[ident.UUID]replica.DiskStatus) *rpc.DiskSta
 	return m
 }
 
+// errNoMember says that the node of a disk has left the cluster.
+var errNoMember = errors.New("not a member")
+
 // nodeDisks is what a node tells of its disks, or why it tells nothing.
 type nodeDisks struct {
 	disks map[ident.UUID]*rpc.DiskStatus
@@ -110,6 +113,9 @@ type nodeDisks struct {
 
 // status returns what the node tells of a disk: one that it does not know yet is new, and failed when it does not answer.
 func (n nodeDisks) status(d meta.Disk) *rpc.DiskStatus {
+	if errors.Is(n.err, errNoMember) {
+		n.err = fmt.Errorf("its node %s was removed; weir disk detach %s, then add a disk at another node", d.Node, d.ID)
+	}
 	if n.err != nil {
 		return &rpc.DiskStatus{Disk: fromDisk(d), State: string(disk.Failed), Error: n.err.Error()}
 	}
@@ -139,7 +145,7 @@ func (s *server) disksElsewhere(ctx context.Context, names map[string]bool, grou
 func (s *server) disksAt(ctx context.Context, name string, group ident.GroupID) (map[ident.UUID]*rpc.DiskStatus, error) {
 	node, err := s.node(name)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w: %w", errNoMember, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTimeout)
 	defer cancel()
