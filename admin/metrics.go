@@ -55,7 +55,7 @@ var (
 	wireMetric     = counter("wire_bytes_total", "Bytes of the provider connection as sent, before TLS.", "group", "direction")
 	savedMetric    = gauge("saved_bytes", "Host bytes of committed epochs less bytes sent.", "group")
 	pointMetric    = gauge("point_committed", "Last sequence of the newest committed point.", "group")
-	lagMetric      = gauge("lag_seconds", "Age of the oldest write that is not committed.", "group")
+	lagMetric      = gauge("lag_seconds", "Age of the oldest write that is not committed. At a provider it is what the gateway tells, and NaN while it does not.", "group")
 	behindMetric   = gauge("disk_behind", "1 while there is a committed point that a disk does not show yet.", "volume", "node", "place")
 	diskMetric     = gauge("disk_clean", "1 while a disk shows exactly one point.", "volume", "node", "place")
 	dirtyMetric    = gauge("dirtying_bytes_per_second", "Bytes that hosts write, of late.", "group")
@@ -87,6 +87,7 @@ var allMetrics = []*metric{
 	storeBytesMetric, storePacksMetric, storeBlockMetric, storeWroteMetric,
 	bucketBytesMetric, bucketErrorsMetric, bucketLatencyMetric, bucketHitsMetric, bucketCacheMetric, bucketStoredMetric, bucketObjectsMetric,
 	bucketWaitingMetric, bucketUpMetric, heldMetric, quotaMetric,
+	providerMetric, silentMetric, unheardMetric, pointAgeMetric,
 }
 
 // expose adds the samples of one status to e.
@@ -101,16 +102,18 @@ func expose(e *exposition, st api.Status) {
 	}
 	for _, g := range st.Groups {
 		out.group(g)
+		out.contact(g)
 	}
 	for _, d := range st.Disks {
-		out.gauge(behindMetric, truth(d.Behind), d.Volume, d.Node, d.Place)
-		out.gauge(diskMetric, truth(d.State == "clean"), d.Volume, d.Node, d.Place)
+		out.gauge(behindMetric, unlessUnknown(truth(d.Behind), d.State == api.DiskUnknown), d.Volume, d.Node, d.Place)
+		out.gauge(diskMetric, unlessUnknown(truth(d.State == "clean"), d.State == api.DiskUnknown), d.Volume, d.Node, d.Place)
 	}
 	for _, a := range st.Alerts {
 		out.gauge(alertMetric, 1, a.Rule, a.Subject, a.Level)
 	}
 	out.gauge(startMetric, float64(st.Started.UnixMilli())/1000)
 	out.store(st.Store)
+	out.outage(&st)
 	if st.Cluster != nil {
 		for _, n := range st.Cluster.Nodes {
 			out.gauge(nodeMetric, truth(n.Reachable), n.Name)
@@ -168,7 +171,7 @@ func (s samples) group(g api.Group) {
 	s.counter(wireMetric, g.Wire.ReceivedBytes, g.Name, "received")
 	s.gauge(savedMetric, float64(g.Wire.SavedBytes), g.Name)
 	s.gauge(pointMetric, float64(g.Committed.End), g.Name)
-	s.gauge(lagMetric, g.LagSeconds, g.Name)
+	s.gauge(lagMetric, unlessUnknown(g.LagSeconds, g.LagUnknown), g.Name)
 	s.gauge(dirtyMetric, g.Rates.DirtyingBytes, g.Name)
 	s.gauge(drainMetric, g.Rates.DrainingBytes, g.Name)
 	s.gauge(overMetric, truth(g.Rates.Overflow), g.Name)

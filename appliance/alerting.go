@@ -233,6 +233,7 @@ func (s *System) Alerts() api.Alerts {
 	if s.phase() == api.HealthStarting || s.alerts == nil {
 		return out
 	}
+	out.Health = s.Health()
 	a := s.alerts
 	now := time.Now()
 	a.mu.Lock()

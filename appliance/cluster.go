@@ -19,8 +19,8 @@ import (
 const (
 	clusterPoll    = time.Second     // between two looks at the cluster for the status
 	clusterTimeout = 5 * time.Second // of a call that a person waits for
-	pollTimeout    = 2 * time.Second // of a look for the status
-	clusterStale   = 5 * time.Second // a look older than this is not shown as present
+	pollTimeout    = 4 * time.Second // of each call of a look; a node waits two seconds for another that is frozen
+	clusterStale   = 5 * time.Second // while looks fail, an answer older than this is not shown as present
 )
 
 // cluster is the provider cluster as this process sees it, over connections of its own: looking costs no bytes of the
@@ -34,13 +34,16 @@ type cluster struct {
 
 	mu struct {
 		sync.Mutex
-		at     time.Time // of the latest look that was answered
-		err    error     // of the latest look
-		status *rpc.StatusReply
-		disks  []*rpc.DiskStatus
-		took   time.Duration // until the latest look was answered
-		pupils []*rpc.Client // clients that are told where the members answer
-		seen   func()        // called after each look; nil: nobody is
+		at       time.Time // of the latest look that was answered
+		err      error     // of the latest look
+		status   *rpc.StatusReply
+		disks    []*rpc.DiskStatus
+		failed   bool          // the latest look brought no status
+		disksAt  time.Time     // of the latest look that brought the disks
+		shipping pulse         // of the connection that replicates
+		took     time.Duration // until the latest look was answered
+		pupils   []*rpc.Client // clients that are told where the members answer
+		seen     func()        // called after each look; nil: nobody is
 	}
 }
 
@@ -138,24 +141,38 @@ func memberAddresses(st *rpc.StatusReply) []string {
 }
 
 func (c *cluster) look(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	call, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	began := time.Now()
-	status, err := c.calls.Status(ctx, c.self.request())
+	status, err := c.calls.Status(call, c.self.request())
 	took := time.Since(began)
 	var disks *rpc.DisksReply
 	if err == nil {
-		disks, err = c.calls.Disks(ctx, &rpc.DisksRequest{})
+		call, cancel := context.WithTimeout(ctx, pollTimeout)
+		defer cancel()
+		disks, err = c.calls.Disks(call, &rpc.DisksRequest{})
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.err = err
+	c.mu.err, c.mu.failed = err, status == nil
+	if status != nil {
+		c.mu.at, c.mu.took, c.mu.status = time.Now(), took, status
+	}
 	if err == nil {
-		c.mu.at, c.mu.took, c.mu.status, c.mu.disks = time.Now(), took, status, disks.GetDisks()
+		c.mu.disksAt, c.mu.disks = c.mu.at, disks.GetDisks()
+	}
+	if g := c.self.gateway.Load(); g != nil {
+		c.mu.shipping.note(g.traffic.Received.Load())
 	}
 }
 
-// latest returns the latest look and why there is no newer one.
+// presentLocked reports whether the latest status may be shown as the present one.
+func (c *cluster) presentLocked() bool {
+	return c.mu.status != nil && (!c.mu.failed || time.Since(c.mu.at) < clusterStale)
+}
+
+// latest returns the latest look and why there is no newer one. A status that is stale is nil; disks that are have the state
+// api.DiskUnknown.
 func (c *cluster) latest() (*rpc.StatusReply, []*rpc.DiskStatus, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -163,16 +180,22 @@ func (c *cluster) latest() (*rpc.StatusReply, []*rpc.DiskStatus, error) {
 	if c.mu.status == nil && err == nil {
 		err = fmt.Errorf("%w: the provider cluster has not answered yet", api.ErrUnavailable)
 	}
-	if time.Since(c.mu.at) < clusterStale {
-		return c.mu.status, c.mu.disks, err
+	switch {
+	case !c.presentLocked():
+		return nil, unknownDisks(c.mu.disks), err
+	case err != nil && time.Since(c.mu.disksAt) >= clusterStale:
+		return c.mu.status, unknownDisks(c.mu.disks), err
 	}
-	return nil, nil, err
+	return c.mu.status, c.mu.disks, err
 }
 
 // clusterError gives an error of a call the meaning that the API knows.
 func clusterError(err error) error {
 	if err == nil {
 		return nil
+	}
+	if rpc.Unreached(err) || rpc.Unanswered(err) {
+		return unreachedError{err}
 	}
 	for _, m := range []struct{ from, to error }{
 		{rpc.ErrUnknown, api.ErrNotFound}, {rpc.ErrBadRequest, api.ErrInvalid},

@@ -102,6 +102,9 @@ func (s *System) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, error) 
 	if err := s.checkPlace(d); err != nil {
 		return api.Disk{}, err
 	}
+	if err := s.cluster.reach(ctx); err != nil {
+		return api.Disk{}, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
 	added, err := g.attach(ctx, d)
@@ -163,6 +166,9 @@ func (s *System) DetachDisk(ctx context.Context, id string, force bool) error {
 	u, err := ident.ParseUUID(id)
 	if err != nil {
 		return fmt.Errorf("%w: disk %q", api.ErrNotFound, id)
+	}
+	if err := c.reach(ctx); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, detachTimeout)
 	defer cancel()

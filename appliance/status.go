@@ -40,6 +40,11 @@ func (s *System) Health() api.Health {
 	if h := bucketHealth(s.provider); h.State != api.HealthOK {
 		return h
 	}
+	if s.gateway == nil {
+		if h := contactHealth(s.cluster, s.clock.Now()); h.State != api.HealthOK {
+			return h
+		}
+	}
 	return s.cluster.health()
 }
 
@@ -68,6 +73,13 @@ func (g *gateway) health() api.Health {
 	if h := g.system.cluster.faultHealth(api.FaultMajority); h.State != api.HealthOK {
 		return h
 	}
+	if o := g.system.cluster.outage(); o.Unreached() && replicationWord(st.State) == "on" {
+		h := outageHealth(o)
+		if g.group.SyncStatus().Degraded {
+			h.Reason += "; " + syncDegraded
+		}
+		return h
+	}
 	if h := refusedHealth(cmp.Or(st.Refused, held(g.client.Trouble()))); h.State != api.HealthOK {
 		return h
 	}
@@ -75,7 +87,7 @@ func (g *gateway) health() api.Health {
 		return h
 	}
 	if g.group.SyncStatus().Degraded {
-		return api.Health{State: api.HealthDegraded, Reason: "flushes are answered before they are committed, although the group is in mode sync",
+		return api.Health{State: api.HealthDegraded, Reason: syncDegraded,
 			Action: "look at the providers and at the network; it waits again when commits keep up"}
 	}
 	switch st.State {
@@ -93,6 +105,8 @@ func (g *gateway) health() api.Health {
 	return api.Health{State: api.HealthOK}
 }
 
+const syncDegraded = "flushes are answered before they are committed, although the group is in mode sync"
+
 // troubleGrace is how long calls may be tried again before that is worth a word: longer than an election takes.
 const troubleGrace = 10 * time.Second
 
@@ -107,7 +121,7 @@ func held(t rpc.Trouble) error {
 	case t.Quorum:
 		return fmt.Errorf("%w: %w", rpc.ErrNoQuorum, t.Err)
 	}
-	return fmt.Errorf("%w: %w", errUnreached, t.Err)
+	return fmt.Errorf("%w: %s", errUnreached, rpc.Cause(t.Err))
 }
 
 // refusedHealth says why the provider takes in no points, and what can be done.
@@ -131,13 +145,9 @@ func refusedHealth(refused error) api.Health {
 
 // health looks at the provider cluster and the disks.
 func (c *cluster) health() api.Health {
-	st, disks, err := c.latest()
-	if st == nil {
-		reason := "the provider cluster has not answered yet"
-		if err != nil {
-			reason = "the provider cluster does not answer: " + err.Error()
-		}
-		return api.Health{State: api.HealthDegraded, Reason: reason, Action: "look at the providers and at the network"}
+	_, disks, _ := c.latest()
+	if o := c.outage(); o != nil {
+		return outageHealth(o)
 	}
 	if h := c.faultHealth(api.FaultMajority, api.FaultNodeDown); h.State != api.HealthOK {
 		return h // before the disks, which fail with their node
@@ -168,8 +178,8 @@ func (s *System) Status() api.Status {
 	if seen != nil {
 		c := describeCluster(seen)
 		st.Cluster = &c
-		st.Disks = describeDisks(disks, seen)
 	}
+	st.Outage, st.Disks = s.cluster.outage(), describeDisks(disks, seen)
 	switch {
 	case s.gateway != nil:
 		st.Groups = []api.Group{s.gateway.describe()}
@@ -179,8 +189,9 @@ func (s *System) Status() api.Status {
 		}
 		st.Disks = s.gateway.ownDisks(st.Disks)
 	case seen != nil:
-		st.Groups, st.Volumes = describeGroups(seen)
+		st.Groups, st.Volumes = describeGroups(seen, st.Now)
 	}
+	countStalled(st.Groups, disks)
 	return st
 }
 
@@ -216,6 +227,7 @@ func (g *gateway) describe() api.Group {
 	if out.Error == "" {
 		out.Error = st.Reason
 	}
+	out.CutOff = out.Replication == "on" && !out.Moved && g.system.cluster.outage().Unreached()
 	out.Committed.Time = st.HeadSealed
 	out.Wire.SentBytes, out.Wire.ReceivedBytes = g.traffic.Sent.Load(), g.traffic.Received.Load()
 	out.Wire.PackBytes, out.Wire.Epochs = st.PackBytes, st.Commits
@@ -306,11 +318,12 @@ func countsOf(m *rpc.VolumeState) codec.ClassCounts {
 }
 
 // describeGroups returns groups and volumes as a provider knows them.
-func describeGroups(st *rpc.StatusReply) (groups []api.Group, volumes []api.Volume) {
+func describeGroups(st *rpc.StatusReply, now time.Time) (groups []api.Group, volumes []api.Volume) {
 	for _, g := range st.GetGroups() {
 		out := api.Group{Name: g.GetName(), ID: uuidText(g.GetGroup()), Replication: "on", Committed: describePoint(g.GetHead()),
 			Error: g.GetIngestError(), Quota: describeQuota(g), Kept: describeKept(g)}
 		out.Timeline = out.Committed.Timeline
+		describeContact(&out, g, now)
 		for _, v := range g.GetVolumes() {
 			out.Volumes = append(out.Volumes, v.GetName())
 			volumes = append(volumes, api.Volume{

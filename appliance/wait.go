@@ -75,7 +75,7 @@ func (g *gateway) committed(ctx context.Context, end ident.Seq, report func(api.
 		}
 		select {
 		case <-ctx.Done():
-			return ident.Point{}, waitError(ctx, g.shipper.Status().Reason)
+			return ident.Point{}, waitError(ctx, g.system.cluster.blame(g.shipper.Status().Reason))
 		case <-tick.C:
 		}
 	}
@@ -132,7 +132,7 @@ func (g *gateway) followed(ctx context.Context, point ident.Point, volume ident.
 			return nil, listErr
 		}
 		if ctx.Err() != nil {
-			return nil, waitError(ctx, behind)
+			return nil, waitError(ctx, g.system.cluster.blame(behind))
 		}
 	}
 }

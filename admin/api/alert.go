@@ -81,6 +81,7 @@ type Alerts struct {
 	Rules     []AlertRule     `json:"rules"`
 	Receivers []AlertReceiver `json:"receivers"`
 	Silences  []Silence       `json:"silences" doc:"that last"`
+	Health    Health          `json:"health,omitzero" doc:"it changes at once, while an alert waits until a fault has lasted"`
 }
 
 // AlertTest is how receivers took a test message.

@@ -1,5 +1,7 @@
 package api
 
+import "time"
+
 // Disk is a destination VM disk that follows a volume.
 type Disk struct {
 	ID       string  `json:"id"`
@@ -8,7 +10,7 @@ type Disk struct {
 	Kind     string  `json:"kind" doc:"raw, block or nbd"`
 	Place    string  `json:"place"`
 	Node     string  `json:"node,omitempty" doc:"provider node that writes the disk"`
-	State    string  `json:"state" doc:"new, checking, applying, clean, conflict or failed"`
+	State    string  `json:"state" doc:"new, checking, applying, clean, conflict or failed; unknown while the cluster does not answer"`
 	Point    Point   `json:"point" doc:"the point that the disk shows"`
 	Behind   bool    `json:"behind" doc:"there is a committed point that the disk does not show yet"`
 	Policy   string  `json:"policy,omitempty" doc:"what to do in conflict: refuse, resync or overwrite"`
@@ -18,6 +20,8 @@ type Disk struct {
 	Took     float64 `json:"last_change_seconds,omitempty" doc:"what bringing the disk to its latest point took"`
 	Error    string  `json:"error,omitempty"`
 	Conflict []Range `json:"conflict,omitempty" doc:"ranges that were changed behind our back"`
+
+	Compared time.Time `json:"compared,omitzero" doc:"when all of it was last read and found equal to its point; absent: not since its node started"`
 }
 
 // Range is a run of bytes.

@@ -12,7 +12,7 @@ type Group struct {
 	Committed   Point     `json:"committed" doc:"newest point that the provider holds"`
 	Sealed      uint64    `json:"epochs_sealed"`
 	Pending     Pending   `json:"pending"`
-	LagSeconds  float64   `json:"lag_seconds" doc:"age of the oldest write that is not committed"`
+	LagSeconds  float64   `json:"lag_seconds" doc:"age of the oldest write that is not committed; with lag_unknown the most that it can be"`
 	Log         Log       `json:"log"`
 	Rates       Rates     `json:"rates"`
 	Wire        Wire      `json:"wire"`
@@ -21,6 +21,11 @@ type Group struct {
 	Limit       *Limit    `json:"limit,omitempty" doc:"limit of the link; absent: none is set"`
 	Kept        *Kept     `json:"kept,omitempty" doc:"how far its points reach back; absent while the provider does not tell"`
 	Quota       *Quota    `json:"quota,omitempty" doc:"what the group may hold at the provider, and holds; absent while the provider does not answer"`
+
+	Gateway      *GatewayContact `json:"gateway,omitempty" doc:"only at a provider, which knows nothing of pending, log, rates and wire"`
+	LagUnknown   bool            `json:"lag_unknown,omitempty" doc:"at a provider: the gateway does not tell its lag now"`
+	CutOff       bool            `json:"cut_off,omitempty" doc:"at a gateway: the group is to be replicated, and no provider is reached"`
+	StalledDisks int             `json:"stalled_disks,omitempty" doc:"disks that have failed or are in conflict, and fall behind whatever the lag is"`
 
 	ObjectiveSeconds float64     `json:"objective_seconds,omitempty" doc:"the recovery point objective; absent: none is set"`
 	Bottleneck       string      `json:"bottleneck,omitempty" doc:"what holds the group up; only while it is behind. GET /groups/{group}/lag says more"`

@@ -51,6 +51,7 @@ type Status struct {
 	Volumes   []Volume  `json:"volumes"`
 	Disks     []Disk    `json:"disks"`
 	Cluster   *Cluster  `json:"cluster,omitempty"`
+	Outage    *Outage   `json:"outage,omitempty" doc:"while the cluster does not answer; disks are then those last seen, if any"`
 	Alerts    []Alert   `json:"alerts" doc:"what is wrong now"`
 	Store     *Store    `json:"store,omitempty" doc:"of this process's provider node"`
 }

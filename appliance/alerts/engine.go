@@ -2,6 +2,7 @@ package alerts
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 )
@@ -78,22 +79,26 @@ func (e *Engine) SetRules(rules []Rule) {
 }
 
 // Step takes everything that is observed at one moment and returns what began to fire or is over. A subject that is not
-// observed any more is fine.
+// observed any more is fine, unless it is said to be unseen.
 func (e *Engine) Step(now time.Time, seen []Observation) (out []Change) {
-	at := make(map[key]bool)
+	at, blind := make(map[key]bool), make(map[key]bool)
 	for _, o := range seen {
 		r, ok := e.rules[o.Rule]
 		if !ok {
 			continue
 		}
 		k := key{o.Rule, o.Subject}
+		if math.IsNaN(o.Value) {
+			blind[k] = true
+			continue
+		}
 		at[k] = true
 		if c := e.observe(now, r, k, o); c != nil {
 			out = append(out, *c)
 		}
 	}
 	for k, a := range e.open {
-		if !at[k] {
+		if held := a.Firing() && (blind[k] || blind[key{rule: k.rule}]); !at[k] && !held {
 			if c := e.calm(now, k, a); c != nil {
 				out = append(out, *c)
 			}

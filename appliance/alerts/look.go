@@ -3,6 +3,7 @@ package alerts
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -35,9 +36,12 @@ func Look(f *Facts) (out []Observation) {
 		out = append(out, lookAtLock(g)...)
 	}
 	for _, d := range f.Status.Disks {
-		bad := d.State == "conflict" || d.State == "failed"
-		see(RuleConflict, d.Place, truth(bad), cmp.Or(d.WayOut(), "look at its place and at the node that writes it"),
-			"disk %s of volume %s: %s %s", d.Place, d.Volume, d.State, d.Error)
+		if rule, bad := diskRules[d.State]; bad {
+			see(rule, d.Place, 1, cmp.Or(d.WayOut(), "look at its place and at the node that writes it"),
+				"disk %s of volume %s: %s %s", d.Place, d.Volume, d.State, d.Error)
+		} else if d.State == api.DiskUnknown {
+			out = append(out, unseen(RuleConflict, d.Place), unseen(RuleDiskFailed, d.Place))
+		}
 	}
 	if c := f.Status.Cluster; c != nil {
 		out = append(out, lookAtNodes(c)...)
@@ -61,8 +65,12 @@ func Look(f *Facts) (out []Observation) {
 	for volume, r := range f.Scrambled {
 		see(RuleScrambled, volume, r.bytes(), r.action(volume), "%s", r.text(volume))
 	}
-	return out
+	out = slices.Concat(out, lookAtProviders(&f.Status), lookAtGateways(f.Status.Groups))
+	return append(out, lookAtHealth(&f.Status, out))
 }
+
+// diskRules are the rules by the state of a disk that they tell of.
+var diskRules = map[string]string{"conflict": RuleConflict, "failed": RuleDiskFailed}
 
 func lookAtGroup(f *Facts, g api.Group, see func(rule, subject string, value float64, action, format string, args ...any)) {
 	if l, ok := f.Lag[g.Name]; ok && l.Bottleneck != api.LagOff {

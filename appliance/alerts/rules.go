@@ -20,21 +20,25 @@ type Rule struct {
 
 // The names of the rules.
 const (
-	RuleLag         = "lag"
-	RuleLogBudget   = "log_budget"
-	RuleReadOnly    = "read_only"
-	RuleMismatch    = "verify_mismatch"
-	RuleConflict    = "disk_conflict"
-	RuleNodeDown    = api.FaultNodeDown
-	RuleMajority    = api.FaultMajority
-	RuleNodeFull    = api.FaultNodeFull
-	RuleBucket      = api.FaultBucket
-	RuleCapacity    = "capacity"
-	RuleQuota       = "quota"
-	RuleLockRoom    = "lock_room"
-	RuleCertificate = "certificate"
-	RuleScrambled   = "scrambled"
-	RuleTwins       = "initiator_name"
+	RuleLag           = "lag"
+	RuleLogBudget     = "log_budget"
+	RuleReadOnly      = "read_only"
+	RuleMismatch      = "verify_mismatch"
+	RuleConflict      = "disk_conflict"
+	RuleNodeDown      = api.FaultNodeDown
+	RuleMajority      = api.FaultMajority
+	RuleNodeFull      = api.FaultNodeFull
+	RuleBucket        = api.FaultBucket
+	RuleCapacity      = "capacity"
+	RuleQuota         = "quota"
+	RuleLockRoom      = "lock_room"
+	RuleCertificate   = "certificate"
+	RuleScrambled     = "scrambled"
+	RuleTwins         = "initiator_name"
+	RuleDiskFailed    = "disk_failed"
+	RuleProviders     = "provider_unreachable"
+	RuleGatewaySilent = "gateway_silent"
+	RuleHealth        = "health"
 )
 
 // clearShare is how far below its limit a value has to fall, so that it does not swing about it.
@@ -46,7 +50,7 @@ var defaults = []Rule{
 	{RuleLogBudget, "warning", 0.8, 0, "of the log", 30 * time.Second, "how full the write log is"},
 	{RuleReadOnly, "error", 0, 0, "", 0, "the group refuses writes, or its replication stands still"},
 	{RuleMismatch, "error", 0, 0, "", 0, "gateway and provider differ in the content of a point, or a replica is damaged"},
-	{RuleConflict, "error", 0, 0, "", 0, "a disk was changed by somebody else, or can not be written"},
+	{RuleConflict, "error", 0, 0, "", 0, "a disk was changed by somebody else"},
 	{RuleNodeDown, "warning", 0, 0, "", 30 * time.Second, "a provider node does not answer"},
 	{RuleMajority, "error", 0, 0, "", 30 * time.Second, "too few provider nodes answer to commit points"},
 	{RuleNodeFull, "error", 0, 0, "", 30 * time.Second, "the disk of a provider node is full: new points have a copy less"},
@@ -58,6 +62,10 @@ var defaults = []Rule{
 	{RuleScrambled, "error", 64 << 20, 0, "bytes in 5 minutes", 0,
 		"content that could be compressed was overwritten by content that can not: what malware that encrypts does"},
 	{RuleTwins, "error", 0, 0, "", 0, "two machines with one initiator name use a volume, and the gateway takes them for one"},
+	{RuleDiskFailed, "error", 0, 0, "", 0, "a disk can not be written"},
+	{RuleProviders, "error", 0, 0, "", 20 * time.Second, "no provider node answers: new writes have no second copy"},
+	{RuleGatewaySilent, "error", 0, 0, "", 25 * time.Second, "a gateway is not heard by the cluster, or has been stopped for a day"},
+	{RuleHealth, "warning", 0, 0, "", time.Minute, "the state is not ok, and no other rule says why"},
 }
 
 // Rules returns the rules as configured; rpo, if any, is the limit of the lag that no configuration names.
@@ -72,7 +80,10 @@ func Rules(c config.Alerts, rpo time.Duration) ([]Rule, error) {
 		if r.Name == RuleLag && rpo > 0 {
 			r.Limit = rpo.Seconds()
 		}
-		set := c.Rules[config.RuleName(r.Name)]
+		set, own := c.Rules[config.RuleName(r.Name)]
+		if !own && r.Name == RuleDiskFailed { // files that name only the one mean both
+			set = c.Rules[RuleConflict]
+		}
 		if set.Off {
 			continue
 		}

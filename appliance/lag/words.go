@@ -68,11 +68,11 @@ func (f *Facts) link(t stages.Times) (reason, action string) {
 	if f.unreachable() {
 		reason = "no provider is reached"
 		if err := f.Trouble.Err; err != nil {
-			reason = fmt.Sprintf("no provider is reached since %s: %v", f.Trouble.Since.Format(time.TimeOnly), err)
+			reason = fmt.Sprintf("no provider is reached: %s", rpc.Cause(err))
 		} else if f.Reason != "" {
 			reason += ": " + f.Reason
 		}
-		return reason, "look at the network and at the providers; it is tried again by itself, and hosts go on writing while the log has room; " +
+		return reason, "look at the network and at the providers; it is tried again by itself, and in mode async hosts go on writing; " +
 			"if all providers have moved, start the gateway with --providers HOST:PORT of one that runs"
 	}
 	reason = fmt.Sprintf("the link to the provider: bytes on their way took %s of the time", share(t, stages.Link))

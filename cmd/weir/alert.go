@@ -52,7 +52,10 @@ func alertCommand() *cobra.Command {
 }
 
 func showAlerts(p *printer, a api.Alerts) {
-	if len(a.Items) == 0 {
+	firing := len(a.Items) > 0 && a.Items[0].State == "firing"
+	if h := a.Health; !firing && h.Reason != "" && h.State != api.HealthOK {
+		p.line("no alert fires yet, but the state is %s: %s", h.State, h.Reason)
+	} else if len(a.Items) == 0 {
 		p.line("nothing is wrong")
 	}
 	for _, x := range a.Items {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
@@ -79,6 +80,8 @@ func showStatus(p *printer, s api.Status) {
 	if len(s.Disks) > 0 {
 		p.line("")
 		showDisks(p, s.Disks)
+	} else if s.Outage != nil {
+		p.line("\ndisks: not known while the cluster does not answer")
 	}
 	if s.Cluster != nil && len(s.Cluster.Nodes) > 1 {
 		p.line("")
@@ -104,8 +107,12 @@ func showFiring(p *printer, all []api.Alert) {
 }
 
 func showGroup(p *printer, g api.Group) {
-	p.line("\ngroup %s: replication %s, point %d, lag %s", g.Name, g.Replication, g.Committed.End, lag(g.LagSeconds))
-	p.line("  waiting %d epochs (%s), log %s of %s", g.Pending.Epochs, size(g.Pending.Bytes), size(g.Log.UsedBytes), size(g.Log.BudgetBytes))
+	p.line("\ngroup %s: replication %s, point %d, lag %s", g.FullName(), g.Replication, g.Committed.End, groupLagText(g))
+	if g.Gateway != nil {
+		p.line("  %s", g.ContactText())
+	} else {
+		p.line("  waiting %d epochs (%s), log %s of %s", g.Pending.Epochs, waitingText(g), size(g.Log.UsedBytes), size(g.Log.BudgetBytes))
+	}
 	if text := catchingUp(g); text != "" {
 		p.line("  %s", text)
 	}
@@ -116,15 +123,17 @@ func showGroup(p *printer, g api.Group) {
 	if g.Quota != nil && g.Quota.Bytes > 0 {
 		p.line("  quota: %s", quotaText(*g.Quota))
 	}
-	if g.Bottleneck != "" {
+	if g.CutOff {
+		p.line("  %s", g.ExposureText())
+	} else if g.Bottleneck != "" {
 		p.line("  behind because of %s: %s", g.Bottleneck, g.BottleneckText)
 		p.line("  do: %s", g.BottleneckAction)
 	}
-	if g.Wire.HostBytes > 0 && g.Wire.SentBytes > 0 {
+	if g.Wire.HostBytes > 0 && g.Wire.SentBytes > 0 && !g.CutOff {
 		p.line("  hosts wrote %s, the wire carried %s (%.1f : 1)", usize(g.Wire.HostBytes), usize(g.Wire.SentBytes),
 			float64(g.Wire.HostBytes)/float64(g.Wire.SentBytes))
 	}
-	if g.Error != "" {
+	if g.Error != "" && !g.CutOff {
 		p.line("  error: %s", g.Error)
 	}
 }
@@ -139,7 +148,7 @@ func catchingUp(g api.Group) string {
 	if r.DirtyingBytes >= 1 {
 		out = append(out, fmt.Sprintf("hosts write %s/s", size(int64(r.DirtyingBytes))))
 	}
-	if r.DrainingBytes >= 1 && g.Pending.Bytes > 0 {
+	if r.DrainingBytes >= 1 && g.Pending.Bytes > 0 && !g.CutOff {
 		out = append(out, fmt.Sprintf("up to %s/s can be committed", size(int64(r.DrainingBytes))))
 	}
 	if r.Throttle {
@@ -160,12 +169,36 @@ func nextStep(s api.Status) string {
 		return "group " + s.Groups[0].Name + " was moved: " + api.MovedAction
 	case len(s.Volumes) == 0:
 		return "weir volume create NAME 10G"
+	case s.Outage != nil:
+		return ""
 	case len(s.Disks) == 0:
 		return fmt.Sprintf("weir disk add %s raw /path/to/disk.img", s.Volumes[0].Name)
 	case !slices.ContainsFunc(s.Volumes, func(v api.Volume) bool { return v.Host != (api.HostCounters{}) }):
 		return fmt.Sprintf("no host has used a volume since the start; weir volume attach %s says how", s.Volumes[0].Name)
 	}
 	return ""
+}
+
+// groupLagText is the lag of a group, with what it does not cover.
+func groupLagText(g api.Group) string {
+	switch {
+	case g.LagUnknown:
+		return "not known"
+	case g.StalledDisks > 0:
+		return lag(g.LagSeconds) + " to the cluster, but " + english.Plural(g.StalledDisks, "disk does", "disks do") + " not follow"
+	}
+	return lag(g.LagSeconds)
+}
+
+// waitingText is how much of a group waits at its gateway. What has left the log in an overflow is not counted.
+func waitingText(g api.Group) string {
+	switch {
+	case g.Gateway != nil:
+		return "-"
+	case g.Rates.Overflow:
+		return "more than " + size(g.Pending.Bytes)
+	}
+	return size(g.Pending.Bytes)
 }
 
 func lag(seconds float64) string {

@@ -10,12 +10,35 @@ groups:
           summary: "Weir at {{ $labels.instance }} does not answer"
           description: "Look at its log and at the machine; hosts may have lost their volumes."
       - alert: WeirLag
-        expr: weir_lag_seconds > on (instance, group) weir_lag_objective_seconds or (weir_lag_seconds > 300 unless on (instance, group) weir_lag_objective_seconds)
+        expr: >-
+          (weir_lag_seconds > on (instance, group) weir_lag_objective_seconds or (weir_lag_seconds > 300 unless on (instance, group) weir_lag_objective_seconds))
+          unless on (instance) (weir_info{role="provider"} or weir_replication{state="off"} == 1)
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} at {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
           description: "weir group lag {{ $labels.group }} says what holds it up."
+      - alert: WeirProviderUnreachable
+        expr: weir_provider_reachable == 0 and on (instance) weir_replication{state="on"} == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reaches no provider node: new writes have no second copy"
+          description: "Look at the provider nodes and at the link. It catches up by itself when they are back."
+      - alert: WeirGatewaySilent
+        expr: max by (gateway, group, id) (weir_point_age_seconds and weir_gateway_silent == 1)
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "Gateway {{ $labels.gateway }} is not heard; the newest point of group {{ $labels.group }} is {{ $value | humanizeDuration }} old"
+          description: "Look at the gateway and at the link. If its site is lost, at a provider node: weir failover {{ $labels.gateway }}/{{ $labels.group }}"
+      - alert: WeirNotHealthy
+        expr: weir_health{state=~"degraded|failed"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Weir at {{ $labels.instance }} is {{ $labels.state }}"
+          description: "weir status says why, and what to do."
       - alert: WeirLogFillsUp
         expr: weir_log_used_bytes / weir_log_budget_bytes > 0.8
         for: 1m

@@ -1,6 +1,44 @@
 rule_files: [alerts.yml]
 evaluation_interval: 15s
 tests:
+  - name: the link between the sites breaks after a minute
+    interval: 15s
+    input_series:
+      - {series: 'weir_provider_reachable{instance="gw"}', values: '1x3 0x20'}
+      - {series: 'weir_replication{instance="gw", group="main", state="on"}', values: '1x24'}
+      - {series: 'weir_health{instance="gw", state="degraded"}', values: '0x3 1x20'}
+      - {series: 'weir_gateway_silent{instance="p1", gateway="gw", group="main", id="1"}', values: '0x4 1x20'}
+      - {series: 'weir_gateway_silent{instance="p2", gateway="gw", group="main", id="1"}', values: '0x4 1x20'}
+      - {series: 'weir_point_age_seconds{instance="p1", gateway="gw", group="main", id="1"}', values: '0x3 0+15x20'}
+      - {series: 'weir_point_age_seconds{instance="p2", gateway="gw", group="main", id="1"}', values: '0x3 0+15x20'}
+      - {series: 'weir_provider_reachable{instance="alone"}', values: '0x24'}
+      - {series: 'weir_replication{instance="alone", group="main", state="off"}', values: '1x24'}
+      - {series: 'weir_lag_seconds{instance="alone", group="main"}', values: '900x24'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: WeirGatewaySilent}
+      - {eval_time: 1m, alertname: WeirProviderUnreachable}
+      - {eval_time: 3m, alertname: WeirLag}
+      - eval_time: 90s
+        alertname: WeirGatewaySilent
+        exp_alerts:
+          - exp_labels: {severity: critical, gateway: gw, group: main, id: "1"}
+            exp_annotations:
+              summary: "Gateway gw is not heard; the newest point of group main is 30s old"
+              description: "Look at the gateway and at the link. If its site is lost, at a provider node: weir failover gw/main"
+      - eval_time: 90s
+        alertname: WeirProviderUnreachable
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: gw}
+            exp_annotations:
+              summary: "gw reaches no provider node: new writes have no second copy"
+              description: "Look at the provider nodes and at the link. It catches up by itself when they are back."
+      - eval_time: 2m
+        alertname: WeirNotHealthy
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: gw, state: degraded}
+            exp_annotations:
+              summary: "Weir at gw is degraded"
+              description: "weir status says why, and what to do."
   - interval: 15s
     input_series:
       - {series: 'up{job="weir", instance="gw"}', values: '1x8 0x12'}

@@ -1,0 +1,101 @@
+package api
+
+import (
+	"fmt"
+	"time"
+)
+
+// GatewayContact is what the provider cluster knows of the gateway of a group.
+type GatewayContact struct {
+	Name  string    `json:"name"`
+	State string    `json:"state" enum:"heard,silent,stopped,moved,unknown" doc:"silent: not heard for 15 s; stopped: it said that it shuts down; moved: the group was cut over or failed over; unknown: the cluster may have missed it"`
+	Heard time.Time `json:"heard,omitzero" doc:"its latest call; absent: none is known"`
+
+	UnheardSeconds  float64  `json:"unheard_seconds,omitempty" doc:"since that call"`
+	LagSeconds      *float64 `json:"lag_seconds,omitempty" doc:"of the group at that call; absent: the gateway did not say"`
+	PointAgeSeconds float64  `json:"point_age_seconds,omitempty" doc:"of the group's newest point"`
+}
+
+// The values of GatewayContact.State.
+const (
+	GatewayHeard   = "heard"
+	GatewaySilent  = "silent"
+	GatewayStopped = "stopped"
+	GatewayMoved   = "moved"
+	GatewayUnknown = "unknown"
+)
+
+// stoppedGrace is how long a gateway may stay stopped before it is missed.
+const stoppedGrace = 24 * time.Hour
+
+// currentFor is how long what a gateway said counts as the present. It calls every second, or every four while a node is frozen.
+const currentFor = 8 * time.Second
+
+// Current reports whether the gateway was heard just now.
+func (c GatewayContact) Current() bool {
+	return c.State == GatewayHeard && c.UnheardSeconds < currentFor.Seconds()
+}
+
+// Text says when the gateway was last heard.
+func (c GatewayContact) Text() string {
+	who := "gateway " + c.Name
+	switch {
+	case c.Current():
+		return who + " is in contact"
+	case c.State == GatewayHeard:
+		return fmt.Sprintf("%s was last heard %s ago", who, ageText(c.UnheardSeconds))
+	case c.State == GatewayMoved:
+		return "moved away from " + who
+	case c.State == GatewayStopped:
+		return fmt.Sprintf("%s was stopped %s ago", who, ageText(c.UnheardSeconds))
+	case c.State == GatewaySilent && c.Heard.IsZero():
+		return who + " is silent"
+	case c.State == GatewaySilent:
+		return fmt.Sprintf("%s has been silent for %s", who, ageText(c.UnheardSeconds))
+	case c.Heard.IsZero():
+		return "not known whether " + who + " runs"
+	}
+	return fmt.Sprintf("not known whether %s runs: last heard %s ago", who, ageText(c.UnheardSeconds))
+}
+
+// FullName is GATEWAY/NAME at a provider, where the groups of several gateways meet, and the name elsewhere.
+func (g Group) FullName() string {
+	if g.Gateway == nil || g.Gateway.Name == "" {
+		return g.Name
+	}
+	return g.Gateway.Name + "/" + g.Name
+}
+
+// Awaited reports whether a provider expects to hear from the group's gateway: the group has something to fail over, and has not moved.
+func (g Group) Awaited() bool {
+	return g.Gateway != nil && g.Gateway.Name != "" && g.Gateway.State != GatewayMoved && len(g.Volumes) > 0
+}
+
+// GatewayMissed reports whether the group's gateway is awaited, and is silent or has been stopped for more than a day.
+func (g Group) GatewayMissed() bool {
+	c := g.Gateway
+	return g.Awaited() && (c.State == GatewaySilent || c.State == GatewayStopped && c.UnheardSeconds > stoppedGrace.Seconds())
+}
+
+// ContactText says, of a group at a provider, when its gateway was last heard and what a failover would start from.
+func (g Group) ContactText() string {
+	c := g.Gateway
+	text := c.Text()
+	if (c.State == GatewaySilent || c.State == GatewayStopped) && c.LagSeconds != nil && *c.LagSeconds > 0 {
+		text += ", " + ageText(max(*c.LagSeconds, 1)) + " behind then"
+	}
+	if g.Committed.Time.IsZero() {
+		return text
+	}
+	return fmt.Sprintf("%s; newest point %d of %s, %s old", text, g.Committed.End, g.Committed.Time.Local().Format(time.DateTime), ageText(c.PointAgeSeconds))
+}
+
+// FailoverAction says what to do about a gateway that is missed.
+func (g Group) FailoverAction() string {
+	return "look at the gateway and at the link; if its site is lost: weir failover " + g.FullName()
+}
+
+// ageText says an age to the second.
+func ageText(seconds float64) string {
+	return time.Duration(seconds * float64(time.Second)).Round(time.Second).String()
+}

@@ -1,0 +1,42 @@
+package api
+
+import "time"
+
+// Outage says that no node of the provider cluster answers, and what was last seen of it. Disks and points are not known meanwhile.
+type Outage struct {
+	LastSeen time.Time `json:"last_seen,omitzero" doc:"the cluster's latest answer; absent: none since this process started"`
+	Reason   string    `json:"reason,omitempty" doc:"what the latest try met; absent while the first one is under way"`
+	Slow     bool      `json:"slow,omitempty" doc:"replication still hears from a node: the answers are only late"`
+	Nodes    []string  `json:"nodes,omitempty" doc:"the members when it was last seen"`
+	Points   uint64    `json:"points,omitempty" doc:"that it kept of this gateway's group then"`
+}
+
+// DiskUnknown is the state of a disk while the cluster does not tell of it. Its point is the one that it was last seen with.
+const DiskUnknown = "unknown"
+
+// OutageAction says what to do while no provider is reached.
+const OutageAction = "look at the provider nodes and at the link; it catches up by itself when they are back"
+
+// Unreached reports whether the cluster was tried and nothing is heard of it. o may be nil.
+func (o *Outage) Unreached() bool { return o != nil && o.Reason != "" && !o.Slow }
+
+// Text says since when the cluster does not answer, and why.
+func (o *Outage) Text() string {
+	switch {
+	case o.Reason == "":
+		return "the provider cluster has not answered yet"
+	case o.Slow:
+		return "the provider cluster does not answer in time"
+	case o.LastSeen.IsZero():
+		return "no provider is reached since the start (" + o.Reason + ")"
+	}
+	return "no provider is reached since " + o.LastSeen.Local().Format(time.DateTime) + " (" + o.Reason + ")"
+}
+
+// ExposureText says which writes of a group at a gateway have no second copy.
+func (g Group) ExposureText() string {
+	if g.LagSeconds <= 0 {
+		return "no write waits yet"
+	}
+	return "the writes of the last " + ageText(max(g.LagSeconds, 1)) + " are on this gateway only"
+}

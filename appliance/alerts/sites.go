@@ -1,0 +1,82 @@
+package alerts
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// unseen says that a rule can not judge a subject now; without a subject, none. An alert of it neither begins nor ends.
+func unseen(rule, subject string) Observation {
+	return Observation{Rule: rule, Subject: subject, Value: math.NaN()}
+}
+
+// needCluster are the rules that rest on the cluster's answer.
+var needCluster = []string{RuleConflict, RuleDiskFailed, RuleNodeDown, RuleMajority, RuleNodeFull, RuleBucket, RuleQuota, RuleLockRoom, RuleGatewaySilent}
+
+// lookAtProviders sees whether the standby site answers.
+func lookAtProviders(st *api.Status) (out []Observation) {
+	if st.Outage == nil {
+		return nil
+	}
+	for _, rule := range needCluster {
+		out = append(out, unseen(rule, ""))
+	}
+	for _, g := range st.Groups {
+		if g.CutOff {
+			out = append(out, Observation{RuleProviders, g.Name, 1, st.Outage.Text() + "; " + g.ExposureText(), api.OutageAction})
+		}
+	}
+	return out
+}
+
+// lookAtGateways sees, at a provider, whether the source sites are heard. Several that are all silent make one alert, since the
+// fault is then likely to be on this side.
+func lookAtGateways(groups []api.Group) (out []Observation) {
+	var texts []string
+	gateways, allSilent := make(map[string]bool), true
+	for _, g := range groups {
+		if !g.Awaited() {
+			continue
+		}
+		gateways[g.Gateway.Name], allSilent = true, allSilent && g.Gateway.State == api.GatewaySilent
+		if g.GatewayMissed() {
+			texts = append(texts, g.ContactText())
+			out = append(out, Observation{RuleGatewaySilent, g.FullName(), 1, g.ContactText(), g.FailoverAction()})
+		} else if g.Gateway.State == api.GatewayUnknown {
+			out = append(out, unseen(RuleGatewaySilent, g.FullName()), unseen(RuleGatewaySilent, allGateways))
+		}
+	}
+	if len(gateways) < 2 || !allSilent {
+		return out
+	}
+	if len(texts) > gatewaysNamed {
+		texts = append(texts[:gatewaysNamed], "weir status lists the others")
+	}
+	return []Observation{unseen(RuleGatewaySilent, ""), {RuleGatewaySilent, allGateways, 1, "no gateway is heard: " + strings.Join(texts, "; "),
+		"look at this side's link first; for each site that is lost: weir failover GATEWAY/GROUP"}}
+}
+
+const (
+	allGateways   = "all" // subject of the alert for all of them
+	gatewaysNamed = 5     // in its text
+)
+
+// lookAtHealth sees a state other than ok that no other rule tells of, so that none goes untold and none is told twice.
+func lookAtHealth(st *api.Status, others []Observation) Observation {
+	const subject = "system"
+	h := st.Health
+	unneeded := st.Outage != nil && slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.Moved || g.Replication == "off" })
+	if h.State != api.HealthFailed && (h.State != api.HealthDegraded || unneeded) {
+		return Observation{Rule: RuleHealth, Subject: subject}
+	}
+	for _, r := range defaults {
+		wrong := func(o Observation) bool { return o.Rule == r.Name && o.Value >= 1 }
+		if h.State == api.HealthDegraded && (r.Limit == 0 || r.Name == RuleQuota) && slices.ContainsFunc(others, wrong) {
+			return unseen(RuleHealth, subject)
+		}
+	}
+	return Observation{RuleHealth, subject, 1, h.State + ": " + h.Reason, h.Action}
+}
