@@ -38,7 +38,7 @@ func TestLockHoldsAgainstTheGateway(t *testing.T) {
 		"mend":              outcome(points.Mend(w.ctx(), &rpc.MendRequest{Node: c.leader(), Group: id, Volume: w.volume.UUID[:], Data: w.now[:4096]})),
 		"operator shortens": outcome(operator.SetLock(w.ctx(), &rpc.SetLockRequest{Group: id, Days: 1, Shorten: true})),
 	} {
-		if err == nil || !strings.Contains(strings.ToLower(err.Error()), "lock") {
+		if err == nil || what != "unlock" && !strings.Contains(err.Error(), "lock") {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -70,7 +70,7 @@ func (n *Node) join(targets []string) {
 			c.Learn(a)
 		}
 		ctx, cancel := context.WithTimeout(n.ctx, joinTimeout)
-		_, err := rpc.NewProviderClient(c).Join(ctx, &rpc.JoinRequest{Id: n.ID(), Name: n.opt.Name, Address: n.address})
+		_, err := rpc.NewProviderClient(c).Join(ctx, &rpc.JoinRequest{Level: level, Id: n.ID(), Name: n.opt.Name, Address: n.address})
 		cancel()
 		if err == nil {
 			n.log.Info("joined the cluster", "through", targets)

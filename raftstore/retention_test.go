@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // stateModel is the State of a node n1 with one group, as an earlier version left it, without Raft.
@@ -89,6 +90,12 @@ func TestOldDefaultGoesWhereThereIsRoom(t *testing.T) {
 			t.Errorf("%s: %d groups take the default", name, got)
 		}
 	}
+}
+
+func TestOldNodeDoesNotJoinAnUpgradedCluster(t *testing.T) {
+	c := startCluster(t, 1)
+	_, err := rpc.NewProviderClient(c.clientAs(c.ca.issue(roleNode, "old"))).Join(t.Context(), &rpc.JoinRequest{Id: "old/1", Name: "old", Address: "127.0.0.1:1"})
+	wantErr(t, err, rpc.ErrTooOld)
 }
 
 func TestManyPointsAreWalkedSeldom(t *testing.T) {

@@ -31,7 +31,10 @@ func (s *server) Join(ctx context.Context, r *rpc.JoinRequest) (*rpc.JoinReply, 
 	if err := s.requireLeader(ctx); err != nil {
 		return nil, err
 	}
-	before, _ := s.node(node.Name) // zero: the name is new
+	before, _ := s.node(node.Name)                                     // zero: the name is new
+	if need := view(s.fsm, (*meta.State).Level); r.GetLevel() < need { // it would count for the majority, and apply nothing
+		return nil, fmt.Errorf("%w: node %s asks to join, and does not apply level %d of the metadata", rpc.ErrTooOld, node.Name, need)
+	}
 	if err := s.admit(node); err != nil {
 		return nil, err
 	}

@@ -3436,6 +3436,7 @@ type JoinRequest struct {
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
+	Level         uint32                 `protobuf:"varint,4,opt,name=level,proto3" json:"level,omitempty"` // of the metadata that the node applies; 0: below 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3489,6 +3490,13 @@ func (x *JoinRequest) GetAddress() string {
 		return x.Address
 	}
 	return ""
+}
+
+func (x *JoinRequest) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
 }
 
 type JoinReply struct {
@@ -4004,11 +4012,12 @@ const file_provider_proto_rawDesc = "" +
 	"\x0eleader_address\x18\x04 \x01(\tR\rleaderAddress\x12)\n" +
 	"\x05nodes\x18\x05 \x03(\v2\x13.weir.v1.NodeStatusR\x05nodes\x12,\n" +
 	"\x06groups\x18\x06 \x03(\v2\x14.weir.v1.GroupStatusR\x06groups\x12#\n" +
-	"\rapplied_index\x18\a \x01(\x04R\fappliedIndex\"K\n" +
+	"\rapplied_index\x18\a \x01(\x04R\fappliedIndex\"a\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
-	"\aaddress\x18\x03 \x01(\tR\aaddress\"%\n" +
+	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x14\n" +
+	"\x05level\x18\x04 \x01(\rR\x05level\"%\n" +
 	"\tJoinReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\"9\n" +
 	"\rRemoveRequest\x12\x12\n" +
