@@ -37,7 +37,7 @@ func (s *System) startClones() error {
 // basePoint reads a volume at a point for a clone.
 func (s *System) basePoint(p ident.Point, v clone.Volume) clone.Base {
 	return &pointDevice{calls: s.cluster.calls, name: v.Name + " at " + p.String(), point: rpc.FromPoint(p), volume: v.ID,
-		size: v.Size, blockSize: v.BlockSize}
+		size: v.Size, blockSize: v.BlockSize, phase: s.phase}
 }
 
 // clonePins keeps the points of clones in the cluster.

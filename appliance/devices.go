@@ -28,6 +28,9 @@ type pointDevice struct {
 	volume    ident.VolumeID
 	size      int64
 	blockSize int
+
+	phase    func() string // of the system; set where hosts read, themselves or through a clone
+	attached bool          // ReadAt is called by hosts
 }
 
 var _ target.Device = (*pointDevice)(nil)
@@ -39,11 +42,18 @@ func (d *pointDevice) id() [16]byte {
 }
 
 func (d *pointDevice) ReadAt(p []byte, off int64) error {
-	if err := target.CheckRange(off, int64(len(p)), d.size); err != nil {
-		return err
+	if d.attached {
+		return d.AwaitAt(p, off, func() bool { return false })
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), pointReadTimeout)
 	defer cancel()
+	return d.read(ctx, p, off)
+}
+
+func (d *pointDevice) read(ctx context.Context, p []byte, off int64) error {
+	if err := target.CheckRange(off, int64(len(p)), d.size); err != nil {
+		return err
+	}
 	for len(p) > 0 {
 		n := min(len(p), pointReadMax)
 		r, err := d.calls.ReadPoint(ctx, &rpc.ReadPointRequest{Point: d.point, Volume: d.volume.UUID[:], Offset: off, Length: uint32(n)})
@@ -137,7 +147,12 @@ func (g *gateway) device(name string) (target.Device, error) {
 	if d, err := g.system.cloneDevice(volume, point); d != nil || err != nil {
 		return d, err
 	}
-	return g.pointDevice(volume, point)
+	d, err := g.pointDevice(volume, point)
+	if err != nil {
+		return nil, err
+	}
+	d.phase, d.attached = g.system.phase, true
+	return d, nil
 }
 
 // pointDevice finds a point by name or end, and the volume in it by the name that it had there.

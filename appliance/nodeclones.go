@@ -93,7 +93,7 @@ func servesPoint(c *clone.Clone, point *rpc.Point) bool {
 // served describes a clone once its content can be read.
 func (n nodeClones) served(ctx context.Context, c *clone.Clone) (*rpc.Clone, error) {
 	for _, d := range c.Devices() {
-		if err := firstRead(ctx, d); err != nil {
+		if err := firstRead(ctx, d, n.s.basePoint(c.Spec().Point, d.Spec())); err != nil {
 			return nil, cloneStatus(err)
 		}
 	}
@@ -129,10 +129,10 @@ func (n nodeClones) ready(ctx context.Context, places map[string]string) error {
 }
 
 // firstRead returns when the start of a device could be read.
-func firstRead(ctx context.Context, d *clone.Device) error {
+func firstRead(ctx context.Context, d *clone.Device, base clone.Base) error {
 	p := make([]byte, min(clone.BlockBytes, d.Size()))
 	for {
-		err := d.ReadAt(p, 0)
+		err := base.ReadAt(p, 0) // the device would wait as for a host
 		if err == nil || ctx.Err() != nil {
 			return err
 		}

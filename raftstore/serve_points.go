@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
@@ -118,7 +119,11 @@ func (s *server) ReadPoint(ctx context.Context, r *rpc.ReadPointRequest) (*rpc.R
 	}
 	return serveAt(ctx, s, r.GetPoint(), func(rd reader) (*rpc.ReadPointReply, error) {
 		b := make([]byte, r.GetLength())
-		return &rpc.ReadPointReply{Data: b}, rd.ReadAt(v, b, r.GetOffset())
+		err := rd.ReadAt(v, b, r.GetOffset())
+		if errors.Is(err, storepack.ErrUnreachable) {
+			err = fmt.Errorf("%w: %w", rpc.ErrBucketAway, err)
+		}
+		return &rpc.ReadPointReply{Data: b}, err
 	}, func(ctx context.Context, c rpc.ProviderClient) (*rpc.ReadPointReply, error) {
 		return c.ReadPoint(ctx, r)
 	})

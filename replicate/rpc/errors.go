@@ -32,6 +32,7 @@ var (
 	ErrFull        = errors.New("no space left on the provider")
 	ErrQuota       = errors.New("the group is at its quota")
 	ErrNotIngested = errors.New("this node does not hold the point yet")
+	ErrBucketAway  = errors.New("the content is in the bucket, which can not be used now")
 	ErrToken       = errors.New("the token is not accepted")
 	ErrTooOld      = errors.New("a node of the cluster is too old for it; update that node first")
 )
@@ -63,6 +64,7 @@ var reasons = []struct {
 	{ErrFull, "FULL", codes.ResourceExhausted},
 	{ErrQuota, "QUOTA", codes.ResourceExhausted},
 	{ErrNotIngested, "NOT_INGESTED", codes.Unavailable},
+	{ErrBucketAway, "BUCKET_AWAY", codes.Aborted},
 	{ErrToken, "TOKEN", codes.PermissionDenied},
 	{ErrTooOld, "TOO_OLD", codes.FailedPrecondition},
 }

@@ -1,0 +1,55 @@
+package appliance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/raftstore/clone"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
+)
+
+// A file system answers one failed read by going read-only or shutting down, and bears a slow disk. So a host waits for a bucket or a
+// cluster that is away; a command is told at once.
+const (
+	hostWaitMax  = 10 * time.Minute
+	hostWaitStep = time.Second // between two tries, and two looks whether anybody still waits
+)
+
+var _ clone.AwaitedBase = (*pointDevice)(nil)
+
+// AwaitAt implements clone.AwaitedBase.
+func (d *pointDevice) AwaitAt(p []byte, off int64, closing func() bool) error {
+	limited, cancel := context.WithTimeout(context.Background(), hostWaitMax)
+	defer cancel()
+	ctx, end := context.WithCancelCause(limited)
+	defer end(nil)
+	go func() {
+		for hostPause(ctx) {
+			if closing() || d.phase() == api.HealthStopping {
+				end(target.ErrClosed)
+			}
+		}
+	}()
+	err := d.read(ctx, p, off)
+	for errors.Is(err, rpc.ErrBucketAway) && hostPause(ctx) {
+		err = d.read(ctx, p, off)
+	}
+	if err != nil && errors.Is(context.Cause(ctx), target.ErrClosed) {
+		return fmt.Errorf("%w: %s", target.ErrClosed, d.name)
+	}
+	return err
+}
+
+// hostPause reports whether ctx has outlived one step.
+func hostPause(ctx context.Context) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(hostWaitStep):
+		return true
+	}
+}
