@@ -12,6 +12,9 @@ import (
 	"github.com/weirstor/weir/admin/auth"
 )
 
+// Audit returns the audit log, for changes that come by other ways. It is open until Close.
+func (s *Server) Audit() *audit.Log { return s.audit }
+
 func (s *Server) auditRoutes() []route {
 	return []route{
 		{Method: http.MethodGet, Path: "/audit", ID: "listAudit", Role: auth.Admin,

@@ -60,6 +60,7 @@ func (s *System) startAdmin() error {
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
+	s.audit = server.Audit()
 	server.Serve(l)
 	s.closing.add("admin", func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), adminCloseTimeout)

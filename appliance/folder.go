@@ -138,11 +138,16 @@ func newOwnAuthority(dir, ca string, now time.Time, missing error) (*certs.Autho
 // renewBefore is how long before its end a certificate of our own authority is made anew.
 const renewBefore = 60 * 24 * time.Hour
 
-// ownCertificate loads a certificate of our own authority, and issues it when it is missing, unfinished or near its end.
+// ownCertificate loads a certificate of our own authority, renews it near its end, and issues it when it is missing or unfinished.
 func ownCertificate(a *certs.Authority, dir string, role certs.Role, name string, now time.Time) (*certs.Loaded, error) {
 	l, err := certs.Load(dir, now.Add(renewBefore))
 	if err == nil {
 		return l, nil
+	}
+	if _, err := a.RenewIn(dir, now); err == nil { // the cluster knows it by its key
+		if l, err := certs.Load(dir, now); err == nil {
+			return l, nil
+		}
 	}
 	if err := os.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("own certificates: %w", err)

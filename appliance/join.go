@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
@@ -101,6 +102,8 @@ func (s *System) enrollment(opt *raftstore.Options, l *certs.Loaded) error {
 	switch {
 	case err == nil && a.Cluster == l.Identity.Cluster:
 		opt.Authority = a
+		opt.Renew = func(c *x509.Certificate) ([]byte, error) { return a.Renew(c, s.clock.Now()) }
+		opt.Issued = func() []*x509.Certificate { return certs.Issued(dir) }
 	case err == nil:
 		return fmt.Errorf("%w: %s holds the authority of cluster %s and the certificate of a node of %s", api.ErrInvalid, dir, a.Cluster, l.Identity.Cluster)
 	case !errors.Is(err, os.ErrNotExist):

@@ -1,6 +1,7 @@
 package appliance
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -21,7 +22,11 @@ type syncMode struct {
 // applyMode gives the group the mode that is kept.
 func (g *gateway) applyMode() {
 	if m := g.file.get().Sync; m != nil {
-		g.group.SetSync(intercept.SyncMode{On: m.On, DegradeAfter: m.DegradeAfter})
+		after := m.DegradeAfter
+		if m.On && g.system.renewals.invalid() != nil {
+			after = cmp.Or(after, uncertifiedWait)
+		}
+		g.group.SetSync(intercept.SyncMode{On: m.On, DegradeAfter: after})
 		if m.On && !bool(g.system.cfg.Replication) {
 			g.system.degraded(true, "replication is off")
 		}

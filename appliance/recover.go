@@ -81,7 +81,7 @@ func recoveryCertificates(cfg config.Config, how Recovery) (l *certs.Loaded, alo
 		}
 		return l, true, err
 	}
-	l, err = certs.Load(dir, now)
+	l, err = certs.Open(dir) // one of a backup may have ended: the node renews it when it starts
 	if how.Cluster == "" || !errors.Is(err, os.ErrNotExist) {
 		return l, false, err
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/audit"
 	"github.com/weirstor/weir/admin/auth"
 	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/appliance/certs"
@@ -48,6 +49,8 @@ type System struct {
 	readings readings        // points that are read over the admin port
 	files    rememberedFiles // files of the point that is looked at
 	sessions *auth.Sessions
+	audit    *audit.Log // of the admin port; nil without
+	renewals *renewals
 	setup    string                    // where the first user is made, with the setup token; empty when there are users
 	served   doors                     // of a provider, for its clones
 	web      *doorTLS                  // certificate of the admin port; nil without TLS
@@ -127,6 +130,9 @@ func (s *System) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if s.renewals, err = newRenewals(ctx, s, node, gateway); err != nil {
+		return err
+	}
 	if err := s.startAdmin(); err != nil {
 		return err
 	}
@@ -141,6 +147,7 @@ func (s *System) start(ctx context.Context) error {
 	if err := s.startCluster(gateway); err != nil {
 		return err
 	}
+	s.renewals.keep(s.cluster.client)
 	if err := s.startClones(); err != nil {
 		return err
 	}
@@ -162,7 +169,7 @@ func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
 		s.name = localGateway
 		return ownCertificates(dir, s.clock.Now())
 	}
-	l, err := certs.Load(dir, s.clock.Now())
+	l, err := certs.Open(dir)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -220,6 +227,11 @@ func (s *System) startProvider(ctx context.Context, l *certs.Loaded) error {
 	if err := s.rebuildWanted(ctx); err != nil {
 		return err
 	}
+	log, err := newPortAudit(s)
+	if err != nil {
+		return err
+	}
+	opt.Audit = log
 	node, err := raftstore.Open(opt)
 	if err != nil {
 		return err

@@ -4,7 +4,7 @@ package rpc
 // the mark take them for that, and give up a restore instead of trying for ever with their volumes closed.
 var (
 	// ErrDenied says that the caller has no right to the call, or to its object. It is an ErrBadRequest.
-	ErrDenied error = &denial{"denied", "not allowed", ErrBadRequest}
+	ErrDenied error = &denial{"denied", "refused by the cluster", ErrBadRequest}
 	// ErrRevoked says that the caller's certificate does not count: it was revoked, or its node is no member. It is an ErrDenied.
 	ErrRevoked error = &denial{"revoked", "the cluster does not accept this certificate", ErrDenied}
 )
