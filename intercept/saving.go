@@ -59,6 +59,16 @@ func (d *destager) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) erro
 	for e := range l.sealed(info.Number).All() {
 		end := alignUp(min(e.End(), info.Size)) / leaf.BlockSize
 		for next = max(next, e.Off/leaf.BlockSize); next < end; {
+			if e.Zero() { // what is zero already does not change
+				data, err := sv.from.dataFrom(next*leaf.BlockSize, end*leaf.BlockSize)
+				if err != nil {
+					return err
+				}
+				if data == end*leaf.BlockSize {
+					break
+				}
+				next = data / leaf.BlockSize
+			}
 			n := min(end-next, destageStep/leaf.BlockSize)
 			if err := d.saveBlocks(sv, next, n); err != nil {
 				return err
@@ -107,6 +117,9 @@ func (d *destager) saveRun(sv *saving, first int64, want []leaf.Entry) error {
 	write := func(end int) error {
 		if data == end {
 			return nil
+		}
+		if err := d.group.room(); err != nil {
+			return err
 		}
 		off := (first + int64(data)) * leaf.BlockSize
 		if _, err := sv.to.file.WriteAt(p[data*leaf.BlockSize:end*leaf.BlockSize], off); err != nil {

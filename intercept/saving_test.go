@@ -1,0 +1,70 @@
+package intercept
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/vfs"
+)
+
+// tightDisk says that it has next to no room while tight is set.
+type tightDisk struct {
+	vfs.FS
+	tight atomic.Bool
+}
+
+func (d *tightDisk) Free(string) (int64, bool) { return 1 << 20, d.tight.Load() }
+
+// A discard that goes to the base before it is committed keeps the old content, and nothing for holes. It leaves the last room of the disk
+// alone: a provider on the same disk needs that to commit the discard.
+func TestDiscardThatIsNotCommitted(t *testing.T) {
+	const size, at = 1 << 40, 1 << 39
+	disk := &tightDisk{FS: vfs.OS{}}
+	opt := scenarioOptions(nil)
+	opt.FS = disk
+	g, err := Create(t.TempDir()+"/g", opt)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer closeGroup(t, g)
+	v := mustCreateVolume(t, g, "v", size)
+	mustWrite(t, v, at, fill(7, 8192))
+	end := seal(t, g, "")
+	commit(t, g, next(t, g))
+	awaitDestaged(t, g, end)
+
+	disk.tight.Store(true)
+	g.SetReplication(false)
+	if err := v.Trim(0, size, false); err != nil {
+		t.Fatal(err)
+	}
+	end = seal(t, g, "")
+	for ; g.Pending().NoSpace == ""; time.Sleep(time.Millisecond) {
+		if g.baseEnd.Load() >= uint64(end) {
+			t.Fatal("the old content has taken the last room")
+		}
+	}
+	disk.tight.Store(false)
+	awaitDestaged(t, g, end)
+	if err := v.Trim(0, 512, false); err != nil { // ends in a block that is written to
+		t.Fatal(err)
+	}
+	mustWrite(t, v, 512, fill(9, 512))
+	awaitDestaged(t, g, seal(t, g, ""))
+
+	g.SetReplication(true)
+	e := next(t, g)
+	changed, bytes := e.Volumes()[0], int64(0)
+	for _, x := range changed.Extents {
+		bytes += x.Len
+	}
+	if bytes < 3*leaf.BlockSize || bytes > destageStep+leaf.BlockSize {
+		t.Errorf("%d bytes count as changed, of three blocks that were", bytes)
+	}
+	expect(t, "the committed point", changed.Old, at, fill(7, 8192))
+	expect(t, "the committed point", changed.Old, 0, make([]byte, 4096))
+	expect(t, "the next point", changed.New, at, make([]byte, 8192))
+	commit(t, g, e)
+}
