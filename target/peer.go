@@ -66,3 +66,19 @@ func SocketHungUp(fd int) bool {
 	n, err := unix.Poll(p[:], 0)
 	return err == nil && n > 0
 }
+
+// SilenceMin is more than a host that lives is silent on a connection of WatchPeer.
+const SilenceMin = peerAsked + 2*peerAgain
+
+// SocketSilence is for how long nothing has come from the peer's host, not even an answer to a keepalive probe; 0 if the socket
+// is not one of WatchPeer, so that nobody asks.
+func SocketSilence(fd int) time.Duration {
+	if limit, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT); err != nil || limit == 0 {
+		return 0
+	}
+	info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil {
+		return 0
+	}
+	return time.Duration(min(info.Last_ack_recv, info.Last_data_recv)) * time.Millisecond
+}

@@ -76,3 +76,22 @@ func (c *conn) arrived() (n int) {
 	})
 	return n
 }
+
+// watchHost breaks the connection when nothing at all has come from the client's host for StallTimeout, until stop is called. The kernel
+// alone begins to count anew when a late answer is sent.
+func (c *conn) watchHost() (stop func()) {
+	limit := max(c.opt.StallTimeout, target.SilenceMin)
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		for silent := time.Duration(0); silent < limit; c.tr.Socket(func(fd int) { silent = target.SocketSilence(fd) }) {
+			select {
+			case <-c.ctx.Done():
+				return
+			case <-time.After(limit - silent):
+			}
+		}
+		c.fail(fmt.Errorf("client's host has not answered for %v", limit))
+	}()
+	return func() { c.cancel(); <-ended }
+}

@@ -236,7 +236,9 @@ func (s *Server) transmit(h *handshake, t *terms, early []byte, log *slog.Logger
 	}
 	h.leash.hold(c.fail)
 	log.Info("client connected", "tls", t.tls, "readonly", t.readOnly)
+	stop := c.watchHost()
 	err = c.serve(early)
+	stop()
 	h.leash.hold(nil)
 	s.removeSession(c)
 	_ = tr.Close()
