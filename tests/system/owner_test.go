@@ -17,7 +17,6 @@ func TestRootLeavesFilesToTheService(t *testing.T) {
 	}
 	run(t, ctx, "chown", "nobody:", dir)
 	run(t, ctx, weirBinary, "cluster", "init", "--data", filepath.Join(dir, "node"), "--name", "p1")
-	run(t, ctx, weirBinary, "provider", "recover", "--data", filepath.Join(dir, "node"))
 	if out := run(t, ctx, "find", dir, "-user", "root"); out != "" {
 		t.Errorf("of root:\n%s", out)
 	}

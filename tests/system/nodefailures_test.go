@@ -1,0 +1,271 @@
+package system
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/raftstore/bucket/buckettest"
+	"github.com/weirstor/weir/tests/guide"
+	"github.com/weirstor/weir/tests/harness"
+)
+
+// machinePark is the machines of a page of the guide about a cluster: gw with the volume web, p1, p2 and p3.
+type machinePark struct {
+	*guide.Reader
+	t       *testing.T
+	ctx     context.Context
+	data    map[string]string
+	listen  map[string]string
+	daemons map[string]*harness.Daemon
+	kept    []byte // content of the point before-upgrade
+	writes  int64
+}
+
+func newMachinePark(t *testing.T, ctx context.Context, page string) *machinePark {
+	m := &machinePark{Reader: guide.Follow(t, ctx, weirBinary, page), t: t, ctx: ctx,
+		data: map[string]string{}, listen: map[string]string{}, daemons: map[string]*harness.Daemon{}}
+	for _, name := range []string{"gw", "p1", "p2", "p3"} {
+		addr, err := harness.FreeAddress()
+		m.must(err)
+		m.data[name], m.listen[name] = t.TempDir(), addr
+		m.On(name, m.data[name])
+		m.Replace(name+".example:8481", addr)
+	}
+	m.Replace("/srv/standby/", m.Dir+"/")
+	m.Replace("/srv/vm/", m.Dir+"/vm-")
+	return m.at("gw")
+}
+
+func (m *machinePark) must(errs ...error) {
+	m.t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+// at makes the page's data folder that of a machine.
+func (m *machinePark) at(name string) *machinePark {
+	m.Replace("/var/lib/weir", m.data[name])
+	return m
+}
+
+// boot starts a daemon with free ports.
+func (m *machinePark) boot(name string, args ...string) {
+	m.t.Helper()
+	args = append(args, "--admin", "127.0.0.1:0")
+	if name == "gw" {
+		args = append(args, "--nbd", "127.0.0.1:0", "--iscsi", "off", "--log-budget", "64M", "--epoch-bytes", "8M")
+	}
+	m.daemons[name] = start(m.t, m.ctx, harness.Spec{Binary: weirBinary, Args: args, Data: m.data[name], Log: filepath.Join(m.Dir, name+".log")})
+}
+
+// bootAsShown starts the daemon that is the page's next command.
+func (m *machinePark) bootAsShown(name, words string) {
+	m.t.Helper()
+	m.boot(name, m.at(name).Take(words)[1:]...)
+}
+
+// joinAsShown follows the page through a token and the start of a node with it.
+func (m *machinePark) joinAsShown(name string) {
+	m.t.Helper()
+	m.Replace("TOKEN", lastWordOf(m.Await("weir cluster token", 0)))
+	m.bootAsShown(name, "--token")
+	m.prints(name, "(provider): ok", "status")
+	m.prints("gw", m.listen[name], "cluster", "status")
+}
+
+func lastWordOf(text string) string {
+	words := strings.Fields(text)
+	return words[len(words)-1]
+}
+
+// prints repeats a command that the page does not show until it succeeds and prints want.
+func (m *machinePark) prints(name, want string, args ...string) (out string) {
+	m.t.Helper()
+	eventually(m.t, m.ctx, fmt.Sprintf("%v at %s prints %q", args, name, want), func() (err error) {
+		out, err = harness.Run(m.ctx, slices.Concat([]string{weirBinary}, args, []string{"--data", m.data[name]})...)
+		if err == nil && !strings.Contains(out, want) {
+			err = errors.New(out)
+		}
+		return err
+	})
+	return out
+}
+
+// noteDisk makes the one standby disk that of the page.
+func (m *machinePark) noteDisk() {
+	m.Replace("DISK_ID", lastWordOf(m.prints("gw", "clean", "disk", "list")))
+}
+
+// write has a host write something new.
+func (m *machinePark) write() {
+	m.t.Helper()
+	m.writes++
+	c := dialNBD(m.t, m.daemons["gw"], "web")
+	m.must(c.WriteAt(pattern(uint64(m.writes), 256<<10), m.writes<<17, true), c.Close())
+}
+
+// keep makes the point before-upgrade, and overwrites a part of it in the volume.
+func (m *machinePark) keep() {
+	m.write()
+	m.prints("gw", "", "snapshot", "create", "web@before-upgrade")
+	m.kept = readExport(m.t, m.daemons["gw"], "web")
+	m.write()
+	m.prints("gw", "", "wait", "web")
+}
+
+// nothingLost compares the point before-upgrade with what it was, and a standby disk with the volume.
+func (m *machinePark) nothingLost(disk string) {
+	m.t.Helper()
+	if !bytes.Equal(readExport(m.t, m.daemons["gw"], "web@before-upgrade"), m.kept) {
+		m.t.Error("the point before-upgrade has other content")
+	}
+	sameAsVolume(m.t, m.daemons["gw"], "web", filepath.Join(m.Dir, disk))
+}
+
+// TestGuideNodeFailures follows the page: one cluster suffers all that it describes, while a host writes.
+func TestGuideNodeFailures(t *testing.T) {
+	s3 := buckettest.StartServer(t)
+	ctx := testContext(t, 6*time.Minute)
+	m := newMachinePark(t, ctx, "node-failures.md")
+	m.data["p2"] = smallDisk(t, ctx)
+	run(t, ctx, weirBinary, "cluster", "init", "--data", m.data["p1"], "--name", "p1")
+	m.boot("p1", "provider", "--listen", m.listen["p1"], "--bootstrap")
+	for _, name := range []string{"p2", "p3"} {
+		m.boot(name, "provider", "--listen", m.listen[name], "--name", name, "--token", lastWordOf(m.prints("p1", "", "cluster", "token")))
+		m.prints("p1", m.listen[name], "cluster", "status")
+	}
+	settings := filepath.Join(m.Dir, "gateway.yaml")
+	writeText(t, settings, "alerts: {rules: {node_full: {for: 0}, majority: {for: 0}, bucket: {for: 0}}}")
+	m.boot("gw", "gateway", "--config", settings, "--volume", "web:8M", "--name", "gw",
+		"--token", lastWordOf(m.prints("p1", "", "cluster", "token", "--role", "gateway")))
+	m.keep()
+
+	stage := stopwatch(t)
+	m.fillDisk()
+	stage("a full disk")
+	m.loseNode()
+	stage("a lost node")
+	m.loseMajority()
+	stage("a lost majority")
+	m.loseBucket(s3)
+	stage("a lost bucket")
+}
+
+func (m *machinePark) fillDisk() {
+	h := newHog(m.t, m.data["p2"])
+	h.fill()
+	m.write()
+	m.Await("weir status", 0)
+	m.prints("gw", "node_full", "alert", "list")
+	h.free()
+	m.Await("weir status --check", 0)
+}
+
+func (m *machinePark) loseNode() {
+	m.prints("gw", "", "disk", "add", "web", "raw", filepath.Join(m.Dir, "web.img"), "--node", "p3")
+	m.noteDisk()
+	m.must(m.daemons["p3"].Kill())
+	m.write()
+	m.Await("weir cluster status", 0)
+	m.Await("weir cluster replace p3", 0)
+	m.Await("weir disk list", 0)
+	m.Run("weir disk detach")
+	m.Run("weir disk add")
+	m.boot("p3", "provider", "--listen", m.listen["p3"])
+	m.Await("weir status", 0)
+	m.must(m.daemons["p3"].Stop())
+	m.at("p3").Run("rm -r")
+	m.joinAsShown("p3")
+	m.Await("weir cluster placement", 0)
+}
+
+func (m *machinePark) loseMajority() {
+	m.must(m.daemons["p2"].Kill(), m.daemons["p3"].Kill())
+	m.write()
+	m.Await("weir cluster replace p2", 3)
+	m.prints("gw", "weir provider recover --force", "status")
+	m.prints("gw", "lost its majority", "alert", "list")
+	m.must(m.daemons["p1"].Stop())
+	m.at("p1").Run("weir provider recover")
+	m.bootAsShown("p1", "weir provider")
+	m.Await("weir snapshot list", 0)
+	m.Run("weir disk add")
+	m.Run("weir wait")
+	m.nothingLost("web-new.img")
+}
+
+func (m *machinePark) loseBucket(s3 *buckettest.Server) {
+	settings := bucketSettings(m.t, s3)
+	m.Replace("/etc/weir/provider.yaml", settings)
+	m.must(m.daemons["p1"].Stop())
+	m.boot("p1", "provider", "--listen", m.listen["p1"], "--config", settings)
+	(&cluster{nodes: map[string]*harness.Daemon{"p1": m.daemons["p1"]}}).waitInBucket(m.t, m.ctx)
+	s3.Stop()
+	m.write()
+	m.Await("weir status", 0)
+	m.prints("gw", "can not use the bucket", "alert", "list")
+
+	m.must(os.RemoveAll(s3.Folder()))
+	s3.Start()
+	m.Await("weir status", 0)
+	m.must(m.daemons["p1"].Stop(), os.Mkdir(s3.Folder(), 0o755))
+	if _, err := harness.Run(m.ctx, weirBinary, "provider", "recover", "--force", "--data", m.data["p1"]); err == nil {
+		m.t.Fatal("a cluster with a bucket was recovered without its settings")
+	}
+	m.Run("weir provider recover")
+	m.bootAsShown("p1", "weir provider")
+	m.Run("weir wait")
+	m.Run("weir verify")
+	m.prints("gw", "", "snapshot", "create", "web@again")
+	if gw := m.daemons["gw"]; !bytes.Equal(readExport(m.t, gw, "web@again"), readExport(m.t, gw, "web")) {
+		m.t.Error("the provider has other content than the volume")
+	}
+}
+
+// TestGuideGrowing follows the page from weir up to a gateway with three nodes.
+func TestGuideGrowing(t *testing.T) {
+	m := newMachinePark(t, testContext(t, 4*time.Minute), "growing.md")
+	m.boot("gw", "up", "--volume", "web:8M", "--disk", "web:raw:"+filepath.Join(m.Dir, "web.img"))
+	m.keep()
+	m.noteDisk()
+	m.must(m.daemons["gw"].Stop())
+	private := m.daemons["gw"].Spec
+
+	m.bootAsShown("gw", "weir up")
+	m.joinAsShown("p1")
+	m.joinAsShown("p2")
+	m.Await("weir cluster placement", 0)
+	m.prints("gw", `"replicas": 3`, "cluster", "placement", "--json")
+
+	// It needs its address from now on, but not the other nodes, to serve hosts.
+	m.must(m.daemons["p1"].Kill(), m.daemons["p2"].Kill(), m.daemons["gw"].Kill())
+	if d, err := private.Start(m.ctx); err == nil {
+		t.Fatalf("it starts without --listen; stopped: %v", d.Kill())
+	}
+	for _, name := range []string{"gw", "p1", "p2"} {
+		m.daemons[name] = start(t, m.ctx, m.daemons[name].Spec)
+		m.write()
+	}
+
+	m.joinAsShown("p3")
+	m.Run("weir disk detach")
+	m.Run("weir disk add")
+	m.Await("weir cluster remove local", 0)
+	m.write()
+	m.Await("weir status", 0)
+	m.must(m.daemons["gw"].Stop())
+	m.bootAsShown("gw", "weir gateway")
+	m.write()
+	m.Run("weir wait")
+	m.Run("rm -r")
+	m.nothingLost("vm-web.img")
+}
