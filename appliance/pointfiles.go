@@ -114,9 +114,14 @@ func listPoint(ctx context.Context, d *pointDevice, files *origin.Files, path st
 	if why := files.Cut(); why != "" {
 		out.Notes = append(out.Notes, "what was changed last may be missing or old: "+why+"; a clone that is mounted shows all of it")
 	}
+	if path == "/" {
+		out.Notes = append(out.Notes, files.Unread()...)
+	} else if why := files.Absent(path); why != "" {
+		out.Notes = append(out.Notes, why)
+	}
 	list, ok, err := files.List(ctx, path)
 	if err == nil && !ok {
-		err = fmt.Errorf("%w: directory %q in %s", api.ErrNotFound, path, d.name)
+		err = notInPoint("directory", path, d, files)
 	}
 	if err != nil {
 		return out, err
@@ -130,6 +135,15 @@ func listPoint(ctx context.Context, d *pointDevice, files *origin.Files, path st
 			Modified: e.Inode.Modified, Inode: e.Inode.Number})
 	}
 	return out, nil
+}
+
+// notInPoint says that nothing is found at a path, and why the machine may have something there all the same.
+func notInPoint(what, path string, d *pointDevice, files *origin.Files) error {
+	err := fmt.Errorf("%w: %s %q in %s", api.ErrNotFound, what, path, d.name)
+	if why := cmp.Or(files.Absent(path), files.Cut()); why != "" {
+		return api.Advise(fmt.Errorf("%w: %s", err, why), "open the point as a clone, mount it, and look there")
+	}
+	return err
 }
 
 // PointFile implements admin.PointFiles.
@@ -147,7 +161,7 @@ func (s *System) PointFile(ctx context.Context, group, point, volume, path strin
 	case err != nil:
 		return nil, err
 	case f == nil:
-		return nil, fmt.Errorf("%w: file %q in %s", api.ErrNotFound, path, d.name)
+		return nil, notInPoint("file", path, d, files)
 	case f.Inode.Type != fs.File:
 		return nil, fmt.Errorf("%w: %s is of type %s, and only files have content", api.ErrInvalid, path, f.Inode.Type)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/fs/layout"
@@ -17,6 +18,8 @@ type Files struct {
 	name    string
 	systems []layout.Found
 	places  []place
+	unread  []layout.Unread
+	absent  []fstabEntry
 }
 
 // OpenFiles looks at a volume of size bytes.
@@ -25,8 +28,8 @@ func OpenFiles(ctx context.Context, r fs.View, size int64) (*Files, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Files{name: found.Name(), systems: found.Systems}
-	f.places, err = placesOf(ctx, found.Systems)
+	f := &Files{name: found.Name(), systems: found.Systems, unread: found.Unread}
+	f.places, f.absent, err = placesOf(ctx, found)
 	return f, err
 }
 
@@ -48,6 +51,29 @@ func (f *Files) Cut() string {
 	return ""
 }
 
+// Unread tells people of the parts of the volume whose files are not read.
+func (f *Files) Unread() []string {
+	var out []string
+	for _, u := range f.unread {
+		out = append(out, strings.TrimSuffix(fmt.Sprintf("%s (%s) is not read: %s", cmp.Or(u.Label, "the volume"), u.Kind, u.Why), ": "))
+	}
+	return out
+}
+
+// Absent tells people why the machine has other files at a path than those that are found; "" if nothing says so.
+func (f *Files) Absent(p string) string {
+	i, _ := inside(f.places, p)
+	if i < 0 {
+		return strings.Join(f.Unread(), "; ")
+	}
+	for _, e := range f.absent {
+		if strings.HasPrefix(path.Clean(p)+"/", e.dir+"/") && len(e.dir) > len(f.places[i].mount) {
+			return fmt.Sprintf("the machine mounts %q (%q) at %q, which is not found among the file systems that are read", e.device, e.kind, e.dir)
+		}
+	}
+	return ""
+}
+
 // Entry is a name in a directory.
 type Entry struct {
 	Name  string
@@ -61,14 +87,17 @@ func (f *Files) List(ctx context.Context, dir string) (out []Entry, there bool, 
 	if dir == "" {
 		dir = "/"
 	}
-	if len(f.systems) > 1 && path.Clean(dir) == "/" {
+	if dir, err = f.follow(ctx, dir); err != nil {
+		return nil, false, err
+	}
+	if path.Clean(dir) == "/" {
 		if out, err = f.unmounted(); err != nil {
 			return nil, false, err
 		}
 	}
 	i, rest := inside(f.places, dir)
 	if i < 0 {
-		return out, len(out) > 0, nil
+		return out, path.Clean(dir) == "/", nil
 	}
 	s := f.systems[i]
 	d, err := lookUp(ctx, s, rest)
@@ -155,8 +184,20 @@ type FileAt struct {
 	on layout.Found
 }
 
-// Find returns what lies at a path, nil if nothing does.
+// Find returns what lies at a path, nil if nothing does. Symbolic links on the way to it are followed.
 func (f *Files) Find(ctx context.Context, p string) (*FileAt, error) {
+	dir, name := path.Split(p)
+	if found, err := f.at(ctx, p); found != nil || err != nil || dir == "" {
+		return found, err
+	}
+	dir, err := f.follow(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	return f.at(ctx, dir+"/"+name)
+}
+
+func (f *Files) at(ctx context.Context, p string) (*FileAt, error) {
 	i, rest := inside(f.places, p)
 	if i < 0 {
 		return nil, nil

@@ -61,49 +61,68 @@ func inside(places []place, p string) (int, string) {
 // fstabMax bounds what is read of a table of mounts.
 const fstabMax = 1 << 20
 
-// placesOf finds out where the machine itself has its file systems, so that paths are those that people know from there. The only one of a volume
-// is "/"; of several it is the one that has the table of mounts (fstab(5)), or Windows. Those that it does not name keep their label.
-func placesOf(ctx context.Context, found []layout.Found) ([]place, error) {
-	places := make([]place, len(found))
-	for i, s := range found {
+// placesOf finds out where the machine itself has its file systems, so that paths are those that people know from there. Those that its table
+// of mounts (fstab(5)) does not name keep their label; absent are the lines of the table that name none of them.
+func placesOf(ctx context.Context, found *layout.Layout) (places []place, absent []fstabEntry, err error) {
+	places = make([]place, len(found.Systems))
+	for i, s := range found.Systems {
 		places[i].label = s.Label
 		places[i].id, places[i].name = identity(s.FileSystem)
 	}
-	if len(found) == 1 {
-		places[0].mount = "/"
-		return places, nil
+	root, table, err := rootOf(ctx, found, places)
+	if root == nil {
+		return places, nil, err
 	}
-	for i, s := range found {
-		if s.Kind() == "ntfs" {
-			if dir, err := lookUp(ctx, s, "/Windows/System32"); err != nil {
-				return nil, err
-			} else if dir != nil {
-				places[i].mount = "/"
-				break
-			}
-			continue
+	root.mount = "/"
+	top := rootDevice(table)
+	for _, e := range table {
+		switch o := named(places, e.device, top, root.label); {
+		case e.dir == "/":
+		case o == nil:
+			absent = append(absent, e)
+		case o.mount == "":
+			o.mount = e.dir
 		}
+	}
+	return places, absent, nil
+}
+
+// rootOf finds "/", and its table. Best is a file system whose table names itself: a copy of a root has a table too. Then comes one whose
+// table names no other one here, or that has Windows; then the only one, unless the root may be in what is not read. nil: there is none.
+func rootOf(ctx context.Context, found *layout.Layout, places []place) (root *place, table []fstabEntry, err error) {
+	for i, s := range found.Systems {
 		entries, err := readFstab(ctx, s)
+		var windows *fs.Inode
+		if err == nil && s.Kind() == "ntfs" {
+			windows, err = lookUp(ctx, s, "/Windows/System32")
+		}
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		top := slices.IndexFunc(entries, func(e fstabEntry) bool { return e.dir == "/" })
-		if top < 0 {
-			continue
+		top := rootDevice(entries)
+		switch {
+		case top != "" && named(places[i:i+1], top, top, s.Label) != nil:
+			return &places[i], entries, nil
+		case root == nil && (windows != nil || top != "" && named(places, top, top, s.Label) == nil):
+			root, table = &places[i], entries
 		}
-		places[i].mount = "/"
-		for _, e := range entries {
-			if o := named(places, e.device, entries[top].device, places[i].label); o != nil && o.mount == "" && e.dir != "/" {
-				o.mount = e.dir
-			}
-		}
-		break
 	}
-	return places, nil
+	if root == nil && len(places) == 1 && !slices.ContainsFunc(found.Unread, layout.Unread.MayBeRoot) {
+		root = &places[0]
+	}
+	return root, table, nil
+}
+
+// rootDevice is what a table mounts at "/"; "" if nothing.
+func rootDevice(table []fstabEntry) string {
+	if i := slices.IndexFunc(table, func(e fstabEntry) bool { return e.dir == "/" }); i >= 0 {
+		return table[i].device
+	}
+	return ""
 }
 
 // fstabEntry is a line of a table of mounts.
-type fstabEntry struct{ device, dir string }
+type fstabEntry struct{ device, dir, kind string }
 
 // readFstab returns nothing where there is no table that can be read.
 func readFstab(ctx context.Context, s layout.Found) ([]fstabEntry, error) {
@@ -121,7 +140,7 @@ func readFstab(ctx context.Context, s layout.Found) ([]fstabEntry, error) {
 		if len(words) < 3 || strings.HasPrefix(words[0], "#") || !strings.HasPrefix(words[1], "/") {
 			continue
 		}
-		out = append(out, fstabEntry{unescape(words[0]), path.Clean(unescape(words[1]))})
+		out = append(out, fstabEntry{unescape(words[0]), path.Clean(unescape(words[1])), words[2]})
 	}
 	return out, nil
 }
@@ -136,7 +155,7 @@ func unescape(s string) string {
 	})
 }
 
-var partitionName = regexp.MustCompile(`^/dev/(.*?\d+p|.*?[^\d])(\d+)$`)
+var partitionName = regexp.MustCompile(`^/dev/([^/]*?\d+p|[^/]*?[^\d/])(\d+)$`)
 
 // named finds the file system that a table means by a device. Names like /dev/sda2 count only on the disk of top, the device of the root, and
 // only if that one is right.

@@ -83,7 +83,7 @@ func read(ctx context.Context, r fs.View, size int64, fill func(*Tree, layout.Fo
 		return nil, err
 	}
 	t := &Tree{Complete: true, name: found.Name(), regions: regions}
-	places, err := placesOf(ctx, found.Systems)
+	places, _, err := placesOf(ctx, found)
 	if err != nil {
 		return nil, err
 	}

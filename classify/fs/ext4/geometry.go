@@ -27,6 +27,7 @@ const (
 // Feature bits and flags, ext4 disk layout, "The Super Block" and "Index Nodes".
 const (
 	compatSparseSuper2   = 0x200
+	compatOrphanFile     = 0x1000
 	compatResizeInode    = 0x10
 	incompatFiletype     = 0x2
 	incompatRecover      = 0x4 // the journal holds what is not in its place yet
@@ -100,9 +101,10 @@ func (f *FileSystem) Size() int64 { return min(f.size, int64(f.blocks)*f.block) 
 // Root implements fs.FileSystem.
 func (f *FileSystem) Root() uint64 { return rootInode }
 
-// Reserved implements fs.FileSystem: inodes 1 to 10, the root excepted, and the journal wherever it is.
+// Reserved implements fs.FileSystem: inodes 1 to 10, the root excepted, and the journal and the list of orphans wherever they are.
 func (f *FileSystem) Reserved(number uint64) bool {
-	return number < firstInode && number != rootInode || number == f.journalInode
+	return number < firstInode && number != rootInode || number == f.journalInode ||
+		le32(f.sb[:], 0x5c)&compatOrphanFile != 0 && number == uint64(le32(f.sb[:], 0x280))
 }
 
 // parse fills the geometry and reports whether it makes sense.

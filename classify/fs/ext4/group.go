@@ -73,7 +73,7 @@ func (f *FileSystem) descPerBlock() uint64 { return uint64(f.block / f.descSize)
 func (f *FileSystem) readDescs(g uint64, buf []byte) (uint64, error) {
 	n := min(uint64(len(buf))/uint64(f.descSize), f.groups-g)
 	per := f.descPerBlock()
-	at := int64(f.firstData+1)*f.block + int64(g)*f.descSize
+	at := int64(f.metaDescBlock(0))*f.block + int64(g)*f.descSize
 	if meta := g / per; f.metaBG && meta >= f.firstMetaBG {
 		n = min(n, per-g%per)
 		at = int64(f.metaDescBlock(meta*per))*f.block + int64(g%per)*f.descSize
@@ -88,7 +88,7 @@ func (f *FileSystem) readDescs(g uint64, buf []byte) (uint64, error) {
 
 // metaDescBlock is the block that holds the descriptors of a meta block group, in its group g.
 func (f *FileSystem) metaDescBlock(g uint64) uint64 {
-	at := f.groupStart(g)
+	at := max(f.groupStart(g), uint64(1024/f.block)) // with clusters the first group begins before the block of the superblock
 	if f.hasSuper(g) {
 		at++
 	}

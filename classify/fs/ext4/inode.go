@@ -16,6 +16,9 @@ const (
 	flagExtents    = 0x80000
 	flagEAInode    = 0x200000
 	flagInlineData = 0x10000000
+
+	// flagsKnown leave the content where the inode says: all but compressed blocks (0x200), the three of snapshots, and the highest.
+	flagsKnown = 0x72fffdff
 )
 
 // Inodes implements fs.FileSystem. Inodes that a bitmap says are free are left out.
@@ -138,6 +141,8 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record fs.Span, fuel 
 	flags, iblock := le32(raw, 0x20), raw[0x28:0x28+60]
 	if flags&flagEncrypted != 0 {
 		ino.Opaque = "encrypted"
+	} else if flags&^flagsKnown != 0 {
+		ino.Opaque = "stored in a way that is not known"
 	}
 	switch {
 	case flags&flagInlineData != 0:

@@ -21,6 +21,7 @@ const (
 // Layout is what was found on a volume.
 type Layout struct {
 	Systems []Found
+	Unread  []Unread // only with replay, which is for people: classifying writes has no use for them
 	names   []string
 	add     func(off, n int64, kind fs.Region)
 	replay  bool
@@ -84,7 +85,7 @@ func (l *Layout) look(on *layer, label string, depth int) error {
 			return err
 		}
 	}
-	return nil
+	return l.unread(on, label)
 }
 
 // system opens the file system that fills a device.

@@ -34,6 +34,9 @@ func (l *Layout) physical(on *layer, label string, depth int) (bool, error) {
 			return true, err
 		}
 	}
+	for _, name := range vg.others {
+		l.addUnread(Unread{"logical volume", join(label, "lvm "+vg.name+"/"+name), "it is not linear, or not on this volume alone"})
+	}
 	l.prefix("lvm", before)
 	return true, nil
 }

@@ -8,6 +8,7 @@ import (
 
 // lvmVG is a volume group as one of its physical volumes sees it.
 type lvmVG struct {
+	others   []string // visible logical volumes that are not among volumes
 	name     string
 	extent   int64 // bytes
 	peStart  int64 // bytes at which the first physical extent begins
@@ -67,24 +68,34 @@ func (vg *lvmVG) addLV(n *lvmNode) {
 	if status := n.lists["status"]; status != nil && !slices.Contains(status, "VISIBLE") {
 		return
 	}
+	if lv, ok := vg.linear(n); ok {
+		vg.volumes = append(vg.volumes, lv)
+	} else {
+		vg.others = append(vg.others, n.name)
+	}
+}
+
+// lvmStatusKnown are the words of a logical volume's status that leave its content where its segments say.
+var lvmStatusKnown = []string{"READ", "WRITE", "WRITE_LOCKED", "VISIBLE", "FIXED_MINOR"}
+
+func (vg *lvmVG) linear(n *lvmNode) (lvmLV, bool) {
 	lv := lvmLV{name: n.name}
 	for _, s := range n.sections {
 		list := s.lists["stripes"]
 		vg.segments++
 		if s.text("type") != "striped" || s.number("stripe_count") != 1 || len(list) != 2 || list[0] != vg.self || vg.segments > maxLVMSegments {
-			return
+			return lv, false
 		}
 		out, err := strconv.ParseInt(list[1], 10, 64)
 		seg := lvmSegment{s.number("start_extent"), s.number("extent_count"), out}
 		room := int64(1<<61) / vg.extent
 		if err != nil || out < 0 || seg.in < 0 || seg.n <= 0 || out > room || seg.in > room || seg.n > room {
-			return
+			return lv, false
 		}
 		lv.segs = append(lv.segs, seg)
 	}
-	if len(lv.segs) > 0 {
-		vg.volumes = append(vg.volumes, lv)
-	}
+	unknown := slices.ContainsFunc(n.lists["status"], func(word string) bool { return !slices.Contains(lvmStatusKnown, word) })
+	return lv, len(lv.segs) > 0 && !unknown
 }
 
 // lvmNode is a section of LVM's text format: name { key = value … subsections }.

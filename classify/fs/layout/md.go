@@ -10,6 +10,10 @@ import (
 // mdMagic begins a superblock of the version 1 formats of Linux MD (include/uapi/linux/raid/md_p.h, struct mdp_superblock_1).
 const mdMagic = 0xa92b4efc
 
+// mdFeaturesKnown leave all data of a member in its place: a bitmap, use by a cluster. One that is rebuilt or reshaped, or has bad
+// blocks, lacks some.
+const mdFeaturesKnown = 0x1 | 0x100
+
 // array looks behind the superblock of an MD array whose members hold the data unstriped: RAID 1, or linear with one
 // member. A striped member tells nothing by itself.
 func (l *Layout) array(on *layer, label string, depth int) (bool, error) {
@@ -42,7 +46,7 @@ func parseMD(sb []byte, at, size int64) (off, n int64, ok bool) {
 		return 0, 0, false
 	}
 	level, disks := int32(le.Uint32(sb[72:])), le.Uint32(sb[92:])
-	if level != 1 && (level != -1 || disks != 1) {
+	if le.Uint32(sb[8:])&^mdFeaturesKnown != 0 || level != 1 && (level != -1 || disks != 1) {
 		return 0, 0, false
 	}
 	dataOff, dataLen := le.Uint64(sb[128:]), le.Uint64(sb[136:])

@@ -136,8 +136,9 @@ physical_volumes { pv0 { id = "abc" pe_start = 2048 } }
 logical_volumes {
 root { id = "1" status = ["READ", "WRITE", "VISIBLE"] segment1 { start_extent = 0 extent_count = 4 type = "striped" stripe_count = 1 stripes = [ "pv0", 0 ] } }
 data_tdata { id = "2" status = ["READ", "WRITE"] segment1 { start_extent = 0 extent_count = 4 type = "striped" stripe_count = 1 stripes = [ "pv0", 4 ] } }
+later { id = "3" status = ["READ", "VISIBLE", "NEW"] segment1 { start_extent = 0 extent_count = 4 type = "striped" stripe_count = 1 stripes = [ "pv0", 8 ] } }
 } }`
-	if vg := parseVG([]byte(text), "abc"); len(vg.volumes) != 1 || vg.volumes[0].name != "root" {
+	if vg := parseVG([]byte(text), "abc"); len(vg.volumes) != 1 || vg.volumes[0].name != "root" || len(vg.others) != 1 {
 		t.Errorf("volumes %+v", vg.volumes)
 	}
 }

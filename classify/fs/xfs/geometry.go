@@ -31,6 +31,8 @@ const (
 	versionDir2     = 0x2000
 	versionFeature2 = 0x8000
 
+	logIncompatKnown = 0x1 // changes of extended attributes, which are not read
+
 	roCompatFinobt  = 0x1
 	roCompatRmap    = 0x2
 	roCompatReflink = 0x4
@@ -38,6 +40,8 @@ const (
 
 // FileSystem is an XFS file system. It implements fs.FileSystem.
 type FileSystem struct {
+	newerLog bool // it may have entries that are not known
+
 	r    fs.View
 	size int64
 
@@ -117,6 +121,7 @@ func (f *FileSystem) parse(sb []byte) bool {
 		if in&^incompatKnown != 0 {
 			return false
 		}
+		f.newerLog = be32(sb, 220)&^logIncompatKnown != 0
 		if in&incompatMetaUUID != 0 {
 			f.uuid = [16]byte(sb[248:])
 		}

@@ -19,6 +19,7 @@ const (
 
 	flag2BigTime = 1 << 3
 	flag2NRext64 = 1 << 4
+	flags2Known  = 0x7 | flag2BigTime | flag2NRext64 // direct access, shared blocks, a hint for copies
 
 	chunkInodes = 64
 )
@@ -156,6 +157,8 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record fs.Span, fuel 
 	}
 	if be16(raw, 90)&flagRealtime != 0 {
 		ino.Opaque = "on the real-time device"
+	} else if flags2&^flags2Known != 0 {
+		ino.Opaque = "stored in a way that is not known"
 	}
 	fork := raw[core:]
 	if n := int(raw[82]) * 8; n > 0 && n <= len(fork) {
@@ -180,6 +183,8 @@ func (f *FileSystem) fork(ino *fs.Inode, format byte, fork []byte, extents uint6
 	case formatTree:
 		w := &bmap{f: f, ino: ino, fuel: fuel}
 		return w.root(fork)
+	default:
+		ino.Partial = ino.Type != fs.Other
 	}
 	return nil
 }

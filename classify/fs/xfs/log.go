@@ -34,6 +34,8 @@ func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	switch {
 	case f.logStart == 0: // whether it would have to be replayed stands in it
 		return f.r, fs.Replay{Cut: "its log is on another device"}, nil
+	case f.newerLog:
+		return f.r, fs.Replay{Cut: "its log has entries of a newer kind"}, nil
 	case span.Len == 0 || span.Len > maxLogBytes:
 		return f.r, fs.Replay{Cut: "its log is damaged or too large"}, nil
 	}

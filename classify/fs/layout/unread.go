@@ -1,0 +1,61 @@
+package layout
+
+// Unread is what was recognised on a volume, and whose files are not read.
+type Unread struct {
+	Kind  string // "fat", "btrfs", "swap", "luks", …
+	Label string // as of Found
+	Why   string // for people, where others of its kind are read; else ""
+}
+
+// MayBeRoot reports whether a machine could have its root file system there.
+func (u Unread) MayBeRoot() bool {
+	return u.Kind != "fat" && u.Kind != "exfat" && u.Kind != "swap" && u.Kind != "iso9660"
+}
+
+const notUnderstood = "it is larger than its place, damaged, or has features that are not known"
+
+// signatures are looked for on a device on which nothing can be read; the first that fits counts.
+var signatures = []struct {
+	off              int64
+	magic, kind, why string
+}{
+	{0, "LUKS\xba\xbe", "luks", ""},
+	{3, "-FVE-FS-", "bitlocker", ""},
+	{3, "EXFAT   ", "exfat", ""},
+	{3, "ReFS\x00\x00\x00\x00", "refs", ""},
+	{54, "FAT12   ", "fat", ""},
+	{54, "FAT16   ", "fat", ""},
+	{82, "FAT32   ", "fat", ""},
+	{64<<10 + 64, "_BHRfS_M", "btrfs", ""},
+	{4<<10 - 10, "SWAPSPACE2", "swap", ""}, // at the end of the first page
+	{64<<10 - 10, "SWAPSPACE2", "swap", ""},
+	{32<<10 + 1, "CD001", "iso9660", ""},
+	{0, "XFSB", "xfs", notUnderstood},
+	{3, "NTFS    ", "ntfs", notUnderstood},
+	{1024 + 0x38, "\x53\xef\x01\x00", "ext4", notUnderstood}, // with its usual state: two bytes alone are often chance
+	{4096, "\xfc\x4e\x2b\xa9", "md", "it is not a whole member of a mirror"},
+}
+
+// unread names what fills a device.
+func (l *Layout) unread(on *layer, label string) error {
+	for _, s := range signatures {
+		b := make([]byte, len(s.magic))
+		if !l.replay || s.off+int64(len(b)) > on.size() {
+			continue
+		}
+		if err := on.ReadAt(b, s.off); err != nil {
+			return wrap(err, "signature", label)
+		}
+		if string(b) == s.magic {
+			l.addUnread(Unread{s.kind, label, s.why})
+			break
+		}
+	}
+	return nil
+}
+
+func (l *Layout) addUnread(u Unread) {
+	if l.replay && len(l.Unread) < maxLayers {
+		l.Unread, l.names = append(l.Unread, u), append(l.names, u.Kind+" (not read)")
+	}
+}
