@@ -37,7 +37,7 @@ func (s *System) DeleteVolume(ctx context.Context, name string, drop bool) error
 	if err := g.group.DeleteVolume(v.Name()); err != nil {
 		return volumeError(err)
 	}
-	s.event("info", "volume.deleted", "volume "+v.Name())
+	s.event("info", "volume.deleted", "volume "+v.Name()+" was deleted")
 	if err := g.reservations.Save(id, nil); err != nil {
 		s.event("warning", "reservations.kept", fmt.Sprintf("reservations of the deleted volume %s are still on disk: %v", v.Name(), err))
 	}

@@ -172,23 +172,35 @@ func (s *System) DetachDisk(ctx context.Context, id string, force bool) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, detachTimeout)
 	defer cancel()
+	name := diskName(c, id)
 	r, err := c.calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: u[:], Force: force})
 	if errors.Is(err, rpc.ErrInUse) {
 		return api.Advise(clusterError(err), "see weir disk list; weir disk detach %s --force leaves it with what it holds", id)
 	}
-	return s.detached(id, r, err)
+	return s.detached(name, r, err)
+}
+
+// diskName is what people know a disk by: its place, or its ID if the latest look did not have it.
+func diskName(c *cluster, id string) string {
+	_, disks, _ := c.latest()
+	for _, d := range disks {
+		if uuidText(d.GetDisk().GetId()) == id {
+			return d.GetDisk().GetPlace()
+		}
+	}
+	return id
 }
 
 // detached tells what became of a disk that was removed.
-func (s *System) detached(id string, r *rpc.RemoveDiskReply, err error) error {
+func (s *System) detached(name string, r *rpc.RemoveDiskReply, err error) error {
 	if err != nil {
 		return clusterError(err)
 	}
 	if still := r.GetStill(); still != "" {
-		s.event("warning", "disk.detached", "disk "+id+" was detached; "+still)
-		return api.Advise(fmt.Errorf("%w: disk %s was detached, but %s", api.ErrUnavailable, id, still),
+		s.event("warning", "disk.detached", "disk "+name+" was detached; "+still)
+		return api.Advise(fmt.Errorf("%w: disk %s was detached, but %s", api.ErrUnavailable, name, still),
 			"bring the node back; or, if it is off for good, remove it from the cluster: weir cluster remove")
 	}
-	s.event("info", "disk.detached", "disk "+id+" does not follow any more")
+	s.event("info", "disk.detached", "disk "+name+" does not follow any more")
 	return nil
 }

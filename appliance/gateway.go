@@ -189,7 +189,7 @@ func (g *gateway) openVolumes() error {
 			if _, err := g.group.CreateVolume(intercept.VolumeSpec{Name: v.Name, Size: int64(v.Size), BlockSize: v.BlockSize}); err != nil {
 				return fmt.Errorf("volume %s: %w", v.Name, err)
 			}
-			g.system.event("info", "volume.created", fmt.Sprintf("volume %s of %s", v.Name, v.Size))
+			g.system.event("info", "volume.created", fmt.Sprintf("volume %s of %s was made", v.Name, v.Size))
 		case err != nil:
 			return fmt.Errorf("volume %s: %w", v.Name, err)
 		}
@@ -288,7 +288,7 @@ func (s *System) CreateVolume(_ context.Context, in api.VolumeCreate) (api.Volum
 		s.event("info", "volume.adopted", fmt.Sprintf("volume %s is %s from now on; its first sync has begun", in.Name, in.Adopt))
 		g.tellSectors(v, sectors)
 	}
-	s.event("info", "volume.created", fmt.Sprintf("volume %s of %s", in.Name, config.Size(v.Size())))
+	s.event("info", "volume.created", fmt.Sprintf("volume %s of %s was made", in.Name, config.Size(v.Size())))
 	return s.describe(v), nil
 }
 

@@ -106,7 +106,7 @@ func (s *System) ImportVolume(ctx context.Context, name string, in api.VolumeImp
 	if err != nil {
 		return api.Volume{}, importError(err)
 	}
-	s.event("info", "volume.imported", fmt.Sprintf("volume %s of %s, from %s; its first sync has begun", name, config.Size(v.Size()), in.Source))
+	s.event("info", "volume.imported", fmt.Sprintf("volume %s of %s was imported from %s; its first sync has begun", name, config.Size(v.Size()), in.Source))
 	return s.describe(v), nil
 }
 

@@ -39,7 +39,7 @@ func (l *latePoints) follow(g *gateway, name string, end ident.Seq, release func
 		_, err := g.committed(l.ctx, end, func(api.Progress) {})
 		switch {
 		case err == nil:
-			g.system.event("info", "snapshot.created", fmt.Sprintf("point %s at %d, for which nobody waited any more", name, end))
+			g.system.event("info", "snapshot.created", fmt.Sprintf("point %s at %d, for which nobody waited any more, was made", name, end))
 		case l.ctx.Err() != nil:
 			g.system.event("info", "snapshot.waits", fmt.Sprintf("point %s at %d is not made yet: it is sent after the next start", name, end))
 		default:

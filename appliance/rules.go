@@ -43,7 +43,7 @@ func (s *System) SetAccess(ctx context.Context, volume string, in api.Access) (a
 	if err != nil {
 		return api.Access{}, accessError(err)
 	}
-	s.event("info", "access.changed", fmt.Sprintf("access rules of volume %s, revision %d", name, r.Revision))
+	s.event("info", "access.changed", fmt.Sprintf("access rules of volume %s were changed, to revision %d", name, r.Revision))
 	if d.rules != nil {
 		d.rules.spread(ctx)
 	}

@@ -182,7 +182,7 @@ func (s *System) makePoint(ctx context.Context, group, name string, seal func(*g
 		release = func() {}
 		return api.Snapshot{}, api.Advise(err, "weir events says whether point %s is made all the same", name)
 	}
-	s.event("info", "snapshot.created", fmt.Sprintf("point %s at %d", name, p.GetPoint().GetEnd()))
+	s.event("info", "snapshot.created", fmt.Sprintf("point %s at %d was made", name, p.GetPoint().GetEnd()))
 	return describeSnapshot(groupName, p, false), nil
 }
 
@@ -212,7 +212,7 @@ func (g *gateway) nameFree(ctx context.Context, id ident.GroupID, name string) e
 	case errors.Is(err, api.ErrNotFound): // or the first session of the group has not begun yet
 		return nil
 	case err != nil:
-		return err
+		return fmt.Errorf("%w; point %s is not made", err, name)
 	}
 	return api.Advise(fmt.Errorf("%w: point %q exists", api.ErrConflict, name), "take another name, or delete it first")
 }
@@ -246,7 +246,7 @@ func (s *System) DeleteSnapshot(ctx context.Context, group, point string) error 
 	if err := dropPoint(ctx, c.calls, p); err != nil {
 		return clusterError(err)
 	}
-	s.event("info", "snapshot.deleted", fmt.Sprintf("point %s at %d", point, p.GetPoint().GetEnd()))
+	s.event("info", "snapshot.deleted", fmt.Sprintf("point %s at %d was deleted", point, p.GetPoint().GetEnd()))
 	return nil
 }
 
