@@ -80,14 +80,14 @@ func (s *System) startISCSI() error {
 	t.mu.points = make(map[string]weak.Pointer[pointDevice])
 	g.doors.iscsi = iscsi.NewServer(t, iscsi.Options{
 		Logger: s.log.With("room", "iscsi"), Attach: g.doors.guests.attachISCSI, Reservations: g.reservations, Modes: keptModes{g},
-		PortalAddress: s.cfg.ISCSIPortals, Portals: portalsOf(list),
+		PortalAddress: advertisedPortals(s.cfg), Portals: portalsOf(list),
 	})
 	s.serve("iSCSI door", list, g.doors.iscsi)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.addresses.ISCSI, s.mu.addresses.ISCSIListeners = first, all
-	if s.cfg.ISCSIPortals != "" {
-		s.mu.addresses.ISCSI, _, _ = strings.Cut(s.cfg.ISCSIPortals, ",")
+	if portals := advertisedPortals(s.cfg); portals != "" {
+		s.mu.addresses.ISCSI, _, _ = strings.Cut(portals, ",")
 	}
 	return nil
 }

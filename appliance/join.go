@@ -76,7 +76,11 @@ func joinError(err error) error {
 }
 
 // learnt fills in where the cluster is, as joining or the last run has noted it, when nothing else was said.
+// A gateway in the folder of weir up goes on with the certificate that it had there.
 func learnt(role api.Role, cfg *config.Config) error {
+	if dir := CertsDir(*cfg); role == api.RoleGateway && madeByUp(dir) {
+		cfg.Certs = filepath.Join(dir, localGateway)
+	}
 	if role != api.RoleGateway || len(cfg.Providers) > 0 {
 		return nil
 	}

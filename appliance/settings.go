@@ -2,7 +2,9 @@ package appliance
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -18,7 +20,7 @@ import (
 // not leave hosts without their disks.
 const checkedFile = "settings.checked"
 
-// vetSettings refuses ineffective settings, or returns them as warnings and keeps wildcard addresses from being told to others.
+// vetSettings refuses ineffective settings, or returns them as warnings.
 func vetSettings(role api.Role, cfg *config.Config) (warnings []string, err error) {
 	command := string(role)
 	if role == api.RoleAll {
@@ -35,11 +37,6 @@ func vetSettings(role api.Role, cfg *config.Config) (warnings []string, err erro
 	if has(checkedFile) || !has("gateway.json") && !has("provider") {
 		return nil, fmt.Errorf("%w: %w", api.ErrInvalid, found)
 	}
-	if told := cmp.Or(cfg.Advertise, cfg.Listen); config.Wildcard(told) {
-		_, port, _ := net.SplitHostPort(told)
-		cfg.Advertise = net.JoinHostPort(machineAddress(), port)
-	}
-	cfg.ISCSIPortals = strings.Join(slices.DeleteFunc(strings.Split(cfg.ISCSIPortals, ","), config.Wildcard), ",")
 	return strings.Split(found.Error(), "\n"), nil
 }
 
@@ -51,6 +48,30 @@ func (s *System) noteSettings(warnings []string) {
 	if len(warnings) == 0 {
 		_ = os.WriteFile(filepath.Join(s.cfg.Data, checkedFile), nil, 0o600) // a full disk must not stop the start; the next one tries again
 	}
+}
+
+// advertised is the address that a node tells others; "" for the one that it listens at. It is never a wildcard.
+func advertised(cfg config.Config) string {
+	told := cmp.Or(cfg.Advertise, cfg.Listen)
+	if !config.Wildcard(told) {
+		return cfg.Advertise
+	}
+	_, port, _ := net.SplitHostPort(told)
+	return net.JoinHostPort(machineAddress(), port)
+}
+
+// advertisedPortals are the configured iSCSI portals without wildcards.
+func advertisedPortals(cfg config.Config) string {
+	return strings.Join(slices.DeleteFunc(strings.Split(cfg.ISCSIPortals, ","), config.Wildcard), ",")
+}
+
+// explainStart adds to an error of the start the line that it comes from, and advice for files of another user.
+func explainStart(cfg config.Config, err error) error {
+	var file *fs.PathError
+	if errors.Is(err, fs.ErrPermission) && errors.As(err, &file) && strings.HasPrefix(file.Path, filepath.Clean(cfg.Data)+"/") {
+		return api.Advise(err, "give the data folder to the user that runs Weir: chown -R %d:%d %s", os.Geteuid(), os.Getegid(), cfg.Data)
+	}
+	return cfg.Blame(err)
 }
 
 // machineAddress is the first IPv4 address of this machine that others may reach.

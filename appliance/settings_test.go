@@ -32,7 +32,7 @@ func TestIneffectiveSettingsStopNoUpgrade(t *testing.T) {
 		t.Fatal(err)
 	}
 	warnings, err := vetSettings(api.RoleAll, &bad)
-	if err != nil || len(warnings) != 1 || bad.Advertise == "" || config.Wildcard(bad.Advertise) {
-		t.Errorf("a folder of an earlier version: %q, %v, advertised as %q", warnings, err, bad.Advertise)
+	if told := advertised(bad); err != nil || len(warnings) != 1 || told == "" || config.Wildcard(told) {
+		t.Errorf("a folder of an earlier version: %q, %v, advertised as %q", warnings, err, told)
 	}
 }

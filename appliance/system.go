@@ -105,7 +105,7 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	s := &System{role: role, cfg: cfg, log: log, clock: clock, token: l.token, journal: l.journal, sessions: l.sessions, started: time.Now(), failed: make(chan error, 4), fills: newFills()}
 	s.mu.phase = api.HealthStarting
 	if err := s.start(ctx); err != nil {
-		return nil, errors.Join(fmt.Errorf("start of the %s: %w", role.Words(), cfg.Blame(err)), s.Close())
+		return nil, errors.Join(fmt.Errorf("start of the %s: %w", role.Words(), explainStart(cfg, err)), s.Close())
 	}
 	s.noteSettings(warnings)
 	return s, nil
@@ -165,7 +165,7 @@ func (s *System) start(ctx context.Context) error {
 // certificates loads what the role needs; role all makes its own.
 func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
 	dir := CertsDir(s.cfg)
-	if s.role == api.RoleAll || s.role == api.RoleGateway && madeByUp(dir) {
+	if s.role == api.RoleAll {
 		s.name = localGateway
 		return ownCertificates(dir, s.clock.Now())
 	}
@@ -203,7 +203,7 @@ func (s *System) startProvider(ctx context.Context, l *certs.Loaded) error {
 	}
 	opt := raftstore.Options{
 		Name: l.Identity.Name, DataDir: filepath.Join(s.cfg.Data, "provider"),
-		Listen: s.cfg.Listen, Advertise: s.cfg.Advertise, TLS: l.TLS(),
+		Listen: s.cfg.Listen, Advertise: advertised(s.cfg), TLS: l.TLS(),
 		ReserveBytes: packReserve, ScrubEvery: time.Duration(s.cfg.ScrubEvery),
 		DiskPlace:  func(path string) error { return s.outsideData(config.Disk{Place: path}) },
 		DiskPlaces: places,

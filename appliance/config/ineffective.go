@@ -31,6 +31,9 @@ func (c *Config) Ineffective(command string) error {
 	if command == "up" && !c.Listens() && c.Advertise != "" {
 		errs = append(errs, in(errors.New("advertise has no effect without listen: HOST:PORT"), "advertise"))
 	}
+	if command == "up" && !c.Listens() && c.Replicas > 1 {
+		errs = append(errs, in(errors.New("replicas has no effect without listen: HOST:PORT, at which other nodes join"), "replicas"))
+	}
 	if c.Join != "" {
 		errs = append(errs, in(checkPeer("join", c.Join), "join"))
 	}

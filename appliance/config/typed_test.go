@@ -69,6 +69,7 @@ func TestRefusalsNameLineAndForm(t *testing.T) {
 		{"provider", "volumes: [a:1G]", "line 2: volumes, disks and providers"},
 		{"up", "serve_nbd: a:1", "line 2: serve_nbd has no effect for weir up"},
 		{"up", "advertise: a:1", "line 2: advertise has no effect without listen"},
+		{"up", "replicas: 3", "line 2: replicas has no effect without listen"},
 		{"up", "join: a:1", "line 2: weir up brings"},
 		{"up", "s3: {region: x}", "line 2: s3 has no effect without url"},
 		{"up", "iscsi:", "line 2: iscsi has no value: write iscsi: off"},

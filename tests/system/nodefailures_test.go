@@ -263,9 +263,9 @@ func TestGuideGrowing(t *testing.T) {
 	m.write()
 	m.Await("weir status", 0)
 	m.must(m.daemons["gw"].Stop())
+	m.at("gw").Run("rm -r")
 	m.bootAsShown("gw", "weir gateway")
 	m.write()
 	m.Run("weir wait")
-	m.Run("rm -r")
 	m.nothingLost("vm-web.img")
 }
