@@ -1,10 +1,12 @@
 package admin
 
 import (
+	"fmt"
 	"net/http"
 	"reflect"
 	"slices"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/auth"
 )
 
@@ -65,4 +67,25 @@ func (b bodies) take(w http.ResponseWriter, r *http.Request, caller auth.Caller)
 		return nil, err
 	}
 	return done, nil
+}
+
+// entriesMax is how many fields and entries of lists a body may have. What decoding costs goes by them, not by bytes.
+const entriesMax = 16384
+
+// checkEntries counts the commas of a JSON body that stand outside of strings.
+func checkEntries(body []byte) error {
+	entries, inString := 1, false
+	for i := 0; i < len(body); i++ {
+		switch c := body[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			inString = !inString
+		case c == ',' && !inString:
+			if entries++; entries > entriesMax {
+				return fmt.Errorf("%w: the body has more than %d fields and entries of lists", api.ErrTooLarge, entriesMax)
+			}
+		}
+	}
+	return nil
 }

@@ -33,6 +33,9 @@ func (s *Server) change(c echo.Context, r route, req *request) error {
 		req.body = b
 		c.Request().Body = io.NopCloser(bytes.NewReader(b))
 	}
+	if err := checkEntries(req.body); err != nil {
+		return err
+	}
 	state := s.states[r.Path]
 	if state != nil && !r.Long {
 		unlock, err := s.locks.lock(ctx, s.lockName(ctx, r, req))

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"net/http/httptest"
@@ -107,9 +108,26 @@ func TestEachBodyHasALimit(t *testing.T) {
 			large = append(large, r.ID)
 		}
 	}
+	w := httptest.NewRecorder()
+	s.Handler().ServeHTTP(w, asking(t, "PUT", "http://localhost"+apiRoot+"/volumes/v/access", strings.NewReader(`{"hosts":[{}`+strings.Repeat(",{}", entriesMax)+"]}")))
+	if w.Code != http.StatusRequestEntityTooLarge {
+		t.Errorf("a long list: %d", w.Code)
+	}
 	if !slices.Contains(large, "setAccess") || slices.Contains(large, "createVolume") {
 		t.Errorf("large bodies are taken by %v", large)
 	}
+}
+
+// FuzzEntries: whatever a string holds, it is one entry.
+func FuzzEntries(f *testing.F) {
+	f.Add(`a,",\`)
+	f.Fuzz(func(t *testing.T, s string) {
+		text, _ := json.Marshal(s)
+		full := "[" + string(text) + strings.Repeat(",0", entriesMax-1)
+		if checkEntries([]byte(full+"]")) != nil || checkEntries([]byte(full+",0]")) == nil {
+			t.Errorf("%s is counted wrong", text)
+		}
+	})
 }
 
 func TestLargeBodiesTakeTurns(t *testing.T) {
