@@ -107,7 +107,8 @@ type borrower struct {
 
 // Held implements codec.Held. When the provider can not be asked, nothing is held.
 func (b *borrower) Held(ctx context.Context, off int64, places []pack.Place) error {
-	for n := int64(len(places)) * leaf.BlockSize; b.end < off+n && !b.off && b.failed == nil; {
+	end := min(off+int64(len(places))*leaf.BlockSize, b.change.Size) // the last block may be short
+	for b.end < end && !b.off && b.failed == nil {
 		if err := b.ask(ctx, off); err != nil {
 			return err
 		}
