@@ -31,6 +31,7 @@ type Backend interface {
 	Groups
 	Migrations
 	Failbacks
+	Failovers
 	Worker
 	Access
 	Packaging

@@ -45,7 +45,7 @@ func (s *Server) routes() []route {
 	var all []route
 	for _, part := range [][]route{
 		s.overviewRoutes(), s.volumeRoutes(), s.snapshotRoutes(), s.cloneRoutes(), s.contentRoutes(), s.diskRoutes(), s.clusterRoutes(),
-		s.workRoutes(), s.accessRoutes(), s.groupRoutes(), s.diffRoutes(), s.retentionRoutes(), s.migrationRoutes(), s.failbackRoutes(),
+		s.workRoutes(), s.accessRoutes(), s.groupRoutes(), s.diffRoutes(), s.retentionRoutes(), s.migrationRoutes(), s.failbackRoutes(), s.failoverRoutes(),
 		s.scrubRoutes(), s.diskRepairRoutes(), s.placeRoutes(), s.importRoutes(), s.pointFileRoutes(), s.pointNameRoutes(), s.exportRoutes(), s.packagingRoutes(), s.writesRoutes(), s.topFilesRoutes(),
 		s.userRoutes(), s.tokenRoutes(),
 		s.jobRoutes(),

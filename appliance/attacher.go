@@ -62,6 +62,11 @@ func (a *attacher) run(ctx context.Context) {
 			close(a.mu.done)
 			return
 		}
+		if a.gateway.parted.get() != nil {
+			a.gateway.system.event("info", "disk.left_out", fmt.Sprintf("disk %s is not added while the group is read-only: a server may run on it", d.Place))
+			a.settle(d, nil)
+			continue
+		}
 		if v := a.gateway.volumeAt(d); v != "" {
 			a.gateway.system.event("info", "disk.left_out", fmt.Sprintf("disk %s is volume %s itself by now, and does not follow", d.Place, v))
 			a.settle(d, nil)

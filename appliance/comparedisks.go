@@ -29,7 +29,7 @@ func (c *cutover) compare(ctx context.Context, disks []migrate.Disk) error {
 			continue // it has shown nothing yet, and is waited for later
 		}
 		comparing.Go(func() {
-			if err := c.compareDisk(ctx, d); err != nil {
+			if err := compareDisk(ctx, c.g.system.cluster.calls, d, c.report); err != nil {
 				cancel(err)
 			}
 		})
@@ -57,13 +57,13 @@ func (c *cutover) compare(ctx context.Context, disks []migrate.Disk) error {
 }
 
 // compareDisk returns api.ErrDiffers for a disk that does not hold its point.
-func (c *cutover) compareDisk(ctx context.Context, d migrate.Disk) error {
+func compareDisk(ctx context.Context, calls rpc.ProviderClient, d migrate.Disk, report func(api.Progress)) error {
 	id, err := ident.ParseUUID(d.ID)
 	if err != nil {
 		return fmt.Errorf("disk %q: %w", d.ID, err)
 	}
-	c.report(api.Progress{What: "comparing disk " + d.Place, Unit: "bytes"})
-	r, err := c.g.system.cluster.calls.VerifyDisk(ctx, &rpc.VerifyDiskRequest{Id: id[:], UnlessKnown: true})
+	report(api.Progress{What: "comparing disk " + d.Place, Unit: "bytes"})
+	r, err := calls.VerifyDisk(ctx, &rpc.VerifyDiskRequest{Id: id[:], UnlessKnown: true})
 	switch {
 	case errors.Is(err, rpc.ErrBadRequest): // it is between two points
 		return nil

@@ -290,11 +290,7 @@ func (c *cutover) Promote(ctx context.Context, disks []migrate.Disk) error {
 		}
 	}
 	for _, d := range disks {
-		u, err := ident.ParseUUID(d.ID)
-		if err != nil {
-			return fmt.Errorf("disk %q: %w", d.ID, err)
-		}
-		if err := c.promote(ctx, u, d); err != nil {
+		if err := promote(ctx, c.g.system, d); err != nil {
 			return fmt.Errorf("disk %s: %w", d.Place, err)
 		}
 	}
@@ -302,11 +298,15 @@ func (c *cutover) Promote(ctx context.Context, disks []migrate.Disk) error {
 }
 
 // promote detaches a disk. Of one that an earlier attempt has detached it asks again whether its node has heard of it.
-func (c *cutover) promote(ctx context.Context, id ident.UUID, d migrate.Disk) error {
+func promote(ctx context.Context, s *System, d migrate.Disk) error {
+	id, err := ident.ParseUUID(d.ID)
+	if err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
 	defer cancel()
-	r, err := c.g.system.cluster.calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: id[:], Was: &rpc.Disk{Node: d.Node, Place: d.Place}})
-	return c.g.system.detached(d.ID, r, err)
+	r, err := s.cluster.calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: id[:], Was: &rpc.Disk{Node: d.Node, Place: d.Place}})
+	return s.detached(d.ID, r, err)
 }
 
 func (c *cutover) Start(ctx context.Context, m *migrate.Migration) error {

@@ -26,7 +26,7 @@ const (
 
 // What is said when the destination of a cutover writes where no gateway sees it.
 const (
-	nobodyHolds = "no gateway holds the group since it was cut over: what the server writes on its disks is not in the cluster"
+	nobodyHolds = "no gateway holds the group since it was cut over, or failed over: what the server writes on its disks is not in the cluster"
 	nobodyNext  = "have a gateway that reaches the disks go on with them, this one or another: weir group restore --from GATEWAY/NAME --disk VOLUME=PATH; " +
 		"or come back to how it was at the cutover: weir group takeover"
 )
@@ -138,7 +138,7 @@ func (s *System) StartFailback(ctx context.Context, group string, in api.Failbac
 	defer cancel()
 	if h, err := g.remote.Head(asking, from); err != nil {
 		return api.Failback{}, clusterError(err)
-	} else if h.Gateway.String() == g.migration.id() && !in.Lost {
+	} else if g.nobody(h) && !in.Lost {
 		return api.Failback{}, api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, nobodyHolds), "%s", nobodyNext)
 	}
 	if err := g.file.change(func(f *gatewayFile) { f.Failback = &from }); err != nil {
@@ -151,6 +151,11 @@ func (s *System) StartFailback(ctx context.Context, group string, in api.Failbac
 	f.hurry(in.Lost)
 	s.event("info", "failback.started", "group "+groupName+" comes back: its newest point is compared with what this gateway holds")
 	return f.describe(), nil
+}
+
+// nobody reports whether a cutover or a failover has left the group to no gateway.
+func (g *gateway) nobody(h replicate.Head) bool {
+	return h.Gateway.String() == g.migration.id() || h.Gateway == replicate.FailedOver(h.Point.Group)
 }
 
 // returnable refuses a failback that makes no sense now.
@@ -309,7 +314,7 @@ func (f *failback) look(ctx context.Context) (taken bool, err error) {
 	}
 	f.mu.Lock()
 	f.st.Holder, f.st.HandedOver, f.st.Head, f.st.Error = h.Name, h.HandedOver(), apiPoint(h.Point), ""
-	if h.Gateway.String() == f.g.migration.id() {
+	if f.g.nobody(h) {
 		f.st.Error = nobodyHolds + "; " + nobodyNext
 	}
 	if !f.holder.IsZero() && f.holder != h.Gateway { // it was said of the one before

@@ -377,6 +377,9 @@ func (x *migration) describe(ctx context.Context) (api.Migration, error) {
 		}
 		out.Disks = append(out.Disks, disk)
 	}
+	if e := x.g.elsewhere(); e != nil && e.Holder == "" && x.g.moved() && !m.Handover {
+		out.Protect = api.ProtectCommand(e.From, out)
+	}
 	if m.State == migrate.Following && !running && x.g.shipper != nil {
 		out.Sync, out.Cutover = x.g.forecast.plans(m, out.Disks)
 	}

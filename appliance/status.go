@@ -54,6 +54,9 @@ func (g *gateway) health() api.Health {
 	case g.moved():
 		return api.Health{State: api.HealthOK}
 	case err != nil:
+		if e := g.elsewhere(); e != nil {
+			return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: it was failed over", Action: e.Action()}
+		}
 		return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: " + err.Error(), Action: advicePart(err)}
 	}
 	if err := g.group.Err(); err != nil {
@@ -218,7 +221,7 @@ func (g *gateway) describe() api.Group {
 	out.Mode, out.Quota, out.Kept = g.mode(), g.quota(), g.kept()
 	out.Deciding, out.DecidingProgress = string(g.file.get().Act), g.overwriting()
 	out.Choices, out.Branches = g.choices(), g.branches()
-	out.Moved = g.moved()
+	out.Moved, out.Elsewhere = g.moved(), g.elsewhere()
 	if g.shipper == nil {
 		return out
 	}
@@ -322,7 +325,7 @@ func describeGroups(st *rpc.StatusReply, now time.Time) (groups []api.Group, vol
 	for _, g := range st.GetGroups() {
 		out := api.Group{Name: g.GetName(), ID: uuidText(g.GetGroup()), Replication: "on", Committed: describePoint(g.GetHead()),
 			Error: g.GetIngestError(), Quota: describeQuota(g), Kept: describeKept(g)}
-		out.Timeline = out.Committed.Timeline
+		out.Timeline, out.Elsewhere = out.Committed.Timeline, elsewhereOf(g)
 		describeContact(&out, g, now)
 		for _, v := range g.GetVolumes() {
 			out.Volumes = append(out.Volumes, v.GetName())

@@ -34,9 +34,10 @@ type Group struct {
 	Stages           []StageTime `json:"stages" doc:"where the time of replication went since the start"`
 	PackagingCPU     float64     `json:"packaging_cpu_seconds" doc:"processor time of packaging since the start"`
 
-	Moved    bool     `json:"moved,omitempty" doc:"it was cut over: its servers run elsewhere, and that this gateway takes no writes is as it should be"`
-	Choices  []string `json:"choices,omitempty" doc:"what an operator can decide, when the group is read-only because its history and the cluster's have parted: restore, takeover, overwrite"`
-	Deciding string   `json:"deciding,omitempty" doc:"decision that is being carried out"`
+	Elsewhere *Elsewhere `json:"elsewhere,omitempty" doc:"after a cutover or a failover: what protects its servers"`
+	Moved     bool       `json:"moved,omitempty" doc:"it was cut over: its servers run elsewhere, and that this gateway takes no writes is as it should be"`
+	Choices   []string   `json:"choices,omitempty" doc:"what an operator can decide, when the group is read-only because its history and the cluster's have parted: restore, takeover, overwrite"`
+	Deciding  string     `json:"deciding,omitempty" doc:"decision that is being carried out"`
 
 	DecidingProgress *Progress `json:"deciding_progress,omitempty" doc:"of an overwrite: how far it is"`
 	Branches         []Branch  `json:"branches,omitempty" doc:"histories of this group, or of what was in its place, that were replaced by a restore"`

@@ -6,6 +6,7 @@ import "time"
 type Migration struct {
 	ID       string          `json:"id"`
 	Group    string          `json:"group"`
+	Protect  string          `json:"protect,omitempty" doc:"while nothing protects the servers at the destination: the command that does, at a gateway that reaches the disks"`
 	State    string          `json:"state" enum:"following,cutover,fenced,done,aborted" doc:"fenced: behind the point of no return, and not all steps done: cut over again"`
 	Started  time.Time       `json:"started"`
 	Ended    time.Time       `json:"ended,omitzero"`
@@ -19,6 +20,17 @@ type Migration struct {
 	Waiting  MigrationLag    `json:"waiting" doc:"what a cutover now would have to bring over first"`
 	Sync     *MigrationPlan  `json:"sync,omitempty" doc:"what is done and left until the destination follows; absent once it does"`
 	Cutover  *MigrationPlan  `json:"cutover,omitempty" doc:"how long writes would wait in a cutover now, and for what; absent until the destination follows. Draining and hooks are among the parts, not in the sum"`
+}
+
+// Trial names a volume of the group and the node of the destination, for a trial on a clone; none in a handover.
+func (m Migration) Trial() (volume, node string) {
+	switch {
+	case len(m.Disks) > 0:
+		return m.Disks[0].Volume, m.Disks[0].Node
+	case m.Clone != nil && len(m.Clone.Volumes) > 0:
+		return m.Clone.Volumes[0].Volume, m.Clone.Node
+	}
+	return "", ""
 }
 
 // MigrationPlan is how long something takes, and what it is made of.

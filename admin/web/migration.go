@@ -40,6 +40,7 @@ type migrationView struct {
 	Migration *api.Migration // nil when there never was one
 	Problem   *api.Problem
 	Operator  bool
+	Outage    bool // the cluster does not answer
 }
 
 // Active reports whether a migration has begun and not ended.
@@ -51,7 +52,7 @@ func (m migrationView) Active() bool {
 func (m migrationView) Ready() bool { return m.Migration != nil && m.Migration.Sync == nil }
 
 func migrationOf(ctx context.Context, v *visit, g groupView) migrationView {
-	out := migrationView{Group: g, Operator: v.viewer.MayOperate()}
+	out := migrationView{Group: g, Operator: v.viewer.MayOperate(), Outage: v.status.Outage != nil}
 	m, err := remember(v, "migration "+g.ID, time.Second, func() (api.Migration, error) { return v.site.opt.Source.Migration(ctx, g.ID) })
 	switch {
 	case err == nil:
@@ -74,19 +75,28 @@ func migrationParts(ctx context.Context, v *visit) ([]part, error) {
 
 // act is what a person can do next. It holds no figures: a form in it is replaced only when there is something else to do.
 type act struct {
-	Group    string
-	Lacking  []string // volumes that no disk follows
-	State    string   // of an active migration; empty when there is none
-	Disks    int
-	Moved    bool // the servers run at the destination
-	Operator bool
-	Problem  *api.Problem
+	Group     string
+	Lacking   []string // volumes that no disk follows
+	State     string   // of an active migration; empty when there is none
+	Disks     int
+	Moved     bool // the servers run at the destination
+	Elsewhere *api.Elsewhere
+	Protect   string // command that protects them there
+	Trial     struct{ Volume, Node string }
+	Outage    bool
+	Operator  bool
+	Problem   *api.Problem
 }
 
 func actOf(m migrationView) act {
 	a := act{Group: m.Group.Name, Disks: len(m.Group.Disks), Moved: m.Group.Moved, Operator: m.Operator, Problem: m.Problem}
+	a.Elsewhere, a.Outage = m.Group.Elsewhere, m.Outage
+	if m.Migration != nil {
+		a.Protect = m.Migration.Protect
+	}
 	if m.Active() {
-		a.State, a.Moved = m.Migration.State, false
+		a.State, a.Moved, a.Elsewhere = m.Migration.State, false, nil
+		a.Trial.Volume, a.Trial.Node = m.Migration.Trial()
 	}
 	for _, name := range m.Group.Volumes {
 		if !slices.ContainsFunc(m.Group.Disks, func(d api.Disk) bool { return d.Volume == name }) {

@@ -45,6 +45,7 @@ func TestPages(t *testing.T) {
 		{"/volumes/vm1/topfiles", []string{"/var/lib/db"}},
 		{"/cluster", []string{"2 of 3 nodes answer", "does not answer", "weir cluster replace", "late", "p3 taking it in", "Room on its disk"}},
 		{"/jobs", []string{"scrub", `value="1"`, `data-call="DELETE /api/v1/jobs/7"`}},
+		{"/failover", []string{"weir failover a/main --disk web=", "Finish the failover", "weir cluster revoke c"}},
 		{"/migrations", []string{"following", "not begun", "fenced"}},
 		{"/groups/g0/migration", []string{"Begin the move"}},
 		{"/groups/g1/migration", []string{"Cut over", "Abort the move", "The destination follows", "In a cutover now writes wait", "0.2 to 0.5 s", "hook quiesce: not known yet"}},

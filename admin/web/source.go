@@ -39,6 +39,7 @@ type Source interface {
 	Audit(before uint64, limit int) (api.AuditList, error)
 	Placement(ctx context.Context) (api.Placement, error)
 	Migration(ctx context.Context, group string) (api.Migration, error)
+	Failovers(ctx context.Context) ([]api.Failover, error)
 	PointFiles(ctx context.Context, group, point, volume, path string, limit int) (api.PointFiles, error)
 }
 

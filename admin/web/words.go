@@ -26,6 +26,8 @@ func groupWord(g api.Group) word {
 			text += fmt.Sprintf(", %d %% compared", 100*p.Done/p.Total)
 		}
 		return word{"busy", text, ""}
+	case g.Elsewhere != nil:
+		return elsewhereWord(*g.Elsewhere)
 	case g.Moved:
 		return word{"ok", "Moved: its servers run elsewhere", "Now " + api.MovedAction + "."}
 	case len(g.Choices) > 0 || g.Replication == "blocked":

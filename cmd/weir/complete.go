@@ -167,7 +167,7 @@ var completed = map[string][]offer{
 	"token create": {free}, "token revoke": {tokenNames},
 	"alert silence": {ruleNames, free}, "alert unsilence": {silenceNames}, "wait": {volumeNames}, "verify": {volumeNames}, "explain": {volumeOrPoint}, "dump epoch": {pointNames},
 	"dump log": {files}, "dump pack": {files}, "backup config": {files}, "backup fetch": {files}, "backup restore": {files}, "cert show": {files},
-	"pin release": {pinNames}, "appliance update": {files}, "appliance key": {files}, "appliance sign": {files},
+	"failover": {failoverNames}, "pin release": {pinNames}, "appliance update": {files}, "appliance key": {files}, "appliance sign": {files},
 	"context use": {contextNames}, "context add": {free}, "context remove": {contextNames},
 	"train": {files}, "trace replay": {files}, "bench wire": {files},
 }
@@ -176,7 +176,7 @@ var completed = map[string][]offer{
 var completedFlags = map[string]offer{
 	"user add --role": roleNames, "token create --role": roleNames, "cluster token --role": words("node", "gateway", "operator"),
 	"disk add --node": nodeNames, "disk add --policy": words("refuse", "resync", "overwrite"), "migrate start --node": nodeNames,
-	"migrate --group": groupNames, "snapshot export --format": words("raw", "qcow2"),
+	"migrate --group": groupNames, "migrate domain --failover": failoverNames, "snapshot export --format": words("raw", "qcow2"),
 }
 
 // complete gives the commands below root their completions.

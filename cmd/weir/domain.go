@@ -26,8 +26,9 @@ type domainOptions struct {
 	cpus   int
 	qemu   bool
 
-	clone   string // of a point, in place of the migration's destination; "": none
-	overlay string // folder of qcow2 files that take what the machine writes; "": the disks do
+	clone    string // of a point, in place of the migration's destination; "": none
+	failover string // GATEWAY/GROUP, in place of it; "": none
+	overlay  string // folder of qcow2 files that take what the machine writes; "": the disks do
 }
 
 func domainCommand(r *remote, group *string) *cobra.Command {
@@ -60,12 +61,17 @@ func domainCommand(r *remote, group *string) *cobra.Command {
 	f.IntVar(&o.cpus, "cpus", o.cpus, "its processors")
 	f.BoolVar(&o.qemu, "qemu", false, "a command line instead of XML")
 	f.StringVar(&o.clone, "clone", "", "the machine runs on clone `NAME`, not on the disks of a migration")
+	f.StringVar(&o.failover, "failover", "", "at a provider: the machine runs on the disks of `GATEWAY/GROUP`, which was failed over")
+	c.MarkFlagsMutuallyExclusive("clone", "failover")
 	f.StringVar(&o.overlay, "overlay", "", "let the machine write to qcow2 files in `DIR`, over the disks, which stay as they were cut over")
 	return c
 }
 
 // find returns what the machine runs on.
 func (o *domainOptions) find(ctx context.Context, d *client.Client, group string) (m api.Migration, err error) {
+	if o.failover != "" {
+		return failoverDestination(ctx, d, o.failover)
+	}
 	if o.clone == "" {
 		return d.Migration(ctx, group)
 	}

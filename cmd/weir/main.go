@@ -130,7 +130,7 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 		}
 	}
 	add("run", demoCommand(), upCommand(), gatewayCommand(), providerCommand())
-	add("steer", statusCommand(), volumeCommand(), sessionCommand(), snapshotCommand(), cloneCommand(), pinCommand(), diskCommand(), groupCommand(), migrateCommand(),
+	add("steer", statusCommand(), volumeCommand(), sessionCommand(), snapshotCommand(), cloneCommand(), pinCommand(), diskCommand(), groupCommand(), migrateCommand(), failoverCommand(),
 		clusterCommand(), userCommand(), tokenCommand(), jobCommand(), waitCommand(), verifyCommand(), scrubCommand(), explainCommand(), traceCommand(), eventsCommand())
 	add("steer", alertCommand(), auditCommand(), contextCommand())
 	add("files", applianceCommand(), backupCommand(), certCommand(), dumpCommand(), trainCommand(), benchCommand(), versionCommand())

@@ -140,6 +140,7 @@ func showMigration(p *printer, m api.Migration) {
 		p.row("    "+s.Step, fmt.Sprintf("%.2f s", s.Seconds), verdict)
 	}
 	if m.Cutover != nil {
+		showTrial(p, m)
 		p.line("  move the servers with: weir migrate cutover")
 	}
 	if m.State == "done" {
@@ -147,6 +148,20 @@ func showMigration(p *printer, m api.Migration) {
 		if !m.Handover {
 			p.line("  start the server there, on its disks: weir migrate domain prints the machine")
 		}
+	}
+	if m.Protect != "" {
+		p.line("  nothing protects it there, until a gateway that reaches the disks goes on with them:")
+		p.line("    %s", m.Protect)
+		p.line("  the way back is then: weir migrate failback; or, giving up what it writes there: weir group takeover")
+	}
+}
+
+func showTrial(p *printer, m api.Migration) {
+	if volume, node := m.Trial(); volume != "" {
+		p.line("  try the servers on a clone first, which node %s serves:", node)
+		p.line("    weir snapshot create %s@trial", volume)
+		p.line("    at the node: weir snapshot serve %s@trial --all-volumes --writable --name trial-run", volume)
+		p.line("    at the node: weir migrate domain --clone trial-run")
 	}
 }
 

@@ -113,6 +113,9 @@ func showGroup(p *printer, g api.Group) {
 	} else {
 		p.line("  waiting %d epochs (%s), log %s of %s", g.Pending.Epochs, waitingText(g), size(g.Log.UsedBytes), size(g.Log.BudgetBytes))
 	}
+	if g.Elsewhere != nil {
+		p.line("  %s", g.Elsewhere.Text())
+	}
 	if text := catchingUp(g); text != "" {
 		p.line("  %s", text)
 	}
@@ -133,7 +136,7 @@ func showGroup(p *printer, g api.Group) {
 		p.line("  hosts wrote %s, the wire carried %s (%.1f : 1)", usize(g.Wire.HostBytes), usize(g.Wire.SentBytes),
 			float64(g.Wire.HostBytes)/float64(g.Wire.SentBytes))
 	}
-	if g.Error != "" && !g.CutOff {
+	if g.Error != "" && !g.CutOff && g.Elsewhere == nil {
 		p.line("  error: %s", g.Error)
 	}
 }
@@ -162,6 +165,11 @@ func catchingUp(g api.Group) string {
 
 // nextStep says what a newcomer does next; "" when everything is set up.
 func nextStep(s api.Status) string {
+	for _, g := range s.Groups {
+		if e := g.Elsewhere; e != nil {
+			return "group " + e.From + " was " + e.Text() + "; " + e.Action()
+		}
+	}
 	switch {
 	case s.Role == api.RoleProvider:
 		return ""

@@ -209,7 +209,7 @@ func sortedBy[T any](list []T, first func(T) bool) []T {
 // whatNext says what the system needs from a person, the most urgent first.
 func whatNext(s api.Status) string {
 	for _, g := range s.Groups {
-		if len(g.Choices) > 0 && !g.Moved {
+		if len(g.Choices) > 0 && !g.Moved && g.Elsewhere == nil {
 			return "decide about group " + g.Name + ": weir group show"
 		}
 	}

@@ -1,0 +1,44 @@
+package api
+
+// The states of a Failover.
+const (
+	FailoverStandby = "standby" // its gateway holds the group
+	FailoverMoved   = "moved"   // it was cut over: there is nothing to fail over
+	FailoverFenced  = "fenced"  // the gateway is fenced, and this node has not released the disks
+	FailoverDone    = "done"
+)
+
+// Failover is a group as the standby side would go on with it, or does.
+type Failover struct {
+	Name    string   `json:"name" doc:"GATEWAY/GROUP"`
+	ID      string   `json:"id" doc:"of the group"`
+	Gateway string   `json:"gateway"`
+	Contact string   `json:"contact" doc:"with the gateway" enum:"unknown,heard,stopped,silent,moved"`
+	State   string   `json:"state" enum:"standby,moved,fenced,done" doc:"moved: it was cut over; fenced: failed over at another node, or not to the end"`
+	Point   Point    `json:"point" doc:"the newest, with its time; what was written behind it is not on the disks"`
+	Age     float64  `json:"age_seconds" doc:"of that point"`
+	Disks   []Disk   `json:"disks" doc:"that the servers start on, one for each volume"`
+	Lacking []string `json:"lacking,omitempty" doc:"volumes without a disk that can be used"`
+}
+
+// FailoverList is the answer of listFailovers.
+type FailoverList struct {
+	Items []Failover `json:"items"`
+}
+
+// FailoverRequest asks for a failover.
+type FailoverRequest struct {
+	Group       string            // GATEWAY/GROUP, or its UUID
+	Disks       map[string]string // by volume: the place of one of its standby disks, or of a new one at this node
+	Without     []string          // volumes that get no disk
+	Force       bool              // although the gateway is not known to be gone
+	SkipCompare bool              // do not read disks that others may have written to
+}
+
+// Destination describes the disks as those of a move: from here on the two are the same.
+func (f Failover) Destination() (m Migration) {
+	for _, d := range f.Disks {
+		m.Disks = append(m.Disks, MigrationDisk{ID: d.ID, Volume: d.Volume, Kind: d.Kind, Place: d.Place, Node: d.Node})
+	}
+	return m
+}

@@ -1,0 +1,48 @@
+package web
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+func (s *Site) failoverPage() *page {
+	return &page{path: "/failover", file: "failover.html", nav: "failover", role: RoleViewer, parts: failoverParts,
+		open: func(_ context.Context, v *visit) error {
+			v.title = "Fail over"
+			return nil
+		}}
+}
+
+// failoverView is what can be done about a group. It holds no figures: a form in it is replaced only when there is something else to do.
+type failoverView struct {
+	api.Failover
+	Gone     bool // its gateway
+	Protect  string
+	Operator bool
+}
+
+func failoverParts(ctx context.Context, v *visit) ([]part, error) {
+	list, err := remember(v, "failovers", time.Second, func() ([]api.Failover, error) { return v.site.opt.Source.Failovers(ctx) })
+	groups := part{"groups", "failovergroups", list}
+	if err != nil {
+		groups = part{"groups", "problem", api.ProblemOf(err)}
+	}
+	var views []failoverView
+	for _, f := range list {
+		views = append(views, failoverView{f, f.Contact == api.GatewaySilent || f.Contact == api.GatewayStopped, api.ProtectCommand(f.Name, f.Destination()), v.viewer.MayOperate()})
+	}
+	return []part{groups, {"acts", "failoveracts", views}}, nil
+}
+
+// elsewhereWord says what protects the servers of a group that was moved or failed over.
+func elsewhereWord(e api.Elsewhere) word {
+	sentence := func(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
+	w := word{"warn", sentence(e.Text()), sentence(e.Action()) + "."}
+	if e.Holder != "" {
+		w.Mark = "ok"
+	}
+	return w
+}

@@ -1,0 +1,247 @@
+package appliance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// The steps of a failover, as its progress names them.
+const (
+	stepFence   = "fencing the gateway"
+	stepReady   = "bringing the disks to the newest point"
+	stepRelease = "releasing a disk"
+)
+
+// failover is one attempt to go on with a group on its standby disks. Each step may be repeated, so the next attempt finishes one that
+// was cut off.
+type failover struct {
+	system *System
+	in     api.FailoverRequest
+	report func(api.Progress)
+
+	// As of the latest look:
+	site  standbySite
+	group *rpc.GroupStatus
+	id    ident.GroupID
+	plan  api.Failover
+}
+
+// Failover implements admin.Failovers.
+func (s *System) Failover(ctx context.Context, in api.FailoverRequest, report func(api.Progress)) (api.Failover, error) {
+	f := &failover{system: s, in: in, report: report}
+	if err := f.look(ctx); err != nil {
+		return api.Failover{}, err
+	}
+	lock, err := lockFolder(filepath.Dir(f.site.releasedPath(f.group)))
+	if errors.Is(err, api.ErrConflict) {
+		err = fmt.Errorf("%w: a failover of %s is running", api.ErrConflict, f.plan.Name)
+	}
+	if err != nil {
+		return api.Failover{}, err
+	}
+	defer lock.Close()
+	for _, step := range []func(context.Context) error{f.look, f.allowed, f.addDisks, f.complete, f.fence} {
+		if err := step(ctx); err != nil {
+			return api.Failover{}, err
+		}
+	}
+	for _, step := range []func(context.Context) error{f.ready, f.compare, f.release, f.look} {
+		if err := step(ctx); err != nil {
+			return api.Failover{}, fmt.Errorf("gateway %s is fenced, and the same command finishes the failover: %w", f.plan.Gateway, err)
+		}
+	}
+	return f.plan, nil
+}
+
+func (f *failover) look(ctx context.Context) (err error) {
+	if f.site, err = lookAtSite(ctx, f.system); err != nil {
+		return err
+	}
+	if f.group, err = f.site.group(f.in.Group); err != nil {
+		return err
+	}
+	if f.id.UUID, err = rpc.ToUUID(f.group.GetGroup()); err != nil {
+		return err
+	}
+	f.plan, err = f.site.plan(f.group, f.in)
+	return err
+}
+
+// allowed refuses volumes that the group does not have, and a group whose servers may be running.
+func (f *failover) allowed(context.Context) error {
+	for _, name := range slices.AppendSeq(slices.Clone(f.in.Without), maps.Keys(f.in.Disks)) {
+		if !slices.ContainsFunc(f.group.GetVolumes(), func(v *rpc.VolumeState) bool { return v.GetName() == name }) {
+			return fmt.Errorf("%w: volume %q in group %s", api.ErrNotFound, name, f.plan.Name)
+		}
+	}
+	if f.in.Force || failedOver(f.group) {
+		return nil
+	}
+	switch contact.State(f.plan.Contact) {
+	case contact.Silent, contact.Stopped:
+		return nil
+	case contact.Moved:
+		return api.Advise(fmt.Errorf("%w: %s was cut over: its servers have left gateway %s already", api.ErrConflict, f.plan.Name, f.plan.Gateway),
+			"if that cutover can not be finished: --force")
+	case contact.Heard:
+		return api.Advise(fmt.Errorf("%w: gateway %s was heard within the last %s, and a failover gives up what it has not sent", api.ErrConflict, f.plan.Gateway, contact.SilentAfter),
+			"weir migrate at the gateway loses nothing; to fail over all the same: --force")
+	}
+	return api.Advise(fmt.Errorf("%w: whether gateway %s is gone is not known: nodes have just started, are away, or are of an older version", api.ErrConflict, f.plan.Gateway),
+		"see weir cluster status and try again; if you know that it is gone: --force")
+}
+
+// addDisks makes the places that are asked for standby disks of this node, unless they are some already.
+func (f *failover) addDisks(ctx context.Context) error {
+	for _, v := range f.group.GetVolumes() {
+		d := config.Disk{Kind: "raw", Place: f.in.Disks[v.GetName()]}
+		if d.Place == "" || v.GetPartial() || !slices.Contains(f.plan.Lacking, v.GetName()) {
+			continue
+		}
+		if !filepath.IsAbs(d.Place) {
+			return fmt.Errorf("%w: place %q is not an absolute path", api.ErrInvalid, d.Place)
+		}
+		if info, err := os.Stat(d.Place); err == nil && info.Mode()&os.ModeDevice != 0 {
+			d.Kind = "block"
+		}
+		if err := f.addDisk(ctx, v, d); err != nil {
+			return err
+		}
+	}
+	return f.look(ctx)
+}
+
+func (f *failover) addDisk(ctx context.Context, v *rpc.VolumeState, d config.Disk) error {
+	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
+	defer cancel()
+	r, err := f.system.cluster.calls.AddDisk(ctx, &rpc.AddDiskRequest{Disk: &rpc.Disk{Group: f.group.GetGroup(), Volume: v.GetVolume(),
+		VolumeName: v.GetName(), Node: f.site.node, Kind: d.Kind, Place: d.Place, Policy: config.DiskPolicies[0]}})
+	if err != nil {
+		return clusterError(err)
+	}
+	return f.system.reached(ctx, uuidText(r.GetDisk().GetId()), f.id)
+}
+
+// complete refuses while a volume that is wanted has no disk.
+func (f *failover) complete(context.Context) error {
+	for _, v := range f.group.GetVolumes() {
+		wanted := !slices.Contains(f.in.Without, v.GetName()) && (f.plan.State != api.FailoverDone || f.in.Disks[v.GetName()] != "")
+		if !wanted || !slices.Contains(f.plan.Lacking, v.GetName()) {
+			continue
+		}
+		if f.plan.State == api.FailoverFenced {
+			return fmt.Errorf("%w (if %s was failed over at another node, that one names its disks)", f.site.lack(v), f.plan.Name)
+		}
+		return f.site.lack(v)
+	}
+	return nil
+}
+
+// fence takes the group from its gateway, which commits nothing from then on, and takes no writes once it hears of it.
+func (f *failover) fence(ctx context.Context) error {
+	if failedOver(f.group) {
+		return nil
+	}
+	f.report(api.Progress{What: stepFence})
+	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
+	defer cancel()
+	nobody := replicate.FailedOver(f.id)
+	r, err := f.system.cluster.calls.OpenSession(ctx, &rpc.OpenSessionRequest{Group: f.group.GetGroup(), Gateway: nobody[:],
+		GatewayName: f.plan.Gateway, Takeover: true, Replace: true, Holder: f.group.GetGateway()})
+	if err != nil {
+		return api.Advise(fmt.Errorf("fencing gateway %s: %w", f.plan.Gateway, clusterError(err)), "it takes a majority of the nodes: see weir cluster status")
+	}
+	f.system.event("warning", "failover.fenced", fmt.Sprintf("%s is failed over at point %d: gateway %s is fenced", f.plan.Name, r.GetHead().GetEnd(), f.plan.Gateway))
+	return f.until(ctx, func() (bool, error) { return f.group.GetTerm() >= r.GetTerm(), nil }) // the node that answers may be behind
+}
+
+// until looks again and again, until done says so.
+func (f *failover) until(ctx context.Context, done func() (bool, error)) error {
+	for {
+		if err := f.look(ctx); err != nil {
+			return err
+		}
+		if ok, err := done(); ok || err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return waitError(ctx, "the disks are not ready")
+		case <-time.After(tellEvery):
+		}
+	}
+}
+
+// ready returns when each disk shows the newest point.
+func (f *failover) ready(ctx context.Context) error {
+	return f.until(ctx, func() (bool, error) {
+		if !failedOver(f.group) {
+			return false, fmt.Errorf("%w: gateway %s has taken the group meanwhile", api.ErrConflict, f.plan.Gateway)
+		}
+		p := api.Progress{What: stepReady, Unit: "bytes"}
+		for _, d := range f.plan.Disks {
+			p.Done, p.Total = p.Done+int64(d.Changed), p.Total+int64(d.Change)
+		}
+		f.report(p)
+		head, err := rpc.ToPoint(f.group.GetHead())
+		if err != nil {
+			return false, err
+		}
+		return waitsFor(f.plan.Disks, head) == "", f.complete(ctx)
+	})
+}
+
+// compare reads the disks that others may have written to.
+func (f *failover) compare(ctx context.Context) error {
+	for _, d := range f.plan.Disks {
+		if f.in.SkipCompare || !f.site.follows(d) {
+			continue
+		}
+		if err := compareDisk(ctx, f.system.cluster.calls, migrate.Disk{ID: d.ID, Volume: d.Volume, Place: d.Place}, f.report); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// release detaches the disks, which it notes first. Other standby disks of the group stay, for the gateway that goes on with it.
+func (f *failover) release(ctx context.Context) error {
+	rec, path := released{Term: f.group.GetTerm(), Disks: f.plan.Disks}, f.site.releasedPath(f.group)
+	if f.plan.State == api.FailoverDone && !slices.ContainsFunc(rec.Disks, f.site.follows) {
+		return nil
+	}
+	if err := f.look(ctx); err != nil { // comparing may have taken hours
+		return err
+	}
+	if f.group.GetTerm() != rec.Term {
+		return fmt.Errorf("%w: gateway %s has taken the group meanwhile", api.ErrConflict, f.plan.Gateway)
+	}
+	err := errors.Join(durable.ReplaceJSON(path, rec), durable.SyncFolder(filepath.Dir(filepath.Dir(path))), durable.SyncFolder(f.site.data))
+	if err != nil {
+		return err
+	}
+	for _, d := range rec.Disks {
+		f.report(api.Progress{What: stepRelease})
+		if err := promote(ctx, f.system, migrate.Disk{ID: d.ID, Node: d.Node, Place: d.Place}); err != nil {
+			return fmt.Errorf("disk %s: %w", d.Place, err)
+		}
+	}
+	rec.Done = true
+	f.system.event("warning", "failover.done", fmt.Sprintf("the disks of %s are ready to start its servers on; nothing protects them there", f.plan.Name))
+	return durable.ReplaceJSON(path, rec)
+}

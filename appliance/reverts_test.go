@@ -1,0 +1,269 @@
+package appliance
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/access"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/revert"
+	"github.com/weirstor/weir/target/nbd/client"
+)
+
+const revertBytes = 4 << 20 // of each volume: the two are twice the log
+
+// revertSite has the volumes a and b, a standby disk of a, and the points "old" and "new", which is the present state.
+type revertSite struct {
+	*System
+	t   *testing.T
+	dir string
+}
+
+func startRevertSite(t *testing.T, dir string) *revertSite {
+	t.Helper()
+	c := testConfig(t)
+	c.Data, c.KeepLast, c.LogBudget, c.EpochBytes = filepath.Join(dir, "data"), -1, 4<<20, 1<<20
+	c.Volumes = []config.Volume{{Name: "a", Size: revertBytes, BlockSize: 512}, {Name: "b", Size: revertBytes - 512, BlockSize: 512}}
+	c.Disks = []config.Disk{{Volume: "a", Kind: "raw", Place: filepath.Join(dir, "a.img")}}
+	return &revertSite{start(t, api.RoleAll, c), t, dir}
+}
+
+func newRevertSite(t *testing.T) *revertSite {
+	t.Helper()
+	s := startRevertSite(t, t.TempDir())
+	t.Cleanup(func() { stop(t, s.System) })
+	for _, point := range []string{"old", "new"} {
+		put(t, s.System, "a", revertContent("a", point), 0)
+		put(t, s.System, "b", revertContent("b", point), 0)
+		if _, err := s.CreateSnapshot(t.Context(), groupName, point); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return s
+}
+
+// revertContent is a volume at a point. Each has zeroes where the other point has none.
+func revertContent(volume, point string) []byte {
+	b := make([]byte, revertBytes-512)
+	_, _ = rand.NewChaCha8([32]byte{volume[0], point[0]}).Read(b)
+	clear(b[int(point[0])<<14:][:10_000])
+	return b
+}
+
+func (s *revertSite) revert(in api.RevertRequest) api.Revert {
+	s.t.Helper()
+	out, err := s.Revert(s.t.Context(), groupName, in, func(api.Progress) {})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return out
+}
+
+// shows checks that the volumes, and the standby disk, are those of the points named.
+func (s *revertSite) shows(a, b string) {
+	s.t.Helper()
+	for volume, point := range map[string]string{"a": a, "b": b} {
+		if want := revertContent(volume, point); !bytes.Equal(get(s.t, s.System, volume, 0, len(want)), want) {
+			s.t.Errorf("volume %s is not that of point %s", volume, point)
+		}
+	}
+	if _, err := s.Wait(s.t.Context(), "a", func(api.Progress) {}); err != nil {
+		s.t.Fatal(err)
+	}
+	if disk, err := os.ReadFile(filepath.Join(s.dir, "a.img")); !bytes.HasPrefix(disk, revertContent("a", a)) {
+		s.t.Errorf("the standby disk is not that of point %s: %v", a, err)
+	}
+	if left, _ := filepath.Glob(filepath.Join(s.groupFolder(groupName), "revert-patch-*")); len(left) > 0 {
+		s.t.Errorf("%v is left", left)
+	}
+}
+
+// noMixture checks that each point since "new" has all of its state, or all of that of "old".
+func (s *revertSite) noMixture() {
+	s.t.Helper()
+	points, err := s.Snapshots(s.t.Context(), groupName)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	states := map[string]string{}
+	for _, p := range points {
+		states[p.Name] = fmt.Sprint(p.Volumes)
+	}
+	for i := 0; points[i].Name != "new"; i++ {
+		if state := fmt.Sprint(points[i].Volumes); state != states["old"] && state != states["new"] {
+			s.t.Errorf("point %d holds a part of a revert", points[i].Point.End)
+		}
+	}
+}
+
+// revertKill tells a child process where to revert, and at which step and how many percent of it to die.
+const revertKill = "WEIR_TEST_REVERT"
+
+// killAt has another process revert to "old" and die at a step. The site is stopped on return.
+func (s *revertSite) killAt(step string, percent int) {
+	s.t.Helper()
+	stop(s.t, s.System)
+	child := exec.CommandContext(s.t.Context(), os.Args[0], "-test.run=^TestRevertIsKilled$")
+	child.Env = append(os.Environ(), fmt.Sprintf("%s=%q %q %d", revertKill, s.dir, step, percent), "TMPDIR="+s.dir)
+	if out, err := child.CombinedOutput(); err == nil || child.ProcessState.Exited() {
+		s.t.Fatalf("not killed at %s: %v\n%s", step, err, out)
+	}
+}
+
+func revertUntilKilled(t *testing.T, order string) {
+	var dir, step string
+	var percent int64
+	if _, err := fmt.Sscanf(order, "%q %q %d", &dir, &step, &percent); err != nil {
+		t.Fatal(err)
+	}
+	_, err := startRevertSite(t, dir).Revert(t.Context(), groupName, api.RevertRequest{Point: "old"}, func(p api.Progress) {
+		if p.What == step && 100*p.Done >= percent*p.Total {
+			_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
+			select {}
+		}
+	})
+	t.Fatal(err)
+}
+
+// TestRevertIsKilled kills the process at each step of a revert of two volumes. After the next start both are as before, or, from the
+// first write on, both are reverted; no point ever holds anything else.
+func TestRevertIsKilled(t *testing.T) {
+	if order := os.Getenv(revertKill); order != "" {
+		revertUntilKilled(t, order)
+	}
+	s := newRevertSite(t)
+	for _, c := range []struct {
+		step    string
+		percent int
+		want    string
+	}{
+		{revert.StepKeep, 0, "new"}, {revert.StepFetch, 100, "new"},
+		{revert.StepWrite, 0, "old"}, {revert.StepWrite, 60, "old"}, {revert.StepWrite, 100, "old"}, {revert.StepCommit, 0, "old"},
+	} {
+		t.Logf("killed at %d %% of %s", c.percent, c.step)
+		s.killAt(c.step, c.percent)
+		*s = *startRevertSite(t, s.dir)
+		until(t, "a revert that has ended", func() bool { return !s.gateway.reverter.Busy() })
+		s.shows(c.want, c.want)
+		s.revert(api.RevertRequest{Point: "new"})
+	}
+	s.noMixture()
+}
+
+// TestRevertStopsHalfWay: when what was fetched is lost in a crash, the volumes stay closed, health says so, and its advice works.
+func TestRevertStopsHalfWay(t *testing.T) {
+	s := newRevertSite(t)
+	s.killAt(revert.StepWrite, 60)
+	patches, _ := filepath.Glob(filepath.Join(s.groupFolder(groupName), "revert-patch-*"))
+	if len(patches) != 1 || os.Truncate(patches[0], 100) != nil {
+		t.Fatalf("patches: %v", patches)
+	}
+	*s = *startRevertSite(t, s.dir)
+	until(t, "health that tells", func() bool { return strings.Contains(s.Health().Reason, "half way") })
+	if _, err := client.Dial(s.Addresses().NBD, "b"); err == nil || !strings.Contains(err.Error(), "being reverted") {
+		t.Fatalf("a host attaches a volume that is half written: %v", err)
+	}
+	if _, err := s.CreateSnapshot(t.Context(), groupName, "mixture"); !errors.Is(err, api.ErrConflict) {
+		t.Errorf("a point of it: %v", err)
+	}
+	advice := s.Health().Action
+	s.revert(api.RevertRequest{Volume: "a", Point: advice[strings.LastIndex(advice, "@")+1:]})
+	s.shows("new", "new")
+	s.noMixture()
+}
+
+// TestRevertChooses: a time means the newest point up to it, a name wins over it, and what is refused or interrupted changes nothing.
+func TestRevertChooses(t *testing.T) {
+	s := newRevertSite(t)
+	old := s.revert(api.RevertRequest{Point: "old", Time: time.Now(), DryRun: true}).To
+	if got := s.revert(api.RevertRequest{Point: "14:00", Time: old.Time, DryRun: true}).To; old.Name != "old" || got.Name != "old" {
+		t.Errorf("by name %+v, by time %+v", old, got)
+	}
+	for in, want := range map[api.RevertRequest]error{
+		{Point: "none"}: api.ErrNotFound, {Point: "old", Volume: "c"}: api.ErrNotFound,
+		{Time: old.Time.Add(-time.Hour)}: api.ErrNotFound, {Time: old.Time.Add(time.Hour)}: api.ErrInvalid,
+	} {
+		if _, err := s.Revert(t.Context(), groupName, in, func(api.Progress) {}); !errors.Is(err, want) {
+			t.Errorf("%+v: %v, want %v", in, err, want)
+		}
+	}
+	if _, err := s.StartMigration(t.Context(), groupName, api.MigrationStart{Handover: true}); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	_, err := s.Revert(ctx, groupName, api.RevertRequest{Point: "old"}, func(p api.Progress) {
+		if p.What == revert.StepFetch {
+			if _, err := s.Cutover(t.Context(), groupName, func(api.Progress) {}); !errors.Is(err, api.ErrConflict) {
+				t.Errorf("a cutover during a revert: %v", err)
+			}
+			cancel()
+		}
+	})
+	if err == nil {
+		t.Error("it was not interrupted")
+	}
+	s.shows("new", "new")
+}
+
+// TestRevertInModeSync: hosts of other volumes are made to wait only on request, and lose nothing that they write meanwhile.
+func TestRevertInModeSync(t *testing.T) {
+	s := newRevertSite(t)
+	if _, err := s.SetGroupMode(t.Context(), groupName, api.GroupMode{Mode: api.ModeSync}); err != nil {
+		t.Fatal(err)
+	}
+	host, flushed := dial(t, s.System, "b"), make(chan error, 1)
+	in := api.RevertRequest{Volume: "a", Point: "old"}
+	if _, err := s.Revert(t.Context(), groupName, in, func(api.Progress) {}); !errors.Is(err, api.ErrConflict) {
+		t.Fatalf("without yes: %v", err)
+	}
+	in.Yes = true
+	_, err := s.Revert(t.Context(), groupName, in, func(p api.Progress) {
+		if p.What == revert.StepWrite && p.Done == 0 {
+			go func() { flushed <- errors.Join(host.WriteAt(revertContent("b", "third"), 0, true), host.Close()) }()
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := <-flushed; err != nil {
+		t.Error(err)
+	}
+	s.shows("old", "third")
+}
+
+// TestRevertGrownAndDeleted: a volume that has grown keeps its size, with zeroes behind the old end; one that was deleted comes back
+// with its access rules.
+func TestRevertGrownAndDeleted(t *testing.T) {
+	s := newRevertSite(t)
+	if _, err := s.ResizeVolume(t.Context(), "b", 2*revertBytes); err != nil {
+		t.Fatal(err)
+	}
+	put(t, s.System, "b", bytes.Repeat([]byte{1}, 1<<16), revertBytes-512)
+	s.revert(api.RevertRequest{Volume: "b", Point: "old"})
+	s.shows("new", "old")
+	if !bytes.Equal(get(t, s.System, "b", revertBytes-512, 1<<16), make([]byte, 1<<16)) {
+		t.Error("no zeroes behind the old end")
+	}
+	v, _ := s.gateway.volume("b")
+	_, err := s.gateway.access.Set(t.Context(), v.ID().UUID, "b", access.Rules{ReadOnly: true})
+	if err := errors.Join(err, s.DeleteVolume(t.Context(), "b", true)); err != nil {
+		t.Fatal(err)
+	}
+	s.revert(api.RevertRequest{Volume: "b", Point: "new"})
+	s.shows("new", "new")
+	if v, _ = s.gateway.volume("b"); !s.gateway.access.Rules(v.ID().UUID).ReadOnly {
+		t.Error("it has come back without its rules")
+	}
+}
