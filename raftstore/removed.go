@@ -24,12 +24,19 @@ func (n *Node) checkMembership() {
 	var wg sync.WaitGroup
 	for _, addr := range n.elsewhere() {
 		wg.Go(func() {
-			if !n.removed.Load() && n.disownedAt(ctx, addr) && !n.removed.Swap(true) {
-				n.log.Warn("this node was removed from its cluster; weir status says what to do", "told by", addr)
+			if !n.removed.Load() && n.disownedAt(ctx, addr) {
+				n.noteRemoved(addr)
 			}
 		})
 	}
 	wg.Wait()
+}
+
+// noteRemoved takes the word of the node at addr that this one is no member.
+func (n *Node) noteRemoved(addr string) {
+	if !n.removed.Swap(true) {
+		n.log.Warn("this node was removed from its cluster; weir status says what to do", "told_by", addr)
+	}
 }
 
 // disownedAt reports whether the node at addr refuses this one's certificate, or leads a cluster without it. A node that has never

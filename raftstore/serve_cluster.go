@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 
@@ -99,11 +100,12 @@ func (n *Node) report() *peer.ReportReply {
 
 // Status implements rpc.ProviderServer.
 func (s *server) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.StatusReply, error) {
+	hearGateway(s.contacts, caller(ctx), r)
+	st, err := s.Node.Status(ctx)
 	if s.Removed() {
 		return nil, s.notLeader() // it would describe a cluster of the past, without a majority
 	}
-	hearGateway(s.contacts, caller(ctx), r)
-	return s.Node.Status(ctx)
+	return st, err
 }
 
 // Status describes the cluster as this node knows it. Other nodes are asked for their share; one that does not answer
@@ -153,6 +155,9 @@ func (n *Node) nodeStatus(ctx context.Context, leader string) ([]*rpc.NodeStatus
 		go func() {
 			defer wg.Done()
 			rep, err := n.reportOf(ctx, node)
+			if leader == "" && errors.Is(err, rpc.ErrRevoked) {
+				n.noteRemoved(node.Address)
+			}
 			if err != nil {
 				out[i].Error = err.Error()
 				return

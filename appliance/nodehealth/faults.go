@@ -53,9 +53,12 @@ func Majority(st *rpc.StatusReply) (fault api.ClusterFault, lost bool) {
 	if len(silent) == 0 || voters-len(silent) > voters/2 || st.GetLeader() != "" {
 		return fault, false
 	}
-	names := strings.Join(silent, ", ")
-	return api.ClusterFault{Kind: api.FaultMajority, Node: st.GetNode(),
-		Reason: fmt.Sprintf("the provider cluster has lost its majority and takes in no points: node %s has no answer from %s", st.GetNode(), names),
+	reason := fmt.Sprintf("the provider cluster has lost its majority and takes in no points: node %s has no answer from %s",
+		st.GetNode(), strings.Join(silent, ", "))
+	if slices.ContainsFunc(st.GetGroups(), func(g *rpc.GroupStatus) bool { return g.GetVerified().GetEnd() != g.GetHead().GetEnd() }) {
+		reason += "; it has not stored all committed points yet, and a recovery now would leave those out"
+	}
+	return api.ClusterFault{Kind: api.FaultMajority, Node: st.GetNode(), Reason: reason,
 		Action: fmt.Sprintf("start the provider nodes that do not answer; only if they are lost for good, stop %s and run there: weir provider recover --force",
 			st.GetNode())}, true
 }

@@ -37,3 +37,13 @@ func TestFaults(t *testing.T) {
 		}
 	}
 }
+
+func TestMajorityWarnsOfANodeThatIsBehind(t *testing.T) {
+	for stored, warns := range map[uint64]bool{7: true, 9: false} {
+		f, _ := Majority(&rpc.StatusReply{Nodes: []*rpc.NodeStatus{{Voter: true, Reachable: true}, {Voter: true}},
+			Groups: []*rpc.GroupStatus{{Head: &rpc.Point{End: 9}, Verified: &rpc.Point{End: stored}}}})
+		if strings.Contains(f.Reason, "has not stored") != warns {
+			t.Errorf("with point %d of 9: %s", stored, f.Reason)
+		}
+	}
+}
