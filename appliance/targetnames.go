@@ -13,13 +13,13 @@ import (
 // one of a URL for the end of a user name. Volume names have no colon.
 const pointMark = ":point:"
 
-// nameEscape stands before what names of points have and iSCSI names do not (RFC 3722, section 3.2): "T" is "::t", "+" is "::-".
+// nameEscape stands before what names of points have and iSCSI names do not (RFC 3722, section 3.2): "T" is "::t", "+" is "::-", "_" is "::.".
 const nameEscape = "::"
 
 var escapeName, unescapeName = nameEscapes()
 
 func nameEscapes() (to, from *strings.Replacer) {
-	pairs := []string{"+", nameEscape + "-"}
+	pairs := []string{"+", nameEscape + "-", "_", nameEscape + "."}
 	for c := 'A'; c <= 'Z'; c++ {
 		pairs = append(pairs, string(c), nameEscape+strings.ToLower(string(c)))
 	}
@@ -42,6 +42,9 @@ func targetName(device string, volume ident.UUID) string {
 	}
 	if isPart {
 		name += PointInTarget(of)
+	}
+	if !volume.TellsApart() {
+		name = strings.ReplaceAll(name, escapeName.Replace("_"), "_")
 	}
 	return iscsi.IQN(name)
 }

@@ -137,7 +137,8 @@ func (w *way) qemu(uri string, tls bool) recipe {
 // libvirt gives the disk as it stands in a domain.
 func (w *way) libvirt(uri string, tls bool) recipe {
 	d := diskOf(uri, 1)
-	on := "libvirt, among the devices of a domain (virsh edit, or virsh attach-device with a file)"
+	on := "libvirt, among the devices of a domain (virsh edit, or virsh attach-device with a file); where libvirt has no <reconnect> for NBD, as 9.0," +
+		" a restart of the gateway is an error of the disk"
 	if tls {
 		on += "; the certificates are in /etc/pki/libvirt-nbd, or where nbd_tls_x509_cert_dir of qemu.conf says"
 	}
@@ -181,6 +182,7 @@ func (w *way) secrets() string {
 
 func (w *way) openISCSI(iqn string, u *url.URL) recipe {
 	node := "iscsiadm -m node -T " + shell.Word(iqn) + " -p " + shell.Word(u.Host)
+	// Without -o new, discovery resets what was set for the gateway's other volumes: their secrets, and the login at boot.
 	r := recipe{On: "Linux over iSCSI (open-iscsi), as root" + w.secrets(), Lines: []string{"iscsiadm -m discovery -t sendtargets -p " + shell.Word(u.Host)}}
 	if w.isPart { // discovery does not list points
 		r.Lines[0] = node + ",1 -o new"

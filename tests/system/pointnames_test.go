@@ -15,7 +15,7 @@ func TestPointNamesFromCron(t *testing.T) {
 	for name, inTarget := range map[string]string{
 		"2026-12-23":                          "2026-12-23",
 		"2026-12-23T19:41:00+01:00":           "2026-12-23::t19:41:00::-01:00",
-		"autosnap_2026-12-23_19:41:00_hourly": "autosnap_2026-12-23_19:41:00_hourly",
+		"autosnap_2026-12-23_19:41:00_hourly": "autosnap::.2026-12-23::.19:41:00::.hourly",
 		"GMT-2026.12.23:A":                    "::g::m::t-2026.12.23:::a",
 	} {
 		weir(t, ctx, d, "snapshot", "create", "web@"+name)

@@ -75,15 +75,15 @@ func TestPrintedOptionsOfQEMU(t *testing.T) {
 	}
 }
 
-// The Linux kernel attaches volumes by the commands that are printed, over NBD, and over iSCSI without CHAP and with CHAP both
-// ways. The guest reaches this machine at 10.0.2.2.
+// The Linux kernel attaches volumes by the commands that are printed, over NBD, and over iSCSI without CHAP, with CHAP one way
+// and both ways, and a point. The guest reaches this machine at 10.0.2.2.
 func TestPrintedCommandsOfLinux(t *testing.T) {
 	need(t, "qemu-system-x86_64", "iscsid", "busybox")
 	needRoot(t)
 	ctx := testContext(t, 10*time.Minute)
 	addr := freeAddress(t)
 	_, port, _ := net.SplitHostPort(addr)
-	spec := upSpec(t, "--volume", "plain:16M", "--volume", "safe_1:16M", "--iscsi", addr, "--iscsi-portals", "10.0.2.2:"+port)
+	spec := upSpec(t, "--volume", "plain:16M", "--volume", "one:16M", "--volume", "safe_1:16M", "--iscsi", addr, "--iscsi-portals", "10.0.2.2:"+port)
 	d := start(t, ctx, spec)
 	secrets := t.TempDir()
 	for name, secret := range map[string]string{"alice": chapSecret, "gateway": targetSecret} {
@@ -92,16 +92,24 @@ func TestPrintedCommandsOfLinux(t *testing.T) {
 		}
 	}
 	weir(t, ctx, d, "volume", "access", "set", "safe_1", "--user", "alice="+filepath.Join(secrets, "alice"), "--mutual", "gateway="+filepath.Join(secrets, "gateway"))
+	weir(t, ctx, d, "volume", "access", "set", "one", "--user", "alice="+filepath.Join(secrets, "alice"))
+	weir(t, ctx, d, "snapshot", "create", "safe_1@before_2")
 
 	var script strings.Builder
 	fmt.Fprintf(&script, "export XDG_CACHE_HOME=/tmp\ncd /tmp\niscsid\nprintf '%%s\\n' '%s' >alice.secret\nprintf '%%s\\n' '%s' >gateway.secret\n", chapSecret, targetSecret)
-	for _, v := range []string{"plain", "safe_1"} {
+	for _, v := range []string{"plain", "one", "safe_1", "safe_1@before_2"} {
 		fmt.Fprintf(&script, "%s\n", strings.Join(recipe(t, d, v, "Linux over iSCSI"), "\n"))
 	}
 	script.WriteString(`
 i=0
-until [ "$(ls -d /sys/block/sd* 2>/dev/null | wc -l)" = 2 ]; do i=$((i+1)); [ $i -lt 600 ]; sleep 0.1; done
-for d in /sys/block/sd*; do dd if=/dev/zero of=/dev/${d##*/} bs=4k count=1 conv=fsync 2>/dev/null; echo "wrote over iSCSI"; done
+until [ "$(cat /sys/block/sd*/size 2>/dev/null | grep -c 32768)" = 4 ]; do i=$((i+1)); [ $i -lt 600 ]; sleep 0.1; done
+for d in /sys/block/sd*; do
+	dd if=/dev/${d##*/} of=/dev/null bs=4k count=1 2>/dev/null
+	[ "$(cat $d/ro)" = 1 ] || { dd if=/dev/zero of=/dev/${d##*/} bs=4k count=1 conv=fsync 2>/dev/null; echo "wrote over iSCSI"; }
+done
+iscsiadm -m node --logoutall=all >/dev/null
+iscsiadm -m node --loginall=automatic >/dev/null # as at the next boot
+echo "sessions: $(iscsiadm -m session | wc -l)"
 iscsiadm -m node --logoutall=all >/dev/null
 `)
 	nbd := strings.Join(recipe(t, d, "plain", "Linux over NBD"), "\n")
@@ -118,7 +126,7 @@ weir volume detach $(cat /tmp/device)
 	if err != nil {
 		t.Fatalf("%v\n%s\n%s", err, out, script.String())
 	}
-	if strings.Count(out, "wrote over iSCSI") != 2 || !strings.Contains(out, "wrote over NBD") {
+	if strings.Count(out, "wrote over iSCSI") != 3 || !strings.Contains(out, "sessions: 4") || !strings.Contains(out, "wrote over NBD") {
 		t.Errorf("the guest said:\n%s", out)
 	}
 }
