@@ -96,6 +96,9 @@ func (s *server) welcome(cmd *meta.OpenSession, r *rpc.OpenSessionRequest) error
 		if err = st.MayOpen(cmd); err == nil && !r.GetReplace() {
 			err = st.MayContinue(cmd, known, sent, r.GetApart(), r.GetTerm())
 		}
+		if _, unknown := st.Group(cmd.Group); err == nil && unknown != nil && st.GroupCount() >= rpc.MaxGroups {
+			err = fmt.Errorf("%w: a cluster has at most %d groups", rpc.ErrFull, rpc.MaxGroups)
+		}
 		if errors.Is(err, rpc.ErrOwned) && st.Forgot(cmd, r.GetTerm()) {
 			err = fmt.Errorf("%w: this gateway had session %d; now %v", rpc.ErrForgotten, r.GetTerm(), err)
 		}
