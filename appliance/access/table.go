@@ -33,7 +33,7 @@ type Table struct {
 		sync.Mutex
 		records  map[ident.UUID]record
 		closed   map[ident.UUID]bool   // nobody gets in any more
-		reserved map[ident.UUID]string // why nobody gets in for now
+		reserved map[ident.UUID]string // why nobody gets in at present
 		left     map[ident.UUID]Departure
 		places   map[uint64]*Place
 		last     uint64
