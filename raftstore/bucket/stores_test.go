@@ -25,8 +25,11 @@ import (
 func TestWithoutConditionalWrites(t *testing.T) {
 	for name, answer := range map[string]func(http.ResponseWriter, *http.Request) bool{
 		"refused": buckettest.AsB2,
-		"ignored": func(w http.ResponseWriter, r *http.Request) bool { // an object that is there would be overwritten
-			return r.Header.Get("If-None-Match") != "" && strings.Contains(r.URL.Path, "/keys/") && r.ContentLength > 1000 && failed(t, "a key is overwritten")
+		"ignored": func(_ http.ResponseWriter, r *http.Request) bool {
+			if strings.Contains(r.URL.Path, "/keys/") && r.ContentLength > 1000 {
+				t.Error("the second key is sent, and would take the place of the first")
+			}
+			return false
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -44,11 +47,6 @@ func TestWithoutConditionalWrites(t *testing.T) {
 	if err != nil || one != other {
 		t.Errorf("two that see no identity give %s (%v) and %s (%v)", one, err, other, oerr)
 	}
-}
-
-func failed(t *testing.T, what string) bool {
-	t.Error(what)
-	return true
 }
 
 // mock starts a server on loopback.

@@ -1,0 +1,46 @@
+package raftstore
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/weirstor/weir/raftstore/bucket/buckettest"
+)
+
+// TestBucketIsNamedOnce gives three nodes at the same moment a bucket without conditional writes. Before that one of them has the
+// address of another bucket, which gets no identity.
+func TestBucketIsNamedOnce(t *testing.T) {
+	t.Parallel()
+	s := buckettest.StartServer(t)
+	c := startBucketCluster(t, 3, nil, nil)
+	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w.mustOpen()
+	head := w.epoch("")
+	w.sameEverywhere(c, head)
+
+	wrong, other := c.follower(), buckettest.New()
+	c.stop(wrong)
+	opt := c.options(wrong)
+	opt.Bucket.client = other
+	c.openWith(wrong, opt)
+	eventually(t, "the node looks for an identity", func() bool { return other.Count("get") > 2 })
+	if names := other.Names(""); len(names) > 0 && c.leader() != wrong {
+		t.Errorf("a node that does not lead has written %q", names)
+	}
+
+	b2 := Bucket{Address: s.Front(buckettest.AsB2), Credentials: s.Keys(), LiftAfter: opt.Bucket.LiftAfter, CacheBytes: -1}
+	c.bucket = func(string) Bucket { return b2 }
+	for _, each := range []func(string){func(n string) { c.stop(n) }, func(n string) { c.open(n) }} {
+		for _, name := range []string{"n1", "n2", "n3"} {
+			each(name)
+		}
+	}
+	c.inBucket()
+	w.sameEverywhere(c, head)
+	for name, n := range c.nodes {
+		if err := n.ProbeBucket(t.Context()); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+		c.stop(name)
+	}
+}
