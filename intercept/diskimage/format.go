@@ -88,6 +88,8 @@ var formats = []struct {
 	{0, "\x00ntfsclone-image", Format{"an image of ntfsclone", Foreign, "", "ntfsclone --restore-image --output OUT PATH"}},
 	{0, "\x3a\xff\x26\xed", Format{"a sparse image of Android", Foreign, "", "simg2img PATH OUT"}},
 	{0, "<?xml ", Format{"a text in XML, such as the OVF that names the disks of a machine", Foreign, "", "qemu-img convert -O raw DISK OUT"}},
+	{0, "sprs\x00\x00\x00\x03", Format{"a sparse image of macOS", Foreign, "", "hdiutil convert PATH -format UDTO -o OUT"}},
+	{0, "encrcdsa", Format{"an encrypted image of macOS", Foreign, "", "hdiutil convert PATH -format UDTO -o OUT"}},
 	{0, "MSWIM\x00\x00\x00", Format{"a Windows image (WIM)", Foreign, "", "wimlib-imagex apply PATH 1 VOLUME"}},
 }
 
