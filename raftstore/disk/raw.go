@@ -53,6 +53,9 @@ func openRaw(path string, isNew bool) (Backing, bool, error) {
 		flags |= os.O_CREATE
 	}
 	f, err := os.OpenFile(path, flags, 0o600)
+	if created && errors.Is(err, fs.ErrNotExist) { // it is not made here: it may belong on a file system that is not mounted
+		return nil, false, fmt.Errorf("open disk: %w; make the folder %s, or mount its file system", err, filepath.Dir(path))
+	}
 	if err != nil {
 		return nil, false, fmt.Errorf("open disk: %w", err)
 	}
