@@ -28,6 +28,7 @@ type Backend interface {
 	Disks
 	Cluster
 	Membership
+	Rights() Rights
 	Groups
 	Migrations
 	Failbacks

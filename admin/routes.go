@@ -49,7 +49,7 @@ func (s *Server) routes() []route {
 		s.scrubRoutes(), s.diskRepairRoutes(), s.placeRoutes(), s.importRoutes(), s.pointFileRoutes(), s.pointNameRoutes(), s.exportRoutes(), s.packagingRoutes(), s.writesRoutes(), s.topFilesRoutes(),
 		s.userRoutes(), s.tokenRoutes(),
 		s.jobRoutes(),
-		s.membershipRoutes(),
+		s.membershipRoutes(), s.rightsRoutes(),
 		s.lagRoutes(), s.alertRoutes(), s.supportRoutes(), s.backupRoutes(),
 		s.auditRoutes(), s.pinRoutes(), s.quotaRoutes(), s.lockRoutes(), s.revertRoutes(),
 	} {

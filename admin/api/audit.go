@@ -11,10 +11,10 @@ type AuditEntry struct {
 	Time    time.Time       `json:"time"`
 	Who     string          `json:"who"`
 	Role    string          `json:"role" doc:"of the caller, at that time"`
-	Via     string          `json:"via" doc:"how the caller has shown who it is: local, token, session; login for what happens before"`
+	Via     string          `json:"via" doc:"how the caller has shown who it is: local, token, session; login for what happens before; cluster for a call at the provider's port"`
 	From    string          `json:"from" doc:"address of the peer"`
-	Action  string          `json:"action" doc:"operation of this API, or login, logout, setup"`
-	Target  string          `json:"target" doc:"path and query"`
+	Action  string          `json:"action" doc:"operation of this API, or login, logout, setup; or method of the provider's port"`
+	Target  string          `json:"target" doc:"path and query; at the provider's port a group or a name"`
 	Request json.RawMessage `json:"request,omitempty" doc:"body of the request"`
 	Before  json.RawMessage `json:"before,omitempty" doc:"what is changed, as it was; absent when nothing was there"`
 	After   json.RawMessage `json:"after,omitempty" doc:"what was changed, as it is then; for work that goes on, its job"`

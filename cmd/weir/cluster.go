@@ -23,7 +23,7 @@ func clusterCommand() *cobra.Command {
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Cluster, error) {
 				return d.Cluster(c.Context())
 			}, showCluster)}),
-		clusterRemove(r),
+		clusterRemove(r), clusterRevoke(), clusterCertificates(),
 	)
 	return c
 }
@@ -32,7 +32,8 @@ func clusterRemove(r *remote) *cobra.Command {
 	var force bool
 	c := remoteCommand(r, &cobra.Command{Use: "remove NAME", Short: "Remove a provider from the cluster", Args: cobra.ExactArgs(1),
 		Long: "Removes a provider from the cluster. It is refused until enough of the other nodes have taken in what was committed:\n" +
-			"with --force, points that they lack may be lost with the next node that fails.",
+			"with --force, points that they lack may be lost with the next node that fails. Its certificate ends, except that the\n" +
+			"node may join again with it for an hour; weir cluster revoke ends that too.",
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Cluster, error) {
 			return d.RemoveNode(c.Context(), args[0], force)
 		}, showCluster)})
@@ -81,15 +82,7 @@ func clusterInit() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			m := made{Cluster: a.Cluster.String(), Authority: filepath.Join(out, "ca")}
-			for role, names := range map[certs.Role][]string{certs.Node: nodes, certs.Gateway: gateways} {
-				for _, n := range names {
-					if err := m.issue(a, filepath.Join(out, n), role, n); err != nil {
-						return err
-					}
-				}
-			}
-			return printEither(c, asJSON, m, func(p *printer) { showMade(p, m) })
+			return issueAll(c, a, out, nodes, gateways, asJSON)
 		},
 	}
 	p := c.Flags()
@@ -102,6 +95,19 @@ func clusterInit() *cobra.Command {
 	c.MarkFlagsMutuallyExclusive("out", "data")
 	c.MarkFlagsRequiredTogether("data", "name")
 	return c
+}
+
+// issueAll makes a folder for each machine in out, beside that of the authority.
+func issueAll(c *cobra.Command, a *certs.Authority, out string, nodes, gateways []string, asJSON bool) error {
+	m := made{Cluster: a.Cluster.String(), Authority: filepath.Join(out, "ca")}
+	for role, names := range map[certs.Role][]string{certs.Node: nodes, certs.Gateway: gateways} {
+		for _, n := range names {
+			if err := m.issue(a, filepath.Join(out, n), role, n); err != nil {
+				return err
+			}
+		}
+	}
+	return printEither(c, asJSON, m, func(p *printer) { showMade(p, m) })
 }
 
 // foundHere makes this machine the first node of a new cluster.

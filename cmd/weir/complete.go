@@ -161,6 +161,7 @@ var completed = map[string][]offer{
 	"group show": {groupNames}, "group mode": {words("async", "sync"), groupNames}, "group throttle": {words("on", "off")}, "group limit": {words("unlimited", "default")}, "group objective": {words("off")}, "group lag": {groupNames}, "group lock": {groupNames, words("none")}, "group quota": {groupNames, words("none")},
 	"group restore": {groupNames}, "group takeover": {groupNames}, "group overwrite": {groupNames}, "migrate failback": {groupNames},
 	"cluster remove": {nodeNames}, "cluster replace": {nodeNames}, "cluster transfer": {nodeNames}, "cluster token revoke": {joinTokenNames}, "cluster join": {free},
+	"cluster revoke": {certificateNames}, "group grant": {free}, "cert renew": {files},
 	"job start": {words("verify", "scrub", "verify-disk", "fill", "diff", "import", "cutover"), free},
 	"job show":  {jobNames}, "job wait": {runningJobs}, "job cancel": {runningJobs}, "session drop": {sessionNames},
 	"user add": {free}, "user passwd": {userNames}, "user role": {userNames, roleNames}, "user delete": {userNames},

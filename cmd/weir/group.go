@@ -40,6 +40,7 @@ func groupCommand() *cobra.Command {
 		groupLimit(r),
 		groupObjective(r),
 		groupQuota(r),
+		groupGrant(r),
 		groupLock(r),
 		groupLag(r),
 		groupRestore(r),

@@ -1,0 +1,38 @@
+package api
+
+import "time"
+
+// Certificate is one that the cluster has seen or issued. It stays the same when it is renewed.
+type Certificate struct {
+	Name   string    `json:"name"`
+	Role   string    `json:"role" doc:"node, gateway or operator"`
+	Key    string    `json:"key_sha256" doc:"of its public key"`
+	Issued time.Time `json:"issued"`
+	State  string    `json:"state" doc:"accepted; removed: of a node that may join again for an hour; revoked"`
+	Since  time.Time `json:"since,omitzero" doc:"when it was removed or revoked"`
+}
+
+// CertificateList is the body of an answer.
+type CertificateList struct {
+	Items  []Certificate `json:"items"`
+	Closed bool          `json:"closed" doc:"a node has left with the authority's key: new certificates count only when they come by a token, or are issued on a cluster node"`
+}
+
+// Revocation asks to end the certificates of a name.
+type Revocation struct {
+	Name string `json:"name"`
+	Role string `json:"role,omitempty" doc:"node, gateway or operator; needed when the cluster knows the name in none, or in several"`
+}
+
+// Grant asks to let a gateway read and take a group of another one.
+type Grant struct {
+	Group    string `json:"group" doc:"GATEWAY/NAME or UUID"`
+	Gateway  string `json:"gateway"`
+	Withdraw bool   `json:"withdraw,omitempty" doc:"take that right away, also from a gateway that has held the group"`
+}
+
+// Granted says which gateways may read and take a group.
+type Granted struct {
+	Group    string   `json:"group"`
+	Gateways []string `json:"gateways" doc:"its holder first"`
+}
