@@ -306,7 +306,7 @@ func promote(ctx context.Context, s *System, d migrate.Disk) error {
 	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
 	defer cancel()
 	r, err := s.cluster.calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: id[:], Was: &rpc.Disk{Node: d.Node, Place: d.Place}})
-	return s.detached(d.ID, r, err)
+	return s.detached(d.Place, r, err)
 }
 
 func (c *cutover) Start(ctx context.Context, m *migrate.Migration) error {

@@ -390,8 +390,8 @@ func (x *migration) describe(ctx context.Context) (api.Migration, error) {
 func (x *migration) waiting() api.MigrationLag {
 	p := x.g.group.Pending()
 	out := api.MigrationLag{Bytes: p.Bytes + p.ActiveBytes}
-	if !p.OldestSealed.IsZero() {
-		out.Seconds = max(x.g.system.clock.Now().Sub(p.OldestSealed).Seconds(), 0)
+	if oldest := p.Oldest(); !oldest.IsZero() {
+		out.Seconds = max(x.g.system.clock.Now().Sub(oldest).Seconds(), 0)
 	}
 	return out
 }

@@ -330,7 +330,7 @@ func describeGroups(st *rpc.StatusReply, now time.Time) (groups []api.Group, vol
 		for _, v := range g.GetVolumes() {
 			out.Volumes = append(out.Volumes, v.GetName())
 			volumes = append(volumes, api.Volume{
-				Name: v.GetName(), ID: uuidText(v.GetVolume()), Group: g.GetName(), Size: v.GetSize(), BlockSize: int(v.GetBlockSize()),
+				Name: v.GetName(), ID: uuidText(v.GetVolume()), Group: g.GetName(), GroupID: out.ID, Size: v.GetSize(), BlockSize: int(v.GetBlockSize()),
 				State: fmt.Sprintf("%x", v.GetStateHash()), Chunks: describeCounts(countsOf(v)),
 			})
 		}

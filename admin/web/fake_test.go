@@ -56,7 +56,7 @@ func (f *fake) Decisions(context.Context, string, int64, int64, int) ([]api.Deci
 
 // manyGroups is a status of n groups, each with a volume and a disk.
 func manyGroups(n int) api.Status {
-	st := api.Status{Version: "1", Role: api.RoleProvider, Node: "p1", Now: time.Now(), Health: api.Health{State: api.HealthOK},
+	st := api.Status{Version: "1", Role: api.RoleAll, Node: "p1", Now: time.Now(), Health: api.Health{State: api.HealthOK},
 		Addresses: api.Addresses{NBD: "0.0.0.0:10809", ISCSI: "127.0.0.1:3260"}}
 	for i := range n {
 		group, volume := fmt.Sprintf("gateway-%d/main", i), fmt.Sprintf("vm%d", i)

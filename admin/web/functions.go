@@ -24,6 +24,7 @@ func (s *Site) functions() template.FuncMap {
 		"rate":          func(n any) string { return rateText(toFloat(n)) },
 		"span":          spanText,
 		"lag":           lagText,
+		"grouplag":      groupLagText,
 		"took":          tookText,
 		"clock":         func(t time.Time) string { return t.Local().Format("15:04:05") },
 		"date":          dateText,
@@ -37,6 +38,7 @@ func (s *Site) functions() template.FuncMap {
 		"class":         classText,
 		"changes":       changesOf,
 		"path":          url.PathEscape,
+		"ref":           groupRef,
 		"query":         url.QueryEscape,
 		"join":          strings.Join,
 		"add":           func(a, b float64) float64 { return a + b },
@@ -47,6 +49,14 @@ func (s *Site) functions() template.FuncMap {
 		"roles":         func() []string { return roleNames[RoleViewer:] },
 		"json":          func(v any) (string, error) { b, err := json.Marshal(v); return string(b), err },
 	}
+}
+
+// groupRef names a group in a path. At a provider that takes its ID: each gateway's group has the same name.
+func groupRef(g api.Group) string {
+	if g.Gateway != nil {
+		return g.ID
+	}
+	return url.PathEscape(g.Name)
 }
 
 // dict makes a map of names and values, for a template that takes several.

@@ -1,7 +1,9 @@
 package web
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -27,6 +29,8 @@ type totals struct {
 	Hosts        int // sessions at the doors
 	Role         api.Role
 	WorstLagName string
+	Overflow     bool // more is behind than is counted
+	CutOff       bool // what was not sent is not saved
 }
 
 // groupView is a group on the overview.
@@ -41,6 +45,7 @@ type groupView struct {
 	Lag     *api.Lag // why it is behind; nil when it is not, or on a provider
 	Vols    []volumeRow
 	Disks   []api.Disk
+	Outage  bool   // nothing is known of disks
 	Unused  string // the first volume, when no host has used any since the start
 }
 
@@ -61,9 +66,16 @@ type share struct {
 
 func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 	groups := groupViews(v)
-	parts := []part{{"health", "health", v.status.Health}, {"alerts", "alerts", firing(v.site.opt.Source.Alerts().Items)}, {"totals", "totals", totalsOf(v, groups)}}
+	parts := []part{{"health", "health", v.status.Health}, {"alerts", "alerts", firing(v.site.opt.Source.Alerts().Items)}}
+	if v.status.Role != api.RoleProvider { // it sees neither hosts nor the link
+		parts = append(parts, part{"totals", "totals", totalsOf(v, groups)})
+	}
 	for _, g := range groups {
-		if lag, err := v.site.opt.Source.ExplainLag(ctx, g.ID); err == nil && lag.Behind {
+		if g.Gateway != nil {
+			parts = append(parts, part{"group-" + g.ID, "standbycard", g})
+			continue
+		}
+		if lag, err := v.site.opt.Source.ExplainLag(ctx, g.ID); err == nil && lag.Behind && !g.CutOff {
 			g.Lag = &lag
 		}
 		parts = append(parts, part{"group-" + g.ID, "groupcard", g})
@@ -79,8 +91,9 @@ func groupViews(v *visit) []groupView {
 	volumes, disks := map[string][]volumeRow{}, map[string][]api.Disk{}
 	groupOf := map[string]string{}
 	for _, x := range v.status.Volumes {
-		volumes[x.Group] = append(volumes[x.Group], volumeRow{x, v.site.history.volumeRate(x.ID, v.status.Now), sharesOf(x.Chunks)})
-		groupOf[x.ID] = x.Group
+		g := cmp.Or(x.GroupID, x.Group)
+		volumes[g] = append(volumes[g], volumeRow{x, v.site.history.volumeRate(x.ID, v.status.Now), sharesOf(x.Chunks)})
+		groupOf[x.ID] = g
 	}
 	for _, d := range v.status.Disks {
 		g := groupOf[d.VolumeID]
@@ -89,7 +102,8 @@ func groupViews(v *visit) []groupView {
 	out := make([]groupView, 0, len(v.status.Groups))
 	for _, g := range v.status.Groups {
 		x := groupView{Group: g, Word: groupWord(g), Behind: g.Pending.Bytes + g.Pending.ActiveBytes,
-			Link: v.site.history.linkRate(g.ID), Saved: savedPercent(g.Wire.HostBytes, g.Wire.SentBytes), Vols: volumes[g.Name], Disks: disks[g.Name]}
+			Link: v.site.history.linkRate(g.ID), Saved: savedPercent(g.Wire.HostBytes, g.Wire.SentBytes),
+			Vols: slices.Concat(volumes[g.ID], volumes[g.Name]), Disks: slices.Concat(disks[g.ID], disks[g.Name]), Outage: v.status.Outage != nil}
 		if g.Log.BudgetBytes > 0 {
 			x.LogFill = 100 * float64(g.Log.UsedBytes) / float64(g.Log.BudgetBytes)
 		}
@@ -114,6 +128,7 @@ func totalsOf(v *visit, groups []groupView) totals {
 		t.Wire += g.Wire.SentBytes
 		t.Behind += g.Behind
 		t.Link += g.Link
+		t.Overflow, t.CutOff = t.Overflow || g.Rates.Overflow, t.CutOff || g.CutOff
 		if g.LagSeconds > t.Lag {
 			t.Lag, t.WorstLagName = g.LagSeconds, g.Name
 		}

@@ -45,7 +45,7 @@ func openPoints(_ context.Context, v *visit) error {
 	if err != nil {
 		return err
 	}
-	v.title, v.model = "Recovery points of "+g.Name, g
+	v.title, v.model = "Recovery points of "+g.FullName(), g
 	return nil
 }
 
@@ -56,6 +56,7 @@ type pointsView struct {
 	All      int
 	Named    int
 	Problem  *api.Problem // why there is no list
+	Outage   *api.Outage
 	Line     timeLine
 	Rows     []api.Snapshot
 	Older    uint64 // number before which there are more; 0 when there are none
@@ -68,8 +69,11 @@ func pointsParts(ctx context.Context, v *visit) ([]part, error) {
 	if err != nil {
 		return []part{{"gone", "gone", v.http.PathValue("group")}}, nil
 	}
-	view := pointsView{Group: g, Word: groupWord(g), Operator: v.viewer.MayOperate()}
+	view := pointsView{Group: g, Word: groupWord(g), Operator: v.viewer.MayOperate(), Outage: v.status.Outage}
 	points, err := remember(v, "points", pointsEvery, func() (p pointsView, err error) {
+		if o := view.Outage; o.Unreached() { // asking would hold the page up
+			return p, api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, o.Text()), api.OutageAction)
+		}
 		if p.Rows, p.Older, err = v.site.pageOf(ctx, g, 0); err != nil {
 			return p, err
 		}

@@ -18,6 +18,9 @@ func (s *Site) volumesPage() *page {
 			return nil
 		},
 		parts: func(_ context.Context, v *visit) ([]part, error) {
+			if v.status.Role == api.RoleProvider {
+				return []part{{"volumes", "standbyvolumes", groupViews(v)}}, nil
+			}
 			var rows []volumeRow
 			for _, g := range groupViews(v) {
 				rows = append(rows, g.Vols...)
@@ -36,7 +39,7 @@ type volumeFrame struct {
 	api.Volume
 	Attach    attach
 	Packaging api.Packaging
-	New       bool        // no host has used it: how to attach it comes first
+	New       bool        // no host has used it: how to attach it is unfolded
 	Access    *api.Access // nil where it can not be changed
 }
 
@@ -82,7 +85,7 @@ func volumeParts(ctx context.Context, v *visit) ([]part, error) {
 	}
 	view := volumeView{volumeRow: volumeRow{x, v.site.history.volumeRate(x.ID, v.status.Now), sharesOf(x.Chunks)}}
 	for _, g := range groupViews(v) {
-		if g.Name == x.Group {
+		if g.ID == x.GroupID || x.GroupID == "" && g.Name == x.Group {
 			view.Group = g
 		}
 	}
@@ -90,6 +93,9 @@ func volumeParts(ctx context.Context, v *visit) ([]part, error) {
 		if d.VolumeID == x.ID {
 			view.Disks = append(view.Disks, d)
 		}
+	}
+	if v.status.Role == api.RoleProvider {
+		return []part{{"state", "volumestate", view}, {"disks", "volumedisks", view}}, nil
 	}
 	for _, c := range x.Chunks {
 		view.Wire += c.WireBytes

@@ -30,6 +30,8 @@ func groupWord(g api.Group) word {
 		return elsewhereWord(*g.Elsewhere)
 	case g.Moved:
 		return word{"ok", "Moved: its servers run elsewhere", "Now " + api.MovedAction + "."}
+	case g.Gateway != nil:
+		return standbyWord(g)
 	case len(g.Choices) > 0 || g.Replication == "blocked":
 		return word{"bad", "Waiting for you: this history and the cluster's have parted", "Compare both sides, then choose which is right with weir group restore or weir group overwrite."}
 	case g.Replication == "fenced":
@@ -42,10 +44,14 @@ func groupWord(g api.Group) word {
 		return word{"bad", "The gateway's disk is full", "Make room on the disk under the data folder for: " + g.Log.NoSpace + "."}
 	case g.Log.Waiting:
 		return word{"bad", "Hosts wait: the write log is full", "Give the group a faster link, or a larger log."}
+	case g.CutOff:
+		return cutOffWord(g)
 	case g.Error != "":
 		return word{"warn", "The providers can not be reached; writes are kept in the log", "It is tried again by itself. Look at the providers and at the network."}
 	case g.Rates.Overflow:
 		return word{"warn", "Resync: the log ran full, changed ranges are sent instead of epochs", "The last point stays usable. It ends by itself once the link keeps up."}
+	case g.StalledDisks > 0:
+		return stalledWord(g)
 	}
 	return followWord(g)
 }
@@ -76,6 +82,8 @@ func diskWord(d api.Disk) word {
 			return word{"busy", "shows a point, a newer one is on its way", ""}
 		}
 		return word{"ok", "shows the newest point", ""}
+	case api.DiskUnknown:
+		return word{"warn", "not known: the cluster does not answer", ""}
 	case "conflict":
 		return word{"bad", "was changed by somebody else", "Detach it and add it again with the policy resync or overwrite."}
 	case "failed":

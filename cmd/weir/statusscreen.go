@@ -161,12 +161,17 @@ func groupPart(all []api.Group) part {
 		}
 		return part{lines: append(lines[:1:1], sortedBy(lines[1:], problem)...), head: 1, least: 1, rest: "weir group show"}
 	}
-	ill := func(g api.Group) bool { return g.Error != "" || g.Bottleneck != "" || g.Replication != "on" }
+	ill := func(g api.Group) bool {
+		return g.Error != "" || g.Bottleneck != "" || g.Replication != "on" || g.GatewayMissed()
+	}
 	return table(len(all), "weir group show", func(p *printer) {
 		p.row("GROUP", "REPLICATION", "LAG", "WAITING", "POINT", "OLDEST", "PROBLEM")
 		for _, g := range sortedBy(all, ill) {
 			problem := cmpOr(g.Error, g.BottleneckText)
-			p.row(g.Name, g.Replication, lag(g.LagSeconds), size(g.Pending.Bytes), g.Committed.End, oldest(g.Kept), orDash(problem))
+			if g.Awaited() && g.Gateway.State != api.GatewayHeard {
+				problem = cmpOr(problem, g.Gateway.Text())
+			}
+			p.row(g.FullName(), g.Replication, groupLagText(g), waitingText(g), g.Committed.End, oldest(g.Kept), orDash(problem))
 		}
 	})
 }

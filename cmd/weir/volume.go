@@ -139,7 +139,11 @@ func showVolumes(p *printer, list []api.Volume) {
 	}
 	p.row("VOLUME", "SIZE", "WRITTEN", "READ", "CLASSES")
 	for _, v := range list {
-		p.row(v.Name, size(v.Size), usize(v.Host.WrittenBytes), usize(v.Host.ReadBytes), classes(v.Chunks))
+		written, read := usize(v.Host.WrittenBytes), usize(v.Host.ReadBytes)
+		if v.GroupID != "" { // at a provider, which sees no hosts
+			written, read = "-", "-"
+		}
+		p.row(v.Name, size(v.Size), written, read, classes(v.Chunks))
 	}
 }
 

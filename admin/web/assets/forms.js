@@ -237,6 +237,17 @@
     throw new Error("The connection broke before the work was done.");
   }
 
+  // The browser's own bubble for a pattern says nothing, and covers the hint that does.
+  document.addEventListener("invalid", (e) => {
+    const field = e.target;
+    if (!field.validity.patternMismatch) return;
+    e.preventDefault();
+    const fits = (text) => new RegExp(`^(?:${field.pattern})$`).test(text);
+    const dashed = field.value.trim().replace(/\s+/g, "-");
+    const near = [dashed, dashed.toLowerCase()].find(fits);
+    refuse(field.form, { field, message: `“${field.value}” is not of this form.` + (near ? ` “${near}” would be.` : "") });
+  }, true);
+
   document.addEventListener("submit", (e) => {
     const form = e.target;
     if (!form.dataset.call && !form.dataset.show) return;

@@ -20,6 +20,12 @@ await scenario(async () => {
     await accessible(page, "volumes-empty");
   });
 
+  await step("a name with a capital and a blank is told below its hint", page, async () => {
+    await page.getByLabel("Name").fill("My VM");
+    await page.getByRole("button", { name: "Make volume" }).click();
+    await sees(page, "[role=alert]", "“my-vm” would be");
+  });
+
   await step("a size that is none is told at the form", page, async () => {
     await page.getByLabel("Name").fill("vm1");
     await page.getByLabel("Size").fill("ten");
