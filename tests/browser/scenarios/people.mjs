@@ -81,6 +81,22 @@ await scenario(async () => {
     if (await page.getByLabel("keys", { exact: true }).inputValue() !== "thorough") throw new Error("the sensitivity is not kept");
   });
 
+  await step("learn the room of a lock, and set it", page, async () => {
+    const ask = async (answer) => {
+      await page.getByRole("button", { name: "Ask for the lock" }).click();
+      await sees(page, "dialog[open] pre", answer);
+      await page.getByRole("button", { name: "Close" }).click();
+    };
+    await page.getByLabel("Days of the lock").fill("7");
+    await ask("least quota");
+    await sees(page, "main", "Now: no lock");
+    await page.getByLabel("Room for it").fill("1 GiB");
+    await page.getByLabel("Only tell the room").uncheck();
+    await ask("a lock of 7 days");
+    await sees(page, "main", "Now: a lock of 7 days");
+    await sees(page, "main", "Points reach back to");
+  });
+
   await step("an admin adds people", page, async () => {
     for (const [name, role] of [["eve", "viewer"], ["olga", "operator"]]) {
       await page.goto("/settings");

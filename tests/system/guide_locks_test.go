@@ -1,0 +1,157 @@
+package system
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/tests/guide"
+)
+
+// lockSite is a provider node and a gateway with a volume web, each with a clock that can be set.
+type lockSite struct {
+	*cluster
+	t   *testing.T
+	ctx context.Context
+}
+
+func startLockSite(t *testing.T) lockSite {
+	s := lockSite{&cluster{dir: t.TempDir(), names: []string{"p1"}, clocks: true}, t, testContext(t, 4*time.Minute)}
+	s.setClocks(0)
+	s.start(t, s.ctx)
+	s.weir("volume", "create", "web", "32M")
+	return s
+}
+
+func (s lockSite) setClocks(off time.Duration) {
+	s.setClock(s.t, "p1", off)
+	s.setClock(s.t, gatewayClock, off)
+}
+
+func (s lockSite) weir(args ...string) string {
+	s.t.Helper()
+	return run(s.t, s.ctx, slices.Concat([]string{weirBinary}, args, []string{"--data", s.gateway.Data})...)
+}
+
+// write fills the beginning of web with a byte, and returns the point that has it.
+func (s lockSite) write(b int) api.Snapshot {
+	s.t.Helper()
+	run(s.t, s.ctx, "qemu-io", "-f", "raw", "-c", fmt.Sprintf("write -P %d 0 1M", b), "nbd://"+s.gateway.Addresses.NBD+"/web")
+	s.weir("wait", "web")
+	return s.points()[0]
+}
+
+func (s lockSite) points() []api.Snapshot {
+	s.t.Helper()
+	list, err := s.nodes["p1"].Client.Snapshots(s.ctx, "main")
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return list
+}
+
+func (s lockSite) thinnedTo(most int) {
+	s.t.Helper()
+	eventually(s.t, s.ctx, "the rule has deleted what it may", func() error {
+		if n := len(s.points()); n > most {
+			return fmt.Errorf("%d points", n)
+		}
+		return nil
+	})
+}
+
+// TestGuideLocks follows the page. In between the source does its worst, both clocks jump past the lock, and the node loses Raft's folder.
+func TestGuideLocks(t *testing.T) {
+	s := startLockSite(t)
+	good, node := s.write(1), s.nodes["p1"]
+	r := guide.Follow(t, s.ctx, weirBinary, "locks.md")
+	r.On("gw", s.gateway.Data)
+	r.On("p1", node.Data)
+	r.Replace("250G", "250M")
+	r.Replace("400G", "400M")
+	r.Replace("4711", fmt.Sprint(good.Point.End))
+	r.Run("--dry-run")
+	r.Run("--quota")
+
+	s.setClocks(100 * 24 * time.Hour)
+	s.write(2)
+	r.Fails("none --shorten", 8)
+	r.Fails("snapshot delete", 5)
+	s.weir("snapshot", "retention", "web", "--keep-last", "1")
+	s.weir("volume", "delete", "web", "--yes")
+	s.weir("wait", "a")
+	s.thinnedTo(2)
+	s.weir("snapshot", "list", "web")
+	s.weir("snapshot", "export", fmt.Sprint("web@", good.Point.End), filepath.Join(r.Dir, "at-gateway.img"))
+
+	if err := errors.Join(node.Stop(), os.RemoveAll(filepath.Join(node.Data, "provider", "raft"))); err != nil {
+		t.Fatal(err)
+	}
+	if out := run(t, s.ctx, weirBinary, "provider", "recover", "--data", node.Data, "--certs", filepath.Join(s.dir, "certs", "p1")); !strings.Contains(out, "30-day lock") {
+		t.Errorf("recover says:\n%s", out)
+	}
+	s.nodes["p1"] = start(t, s.ctx, node.Spec)
+	r.Await("snapshot list", 0)
+	r.Run("snapshot export")
+	for _, image := range []string{"web.img", "at-gateway.img"} {
+		run(t, s.ctx, "qemu-io", "-f", "raw", "-c", "read -P 1 0 1M", filepath.Join(r.Dir, image))
+	}
+	r.Run("group quota")
+	r.Run("none --shorten")
+	if slices.ContainsFunc(s.points(), func(p api.Snapshot) bool { return !p.LockedUntil.IsZero() }) {
+		t.Error("a point is locked still")
+	}
+	eventually(t, s.ctx, "the gateway tells that the lock is gone", func() error {
+		if b, err := os.ReadFile(s.gateway.Log); err != nil || !strings.Contains(string(b), "lock.shortened") {
+			return errors.Join(err, errors.New("not in its log"))
+		}
+		return nil
+	})
+}
+
+// TestGuideRetention follows the page. Then three hours pass, and the gateway's clock alone goes through many more, ahead and behind.
+func TestGuideRetention(t *testing.T) {
+	s := startLockSite(t)
+	s.write(1)
+	r := guide.Follow(t, s.ctx, weirBinary, "retention.md")
+	r.On("", s.gateway.Data)
+	r.Run("retention web")
+	r.Await("status", 0)
+	r.Run("--keep-minutely")
+	r.Run("--default")
+
+	write := func(provider, gateway time.Duration) api.Snapshot {
+		s.setClock(t, "p1", provider)
+		s.setClock(t, gatewayClock, gateway)
+		eventually(t, s.ctx, "the clocks are set", func() error {
+			return errors.Join(tells(s.ctx, s.nodes["p1"], provider), tells(s.ctx, s.gateway, gateway))
+		})
+		began := time.Now()
+		p := s.write(int(gateway.Hours()) + 1)
+		if at := p.Time.Add(-provider); at.Before(began.Add(-time.Minute)) || at.After(time.Now().Add(time.Minute)) {
+			t.Errorf("with the gateway %v ahead of the provider a point is off by %v", gateway-provider, at.Sub(began))
+		}
+		return p
+	}
+	var hourly []api.Snapshot
+	for h := time.Hour; h <= 3*time.Hour; h += time.Hour {
+		hourly = append(hourly, write(h, h))
+	}
+	for _, h := range []time.Duration{5, 10, 11, 12, 13, 31, 3, 2, 1} {
+		write(9*time.Hour, h*time.Hour)
+	}
+	s.weir("snapshot", "retention", "web", "--keep-last", "1", "--keep-hourly", "5")
+	s.thinnedTo(5)
+	for _, want := range hourly {
+		if !slices.ContainsFunc(s.points(), func(p api.Snapshot) bool { return p.Number == want.Number }) {
+			t.Errorf("the point of %v is gone", want.Time)
+		}
+	}
+}
