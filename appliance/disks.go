@@ -38,6 +38,9 @@ func describeDisk(d *rpc.DiskStatus) api.Disk {
 		State: d.GetState(), Point: describePoint(d.GetPoint()), Error: d.GetError(), Applied: d.GetAppliedBytes(),
 		Change: d.GetChangeBytes(), Changed: d.GetChangedBytes(), Took: float64(d.GetLastChangeMs()) / 1000,
 	}
+	if at := d.GetComparedTime(); at != 0 {
+		out.Compared = time.Unix(0, at)
+	}
 	out.Conflict = describeRanges(d.GetConflicts())
 	return out
 }

@@ -53,7 +53,7 @@ func (c *cluster) outage() *api.Outage {
 func unknownDisks(last []*rpc.DiskStatus) []*rpc.DiskStatus {
 	out := slices.Clone(last)
 	for i, d := range last {
-		out[i] = &rpc.DiskStatus{Disk: d.GetDisk(), Point: d.GetPoint(), State: api.DiskUnknown}
+		out[i] = &rpc.DiskStatus{Disk: d.GetDisk(), Point: d.GetPoint(), ComparedTime: d.GetComparedTime(), State: api.DiskUnknown}
 	}
 	return out
 }

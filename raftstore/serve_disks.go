@@ -95,6 +95,9 @@ func diskStatus(d meta.Disk, own map[ident.UUID]replica.DiskStatus) *rpc.DiskSta
 		m.ChangeBytes, m.ChangedBytes = uint64(max(0, st.ChangeBytes)), uint64(max(0, st.ChangedBytes))
 		m.LastChangeMs, m.Doubted = uint64(st.LastChange.Milliseconds()), st.Doubted
 		m.Opened = st.Opened
+		if !st.Compared.IsZero() {
+			m.ComparedTime = st.Compared.UnixNano()
+		}
 		if st.Err != nil {
 			m.Error = st.Err.Error()
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 )
@@ -43,6 +44,7 @@ func (d *Disk) compared() error {
 		return err
 	}
 	d.side = side
+	d.set(func(s *Status) { s.Compared = time.Now() })
 	d.clean()
 	return nil
 }

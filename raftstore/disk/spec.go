@@ -82,6 +82,7 @@ type Status struct {
 	Number       uint64          // number of Point
 	Target       ident.Point     // what it is being brought to, while Applying
 	Err          error           // why, when Conflict or Failed
+	Compared     time.Time       // when all of it was last read and found equal; zero: not since the process began
 	Opened       bool            // it was reached since the process began
 	Doubted      bool            // others may have changed what it shows; until all of it was compared
 	Conflicts    []target.Extent // ranges that do not hold what they should, in address order; at most ConflictsMax

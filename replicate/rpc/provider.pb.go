@@ -2227,6 +2227,7 @@ type DiskStatus struct {
 	LastChangeMs  uint64                 `protobuf:"varint,9,opt,name=last_change_ms,json=lastChangeMs,proto3" json:"last_change_ms,omitempty"` // what bringing it to the latest point took, checks included; 0: it was not done yet
 	Doubted       bool                   `protobuf:"varint,10,opt,name=doubted,proto3" json:"doubted,omitempty"`                                // it may not hold the point that it showed: its file was gone or exchanged, or somebody else has written to it
 	Opened        bool                   `protobuf:"varint,11,opt,name=opened,proto3" json:"opened,omitempty"`                                  // the node has reached the disk
+	ComparedTime  int64                  `protobuf:"varint,50,opt,name=compared_time,json=comparedTime,proto3" json:"compared_time,omitempty"`  // when all of it was last found equal, Unix nanoseconds; 0: not since the node started
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2336,6 +2337,13 @@ func (x *DiskStatus) GetOpened() bool {
 		return x.Opened
 	}
 	return false
+}
+
+func (x *DiskStatus) GetComparedTime() int64 {
+	if x != nil {
+		return x.ComparedTime
+	}
+	return 0
 }
 
 type AddDiskRequest struct {
@@ -3902,7 +3910,7 @@ const file_provider_proto_rawDesc = "" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x12\n" +
 	"\x04kind\x18\x06 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05place\x18\a \x01(\tR\x05place\x12\x16\n" +
-	"\x06policy\x18\b \x01(\tR\x06policy\"\xf5\x02\n" +
+	"\x06policy\x18\b \x01(\tR\x06policy\"\x9a\x03\n" +
 	"\n" +
 	"DiskStatus\x12!\n" +
 	"\x04disk\x18\x01 \x01(\v2\r.weir.v1.DiskR\x04disk\x12\x14\n" +
@@ -3916,7 +3924,8 @@ const file_provider_proto_rawDesc = "" +
 	"\x0elast_change_ms\x18\t \x01(\x04R\flastChangeMs\x12\x18\n" +
 	"\adoubted\x18\n" +
 	" \x01(\bR\adoubted\x12\x16\n" +
-	"\x06opened\x18\v \x01(\bR\x06opened\"3\n" +
+	"\x06opened\x18\v \x01(\bR\x06opened\x12#\n" +
+	"\rcompared_time\x182 \x01(\x03R\fcomparedTime\"3\n" +
 	"\x0eAddDiskRequest\x12!\n" +
 	"\x04disk\x18\x01 \x01(\v2\r.weir.v1.DiskR\x04disk\"1\n" +
 	"\fAddDiskReply\x12!\n" +
