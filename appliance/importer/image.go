@@ -100,6 +100,7 @@ func (s *imageSource) reach(ctx context.Context, place client.Place, said *bytes
 	for {
 		if _, err := os.Stat(place.Address); err == nil {
 			if source, err := openPlace(ctx, place, nbdPatience); err == nil {
+				source.(*nbdSource).once = true
 				return source, nil
 			}
 		}
@@ -122,6 +123,15 @@ func (s *imageSource) reach(ctx context.Context, place client.Place, said *bytes
 		case <-time.After(imagePoll):
 		}
 	}
+}
+
+// ReadAt blames the image: qemu-nbd hangs up when it can not read a part of it.
+func (s *imageSource) ReadAt(p []byte, off int64) error {
+	err := s.Source.ReadAt(p, off)
+	if errors.Is(err, client.ErrDisconnected) && !errors.Is(err, ErrSilent) {
+		return fmt.Errorf("%w: the image may be damaged or cut off (qemu-img check tells): %w", ErrSource, err)
+	}
+	return err
 }
 
 // Close ends the program.

@@ -23,6 +23,7 @@ type nbdSource struct {
 	place    client.Place
 	info     client.Info
 	patience time.Duration // nbdPatience
+	once     bool          // the server ends with the connection
 
 	mu struct {
 		sync.Mutex
@@ -125,7 +126,7 @@ func (s *nbdSource) do(f func(*client.Client) error) error {
 		if !silence.Stop() {
 			unanswered++
 		}
-		if !errors.Is(err, client.ErrDisconnected) {
+		if s.once && s.ctx.Err() == nil && unanswered == 0 || !errors.Is(err, client.ErrDisconnected) {
 			return err
 		}
 		if unanswered > 1 {
