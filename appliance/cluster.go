@@ -198,7 +198,7 @@ func clusterError(err error) error {
 		return unreachedError{err}
 	}
 	for _, m := range []struct{ from, to error }{
-		{rpc.ErrUnknown, api.ErrNotFound}, {rpc.ErrBadRequest, api.ErrInvalid},
+		{rpc.ErrDenied, api.ErrForbidden}, {rpc.ErrUnknown, api.ErrNotFound}, {rpc.ErrBadRequest, api.ErrInvalid},
 		{rpc.ErrExists, api.ErrConflict}, {rpc.ErrInUse, api.ErrConflict}, {rpc.ErrOwned, api.ErrConflict},
 		{rpc.ErrToken, api.ErrUnauthorized}, {rpc.ErrTooOld, api.ErrConflict},
 		{rpc.ErrNotLeader, api.ErrUnavailable}, {rpc.ErrNoQuorum, api.ErrUnavailable}, {rpc.ErrNotIngested, api.ErrUnavailable},

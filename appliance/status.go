@@ -72,6 +72,9 @@ func (g *gateway) health() api.Health {
 	if g.shipper == nil {
 		return api.Health{State: api.HealthOK}
 	}
+	if h := g.system.renewals.health(g.system.cluster); h.State != api.HealthOK {
+		return h
+	}
 	st := g.shipper.Status()
 	if h := g.system.cluster.faultHealth(api.FaultMajority); h.State != api.HealthOK {
 		return h
