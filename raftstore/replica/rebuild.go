@@ -47,7 +47,7 @@ func RebuildIndex(ctx context.Context, opt Options, pasts []index.Past, again bo
 	if err != nil {
 		return index.Rebuilt{}, err
 	}
-	err = fs.RemoveAll(path("index.new")) // of a call that was cut off
+	err = errors.Join(fs.RemoveAll(path("index.new")), replaceIndex(fs, opt.Dir)) // what a call that was cut off has left
 	var out index.Rebuilt
 	if err == nil {
 		out, err = index.Rebuild(ctx, path("index.new"), store, pasts, index.Options{FS: fs, Logger: opt.Logger}, statesOf, report)

@@ -76,3 +76,21 @@ func TestRebuildIndex(t *testing.T) {
 }
 
 var rebuildSeeds = flag.Int("rebuild-seeds", 4, "how many seeds TestRebuildIndex runs")
+
+// TestRebuildAfterOneThatWasCutOff: the call before had made its index, and not put it in place.
+func TestRebuildAfterOneThatWasCutOff(t *testing.T) {
+	src := newSource(t, 7)
+	src.addVolume(64 << 10)
+	n := newNode(t, vfs.Default, src, func(o *Options) { o.Dir = t.TempDir() }) // the one in memory renames over a folder
+	src.step(false, nil)
+	p := src.seal()
+	n.Advance(p.entry)
+	n.wait(p, false)
+	n.seal()
+	n.rebuild(func(dir string) {
+		if err := n.fs.Rename(dir, n.fs.PathJoin(n.opt.Dir, indexMade)); err != nil {
+			t.Fatal(err)
+		}
+	})
+	n.check(p)
+}
