@@ -228,6 +228,11 @@ func (s *System) Cluster(ctx context.Context) (api.Cluster, error) {
 
 // RemoveNode implements admin.Cluster.
 func (s *System) RemoveNode(ctx context.Context, name string, force bool) (api.Cluster, error) {
+	own := s.provider != nil && s.provider.Name() == name
+	var before api.Cluster
+	if own {
+		before, _ = s.Cluster(ctx) // afterwards the others answer this node no more; an error is told by the removal
+	}
 	_, err := operate(ctx, s, removalTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.RemoveReply, error) {
 		return rpc.NewProviderClient(c).Remove(ctx, &rpc.RemoveRequest{Name: name, Force: force})
 	})
@@ -235,6 +240,9 @@ func (s *System) RemoveNode(ctx context.Context, name string, force bool) (api.C
 		return api.Cluster{}, err
 	}
 	s.event("warning", "node.removed", "node "+name+" was removed from the cluster")
+	if own {
+		return withoutNode(before, name), nil
+	}
 	return s.Cluster(ctx)
 }
 

@@ -17,3 +17,13 @@ func (c *cluster) faultHealth(kinds ...string) api.Health {
 	}
 	return api.Health{State: api.HealthOK}
 }
+
+// withoutNode is what is left of c when a node is removed.
+func withoutNode(c api.Cluster, name string) api.Cluster {
+	c.Nodes = slices.DeleteFunc(c.Nodes, func(n api.Node) bool { return n.Name == name })
+	c.Faults = slices.DeleteFunc(c.Faults, func(f api.ClusterFault) bool { return f.Node == name })
+	if c.Leader == name {
+		c.Leader = ""
+	}
+	return c
+}

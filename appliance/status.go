@@ -86,6 +86,10 @@ func (g *gateway) health() api.Health {
 		}
 		return h
 	}
+	if h := g.system.cluster.faultHealth(api.FaultNodeFull, api.FaultBucket); h.State != api.HealthOK && errors.Is(st.Refused, rpc.ErrFull) {
+		h.Reason = "the provider takes in no points: " + h.Reason
+		return h
+	}
 	if h := refusedHealth(cmp.Or(st.Refused, held(g.client.Trouble()))); h.State != api.HealthOK {
 		return h
 	}

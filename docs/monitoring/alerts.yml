@@ -71,7 +71,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Provider node {{ $labels.node }} does not answer"
-          description: "Start it again, or remove it with weir cluster remove."
+          description: "Start it again. If it is lost, weir cluster status says what to do."
       - alert: WeirQuota
         expr: weir_group_held_bytes / weir_group_quota_bytes > 0.9
         for: 1m

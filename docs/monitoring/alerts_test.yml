@@ -112,7 +112,7 @@ tests:
           - exp_labels: {severity: warning, node: n1}
             exp_annotations:
               summary: "Provider node n1 does not answer"
-              description: "Start it again, or remove it with weir cluster remove."
+              description: "Start it again. If it is lost, weir cluster status says what to do."
       - eval_time: 3m
         alertname: WeirAlert
         exp_alerts:

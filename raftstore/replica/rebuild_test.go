@@ -81,7 +81,8 @@ var rebuildSeeds = flag.Int("rebuild-seeds", 4, "how many seeds TestRebuildIndex
 func TestRebuildAfterOneThatWasCutOff(t *testing.T) {
 	src := newSource(t, 7)
 	src.addVolume(64 << 10)
-	n := newNode(t, vfs.Default, src, func(o *Options) { o.Dir = t.TempDir() }) // the one in memory renames over a folder
+	t.Chdir(t.TempDir())
+	n := newNode(t, vfs.Default, src, func(*Options) {}) // the one in memory renames over a folder
 	src.step(false, nil)
 	p := src.seal()
 	n.Advance(p.entry)

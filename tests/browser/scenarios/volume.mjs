@@ -80,7 +80,7 @@ await scenario(async () => {
 
   await step("grow the volume", page, async () => {
     await page.goto("/volumes/vm1");
-    await page.getByLabel("Grow to").fill("512 MiB");
+    await page.getByLabel("Grow to").fill("536.870912 MB"); // a power of 1000, as in commands
     await page.getByRole("button", { name: "Grow" }).click();
     await sees(page, "[role=status]", "has grown");
     await sees(page, "#state", "512 MiB in blocks");
