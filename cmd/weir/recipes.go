@@ -183,7 +183,7 @@ func (w *way) secrets() string {
 func (w *way) openISCSI(iqn string, u *url.URL) recipe {
 	node := "iscsiadm -m node -T " + shell.Word(iqn) + " -p " + shell.Word(u.Host)
 	// Without -o new, discovery resets what was set for the gateway's other volumes: their secrets, and the login at boot.
-	r := recipe{On: "Linux over iSCSI (open-iscsi), as root" + w.secrets(), Lines: []string{"iscsiadm -m discovery -t sendtargets -p " + shell.Word(u.Host)}}
+	r := recipe{On: "Linux over iSCSI (open-iscsi), as root" + w.secrets(), Lines: []string{"iscsiadm -m discovery -t sendtargets -p " + shell.Word(u.Host) + " -o new"}}
 	if w.isPart { // discovery does not list points
 		r.Lines[0] = node + ",1 -o new"
 	}
