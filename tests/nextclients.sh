@@ -1,13 +1,13 @@
 #!/bin/sh
-# Puts clients of the Debian release after bookworm (QEMU, libnbd, libiscsi) into build/next-clients/bin, beside those that are
+# Puts clients of the Debian release after bookworm (QEMU, libnbd, libiscsi, libvirt) into build/next-clients/bin, beside those that are
 # installed: hosts have both. They bring their own libraries, need no root, and change nothing else. Does nothing when they are there.
 set -eu
 dir=${1:-$(dirname "$0")/../build/next-clients}
 release=trixie
-packages="qemu-utils libnbd-bin libiscsi-bin"
-programs="qemu-img qemu-io nbdinfo nbdcopy iscsi-test-cu iscsi-ls"
+packages="qemu-utils libnbd-bin libiscsi-bin libvirt-clients libvirt-daemon-driver-qemu"
+programs="qemu-img qemu-io nbdinfo nbdcopy iscsi-test-cu iscsi-ls virsh"
 
-[ "$(cat "$dir/release" 2>/dev/null)" != "$release" ] || exit 0
+[ "$(cat "$dir/release" 2>/dev/null)" != "$release $programs" ] || exit 0
 fail() {
 	echo "tests/nextclients.sh: $*" >&2
 	echo "The clients of Debian $release are not there: what tests them is skipped. Run tests/nextclients.sh again when that is mended." >&2
@@ -24,12 +24,12 @@ if [ "$here" != bookworm ]; then # this machine's own are of that release, or la
 	for p in $programs; do
 		ln -s "$(command -v "$p" || fail "$p is missing: run tests/install.sh")" "$dir/bin/$p"
 	done
-	echo "$release" >"$dir/release"
+	echo "$release $programs" >"$dir/release"
 	exit 0
 fi
 
 # The archive that this machine uses for its own release has the next one, too.
-archive=$(apt-get indextargets --format '$(RELEASE) $(REPO_URI)' 'Created-By: Packages' 'Component: main' | sed -n "s/^$here //p" | head -n 1)
+archive=$(apt-get indextargets --no-release-info --format '$(RELEASE) $(REPO_URI)' 'Created-By: Packages' 'Component: main' | sed -n "s/^$here //p" | head -n 1)
 [ -n "$archive" ] || fail "apt knows no archive of Debian $here; see /etc/apt/sources.list.d"
 echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $archive $release main" >"$dir/apt/sources.list"
 : >"$dir/apt/status"
@@ -50,8 +50,9 @@ done
 loader=$(find "$dir/root" -name 'ld-linux*.so.*' | head -n 1)
 libraries=$(dirname "$(find "$dir/root" -name libc.so.6 | head -n 1)")
 for p in $programs; do
-	printf '#!/bin/sh\nexec %s --library-path %s:%s %s "$@"\n' "'$loader'" "'$libraries'" "'$dir/root/lib/$(basename "$libraries")'" "'$dir/root/usr/bin/$p'" >"$dir/bin/$p"
+	printf '#!/bin/sh\nLIBVIRT_DRIVER_DIR=%s exec %s --library-path %s:%s %s "$@"\n' "'$libraries/libvirt/connection-driver'" \
+		"'$loader'" "'$libraries'" "'$dir/root/lib/$(basename "$libraries")'" "'$dir/root/usr/bin/$p'" >"$dir/bin/$p"
 	chmod +x "$dir/bin/$p"
 done
 "$dir/bin/qemu-img" --version >/dev/null || fail "its programs do not run here"
-echo "$release" >"$dir/release"
+echo "$release $programs" >"$dir/release"

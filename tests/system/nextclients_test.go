@@ -2,6 +2,7 @@ package system
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"net"
 	"os"
@@ -85,26 +86,45 @@ func restartUnder(t *testing.T, ctx context.Context, d *harness.Daemon, qemu str
 	}
 }
 
-// The suite of libiscsi 1.20 against a gateway, family by family. docs/iscsi.md says why one is left out.
+var eachTest = flag.Bool("each-scsi-test", false, "TestNextSuiteOverISCSI runs each test of libiscsi by itself, of this Debian release too")
+
+// The suite of libiscsi 1.20 against a gateway, family by family. docs/iscsi.md says why some are left out.
 func TestNextSuiteOverISCSI(t *testing.T) {
-	cu := nextClient(t, "iscsi-test-cu")
-	ctx := testContext(t, 10*time.Minute)
+	if !*eachTest {
+		suiteOverISCSI(t, nextClient(t, "iscsi-test-cu"), `ALL\.\w+`, "ALL.iSCSISendTargets")
+		return
+	}
+	need(t, "iscsi-test-cu")
+	t.Run("1.19", func(t *testing.T) {
+		suiteOverISCSI(t, "iscsi-test-cu", `ALL\.\w+\.\S+`, "ALL.iSCSITMF.LUNResetSimpleAsync")
+	})
+	t.Run("1.20", func(t *testing.T) {
+		suiteOverISCSI(t, nextClient(t, "iscsi-test-cu"), `ALL\.\w+\.\S+`, "ALL.iSCSISendTargets")
+	})
+}
+
+// suiteOverISCSI runs what a suite lists with names of a pattern, each in a process of its own, but for those that begin with without.
+func suiteOverISCSI(t *testing.T, cu, pattern, without string) {
+	ctx := testContext(t, 40*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:512M", "--nbd", "off"))
 	weir(t, ctx, d, "volume", "access", "set", "v", "--sharing", "on")
-	families := regexp.MustCompile(`(?m)^ALL\.(\w+)$`).FindAllStringSubmatch(run(t, ctx, cu, "--list"), -1)
-	if len(families) < 40 {
-		t.Fatalf("%d families of tests", len(families))
+	listed := regexp.MustCompile("(?m)^"+pattern+"$").FindAllString(run(t, ctx, cu, "--list"), -1)
+	if len(listed) < 40 {
+		t.Fatalf("only %v are listed", listed)
 	}
-	summary := regexp.MustCompile(`\n\s+tests\s+\d+\s+(\d+)\s+\d+\s+0 `)
-	for _, f := range families {
-		if f[1] == "iSCSISendTargets" {
+	summary, passed := regexp.MustCompile(`\n\s+tests\s+\d+\s+[1-9]\d*\s+\d+\s+0 `), 0
+	for _, name := range listed {
+		if strings.HasPrefix(name, without) {
 			continue
 		}
 		limit, cancel := context.WithTimeout(ctx, 2*time.Minute)
-		out, err := harness.Run(limit, cu, "--dataloss", "-t", f[0], iscsiURI(d, "v"))
+		out, err := harness.Run(limit, cu, "--dataloss", "-t", name, iscsiURI(d, "v"))
 		cancel()
 		if err != nil || !summary.MatchString(out) {
-			t.Errorf("%s: %v\n%s", f[1], err, out)
+			t.Errorf("%s: %v\n%s", name, err, out)
+			continue
 		}
+		passed++
 	}
+	t.Logf("%d of %d without a failure", passed, len(listed))
 }
