@@ -76,7 +76,10 @@ func TestImport(t *testing.T) {
 	weir(t, ctx, d, "volume", "import", "over", over, "--with-backing")
 	sameContent(t, d, "over", sample)
 	weir(t, ctx, d, "disk", "add", "qcow2", "raw", disk)
-	waitDisks(t, ctx, d, "qcow2")
+	for name := range sources { // only a volume whose first sync is through can be verified
+		waitDisks(t, ctx, d, name)
+	}
+	waitDisks(t, ctx, d, "over")
 	sameAsVolume(t, d, "qcow2", disk)
 	verified(t, ctx, d)
 	reads, bytes := fetchedOf(t, fetched)
