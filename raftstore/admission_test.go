@@ -55,7 +55,7 @@ func TestRemovedNodeIsOut(t *testing.T) {
 	removed := c.clientAs(conf)
 	for _, method := range served(t, n1) {
 		request := map[string]any{"Bulk/PutPack": &rpc.PutPackRequest{Forwarded: true}}[method]
-		if err := c.ask(removed, method, request); errors.Is(err, rpc.ErrRevoked) == (method == "Provider/Join") {
+		if err := c.ask(removed, method, request); errors.Is(err, rpc.ErrRevoked) == (method == "Provider/Join" || method == "Cluster/Lead") {
 			t.Errorf("%s: %v", method, err)
 		}
 	}

@@ -48,7 +48,8 @@ func (g gate) pass(ctx context.Context, method string, req any, handle grpc.Unar
 func (g gate) allow(ctx context.Context, method string, c *rights.Call) (err error) {
 	m, who := rights.Of(method), caller(ctx)
 	if method != peer.Peer_Here_FullMethodName || g.s.admission.peer(who) != nil {
-		if err := g.s.admission.call(ctx, who, method == rpc.Provider_Join_FullMethodName); err != nil {
+		joining := method == rpc.Provider_Join_FullMethodName || method == rpc.Cluster_Lead_FullMethodName
+		if err := g.s.admission.call(ctx, who, joining); err != nil {
 			return err
 		}
 	}

@@ -148,9 +148,6 @@ func (s *server) Placement(ctx context.Context, _ *rpc.PlacementRequest) (*rpc.P
 // Autopilot implements rpc.ClusterServer.
 func (s *server) Autopilot(ctx context.Context, r *rpc.AutopilotRequest) (*rpc.AutopilotReply, error) {
 	if set := r.GetSet(); set != nil {
-		if err := requireOperator(ctx); err != nil {
-			return nil, err
-		}
 		if err := s.requireLeader(ctx); err != nil {
 			return nil, err
 		}

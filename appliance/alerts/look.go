@@ -53,7 +53,7 @@ func Look(f *Facts) (out []Observation) {
 		}
 	}
 	for file, end := range f.Certificates {
-		see(RuleCertificate, file, f.Now.Sub(end).Hours()/24, "weir cert issue makes a new one", "certificate %s ends at %s", file,
+		see(RuleCertificate, file, f.Now.Sub(end).Hours()/24, "weir cert renew makes a new one", "certificate %s ends at %s", file,
 			end.Local().Format(time.DateTime))
 	}
 	for what, text := range f.Mismatch {

@@ -169,9 +169,9 @@ func (r *report) certificate(i certs.Info, now time.Time) {
 	case now.Before(i.NotBefore):
 		r.add("certificates", Error, "set the clock, or wait", "%s holds from %s on", i.File, i.NotBefore.Local().Format(time.DateTime))
 	case left <= 0:
-		r.add("certificates", Error, "weir cert issue makes a new one", "%s ended at %s", i.File, end)
+		r.add("certificates", Error, "weir cert renew makes a new one", "%s ended at %s", i.File, end)
 	case left < certSoon:
-		r.add("certificates", Warning, "weir cert issue makes a new one", "%s ends at %s", i.File, end)
+		r.add("certificates", Warning, "weir cert renew makes a new one", "%s ends at %s", i.File, end)
 	default:
 		r.add("certificates", OK, "", "%s holds until %s", i.File, end)
 	}

@@ -207,6 +207,20 @@ func carriedOut(ctx context.Context, d *client.Client, started time.Time, decisi
 	}
 }
 
+// notRestored is why a restore has failed, by the event of the run that began at started.
+func notRestored(ctx context.Context, d *client.Client, group string, started time.Time) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	why := api.Advise(fmt.Errorf("%w: group %s was not restored", api.ErrConflict, group), "weir events says why")
+	_ = d.Events(ctx, func(e api.Event) { // it ends with ctx
+		if e.Kind == "group.restore_failed" && !e.Time.Before(started) {
+			why = fmt.Errorf("%w: %s", api.ErrConflict, e.Text)
+			cancel()
+		}
+	}, nil)
+	return why
+}
+
 // outcome looks once; what is still being done is a stage with a text.
 func outcome(ctx context.Context, d *client.Client, started time.Time, decision api.GroupDecision) (g api.Group, now stage, err error) {
 	st, err := d.Status(ctx)
@@ -225,7 +239,7 @@ func outcome(ctx context.Context, d *client.Client, started time.Time, decision 
 	case g.Replication == "fenced" || g.Replication == "blocked" || g.Replication == "stopped":
 		return g, now, api.Advise(fmt.Errorf("%w: group %s: %s", api.ErrConflict, g.Name, g.Error), "%s", st.Health.Action)
 	case decision.Act == api.ActRestore && g.ID != decision.Group:
-		return g, now, api.Advise(fmt.Errorf("%w: group %s was not restored", api.ErrConflict, g.Name), "weir events says why")
+		return g, now, notRestored(ctx, d, g.Name, st.Started)
 	case g.Deciding != "":
 		return g, stage{"the group is being brought together with the cluster's", g.DecidingProgress}, nil
 	}

@@ -121,7 +121,7 @@ var Methods = map[string]Method{
 	"Rights/Grant":        {operators, nil, AtLeader},
 	"Rights/Keys":         {operators, nil, Never},
 
-	"Provider/Join":  {nodes, nil, AtLeader}, // the only one for a node that is no member
+	"Provider/Join":  {nodes, nil, AtLeader}, // this and Lead also for a node that is no member yet
 	"Bulk/FetchPack": {nodes, nil, Never},
 	"Peer/Has":       {nodes, nil, Never},
 	"Peer/Report":    {nodes, nil, Never},
