@@ -29,7 +29,7 @@ func (g *gateway) lagFacts(now time.Time) lag.Facts {
 	p := g.group.Pending()
 	f := lag.Facts{
 		Now: now, Group: groupName, Interval: time.Duration(g.system.cfg.Epoch), Objective: g.system.objective(),
-		Waiting: p.Bytes + p.ActiveBytes, Dirtying: p.Dirtying, Draining: p.Draining,
+		Waiting: p.Bytes + p.ActiveBytes, Overflow: p.Overflow, Dirtying: p.Dirtying, Draining: p.Draining,
 	}
 	if oldest := p.Oldest(); !oldest.IsZero() {
 		f.Lag = max(now.Sub(oldest), 0)

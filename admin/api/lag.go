@@ -21,6 +21,7 @@ type Lag struct {
 	HostBytes      int64      `json:"host_bytes" doc:"that hosts wrote in these epochs"`
 	PackBytes      int64      `json:"pack_bytes" doc:"that were sent for them"`
 	WaitingBytes   int64      `json:"waiting_bytes" doc:"that hosts wrote and that are not committed"`
+	Overflow       bool       `json:"overflow,omitempty" doc:"the log ran full: more waits than waiting_bytes"`
 	DirtyingBytes  float64    `json:"dirtying_bytes_per_second" doc:"that hosts write, of late"`
 	DrainingBytes  float64    `json:"draining_bytes_per_second" doc:"of what hosts wrote, that were committed of late"`
 	Stages         []LagStage `json:"stages" doc:"in the order in which an epoch goes through them; their seconds add up to the window"`

@@ -66,7 +66,7 @@ type share struct {
 
 func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 	groups := groupViews(v)
-	parts := []part{{"health", "health", v.status.Health}, {"alerts", "alerts", firing(v.site.opt.Source.Alerts().Items)}}
+	parts := []part{{"health", "health", v.status.Health}, {"alerts", "alerts", besides(v.status.Health, firing(v.site.opt.Source.Alerts().Items))}}
 	if v.status.Role != api.RoleProvider { // it sees neither hosts nor the link
 		parts = append(parts, part{"totals", "totals", totalsOf(v, groups)})
 	}
@@ -109,7 +109,7 @@ func groupViews(v *visit) []groupView {
 		}
 		for i, w := range x.Vols {
 			x.Writing += float64(w.Now.Written)
-			if i == 0 {
+			if i == 0 && !g.Moved {
 				x.Unused = w.Name
 			}
 			if w.Host != (api.HostCounters{}) {
@@ -170,6 +170,15 @@ func newest(events []api.Event, n int) []api.Event {
 		out = append(out, events[i])
 	}
 	return out
+}
+
+// besides leaves out the one alert that would repeat the headline. A silenced one stays, to say that it is.
+func besides(h api.Health, alerts []api.Alert) []api.Alert {
+	repeats := func(a api.Alert) bool { return h.Action != "" && a.Action == h.Action && a.SilencedUntil.IsZero() }
+	if rest := slices.DeleteFunc(slices.Clone(alerts), repeats); len(rest) == len(alerts)-1 {
+		return rest
+	}
+	return alerts
 }
 
 // firing are the alerts about what is wrong now.

@@ -23,6 +23,7 @@ type Facts struct {
 	Objective time.Duration   // recovery point objective; 0: none
 
 	Waiting  int64   // bytes of hosts that are not committed
+	Overflow bool    // more wait, which have left the log
 	Dirtying float64 // bytes per second that hosts write
 	Draining float64 // bytes per second of that which are committed
 

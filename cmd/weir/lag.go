@@ -32,6 +32,9 @@ func showLag(p *printer, l api.Lag) {
 		p.line("do: %s", l.Action)
 	}
 	if text := catchUp(l); text != "" {
+		if l.Overflow {
+			text = "more than " + text
+		}
 		p.line("%s", text)
 	}
 	if l.ObjectiveSeconds > 0 {
