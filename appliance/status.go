@@ -237,6 +237,9 @@ func (g *gateway) describe() api.Group {
 	if out.Error == "" {
 		out.Error = st.Reason
 	}
+	if h := g.system.renewals.health(g.system.cluster); h.State != api.HealthOK && out.Replication == "on" {
+		out.Replication, out.Error = replicationWord(replicate.Stopped), h.Reason
+	}
 	out.CutOff = out.Replication == "on" && !out.Moved && g.system.cluster.outage().Unreached()
 	out.Committed.Time = st.HeadSealed
 	out.Wire.SentBytes, out.Wire.ReceivedBytes = g.traffic.Sent.Load(), g.traffic.Received.Load()
