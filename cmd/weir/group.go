@@ -55,7 +55,7 @@ func showingGroups(c *cobra.Command, d *client.Client, args []string) ([]api.Gro
 	if err != nil || len(args) == 0 {
 		return st.Groups, err
 	}
-	l := slices.DeleteFunc(st.Groups, func(g api.Group) bool { return g.Name != args[0] && g.ID != args[0] })
+	l := slices.DeleteFunc(st.Groups, func(g api.Group) bool { return g.Name != args[0] && g.FullName() != args[0] && g.ID != args[0] })
 	if len(l) == 0 {
 		err = fmt.Errorf("%w: group %q", api.ErrNotFound, args[0])
 	}
@@ -66,7 +66,11 @@ func showDecidable(p *printer, g api.Group) {
 	p.row("group", g.Name, g.ID)
 	p.row("replication", g.Replication, g.Error)
 	p.row("committed", g.Committed.End, g.Committed.Timeline)
-	showMode(p, g.Mode)
+	if g.Gateway != nil {
+		p.row("contact", g.ContactText())
+	} else {
+		showMode(p, g.Mode)
+	}
 	if g.Quota != nil {
 		p.row("quota", quotaText(*g.Quota))
 	}
