@@ -42,13 +42,36 @@ func lookAtSite(ctx context.Context, s *System) (standbySite, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
 	defer cancel()
-	var err error
+	c, err := s.clusterUp()
+	if err == nil {
+		err = awaitLeader(ctx, c.calls)
+	}
+	if err != nil {
+		return site, err
+	}
 	if site.disks, err = s.Disks(ctx); err != nil {
 		return site, err
 	}
-	st, err := s.cluster.calls.Status(ctx, &rpc.StatusRequest{})
+	st, err := c.calls.Status(ctx, &rpc.StatusRequest{})
 	site.groups = slices.DeleteFunc(st.GetGroups(), func(g *rpc.GroupStatus) bool { return len(g.GetVolumes()) == 0 })
 	return site, clusterError(err)
+}
+
+// awaitLeader waits out an election. Without a leader a node tells what it knows, which just after its start is nothing.
+func awaitLeader(ctx context.Context, calls rpc.ProviderClient) error {
+	ctx, cancel := context.WithTimeout(ctx, troubleGrace)
+	defer cancel()
+	for {
+		if st, err := calls.Status(ctx, &rpc.StatusRequest{}); err == nil && st.GetLeader() != "" {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return api.Advise(fmt.Errorf("%w: the cluster has no leader, and a failover takes a majority of its nodes", api.ErrUnavailable),
+				"weir status says which are missing, and what to do if they are lost")
+		case <-time.After(tellEvery):
+		}
+	}
 }
 
 // Failovers implements admin.Failovers.

@@ -29,10 +29,13 @@ func TestMovedIsNoTrouble(t *testing.T) {
 	}
 	quiet()
 	stop(t, s)
-	c.Disks = nil
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
 	quiet()
+	<-s.gateway.disks.joined
+	if disks, err := s.Disks(t.Context()); err != nil || len(disks) > 0 {
+		t.Errorf("the disk that the server runs on follows again: %+v, %v", disks, err)
+	}
 	if err := s.gateway.decidable(api.GroupAct{Act: api.ActTakeover}); err != nil {
 		t.Errorf("taking it back is refused: %v", err)
 	}

@@ -59,3 +59,36 @@ func TestReadingLetsGo(t *testing.T) {
 		t.Errorf("it was opened behind the close: %v", err)
 	}
 }
+
+// TestDeleteBehindExport: an export keeps its point until it has read the last range, and no longer.
+func TestDeleteBehindExport(t *testing.T) {
+	c := testConfig(t)
+	c.Volumes = []config.Volume{{Name: "v", Size: 4 << 20, BlockSize: 4096}}
+	s := start(t, api.RoleAll, c)
+	defer stop(t, s)
+	for _, off := range []int64{0, 1 << 20} {
+		put(t, s, "v", bytes.Repeat([]byte{1}, 4096), off)
+	}
+	if _, err := s.CreateSnapshot(t.Context(), groupName, "nightly"); err != nil {
+		t.Fatal(err)
+	}
+	r, err := s.PointContent(t.Context(), groupName, "nightly", "v")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ranges, err := r.DataRanges(0, r.Size())
+	if err != nil || len(ranges) != 2 {
+		t.Fatalf("%v, %v", ranges, err)
+	}
+	for _, x := range ranges {
+		if err := s.DeleteSnapshot(t.Context(), groupName, "nightly"); !errors.Is(err, api.ErrConflict) {
+			t.Fatalf("during the export: %v", err)
+		}
+		if err := r.ReadAt(make([]byte, x.Len), x.Off); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.DeleteSnapshot(t.Context(), groupName, "nightly"); err != nil {
+		t.Errorf("behind the export: %v", err)
+	}
+}

@@ -106,6 +106,15 @@ await scenario(async () => {
     await sees(page, "h1", "Point kept");
   });
 
+  await step("revert to a point", page, async () => {
+    await page.getByLabel("to go ahead").fill("revert");
+    await page.getByRole("button", { name: "Revert the volume" }).click();
+    await sees(page, ".outcome", "Reverted.");
+    await accessible(page, "point-reverted");
+    await page.goto("/groups/main");
+    await sees(page, "main", "before-revert-");
+  });
+
   await step("begin a move, give it up, begin it again", page, async () => {
     await page.goto("/groups/main/migration");
     await sees(page, "#where", "No move has begun");
@@ -115,6 +124,8 @@ await scenario(async () => {
     await page.getByRole("button", { name: "Abort the move" }).click();
     await page.getByRole("button", { name: "Begin the move" }).click();
     await sees(page, "#hint", "The destination follows");
+    await page.getByRole("button", { name: "Make the trial point" }).click();
+    await sees(page, ".outcome", "is made");
     await accessible(page, "migration-following");
   });
 
@@ -125,6 +136,9 @@ await scenario(async () => {
     await sees(page, "#steps", "done in");
     await sees(page, "#where", "Moved");
     await sees(page, "#act", "weir migrate domain");
+    await sees(page, "#act", "Nothing protects the servers there");
+    await sees(page, "#c-protect", "destination.raw");
+    await sees(page, "#act", "weir migrate failback");
     await accessible(page, "migration-done");
   });
 

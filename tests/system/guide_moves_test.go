@@ -1,0 +1,164 @@
+package system
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/tests/guide"
+	"github.com/weirstor/weir/tests/harness"
+)
+
+// twoSites is what the pages on failover and moves begin with: volume web of gw1, with a 1 in its first block and a standby disk at p1,
+// and an idle gw2.
+type twoSites struct {
+	*site
+	gw2  *harness.Daemon
+	page *guide.Reader
+	disk string
+}
+
+func startTwoSites(t *testing.T, ctx context.Context, name string) twoSites {
+	t.Helper()
+	need(t, "qemu-img")
+	page := guide.Follow(t, ctx, weirBinary, name)
+	s := twoSites{page: page, disk: filepath.Join(page.Dir, "web.img")}
+	s.site = startSite(t, ctx, "--volume", "web:8M", "--disk", "web:raw:"+s.disk)
+	s.gw2 = s.startGateway(t, ctx, "gw2")
+	page.On("p1", s.provider.Data)
+	page.On("gw1", s.gateway.Data)
+	page.On("gw2", s.gw2.Data)
+	page.Replace("/srv/standby", page.Dir)
+	page.Replace("gw2.example:8480", s.gw2.Addresses.Admin)
+	qemuBlock(t, ctx, "write", nbdURI(s.gateway, "web"), 0, 1)
+	waitDisks(t, ctx, s.gateway, "web")
+	return s
+}
+
+// comesBack writes at gw2, follows the page's way back, and finds at gw1 what was written at the source, on the disk and at gw2.
+func (s twoSites) comesBack(t *testing.T, ctx context.Context) {
+	t.Helper()
+	qemuBlock(t, ctx, "write", nbdURI(s.gw2, "web"), 2, 3)
+	s.page.Run("migrate failback")
+	for block := range 3 {
+		qemuBlock(t, ctx, "read", nbdURI(s.gateway, "web"), block, byte(block+1))
+	}
+	qemuBlock(t, ctx, "write", nbdURI(s.gateway, "web"), 3, 4)
+}
+
+// TestGuideFailover follows failover.md. The old gateway returns while the server runs on its disk: it is fenced, and leaves that disk alone.
+func TestGuideFailover(t *testing.T) {
+	ctx := testContext(t, 3*time.Minute)
+	s := startTwoSites(t, ctx, "failover.md")
+	if out := declined(t, ctx, s.provider, 5, "failover", "gw1/main"); !strings.Contains(out, "--force") {
+		t.Errorf("while the gateway runs: %s", out)
+	}
+	weir(t, ctx, s.gateway, "snapshot", "create", "web@good")
+	if err := s.gateway.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	s.page.Await("weir status", 0)
+	s.page.Run("weir failover")
+	s.page.Run("weir failover gw1/main")
+	s.page.Run("migrate domain")
+	qemuBlock(t, ctx, "write", s.disk, 1, 2)
+
+	s.gateway = start(t, ctx, s.gateway.Spec)
+	s.page.Await("weir status", 0)
+	if _, err := harness.Run(ctx, "qemu-io", "-f", "raw", "-c", "write 0 4k", nbdURI(s.gateway, "web")); err == nil {
+		t.Error("the old gateway takes writes")
+	}
+	if out := weir(t, ctx, s.provider, "disk", "list"); strings.Contains(out, s.disk) {
+		t.Errorf("the server's disk follows again: %s", out)
+	}
+	s.page.Run("group restore")
+	qemuBlock(t, ctx, "read", nbdURI(s.gw2, "web"), 1, 2)
+	weir(t, ctx, s.gw2, "volume", "revert", "web@good") // the page's advice for a newest point that is bad
+	qemuBlock(t, ctx, "read", nbdURI(s.gw2, "web"), 1, 0)
+	qemuBlock(t, ctx, "write", nbdURI(s.gw2, "web"), 1, 2)
+	s.comesBack(t, ctx)
+}
+
+// TestGuideMoveAndBack follows move-and-back.md. What the trial writes reaches neither the source nor the disk.
+func TestGuideMoveAndBack(t *testing.T) {
+	ctx := testContext(t, 3*time.Minute)
+	s := startTwoSites(t, ctx, "move-and-back.md")
+	s.page.Run("migrate start")
+	s.page.Run("snapshot create")
+	s.page.Run("snapshot serve")
+	s.page.Run("migrate domain")
+	qemuBlock(t, ctx, "read", nbdURI(s.provider, "web@trial-run"), 0, 1)
+	qemuBlock(t, ctx, "write", nbdURI(s.provider, "web@trial-run"), 0, 9)
+	s.page.Await("clone delete", 0)
+	s.page.Run("snapshot delete")
+
+	s.page.Run("migrate cutover")
+	qemuBlock(t, ctx, "write", s.disk, 1, 2)
+	s.page.Await("weir status", 0)
+	s.page.Await("weir status", 0)
+	s.page.Run("group restore")
+	s.page.Run("disk add")
+	s.page.Await("weir status", 0)
+	s.comesBack(t, ctx)
+}
+
+// TestFailoverUnderAWriter forces a failover while a host writes in mode sync: all that it was told is done is on the disk. Volumes without
+// a disk are refused first, and a node that is killed meanwhile finishes with the same command.
+func TestFailoverUnderAWriter(t *testing.T) {
+	need(t, "qemu-img")
+	ctx := testContext(t, 3*time.Minute)
+	s := startSite(t, ctx, "--volume", "v:64M", "--volume", "swap:1M")
+	weir(t, ctx, s.gateway, "group", "mode", "sync")
+	waitDisks(t, ctx, s.gateway, "v")
+	if out := declined(t, ctx, s.provider, 5, "failover", "gw1/main", "--force"); !strings.Contains(out, "--disk v=") {
+		t.Errorf("without a disk: %s", out)
+	}
+	declined(t, ctx, s.provider, 4, "failover", "gw1/other")
+	qemuBlock(t, ctx, "write", nbdURI(s.gateway, "swap"), 0, 1) // nothing was fenced
+
+	host, acked := dialNBD(t, s.gateway, "v"), make(chan int64, 1)
+	writing := make(chan struct{})
+	go func() {
+		var n int64
+		for host.WriteAt([]byte(strings.Repeat("x", 4096)), n<<12, true) == nil {
+			if n++; n == 10 {
+				close(writing)
+			}
+		}
+		acked <- n
+	}()
+	select {
+	case <-writing:
+	case n := <-acked:
+		t.Fatalf("write %d has failed", n)
+	}
+	disk := filepath.Join(s.dir, "v.img")
+	in := api.FailoverRequest{Group: "gw1/main", Force: true, Disks: map[string]string{"v": disk}, Without: []string{"swap"}}
+	for _, step := range []string{"fencing", "bringing", "releasing"} {
+		_, err := s.provider.Client.Failover(ctx, in, func(p api.Progress) {
+			if strings.HasPrefix(p.What, step) {
+				_ = s.provider.Kill()
+			}
+		})
+		if errors.Is(err, api.ErrNotFound) {
+			t.Errorf("at a node that has just started: %v", err)
+		}
+		_ = s.provider.Kill() // progress may leave a step out
+		s.provider = start(t, ctx, s.provider.Spec)
+	}
+	if f, err := s.provider.Client.Failover(ctx, in, nil); err != nil || f.State != api.FailoverDone || len(f.Disks) != 1 {
+		t.Fatalf("%+v, %v", f, err)
+	}
+	n := <-acked
+	if got, err := os.ReadFile(disk); !strings.HasPrefix(string(got), strings.Repeat("x", int(n<<12))) {
+		t.Errorf("the disk lacks some of %d writes: %v", n, err)
+	}
+	t.Logf("%d writes were acknowledged", n)
+	weir(t, ctx, s.gateway, "group", "takeover")
+	qemuBlock(t, ctx, "write", nbdURI(s.gateway, "swap"), 0, 2)
+}

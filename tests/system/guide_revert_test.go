@@ -1,0 +1,75 @@
+package system
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/tests/guide"
+)
+
+// TestGuideRevert follows revert.md: a folder is deleted from a file system, and is back in the volume and on its standby disk.
+func TestGuideRevert(t *testing.T) {
+	need(t, "mkfs.ext4", "debugfs", "nbdcopy", "qemu-img")
+	ctx := testContext(t, 5*time.Minute)
+	page := guide.Follow(t, ctx, weirBinary, "revert.md")
+	at := func(name string) string { return filepath.Join(page.Dir, name) }
+	d := start(t, ctx, upSpec(t, "--volume", "web:16M", "--volume", "db:4M", "--disk", "web:raw:"+at("web.img")))
+	page.On("gw", d.Data)
+	page.Replace("/srv/standby", page.Dir)
+	run(t, ctx, "sh", "-ec", `cd "$0"; mkdir -p tree/project; echo the plan >tree/project/plan.txt; mkfs.ext4 -q -d tree good.img 16M
+		cp good.img bad.img; printf 'rm project/plan.txt\nrmdir project\n' | debugfs -w bad.img`, page.Dir)
+	shows := func(image string, db byte) {
+		t.Helper()
+		run(t, ctx, "qemu-img", "compare", at(image), nbdURI(d, "web"))
+		run(t, ctx, "cmp", at(image), at("web.img"))
+		qemuBlock(t, ctx, "read", nbdURI(d, "db"), 0, db)
+	}
+
+	run(t, ctx, "nbdcopy", at("good.img"), nbdURI(d, "web"))
+	waitDisks(t, ctx, d, "web")
+	good := time.Now()
+	time.Sleep(time.Second) // times are given to the second
+	run(t, ctx, "nbdcopy", at("bad.img"), nbdURI(d, "web"))
+	qemuBlock(t, ctx, "write", nbdURI(d, "db"), 0, 7)
+	waitDisks(t, ctx, d, "web")
+
+	page.Replace("@14:00", "@"+good.Format(time.DateTime))
+	page.Replace("4711", regexp.MustCompile(`\d+`).FindString(page.Run("--dry-run")))
+	page.Run("snapshot ls")
+	page.Run("snapshot get")
+	if got, err := os.ReadFile(at("plan.txt")); !bytes.Equal(got, []byte("the plan\n")) {
+		t.Errorf("the file has %q: %v", got, err)
+	}
+	host := dialNBD(t, d, "web")
+	page.Fails("revert web@14:00", 5)
+	_ = host.Close()
+	shows("bad.img", 7)
+
+	before := regexp.MustCompile(`before-revert-\S+`).FindString(page.Run("revert web@14:00"))
+	shows("good.img", 7)
+
+	// How long the command takes to start is not known, so it goes back to a moment behind which nothing has changed.
+	time.Sleep(time.Second)
+	page.Replace("15 minutes ago", "1 second ago")
+	page.Run("minutes ago")
+	shows("good.img", 7)
+
+	qemuBlock(t, ctx, "write", nbdURI(d, "db"), 0, 8)
+	page.Replace("before-revert-20261224-131400", before)
+	page.Run("revert web@before-revert")
+	shows("bad.img", 7)
+	page.Run("snapshot delete")
+	verified(t, ctx, d)
+}
+
+// qemuBlock has QEMU "write" a block of one byte to a file or export, or "read" and check it.
+func qemuBlock(t *testing.T, ctx context.Context, do, place string, block int, b byte) {
+	t.Helper()
+	run(t, ctx, "qemu-io", "-f", "raw", "-c", fmt.Sprintf("%s -P %d %d 4k", do, b, block<<12), place)
+}
