@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/auth"
 )
 
 // Failovers lets the standby side go on with a group whose gateway is gone. Only providers offer it.
@@ -27,10 +28,10 @@ func (s *Server) failoverRoutes() []route {
 				all, err := s.backend.Failovers(ctx)
 				return api.FailoverList{Items: list(all)}, err
 			}},
-		{Method: http.MethodPost, Path: "/failovers", ID: "failover", Long: true,
+		{Method: http.MethodPost, Path: "/failovers", ID: "failover", Role: auth.Admin, Long: true,
 			Summary: "Fence a gateway that is gone, and make the standby disks of its group ready to start on; at a provider",
 			Query: []query{{"group", "string", "GATEWAY/GROUP, or its UUID; required"},
-				{"disk", "string", "VOLUME=PATH of one of its standby disks, or of a new one at this node; may be repeated; for admins"},
+				{"disk", "string", "VOLUME=PATH of one of its standby disks, or of a new one at this node; may be repeated"},
 				{"without", "string", "a volume that gets no disk; may be repeated"},
 				{"force", "boolean", "although the gateway is not known to be gone"},
 				{"skip_compare", "boolean", "do not read block devices and NBD exports as a whole first"}},
@@ -42,7 +43,7 @@ func (s *Server) failover(ctx context.Context, r *request) (any, error) {
 	q := r.http.URL.Query()
 	force, forceErr := r.boolean("force")
 	skip, skipErr := r.boolean("skip_compare")
-	if err := cmp.Or(forceErr, skipErr, namesOfMachines(ctx, q.Has("disk"))); err != nil {
+	if err := cmp.Or(forceErr, skipErr); err != nil {
 		return nil, err
 	}
 	in := api.FailoverRequest{Group: q.Get("group"), Disks: map[string]string{}, Without: q["without"], Force: force, SkipCompare: skip}

@@ -28,8 +28,13 @@ func (e Elsewhere) Action() string {
 	if e.Holder != "" {
 		return "to bring them back: weir migrate failback --from ADDRESS, with the address of " + e.Holder
 	}
-	return "protect them at a gateway that reaches the disks: weir group restore --from " + e.From + " --disk VOLUME=PATH; " +
+	return "protect them at a gateway that reaches the disks: " + e.Command() + "; " +
 		"the way back is then weir migrate failback at the old gateway, or, giving up what they wrote, weir group takeover"
+}
+
+// Command is ProtectCommand for who does not know the disks.
+func (e Elsewhere) Command() string {
+	return ProtectCommand(e.From, Migration{}) + " --disk VOLUME=PATH"
 }
 
 // ProtectCommand is the command, for a shell, by which a gateway goes on with the group from on the disks that m has left.

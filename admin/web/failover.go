@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 )
 
 func (s *Site) failoverPage() *page {
@@ -19,10 +20,13 @@ func (s *Site) failoverPage() *page {
 // failoverView is what can be done about a group. It holds no figures: a form in it is replaced only when there is something else to do.
 type failoverView struct {
 	api.Failover
-	Gone     bool // its gateway
-	Protect  string
-	Operator bool
+	Gone    bool // its gateway
+	Protect string
+	Admin   bool
 }
+
+// Word is a name as one word of a shell: the gateway has chosen it, and may have been broken into.
+func (failoverView) Word(name string) string { return shell.Word(name) }
 
 func failoverParts(ctx context.Context, v *visit) ([]part, error) {
 	list, err := remember(v, "failovers", time.Second, func() ([]api.Failover, error) { return v.site.opt.Source.Failovers(ctx) })
@@ -32,7 +36,7 @@ func failoverParts(ctx context.Context, v *visit) ([]part, error) {
 	}
 	var views []failoverView
 	for _, f := range list {
-		views = append(views, failoverView{f, f.Contact == api.GatewaySilent || f.Contact == api.GatewayStopped, api.ProtectCommand(f.Name, f.Destination()), v.viewer.MayOperate()})
+		views = append(views, failoverView{f, f.Contact == api.GatewaySilent || f.Contact == api.GatewayStopped, api.ProtectCommand(f.Name, f.Destination()), v.viewer.MayAdminister()})
 	}
 	return []part{groups, {"acts", "failoveracts", views}}, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
 )
 
 func failoverCommand() *cobra.Command {
@@ -79,11 +80,11 @@ func showFailover(p *printer, f api.Failover) {
 		p.row("  "+name, "-", "no disk")
 	}
 	p.line("make sure that the old servers are off, then start them here (--qemu prints a command line instead):")
-	p.line("  weir migrate domain --failover %s --name NAME --memory 4G | virsh create /dev/stdin", f.Name)
+	p.line("  weir migrate domain --failover %s --name NAME --memory 4G | virsh create /dev/stdin", shell.Word(f.Name))
 	p.line("nothing protects them here, until a gateway that reaches the disks goes on with them:")
 	p.line("  %s", api.ProtectCommand(f.Name, f.Destination()))
 	p.line("after a break-in, shut the old gateway out, or it can take the group back:")
-	p.line("  weir cluster revoke %s", f.Gateway)
+	p.line("  weir cluster revoke %s", shell.Word(f.Gateway))
 }
 
 // failoverDestination returns the disks that the failover of a group has released.

@@ -17,7 +17,7 @@ import (
 func revertCommand(r *remote) *cobra.Command {
 	var in api.RevertRequest
 	var all bool
-	var now time.Time // by the gateway's clock, which points have their times from
+	var now time.Time // by the gateway's clock
 	c := &cobra.Command{
 		Use: "revert VOLUME@POINT", Short: "Bring a volume, or the whole group, back to a point or a time", Args: cobra.MinimumNArgs(1),
 		Long: "POINT is a point's name or end, or a time, which means the newest point that is not after it:\n" + revert.TimeForms + ".\n" +
@@ -82,11 +82,10 @@ func showRevert(p *printer, v api.Revert, now time.Time) {
 		if v.DryRun || x.Deleted {
 			continue
 		}
-		undo := x.Name + "@" + v.Before
-		if len(v.Volumes) > 1 {
-			undo += " --all-volumes"
+		if len(v.Volumes) > 1 && len(v.Others) == 0 {
+			p.line("to undo it: weir volume revert %s@%s --all-volumes", x.Name, v.Before)
+			return
 		}
-		p.line("to undo it: weir volume revert %s", undo)
-		break
+		p.line("to undo it: weir volume revert %s@%s", x.Name, v.Before)
 	}
 }
