@@ -27,6 +27,9 @@ func (v *Volume) Place(hungUp func() bool) target.Place {
 // Waiting implements target.Queuer.
 func (v *Volume) Waiting() bool { return v.group.log.Waiting() }
 
+// Intakes implements target.Queuer.
+func (v *Volume) Intakes() *target.Intakes { return &v.intakes }
+
 // Take implements target.Place.
 func (p *place) Take() { p.group.log.Take(&p.turn) }
 

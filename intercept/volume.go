@@ -26,6 +26,7 @@ type Volume struct {
 	size      atomic.Int64
 	base      *base
 	tagger    *classify.Tagger
+	intakes   target.Intakes
 	stats     stats
 	latency   latency
 	gone      atomic.Bool // deleted

@@ -12,6 +12,9 @@ type Queuer interface {
 	// Waiting reports whether a write would have to wait at present, so that a door goes on reading meanwhile: what it has not
 	// read has no place.
 	Waiting() bool
+
+	// Intakes returns the device's connections, the same to every server.
+	Intakes() *Intakes
 }
 
 // Place is a device whose writes have a place in the order of all that is written to it. They return when they are in that

@@ -27,19 +27,21 @@ var errProtocol = errors.New("protocol error")
 type conn struct {
 	srv *Server
 	nc  net.Conn
+	tap target.Tap   // what rd reads
 	rd  *wire.Reader // the holder of the role only
 	out outbox
 	neg negotiated
 	id  sessionID
 
-	info  TargetInfo    // of a normal session
-	nexus *scsi.Nexus   // of a normal session
-	queue target.Queuer // its device, if that keeps writes waiting at times
-	tsih  uint16
-	place Attachment // guarded by srv.mu until the session begins; nil without Options.Attach
-	user  string     // CHAP name
-	alias string     // InitiatorAlias
-	since time.Time  // begin of the session
+	info   TargetInfo     // of a normal session
+	nexus  *scsi.Nexus    // of a normal session
+	queue  target.Queuer  // its device, if that keeps writes waiting at times
+	intake *target.Intake // nil unless it may write to a target.Queuer
+	tsih   uint16
+	place  Attachment // guarded by srv.mu until the session begins; nil without Options.Attach
+	user   string     // CHAP name
+	alias  string     // InitiatorAlias
+	since  time.Time  // begin of the session
 
 	stats struct {
 		commands, read, written atomic.Uint64 // read and written in bytes, by the initiator
@@ -74,8 +76,9 @@ type conn struct {
 }
 
 func newConn(s *Server, nc net.Conn) *conn {
-	c := &conn{srv: s, nc: nc, rd: wire.NewReader(nc, loginBuffer), tasks: make(map[uint32]*task),
+	c := &conn{srv: s, nc: nc, tap: target.Tap{Conn: nc}, tasks: make(map[uint32]*task),
 		done: make(chan struct{})}
+	c.rd = wire.NewReader(&c.tap, loginBuffer)
 	c.out.init(nc)
 	c.budget.limit = &s.share
 	c.lastSeen.Store(s.clock.Load())
@@ -93,12 +96,15 @@ func (c *conn) serve() {
 		c.loggedIn.Store(true)
 		c.srv.opt.Logger.Info("iscsi session begins", "initiator", c.id.initiator, "target", c.info.IQN,
 			"peer", c.nc.RemoteAddr().String())
+		c.tap.Intake = c.intake
+		c.intake.Open(c.tap.Socket)
 		c.wg.Add(1) // until finishReading, whoever that will be
 		c.read(0)
 	} else {
 		c.end(err)
 	}
 	c.wg.Wait()
+	c.intake.Leave()
 	c.srv.leave(c)
 	c.detach()
 	_ = c.nc.SetWriteDeadline(time.Now().Add(lastWords))

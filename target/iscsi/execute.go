@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/iscsi/scsi"
 )
 
@@ -80,10 +81,11 @@ func (w *workers) close() {
 
 // batch is a number of writes that arrived together.
 type batch struct {
-	c     *conn
-	tasks []*task
-	scsi  scsi.Batch
-	bytes int
+	c      *conn
+	tasks  []*task
+	scsi   scsi.Batch
+	bytes  int
+	ticket target.Ticket
 }
 
 // Limits of a batch: one vectored write of the log.
@@ -122,6 +124,7 @@ func (b *batch) execute() {
 }
 
 func (b *batch) recycle() {
+	b.c.intake.End(b.ticket)
 	clear(b.tasks)
 	b.c, b.tasks, b.bytes = nil, b.tasks[:0], 0
 	batchPool.Put(b)
@@ -144,11 +147,16 @@ func (c *conn) execute(t *task) {
 	}
 	begin := time.Now()
 	t.op.Run(t.out, in)
+	c.intake.End(t.ticket)
 	c.paces[t.op.Class].note(time.Since(begin), 1)
 }
 
 // submit starts a command whose data-out is complete. Only the reader calls it; held is its mark.
 func (c *conn) submit(t *task, held *uint64) error {
+	if t.ticket = 0; t.op.Class == scsi.Other {
+		c.intake.AwaitOlder()
+		t.ticket = c.intake.Begin()
+	}
 	switch class := t.op.Class; {
 	case class == scsi.Write:
 		return c.submitWrite(t, held)
@@ -164,8 +172,9 @@ func (c *conn) submit(t *task, held *uint64) error {
 // submitWrite adds a write to the batch that is run when the input runs dry.
 func (c *conn) submitWrite(t *task, held *uint64) error {
 	if c.batch == nil {
+		c.intake.AwaitOlder()
 		c.batch = batchPool.Get().(*batch)
-		c.batch.c = c
+		c.batch.c, c.batch.ticket = c, c.intake.Begin()
 	}
 	c.batch.add(t)
 	if c.batch.full() {

@@ -99,6 +99,8 @@ func (s *Server) attach(c *conn, dev target.Device, info TargetInfo) error {
 	c.queue, _ = dev.(target.Queuer)
 	if containsName(info.Access.ReadOnly, c.id.initiator) || c.place != nil && c.place.ReadOnly() {
 		c.nexus.ReadOnly()
+	} else if c.queue != nil {
+		c.intake = c.queue.Intakes().Join()
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package iscsi
 import (
 	"sync"
 
+	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/iscsi/scsi"
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
@@ -25,6 +26,8 @@ type task struct {
 	c   *conn
 	op  scsi.Op
 	itt uint32
+
+	ticket target.Ticket // of a command that may write outside a batch
 
 	isRead, isWrite bool
 	immediate       bool

@@ -8,6 +8,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/weirstor/weir/target"
 	"golang.org/x/sys/unix"
 )
 
@@ -73,7 +74,7 @@ func peerOf(conn net.Conn) Peer {
 	if c, ok := conn.(*tls.Conn); ok {
 		state := c.ConnectionState()
 		p.TLS = &state
-		conn = c.NetConn()
+		conn = c.NetConn().(*target.Tap).Conn
 	}
 	if c, ok := conn.(*net.UnixConn); ok {
 		p.Process = processOf(c)
@@ -109,20 +110,23 @@ func (p Peer) String() string {
 
 // attach asks for a place for t, which its end gives back.
 func (h *handshake) attach(ctx context.Context, t *terms) error {
-	if h.opt.Attach == nil {
-		return nil
+	if h.opt.Attach != nil {
+		h.leash.hold(func(error) { _ = h.conn.Close() })
+		a, err := h.opt.Attach(ctx, Attempt{Peer: peerOf(h.conn), Export: t.export, Access: Access{ReadOnly: t.readOnly}, Cut: h.leash.cut})
+		if err != nil {
+			return err
+		}
+		t.attachment = a
 	}
-	h.leash.hold(func(error) { _ = h.conn.Close() })
-	a, err := h.opt.Attach(ctx, Attempt{Peer: peerOf(h.conn), Export: t.export, Access: Access{ReadOnly: t.readOnly}, Cut: h.leash.cut})
-	if err != nil {
-		return err
+	if q, ok := t.dev.(target.Queuer); ok && !t.readOnly {
+		t.intake = q.Intakes().Join()
 	}
-	t.attachment = a
 	return nil
 }
 
 // end gives back what t has of device and place.
 func (t *terms) end() {
+	t.intake.Leave()
 	if t.attachment != nil {
 		t.attachment.Detach()
 	}

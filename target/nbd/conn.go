@@ -74,6 +74,9 @@ func newConn(s *Server, t *terms, tr transport, log *slog.Logger) *conn {
 // serve runs the connection until the client leaves, early being what arrived with the handshake. All requests that
 // were received are answered, and all goroutines of the connection have ended, when it returns.
 func (c *conn) serve(early []byte) error {
+	c.intake.Open(c.tr.Socket)
+	defer c.intake.Leave()
+	c.intake.AwaitOlder() // before it has a place in the device's line, which they would wait behind
 	l := c.newLane()
 	l.end = copy(l.in, early)
 	c.role.lane = l
@@ -170,7 +173,7 @@ func (c *conn) receive(l *lane) error {
 		if closing && c.late >= lateMost {
 			return io.EOF
 		}
-		n, err := c.tr.Read(l.in[l.end:min(len(l.in), l.end+l.appetite())])
+		n, err := c.readSocket(l.in[l.end:min(len(l.in), l.end+l.appetite())])
 		if n > 0 {
 			if closing {
 				c.late += n
@@ -189,6 +192,14 @@ func (c *conn) receive(l *lane) error {
 			l.park()
 		}
 	}
+}
+
+// readSocket is the transport's Read. Under TLS a target.Tap tells the intake: what that has buffered has arrived too.
+func (c *conn) readSocket(p []byte) (int, error) {
+	if c.tls {
+		return c.tr.Read(p)
+	}
+	return c.intake.Read(c.tr.Read, p)
 }
 
 // checkStall returns an error if the client has kept the server waiting for too long.

@@ -3,6 +3,7 @@ package nbd
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -221,6 +222,9 @@ func (s *Server) handle(conn net.Conn) {
 func (s *Server) transmit(h *handshake, t *terms, early []byte, log *slog.Logger) {
 	defer t.end()
 	conn := h.conn
+	if c, ok := conn.(*tls.Conn); ok {
+		c.NetConn().(*target.Tap).Intake = t.intake
+	}
 	tr, err := newTransport(conn, s.opt.StallTimeout)
 	if err != nil {
 		log.Warn("connection can not be served", "error", err)

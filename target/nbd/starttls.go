@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+
+	"github.com/weirstor/weir/target"
 )
 
 // startTLS upgrades the connection; proto.md, "NBD_OPT_STARTTLS (5)" and "Server-side requirements".
@@ -28,7 +30,7 @@ func (h *handshake) startTLS(ctx context.Context, data []byte) error {
 	if n := h.r.Buffered(); n > 0 {
 		return fmt.Errorf("%w: %d bytes sent in the clear after STARTTLS", errProtocol, n)
 	}
-	conn := tls.Server(h.conn, h.opt.TLS)
+	conn := tls.Server(&target.Tap{Conn: h.conn}, h.opt.TLS)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return fmt.Errorf("TLS handshake: %w", err)
 	}

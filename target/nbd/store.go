@@ -7,7 +7,8 @@ import "github.com/weirstor/weir/target"
 //
 //   - writes that came together are stored together, before any of them waits for stable storage,
 //   - who waits keeps the place in which it came (target.Place), and is dropped when its client has hung up,
-//   - what lay unread while the server could not go on is served only if the client is still there: see stillThere.
+//   - what lay unread while the server could not go on is served only if the client is still there: see stillThere,
+//   - a new connection lets the older ones store what has arrived: see target.Intakes.
 
 // newLane returns the lane of a new leader.
 func (c *conn) newLane() *lane {
@@ -37,9 +38,13 @@ func (c *conn) store(l *lane) {
 		l.place.Leave()
 		return
 	}
-	if !l.lost && c.queue.Waiting() && c.putAside(l) {
-		return
+	ticket := c.intake.Begin()
+	if l.lost || !c.queue.Waiting() || !c.putAside(l, ticket) {
+		c.storeNow(l, ticket)
 	}
+}
+
+func (c *conn) storeNow(l *lane, ticket target.Ticket) {
 	c.enter(l)
 	if len(l.plain.ops) > 0 {
 		l.place.WriteBatch(l.plain.ops)
@@ -51,6 +56,7 @@ func (c *conn) store(l *lane) {
 		l.zero.ops[i].Err = makeZero(l.place, &l.zero.reqs[i])
 	}
 	l.place.Leave()
+	c.intake.End(ticket)
 	var err error
 	plain, fua := l.kinds()
 	if plain {
@@ -74,7 +80,7 @@ func (c *conn) store(l *lane) {
 
 // putAside has the lane's writes wait for their turn in a goroutine of their own, so that the leader reads on at once. They
 // take no more memory than they have bytes. It returns false if there is none for them.
-func (c *conn) putAside(l *lane) bool {
+func (c *conn) putAside(l *lane, ticket target.Ticket) bool {
 	size := 0
 	for _, w := range l.writes() {
 		for i := range w.ops {
@@ -105,7 +111,7 @@ func (c *conn) putAside(l *lane) bool {
 		defer c.aside.Add(-1)
 		defer c.leaveLane(aside)
 		defer v.free()
-		c.store(aside)
+		c.storeNow(aside, ticket)
 		c.sendLane(aside)
 	}()
 	return true

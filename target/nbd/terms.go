@@ -21,7 +21,8 @@ type terms struct {
 	contexts []metaContext // by ID, which is the index + 1
 
 	peer       Peer
-	attachment Attachment // nil without Options.Attach
+	attachment Attachment     // nil without Options.Attach
+	intake     *target.Intake // nil unless it may write to a target.Queuer
 }
 
 // open looks name up. The caller releases t.dev.

@@ -69,13 +69,14 @@ func (n *line) join(c net.Conn) {
 func (n *line) cut(silently bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	for _, s := range n.stale {
+		_ = s.SetWriteDeadline(time.Unix(1, 0)) // what is on its way in the line is lost
+		_, _ = s.Write(nil)                     // returns behind a write that has begun
+	}
 	for _, c := range n.open {
 		_ = c.Close()
 	}
 	n.open = nil
-	for _, s := range n.stale {
-		_ = s.SetWriteDeadline(time.Unix(1, 0)) // what is on its way in the line is lost
-	}
 	if !silently {
 		n.forgetLocked()
 	}
