@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/classify/fs/fstest"
 )
 
-var manyFiles = flag.Int("files", 3000, "files on the file systems of TestRangeAmongManyFiles")
+var manyFiles = flag.Int("files", 8000, "files on the file systems of TestRangeAmongManyFiles")
 
 // sameParts holds the first parts of a range against the tree of all files.
 func sameParts(t *testing.T, got, all *Tree, r fs.Span, first int) {

@@ -18,7 +18,7 @@ func TestDocumentedLimits(t *testing.T) {
 		fmt.Sprintf("| whole handshake, TLS included | %.0f s |", o.HandshakeTimeout.Seconds()),
 		fmt.Sprintf("| unfinished handshakes | %d;", o.MaxHandshakes),
 		fmt.Sprintf("| connections | %d |", o.MaxConnections),
-		fmt.Sprintf("| rest of a request, or replies not taken | %.0f s |", o.StallTimeout.Seconds()),
+		fmt.Sprintf("| rest of a request, replies not taken, or no sign of life from the client's host | %.0f s |", o.StallTimeout.Seconds()),
 		fmt.Sprintf("| bytes in flight | %d MiB per connection, %d MiB together;", o.ConnBytes>>20, o.TotalBytes>>20),
 		fmt.Sprintf("| payload of a WRITE that is skipped rather than cut off | %d MiB |", 2*MaxPayload>>20),
 		fmt.Sprintf("skipped up to %d MiB", maxOptionDrain>>20),
