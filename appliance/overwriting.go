@@ -29,6 +29,17 @@ func (c *comparing) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID,
 	return out, err
 }
 
+// DataFrom implements replicate.SparseContent.
+func (c *comparing) DataFrom(ctx context.Context, p ident.Point, v ident.VolumeID, off, end int64) int64 {
+	if sparse, ok := c.Content.(replicate.SparseContent); ok {
+		off = sparse.DataFrom(ctx, p, v, off, end)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.at[v] = off
+	return off
+}
+
 // overwriting says how far an overwrite is; nil when there is none.
 func (g *gateway) overwriting() *api.Progress {
 	if g.comparing == nil || g.file.get().Act != actOverwrite {

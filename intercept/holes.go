@@ -155,3 +155,12 @@ func (v *Volume) DataFrom(off, end int64) int64 {
 	}
 	return end
 }
+
+// DataFrom returns the first offset of [off, end) from which on volume i may hold anything but zeroes so far; end if there is none.
+func (r *Restoring) DataFrom(i int, off, end int64) int64 {
+	data, err := r.volumes[i].base.dataFrom(off, end)
+	if err != nil {
+		return off
+	}
+	return data
+}

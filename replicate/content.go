@@ -132,6 +132,10 @@ func differences(ctx context.Context, c Content, p ident.Point, v *intercept.Epo
 			}
 			out = differ(out, part, at, theirs[at/leaf.BlockSize-first:])
 		}
+		if mine, ok := v.New.(interface{ DataFrom(off, end int64) int64 }); ok && allZero(theirs) {
+			next := (first + n) * leaf.BlockSize
+			first += (&remoteView{ctx, c, p, v.ID, size}).holeBlocks(next, mine.DataFrom(next, v.Size))
+		}
 	}
 	return out, nil
 }

@@ -89,7 +89,7 @@ func (r *Rewind) reaches(s leaf.State) error {
 	return nil
 }
 
-// compare fetches what differs in the ranges, and tells seen of each of their blocks.
+// compare fetches what differs in the ranges, and tells seen of each of their blocks that is no hole on both sides.
 func (r *Rewind) compare(ctx context.Context, ranges []Range, seen func(block uint64, have, want leaf.Leaf)) error {
 	var done, total int64
 	for _, x := range ranges {
@@ -116,6 +116,10 @@ func (r *Rewind) compare(ctx context.Context, ranges []Range, seen func(block ui
 				reads.Go(func() error { return r.fetch(ctx, off+int64(at)*leaf.BlockSize, run) })
 			}
 			done += int64(len(part))
+			if next := off + readBytesMax; next < end && next/leaf.BlockSize >= r.first+int64(len(r.leaves)) && allZero(r.leaves) {
+				hole := leaf.BlockSize * (&remoteView{ctx, r.Content, r.Point, r.Was.Volume, r.Was.Size}).holeBlocks(next, r.Volume.DataFrom(next, end))
+				off, done = off+hole, done+hole
+			}
 			r.Report(done, total)
 		}
 	}

@@ -198,6 +198,11 @@ func (s *Standby) volume(ctx context.Context, p ident.Point, i int, v intercept.
 					reads.Go(func() error { return s.piece(ctx, p, i, v, off, run) })
 				}
 				s.report(min(n*leaf.BlockSize, v.Size-first*leaf.BlockSize))
+				if next := (first + n) * leaf.BlockSize; first+n < end && allZero(want) {
+					hole := (&remoteView{ctx, s.opt.Content, p, v.ID, v.Size}).holeBlocks(next, s.dataFrom(i, next, min(r.Off+r.Len, v.Size)))
+					s.report(hole * leaf.BlockSize)
+					first += hole
+				}
 			}
 		}
 		return nil
@@ -209,6 +214,12 @@ func (s *Standby) leaves(i int, first int64, n int) ([]leaf.Leaf, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.into.Leaves(i, first, n)
+}
+
+func (s *Standby) dataFrom(i int, off, end int64) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.into.DataFrom(i, off, end)
 }
 
 // pieces yields runs of the leaves wanted of blocks that have others, at most readBytesMax long, with where they begin. A run

@@ -21,7 +21,7 @@ func (d *Disk) apply(ctx context.Context, v Volume, to Content) error {
 			return fmt.Errorf("%w: point %v, which it shows, is not held any more, so its content can not be checked; "+
 				"policy resync or overwrite brings it on", ErrConflict, d.side.From.Point)
 		}
-		return d.resync(ctx, to)
+		return d.resync(ctx, v, to)
 	}
 	if err != nil {
 		return err
@@ -35,7 +35,7 @@ func (d *Disk) apply(ctx context.Context, v Volume, to Content) error {
 		if d.spec.Policy == Refuse {
 			return d.conflict(d.side.From, p.foreign, "checked before an apply")
 		}
-		return d.resync(ctx, to)
+		return d.resync(ctx, v, to)
 	}
 	return d.change(ctx, d.side.From, to, p)
 }
@@ -190,7 +190,7 @@ func (d *Disk) redo(ctx context.Context, v Volume, newest Content) error {
 			return fmt.Errorf("%w: it was left between points %v and %v, which are not held any more; policy resync or "+
 				"overwrite brings it on", ErrConflict, d.side.From.Point, d.side.To.Point)
 		}
-		return d.resync(ctx, newest)
+		return d.resync(ctx, v, newest)
 	}
 	if err != nil {
 		return err

@@ -259,13 +259,13 @@ func (d *Disk) follow(ctx context.Context, v Volume) error {
 		if d.spec.Policy == Refuse {
 			return d.conflict(d.side.From, d.side.Blocks, "found earlier")
 		}
-		return d.resync(ctx, newest)
+		return d.resync(ctx, v, newest)
 	}
 	if d.doubt {
 		if differs, err := d.recheck(ctx, v); err != nil {
 			return err
 		} else if differs {
-			return d.resync(ctx, newest)
+			return d.resync(ctx, v, newest)
 		}
 	}
 	if d.side.From.Point == newest.Point() {
@@ -344,7 +344,7 @@ func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
 	case d.spec.Policy == Refuse:
 		return d.conflict(mark{}, blocks, "not empty")
 	}
-	return d.resync(ctx, newest)
+	return d.resync(ctx, v, newest)
 }
 
 // Ranges of a status or report.

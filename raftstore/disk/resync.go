@@ -50,11 +50,11 @@ func (r runs) has(block uint64) bool {
 
 // resync compares the whole disk with a point and rewrites the blocks that differ, after saving what they hold if the
 // policy says so.
-func (d *Disk) resync(ctx context.Context, to Content) error {
+func (d *Disk) resync(ctx context.Context, v Volume, to Content) error {
 	d.set(func(s *Status) { s.State, s.Target = Checking, to.Point() })
 	p := &plan{}
 	d.fresh()
-	err := d.walk(ctx, to, func(block uint64, want BlockInfo, got leaf.Leaf) {
+	err := d.walk(ctx, v, to, func(block uint64, want BlockInfo, got leaf.Leaf) {
 		if want.Leaf != got {
 			p.add(block, want.Class)
 		}
@@ -78,16 +78,40 @@ func (d *Disk) resync(ctx context.Context, to Content) error {
 	return d.change(ctx, from, to, p)
 }
 
-// walk calls f with every block of a point and the leaf that the disk has there.
-func (d *Disk) walk(ctx context.Context, c Content, f func(block uint64, want BlockInfo, got leaf.Leaf)) error {
+// occupied returns the blocks, in whole steps, where a point or the disk may hold anything but zeroes.
+func (d *Disk) occupied(ctx context.Context, v Volume, c Content) (runs, error) {
 	total := uint64((c.Size() + leaf.BlockSize - 1) / leaf.BlockSize)
+	var all runs
+	add := func(first, count uint64) error {
+		from, to := first/stepBlocks*stepBlocks, min(total, (first+count+stepBlocks-1)/stepBlocks*stepBlocks)
+		if r := (run{from, to - from}); from < to && (len(all) == 0 || all[len(all)-1] != r) {
+			all = append(all, r)
+		}
+		return ctx.Err()
+	}
+	err := v.Changed(nil, c, add)
+	for off := int64(0); off < c.Size() && err == nil; {
+		var start int64
+		if start, off, err = d.backing.Data(off); err != nil || start >= off {
+			break
+		}
+		err = add(uint64(start/leaf.BlockSize), uint64((off-1)/leaf.BlockSize-start/leaf.BlockSize+1))
+	}
+	return all.union(nil), err
+}
+
+// walk calls f with the blocks of a point and the leaf that the disk has there, but for holes of both.
+func (d *Disk) walk(ctx context.Context, v Volume, c Content, f func(block uint64, want BlockInfo, got leaf.Leaf)) error {
+	blocks, err := d.occupied(ctx, v, c)
+	if err != nil {
+		return err
+	}
 	buf := make([]byte, stepBlocks*leaf.BlockSize)
 	var want [stepBlocks]BlockInfo
-	for first := uint64(0); first < total; first += stepBlocks {
+	return blocks.pieces(stepBlocks, func(first, n uint64) error {
 		if err := d.job.step(ctx); err != nil {
 			return err
 		}
-		n := min(stepBlocks, total-first)
 		if err := c.Blocks(first, want[:n]); err != nil {
 			return err
 		}
@@ -98,8 +122,8 @@ func (d *Disk) walk(ctx context.Context, c Content, f func(block uint64, want Bl
 			data := buf[i*leaf.BlockSize : (i+1)*leaf.BlockSize]
 			f(first+i, want[i], leaf.Of(clip(data, first+i, c.Size())))
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // savedPath names the file for what an overwrite replaces now.

@@ -66,9 +66,8 @@ func (d *Disk) compareAll(ctx context.Context, v Volume) (Content, Report, *plan
 	if err != nil {
 		return nil, Report{}, nil, err
 	}
-	r, p := Report{Point: c.Point(), StateWant: c.State()}, &plan{}
-	err = d.walk(ctx, c, func(block uint64, want BlockInfo, got leaf.Leaf) {
-		r.Blocks++
+	r, p := Report{Point: c.Point(), Blocks: uint64((c.Size() + leaf.BlockSize - 1) / leaf.BlockSize), StateWant: c.State()}, &plan{}
+	err = d.walk(ctx, v, c, func(block uint64, want BlockInfo, got leaf.Leaf) {
 		r.StateGot = r.StateGot.Replace(d.spec.Volume, block, 0, got)
 		if want.Leaf != got {
 			off := int64(block) * leaf.BlockSize

@@ -17,6 +17,7 @@ import (
 const (
 	copyLeaves = 1 << 16 // blocks whose leaves are compared at a time: 256 MiB of a volume
 	copyRange  = 1 << 30 // of a volume described at a time, bytes
+	copyHole   = 1 << 40 // the same at most, after ranges without data
 	copyBytes  = 1 << 20 // content read at a time
 )
 
@@ -56,19 +57,23 @@ func (s *Set) copyPoint(ctx context.Context, t *turn, e Entry, p ident.Point, ne
 }
 
 func (l *landing) copyVolume(ctx context.Context, v *landVolume) error {
-	for off := int64(0); off < v.size; off += copyRange {
-		if err := l.copyRange(ctx, v, off, min(off+copyRange, v.size)); err != nil {
+	for off, step := int64(0), int64(copyRange); off < v.size; {
+		end := min(off+step, v.size)
+		extents, err := l.s.opt.Peer.Extents(ctx, l.point, v.id, off, end-off)
+		if err == nil {
+			err = l.copyRange(ctx, v, off, end, extents)
+		}
+		if err != nil {
 			return err
+		}
+		if off, step = end, min(4*step, copyHole); len(extents) > 1 || extents[0].Kind == target.Data {
+			step = copyRange
 		}
 	}
 	return nil
 }
 
-func (l *landing) copyRange(ctx context.Context, v *landVolume, off, end int64) error {
-	extents, err := l.s.opt.Peer.Extents(ctx, l.point, v.id, off, end-off)
-	if err != nil {
-		return err
-	}
+func (l *landing) copyRange(ctx context.Context, v *landVolume, off, end int64, extents []target.Extent) (err error) {
 	for _, x := range extents {
 		if x.Off != off || x.Len <= 0 || x.Len > end-off {
 			return fmt.Errorf("%w: extent %d+%d, expected from %d up to %d", target.ErrOutOfRange, x.Off, x.Len, off, end)
