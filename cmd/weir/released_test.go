@@ -9,7 +9,7 @@ import (
 
 // Scripts that were written against a release go on working: each of its commands is there, with each of its flags.
 func TestReleasedCommands(t *testing.T) {
-	released, err := os.ReadFile("testdata/commands-0.1.0.txt")
+	released, err := os.ReadFile("testdata/commands-0.1.0.list")
 	if err != nil {
 		t.Fatal(err)
 	}
