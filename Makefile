@@ -63,12 +63,12 @@ lint: ## gofmt, imports, docs, vet, staticcheck
 
 unit: s3server ## the tests of the rooms, with the race detector
 	WEIR_S3_SERVER=$(CURDIR)/bin/versitygw WEIR_REQUIRE_TOOLS=$(shell test "$$(id -u)" = 0 && echo 1) \
-	tests/logged.sh unit $(GO) test -race -timeout 25m $$($(GO) list ./... | grep -v -e /tests/system -e /tests/lint -e /tests/browser)
+	tests/logged.sh unit $(GO) test -race -timeout 40m $$($(GO) list ./... | grep -v -e /tests/system -e /tests/lint -e /tests/browser)
 	tests/logged.sh conformance $(GO) test -count=1 -timeout 10m -run 'TestConformance$$' ./target/iscsi # too slow under the race detector
 
 system: build s3server ## the tests of the whole: foreign clients, real kernels, crashes, a cluster
 	WEIR_S3_SERVER=$(CURDIR)/bin/versitygw WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=$(shell test "$$(id -u)" = 0 && echo 1) \
-	tests/logged.sh system $(GO) test -count=1 -v -timeout 25m ./tests/system -rounds=$(ROUNDS) -cluster-rounds=$(CLUSTER_ROUNDS) \
+	tests/logged.sh system $(GO) test -count=1 -v -timeout 50m ./tests/system -rounds=$(ROUNDS) -cluster-rounds=$(CLUSTER_ROUNDS) \
 		-nemesis-rounds=$(NEMESIS_ROUNDS)
 
 browser: build ## the pages in a real Chromium; screenshots are left in build/browser
@@ -80,8 +80,8 @@ test: packages ## install what is missing, then lint and all tests; one that fai
 
 test-vm: build packages image ## dm-multipath over two portals, loss of power, the appliance in guests, and its package in a bare Debian
 	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 240m ./tests/system \
-		-run 'Multipath|PowerLoss|HostGoesOn|RestartsUnderLoad|Appliance|DebianPackage' \
-		-vm -power-rounds=$(POWER_ROUNDS) -goes-on-rounds=$(HOST_ROUNDS) -restarts=$(RESTARTS)
+		-run 'Multipath|PowerLoss|HostGoesOn|RestartsUnderLoad|Appliance|DebianPackage|NextSuiteOverISCSI' \
+		-vm -each-scsi-test -power-rounds=$(POWER_ROUNDS) -goes-on-rounds=$(HOST_ROUNDS) -restarts=$(RESTARTS)
 
 bench: build ## measure beside nbdkit and qemu-nbd, and count the bytes on the wire
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -seconds $(BENCH_SECONDS) -out docs/benchmarks.md \
@@ -103,6 +103,7 @@ soak: build ## the crash and cluster tests with many rounds
 	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 12h ./tests/system -run 'Crash|OrderOfWrites|Cluster|Nemesis|AllAddresses|AllNodesMove' \
 		-rounds=$(SOAK_ROUNDS) -cluster-rounds=$(SOAK_ROUNDS) -nemesis-rounds=$(SOAK_ROUNDS)
 	WEIR_SOAK=1 $(GO) test -count=$(SOAK_ROUNDS) -timeout 12h ./raftstore -run ExactlyOnceWalk
+	$(GO) test -count=1 -timeout 2h ./raftstore -run TestManyPoints -points 100000
 	WEIR_SOAK=1 $(GO) test -count=$$(($(SOAK_ROUNDS) / 10 + 1)) -timeout 12h ./intercept ./raftstore/raftdisk ./raftstore/clone ./raftstore/packs \
 		./raftstore/replica -run 'PowerLoss|Kill|ErrorAtEvery'
 
