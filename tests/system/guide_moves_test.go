@@ -14,20 +14,20 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// twoSites is what the pages on failover and moves begin with: volume web of gw1, with a 1 in its first block and a standby disk at p1,
+// moveSites is what the pages on failover and moves begin with: volume web of gw1, with a 1 in its first block and a standby disk at p1,
 // and an idle gw2.
-type twoSites struct {
+type moveSites struct {
 	*site
 	gw2  *harness.Daemon
 	page *guide.Reader
 	disk string
 }
 
-func startTwoSites(t *testing.T, ctx context.Context, name string) twoSites {
+func startMoveSites(t *testing.T, ctx context.Context, name string) moveSites {
 	t.Helper()
 	need(t, "qemu-img")
 	page := guide.Follow(t, ctx, weirBinary, name)
-	s := twoSites{page: page, disk: filepath.Join(page.Dir, "web.img")}
+	s := moveSites{page: page, disk: filepath.Join(page.Dir, "web.img")}
 	s.site = startSite(t, ctx, "--volume", "web:8M", "--disk", "web:raw:"+s.disk)
 	s.gw2 = s.startGateway(t, ctx, "gw2")
 	page.On("p1", s.provider.Data)
@@ -41,7 +41,7 @@ func startTwoSites(t *testing.T, ctx context.Context, name string) twoSites {
 }
 
 // comesBack writes at gw2, follows the page's way back, and finds at gw1 what was written at the source, on the disk and at gw2.
-func (s twoSites) comesBack(t *testing.T, ctx context.Context) {
+func (s moveSites) comesBack(t *testing.T, ctx context.Context) {
 	t.Helper()
 	qemuBlock(t, ctx, "write", nbdURI(s.gw2, "web"), 2, 3)
 	s.page.Run("migrate failback")
@@ -54,7 +54,7 @@ func (s twoSites) comesBack(t *testing.T, ctx context.Context) {
 // TestGuideFailover follows failover.md. The old gateway returns while the server runs on its disk: it is fenced, and leaves that disk alone.
 func TestGuideFailover(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
-	s := startTwoSites(t, ctx, "failover.md")
+	s := startMoveSites(t, ctx, "failover.md")
 	if out := declined(t, ctx, s.provider, 5, "failover", "gw1/main"); !strings.Contains(out, "--force") {
 		t.Errorf("while the gateway runs: %s", out)
 	}
@@ -87,7 +87,7 @@ func TestGuideFailover(t *testing.T) {
 // TestGuideMoveAndBack follows move-and-back.md. What the trial writes reaches neither the source nor the disk.
 func TestGuideMoveAndBack(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
-	s := startTwoSites(t, ctx, "move-and-back.md")
+	s := startMoveSites(t, ctx, "move-and-back.md")
 	s.page.Run("migrate start")
 	s.page.Run("snapshot create")
 	s.page.Run("snapshot serve")
