@@ -66,6 +66,7 @@ var cutLimits = map[string]int{
 	"RuleReply.drops":               1 << 14,
 	"NodeScrub.damages":             1 << 12,
 	"MendReply.damages":             1 << 12,
+	"SetAccessReply.shut":           listedVolumes,
 	"Damage.ends":                   1 << 8,
 	"DiskStatus.conflicts":          1 << 10,
 	"VerifyDiskReply.differences":   1 << 10,
