@@ -295,7 +295,8 @@ func (p *prometheus) checkRules(t *testing.T, ctx context.Context) {
 }
 
 // onlyAtTimes are metrics that a healthy system with a provider and a disk does not have; those of a bucket it has neither.
-var onlyAtTimes = map[string]bool{"weir_first_sync_left_bytes": true, "weir_lag_objective_seconds": true, "weir_group_quota_bytes": true}
+var onlyAtTimes = map[string]bool{"weir_first_sync_left_bytes": true, "weir_lag_objective_seconds": true, "weir_group_quota_bytes": true,
+	"weir_gateway_silent": true, "weir_gateway_unheard_seconds": true, "weir_point_age_seconds": true} // of the role provider alone
 
 // usedMetric finds the metrics that the rules name.
 var usedMetric = regexp.MustCompile(`\bweir_[a-z_]+[a-z]\b`)
