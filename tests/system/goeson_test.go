@@ -92,7 +92,7 @@ func (g *goingOn) round(t *testing.T, ctx context.Context, round int) {
 	go g.cutAfter(writing, 20+g.rng.IntN(200), machine.Cut)
 	w := stamp.Workload{Seed: g.rng.Uint64(), InFlight: 4, Blocks: goesOnVolume / stamp.BlockSize}
 	if err := w.Run(ctx, g.history, []stamp.Device{nbdDevice{n}, iscsiDevice{i}}, []uint32{0, 1}); !onlyLost(err) {
-		t.Fatal(err)
+		t.Fatalf("%v\nthe guest said:\n%s", err, machine.Output())
 	}
 }
 
