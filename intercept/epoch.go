@@ -279,7 +279,7 @@ func (g *Group) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, err
 		}
 	}
 	if g.base(info.Number) != nil && e.first <= ident.Seq(g.baseEnd.Load()) {
-		passed, err := g.passed(e, info, v.Created)
+		passed, err := g.passed(e, info)
 		if err != nil {
 			return v, fmt.Errorf("volume %q: %w", info.Name, err)
 		}
@@ -298,23 +298,12 @@ func (g *Group) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, err
 	return v, nil
 }
 
-// passed returns, as entries without a record, what the epoch may have changed of a volume where the base has gone on:
-// the blocks that shadows have or, of a volume that did not exist before, all that are not zero.
-func (g *Group) passed(e *Epoch, info *checkpoint.Volume, created bool) (*extent.Sealed, error) {
+// passed returns, as entries without a record, what the epoch may have changed of a volume where the base has gone on.
+func (g *Group) passed(e *Epoch, info *checkpoint.Volume) (*extent.Sealed, error) {
 	var list extent.Blocks
-	tag := uint8(classify.MakeTag(classify.LargeData, classify.Unknown, false))
-	add := func(block int64) {
+	err := g.dirty(g.base(info.Number), span{0, info.Size}, e.first-1, e.end, func(block int64) {
 		off := block * leaf.BlockSize
-		list.Add(off, min(leaf.BlockSize, info.Size-off), tag)
-	}
-	if !created {
-		err := g.dirty(info, e.first-1, e.end, add)
-		return list.Sealed(), err
-	}
-	b := g.base(info.Number)
-	err := b.leaves.Scan(alignUp(info.Size)/leaf.BlockSize, func(index int64, _ leaf.Entry) bool {
-		add(index)
-		return true
+		list.Add(off, min(leaf.BlockSize, info.Size-off), unknownTag)
 	})
 	return list.Sealed(), err
 }

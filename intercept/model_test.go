@@ -64,10 +64,12 @@ func (m *model) check(err error) {
 }
 
 // draw makes a write of bytes that differ from those before.
-func (m *model) draw() write {
-	off := rapid.Int64Range(0, modelVolume-1).Draw(m.t, "off")
-	n := rapid.Int64Range(1, min(modelVolume-off, 6000)).Draw(m.t, "n")
-	w := write{volume: rapid.SampledFrom([]string{"a", "b"}).Draw(m.t, "volume"), off: off, n: n}
+func (m *model) draw() write { return m.drawAt(m.volume()) }
+
+func (m *model) drawAt(v *Volume) write {
+	off := v.Size() - rapid.Int64Range(1, v.Size()).Draw(m.t, "from the end")
+	n := rapid.Int64Range(1, min(v.Size()-off, 6000)).Draw(m.t, "n")
+	w := write{volume: v.Name(), off: off, n: n}
 	if rapid.IntRange(0, 4).Draw(m.t, "zero") > 0 {
 		m.fill = m.fill%255 + 1
 		w.data = fill(m.fill, int(n))
@@ -125,8 +127,9 @@ func (m *model) read() contents {
 }
 
 // one write, acknowledged.
-func (m *model) one() {
-	w := m.draw()
+func (m *model) one() { m.acknowledged(m.draw()) }
+
+func (m *model) acknowledged(w write) {
 	after := m.now().clone()
 	after.apply(w)
 	m.check(m.do(w))
@@ -136,21 +139,19 @@ func (m *model) one() {
 // batch is several writes handed over together; their order is that of the slice.
 func (m *model) batch() {
 	var ops []target.WriteOp
+	v := m.volume()
 	n := rapid.IntRange(1, 5).Draw(m.t, "ops")
 	for range n {
-		w := m.draw()
+		w := m.drawAt(v)
 		if w.data == nil {
 			w.data = make([]byte, w.n)
 		}
-		w.volume = "a"
 		ops = append(ops, target.WriteOp{Data: w.data, Off: w.off})
 	}
-	v, err := m.group.Volume("a")
-	m.check(err)
 	v.WriteBatch(ops)
 	for _, op := range ops {
 		m.check(op.Err)
-		w := write{"a", op.Off, int64(len(op.Data)), op.Data}
+		w := write{v.Name(), op.Off, int64(len(op.Data)), op.Data}
 		after := m.now().clone()
 		after.apply(w)
 		m.add(after, []write{w})
@@ -226,7 +227,9 @@ func (m *model) shipOne(back bool) {
 		got[v.Name] = p
 		old := make([]byte, v.Size)
 		m.check(v.Old.ReadAt(old, 0))
-		if want := m.points[m.group.Ledger().Committed.End]; string(old) != string(want[v.Name]) {
+		want := make([]byte, v.Size)
+		copy(want, m.points[m.group.Ledger().Committed.End][v.Name])
+		if string(old) != string(want) {
 			m.t.Fatalf("volume %s: old view is not the last committed point", v.Name)
 		}
 		for _, x := range v.Extents {
@@ -323,17 +326,68 @@ func TestModel(t *testing.T) {
 			}
 		}}
 		for name, fn := range map[string]func(){"write": m.one, "batch": m.batch, "together": m.together, "flush": m.flush,
-			"seal": m.seal, "ship": m.ship, "reopen": m.reopen, "crash": m.crash, "local": m.local} {
+			"seal": m.seal, "ship": m.ship, "reopen": m.reopen, "crash": m.crash, "local": m.local,
+			"grow": m.grow, "create": m.create, "discard": m.discard, "overflow": m.overflow} {
 			actions[name] = func(st *rapid.T) {
 				m.t = st
 				fn()
 			}
 		}
 		rt.Repeat(actions)
+		m.t = rt
+		for m.overflow(); m.group.Pending().Overflow; {
+			m.shipOne(false)
+		}
 	})
 }
 
 // local turns replication off or on: what is sealed while it is off is destaged without a commit.
 func (m *model) local() {
 	m.group.SetReplication(!m.group.replicating.Load())
+}
+
+// overflow has all that was written destaged without a commit.
+func (m *model) overflow() {
+	defer m.group.SetReplication(m.group.replicating.Load())
+	m.group.SetReplication(false)
+	m.seal()
+	for deadline := time.Now().Add(2 * time.Minute); m.group.Pending().Epochs > 0; time.Sleep(100 * time.Microsecond) {
+		if time.Now().After(deadline) {
+			m.t.Fatalf("not destaged: %v", m.group.Err())
+		}
+	}
+}
+
+func (m *model) volume() *Volume {
+	all := m.group.Volumes()
+	return all[len(all)-rapid.IntRange(1, len(all)).Draw(m.t, "volume from the end")]
+}
+
+// discard trims all of a volume.
+func (m *model) discard() {
+	v := m.volume()
+	m.acknowledged(write{volume: v.Name(), n: v.Size()})
+}
+
+func (m *model) grow() {
+	v := m.volume()
+	m.check(v.Resize(v.Size() + 512*rapid.Int64Range(1, 20).Draw(m.t, "sectors")))
+	m.sized(v)
+}
+
+func (m *model) create() {
+	if n := len(m.now()); n < 5 {
+		v, err := m.group.CreateVolume(VolumeSpec{Name: fmt.Sprint("v", n), Size: modelVolume, BlockSize: 512})
+		m.check(err)
+		m.sized(v)
+	}
+}
+
+// sized ends a stage in which v was made or has grown, which is durable with all before it.
+func (m *model) sized(v *Volume) {
+	after := m.now().clone()
+	after[v.Name()] = make([]byte, v.Size())
+	copy(after[v.Name()], m.now()[v.Name()])
+	m.add(after, nil)
+	m.flushed = len(m.stages) - 1
 }

@@ -226,30 +226,3 @@ func (g *Group) readShadows(data []byte, number uint32, first int64, end ident.S
 	}
 	return nil
 }
-
-// dirty calls fn for every block of a volume that may differ between the points that end at from and to, as far as the
-// base has gone on from the first.
-func (g *Group) dirty(info *checkpoint.Volume, from, to ident.Seq, fn func(block int64)) error {
-	blocks := alignUp(info.Size) / leaf.BlockSize
-	for _, s := range *g.shadows.chain.Load() {
-		old := s.table.find(info.Number)
-		if s.end < from || s.end >= to || old == nil {
-			continue
-		}
-		b, err := s.file(g, old, false)
-		if err != nil {
-			return err
-		}
-		if b == nil {
-			continue
-		}
-		err = b.leaves.Scan(blocks, func(index int64, _ leaf.Entry) bool {
-			fn(index)
-			return true
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}

@@ -31,7 +31,7 @@ func (v *Volume) uncommitted(off, n int64) ([]Extent, ident.Point, error) {
 	st := g.stacks.pin() // before the ledger is read: what is not in it any more is in the point
 	defer g.stacks.unpin(st)
 	committed := g.Ledger().Committed
-	m, err := v.passedBy(committed.End)
+	m, err := v.passedBy(committed.End, span{off, off + n})
 	if err != nil {
 		return nil, committed, err
 	}
@@ -58,14 +58,14 @@ var unknownTag = uint8(classify.MakeTag(classify.LargeData, classify.Unknown, fa
 
 // passedBy returns the blocks that the base holds newer than a committed point, where the log ran full or replication was
 // off.
-func (v *Volume) passedBy(committed ident.Seq) (*extent.Active, error) {
+func (v *Volume) passedBy(committed ident.Seq, within span) (*extent.Active, error) {
 	m, g := extent.NewActive(), v.group
 	end := ident.Seq(g.baseEnd.Load())
 	info := g.table.Load().find(v.number)
 	if end <= committed || info == nil {
 		return m, nil
 	}
-	err := g.dirty(info, committed, end, func(block int64) {
+	err := g.dirty(v.base, within, committed, end, func(block int64) {
 		at := block * leaf.BlockSize
 		m.Insert(extent.Entry{Tag: unknownTag}, at, min(leaf.BlockSize, info.Size-at))
 	})

@@ -201,8 +201,13 @@ func (t *Table) StoreZero(index, n int64) error {
 
 // Scan calls fn for every block below end whose entry was stored, in order, until fn returns false.
 func (t *Table) Scan(end int64, fn func(index int64, e Entry) bool) error {
+	return t.ScanFrom(0, end, fn)
+}
+
+// ScanFrom is Scan of the blocks from index on.
+func (t *Table) ScanFrom(index, end int64, fn func(index int64, e Entry) bool) error {
 	var entries [TableHeaderBytes / EntryBytes]Entry
-	for index := int64(0); index < end; {
+	for index < end {
 		off, err := t.file.NextData(TableHeaderBytes + index*EntryBytes)
 		if errors.Is(err, io.EOF) {
 			return nil
