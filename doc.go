@@ -7,12 +7,14 @@
 //	cmd/weir/      flags and wiring only
 //	target/        the doors: target/nbd, target/iscsi; protocol in, Device calls out
 //	intercept/     the write path: Volume, Group, write log, views, base, epochs
-//	classify/      what a write is: in-path tags, file-system knowledge, choice of encoding
-//	replicate/     from sealed epoch to committed point: packaging, packs, sessions, shipping, resync
+//	classify/      what a write is: in-path tags, file-system knowledge, how hard packaging searches
+//	replicate/     from sealed epoch to committed point: choice of encoding, packs, sessions, shipping, resync
 //	raftstore/     the provider: Raft FSM, pack store, snapshot index, disks, repair, garbage collection
 //	admin/         REST API, event stream, metrics, web UI
 //	appliance/     roles composed into a running system, configuration, certificates, first boot
 //	tests/         whole-system tests: foreign clients, real kernels, crash, network faults, benchmarks
+//
+// docs/house.md names the function behind each decision; docs/concepts.md has the words.
 //
 // # Allowed imports
 //

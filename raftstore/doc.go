@@ -31,10 +31,13 @@
 // and settles, ADR 0021). The State lists the objects. The leader alone deletes: what all nodes that follow a group have
 // confirmed that they need no more, and, banned first, what was stored and never agreed on.
 //
-// # Deletion of packs
+// # Deletion of wire packs
 //
-// Packs are deleted everywhere by one Raft entry, which only names packs that no point needs. A node carries deletions
+// Wire packs are deleted everywhere by one Raft entry, which only names packs that no point needs. A node carries deletions
 // out in log order and says with each acknowledgement up to which index it has; a commit whose acknowledgements are
 // older than the last deletion is asked for again. So a pack that is put while an old copy of it is being deleted is
 // never counted on wrongly.
+//
+// The content of old points is not in these, but in store packs. Each node deletes one of those by itself when no kept point needs
+// a block of it (package replica, retain.go).
 package raftstore

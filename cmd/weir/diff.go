@@ -14,7 +14,7 @@ func diffCommand(r *remote) *cobra.Command {
 	var limit int
 	c := &cobra.Command{
 		Use: "diff VOLUME@POINT VOLUME[@POINT]", Short: "Files that were created, changed, renamed or deleted between two points",
-		Long: "Compares a volume at two points, or at a point and now, and names the files, for ext4, XFS and NTFS. For XFS and\n" +
+		Long: "Compares a volume at two points, or at a point and now, and names the files, for ext4, XFS and NTFS. For\n" +
 			"NTFS what has not left the file system's own log yet is not seen.",
 		Args: cobra.ExactArgs(2),
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.SnapshotDiff, error) {

@@ -31,7 +31,7 @@ func indexRebuild() *cobra.Command {
 			"right are left out and named: most of them were deleted, and their packs are not all gone. The packs as they were are then kept in\n" +
 			"store.before: remove it when no point is missed. Another rebuild refuses to begin beside it.",
 		Example: "  weir provider index rebuild --data /var/lib/weir\n" +
-			"  weir provider index rebuild --config /etc/weir/weir.yaml   # with a bucket, or encrypted",
+			"  weir provider index rebuild --data /var/lib/weir/provider --config /etc/weir/provider.yaml   # with a bucket, or encrypted",
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := node.config()
 			if err != nil {

@@ -15,7 +15,7 @@ const Version = 1
 
 // Limits of what a checkpoint holds.
 const (
-	VolumesMax   = 256
+	VolumesMax   = 256 // their tables have to fit a slot: docs/format-write-log.md, 4.2
 	ShadowsMax   = 8
 	NameBytesMax = 255
 	cutsMax      = 4096

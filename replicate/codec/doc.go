@@ -6,6 +6,8 @@
 // again and compared before it counts. Decode is the other side: from the packs and the previous point to the changed
 // ranges. docs/format-pack.md specifies the bytes.
 //
+// What becomes of a changed block is decided in job.blocksOf (walk.go), from the class that look (granularity.go) gives it.
+//
 // A new encoding is an op in format.go, a search that yields matches for it (matcher.go, lookup.go and unpack.go are the
 // present ones), and its case in frameWriter.copy and decoder.apply.
 package codec
