@@ -270,7 +270,7 @@ func (c *cutover) Fence(ctx context.Context, id, point string) error {
 // crash.
 func (c *cutover) pointOf(ctx context.Context, point string) (ident.Point, error) {
 	id := c.g.group.ID()
-	p, err := findPoint(ctx, c.g.system.cluster.calls, id.UUID[:], point)
+	p, err := findPoint(ctx, c.g.system.cluster.calls, id.UUID[:], newestAt(point))
 	if err != nil {
 		return ident.Point{}, err
 	}

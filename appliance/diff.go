@@ -37,7 +37,9 @@ func (s *System) Diff(ctx context.Context, volume, from, to string, limit int, r
 		if err != nil {
 			return api.SnapshotDiff{}, err
 		}
-		to = fmt.Sprint(now.End)
+		if to, err = byEnd(ctx, s.cluster.calls, rpc.FromPoint(now)); err != nil {
+			return api.SnapshotDiff{}, err
+		}
 	}
 	new, err := g.pointDevice(volume, to)
 	if err != nil {

@@ -55,7 +55,7 @@ func (c *cutover) Serve(ctx context.Context, to *migrate.Clone, point string) er
 	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
 	defer cancel()
 	id := c.g.group.ID()
-	p, err := findPoint(ctx, c.g.system.cluster.calls, id.UUID[:], point)
+	p, err := findPoint(ctx, c.g.system.cluster.calls, id.UUID[:], newestAt(point))
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (c *cutover) verifiedPoint(ctx context.Context, id ident.GroupID, point str
 	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
 	defer cancel()
 	for {
-		p, err := findPoint(ctx, c.g.system.cluster.calls, id.UUID[:], point)
+		p, err := findPoint(ctx, c.g.system.cluster.calls, id.UUID[:], newestAt(point))
 		if err != nil || p.GetVerified() {
 			return p, err
 		}

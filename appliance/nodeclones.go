@@ -46,7 +46,11 @@ func (n nodeClones) ServeClone(ctx context.Context, r *rpc.ServeCloneRequest) (*
 			return nil, cloneStatus(err)
 		}
 	}
-	_, err = n.s.CreateClone(ctx, api.CloneCreate{Group: uuidText(r.GetPoint().GetGroup()), Point: fmt.Sprint(r.GetPoint().GetEnd()),
+	end, err := byEnd(ctx, n.s.cluster.calls, r.GetPoint())
+	if err != nil {
+		return nil, cloneStatus(err)
+	}
+	_, err = n.s.CreateClone(ctx, api.CloneCreate{Group: uuidText(r.GetPoint().GetGroup()), Point: end,
 		Name: r.GetName(), Writable: true, Places: r.GetPlaces()})
 	if err != nil {
 		return nil, cloneStatus(err)
@@ -65,7 +69,11 @@ func (n nodeClones) usable(ctx context.Context, set *clone.Set, r *rpc.ServeClon
 		spec.Volumes = append(spec.Volumes, clone.Volume{Place: clean})
 	}
 	if p := r.GetPoint(); p != nil {
-		info, err := findPoint(ctx, n.s.cluster.calls, p.GetGroup(), fmt.Sprint(p.GetEnd()))
+		end, err := byEnd(ctx, n.s.cluster.calls, p)
+		if err != nil {
+			return err
+		}
+		info, err := findPoint(ctx, n.s.cluster.calls, p.GetGroup(), end)
 		if err != nil {
 			return err
 		}

@@ -60,5 +60,9 @@ func (s *System) NameSnapshot(ctx context.Context, group, point, name string) (a
 		return api.Snapshot{}, clusterError(err)
 	}
 	s.event("info", "snapshot.named", fmt.Sprintf("point at %d is called %q, before %q", p.GetPoint().GetEnd(), name, p.GetName()))
-	return s.Snapshot(ctx, group, fmt.Sprint(p.GetPoint().GetEnd()))
+	end, err := byEnd(ctx, s.cluster.calls, p.GetPoint())
+	if err != nil {
+		return api.Snapshot{}, err
+	}
+	return s.Snapshot(ctx, group, end)
 }

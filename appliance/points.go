@@ -9,12 +9,33 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
+	"google.golang.org/protobuf/proto"
 )
 
-// findPoint returns the newest point of a group that has the name, or the end, given.
+// findPoint returns the newest point of a group that has the name, or the end, given. Of points with the same end a locked one goes first.
 func findPoint(ctx context.Context, calls rpc.ProviderClient, group []byte, point string) (*rpc.PointInfo, error) {
 	p, _, err := lookPoint(ctx, calls, group, point)
 	return p, err
+}
+
+// newestAt calls the newest point with an end, also where an earlier timeline has a locked one with the same. A name stays as it is.
+func newestAt(point string) string {
+	if _, err := strconv.ParseUint(point, 10, 64); err != nil {
+		return point
+	}
+	return "0" + point
+}
+
+// byEnd returns the digits by which findPoint finds p.
+func byEnd(ctx context.Context, calls rpc.ProviderClient, p *rpc.Point) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
+	defer cancel()
+	end := strconv.FormatUint(p.GetEnd(), 10)
+	first, err := findPoint(ctx, calls, p.GetGroup(), end)
+	if err == nil && !proto.Equal(first.GetPoint(), p) {
+		end = newestAt(end)
+	}
+	return end, err
 }
 
 // lookPoint is findPoint, and tells whether the point is the head.

@@ -60,6 +60,10 @@ func Recover(ctx context.Context, cfg config.Config, how Recovery, log *slog.Log
 			"if the other nodes are lost for good, or points can not be had any more, add --force: it keeps all that this node holds; otherwise start the node")
 	} else if errors.Is(err, raftstore.ErrBucketNeeded) {
 		err = api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "give the node's settings by --config FILE, or --s3 URL; for a bucket that is lost, an empty one")
+	} else if errors.Is(err, raftstore.ErrOwnKeyRevoked) {
+		err = api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err),
+			"make a new one by weir cert issue --ca DIR --out NEW --role node --name %s, where DIR has ca.key; copy its files into %s, and recover again",
+			opt.Name, CertsDir(cfg))
 	}
 	if err != nil {
 		return Recovered{}, err

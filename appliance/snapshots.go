@@ -27,7 +27,11 @@ func (s *System) groupID(ctx context.Context, name string) (ident.GroupID, strin
 	}
 	var found []*rpc.GroupStatus
 	for _, g := range st.GetGroups() {
-		if g.GetName() == name || uuidText(g.GetGroup()) == name {
+		if uuidText(g.GetGroup()) == name { // before names, which any gateway chooses
+			found = []*rpc.GroupStatus{g}
+			break
+		}
+		if g.GetName() == name {
 			found = append(found, g)
 		}
 	}

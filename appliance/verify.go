@@ -149,7 +149,7 @@ func (g *gateway) compareStates(ctx context.Context, v *intercept.Volume, point 
 	state := ledger.States[v.ID()]
 	out.Gateway = state.String()
 	id := g.group.ID()
-	r, err := g.system.cluster.calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Called: strconv.FormatUint(uint64(ledger.Committed.End), 10), Paged: true})
+	r, err := g.system.cluster.calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Called: newestAt(strconv.FormatUint(uint64(ledger.Committed.End), 10)), Paged: true})
 	if err != nil {
 		return clusterError(err)
 	}

@@ -126,3 +126,46 @@ func TestNodeThatWasAwayFollowsANewMember(t *testing.T) {
 	n3 := c.open("n3")
 	eventually(t, "n3 knows n4", func() bool { _, err := n3.node("n4"); return err == nil })
 }
+
+// TestJoinThatWasCutOffEndsTheReplacedKey: the first attempt came as far as the admission.
+func TestJoinThatWasCutOffEndsTheReplacedKey(t *testing.T) {
+	c := startCluster(t, 3)
+	name := c.follower()
+	leader, old := c.nodes[c.leader()], c.nodes[name].self.key
+	eventually(t, "all keys are listed", func() bool {
+		err := leader.registrar.lookFor(t.Context())
+		_, listed := leader.registrar.roster().Find(old)
+		return err == nil && listed
+	})
+	c.stop(name)
+	conf, node := c.ca.issue(roleNode, name), meta.Node{Name: name, ID: name + "/2", Address: c.addrs[name]}
+	eventually(t, "it is admitted", func() bool {
+		leader = c.nodes[c.leader()]
+		return leader.registrar.replacing(t.Context(), node, keyIn(conf.Certificates[0].Leaf, old.Bearer)) == nil && leader.admit(node) == nil
+	})
+	wantErr(t, c.ask(c.clientAs(conf), "Provider/Join", &rpc.JoinRequest{Name: name, Id: node.ID, Address: node.Address, Level: level}), nil)
+	eventually(t, "the replaced key is revoked", func() bool {
+		k, _ := leader.registrar.roster().Find(old)
+		return k.Standing == meta.Revoked
+	})
+}
+
+func TestRecoverRefusesARevokedKey(t *testing.T) {
+	c := startRealCluster(t, 1)
+	n, opt := c.nodes["n1"], c.options("n1")
+	k := keyIn(opt.TLS.Certificates[0].Leaf, n.self.key.Bearer)
+	k.Standing, opt.Listen = meta.Revoked, "127.0.0.1:0"
+	eventually(t, "the cluster keeps a roster", n.registrar.upgraded)
+	_, err := n.propose(&meta.SetKeys{Keys: []meta.Key{k}, Leaked: n.self.issuer})
+	wantErr(t, err, nil)
+	c.stop("n1")
+	_, err = Recover(t.Context(), opt, true, func(int64, int64) {})
+	wantErr(t, err, ErrOwnKeyRevoked)
+
+	opt.TLS = c.ca.issue(roleNode, "n1")
+	_, err = Recover(t.Context(), opt, true, func(int64, int64) {})
+	wantErr(t, err, nil)
+	if _, listed := c.start("n1").registrar.roster().Find(keyIn(opt.TLS.Certificates[0].Leaf, k.Bearer)); !listed {
+		t.Error("nodes that join would not know the new key")
+	}
+}

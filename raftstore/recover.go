@@ -28,6 +28,9 @@ var ErrRaftThere = errors.New("what the cluster has agreed on is there")
 // ErrBucketNeeded says that Recover was not given the bucket of a cluster that has one: it would go on without the points there.
 var ErrBucketNeeded = errors.New("the cluster keeps its packs in a bucket, and none is given")
 
+// ErrOwnKeyRevoked says that Recover was given a certificate that no node which joins would accept.
+var ErrOwnKeyRevoked = errors.New("the cluster has revoked this node's certificate")
+
 // Recovered is what Recover has found.
 type Recovered struct {
 	index.Rebuilt
@@ -50,7 +53,8 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 	if there, err := n.raftThere(); err != nil || there && !aside {
 		return out, errors.Join(err, fmt.Errorf("%w: %s", ErrRaftThere, n.path("raft")))
 	}
-	if !opt.Bucket.set() && slices.ContainsFunc(n.notes(), func(s *meta.State) bool { return !s.Bucket().IsZero() }) {
+	known := n.notes()
+	if !opt.Bucket.set() && slices.ContainsFunc(known, func(s *meta.State) bool { return !s.Bucket().IsZero() }) {
 		return out, ErrBucketNeeded
 	}
 	r, err := openRemains(ctx, opt.DataDir, n.folder, opt.Encryption, opt.Bucket, n.log)
@@ -58,6 +62,12 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 		return out, err
 	}
 	defer r.close()
+	if r.pasts != nil {
+		known = slices.Concat(r.pasts.told, known)
+	}
+	if k, _ := meta.NewestRoster(known).Find(n.self.key); k.Standing == meta.Revoked {
+		return out, ErrOwnKeyRevoked
+	}
 	if out.Rebuilt, err = r.rebuildIndex(ctx, true, report); err != nil {
 		return out, err
 	}
@@ -117,7 +127,7 @@ func (n *Node) raftThere() (bool, error) {
 func (r *remains) state(ctx context.Context, n *Node) (*meta.State, error) {
 	left := &meta.Remnant{Cluster: n.folder.Cluster, Replicas: uint32(n.opt.ReplicationFactor), KeepLast: uint32(n.opt.KeepLast),
 		Node: meta.Node{Name: n.opt.Name, ID: n.folder.server(), Address: n.recoveredAddress()}, Objects: map[uint32]bool{},
-		KeepLastSet: n.opt.keepLastSet, Noted: n.notes()}
+		KeepLastSet: n.opt.keepLastSet, Noted: n.notes(), Key: n.self.key}
 	db, err := index.Open(filepath.Join(r.opt.Dir, "index"), index.Options{Logger: n.log})
 	if err != nil {
 		return nil, err

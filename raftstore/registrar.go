@@ -158,12 +158,32 @@ func (r *registrar) removed(name string) error {
 	return r.unlessTooOld(name, r.end(r.n.ctx, meta.Bearer{Role: rights.Node, Name: name}, meta.Removed))
 }
 
+// replacing marks the other keys of a member as removed before node, with the key k, takes its place. They count while the name is a
+// member's, so an admission that fails locks nobody out; and joining finds the mark at any later attempt, under any leader.
+func (r *registrar) replacing(ctx context.Context, node meta.Node, k meta.Key) error {
+	if before, _ := r.n.node(node.Name); before.ID == "" || before.ID == node.ID {
+		return nil
+	}
+	if err := view(r.n.fsm, func(s *meta.State) error { return s.MayBe(node) }); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	cmd := &meta.SetKeys{Keys: r.count(ctx).keys}
+	for i, o := range cmd.Keys {
+		if o.Bearer == k.Bearer && o.Hash != k.Hash && o.Standing == meta.Accepted {
+			cmd.Keys[i].Standing, cmd.Keys[i].Since = meta.Removed, r.n.opt.Now().Unix()
+		}
+	}
+	return r.unlessTooOld(k.Name, r.setLocked(ctx, cmd))
+}
+
 // joining makes k the only key of its node, if that takes the place of another machine or comes back after its removal.
-func (r *registrar) joining(ctx context.Context, k meta.Key, replaces bool) error {
+func (r *registrar) joining(ctx context.Context, k meta.Key) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	removed := slices.ContainsFunc(r.roster().Keys(), func(o meta.Key) bool { return o.Bearer == k.Bearer && o.Standing == meta.Removed })
-	if !replaces && !removed {
+	if !removed {
 		return nil
 	}
 	c := r.count(ctx)

@@ -32,14 +32,16 @@ func (s *server) Join(ctx context.Context, r *rpc.JoinRequest) (*rpc.JoinReply, 
 	if err := s.requireLeader(ctx); err != nil {
 		return nil, err
 	}
-	before, _ := s.node(node.Name)                                     // zero: the name is new
 	if need := view(s.fsm, (*meta.State).Level); r.GetLevel() < need { // it would count for the majority, and apply nothing
 		return nil, fmt.Errorf("%w: node %s asks to join, and does not apply level %d of the metadata", rpc.ErrTooOld, node.Name, need)
+	}
+	if err := s.registrar.replacing(ctx, node, caller(ctx).key); err != nil {
+		return nil, err
 	}
 	if err := s.admit(node); err != nil {
 		return nil, err
 	}
-	if err := s.registrar.joining(ctx, caller(ctx).key, before.ID != "" && before.ID != node.ID); err != nil {
+	if err := s.registrar.joining(ctx, caller(ctx).key); err != nil {
 		return nil, err
 	}
 	s.log.Info("node admitted", "name", node.Name, "id", node.ID, "address", node.Address)

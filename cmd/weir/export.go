@@ -118,7 +118,11 @@ func exportPoint(ctx context.Context, d *client.Client, what string, to export.S
 	report := func(n int64) {
 		b.report(api.Progress{What: "exporting " + name, Done: n, Total: v.Size, Unit: "bytes"})
 	}
-	err = export.Run(ctx, pointSource{d, group, fmt.Sprint(p.Point.End), name}, v, to, report) // by its end: names can move
+	end := fmt.Sprint(p.Point.End) // names can move
+	if first, err := d.Snapshot(ctx, group, end); err == nil && first.Number != p.Number {
+		end = "0" + end // not the locked point of an earlier timeline
+	}
+	err = export.Run(ctx, pointSource{d, group, end, name}, v, to, report)
 	if errors.Is(err, export.ErrMismatch) {
 		return api.Advise(fmt.Errorf("%w: %w", api.ErrDiffers, err), "weir verify compares both sides and names what differs")
 	}

@@ -68,5 +68,6 @@ func showRecovered(p *printer, r appliance.Recovered) {
 		p.line("no point is left")
 	}
 	showWhatIsMissing(p, r.IndexRebuilt)
+	p.line("other nodes of the old cluster can still join: once this one runs, weir cluster revoke NAME --role node for each that is lost")
 	p.line("start the node; a gateway that has gone on since says what it needs; add disks that followed again")
 }

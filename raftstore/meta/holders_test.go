@@ -113,3 +113,21 @@ func TestRightsLast(t *testing.T) {
 		}
 	}
 }
+
+func TestRecoveryKeepsACutover(t *testing.T) {
+	h := newHandedAround(t)
+	for _, cutOver := range []bool{false, true} {
+		if cutOver {
+			h.take("a", 2, "main")
+		}
+		s := h.State
+		for range 2 {
+			r := Remnant{Node: Node{"n", "n/2", "n:1"}, Noted: []*State{h.reread(s.Described())},
+				Points: []LeftPoint{{Group: groupID(1), Number: 1, Commit: string(h.point.Encode())}}}
+			var err error
+			if s, err = r.State(); err != nil || s.Left(groupID(1)) != cutOver {
+				t.Fatalf("left is not %v: %v", cutOver, err)
+			}
+		}
+	}
+}

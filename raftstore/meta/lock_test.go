@@ -124,3 +124,23 @@ func TestRemnantKeepsLockPinsAndTimes(t *testing.T) {
 		}
 	}
 }
+
+func TestLockedPointIsNotHidden(t *testing.T) {
+	c, g := upgraded(t, Rule{Last: 9}), groupID(1)
+	locked := c.commit(1)
+	c.must(&SetLock{Group: g, Days: 7, Quota: 1})
+	finds := func(called string, want Entry) {
+		t.Helper()
+		if e, err := c.s.Called(g, called); err != nil || e.Point != want.Point {
+			t.Errorf("%s is point %d (%v), want %d", called, e.Number, err, want.Number)
+		}
+	}
+	c.must(&NamePoint{Point: c.commit(1).Point, Name: "10"})
+	finds("10", locked)
+	again := c.next(1)
+	again.Timeline, again.First, again.End = ident.Timeline{UUID: id(77)}, 1, 10
+	newest := c.must(c.command(again)).Point
+	c.tick(time.Hour, 0) // locks that one too
+	finds("10", locked)
+	finds("010", newest)
+}

@@ -61,10 +61,16 @@ func (g *group) from(number uint64) int {
 }
 
 // Called returns the newest kept point of a group that has the name or, in decimal digits, the end; ErrUnknown if there is none.
+// A gateway chooses names and ends, so the oldest locked point with the end goes first, unless the digits have a leading zero.
 func (s *State) Called(id ident.GroupID, called string) (Entry, error) {
 	g, err := s.group(id)
 	if err != nil {
 		return Entry{}, err
+	}
+	for _, l := range g.lock.points {
+		if p, ok := g.points.GetAt(g.from(l.number)); ok && p.number() == l.number && strconv.FormatUint(uint64(p.end), 10) == called {
+			return g.entry(p), nil
+		}
 	}
 	newest := uint64(0)
 	for number, name := range g.names {

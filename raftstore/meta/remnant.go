@@ -56,6 +56,7 @@ func (g *group) staleTerm(term uint64) error {
 type Remnant struct {
 	Cluster  ident.ClusterID
 	Node     Node            // the only member
+	Key      Key             // of its certificate
 	Bucket   ident.UUID      // zero: there is none
 	Replicas uint32          // of a group, when there are enough nodes again
 	KeepLast uint32          // unnamed points of groups that begin later
@@ -103,10 +104,11 @@ func (r *Remnant) State() (*State, error) {
 		}
 	}
 	s.objects.bucket = r.Bucket
+	s.roster = NewestRoster(slices.Concat(r.Told, r.Noted))
+	if s.roster.version > 0 && r.Key != (Key{}) { // nodes that join a closed roster accept only keys that it lists
+		s.roster = s.roster.With(&SetKeys{Keys: []Key{r.Key}})
+	}
 	for _, k := range slices.Concat(r.Told, r.Noted) {
-		if k.roster.version > s.roster.version {
-			s.roster = k.roster
-		}
 		if k.Level() > s.Level() {
 			s.upgrade = k.upgrade
 		}
@@ -128,6 +130,16 @@ func (r *Remnant) State() (*State, error) {
 		}
 	}
 	return s, nil
+}
+
+// NewestRoster returns the Roster that a recovery from these States goes on with.
+func NewestRoster(states []*State) (newest Roster) {
+	for _, s := range states {
+		if s.roster.version > newest.version {
+			newest = s.roster
+		}
+	}
+	return newest
 }
 
 // left takes a point, behind those before it, whose group known describes, if it is not nil.
@@ -186,7 +198,11 @@ func (g *group) finishLeft(known *State, newest uint64) {
 		g.lock.points = slices.DeleteFunc(g.lock.points, func(p lockedPoint) bool { return !there[p.number] })
 		g.numbers = max(g.numbers, old.numbers)
 	}
-	g.numbers = max(g.numbers, newest) + numbersLost
+	g.numbers = max(g.numbers, newest)
+	if g.holders.cutOver == g.numbers { // a cutover holds while no number is given behind it
+		g.holders.cutOver += numbersLost
+	}
+	g.numbers += numbersLost
 	g.released = g.numbers
 }
 

@@ -51,7 +51,7 @@ func mayOpen(s *meta.State, c Call) error {
 	switch {
 	case err != nil || s.HasHeld(g.ID, name):
 		return err
-	case g.Gateway.IsZero() && !r.GetReplace():
+	case g.Gateway.IsZero() && !r.GetReplace() && s.Standby(name):
 		return nil // recovered without its holder: it goes to the gateway that continues its history
 	case !g.Gateway.IsZero() && !r.GetTakeover() && string(r.GetGateway()) != string(g.Gateway[:]):
 		return nil // the handler refuses it, and tells a gateway that lost the group from one that the cluster forgot

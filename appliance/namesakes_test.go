@@ -1,0 +1,47 @@
+package appliance
+
+import (
+	"context"
+	"testing"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+	"google.golang.org/grpc"
+)
+
+// namesakes is a provider whose groups and points can be mistaken for each other.
+type namesakes struct {
+	rpc.ProviderClient
+	groups []*rpc.GroupStatus
+	points map[string]*rpc.Point
+}
+
+func (n namesakes) Status(context.Context, *rpc.StatusRequest, ...grpc.CallOption) (*rpc.StatusReply, error) {
+	return &rpc.StatusReply{Groups: n.groups}, nil
+}
+
+func (n namesakes) Points(_ context.Context, r *rpc.PointsRequest, _ ...grpc.CallOption) (*rpc.PointsReply, error) {
+	return &rpc.PointsReply{Points: []*rpc.PointInfo{{Point: n.points[r.GetCalled()]}}}, nil
+}
+
+func TestUUIDGoesBeforeAGroupsName(t *testing.T) {
+	want, other := ident.NewUUID(), ident.NewUUID()
+	decoy := &rpc.GroupStatus{Group: other[:], Name: want.String()}
+	s := &System{cluster: &cluster{calls: namesakes{groups: []*rpc.GroupStatus{decoy, {Group: want[:], Name: "main"}, decoy}}}}
+	if id, _, err := s.groupID(t.Context(), want.String()); err != nil || id.UUID != want {
+		t.Errorf("found %s, %v", id, err)
+	}
+}
+
+func TestPointsWithOneEndAreToldApart(t *testing.T) {
+	calls := namesakes{points: map[string]*rpc.Point{"7": {Timeline: []byte{1}, End: 7}, "07": {Timeline: []byte{2}, End: 7}}}
+	for _, want := range calls.points {
+		end, err := byEnd(t.Context(), calls, want)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p, err := findPoint(t.Context(), calls, nil, end); err != nil || p.GetPoint() != want {
+			t.Errorf("%s is %v, %v", end, p, err)
+		}
+	}
+}

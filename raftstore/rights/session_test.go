@@ -1,0 +1,33 @@
+package rights
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+func TestGroupWithoutHolderGoesToAGatewayWithoutGroup(t *testing.T) {
+	first, second := ident.GroupID{UUID: ident.UUID{1}}, ident.GroupID{UUID: ident.UUID{2}}
+	r := meta.Remnant{Node: meta.Node{Name: "n", ID: "n/1", Address: "n:1"}}
+	for _, g := range []ident.GroupID{first, second} {
+		c := replicate.Commit{Group: g, Timeline: ident.Timeline{UUID: g.UUID}, First: 1, End: 1}
+		r.Points = append(r.Points, meta.LeftPoint{Group: g, Number: 1, Commit: string(c.Encode())})
+	}
+	s, err := r.State()
+	if err == nil {
+		err = s.Apply(2, meta.Encode(&meta.OpenSession{Group: first, Gateway: ident.UUID{9}, GatewayName: "a"})).Err
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]error{"a": rpc.ErrOwned, "b": nil} {
+		c := Call{Caller: meta.Bearer{Role: Gateway, Name: name}, Request: &rpc.OpenSessionRequest{Group: second.UUID[:], GatewayName: name}}
+		if err := mayOpen(s, c); !errors.Is(err, want) {
+			t.Errorf("gateway %s: %v, want %v", name, err, want)
+		}
+	}
+}
