@@ -55,7 +55,7 @@ func (s *System) Failover(ctx context.Context, in api.FailoverRequest, report fu
 		return api.Failover{}, err
 	}
 	defer lock.Close()
-	for _, step := range []func(context.Context) error{f.look, f.allowed, f.addDisks, f.complete, f.fence} {
+	for _, step := range []func(context.Context) error{f.look, f.withdraw, f.allowed, f.addDisks, f.complete, f.fence} {
 		if err := step(ctx); err != nil {
 			return api.Failover{}, err
 		}
@@ -219,29 +219,64 @@ func (f *failover) compare(ctx context.Context) error {
 	return nil
 }
 
-// release detaches the disks, which it notes first. Other standby disks of the group stay, for the gateway that goes on with it.
+// release detaches the disks. Other standby disks of the group stay, for the gateway that goes on with it.
 func (f *failover) release(ctx context.Context) error {
-	rec, path := released{Term: f.group.GetTerm(), Disks: f.plan.Disks}, f.site.releasedPath(f.group)
-	if f.plan.State == api.FailoverDone && !slices.ContainsFunc(rec.Disks, f.site.follows) {
+	term, disks := f.group.GetTerm(), f.plan.Disks
+	if f.plan.State == api.FailoverDone && !slices.ContainsFunc(disks, f.site.follows) {
 		return nil
 	}
-	if err := f.look(ctx); err != nil { // comparing may have taken hours
-		return err
-	}
-	if f.group.GetTerm() != rec.Term {
-		return fmt.Errorf("%w: gateway %s has taken the group meanwhile", api.ErrConflict, f.plan.Gateway)
-	}
-	err := errors.Join(durable.ReplaceJSON(path, rec), durable.SyncFolder(filepath.Dir(filepath.Dir(path))), durable.SyncFolder(f.site.data))
-	if err != nil {
-		return err
-	}
-	for _, d := range rec.Disks {
+	rec := released{Term: term, Disks: slices.DeleteFunc(slices.Clone(disks), f.site.follows)}
+	for _, d := range disks {
 		f.report(api.Progress{What: stepRelease})
-		if err := promote(ctx, f.system, migrate.Disk{ID: d.ID, Node: d.Node, Place: d.Place}); err != nil {
+		if err := f.releaseDisk(ctx, &rec, d); err != nil {
 			return fmt.Errorf("disk %s: %w", d.Place, err)
 		}
 	}
 	rec.Done = true
 	f.system.event("warning", "failover.done", fmt.Sprintf("the disks of %s are ready to start its servers on; nothing protects them there", f.plan.Name))
-	return durable.ReplaceJSON(path, rec)
+	return f.note(rec)
+}
+
+// releaseDisk detaches one disk and adds it to rec. A disk that is noted and follows no more counts as good. So it is noted only just
+// before it is detached, which a crash must not hide, and the note is taken back when the cluster refuses.
+func (f *failover) releaseDisk(ctx context.Context, rec *released, d api.Disk) error {
+	if err := f.look(ctx); err != nil { // comparing may have taken hours
+		return err
+	}
+	before := *rec
+	switch {
+	case f.group.GetTerm() != rec.Term:
+		return fmt.Errorf("%w: gateway %s has taken the group meanwhile", api.ErrConflict, f.plan.Gateway)
+	case slices.ContainsFunc(rec.Disks, func(x api.Disk) bool { return x.ID == d.ID }):
+	case !f.site.follows(d):
+		return fmt.Errorf("%w: somebody else has detached it meanwhile, so what it holds is not known", api.ErrConflict)
+	case slices.ContainsFunc(f.site.disks, func(x api.Disk) bool { return x.ID == d.ID && x.State == api.DiskConflict }):
+		return api.Advise(fmt.Errorf("%w: somebody else has written to it meanwhile", api.ErrConflict), "see weir disk list")
+	default:
+		rec.Disks = append(rec.Disks, d)
+		if err := f.note(*rec); err != nil {
+			return err
+		}
+	}
+	err := promote(ctx, f.system, migrate.Disk{ID: d.ID, Node: d.Node, Place: d.Place})
+	if errors.Is(err, rpc.ErrInUse) {
+		return errors.Join(err, f.note(before))
+	}
+	return err
+}
+
+// withdraw takes back the note of a disk that an earlier attempt did not come to detach.
+func (f *failover) withdraw(context.Context) error {
+	rec, err := f.site.released(f.group)
+	if err != nil || rec.Done || !slices.ContainsFunc(rec.Disks, f.site.follows) {
+		return err
+	}
+	rec.Disks = slices.DeleteFunc(rec.Disks, f.site.follows)
+	return f.note(rec)
+}
+
+// note stores rec; durable on return.
+func (f *failover) note(rec released) error {
+	path := f.site.releasedPath(f.group)
+	return errors.Join(durable.ReplaceJSON(path, rec), durable.SyncFolder(filepath.Dir(filepath.Dir(path))), durable.SyncFolder(f.site.data))
 }

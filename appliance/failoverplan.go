@@ -112,6 +112,18 @@ func (s standbySite) releasedPath(g *rpc.GroupStatus) string {
 	return filepath.Join(s.data, "failovers", uuidText(g.GetGroup()), "released.json")
 }
 
+// released returns what this node remembers of the group's present failover.
+func (s standbySite) released(g *rpc.GroupStatus) (rec released, err error) {
+	if !failedOver(g) {
+		return rec, nil
+	}
+	err = durable.ReadJSON(s.releasedPath(g), releasedBytesMax, &rec)
+	if errors.Is(err, os.ErrNotExist) || err == nil && rec.Term != g.GetTerm() {
+		return released{}, nil
+	}
+	return rec, err
+}
+
 // plan says where the failover of a group stands, and which disks it takes.
 func (s standbySite) plan(g *rpc.GroupStatus, in api.FailoverRequest) (api.Failover, error) {
 	out := api.Failover{Name: fullName(g), ID: uuidText(g.GetGroup()), Gateway: g.GetGatewayName(), State: api.FailoverStandby,
@@ -120,15 +132,11 @@ func (s standbySite) plan(g *rpc.GroupStatus, in api.FailoverRequest) (api.Failo
 		out.Point.Time = time.Unix(0, t)
 		out.Age = max(s.now.Sub(out.Point.Time).Seconds(), 0)
 	}
-	var rec released
+	rec, err := s.released(g)
 	switch {
+	case err != nil:
+		return out, err
 	case failedOver(g):
-		if err := durable.ReadJSON(s.releasedPath(g), releasedBytesMax, &rec); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return out, err
-		}
-		if rec.Term != g.GetTerm() {
-			rec = released{}
-		}
 		if out.State = api.FailoverFenced; rec.Done {
 			out.State = api.FailoverDone
 		}
