@@ -3,14 +3,21 @@ package appliance
 import (
 	"context"
 	"fmt"
+	"net"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/raftstore"
 )
+
+// privateListen is where a node listens that only its own gateway calls.
+const privateListen = "127.0.0.1:0"
 
 // ownNodeOptions makes opt those of the provider node inside weir up. Without an address to listen at, only its own gateway finds it.
 func ownNodeOptions(opt *raftstore.Options, cfg config.Config) error {
@@ -26,19 +33,78 @@ func ownNodeOptions(opt *raftstore.Options, cfg config.Config) error {
 		return api.Advise(fmt.Errorf("%w: the provider in this folder is one node of a cluster (%s), and the others have to reach it", api.ErrInvalid,
 			strings.Join(members, ", ")), "give --listen HOST:PORT as before; if node %s was removed, start weir gateway on this folder", localNode)
 	}
-	opt.Listen, opt.Advertise, opt.ReplicationFactor = "127.0.0.1:0", "", 1
+	opt.Listen, opt.Advertise, opt.ReplicationFactor = privateListen, "", 1
 	return nil
 }
 
+// dropUnusableListen lets a weir up that has worked alone go on so when it can not listen: nobody needs the address yet, and hosts need
+// their volumes. Its configuration may be of a version in which listen had no effect.
+func dropUnusableListen(s *System) {
+	members, err := certs.Members(s.cfg.Data)
+	used, _ := exists(filepath.Join(s.cfg.Data, "provider"))
+	if s.role != api.RoleAll || !s.cfg.Listens() || !used || err != nil || len(members) > 1 {
+		return
+	}
+	if err := tryListen(s.cfg); err != nil {
+		s.event("warning", "listen.failed", fmt.Sprintf("no other node can join: %v; correct or remove listen, and restart", err))
+		s.cfg.Listen = privateListen
+	}
+}
+
+func tryListen(cfg config.Config) error {
+	if slices.Contains([]string{cfg.Admin, cfg.NBD, cfg.ISCSI}, cfg.Listen) {
+		return fmt.Errorf("listen %s is also the address of admin, nbd or iscsi", cfg.Listen)
+	}
+	l, err := net.Listen("tcp", cfg.Listen)
+	if err != nil {
+		return err
+	}
+	return l.Close()
+}
+
+// ownNode is the provider node inside weir up.
+type ownNode interface {
+	Alone() bool
+	WaitReady(context.Context) error
+	ApplyReplicationFactor(context.Context) error
+}
+
 // awaitOwnNode waits until the node inside weir up works, unless that depends on others: hosts need their volumes without those too.
-func awaitOwnNode(ctx context.Context, node *raftstore.Node) error {
+// Nor do they wait for the replication factor: even to compare it, the node must have written to its Raft log and replayed that.
+func awaitOwnNode(ctx context.Context, s *System, node ownNode) error {
 	if !node.Alone() {
 		return nil
 	}
 	if err := node.WaitReady(ctx); err != nil {
 		return err
 	}
-	return node.ApplyReplicationFactor(ctx)
+	life, cancel := context.WithCancel(context.Background())
+	var working sync.WaitGroup
+	working.Go(func() { applyReplicas(life, s, node) })
+	s.closing.add("replication factor", func() error {
+		cancel()
+		working.Wait()
+		return nil
+	})
+	return nil
+}
+
+// applyReplicas tries until the node has the configured replication factor, and warns once.
+func applyReplicas(ctx context.Context, s *System, node ownNode) {
+	for first := true; node.Alone(); first = false {
+		err := node.ApplyReplicationFactor(ctx)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		if first {
+			s.event("warning", "replicas.waiting", fmt.Sprintf("the setting replicas could not be applied; it is tried again until other nodes join: %v", err))
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Second):
+		}
+	}
 }
 
 // madeByUp reports whether dir holds the certificates that weir up makes for itself.

@@ -126,6 +126,7 @@ func (s *System) start(ctx context.Context) error {
 			return s.cfg.At(fmt.Sprint("disks.", i), err)
 		}
 	}
+	dropUnusableListen(s)
 	node, gateway, err := s.certificates()
 	if err != nil {
 		return err
@@ -242,7 +243,7 @@ func (s *System) startProvider(ctx context.Context, l *certs.Loaded) error {
 	s.mu.addresses.Provider = node.Address()
 	s.mu.Unlock()
 	if s.role == api.RoleAll {
-		return awaitOwnNode(ctx, node)
+		return awaitOwnNode(ctx, s, node)
 	}
 	return nil
 }
