@@ -267,3 +267,63 @@ func TestRevertGrownAndDeleted(t *testing.T) {
 		t.Error("it has come back without its rules")
 	}
 }
+
+// TestRevertOfDeletedFails: a deleted volume is not there during the fetch, so neither a failure nor a crash in it leaves an empty one.
+func TestRevertOfDeletedFails(t *testing.T) {
+	s := newRevertSite(t)
+	if err := s.DeleteVolume(t.Context(), "b", true); err != nil {
+		t.Fatal(err)
+	}
+	absent := func(when string) {
+		if _, err := s.gateway.volume("b"); err == nil {
+			t.Errorf("the volume is there %s the fetch", when)
+		}
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	_, err := s.Revert(ctx, groupName, api.RevertRequest{Volume: "b", Point: "old"}, func(p api.Progress) {
+		if p.What == revert.StepFetch {
+			absent("during")
+			cancel()
+		}
+	})
+	if err == nil {
+		t.Error("it was not interrupted")
+	}
+	absent("after")
+}
+
+// TestRevertFindsNameTaken: when one deleted volume can not be made anew, none is, and the volume that has its name stays.
+func TestRevertFindsNameTaken(t *testing.T) {
+	s := newRevertSite(t)
+	if err := errors.Join(s.DeleteVolume(t.Context(), "a", true), s.DeleteVolume(t.Context(), "b", true)); err != nil {
+		t.Fatal(err)
+	}
+	_, err := s.Revert(t.Context(), groupName, api.RevertRequest{Point: "old"}, func(p api.Progress) {
+		if p.What == revert.StepFetch {
+			_, _ = s.CreateVolume(t.Context(), api.VolumeCreate{Name: "b", Size: 1 << 20}) // succeeds once
+		}
+	})
+	if left := s.gateway.group.Volumes(); err == nil || len(left) != 1 || left[0].Size() != 1<<20 {
+		t.Errorf("%d volumes are left: %v", len(left), err)
+	}
+}
+
+// TestRevertMindsLateHost: in mode sync, a host that attaches during the fetch is not made to wait either.
+func TestRevertMindsLateHost(t *testing.T) {
+	s := newRevertSite(t)
+	if _, err := s.SetGroupMode(t.Context(), groupName, api.GroupMode{Mode: api.ModeSync}); err != nil {
+		t.Fatal(err)
+	}
+	var host *client.Client
+	_, err := s.Revert(t.Context(), groupName, api.RevertRequest{Volume: "a", Point: "old"}, func(p api.Progress) {
+		if p.What == revert.StepFetch && host == nil {
+			host = dial(t, s.System, "b")
+		}
+	})
+	if !errors.Is(err, api.ErrConflict) || host == nil {
+		t.Fatalf("with a host that came late: %v", err)
+	}
+	_ = host.Close()
+	s.shows("new", "new")
+}

@@ -1,6 +1,7 @@
 package intercept
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -38,6 +39,8 @@ type VolumeSpec struct {
 	BlockSize int     // 512 or 4096; 0: 4096
 	Adopt     string  // absolute path of a raw image or a block device that becomes the base; "": a new file of zeroes
 	Import    *Import // content that becomes the base, of this group; then Size may be 0 and Adopt is ""
+
+	ID ident.VolumeID // from ident.NewVolumeID, and never used before; zero: one is made
 }
 
 func (s *VolumeSpec) check() error {
@@ -75,7 +78,7 @@ func (g *Group) CreateVolume(spec VolumeSpec) (*Volume, error) {
 	if len(t.volumes) >= checkpoint.VolumesMax {
 		return nil, fmt.Errorf("a group has at most %d volumes; another gateway, with a data folder of its own, takes more: %w", checkpoint.VolumesMax, ErrArgument)
 	}
-	info := checkpoint.Volume{Number: t.next, ID: ident.NewVolumeID(), Name: spec.Name,
+	info := checkpoint.Volume{Number: t.next, ID: cmp.Or(spec.ID, ident.NewVolumeID()), Name: spec.Name,
 		Size: spec.Size, BlockSize: spec.BlockSize}
 	b, err := g.makeBase(&info, &spec)
 	if err != nil {

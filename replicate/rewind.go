@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -52,10 +51,17 @@ func Changed(ctx context.Context, c Changes, since, p ident.Point, v ident.Volum
 	return all, nil
 }
 
+// Present is what a Rewind reads of an intercept.Volume.
+type Present interface {
+	Size() int64
+	DataFrom(off, end int64) int64
+	Inspect(p []byte, off int64) error
+}
+
 // Rewind finds the writes that make a volume what a volume was at a point. Nobody may write to it meanwhile. One call at a time.
 type Rewind struct {
 	Content Content
-	Volume  *intercept.Volume
+	Volume  Present
 	Point   ident.Point
 	Was     VolumeState // at Point; not larger than Volume, of which the rest becomes zeroes
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
 )
 
@@ -37,6 +38,25 @@ type Request struct {
 type item struct {
 	was    replicate.VolumeState
 	volume *intercept.Volume // nil: it was deleted
+	id     ident.VolumeID    // of volume, or of the one that will be made
+}
+
+// blank stands for a deleted volume of so many bytes until that is made anew.
+type blank int64
+
+func (b blank) Size() int64               { return int64(b) }
+func (blank) DataFrom(_, end int64) int64 { return end }
+
+func (blank) Inspect(p []byte, _ int64) error {
+	clear(p)
+	return nil
+}
+
+func (it item) content() replicate.Present {
+	if it.volume == nil {
+		return blank(it.was.Size)
+	}
+	return it.volume
 }
 
 // plan finds the volumes of a request, and describes them in the same order. Those of an unfinished revert are among them.
@@ -51,7 +71,7 @@ func (r *Reverter) plan(q Request) (items []item, out api.Revert, err error) {
 	for _, v := range r.opt.Group.Volumes() {
 		switch {
 		case slices.Contains(names, v.Name()):
-		case r.halfWritten(v):
+		case r.halfWritten(v.ID()):
 			names = append(names, v.Name())
 		default:
 			out.Others = append(out.Others, v.Name())
@@ -62,8 +82,10 @@ func (r *Reverter) plan(q Request) (items []item, out api.Revert, err error) {
 		if i < 0 {
 			return nil, out, api.Advise(fmt.Errorf("%w: volume %q in point %d", api.ErrNotFound, name, q.To.Point.End), "it has: %s", strings.Join(there, ", "))
 		}
-		it := item{was: q.To.Volumes[i]}
-		it.volume, _ = r.opt.Group.Volume(name) // its only error is that there is none
+		it := item{was: q.To.Volumes[i], id: ident.NewVolumeID()}
+		if v, err := r.opt.Group.Volume(name); err == nil { // its only error is that there is none
+			it.volume, it.id = v, v.ID()
+		}
 		if err := it.possible(); err != nil {
 			return nil, out, err
 		}
@@ -72,9 +94,9 @@ func (r *Reverter) plan(q Request) (items []item, out api.Revert, err error) {
 	return items, out, nil
 }
 
-func (r *Reverter) halfWritten(v *intercept.Volume) bool {
+func (r *Reverter) halfWritten(v ident.VolumeID) bool {
 	rec := r.latest()
-	return rec.Span.Open() && slices.Contains(rec.Volumes, v.ID())
+	return rec.Span.Open() && slices.Contains(rec.Volumes, v)
 }
 
 func (it item) possible() error {
@@ -119,12 +141,13 @@ func (r *Reverter) DryRun(ctx context.Context, q Request, newest replicate.Kept)
 }
 
 // nobodyWaits refuses a revert that would hold up the flushes of hosts of other volumes.
-func (r *Reverter) nobodyWaits(others []string) error {
-	if !r.opt.Group.SyncStatus().On {
+func (r *Reverter) nobodyWaits(q Request, items []item) error {
+	if q.Yes || !r.opt.Group.SyncStatus().On {
 		return nil
 	}
 	for _, p := range r.opt.Access.Places() {
-		if !p.ReadOnly() && slices.Contains(others, p.Name) {
+		v, err := r.opt.Group.Volume(p.Name) // none for points and clones
+		if err == nil && !p.ReadOnly() && !slices.ContainsFunc(items, func(it item) bool { return it.id == v.ID() }) {
 			return api.Advise(fmt.Errorf("%w: the group is in mode sync, so %s at volume %s would wait until the revert is committed", api.ErrConflict, p.Client, p.Name),
 				"accept that with --yes, or switch to weir group mode async meanwhile")
 		}
@@ -135,7 +158,7 @@ func (r *Reverter) nobodyWaits(others []string) error {
 // departures names the hosts that may come back by themselves, and write what they have cached over the reverted volume.
 func (r *Reverter) departures(items []item) (warnings []string) {
 	for _, it := range items {
-		if d := r.opt.Access.LastWriter(it.volume.ID().UUID); time.Since(d.At) < recently {
+		if d := r.opt.Access.LastWriter(it.id.UUID); time.Since(d.At) < recently {
 			warnings = append(warnings, fmt.Sprintf("%s left %s %s ago: if it still has the volume mounted, restart it before it connects again",
 				d.Client, it.was.Name, time.Since(d.At).Round(time.Second)))
 		}

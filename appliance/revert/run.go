@@ -25,8 +25,8 @@ func (r *Reverter) Run(ctx context.Context, q Request) (out api.Revert, end iden
 	defer context.AfterFunc(r.life, cancel)()
 
 	items, out, err := r.plan(q)
-	if err == nil && !q.Yes {
-		err = r.nobodyWaits(out.Others)
+	if err == nil {
+		err = r.nobodyWaits(q, items)
 	}
 	if err != nil {
 		return out, 0, err
@@ -44,13 +44,10 @@ func (r *Reverter) Run(ctx context.Context, q Request) (out api.Revert, end iden
 	return out, r.latest().Span.End, err
 }
 
-// reserve keeps hosts out of the volumes that are there. None is cut off for it: an initiator comes back by itself, with its cache.
+// reserve keeps hosts out of the volumes, made or not. None is cut off for it: an initiator comes back by itself, with its cache.
 func (r *Reverter) reserve(ctx context.Context, items []item) error {
 	for _, it := range items {
-		if it.volume == nil {
-			continue
-		}
-		if p := r.opt.Access.Reserve(ctx, it.volume.ID().UUID, beingReverted); p != nil {
+		if p := r.opt.Access.Reserve(ctx, it.id.UUID, beingReverted); p != nil {
 			return api.Advise(fmt.Errorf("%w: volume %s is attached by %s (session %d)", api.ErrConflict, p.Name, p.Client, p.ID),
 				"unmount and detach it there, or shut that machine down; then give the command again")
 		}
@@ -60,8 +57,8 @@ func (r *Reverter) reserve(ctx context.Context, items []item) error {
 
 func (r *Reverter) unreserve(items []item) {
 	for _, it := range items {
-		if it.volume != nil && !r.halfWritten(it.volume) {
-			r.opt.Access.Unreserve(it.volume.ID().UUID)
+		if !r.halfWritten(it.id) {
+			r.opt.Access.Unreserve(it.id.UUID)
 		}
 	}
 }
@@ -77,9 +74,6 @@ func (r *Reverter) prepare(ctx context.Context, q Request, items []item, told []
 			return rec, err
 		}
 	}
-	if err := r.recreate(ctx, items); err != nil {
-		return rec, err
-	}
 	f, err := os.CreateTemp(r.opt.Dir, patchPrefix)
 	if err != nil {
 		return rec, err
@@ -90,46 +84,64 @@ func (r *Reverter) prepare(ctx context.Context, q Request, items []item, told []
 		if told[i].Bytes, err = it.fetch(ctx, q, present, p); err != nil {
 			return rec, fmt.Errorf("nothing was reverted: volume %s: %w", it.was.Name, err)
 		}
-		rec.Volumes = append(rec.Volumes, it.volume.ID())
+		rec.Volumes = append(rec.Volumes, it.id)
 	}
 	if err := errors.Join(f.Sync(), ctx.Err()); err != nil {
 		return rec, fmt.Errorf("nothing was reverted: %w", err)
 	}
 	rec.To, rec.Patch, rec.PatchBytes = q.To.Point.End, filepath.Base(f.Name()), p.size
-	if !rec.Span.Open() {
-		rec.Span, err = r.opt.Group.BeginSpan()
+	if rec.Span, err = r.begin(ctx, q, items, rec.Span); err != nil {
+		return rec, fmt.Errorf("nothing was reverted: %w", err)
 	}
-	return rec, err
+	return rec, nil
 }
 
-// recreate makes the volumes that were deleted. A volume without access rules gets those of the volume whose content it gets.
-func (r *Reverter) recreate(ctx context.Context, items []item) (err error) {
-	for i := range items {
-		it := &items[i]
-		if it.volume == nil {
-			if it.volume, err = r.opt.Group.CreateVolume(intercept.VolumeSpec{Name: it.was.Name, Size: it.was.Size, BlockSize: it.was.BlockSize}); err != nil {
-				return fmt.Errorf("making volume %s anew: %w", it.was.Name, err)
-			}
+// begin makes the volumes that were deleted, and begins a span unless span is open. When it fails they are deleted again.
+func (r *Reverter) begin(ctx context.Context, q Request, items []item, span intercept.Span) (intercept.Span, error) {
+	if err := r.nobodyWaits(q, items); err != nil { // the fetch may have taken hours
+		return span, err
+	}
+	made, err := r.recreate(ctx, items)
+	if err == nil && !span.Open() {
+		span, err = r.opt.Group.BeginSpan()
+	}
+	if err != nil {
+		for _, name := range made {
+			err = errors.Join(err, r.opt.Group.DeleteVolume(name))
 		}
-		id, rules := it.volume.ID().UUID, r.opt.Access.Rules(it.was.Volume.UUID)
-		if rules.Revision == 0 || r.opt.Access.Rules(id).Revision != 0 {
+	}
+	return span, err
+}
+
+// recreate makes the volumes that were deleted, and names those that it made, also with an error. A volume without access rules gets
+// those of the volume whose content it gets.
+func (r *Reverter) recreate(ctx context.Context, items []item) (made []string, err error) {
+	for _, it := range items {
+		if it.volume == nil {
+			if _, err := r.opt.Group.CreateVolume(intercept.VolumeSpec{ID: it.id, Name: it.was.Name, Size: it.was.Size, BlockSize: it.was.BlockSize}); err != nil {
+				return made, fmt.Errorf("making volume %s anew: %w", it.was.Name, err)
+			}
+			made = append(made, it.was.Name)
+		}
+		rules := r.opt.Access.Rules(it.was.Volume.UUID)
+		if rules.Revision == 0 || r.opt.Access.Rules(it.id.UUID).Revision != 0 {
 			continue
 		}
 		rules.Revision = 0
-		if _, err := r.opt.Access.Set(ctx, id, it.was.Name, rules); err != nil {
-			return fmt.Errorf("access rules of volume %s: %w", it.was.Name, err)
+		if _, err := r.opt.Access.Set(ctx, it.id.UUID, it.was.Name, rules); err != nil {
+			return made, fmt.Errorf("access rules of volume %s: %w", it.was.Name, err)
 		}
 	}
-	return r.reserve(ctx, items)
+	return made, nil
 }
 
 // fetch adds to p what differs of the volume, and returns how many bytes that are. It looks at what has changed up to the point present,
 // which the volume shows; at all of the volume where that is not known, or was not all.
 func (it item) fetch(ctx context.Context, q Request, present replicate.Kept, p *patch) (differ int64, err error) {
-	rewind := &replicate.Rewind{Content: q.Provider, Volume: it.volume, Point: q.To.Point, Was: it.was,
+	rewind := &replicate.Rewind{Content: q.Provider, Volume: it.content(), Point: q.To.Point, Was: it.was,
 		Write: func(off, n int64, data []byte) error {
 			differ += n
-			return p.add(write{it.volume.ID(), off, n, data})
+			return p.add(write{it.id, off, n, data})
 		},
 		Report: func(done, total int64) {
 			q.Report(api.Progress{What: StepFetch, Done: done, Total: total, Unit: "bytes"})
