@@ -93,7 +93,7 @@ func (f *failover) allowed(context.Context) error {
 		return nil
 	}
 	switch contact.State(f.plan.Contact) {
-	case contact.Silent, contact.Stopped:
+	case contact.Silent, contact.Stopped, contact.Revoked:
 		return nil
 	case contact.Moved:
 		return api.Advise(fmt.Errorf("%w: %s was cut over: its servers have left gateway %s already", api.ErrConflict, f.plan.Name, f.plan.Gateway),

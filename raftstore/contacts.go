@@ -56,17 +56,23 @@ func listened(reports []*peer.ReportReply) time.Duration {
 }
 
 // groupContact is what c, the contact with its gateway, means for a group.
-func groupContact(g meta.Group, c contact.Contact) *rpc.Contact {
+func groupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
 	m := &rpc.Contact{State: string(c.State)}
 	if c.Stamp != 0 {
 		m.AgeMs = proto.Int64(c.Age.Milliseconds())
 	}
 	told := c.Report != nil && c.Report.Group == g.ID.UUID
+	// The sessions only suggest a cutover, so a gateway's own word comes first. A group that was recovered without its holder had none.
+	cutOver := s.Left(g.ID) && !g.Gateway.IsZero()
 	if told {
+		cutOver = c.Report.Moved
 		m.LagMs = proto.Int64(c.Report.Lag.Milliseconds())
 	}
-	if told && c.Report.Moved || g.Gateway == replicate.FailedOver(g.ID) || (replicate.Head{Point: g.Head, Gateway: g.Gateway}).HandedOver() {
+	switch {
+	case cutOver || g.Gateway == replicate.FailedOver(g.ID) || (replicate.Head{Point: g.Head, Gateway: g.Gateway}).HandedOver():
 		m.State = string(contact.Moved)
+	case s.Roster().Banned(meta.Bearer{Role: string(roleGateway), Name: g.GatewayName}):
+		m.State = string(contact.Revoked)
 	}
 	return m
 }

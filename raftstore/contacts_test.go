@@ -4,7 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/peer"
 	"github.com/weirstor/weir/replicate/rpc"
 	"google.golang.org/protobuf/proto"
@@ -36,6 +38,36 @@ func TestEveryNodeKnowsThatAGatewayLeft(t *testing.T) {
 	if got := n.Contact(g.ctx(), calls[0].Gateway); got.State != contact.Stopped || !got.Gone() || got.Report.Lag != 42*time.Second {
 		t.Errorf("after a restart: %+v", got)
 	}
+}
+
+func TestGatewaysThatAreNotAwaited(t *testing.T) {
+	c := startCluster(t, 1)
+	g := c.gateway()
+	g.mustOpen()
+	g.commit("")
+	var n *Node
+	for _, only := range c.nodes {
+		n = only
+	}
+	want := func(what string, told *contact.Report, state contact.State) {
+		t.Helper()
+		silent := contact.Contact{State: contact.Silent, Call: contact.Call{Report: told}}
+		got := view(n.fsm, func(s *meta.State) *rpc.Contact { return groupContact(s, s.Groups()[0], silent) })
+		if got.GetState() != string(state) {
+			t.Errorf("%s: %s, want %s", what, got.GetState(), state)
+		}
+	}
+	want("at first", nil, contact.Silent)
+	g.id = ident.NewUUID()
+	wantErr(t, g.open(true), nil)
+	want("cut over without a word", nil, contact.Moved)
+	want("it said that it holds the group", &contact.Report{Group: g.group.UUID}, contact.Silent)
+	g.commit("")
+	gw := meta.Bearer{Role: string(roleGateway), Name: "gw"}
+	wantErr(t, n.registrar.end(g.ctx(), gw, meta.Revoked), nil)
+	want("revoked", nil, contact.Revoked)
+	wantErr(t, n.registrar.enrolled(g.ctx(), meta.Key{Hash: meta.KeyHash{1}, Bearer: gw}), nil)
+	want("with a new key", nil, contact.Silent)
 }
 
 func TestListened(t *testing.T) {

@@ -132,7 +132,8 @@ func (n *Node) Status(ctx context.Context) (*rpc.StatusReply, error) {
 			return nil, err
 		}
 		gs.HeldBytes = held[g.ID]
-		gs.Contact = groupContact(g, n.contacts.Of(g.GatewayName, listened(reports)))
+		heard := n.contacts.Of(g.GatewayName, listened(reports))
+		gs.Contact = view(n.fsm, func(s *meta.State) *rpc.Contact { return groupContact(s, g, heard) })
 		gs.Kept = view(n.fsm, func(s *meta.State) *rpc.Kept { return keptOf(s, g, gs.HeldBytes) })
 		r.Groups = append(r.Groups, gs)
 	}

@@ -8,7 +8,7 @@ import (
 // GatewayContact is what the provider cluster knows of the gateway of a group.
 type GatewayContact struct {
 	Name  string    `json:"name"`
-	State string    `json:"state" enum:"heard,silent,stopped,moved,unknown" doc:"silent: not heard for 15 s; stopped: it said that it shuts down; moved: the group was cut over or failed over; unknown: the cluster may have missed it"`
+	State string    `json:"state" enum:"heard,silent,stopped,moved,revoked,unknown" doc:"silent: not heard for 15 s; stopped: it said that it shuts down; moved: the group was cut over or failed over; revoked: none of its certificates counts; unknown: the cluster may have missed it"`
 	Heard time.Time `json:"heard,omitzero" doc:"its latest call; absent: none is known"`
 
 	UnheardSeconds  float64  `json:"unheard_seconds,omitempty" doc:"since that call"`
@@ -22,6 +22,7 @@ const (
 	GatewaySilent  = "silent"
 	GatewayStopped = "stopped"
 	GatewayMoved   = "moved"
+	GatewayRevoked = "revoked"
 	GatewayUnknown = "unknown"
 )
 
@@ -46,6 +47,8 @@ func (c GatewayContact) Text() string {
 		return fmt.Sprintf("%s was last heard %s ago", who, ageText(c.UnheardSeconds))
 	case c.State == GatewayMoved:
 		return "moved away from " + who
+	case c.State == GatewayRevoked:
+		return who + " was revoked"
 	case c.State == GatewayStopped:
 		return fmt.Sprintf("%s was stopped %s ago", who, ageText(c.UnheardSeconds))
 	case c.State == GatewaySilent && c.Heard.IsZero():
@@ -66,9 +69,11 @@ func (g Group) FullName() string {
 	return g.Gateway.Name + "/" + g.Name
 }
 
-// Awaited reports whether a provider expects to hear from the group's gateway: the group has something to fail over, and has not moved.
+// Awaited reports whether a provider expects to hear from the group's gateway: the group has something to fail over and has not moved,
+// and the gateway was not revoked.
 func (g Group) Awaited() bool {
-	return g.Gateway != nil && g.Gateway.Name != "" && g.Gateway.State != GatewayMoved && len(g.Volumes) > 0
+	c := g.Gateway
+	return c != nil && c.Name != "" && c.State != GatewayMoved && c.State != GatewayRevoked && len(g.Volumes) > 0
 }
 
 // GatewayMissed reports whether the group's gateway is awaited, and is silent or has been stopped for more than a day.
@@ -92,7 +97,8 @@ func (g Group) ContactText() string {
 
 // FailoverAction says what to do about a gateway that is missed.
 func (g Group) FailoverAction() string {
-	return "look at the gateway and at the link; if its site is lost: weir failover " + g.FullName()
+	return "look at the gateway and at the link; if its site is lost: weir failover " + g.FullName() +
+		"; if it is retired: weir cluster revoke " + g.Gateway.Name
 }
 
 // ageText says an age to the second.

@@ -13,7 +13,7 @@ type Failover struct {
 	Name    string   `json:"name" doc:"GATEWAY/GROUP"`
 	ID      string   `json:"id" doc:"of the group"`
 	Gateway string   `json:"gateway"`
-	Contact string   `json:"contact" doc:"with the gateway" enum:"unknown,heard,stopped,silent,moved"`
+	Contact string   `json:"contact" doc:"with the gateway" enum:"unknown,heard,stopped,silent,moved,revoked"`
 	State   string   `json:"state" enum:"standby,moved,fenced,done" doc:"moved: it was cut over; fenced: failed over at another node, or not to the end"`
 	Point   Point    `json:"point" doc:"the newest, with its time; what was written behind it is not on the disks"`
 	Age     float64  `json:"age_seconds" doc:"of that point"`

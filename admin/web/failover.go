@@ -36,7 +36,8 @@ func failoverParts(ctx context.Context, v *visit) ([]part, error) {
 	}
 	var views []failoverView
 	for _, f := range list {
-		views = append(views, failoverView{f, f.Contact == api.GatewaySilent || f.Contact == api.GatewayStopped, api.ProtectCommand(f.Name, f.Destination()), v.viewer.MayAdminister()})
+		gone := f.Contact == api.GatewaySilent || f.Contact == api.GatewayStopped || f.Contact == api.GatewayRevoked
+		views = append(views, failoverView{f, gone, api.ProtectCommand(f.Name, f.Destination()), v.viewer.MayAdminister()})
 	}
 	return []part{groups, {"acts", "failoveracts", views}}, nil
 }

@@ -18,6 +18,7 @@ const (
 	Stopped State = "stopped" // its last call said that it shuts down
 	Silent  State = "silent"  // not heard for SilentAfter, although the cluster listened
 	Moved   State = "moved"   // its group was cut over, failed over or handed over: nobody waits for it
+	Revoked State = "revoked" // none of its certificates counts: nobody waits for it, and its group may be failed over
 )
 
 // Report is what a gateway says of itself when it calls.

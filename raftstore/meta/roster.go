@@ -107,6 +107,19 @@ func (r Roster) Knows(b Bearer) bool {
 	return banned
 }
 
+// Banned reports whether a bearer was revoked, and has got no new key since.
+func (r Roster) Banned(b Bearer) bool {
+	if _, banned := r.bans[b]; !banned {
+		return false
+	}
+	for _, k := range r.keys {
+		if k.Bearer == b && k.Standing == Accepted {
+			return false
+		}
+	}
+	return true
+}
+
 // Keys lists the keys in the order of CompareKeys.
 func (r Roster) Keys() []Key { return sorted(r.keys, CompareKeys) }
 

@@ -3177,7 +3177,7 @@ func (x *GroupStatus) GetHeadTime() int64 {
 
 type Contact struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`                     // unknown, heard, stopped, silent or moved
+	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`                     // unknown, heard, stopped, silent, moved or revoked
 	AgeMs         *int64                 `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3,oneof" json:"age_ms,omitempty"` // of the gateway's latest call; absent: none is known
 	LagMs         *int64                 `protobuf:"varint,3,opt,name=lag_ms,json=lagMs,proto3,oneof" json:"lag_ms,omitempty"` // of the group at that call; absent: the gateway did not say
 	unknownFields protoimpl.UnknownFields
