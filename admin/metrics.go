@@ -97,11 +97,12 @@ func expose(e *exposition, st api.Status) {
 	for _, state := range []string{api.HealthOK, api.HealthStarting, api.HealthDegraded, api.HealthFailed, api.HealthStopping} {
 		out.gauge(healthMetric, truth(st.Health.State == state), state)
 	}
-	for _, v := range st.Volumes {
-		out.volume(v)
+	if st.Role == api.RoleProvider {
+		out.standby(st.Groups, st.Volumes)
+	} else {
+		out.source(st.Groups, st.Volumes)
 	}
 	for _, g := range st.Groups {
-		out.group(g)
 		out.contact(g)
 	}
 	for _, d := range st.Disks {
@@ -128,8 +129,20 @@ func (s samples) gauge(m *metric, v float64, labels ...string) { s.add(m, v, lab
 
 func (s samples) counter(m *metric, v uint64, labels ...string) { s.add(m, float64(v), labels...) }
 
-func (s samples) volume(v api.Volume) {
-	s.gauge(sizeMetric, float64(v.Size), v.Name)
+// source adds what a gateway knows of its groups and volumes.
+func (s samples) source(groups []api.Group, volumes []api.Volume) {
+	for _, v := range volumes {
+		s.volume(v)
+		s.hosts(v)
+	}
+	for _, g := range groups {
+		s.group(g)
+		s.replication(g)
+	}
+}
+
+// hosts adds what only the gateway of a volume knows.
+func (s samples) hosts(v api.Volume) {
 	if v.FirstSync != nil {
 		s.gauge(firstMetric, float64(v.FirstSync.LeftBytes), v.Name)
 	}
@@ -145,6 +158,10 @@ func (s samples) volume(v api.Volume) {
 	for _, t := range v.Tags {
 		s.counter(tagMetric, t.Ops, v.Name, t.Tag)
 	}
+}
+
+func (s samples) volume(v api.Volume) {
+	s.gauge(sizeMetric, float64(v.Size), v.Name)
 	for i, c := range v.Chunks {
 		s.counter(bytesMetric, c.Bytes, v.Name, c.Class, c.Encoding)
 		same := func(x api.ChunkCount) bool { return x.Class == c.Class }
@@ -162,6 +179,13 @@ func (s samples) volume(v api.Volume) {
 }
 
 func (s samples) group(g api.Group) {
+	s.gauge(pointMetric, float64(g.Committed.End), g.Name)
+	s.gauge(lagMetric, unlessUnknown(g.LagSeconds, g.LagUnknown), g.Name)
+	s.quota(g.Name, g.Quota)
+}
+
+// replication adds what only the gateway of a group knows.
+func (s samples) replication(g api.Group) {
 	s.counter(sealedMetric, g.Sealed, g.Name)
 	s.gauge(pendingMetric, float64(g.Pending.Epochs), g.Name)
 	s.gauge(pendingBMetric, float64(g.Pending.Bytes), g.Name)
@@ -170,13 +194,10 @@ func (s samples) group(g api.Group) {
 	s.counter(wireMetric, g.Wire.SentBytes, g.Name, "sent")
 	s.counter(wireMetric, g.Wire.ReceivedBytes, g.Name, "received")
 	s.gauge(savedMetric, float64(g.Wire.SavedBytes), g.Name)
-	s.gauge(pointMetric, float64(g.Committed.End), g.Name)
-	s.gauge(lagMetric, unlessUnknown(g.LagSeconds, g.LagUnknown), g.Name)
 	s.gauge(dirtyMetric, g.Rates.DirtyingBytes, g.Name)
 	s.gauge(drainMetric, g.Rates.DrainingBytes, g.Name)
 	s.gauge(overMetric, truth(g.Rates.Overflow), g.Name)
 	s.gauge(noSpaceMetric, truth(g.Log.NoSpace != ""), g.Name)
-	s.quota(g.Name, g.Quota)
 	for _, t := range g.Stages {
 		s.add(stageMetric, t.Seconds, g.Name, t.Stage)
 	}
