@@ -149,6 +149,7 @@ func (s *System) start(ctx context.Context) error {
 		return err
 	}
 	s.renewals.keep(s.cluster.client)
+	checkReplicas(s)
 	if err := s.startClones(); err != nil {
 		return err
 	}

@@ -1,0 +1,47 @@
+package appliance
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// checkReplicas warns if a node's setting replicas is not what its cluster keeps. Only a leader knows that for sure, and the start
+// does not wait for one.
+func checkReplicas(s *System) {
+	set := s.cfg.Replicas
+	if set == 0 || s.role == api.RoleGateway || s.role == api.RoleAll && s.provider.Alone() {
+		return // a weir up that is alone applies it
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		if kept := awaitReplicas(ctx, rpc.NewClusterClient(s.cluster.client)); kept != 0 && kept != set {
+			s.event("warning", "settings.ineffective", fmt.Sprintf("replicas: %d has no effect: this cluster was begun with %d, "+
+				"and keeps that number; remove the setting, or write replicas: %[2]d", set, kept))
+		}
+	})
+	s.closing.add("check of replicas", func() error {
+		cancel()
+		wg.Wait()
+		return nil
+	})
+}
+
+// awaitReplicas returns the cluster's replication factor, or 0 when ctx ends first.
+func awaitReplicas(ctx context.Context, calls rpc.ClusterClient) int {
+	for {
+		if r, err := calls.Placement(ctx, &rpc.PlacementRequest{}); err == nil && r.GetReplicas() != 0 {
+			return int(r.GetReplicas())
+		}
+		select {
+		case <-ctx.Done():
+			return 0
+		case <-time.After(time.Second):
+		}
+	}
+}
