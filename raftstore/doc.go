@@ -28,7 +28,7 @@
 // # Store packs in a bucket
 //
 // With Options.Bucket content goes from the nodes into objects of one bucket, once for the whole cluster (package replica lifts
-// and settles, ADR 0021). The State lists the objects. The leader alone deletes: what all nodes that follow a group have
+// and settles, docs/decisions/bucket.md). The State lists the objects. The leader alone deletes: what all nodes that follow a group have
 // confirmed that they need no more, and, banned first, what was stored and never agreed on.
 //
 // # Deletion of wire packs

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// backgroundNice is the nice value of packaging, so that it never takes a core from the doors (measured in design
-// section 4: beside busy goroutines a 4 KiB echo falls from 27k/s to 2k/s, beside niced threads it keeps its pace).
+// backgroundNice is the nice value of packaging, so that it never takes a core from the requests of hosts:
+// beside busy goroutines a 4 KiB echo falls from 27k/s to 2k/s, beside niced threads it keeps its pace.
 const backgroundNice = 15
 
 // Workers is how many threads compress beside the one that searches. With more than four that one would not keep up.

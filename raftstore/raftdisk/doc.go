@@ -7,5 +7,5 @@
 // finds no space waits for some.
 //
 // Each entry has a checksum, which is looked at whenever it is read, and a mark beside the log says where it ended: what does not check at
-// the end is damage when it had been stored (ADR 0036).
+// the end is damage when it had been stored (G9; docs/decisions/cluster.md).
 package raftdisk
