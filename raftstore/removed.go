@@ -53,5 +53,8 @@ func (n *Node) disownedAt(ctx context.Context, addr string) bool {
 		return errors.Is(rpc.FromStatus(err), rpc.ErrRevoked)
 	}
 	st, err := rpc.NewProviderClient(cc).Status(ctx, &rpc.StatusRequest{})
-	return err == nil && !slices.ContainsFunc(st.GetNodes(), func(m *rpc.NodeStatus) bool { return m.GetId() == n.ID() })
+	if err != nil { // a removed node may still ask who leads, in order to join again
+		return errors.Is(rpc.FromStatus(err), rpc.ErrRevoked)
+	}
+	return !slices.ContainsFunc(st.GetNodes(), func(m *rpc.NodeStatus) bool { return m.GetId() == n.ID() })
 }
