@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"path/filepath"
@@ -62,6 +63,9 @@ func tryListen(cfg config.Config) error {
 	return l.Close()
 }
 
+// ownNodePatience is how long hosts wait for the node inside weir up. On a full disk it may never get the lead before they make room.
+const ownNodePatience = 20 * time.Second
+
 // ownNode is the provider node inside weir up.
 type ownNode interface {
 	Alone() bool
@@ -75,7 +79,12 @@ func awaitOwnNode(ctx context.Context, s *System, node ownNode) error {
 	if !node.Alone() {
 		return nil
 	}
-	if err := node.WaitReady(ctx); err != nil {
+	patience, stop := context.WithTimeout(ctx, ownNodePatience)
+	defer stop()
+	if err := node.WaitReady(patience); errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		s.event("warning", "provider.waiting", "the provider in this process does not work yet, and hosts are served without it; "+
+			"if the disk of the data folder is full, make room there")
+	} else if err != nil {
 		return err
 	}
 	life, cancel := context.WithCancel(context.Background())

@@ -50,8 +50,16 @@ func TestUpCanNotListen(t *testing.T) {
 // fullNode is a node whose writes wait until it is told what becomes of them.
 type fullNode chan error
 
-func (fullNode) Alone() bool                     { return true }
-func (fullNode) WaitReady(context.Context) error { return nil }
+func (fullNode) Alone() bool { return true }
+
+// WaitReady ends as it would, without taking the time.
+func (fullNode) WaitReady(ctx context.Context) error {
+	if end, ok := ctx.Deadline(); !ok || time.Until(end) > ownNodePatience {
+		<-ctx.Done()
+	}
+	return context.DeadlineExceeded
+}
+
 func (n fullNode) ApplyReplicationFactor(ctx context.Context) error {
 	select {
 	case err := <-n:
@@ -61,7 +69,7 @@ func (n fullNode) ApplyReplicationFactor(ctx context.Context) error {
 	}
 }
 
-// The start neither waits for the replication factor nor fails with it, and the factor is applied when there is room.
+// The start neither waits for a node on a full disk nor fails with it, and the replication factor is applied when there is room.
 func TestUpDoesNotWaitForReplicas(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
