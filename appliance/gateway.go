@@ -111,6 +111,7 @@ func (s *System) startGateway(ctx context.Context, l *certs.Loaded) error {
 		return err
 	}
 	s.closing.add("revert", g.reverter.Close)
+	awaitLogBudget(ctx, g.group)
 	if s.cfg.Replication {
 		g.fenceIfReadOnly()
 		if err := g.startShipper(l); err != nil {
