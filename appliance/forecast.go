@@ -101,6 +101,7 @@ func (f *forecast) plans(m *migrate.Migration, disks []api.MigrationDisk) (sync,
 	defer f.mu.Unlock()
 	now := time.Now()
 	if total > 0 {
+		f.sending.Note(now, left) // at the latest look there may have been nothing to send
 		sync = planOf(api.MigrationPart{Part: "sending", Done: total - left, Total: total, Time: estimateOf(f.sending.Left(now))})
 		if len(m.Disks) > 0 {
 			add(sync, api.MigrationPart{Part: "disks"})
