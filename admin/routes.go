@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/auth"
@@ -134,12 +135,18 @@ func (s *Server) createVolume(ctx context.Context, r *request) (any, error) {
 	return s.backend.CreateVolume(ctx, v)
 }
 
-func (s *Server) getVolume(_ context.Context, r *request) (any, error) {
+func (s *Server) getVolume(ctx context.Context, r *request) (any, error) {
 	name := r.segment("volume")
-	for _, v := range s.backend.Status().Volumes {
-		if v.Name == name || v.ID == name {
-			return v, nil
+	named := func(v api.Volume) bool { return v.Name == name || v.ID == name }
+	st := s.backend.Status()
+	if st.Role == api.RoleProvider && !slices.ContainsFunc(st.Volumes, named) { // it may be newer than the node's latest look
+		if _, err := s.backend.Cluster(ctx); err != nil {
+			return nil, err
 		}
+		st = s.backend.Status()
+	}
+	if i := slices.IndexFunc(st.Volumes, named); i >= 0 {
+		return st.Volumes[i], nil
 	}
 	return nil, fmt.Errorf("%w: volume %q", api.ErrNotFound, name)
 }

@@ -35,6 +35,7 @@ type cluster struct {
 	mu struct {
 		sync.Mutex
 		at       time.Time // of the latest look that was answered
+		asked    time.Time // when the status was asked for
 		err      error     // of the latest look
 		status   *rpc.StatusReply
 		disks    []*rpc.DiskStatus
@@ -156,13 +157,21 @@ func (c *cluster) look(ctx context.Context) {
 	defer c.mu.Unlock()
 	c.mu.err, c.mu.failed = err, status == nil
 	if status != nil {
-		c.mu.at, c.mu.took, c.mu.status = time.Now(), took, status
+		c.mu.at, c.mu.took = time.Now(), took
+		c.keepLocked(status, began)
 	}
 	if err == nil {
 		c.mu.disksAt, c.mu.disks = c.mu.at, disks.GetDisks()
 	}
 	if g := c.self.gateway.Load(); g != nil {
 		c.mu.shipping.note(g.traffic.Received.Load())
+	}
+}
+
+// keepLocked makes status the latest one, unless another was asked for later.
+func (c *cluster) keepLocked(status *rpc.StatusReply, asked time.Time) {
+	if asked.After(c.mu.asked) {
+		c.mu.status, c.mu.asked = status, asked
 	}
 }
 
@@ -211,7 +220,7 @@ func clusterError(err error) error {
 	return fmt.Errorf("provider: %w", err)
 }
 
-// Cluster implements admin.Cluster.
+// Cluster implements admin.Cluster. Status is no older than its answer afterwards.
 func (s *System) Cluster(ctx context.Context) (api.Cluster, error) {
 	c, err := s.clusterUp()
 	if err != nil {
@@ -219,10 +228,14 @@ func (s *System) Cluster(ctx context.Context) (api.Cluster, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
+	asked := time.Now()
 	st, err := c.calls.Status(ctx, &rpc.StatusRequest{})
 	if err != nil {
 		return api.Cluster{}, clusterError(err)
 	}
+	c.mu.Lock()
+	c.keepLocked(st, asked)
+	c.mu.Unlock()
 	return describeCluster(st), nil
 }
 
