@@ -40,9 +40,16 @@ func (c *cluster) setClock(t *testing.T, name string, off time.Duration) {
 	}
 }
 
+// mayFollow reports whether a point may have the time next behind one of the time before. Only the clock of a leader leads back;
+// the gateway's never does.
+func (n *nemesis) mayFollow(before, next time.Time) bool {
+	return next.After(before) || n.nodeClockJumped
+}
+
 // skew has the clock of a process jump there and elsewhere, and the process tell that time.
 func (n *nemesis) skew(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
+	n.nodeClockJumped = n.nodeClockJumped || name != gatewayClock
 	for range 2 {
 		off := time.Duration(n.rng.Int64N(int64(clockBack))) * -1
 		if n.rng.IntN(2) == 0 {

@@ -32,6 +32,8 @@ type nemesis struct {
 	history *stamp.History
 	points  map[string]api.Point // by name, all that were ever committed
 	took    bool                 // the harm of this round was seen to be done
+
+	nodeClockJumped bool
 }
 
 // tookEffect notes that harm was seen to be done, not only ordered.
@@ -241,7 +243,7 @@ func (n *nemesis) checkPoints(t *testing.T, ctx context.Context) {
 	ends, named := map[string]bool{}, map[string]api.Point{}
 	slices.SortFunc(kept, func(a, b api.Snapshot) int { return cmp.Compare(a.Point.End, b.Point.End) })
 	for i, s := range kept {
-		if i > 0 && !s.Time.After(kept[i-1].Time) {
+		if i > 0 && !n.mayFollow(kept[i-1].Time, s.Time) {
 			t.Fatalf("point %+v is not later than %+v", s, kept[i-1])
 		}
 		at := fmt.Sprint(s.Point.Timeline, s.Point.End)
