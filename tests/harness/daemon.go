@@ -29,6 +29,8 @@ type Spec struct {
 	Data   string   // data folder; made when it is not there
 	Log    string   // file that gets both outputs of the process, appended
 	Env    []string // added to the environment of this process
+
+	MayFail bool // it is ready also when it calls itself failed
 }
 
 // Daemon is one running process of ours.
@@ -89,7 +91,10 @@ func (d *Daemon) ready(ctx context.Context) error {
 		return err
 	}
 	return d.poll(ctx, func() error {
-		_, err := d.Client.Health(ctx)
+		h, err := d.Client.Health(ctx)
+		if d.MayFail && h.State == api.HealthFailed {
+			return nil
+		}
 		return err
 	})
 }

@@ -64,7 +64,8 @@ func (m *machinePark) boot(name string, args ...string) {
 	if name == "gw" {
 		args = append(args, "--nbd", "127.0.0.1:0", "--iscsi", "off", "--log-budget", "64M", "--epoch-bytes", "8M")
 	}
-	m.daemons[name] = start(m.t, m.ctx, harness.Spec{Binary: weirBinary, Args: args, Data: m.data[name], Log: filepath.Join(m.Dir, name+".log")})
+	m.daemons[name] = start(m.t, m.ctx, harness.Spec{Binary: weirBinary, Args: args, Data: m.data[name], Log: filepath.Join(m.Dir, name+".log"),
+		MayFail: true}) // a removed node may know that before it is first asked
 }
 
 // bootAsShown starts the daemon that is the page's next command.
