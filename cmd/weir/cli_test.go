@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -45,12 +46,19 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// ready DIR waits until a daemon in the background has left its addresses below DIR.
+// ready DIR waits until a daemon in the background has left its addresses below DIR, and is through with its start.
 func ready(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: ready DIR")
 	}
 	waitFor(ts, ts.MkAbs(args[0]+"/run/addresses.json"))
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		var out strings.Builder
+		if run([]string{"status", "--json", "--data", ts.MkAbs(args[0])}, &out, &out); !strings.Contains(out.String(), `"starting"`) {
+			return
+		}
+	}
+	ts.Fatalf("the daemon in %s is still starting", args[0])
 }
 
 // jsonHas FIELD checks that the latest standard output is a JSON object, or a list of them, with FIELD.
