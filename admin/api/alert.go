@@ -13,6 +13,7 @@ type Alert struct {
 	Rule    string    `json:"rule"`
 	Level   string    `json:"level" enum:"warning,error"`
 	Subject string    `json:"subject" doc:"volume, group, node, disk, folder or file"`
+	Group   string    `json:"group,omitempty" doc:"of the subject; absent: it belongs to none"`
 	State   string    `json:"state" enum:"firing,resolved"`
 	Since   time.Time `json:"since"`
 	Fired   time.Time `json:"fired" doc:"when people were told"`

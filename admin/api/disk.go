@@ -7,6 +7,7 @@ type Disk struct {
 	ID       string  `json:"id"`
 	Volume   string  `json:"volume"`
 	VolumeID string  `json:"volume_id"`
+	GroupID  string  `json:"group_id,omitempty" doc:"of the volume"`
 	Kind     string  `json:"kind" doc:"raw, block or nbd"`
 	Place    string  `json:"place"`
 	Node     string  `json:"node,omitempty" doc:"provider node that writes the disk"`
@@ -32,7 +33,7 @@ type Range struct {
 
 // DiskAdd asks for a disk that follows a volume.
 type DiskAdd struct {
-	Volume string `json:"volume"`
+	Volume string `json:"volume" doc:"name or UUID"`
 	Kind   string `json:"kind" enum:"raw,block,nbd"`
 	Place  string `json:"place" doc:"absolute path at the provider node, or URI for nbd"`
 	Node   string `json:"node,omitempty" doc:"provider node; may be left out when there is one"`

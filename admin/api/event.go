@@ -9,4 +9,5 @@ type Event struct {
 	Level string    `json:"level" enum:"info,warning,error"`
 	Kind  string    `json:"kind" doc:"what happened, as noun.verb: volume.created, disk.conflict"`
 	Text  string    `json:"text"`
+	Group string    `json:"group,omitempty" doc:"name of the group that it concerns; absent: none, or all"`
 }

@@ -22,6 +22,11 @@ type Group struct {
 	Kept        *Kept     `json:"kept,omitempty" doc:"how far its points reach back; absent while the provider does not tell"`
 	Quota       *Quota    `json:"quota,omitempty" doc:"what the group may hold at the provider, and holds; absent while the provider does not answer"`
 
+	Weight    int    `json:"weight,omitempty" doc:"its share of what busy groups compete for, 1 to 1000; only at a gateway"`
+	Health    Health `json:"health,omitzero" doc:"of this group alone; only at a gateway"`
+	Migration string `json:"migration,omitempty" enum:"following,cutover,fenced,done,aborted" doc:"state of its latest migration; absent: it has had none"`
+	Failback  string `json:"failback,omitempty" enum:"filling,following,returning,failed" doc:"state of its return to this gateway; absent: none is under way"`
+
 	Gateway      *GatewayContact `json:"gateway,omitempty" doc:"only at a provider, which knows nothing of pending, log, rates and wire"`
 	LagUnknown   bool            `json:"lag_unknown,omitempty" doc:"at a provider: the gateway does not tell its lag now"`
 	CutOff       bool            `json:"cut_off,omitempty" doc:"at a gateway: the group is to be replicated, and no provider is reached"`
@@ -41,6 +46,21 @@ type Group struct {
 
 	DecidingProgress *Progress `json:"deciding_progress,omitempty" doc:"of an overwrite: how far it is"`
 	Branches         []Branch  `json:"branches,omitempty" doc:"histories of this group, or of what was in its place, that were replaced by a restore"`
+}
+
+// DefaultGroup takes the volumes for which no group is named.
+const DefaultGroup = "main"
+
+// Busy groups share processor, disk, link and log in proportion to their weights.
+const (
+	WeightDefault = 100
+	WeightMax     = 1000
+)
+
+// GroupCreate asks for a new group, without volumes.
+type GroupCreate struct {
+	Name   string `json:"name" doc:"1 to 64 characters of a-z, 0-9, dot, dash, underscore; begins with a letter or digit"`
+	Weight int    `json:"weight,omitempty" doc:"1 to 1000; 100 when absent"`
 }
 
 // Branch is the folder of a history that a restore has put aside. It is never replayed.
@@ -102,7 +122,8 @@ type Rates struct {
 type GroupChange struct {
 	Throttle  *bool        `json:"throttle,omitempty" doc:"slow hosts down while the group is behind"`
 	Limit     *LimitChange `json:"limit,omitempty" doc:"limit of the link, by a schedule; it holds at once"`
-	Objective *float64     `json:"objective_seconds,omitempty" doc:"recovery point objective that the lag is held against; 0: none"`
+	Objective *float64     `json:"objective_seconds,omitempty" doc:"recovery point objective that the lag is compared with; 0: none"`
+	Weight    *int         `json:"weight,omitempty" doc:"1 to 1000"`
 }
 
 // Log is the fill of a group's write log.

@@ -6,4 +6,5 @@ type VolumeImport struct {
 	Format    string `json:"format,omitempty" doc:"of an image, as QEMU calls it: qcow2, vmdk, vdi, vhdx, vpc and others; raw takes the file as it is; found out when absent"`
 	Others    bool   `json:"others,omitempty" doc:"read the files too that the image names, such as a backing file; otherwise such an image is refused"`
 	BlockSize int    `json:"block_size,omitempty" doc:"512 or 4096; 512 when absent"`
+	Group     string `json:"group,omitempty" doc:"a group that exists; main when absent"`
 }

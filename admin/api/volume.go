@@ -60,6 +60,7 @@ type VolumeCreate struct {
 	Size      int64  `json:"size" doc:"bytes, a multiple of block_size; 0 with adopt: that of the image"`
 	BlockSize int    `json:"block_size,omitempty" doc:"512 or 4096; when absent 512, and with adopt that of the image"`
 	Adopt     string `json:"adopt,omitempty" doc:"absolute path, on the gateway, of a raw image or block device that becomes the volume; size may be left out then"`
+	Group     string `json:"group,omitempty" doc:"a group that exists; main when absent"`
 }
 
 // VolumeResize asks for a larger volume.
