@@ -5,7 +5,7 @@
 // The rooms, in the order in which a write travels:
 //
 //	cmd/weir/      flags and wiring only
-//	target/        the doors: target/nbd, target/iscsi; protocol in, Device calls out
+//	target/        the frontends, NBD server and iSCSI target: protocol in, Device calls out
 //	intercept/     the write path: Volume, Group, write log, views, base, epochs
 //	classify/      what a write is: in-path tags, file-system knowledge, how hard packaging searches
 //	replicate/     from sealed epoch to committed point: choice of encoding, packs, sessions, shipping, resync
@@ -22,17 +22,22 @@
 // of this module; the test in tests/lint holds the tree to this table.
 //
 //	target      -
-//	classify    -
+//	classify    target
 //	intercept   target, classify
 //	replicate   target, classify, intercept
 //	raftstore   target, classify, intercept/durable, intercept/ident, intercept/leaf, intercept/vfs, replicate
-//	admin       intercept/durable
+//	admin       target/backoff, target/crc32c, intercept/durable
 //	appliance   target, classify, intercept, replicate, raftstore, admin
 //	cmd         appliance, admin
 //	tests       everything
 //
 // intercept/ident (names of groups, volumes and points), intercept/leaf (leaf and state hash), intercept/vfs and intercept/durable (how a
-// file is replaced so that no crash leaves a part of it) import nothing of this module but each other.
+// file is replaced so that no crash leaves a part of it) import nothing of this module but each other and the small things.
+//
+// # Small things, once
+//
+// target.Range for bytes and leaf.Run for blocks, target/crc32c for checksums, target/backoff for trying again. They lie in the first
+// room, where all may look.
 //
 // admin knows the system only through the interface that it declares; appliance implements it.
 package weir

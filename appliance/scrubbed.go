@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // How a gateway follows the scrubs that the nodes begin by themselves.
@@ -111,7 +112,7 @@ func (w *scrubWatch) postpone(node string, now time.Time) (first bool) {
 	defer w.mu.Unlock()
 	d := w.dealt[node]
 	first = d.wait == 0
-	d.wait = min(max(2*d.wait, mendWaitMin), mendWaitMax)
+	d.wait = backoff.Policy{First: mendWaitMin, Max: mendWaitMax}.Next(d.wait)
 	d.again = now.Add(d.wait)
 	w.dealt[node] = d
 	return first

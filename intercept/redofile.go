@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"path/filepath"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/intercept/wal"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // redo is what is going to become of the blocks that are overwritten in part.
@@ -61,9 +61,7 @@ func (r *redo) encode() []byte {
 }
 
 func redoCRC(b []byte) uint32 {
-	table := crc32.MakeTable(crc32.Castagnoli)
-	c := crc32.Update(crc32.Checksum(b[:offRedoCRC], table), table, []byte{0, 0, 0, 0})
-	return crc32.Update(c, table, b[offRedoCRC+4:])
+	return crc32c.SumBlanked(b, offRedoCRC)
 }
 
 // decodeRedo reads what encode wrote; bytes behind it are left from longer ones.

@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/replicate/stages"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // Options say what a Shipper ships, where to and as whom.
@@ -217,7 +218,7 @@ func (s *Shipper) Run(ctx context.Context) error {
 		case <-ctx.Done():
 		case <-time.After(delay):
 		}
-		delay = min(2*delay, reconnectDelayMax)
+		delay = backoff.Policy{First: reconnectDelayMin, Max: reconnectDelayMax}.Next(delay)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 const (
@@ -26,8 +26,6 @@ const (
 	keptFor       = 90 * 24 * time.Hour
 	suffix        = ".log"
 )
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // line is the content of one line.
 type line struct {
@@ -242,7 +240,7 @@ func encode(x line) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return fmt.Appendf(nil, "%08x %s\n", crc32.Checksum(b, castagnoli), b), nil
+	return fmt.Appendf(nil, "%08x %s\n", crc32c.Sum(b), b), nil
 }
 
 // parse reads a line without its end.
@@ -251,7 +249,7 @@ func parse(b []byte) (x line, ok bool) {
 		return x, false
 	}
 	sum, err := strconv.ParseUint(string(b[:8]), 16, 32)
-	if err != nil || uint32(sum) != crc32.Checksum(b[9:], castagnoli) {
+	if err != nil || uint32(sum) != crc32c.Sum(b[9:]) {
 		return x, false
 	}
 	err = json.Unmarshal(b[9:], &x)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // How hard a message is tried.
@@ -190,7 +191,7 @@ func (s *Sender) try(ctx context.Context, l *line, m Message) error {
 			return fmt.Errorf("given up after %d tries: %w", n, err)
 		}
 		s.pause(ctx, delay)
-		delay = min(2*delay, sendDelayMax)
+		delay = backoff.Policy{First: sendDelayMin, Max: sendDelayMax}.Next(delay)
 	}
 }
 

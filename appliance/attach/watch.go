@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"os"
 	"time"
+
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // Pauses between attempts to connect again.
@@ -70,7 +72,8 @@ func replace(ctx context.Context, index int, opt Options, log *slog.Logger) erro
 		return err
 	}
 	defer k.close()
-	for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
+	retry := backoff.Policy{First: pauseMin, Max: pauseMax}
+	for pause := retry.First; ; pause = retry.Next(pause) {
 		f, _, err := opt.dialOne(ctx)
 		if err == nil {
 			err = errors.Join(k.reconfigure(index, f), f.Close())
@@ -82,10 +85,8 @@ func replace(ctx context.Context, index int, opt Options, log *slog.Logger) erro
 			}
 		}
 		log.Warn("not connected yet", "device", path(index), "error", err, "again after", pause)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := backoff.Sleep(ctx, pause); err != nil {
+			return err
 		}
 	}
 }

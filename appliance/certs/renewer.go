@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/weirstor/weir/target/backoff"
 )
 
 const (
@@ -47,7 +49,7 @@ func (r *Renewer) Keep(ctx context.Context) {
 			wait = lookEvery
 		} else if time.Since(tried) >= wait {
 			r.Renew(ctx)
-			tried, wait = time.Now(), min(2*wait, retryValidMax)
+			tried, wait = time.Now(), backoff.Policy{First: lookEvery, Max: retryValidMax}.Next(wait)
 		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"os"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 const (
@@ -23,7 +23,6 @@ const (
 
 var (
 	errDamaged = errors.New("what was fetched for the revert is damaged")
-	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 )
 
 // write is one entry of a patch.
@@ -39,7 +38,7 @@ func (w write) encode() []byte {
 	b = binary.LittleEndian.AppendUint32(b, uint32(w.n))
 	b = binary.LittleEndian.AppendUint32(b, uint32(len(w.data)))
 	b = append(b, w.data...)
-	binary.LittleEndian.PutUint32(b, crc32.Checksum(b[4:], castagnoli))
+	binary.LittleEndian.PutUint32(b, crc32c.Sum(b[4:]))
 	return b
 }
 
@@ -56,7 +55,7 @@ func readWrite(r io.Reader, buf []byte) (write, error) {
 	if _, err := io.ReadFull(r, buf[headerBytes:]); err != nil {
 		return write{}, fmt.Errorf("%w: %w", errDamaged, err)
 	}
-	if got, want := crc32.Checksum(buf[4:], castagnoli), binary.LittleEndian.Uint32(buf); got != want {
+	if got, want := crc32c.Sum(buf[4:]), binary.LittleEndian.Uint32(buf); got != want {
 		return write{}, fmt.Errorf("%w: checksum %08x, want %08x", errDamaged, got, want)
 	}
 	return write{ident.VolumeID{UUID: ident.UUID(buf[4:20])}, int64(binary.LittleEndian.Uint64(buf[20:])), int64(n), buf[headerBytes:]}, nil

@@ -4,12 +4,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"path/filepath"
 
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // Layout of the file: two slots of SlotBytes, each a header of HeaderBytes and an encoded State.
@@ -24,8 +24,6 @@ const (
 	offGeneration = 16
 	offLength     = 24
 )
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Store is an open checkpoint file. It is used by one goroutine at a time.
 type Store struct {
@@ -146,9 +144,7 @@ func DecodeSlot(b []byte) (State, error) {
 
 // slotCRC covers header and content, the field itself taken as zero.
 func slotCRC(b []byte) uint32 {
-	c := crc32.Checksum(b[:offCRC], castagnoli)
-	c = crc32.Update(c, castagnoli, []byte{0, 0, 0, 0})
-	return crc32.Update(c, castagnoli, b[offCRC+4:])
+	return crc32c.SumBlanked(b, offCRC)
 }
 
 // Write makes s, with the next generation, the newest state. It is durable on return. After an error the file holds s

@@ -3,9 +3,10 @@ package diskimage
 import (
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"math/bits"
+
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // GUIDs of regions and of items of metadata, as a VHDX stores them (MS-VHDX, sections 2.2.3.2 and 2.6.2).
@@ -76,7 +77,7 @@ func vhdxPart(r io.ReaderAt, off, n int64, signature string) []byte {
 	}
 	sum := le.Uint32(b[4:])
 	clear(b[4:8])
-	if crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) != sum {
+	if crc32c.Sum(b) != sum {
 		return nil
 	}
 	return b

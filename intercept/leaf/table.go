@@ -4,9 +4,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"sync"
+
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // TableFile is what a Table is kept in.
@@ -86,9 +87,7 @@ func OpenTable(f TableFile) (*Table, error) {
 
 // tableCRC covers the header, the field itself taken as zero.
 func tableCRC(b []byte) uint32 {
-	table := crc32.MakeTable(crc32.Castagnoli)
-	c := crc32.Update(crc32.Checksum(b[:offTableCRC], table), table, []byte{0, 0, 0, 0})
-	return crc32.Update(c, table, b[offTableCRC+4:TableHeaderBytes])
+	return crc32c.SumBlanked(b[:TableHeaderBytes], offTableCRC)
 }
 
 // pagePool spares an allocation for each call.

@@ -4,10 +4,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math/bits"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // Layout of a file: a header, then the words of the map, little-endian.
@@ -48,9 +48,7 @@ func (m *Map) Encode(end ident.Seq) []byte {
 }
 
 func checksum(b []byte) uint32 {
-	table := crc32.MakeTable(crc32.Castagnoli)
-	c := crc32.Update(crc32.Checksum(b[:offCRC], table), table, []byte{0, 0, 0, 0})
-	return crc32.Update(c, table, b[offCRC+4:])
+	return crc32c.SumBlanked(b, offCRC)
 }
 
 // Decode reads what Encode wrote.

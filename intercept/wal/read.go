@@ -3,8 +3,9 @@ package wal
 import (
 	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"sync"
+
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // ErrGone: the segment that a position lies in is not part of the log any more.
@@ -80,7 +81,7 @@ func checkBlocks(sums, data []byte, seed uint32) error {
 	for len(data) > 0 {
 		step := min(len(data), PayloadBlock)
 		want := binary.LittleEndian.Uint32(sums)
-		if got := crc32.Update(seed, castagnoli, data[:step]); got != want {
+		if got := crc32c.Update(seed, data[:step]); got != want {
 			return fmt.Errorf("%w: checksum %08x, want %08x", errPayload, got, want)
 		}
 		data, sums = data[step:], sums[4:]

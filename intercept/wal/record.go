@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // Kind says what a record records.
@@ -73,13 +73,11 @@ var (
 	errPayload  = errors.New("record payload does not check")
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // seedOf is the start value of all checksums of an incarnation.
 func seedOf(incarnation uint64) uint32 {
 	var b [8]byte
 	binary.LittleEndian.PutUint64(b[:], incarnation)
-	return crc32.Checksum(b[:], castagnoli)
+	return crc32c.Sum(b[:])
 }
 
 func align(n, to int64) int64 { return (n + to - 1) &^ (to - 1) }
@@ -113,10 +111,10 @@ func appendPrefix(dst []byte, r *Record, seed uint32) []byte {
 	le.PutUint64(h[offAux2:], r.Aux2)
 	for i, p := 0, r.Payload; len(p) > 0; i++ {
 		step := min(len(p), PayloadBlock)
-		le.PutUint32(h[HeaderBytes+4*i:], crc32.Update(seed, castagnoli, p[:step]))
+		le.PutUint32(h[HeaderBytes+4*i:], crc32c.Update(seed, p[:step]))
 		p = p[step:]
 	}
-	le.PutUint32(h[offCRC:], crc32.Update(seed, castagnoli, h[offKind:]))
+	le.PutUint32(h[offCRC:], crc32c.Update(seed, h[offKind:]))
 	return dst
 }
 
@@ -132,7 +130,7 @@ func decodeHeader(b []byte, seed uint32) (r Record, total int64, err error) {
 	if total > int64(len(b)) {
 		return Record{}, 0, fmt.Errorf("%w: it claims %d bytes, %d are left", errHeader, total, len(b))
 	}
-	want, got := le.Uint32(b[offCRC:]), crc32.Update(seed, castagnoli, b[offKind:prefixBytes(n)])
+	want, got := le.Uint32(b[offCRC:]), crc32c.Update(seed, b[offKind:prefixBytes(n)])
 	if want != got {
 		return Record{}, 0, fmt.Errorf("%w: checksum %08x, want %08x", errHeader, got, want)
 	}
@@ -170,7 +168,7 @@ func checkPayload(r *Record, b []byte, seed uint32) error {
 	for i, p := 0, r.Payload; len(p) > 0; i++ {
 		step := min(len(p), PayloadBlock)
 		want := binary.LittleEndian.Uint32(b[HeaderBytes+4*i:])
-		if got := crc32.Update(seed, castagnoli, p[:step]); got != want {
+		if got := crc32c.Update(seed, p[:step]); got != want {
 			return fmt.Errorf("%w: block %d has checksum %08x, want %08x", errPayload, i, got, want)
 		}
 		p = p[step:]

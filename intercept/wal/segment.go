@@ -4,10 +4,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // Layout of a segment: a page of header, records, and a last page that is kept for the end record.
@@ -62,9 +62,7 @@ func (h *Header) encode() []byte {
 
 // headerCRC covers the whole page, the field itself taken as zero.
 func headerCRC(b []byte) uint32 {
-	c := crc32.Checksum(b[:offHdrCRC], castagnoli)
-	c = crc32.Update(c, castagnoli, []byte{0, 0, 0, 0})
-	return crc32.Update(c, castagnoli, b[offHdrCRC+4:PageBytes])
+	return crc32c.SumBlanked(b[:PageBytes], offHdrCRC)
 }
 
 // DecodeHeader reads the first page of a segment.

@@ -4,10 +4,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // ErrDamaged says that the files of a clone hold what they can not have been given.
@@ -28,8 +29,6 @@ const (
 	recordDurable = 5 // the map is on stable storage up to an offset
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // header begins a map.
 type header struct {
 	clone       ident.UUID
@@ -39,7 +38,7 @@ type header struct {
 }
 
 // seed is what checksums of the file's records begin with.
-func (h *header) seed() uint32 { return crc32.Checksum(h.incarnation[:], castagnoli) }
+func (h *header) seed() uint32 { return crc32c.Sum(h.incarnation[:]) }
 
 func (h *header) encode() []byte {
 	b := append(make([]byte, 0, headerBytes), mapMagic...)
@@ -49,14 +48,14 @@ func (h *header) encode() []byte {
 	b = append(b, h.incarnation[:]...)
 	b = binary.LittleEndian.AppendUint64(b, uint64(h.size))
 	b = append(b, 0, 0, 0, 0, 0, 0, 0, 0)
-	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	return binary.LittleEndian.AppendUint32(b, crc32c.Sum(b))
 }
 
 func decodeHeader(b []byte) (*header, error) {
 	if len(b) < headerBytes || string(b[:8]) != mapMagic {
 		return nil, fmt.Errorf("%w: map begins with %.8q, want %q", ErrDamaged, b, mapMagic)
 	}
-	if got, want := crc32.Checksum(b[:headerBytes-4], castagnoli), binary.LittleEndian.Uint32(b[headerBytes-4:]); got != want {
+	if got, want := crc32c.Sum(b[:headerBytes-4]), binary.LittleEndian.Uint32(b[headerBytes-4:]); got != want {
 		return nil, fmt.Errorf("%w: header of a map has checksum %08x, want %08x", ErrDamaged, got, want)
 	}
 	if n := binary.LittleEndian.Uint32(b[8:]); n != BlockBytes {
@@ -97,7 +96,7 @@ func appendRecord(b []byte, seed uint32, at int64, r record) []byte {
 func recordSum(b []byte, seed uint32, at int64) uint32 {
 	var where [8]byte
 	binary.LittleEndian.PutUint64(where[:], uint64(at))
-	return crc32.Update(crc32.Update(seed, castagnoli, where[:]), castagnoli, b)
+	return crc32c.Update(crc32c.Update(seed, where[:]), b)
 }
 
 // parseRecord reads the record at the start of b and returns its length. ok is false where none checks.
@@ -118,7 +117,7 @@ func dataRecord(first uint64, p []byte) record {
 	body := make([]byte, 0, 4*((len(p)+BlockBytes-1)/BlockBytes))
 	for len(p) > 0 {
 		n := min(len(p), BlockBytes)
-		body = binary.LittleEndian.AppendUint32(body, crc32.Checksum(p[:n], castagnoli))
+		body = binary.LittleEndian.AppendUint32(body, crc32c.Sum(p[:n]))
 		p = p[n:]
 	}
 	return record{kind: recordData, first: first, body: body}

@@ -3,14 +3,15 @@ package clone
 import (
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // openOverlay opens the overlay whose data file is open already: it decides which blocks that no commit covers were
@@ -53,7 +54,7 @@ func (k *recovery) run() error {
 		if err != nil {
 			return err
 		}
-		if slices.Contains(sums, crc32.Checksum(p, castagnoli)) {
+		if slices.Contains(sums, crc32c.Sum(p)) {
 			found.Add(b)
 		}
 	}

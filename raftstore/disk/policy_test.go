@@ -5,15 +5,16 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"hash/crc32"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // tamper changes blocks of the disk behind its back.
@@ -96,7 +97,7 @@ func checkSaved(t *testing.T, mem vfs.FS, policy Policy, base *moment) {
 	for at := savedHeadBytes; at < len(b); {
 		first, count := binary.LittleEndian.Uint64(b[at:]), binary.LittleEndian.Uint64(b[at+8:])
 		data := b[at+savedRunBytes : at+savedRunBytes+int(count)*leaf.BlockSize]
-		if sum := crc32.Update(crc32.Checksum(b[at:at+16], castagnoli), castagnoli, data); sum != binary.LittleEndian.Uint32(b[at+16:]) {
+		if sum := crc32c.Update(crc32c.Sum(b[at:at+16]), data); sum != binary.LittleEndian.Uint32(b[at+16:]) {
 			t.Fatalf("checksum of the run at %d", at)
 		}
 		for i := range count {

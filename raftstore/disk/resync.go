@@ -5,13 +5,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/durable"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // content returns the blocks of the disk that are not zero.
@@ -181,7 +182,7 @@ func (d *Disk) saveTo(ctx context.Context, f vfs.File, blocks runs) error {
 		}
 		binary.LittleEndian.PutUint64(b, first)
 		binary.LittleEndian.PutUint64(b[8:], count)
-		binary.LittleEndian.PutUint32(b[16:], crc32.Update(crc32.Checksum(b[:16], castagnoli), castagnoli, data))
+		binary.LittleEndian.PutUint32(b[16:], crc32c.Update(crc32c.Sum(b[:16]), data))
 		n, err := f.WriteAt(b[:savedRunBytes+len(data)], at)
 		at += int64(n)
 		return err

@@ -4,12 +4,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/packs/durable"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // Sizes and marks of the sidecar, docs/format-store.md.
@@ -49,8 +50,6 @@ type sidecar struct {
 	From, To mark // To of a clean disk: its stamp
 	Blocks   runs
 }
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func (m *mark) append(b []byte) []byte {
 	known := byte(0)
@@ -105,7 +104,7 @@ func (s *sidecar) encode() []byte {
 }
 
 func appendSum(b []byte) []byte {
-	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	return binary.LittleEndian.AppendUint32(b, crc32c.Sum(b))
 }
 
 func decodeSidecar(b []byte) (*sidecar, error) {
@@ -116,7 +115,7 @@ func decodeSidecar(b []byte) (*sidecar, error) {
 		return nil, fmt.Errorf("%w: magic is %q, want %q", ErrSidecar, b[:8], sidecarMagic[:])
 	}
 	body, sum := b[:len(b)-4], binary.LittleEndian.Uint32(b[len(b)-4:])
-	if got := crc32.Checksum(body, castagnoli); got != sum {
+	if got := crc32c.Sum(body); got != sum {
 		return nil, fmt.Errorf("%w: checksum is %08x, want %08x", ErrSidecar, got, sum)
 	}
 	if b[8] != sidecarVersion {

@@ -8,9 +8,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"net"
 	"strings"
+
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // Sizes and limits of a token.
@@ -31,8 +32,6 @@ var (
 	// ErrAuthority says that who answered does not belong to the token's cluster.
 	ErrAuthority = errors.New("who answers does not belong to the cluster of the token")
 )
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Token is what a newcomer is given.
 type Token struct {
@@ -89,7 +88,7 @@ func (t Token) String() string {
 		b = append(b, byte(len(a)))
 		b = append(b, a...)
 	}
-	b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	b = binary.LittleEndian.AppendUint32(b, crc32c.Sum(b))
 	return Prefix + base64.RawURLEncoding.EncodeToString(b)
 }
 
@@ -104,7 +103,7 @@ func Parse(s string) (Token, error) {
 		return Token{}, fmt.Errorf("%w: cut off or mistyped", ErrToken)
 	}
 	body, sum := b[:len(b)-4], binary.LittleEndian.Uint32(b[len(b)-4:])
-	if crc32.Checksum(body, castagnoli) != sum {
+	if crc32c.Sum(body) != sum {
 		return Token{}, fmt.Errorf("%w: cut off or mistyped", ErrToken)
 	}
 	if body[0] != Version {

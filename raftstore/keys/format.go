@@ -3,10 +3,10 @@ package keys
 import (
 	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // Marks and limits of the ring's file, docs/format-keys.md, section 2.
@@ -25,8 +25,6 @@ const (
 	byFile    = 1
 	byCommand = 2
 )
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // entry is one data key of the ring.
 type entry struct {
@@ -59,7 +57,7 @@ func encodeRing(entries []entry) []byte {
 		b = binary.AppendUvarint(b, uint64(len(e.wrapped)))
 		b = append(b, e.wrapped...)
 	}
-	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	return binary.LittleEndian.AppendUint32(b, crc32c.Sum(b))
 }
 
 // decodeRing reads the file's bytes. Allocations are bounded by len(b).
@@ -68,7 +66,7 @@ func decodeRing(b []byte) ([]entry, error) {
 		return nil, fmt.Errorf("%w: %d bytes that do not begin with %s", ErrRing, len(b), ringMagic)
 	}
 	body, sum := b[:len(b)-4], binary.LittleEndian.Uint32(b[len(b)-4:])
-	if got := crc32.Checksum(body, castagnoli); got != sum {
+	if got := crc32c.Sum(body); got != sum {
 		return nil, fmt.Errorf("%w: checksum %08x, want %08x", ErrRing, got, sum)
 	}
 	if v := b[len(ringMagic)]; v != ringVersion {

@@ -2,17 +2,18 @@ package keys
 
 import (
 	"encoding/binary"
-	"hash/crc32"
 	"maps"
 	"os"
 	"regexp"
 	"strconv"
 	"testing"
+
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // withSum puts the right checksum at the end of b.
 func withSum(b []byte) []byte {
-	binary.LittleEndian.PutUint32(b[len(b)-4:], crc32.Checksum(b[:len(b)-4], castagnoli))
+	binary.LittleEndian.PutUint32(b[len(b)-4:], crc32c.Sum(b[:len(b)-4]))
 	return b
 }
 

@@ -5,13 +5,13 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash"
-	"hash/crc32"
 	"io"
 	"maps"
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // A snapshot is snapshotMagic, then records: a varint length, and that many bytes beginning with the record's type. The
@@ -42,11 +42,9 @@ const (
 	maxTimelineList  = 1 << 20
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // WriteTo writes a snapshot. Equal States give equal bytes.
 func (s *State) WriteTo(w io.Writer) (int64, error) {
-	sum := crc32.New(castagnoli)
+	sum := crc32c.New()
 	buf := bufio.NewWriterSize(w, 256<<10)
 	e := &recordWriter{w: io.MultiWriter(buf, sum)}
 	e.write([]byte(snapshotMagic))
@@ -220,7 +218,7 @@ func (e *recordWriter) record(typ byte, code func(*coder)) {
 
 // Restore reads a snapshot that WriteTo wrote. It refuses with ErrBadEncoding whatever is damaged or of another version.
 func Restore(r io.Reader) (*State, error) {
-	d := &recordReader{r: bufio.NewReaderSize(r, 256<<10), sum: crc32.New(castagnoli)}
+	d := &recordReader{r: bufio.NewReaderSize(r, 256<<10), sum: crc32c.New()}
 	magic := make([]byte, len(snapshotMagic))
 	if err := d.fill(magic); err != nil {
 		return nil, err

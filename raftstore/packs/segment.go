@@ -4,10 +4,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // Sizes and marks of a segment of the landing log, docs/format-store.md, section 1.1.
@@ -35,8 +35,6 @@ var errSegment = errors.New("segment of the landing log is damaged")
 // ErrVersion says that a later version of Weir has written here.
 var ErrVersion = errors.New("pack store is of an unsupported version")
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // segmentHead is the first thing in a segment.
 type segmentHead struct {
 	no          uint32
@@ -62,7 +60,7 @@ func (h segmentHead) append(b []byte) []byte {
 	b = binary.LittleEndian.AppendUint32(b, h.before)
 	b = binary.LittleEndian.AppendUint32(b, h.beforeEnd)
 	b = append(b, make([]byte, segmentHeadBytes-4-(len(b)-at))...)
-	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[at:], castagnoli))
+	return binary.LittleEndian.AppendUint32(b, crc32c.Sum(b[at:]))
 }
 
 func parseSegmentHead(b []byte, no uint32) (segmentHead, error) {
@@ -70,7 +68,7 @@ func parseSegmentHead(b []byte, no uint32) (segmentHead, error) {
 		return segmentHead{}, fmt.Errorf("%w: segment %d of %d bytes begins without its mark", errSegment, no, len(b))
 	}
 	sum := binary.LittleEndian.Uint32(b[segmentHeadBytes-4:])
-	if got := crc32.Checksum(b[:segmentHeadBytes-4], castagnoli); got != sum {
+	if got := crc32c.Sum(b[:segmentHeadBytes-4]); got != sum {
 		return segmentHead{}, fmt.Errorf("%w: segment %d: checksum of the head %08x, want %08x", errSegment, no, got, sum)
 	}
 	if v := binary.LittleEndian.Uint32(b[8:]); v < 1 || v > segmentVersion {
@@ -91,7 +89,7 @@ func parseSegmentHead(b []byte, no uint32) (segmentHead, error) {
 
 // seed is the checksum that those of a segment's records go on from.
 func (h segmentHead) seed() uint32 {
-	return crc32.Checksum(binary.LittleEndian.AppendUint64(nil, h.incarnation), castagnoli)
+	return crc32c.Sum(binary.LittleEndian.AppendUint64(nil, h.incarnation))
 }
 
 // record is a pack in a segment, or the note that one was deleted.
@@ -114,11 +112,11 @@ func appendRecord(b []byte, seed uint32, r record, data []byte) []byte {
 	b = binary.LittleEndian.AppendUint32(b, recordMagic)
 	b = append(b, r.kind, 0, 0, 0)
 	b = binary.LittleEndian.AppendUint32(b, uint32(len(data)))
-	b = binary.LittleEndian.AppendUint32(b, crc32.Update(seed, castagnoli, data))
+	b = binary.LittleEndian.AppendUint32(b, crc32c.Update(seed, data))
 	b = binary.LittleEndian.AppendUint32(b, r.synced)
 	b = append(b, r.id[:]...)
 	b = append(b, make([]byte, recordHeadBytes-4-(len(b)-at))...)
-	b = binary.LittleEndian.AppendUint32(b, crc32.Update(seed, castagnoli, b[at:]))
+	b = binary.LittleEndian.AppendUint32(b, crc32c.Update(seed, b[at:]))
 	b = append(b, data...)
 	return append(b, make([]byte, space(len(data))-(len(b)-at))...)
 }
@@ -128,7 +126,7 @@ func parseRecord(b []byte, seed uint32) (r record, ok bool) {
 	if len(b) < recordHeadBytes || binary.LittleEndian.Uint32(b) != recordMagic {
 		return r, false
 	}
-	if crc32.Update(seed, castagnoli, b[:recordHeadBytes-4]) != binary.LittleEndian.Uint32(b[recordHeadBytes-4:]) {
+	if crc32c.Update(seed, b[:recordHeadBytes-4]) != binary.LittleEndian.Uint32(b[recordHeadBytes-4:]) {
 		return r, false
 	}
 	r.kind = b[4]
@@ -166,7 +164,7 @@ func scan(b []byte, h segmentHead) (records []record, gaps []gap, synced uint32)
 		}
 		r.at = uint32(at)
 		data := b[at+recordHeadBytes:]
-		r.whole = len(data) >= int(r.size) && crc32.Update(seed, castagnoli, data[:r.size]) == r.sum
+		r.whole = len(data) >= int(r.size) && crc32c.Update(seed, data[:r.size]) == r.sum
 		records = append(records, r)
 		synced = max(synced, r.synced)
 		at += space(int(r.size))

@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 
 	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // ErrDamaged says that a part is not what was stored.
@@ -22,8 +22,6 @@ const (
 	flagLast   = 1
 	flagSealed = 2
 )
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // boundTo is what is bound to a sealed part: it can be opened under its name and no other.
 func boundTo(name string) []byte { return []byte("past " + name) }
@@ -47,7 +45,7 @@ func encodePart(name string, piece []byte, last bool, sealer *keys.Sealer) []byt
 
 // partSum covers everything but itself.
 func partSum(b []byte) uint32 {
-	return crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, b[partHeadBytes:])
+	return crc32c.Update(crc32c.Sum(b[:12]), b[partHeadBytes:])
 }
 
 // decodePart returns the piece of the stream that a part holds. ring opens one that is sealed; its errors come through.

@@ -4,9 +4,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // ErrDamaged says that an entry of the log is not what was stored, or not there any more. A node that applied it would disagree with the others.
@@ -22,13 +23,11 @@ const (
 // for the end of the log alone. Entries of earlier builds have none.
 const sumBytes = 4
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 func sumOf(l *raft.Log, extensions []byte) uint32 {
 	b := binary.LittleEndian.AppendUint64(nil, l.Index)
 	b = append(binary.LittleEndian.AppendUint64(b, l.Term), byte(l.Type))
-	sum := crc32.Update(crc32.Checksum(b, castagnoli), castagnoli, l.Data)
-	return crc32.Update(sum, castagnoli, extensions)
+	sum := crc32c.Update(crc32c.Sum(b), l.Data)
+	return crc32c.Update(sum, extensions)
 }
 
 // summed returns l with its checksum; l stays as it is.

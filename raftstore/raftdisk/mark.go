@@ -4,13 +4,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"path/filepath"
 	"sync"
 
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // markBytes is the length of a mark: the index, little endian, and a CRC-32C of it.
@@ -39,7 +39,7 @@ func openMark(fsys vfs.FS, path string) (m *mark, index uint64, err error) {
 		return nil, 0, errors.Join(err, f.Close())
 	}
 	var b [markBytes]byte
-	if n, _ := f.ReadAt(b[:], 0); n == markBytes && crc32.Checksum(b[:8], castagnoli) == binary.LittleEndian.Uint32(b[8:]) {
+	if n, _ := f.ReadAt(b[:], 0); n == markBytes && crc32c.Sum(b[:8]) == binary.LittleEndian.Uint32(b[8:]) {
 		index = binary.LittleEndian.Uint64(b[:])
 	}
 	return &mark{f: f}, index, nil
@@ -48,7 +48,7 @@ func openMark(fsys vfs.FS, path string) (m *mark, index uint64, err error) {
 // set writes the index; durable says that it is on stable storage on return.
 func (m *mark) set(index uint64, durable bool) error {
 	b := binary.LittleEndian.AppendUint64(make([]byte, 0, markBytes), index)
-	b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	b = binary.LittleEndian.AppendUint32(b, crc32c.Sum(b))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if _, err := m.f.WriteAt(b, 0); err != nil || !durable {

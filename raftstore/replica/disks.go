@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // follower runs one disk of this node: one goroutine that brings it on whenever its group has a newer point.
@@ -183,7 +184,7 @@ func (f *follower) run(ctx context.Context) {
 		default:
 			f.s.opt.Logger.Error("replica: disk does not follow", "again_in", wait, "err", err)
 			again = time.After(wait)
-			wait = min(2*wait, retryMax)
+			wait = backoff.Policy{First: retryMin, Max: retryMax}.Next(wait)
 		}
 	}
 }

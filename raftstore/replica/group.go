@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // Waits between two tries of a group that can not go on.
@@ -203,7 +204,7 @@ func (g *group) failed(e Entry, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.err = fmt.Errorf("group %s: point %d is not taken in: %w", g.id, e.Number, err)
-	g.wait = min(max(2*g.wait, retryMin), retryMax)
+	g.wait = backoff.Policy{First: retryMin, Max: retryMax}.Next(g.wait)
 	if errors.Is(err, storepack.ErrFull) {
 		g.wait = min(g.wait, roomWait)
 	}

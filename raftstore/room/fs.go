@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // How an operation that finds no space waits.
@@ -106,7 +108,8 @@ func (f *FS) Frozen() bool {
 // do carries out op, which changes something. It is called again when it has found no space and there may be some. false
 // says that the FS is frozen and op was not carried out.
 func (f *FS) do(op func() error) (bool, error) {
-	for wait := time.Duration(0); ; wait = min(max(2*wait, pollFirst), pollLast) {
+	poll := backoff.Policy{First: pollFirst, Max: pollLast}
+	for wait := time.Duration(0); ; wait = poll.Next(wait) {
 		f.gate.RLock()
 		if f.Frozen() {
 			f.gate.RUnlock()

@@ -2,9 +2,10 @@ package codec
 
 import (
 	"encoding/binary"
-	"hash/crc32"
 	"sort"
 	"strings"
+
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // Inodes of ext4, 256 bytes (struct ext4_inode). Their CRC-32C stands in two halves, which count as zeroes in it.
@@ -36,7 +37,7 @@ func sumChange(b, before []byte) uint32 {
 		diff[i] = b[i] ^ before[i]
 	}
 	putSum(diff[:], 0)
-	return ^crc32.Update(^uint32(0), castagnoli, diff[:])
+	return ^crc32c.Update(^uint32(0), diff[:])
 }
 
 // turnSums turns the checksums of the inodes b into what they travel as, or back: each as the one of before would have become if all

@@ -2,7 +2,6 @@ package codec
 
 import (
 	"bytes"
-	"hash/crc32"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -10,13 +9,14 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/classify/fs/fstest"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // sealExt writes the checksum of an inode as ext4 does: over what the file system, the number and the generation seed, and the inode
 // with zeroes for both halves.
 func sealExt(b []byte, seed uint32) {
 	putSum(b, 0)
-	putSum(b, ^crc32.Update(^seed, castagnoli, b))
+	putSum(b, ^crc32c.Update(^seed, b))
 }
 
 // TestSumsOfInodes changes inodes: what they travel as has the checksum of the inode before, and turns back.

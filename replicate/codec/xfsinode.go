@@ -2,7 +2,8 @@ package codec
 
 import (
 	"encoding/binary"
-	"hash/crc32"
+
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // Inodes of XFS, version 3, 512 bytes (struct xfs_dinode). The log holds the same core with its numbers in the order of the
@@ -26,8 +27,6 @@ var inodeFields = [...]struct{ at, n int }{
 	{0, 2}, {2, 2}, {8, 4}, {12, 4}, {16, 4}, {20, 2}, {22, 2}, {24, 8}, {56, 8}, {64, 8}, {72, 4}, {76, 4}, {80, 2}, {84, 4},
 	{88, 2}, {90, 2}, {92, 4}, {96, 4}, {inodeChange, 8}, {112, 8}, {inodeFlags2, 8}, {128, 4}, {inodeNumber, 8},
 }
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // reverse turns the n bytes at p round.
 func reverse(b []byte, at, n int) {
@@ -62,7 +61,7 @@ func inodesOf(b []byte) {
 // seal writes the checksum of an inode.
 func seal(b []byte) {
 	clear(b[inodeCRC : inodeCRC+4])
-	binary.LittleEndian.PutUint32(b[inodeCRC:], crc32.Checksum(b, castagnoli))
+	binary.LittleEndian.PutUint32(b[inodeCRC:], crc32c.Sum(b))
 }
 
 // logged is the other way: what the inode b travels as. It returns false if b is no inode whose checksum is right.

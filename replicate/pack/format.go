@@ -4,7 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
+
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // Sizes and marks of the format, docs/format-pack.md.
@@ -44,11 +45,9 @@ var (
 	ErrFull      = errors.New("pack is full")
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // frameSum is the CRC-32C of a frame: its type, its length and its payload.
 func frameSum(head []byte, payload []byte) uint32 {
-	return crc32.Update(crc32.Checksum(head[4:FrameHeadBytes], castagnoli), castagnoli, payload)
+	return crc32c.Update(crc32c.Sum(head[4:FrameHeadBytes]), payload)
 }
 
 func putHeader(b []byte, kind Kind) {
@@ -56,7 +55,7 @@ func putHeader(b []byte, kind Kind) {
 	b[8] = Version
 	b[9] = byte(kind)
 	b[10], b[11] = 0, 0
-	binary.LittleEndian.PutUint32(b[12:], crc32.Checksum(b[:12], castagnoli))
+	binary.LittleEndian.PutUint32(b[12:], crc32c.Sum(b[:12]))
 }
 
 func readHeader(b []byte) (Kind, error) {
@@ -69,7 +68,7 @@ func readHeader(b []byte) (Kind, error) {
 	if [8]byte(b[:8]) != magic {
 		return 0, fmt.Errorf("%w: magic is %q, want %q", ErrCorrupt, b[:8], magic[:])
 	}
-	if got, want := crc32.Checksum(b[:12], castagnoli), binary.LittleEndian.Uint32(b[12:]); got != want {
+	if got, want := crc32c.Sum(b[:12]), binary.LittleEndian.Uint32(b[12:]); got != want {
 		return 0, fmt.Errorf("%w: header checksum is %08x, want %08x", ErrCorrupt, got, want)
 	}
 	if b[8] != Version {

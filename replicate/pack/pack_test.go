@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"hash/crc32"
 	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // build returns a pack of the given frame payloads; frame i has type i.
@@ -108,7 +109,7 @@ func TestEveryPrefix(t *testing.T) {
 
 func TestHeaderErrors(t *testing.T) {
 	seal := func(b []byte) []byte {
-		binary.LittleEndian.PutUint32(b[12:], crc32.Checksum(b[:12], castagnoli))
+		binary.LittleEndian.PutUint32(b[12:], crc32c.Sum(b[:12]))
 		return b
 	}
 	head := func(change func(b []byte)) []byte {

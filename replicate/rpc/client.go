@@ -10,12 +10,14 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
+	redial "google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/weirstor/weir/target/backoff"
 )
 
 var _ grpc.ClientConnInterface = (*Client)(nil)
@@ -118,7 +120,7 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 		case <-time.After(delay):
 		}
 		account.noteRetry(err, time.Since(began))
-		delay = min(2*delay, retryDelayMax)
+		delay = backoff.Policy{First: retryDelayMin, Max: retryDelayMax}.Next(delay)
 	}
 }
 
@@ -222,7 +224,7 @@ func DialNode(addr string, conf *tls.Config, traffic *Traffic) (*grpc.ClientConn
 			grpc.MaxCallRecvMsgSize(MaxMessageBytes),
 			grpc.MaxCallSendMsgSize(MaxMessageBytes)),
 		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: retryDelayMin, Multiplier: 1.6, Jitter: 0.2, MaxDelay: retryDelayMax},
+			Backoff:           redial.Config{BaseDelay: retryDelayMin, Multiplier: 1.6, Jitter: 0.2, MaxDelay: retryDelayMax},
 			MinConnectTimeout: 5 * time.Second,
 		}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 10 * time.Second}),

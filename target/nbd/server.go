@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // ErrServerClosed is returned by Serve after Close.
@@ -88,7 +89,7 @@ func (s *Server) Serve(l net.Listener) error {
 		}
 		var temporary net.Error
 		if errors.As(err, &temporary) && temporary.Timeout() || isExhausted(err) {
-			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
+			pause = backoff.Policy{First: 5 * time.Millisecond, Max: time.Second}.Next(pause)
 			s.opt.Logger.Warn("accept failed, will try again", "error", err, "after", pause)
 			if !s.wait(pause) {
 				return ErrServerClosed

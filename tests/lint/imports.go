@@ -55,7 +55,7 @@ func under(pkg, dir string) bool { return pkg == dir || strings.HasPrefix(pkg, d
 
 // innermost are the packages that name and hash things for every side; they import only each other. Their tests may
 // import what the room may.
-var innermost = []string{"intercept/ident", "intercept/leaf"}
+var innermost = []string{"intercept/ident", "intercept/leaf", "target/crc32c"}
 
 // CheckImports returns a message for each import of f that t does not allow.
 func CheckImports(t Table, f *File) []string {

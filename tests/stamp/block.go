@@ -3,7 +3,8 @@ package stamp
 import (
 	"encoding/binary"
 	"fmt"
-	"hash/crc32"
+
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // BlockSize is the size of a stamped block in bytes.
@@ -16,8 +17,6 @@ const (
 	offCRC    = 36
 	headerLen = 40
 )
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // ID numbers the writes of a history from 1. 0 stands for the initial content, all zeroes.
 type ID uint64
@@ -47,7 +46,7 @@ func fill(b []byte, history uint64, id ID, place Place) {
 		x ^= x << 17
 		binary.LittleEndian.PutUint64(b[i:], x)
 	}
-	binary.LittleEndian.PutUint32(b[offCRC:], crc32.Checksum(b, castagnoli))
+	binary.LittleEndian.PutUint32(b[offCRC:], crc32c.Sum(b))
 }
 
 // read returns the write whose stamp b carries, or an error that says why b is not a whole block of this history at
@@ -60,9 +59,7 @@ func read(b []byte, history uint64, place Place) (ID, error) {
 		return 0, fmt.Errorf("%v: starts with %#x, not with a stamp", place, m)
 	}
 	crc := binary.LittleEndian.Uint32(b[offCRC:])
-	sum := crc32.Update(0, castagnoli, b[:offCRC])
-	sum = crc32.Update(sum, castagnoli, make([]byte, 4))
-	if sum = crc32.Update(sum, castagnoli, b[offCRC+4:]); sum != crc {
+	if sum := crc32c.SumBlanked(b, offCRC); sum != crc {
 		return 0, fmt.Errorf("%v: torn block: checksum %#08x, stamp says %#08x", place, sum, crc)
 	}
 	found := Place{binary.LittleEndian.Uint32(b[32:]), int64(binary.LittleEndian.Uint64(b[24:]))}

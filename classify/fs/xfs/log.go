@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // The log is a ring of sectors of 512 bytes. A record is a header (struct xlog_rec_header) and what it says follows; the
@@ -213,11 +214,11 @@ func (l *logRing) sound(headers, payload []byte) bool {
 	var first [headerSums]byte
 	copy(first[:], headers)
 	clear(first[32:36])
-	sum := crc32c(0, first[:])
+	sum := crc32c.Sum(first[:])
 	for i := 1; i < (len(payload)+cycleSectors*logSector-1)/(cycleSectors*logSector); i++ {
-		sum = crc32c(sum, headers[i*logSector:][:extendedSums])
+		sum = crc32c.Update(sum, headers[i*logSector:][:extendedSums])
 	}
-	return crc32c(sum, payload) == want
+	return crc32c.Update(sum, payload) == want
 }
 
 // restoreCycles puts the first bytes of each sector of a payload back.

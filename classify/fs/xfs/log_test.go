@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/fs/fstest"
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // memory is a View.
@@ -84,7 +85,7 @@ func (r *ring) add(payload []byte, ops uint32) {
 		}
 		be.PutUint32(payload[i*logSector:], c)
 	}
-	sum := crc32c(crc32c(0, h[:headerSums]), payload)
+	sum := crc32c.Update(crc32c.Sum(h[:headerSums]), payload)
 	binary.LittleEndian.PutUint32(h[32:], sum)
 	for b := append(h, payload...); len(b) > 0; b = b[logSector:] {
 		copy(r.m[testLog*4096+r.at*logSector:], b[:logSector])

@@ -2,7 +2,6 @@ package xfs
 
 import (
 	"encoding/binary"
-	"hash/crc32"
 )
 
 // Operations of a record (struct xlog_op_header).
@@ -101,10 +100,6 @@ func (t *transaction) region(b []byte) {
 	}
 	t.items = append(t.items, item{regions: [][]byte{b}})
 }
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
-func crc32c(sum uint32, b []byte) uint32 { return crc32.Update(sum, castagnoli, b) }
 
 func le16(b []byte, at int) uint16 { return binary.LittleEndian.Uint16(b[at:]) }
 func le32(b []byte, at int) uint32 { return binary.LittleEndian.Uint32(b[at:]) }

@@ -2,7 +2,8 @@ package wire
 
 import (
 	"encoding/binary"
-	"hash/crc32"
+
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // AppendHeader appends h, and its digest if asked, to dst. The data length in h must be set already; h must carry no
@@ -10,7 +11,7 @@ import (
 func AppendHeader(dst []byte, h *Header, digest bool) []byte {
 	dst = append(dst, h[:]...)
 	if digest { // over the copy, so that h stays off the heap
-		dst = binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[len(dst)-HeaderLen:], castagnoli))
+		dst = binary.LittleEndian.AppendUint32(dst, crc32c.Sum(dst[len(dst)-HeaderLen:]))
 	}
 	return dst
 }
@@ -26,7 +27,7 @@ func AppendTail(dst, data []byte, digest bool) []byte {
 	pad := padding[:Pad(len(data))]
 	dst = append(dst, pad...)
 	if digest {
-		sum := crc32.Update(crc32.Checksum(data, castagnoli), castagnoli, pad)
+		sum := crc32c.Update(crc32c.Sum(data), pad)
 		dst = binary.LittleEndian.AppendUint32(dst, sum)
 	}
 	return dst

@@ -4,8 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
+
+	"github.com/weirstor/weir/target/crc32c"
 )
 
 // What a Reader finds wrong with a PDU. After any of them the stream is not in step any more.
@@ -17,9 +18,6 @@ var (
 
 // directMin is the number of bytes from which on a read goes straight to its destination rather than through the buffer.
 const directMin = 32 << 10
-
-// castagnoli is the digest polynomial (RFC 7143, section 13.1).
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Reader takes PDUs from a stream. For each PDU call Next, then Data exactly once (also for an empty data segment).
 // Not for concurrent use.
@@ -85,7 +83,7 @@ func (r *Reader) Next(h *Header) ([]byte, error) {
 		return nil, fmt.Errorf("additional header: %w", err)
 	}
 	if r.HeaderDigest {
-		sum := crc32.Update(crc32.Checksum(h[:], castagnoli), castagnoli, ahs)
+		sum := crc32c.Update(crc32c.Sum(h[:]), ahs)
 		if err := r.digest(sum, ErrHeaderDigest); err != nil {
 			return nil, err
 		}
@@ -108,7 +106,7 @@ func (r *Reader) Data(p []byte, n int) error {
 	}
 	var sum uint32
 	if r.DataDigest {
-		sum = crc32.Checksum(p, castagnoli)
+		sum = crc32c.Sum(p)
 	}
 	for left := n + Pad(n) - len(p); left > 0; {
 		q := r.drop[:min(left, len(r.drop))]
@@ -116,7 +114,7 @@ func (r *Reader) Data(p []byte, n int) error {
 			return fmt.Errorf("data segment: %w", err)
 		}
 		if r.DataDigest {
-			sum = crc32.Update(sum, castagnoli, q)
+			sum = crc32c.Update(sum, q)
 		}
 		left -= len(q)
 	}

@@ -1,0 +1,7 @@
+package target
+
+// Range is Len bytes of a device or a file, from Off on.
+type Range struct{ Off, Len int64 }
+
+// End returns the offset of the first byte after the range.
+func (r Range) End() int64 { return r.Off + r.Len }
