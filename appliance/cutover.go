@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance/migrate"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -257,7 +258,7 @@ func (c *cutover) Fence(ctx context.Context, id, point string) error {
 	q := replicate.SessionRequest{Group: c.g.group.ID(), GroupName: groupName, Gateway: owner, GatewayName: c.g.system.name,
 		Cluster: file.Cluster, KnownHead: head, Takeover: true, Holder: file.ID}
 	if c.hands {
-		q.Gateway = replicate.Successor(head)
+		q.Gateway = chain.Successor(head)
 	}
 	_, err = c.g.remote.OpenSession(ctx, q)
 	if c.hands && errors.Is(err, rpc.ErrOwned) { // an earlier attempt has left it, and another gateway has it by now

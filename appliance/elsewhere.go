@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/contact"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -16,7 +16,7 @@ func fullName(g *rpc.GroupStatus) string { return g.GetGatewayName() + "/" + g.G
 // failedOver reports whether a group was failed over, and no gateway has taken it since.
 func failedOver(g *rpc.GroupStatus) bool {
 	id, err := rpc.ToUUID(g.GetGroup())
-	holder := replicate.FailedOver(ident.GroupID{UUID: id})
+	holder := chain.FailedOver(ident.GroupID{UUID: id})
 	return err == nil && bytes.Equal(g.GetGateway(), holder[:])
 }
 

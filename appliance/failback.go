@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -155,7 +156,7 @@ func (s *System) StartFailback(ctx context.Context, group string, in api.Failbac
 
 // nobody reports whether a cutover or a failover has left the group to no gateway.
 func (g *gateway) nobody(h replicate.Head) bool {
-	return h.Gateway.String() == g.migration.id() || h.Gateway == replicate.FailedOver(h.Point.Group)
+	return h.Gateway.String() == g.migration.id() || h.Gateway == chain.FailedOver(h.Point.Group)
 }
 
 // returnable refuses a failback that makes no sense now.

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/contact"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -160,7 +160,7 @@ func (f *failover) fence(ctx context.Context) error {
 	f.report(api.Progress{What: stepFence})
 	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
 	defer cancel()
-	nobody := replicate.FailedOver(f.id)
+	nobody := chain.FailedOver(f.id)
 	r, err := f.system.cluster.calls.OpenSession(ctx, &rpc.OpenSessionRequest{Group: f.group.GetGroup(), Gateway: nobody[:],
 		GatewayName: f.plan.Gateway, Takeover: true, Replace: true, Holder: f.group.GetGateway()})
 	if err != nil {

@@ -4,12 +4,13 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/peer"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
-	"google.golang.org/protobuf/proto"
 )
 
 // contactsFile is where a node keeps its contact.Book.
@@ -69,7 +70,7 @@ func groupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
 		m.LagMs = proto.Int64(c.Report.Lag.Milliseconds())
 	}
 	switch {
-	case cutOver || g.Gateway == replicate.FailedOver(g.ID) || (replicate.Head{Point: g.Head, Gateway: g.Gateway}).HandedOver():
+	case cutOver || g.Gateway == chain.FailedOver(g.ID) || chain.HandedOver(g.Head, g.Gateway):
 		m.State = string(contact.Moved)
 	case s.Roster().Banned(meta.Bearer{Role: string(roleGateway), Name: g.GatewayName}):
 		m.State = string(contact.Revoked)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -49,13 +49,13 @@ func newWriter(t testing.TB, g *testGateway, size int, seed uint64) *writer {
 }
 
 // write changes a few ranges and returns them as one epoch, packaged.
-func (w *writer) write(name string) (*replicate.Commit, []pack.Pack) {
+func (w *writer) write(name string) (*chain.Commit, []pack.Pack) {
 	w.t.Helper()
 	return w.writeAt(name, int64(w.rng.IntN(len(w.now)/4096-64))*4096, int64(1+w.rng.IntN(32))*4096)
 }
 
 // writeAt changes n bytes at off and returns them as one epoch, packaged.
-func (w *writer) writeAt(name string, off, n int64) (*replicate.Commit, []pack.Pack) {
+func (w *writer) writeAt(name string, off, n int64) (*chain.Commit, []pack.Pack) {
 	w.t.Helper()
 	for i := range n {
 		w.now[off+i] = byte(w.rng.Uint32())

@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/replica"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
@@ -52,7 +52,7 @@ func checkText(what, s string) error {
 	return nil
 }
 
-func fromVolumes(volumes []replicate.VolumeState) []*rpc.VolumeState {
+func fromVolumes(volumes []chain.VolumeState) []*rpc.VolumeState {
 	out := make([]*rpc.VolumeState, len(volumes))
 	for i, v := range volumes {
 		state := v.State.Bytes()

@@ -8,7 +8,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -71,11 +71,11 @@ func randomPack(size int) pack.Pack {
 }
 
 // next returns the commit after the head, with packs.
-func (g *testGateway) next(name string, packs ...pack.Pack) *replicate.Commit {
+func (g *testGateway) next(name string, packs ...pack.Pack) *chain.Commit {
 	g.end += 10
-	c := &replicate.Commit{
+	c := &chain.Commit{
 		Group: g.group, Timeline: g.timeline, Previous: g.head, First: g.end - 9, End: g.end, Time: 1000, Name: name,
-		Volumes: []replicate.VolumeState{{Volume: g.volume, Name: "v", Size: 1 << 20, BlockSize: 4096, State: leaf.State{Lo: uint64(g.end)}}},
+		Volumes: []chain.VolumeState{{Volume: g.volume, Name: "v", Size: 1 << 20, BlockSize: 4096, State: leaf.State{Lo: uint64(g.end)}}},
 	}
 	for _, p := range packs {
 		c.Packs = append(c.Packs, p.Ref)
@@ -88,7 +88,7 @@ func (g *testGateway) put(p pack.Pack) error {
 	return err
 }
 
-func (g *testGateway) send(c *replicate.Commit, inline ...pack.Pack) (uint64, error) {
+func (g *testGateway) send(c *chain.Commit, inline ...pack.Pack) (uint64, error) {
 	q := &rpc.CommitRequest{Group: g.group.UUID[:], Term: g.term, Commit: c.Encode()}
 	for _, p := range inline {
 		q.Packs = append(q.Packs, p.Bytes)
@@ -102,7 +102,7 @@ func (g *testGateway) send(c *replicate.Commit, inline ...pack.Pack) (uint64, er
 }
 
 // commit makes one more point with a small pack inline.
-func (g *testGateway) commit(name string) (*replicate.Commit, uint64) {
+func (g *testGateway) commit(name string) (*chain.Commit, uint64) {
 	g.t.Helper()
 	p := randomPack(300)
 	c := g.next(name, p)

@@ -8,8 +8,9 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+
 	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -99,7 +100,7 @@ func (l lockRoom) bytes(ctx context.Context, e meta.Entry, since *rpc.Point) (su
 	return sum, exact
 }
 
-func (l lockRoom) volumeBytes(ctx context.Context, p, since *rpc.Point, v replicate.VolumeState) (sum uint64, err error) {
+func (l lockRoom) volumeBytes(ctx context.Context, p, since *rpc.Point, v chain.VolumeState) (sum uint64, err error) {
 	for off := int64(0); off < v.Size && ctx.Err() == nil; {
 		r, err := l.s.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: p, Volume: v.Volume.UUID[:], Offset: off, Limit: 1, Since: since, Content: since == nil})
 		if err != nil {

@@ -10,16 +10,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/replicate"
-	"github.com/weirstor/weir/replicate/rpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 var pointsFlag = flag.Int("points", 150, "points of 256 volumes that TestManyPoints makes")
@@ -122,9 +123,9 @@ func TestManyPoints(t *testing.T) {
 
 // growVolumes returns a function that commits points of 256 volumes, of which each point makes one larger, and waits until n1 has taken them in.
 func growVolumes(t *testing.T, c *testCluster, g *testGateway) func(points int) {
-	volumes := make([]replicate.VolumeState, 256)
+	volumes := make([]chain.VolumeState, 256)
 	for i := range volumes {
-		volumes[i] = replicate.VolumeState{Volume: ident.VolumeID{UUID: ident.NewUUID()}, Name: fmt.Sprintf("volume-%d", i), Size: 1 << 40, BlockSize: 512}
+		volumes[i] = chain.VolumeState{Volume: ident.VolumeID{UUID: ident.NewUUID()}, Name: fmt.Sprintf("volume-%d", i), Size: 1 << 40, BlockSize: 512}
 	}
 	g.volume = volumes[0].Volume
 	return func(points int) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -18,7 +18,7 @@ const acksRounds = 4
 // Commit implements rpc.ProviderServer.
 func (s *server) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc.CommitReply, error) {
 	arrived := s.opt.Now().UnixNano()
-	c, err := replicate.DecodeCommit(r.GetCommit())
+	c, err := chain.DecodeCommit(r.GetCommit())
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
 	}
@@ -67,7 +67,7 @@ func (s *server) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc.CommitR
 }
 
 // check tells what the State says of a commit; see meta.State.Check.
-func (s *server) check(term uint64, c *replicate.Commit) (made meta.Entry, repeat bool, err error) {
+func (s *server) check(term uint64, c *chain.Commit) (made meta.Entry, repeat bool, err error) {
 	s.fsm.read(func(st *meta.State) { made, repeat, err = st.Check(term, c) })
 	return made, repeat, s.refusal(err)
 }
@@ -75,7 +75,7 @@ func (s *server) check(term uint64, c *replicate.Commit) (made meta.Entry, repea
 // settled returns the point that c has made all the same, or missing, an rpc.ErrMissing. A gateway that is told so packages
 // anew, and must know that no earlier attempt of the commit, whose answer was lost, is still under way: it would be agreed
 // on beside the new one, and the group's history would have parted from the gateway's.
-func (s *server) settled(term uint64, c *replicate.Commit, missing error) (meta.Entry, error) {
+func (s *server) settled(term uint64, c *chain.Commit, missing error) (meta.Entry, error) {
 	if err := s.raft.Barrier(proposeTimeout).Error(); err != nil {
 		s.log.Info("a commit that lacks packs may be under way", "point", c.Point(), "err", err)
 		return meta.Entry{}, s.notLeader()
@@ -98,7 +98,7 @@ func (s *server) agreed(took time.Duration) rpc.Spent {
 }
 
 // putInline brings the packs that came with the commit to a quorum, and tells what was waited for.
-func (s *server) putInline(ctx context.Context, p placement, c *replicate.Commit, r *rpc.CommitRequest) (rpc.Spent, error) {
+func (s *server) putInline(ctx context.Context, p placement, c *chain.Commit, r *rpc.CommitRequest) (rpc.Spent, error) {
 	named := make(map[pack.ID]bool, len(c.Packs))
 	for _, ref := range c.Packs {
 		named[ref.ID] = true
@@ -134,7 +134,7 @@ func (s *server) putInline(ctx context.Context, p placement, c *replicate.Commit
 }
 
 // commit gathers the acknowledgements of c's packs and has it agreed on.
-func (s *server) commit(ctx context.Context, term uint64, c *replicate.Commit, data []byte, shift int64) (meta.Entry, error) {
+func (s *server) commit(ctx context.Context, term uint64, c *chain.Commit, data []byte, shift int64) (meta.Entry, error) {
 	for round := 1; ; round++ {
 		t, err := try(s.fsm, func(st *meta.State) (*tally, error) { return newTally(st, c.Group, c.Packs) })
 		if err != nil {

@@ -8,15 +8,16 @@ import (
 	"strconv"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/packs"
 	"github.com/weirstor/weir/raftstore/peer"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 )
 
 const (
@@ -361,7 +362,7 @@ func (s *server) HavePacks(ctx context.Context, r *rpc.HavePacksRequest) (*rpc.H
 	if err != nil {
 		return nil, err
 	}
-	if len(r.GetPacks()) > replicate.MaxPacks {
+	if len(r.GetPacks()) > chain.MaxPacks {
 		return nil, fmt.Errorf("%w: %d packs", rpc.ErrBadRequest, len(r.GetPacks()))
 	}
 	refs := make([]pack.Ref, len(r.GetPacks()))

@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
-	"google.golang.org/protobuf/proto"
 )
 
 // Bounds of the points in an answer, in bytes: for those who ask on, and for builds that take the answer for all there is.
@@ -39,8 +40,8 @@ func (s *server) Points(ctx context.Context, r *rpc.PointsRequest) (*rpc.PointsR
 	} else if r.GetBefore() != 0 || r.GetCalled() != "" {
 		return nil, fmt.Errorf("%w: points before a number, or by name or end, are those of a group", rpc.ErrBadRequest)
 	}
-	if len(r.GetCalled()) > replicate.MaxNameSize {
-		return nil, fmt.Errorf("%w: name of %d bytes, at most %d", rpc.ErrBadRequest, len(r.GetCalled()), replicate.MaxNameSize)
+	if len(r.GetCalled()) > chain.MaxNameSize {
+		return nil, fmt.Errorf("%w: name of %d bytes, at most %d", rpc.ErrBadRequest, len(r.GetCalled()), chain.MaxNameSize)
 	}
 	if err := s.consistent(ctx); err != nil {
 		return nil, err

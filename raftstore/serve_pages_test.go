@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
-	"google.golang.org/protobuf/proto"
 )
 
 // manyPoints returns a State with a group that has so many volumes and points, all kept. Every hundredth point has a name.
@@ -29,14 +30,14 @@ func manyPoints(t *testing.T, volumes, points int) (*meta.State, ident.GroupID) 
 	apply(&meta.SetNode{Node: meta.Node{Name: "a", ID: "a/1", Address: "a:1"}})
 	term := apply(&meta.OpenSession{Group: g, Gateway: id, GatewayName: "gw"}).Term
 	apply(&meta.SetRetention{Group: g})
-	states := make([]replicate.VolumeState, volumes)
+	states := make([]chain.VolumeState, volumes)
 	for i := range states {
-		states[i] = replicate.VolumeState{Volume: ident.VolumeID{UUID: ident.UUID{4, byte(i >> 8), byte(i)}}, Name: fmt.Sprintf("volume-%d", i), Size: 1 << 40, BlockSize: 512}
+		states[i] = chain.VolumeState{Volume: ident.VolumeID{UUID: ident.UUID{4, byte(i >> 8), byte(i)}}, Name: fmt.Sprintf("volume-%d", i), Size: 1 << 40, BlockSize: 512}
 	}
 	var head ident.Point
 	for i := 1; i <= points; i++ {
 		states[i%volumes].State = leaf.State{Lo: uint64(i)}
-		c := &replicate.Commit{Group: g, Timeline: ident.Timeline{UUID: ident.UUID{5}}, Previous: head, First: head.End + 1, End: ident.Seq(10 * i), Time: int64(i), Volumes: states}
+		c := &chain.Commit{Group: g, Timeline: ident.Timeline{UUID: ident.UUID{5}}, Previous: head, First: head.End + 1, End: ident.Seq(10 * i), Time: int64(i), Volumes: states}
 		if i%100 == 0 {
 			c.Name = fmt.Sprintf("point-%d", i)
 		}

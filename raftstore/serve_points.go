@@ -6,14 +6,15 @@ import (
 	"errors"
 	"fmt"
 
+	"google.golang.org/grpc"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
-	"google.golang.org/grpc"
 )
 
 // Limits of what one call may ask for.
@@ -59,8 +60,8 @@ func (s *server) NamePoint(ctx context.Context, r *rpc.NamePointRequest) (*rpc.N
 	if err != nil {
 		return nil, err
 	}
-	if len(r.GetName()) > replicate.MaxNameSize {
-		return nil, fmt.Errorf("%w: name of %d bytes, at most %d", rpc.ErrBadRequest, len(r.GetName()), replicate.MaxNameSize)
+	if len(r.GetName()) > chain.MaxNameSize {
+		return nil, fmt.Errorf("%w: name of %d bytes, at most %d", rpc.ErrBadRequest, len(r.GetName()), chain.MaxNameSize)
 	}
 	if err := s.requireLeader(ctx); err != nil {
 		return nil, err

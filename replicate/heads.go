@@ -2,10 +2,10 @@ package replicate
 
 import (
 	"context"
-	"crypto/sha256"
 	"fmt"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -18,16 +18,7 @@ type Head struct {
 }
 
 // HandedOver reports whether the gateway that held the group has left it to another one, and this is all that it had.
-func (h Head) HandedOver() bool { return !h.Point.IsZero() && h.Gateway == Successor(h.Point) }
-
-// Successor is whom a group is left to by a gateway that hands it over at p, its newest point: a name that no gateway has,
-// and that says where the history ends.
-func Successor(p ident.Point) ident.UUID {
-	sum := sha256.Sum256(fmt.Appendf(nil, "handed over at %x %x %d %x", p.Group.UUID[:], p.Timeline.UUID[:], p.End, p.Digest))
-	u := ident.UUID(sum[:16])
-	u[6], u[8] = u[6]&0x0f|0x80, u[8]&0x3f|0x80 // version 8, RFC 9562 section 5.8
-	return u
-}
+func (h Head) HandedOver() bool { return chain.HandedOver(h.Point, h.Gateway) }
 
 // Changes tells what differs between two points.
 type Changes interface {

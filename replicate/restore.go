@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/chain"
 )
 
 // RestoreOptions say which group is restored, where to and for whom.
@@ -48,7 +49,7 @@ type Filled struct {
 var ErrEmpty = errors.New("the cluster holds no point of the group")
 
 // ErrPartial says that the first sync of a volume was never completed, so that no side but the source has all of it.
-var ErrPartial = errors.New("the first sync is not complete")
+var ErrPartial = chain.ErrPartial
 
 // Restore takes the group from whichever gateway holds it, which is fenced by that, and fills a folder from the newest
 // point. When it returns nil the folder is a group whose last commit is that point; a Shipper with Act Restored

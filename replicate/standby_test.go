@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -229,10 +230,10 @@ func TestSuccessor(t *testing.T) {
 	b := a
 	b.End++
 	again := a
-	if Successor(again) != Successor(a) || Successor(a) == Successor(b) {
+	if chain.Successor(again) != chain.Successor(a) || chain.Successor(a) == chain.Successor(b) {
 		t.Error("the successor is not that of the point")
 	}
-	if (Head{Point: a, Gateway: Successor(b)}).HandedOver() || !(Head{Point: b, Gateway: Successor(b)}).HandedOver() || (Head{}).HandedOver() {
+	if (Head{Point: a, Gateway: chain.Successor(b)}).HandedOver() || !(Head{Point: b, Gateway: chain.Successor(b)}).HandedOver() || (Head{}).HandedOver() {
 		t.Error("a head that was handed over is not told")
 	}
 }

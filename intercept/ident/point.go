@@ -9,7 +9,7 @@ import (
 // the first".
 type Seq uint64
 
-// Digest is the SHA-256 of a commit (replicate.Commit); it ties a point to its content.
+// Digest is the SHA-256 of a commit (chain.Commit); it ties a point to its content.
 type Digest [32]byte
 
 func (d Digest) String() string { return hex.EncodeToString(d[:]) }

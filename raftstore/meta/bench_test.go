@@ -7,7 +7,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 )
 
@@ -40,9 +40,9 @@ func newBenchState(b *testing.B) *benchState {
 func (s *benchState) epoch() []byte {
 	n := s.made % benchGroups
 	end := s.heads[n].End + 10
-	rc := &replicate.Commit{
+	rc := &chain.Commit{
 		Group: benchGroup(n), Timeline: s.tl, Previous: s.heads[n], First: end - 9, End: end, Time: 1_800_000_000_000_000_000 + int64(s.made)*1_000_000,
-		Volumes: []replicate.VolumeState{{
+		Volumes: []chain.VolumeState{{
 			Volume: ident.VolumeID{UUID: id(50)}, Name: "v", Size: 1 << 30, BlockSize: 512, State: leaf.State{Lo: uint64(end)},
 		}},
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 )
 
@@ -79,7 +79,7 @@ func (c *cluster) open(g, gateway byte) {
 }
 
 // next returns the commit that comes after a group's head.
-func (c *cluster) next(g byte, packs ...byte) *replicate.Commit {
+func (c *cluster) next(g byte, packs ...byte) *chain.Commit {
 	head, err := c.s.Head(groupID(g))
 	if err != nil {
 		c.t.Fatal(err)
@@ -88,9 +88,9 @@ func (c *cluster) next(g byte, packs ...byte) *replicate.Commit {
 	if !head.Point.IsZero() {
 		end = head.Point.End + 10
 	}
-	rc := &replicate.Commit{
+	rc := &chain.Commit{
 		Group: groupID(g), Timeline: c.tl, Previous: head.Point, First: end - 9, End: end, Time: 50,
-		Volumes: []replicate.VolumeState{{
+		Volumes: []chain.VolumeState{{
 			Volume: ident.VolumeID{UUID: id(50)}, Name: "v", Size: 1 << 30, BlockSize: 512, State: leaf.State{Lo: uint64(end)},
 		}},
 	}
@@ -101,7 +101,7 @@ func (c *cluster) next(g byte, packs ...byte) *replicate.Commit {
 }
 
 // command wraps a commit with the acknowledgement of all replicas.
-func (c *cluster) command(rc *replicate.Commit) *Commit {
+func (c *cluster) command(rc *chain.Commit) *Commit {
 	m := &Commit{Group: rc.Group, Term: c.term[rc.Group], Data: rc.Encode()}
 	g, err := c.s.Group(rc.Group)
 	if err != nil {

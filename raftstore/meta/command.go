@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 )
 
@@ -96,7 +96,7 @@ type OpenSession struct {
 type Commit struct {
 	Group ident.GroupID
 	Term  uint64
-	Data  []byte // replicate.Commit, canonical encoding
+	Data  []byte // chain.Commit, canonical encoding
 	Acks  []Ack
 	Masks []uint64 // per pack, in order, which Acks hold it: bit i is Acks[i]; one mask alone stands for all packs
 }
@@ -289,12 +289,12 @@ func (m *Commit) code(c *coder) {
 		c.text(&a.Node, MaxTextBytes)
 		c.uvarint(&a.Freed)
 	})
-	list(c, &m.Masks, replicate.MaxPacks, 1, c.uvarint)
+	list(c, &m.Masks, chain.MaxPacks, 1, c.uvarint)
 }
 
 func (m *NamePoint) code(c *coder) {
 	codePoint(c, &m.Point)
-	c.text(&m.Name, replicate.MaxNameSize)
+	c.text(&m.Name, chain.MaxNameSize)
 }
 
 func (m *DeletePoints) code(c *coder) {

@@ -6,7 +6,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -17,7 +17,7 @@ var ErrOldAcks = fmt.Errorf("acknowledgements are older than the last deletion: 
 
 // Check tells what Apply would say of a commit now, acknowledgements aside; so a leader can answer before it moves
 // data. When the point exists already, it returns its Entry and true.
-func (s *State) Check(term uint64, c *replicate.Commit) (Entry, bool, error) {
+func (s *State) Check(term uint64, c *chain.Commit) (Entry, bool, error) {
 	if err := s.CheckTerm(c.Group, term); err != nil {
 		return Entry{}, false, err
 	}
@@ -41,7 +41,7 @@ func (s *State) Check(term uint64, c *replicate.Commit) (Entry, bool, error) {
 func (m *Commit) apply(s *State, _ uint64) Result { return m.applyShifted(s, 0) }
 
 func (m *Commit) applyShifted(s *State, by int64) Result {
-	c, err := replicate.DecodeCommit(m.Data)
+	c, err := chain.DecodeCommit(m.Data)
 	if err == nil && c.Group != m.Group {
 		err = errors.New("it is of another group")
 	}
@@ -71,7 +71,7 @@ func (m *Commit) applyShifted(s *State, by int64) Result {
 }
 
 // append makes c the group's head, with a time.
-func (g *group) append(c *replicate.Commit, data string, at int64) Entry {
+func (g *group) append(c *chain.Commit, data string, at int64) Entry {
 	if g.timeline(c.Timeline) < 0 {
 		closed := append([]timeline(nil), g.timelines...)
 		if n := len(closed); n > 0 {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 )
 
 // Points of 256 volumes of which one changes take a fraction of their commits, come back whole whichever others are deleted, and
@@ -18,9 +18,9 @@ func TestPointsOfManyVolumes(t *testing.T) {
 	c, rnd := newCluster(t, 1), rand.New(rand.NewPCG(1, 2))
 	c.open(1, 1)
 	g := c.s.groups[groupID(1)]
-	volumes := make([]replicate.VolumeState, 256)
+	volumes := make([]chain.VolumeState, 256)
 	for i := range volumes {
-		volumes[i] = replicate.VolumeState{Volume: ident.VolumeID{UUID: ident.NewUUID()}, Name: fmt.Sprintf("volume-%d", i), Size: 1 << 40,
+		volumes[i] = chain.VolumeState{Volume: ident.VolumeID{UUID: ident.NewUUID()}, Name: fmt.Sprintf("volume-%d", i), Size: 1 << 40,
 			BlockSize: 512, State: leaf.State{Lo: rnd.Uint64(), Hi: rnd.Uint64()}}
 	}
 	made, before := make([]ident.Point, points), heap()

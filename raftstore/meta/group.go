@@ -6,8 +6,9 @@ import (
 	"slices"
 
 	"github.com/tidwall/btree"
+
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -86,11 +87,11 @@ type Entry struct {
 	Number uint64
 	Time   int64 // Unix nanoseconds
 	Name   string
-	Data   string // replicate.Commit, canonical encoding
+	Data   string // chain.Commit, canonical encoding
 }
 
 // Commit decodes the commit that made the point.
-func (e Entry) Commit() (*replicate.Commit, error) { return replicate.DecodeCommit([]byte(e.Data)) }
+func (e Entry) Commit() (*chain.Commit, error) { return chain.DecodeCommit([]byte(e.Data)) }
 
 func (g *group) entry(s stored) Entry {
 	p := g.unpack(s)

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -39,10 +39,10 @@ func (h *History) Numbers() []uint64 {
 }
 
 // Commit returns the commit of the point with the number, or ErrUnknown.
-func (h *History) Commit(number uint64) (*replicate.Commit, error) {
+func (h *History) Commit(number uint64) (*chain.Commit, error) {
 	i, ok := slices.BinarySearchFunc(h.points, number, func(p stored, n uint64) int { return cmp.Compare(p.number(), n) })
 	if !ok {
 		return nil, fmt.Errorf("%w: point number %d of group %s", rpc.ErrUnknown, number, h.group.id)
 	}
-	return replicate.DecodeCommit([]byte(h.group.unpack(h.points[i]).commit))
+	return chain.DecodeCommit([]byte(h.group.unpack(h.points[i]).commit))
 }

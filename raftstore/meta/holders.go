@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -58,7 +58,7 @@ func without(names []string, drop ...string) []string {
 
 func (g *group) left() bool {
 	return g.gateway.IsZero() || g.holders.cutOver != 0 && g.holders.cutOver == g.numbers ||
-		g.gateway == replicate.FailedOver(g.id) || replicate.Head{Point: g.head, Gateway: g.gateway}.HandedOver()
+		g.gateway == chain.FailedOver(g.id) || chain.HandedOver(g.head, g.gateway)
 }
 
 // Left reports whether no gateway writes to a group: it was cut over, handed over, failed over, or recovered without its holder.

@@ -5,18 +5,18 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 )
 
 // handedAround is a State with one group of gateway a, which has a point.
 type handedAround struct {
 	*State
 	t     *testing.T
-	point *replicate.Commit
+	point *chain.Commit
 }
 
 func newHandedAround(t *testing.T) handedAround {
-	h := handedAround{New(), t, &replicate.Commit{Group: groupID(1), Timeline: ident.Timeline{UUID: ident.UUID{1}}, First: 1, End: 1}}
+	h := handedAround{New(), t, &chain.Commit{Group: groupID(1), Timeline: ident.Timeline{UUID: ident.UUID{1}}, First: 1, End: 1}}
 	h.do(&Init{Cluster: ident.ClusterID{UUID: ident.UUID{1}}, Replicas: 1})
 	h.do(&SetNode{Node{"n", "n/1", "n:1"}})
 	h.take("a", 1, "main")

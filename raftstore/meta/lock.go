@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -95,8 +95,8 @@ func (s *State) advanceLock(g *group, held uint64) {
 
 // usable reports whether a point has a volume whose first sync is complete. The others do not wait for one that was added later.
 func (g *group) usable(p stored) bool {
-	c, err := replicate.DecodeCommit([]byte(g.unpack(p).commit))
-	return err == nil && slices.ContainsFunc(c.Volumes, func(v replicate.VolumeState) bool { return !v.Partial })
+	c, err := chain.DecodeCommit([]byte(g.unpack(p).commit))
+	return err == nil && slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool { return !v.Partial })
 }
 
 // SetLock sets the lock of a group, and with it the quota, without which a locked group could fill the disk of all. The days hold for the

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -134,7 +134,7 @@ func (s *State) release(g *group, upTo uint64, r *Result) {
 }
 
 func (s *State) unreference(p point, r *Result) {
-	c, err := replicate.DecodeCommit([]byte(p.commit))
+	c, err := chain.DecodeCommit([]byte(p.commit))
 	if err != nil {
 		return // can not be: apply and Restore have checked it; the packs are kept then
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -144,7 +144,7 @@ func NewestRoster(states []*State) (newest Roster) {
 
 // left takes a point, behind those before it, whose group known describes, if it is not nil.
 func (s *State) left(p LeftPoint, known *State, r *Remnant) error {
-	c, err := replicate.DecodeCommit([]byte(p.Commit))
+	c, err := chain.DecodeCommit([]byte(p.Commit))
 	if err != nil || c.Group != p.Group {
 		return fmt.Errorf("%w: commit of point %d of group %s: %v", rpc.ErrBadRequest, p.Number, p.Group, err)
 	}

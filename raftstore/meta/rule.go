@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -158,7 +158,7 @@ func (g *group) sealedAt(s stored) int64 {
 			return at
 		}
 	}
-	if c, err := replicate.DecodeCommit([]byte(g.unpack(s).commit)); err == nil {
+	if c, err := chain.DecodeCommit([]byte(g.unpack(s).commit)); err == nil {
 		return c.Time
 	}
 	return p.time

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/target/crc32c"
 )
 
@@ -171,7 +171,7 @@ func (g *group) codeNames(c *coder) {
 	}
 	list(c, &l, MaxListItems, 2, func(n *named) {
 		c.uvarint(&n.number)
-		c.text(&n.name, replicate.MaxNameSize+MaxTextBytes)
+		c.text(&n.name, chain.MaxNameSize+MaxTextBytes)
 	})
 	if c.reading {
 		g.names = make(map[uint64]string, len(l))
@@ -394,7 +394,7 @@ func (b *builder) point(p point) error {
 	if b.g == nil || int(p.timeline) >= len(b.g.timelines) {
 		return fmt.Errorf("%w: point %d outside a group or timeline", ErrBadEncoding, p.number)
 	}
-	c, err := replicate.DecodeCommit([]byte(p.commit))
+	c, err := chain.DecodeCommit([]byte(p.commit))
 	if err != nil {
 		return fmt.Errorf("%w: point %d: %w", ErrBadEncoding, p.number, err)
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -77,17 +77,17 @@ func (d *Disk) code(c *coder) {
 // say so.
 type Result struct {
 	Err       error
-	Term      uint64            // OpenSession
-	Point     Entry             // Commit: the point, new or made by the same commit before
-	Repeat    bool              // Commit: the point was there already
-	Commit    *replicate.Commit // Commit: what a new point was made by
-	Forgotten []Forgotten       // points that are not kept any more
-	Freed     []pack.ID         // packs that no node needs any more
-	Changed   []ident.GroupID   // groups whose kept points or replicas are others now; Commit leaves it empty
-	Disks     bool              // disks were added or removed
-	Object    Object            // AddObject: the object, new or added before
-	Marked    []uint32          // MarkObjects: objects that may be condemned, spared or gone now
-	Banned    []pack.ID         // BanObjects: those that will not be added
+	Term      uint64          // OpenSession
+	Point     Entry           // Commit: the point, new or made by the same commit before
+	Repeat    bool            // Commit: the point was there already
+	Commit    *chain.Commit   // Commit: what a new point was made by
+	Forgotten []Forgotten     // points that are not kept any more
+	Freed     []pack.ID       // packs that no node needs any more
+	Changed   []ident.GroupID // groups whose kept points or replicas are others now; Commit leaves it empty
+	Disks     bool            // disks were added or removed
+	Object    Object          // AddObject: the object, new or added before
+	Marked    []uint32        // MarkObjects: objects that may be condemned, spared or gone now
+	Banned    []pack.ID       // BanObjects: those that will not be added
 }
 
 // Forgotten names points of a group by number.

@@ -13,7 +13,7 @@ type point struct {
 	end      ident.Seq
 	number   uint64
 	time     int64
-	commit   string // canonical encoding of replicate.Commit
+	commit   string // canonical encoding of chain.Commit
 	timeline uint32 // index into the group's timelines
 	hidden   bool
 }
@@ -40,7 +40,7 @@ const (
 	formCompressed = 2 // a flag beside these
 )
 
-// What replicate.Commit begins with when it builds on a point of its own timeline: a version byte, group, timeline, a
+// What chain.Commit begins with when it builds on a point of its own timeline: a version byte, group, timeline, a
 // byte 1, and group and timeline of the previous point.
 const commitHeadBytes = 1 + 16 + 16 + 1 + 16 + 16
 

@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/target"
 )
@@ -206,7 +207,7 @@ func TestShrunkVolume(t *testing.T) {
 	n.wait(p, false)
 	q := src.seals(1)[0]
 	c := *q.entry.Commit
-	c.Volumes = append([]replicate.VolumeState(nil), c.Volumes...)
+	c.Volumes = append([]chain.VolumeState(nil), c.Volumes...)
 	c.Volumes[0].Size = 512
 	n.Advance(Entry{Number: q.entry.Number, Commit: &c})
 	n.failing(src, ErrMismatch)

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -24,11 +24,11 @@ const (
 // held is a point of this node with its commit.
 type held struct {
 	*index.Point
-	commit *replicate.Commit
+	commit *chain.Commit
 }
 
 func newHeld(p *index.Point) (*held, error) {
-	c, err := replicate.DecodeCommit(p.Commit)
+	c, err := chain.DecodeCommit(p.Commit)
 	if err != nil {
 		return nil, fmt.Errorf("%w: commit of point %d: %w", index.ErrDamaged, p.Number, err)
 	}
@@ -36,7 +36,7 @@ func newHeld(p *index.Point) (*held, error) {
 }
 
 // state returns the volume's entry in the commit, nil if it is not part of the point.
-func (h *held) state(v ident.VolumeID) *replicate.VolumeState {
+func (h *held) state(v ident.VolumeID) *chain.VolumeState {
 	for i := range h.commit.Volumes {
 		if h.commit.Volumes[i].Volume == v {
 			return &h.commit.Volumes[i]

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/target"
@@ -60,7 +60,7 @@ func repairable(err error) bool {
 }
 
 // baseOf finds the point that the commit builds on; nil for the empty group.
-func (s *Set) baseOf(c *replicate.Commit, newest *held) (*held, error) {
+func (s *Set) baseOf(c *chain.Commit, newest *held) (*held, error) {
 	if c.Previous.IsZero() {
 		return nil, nil
 	}

@@ -11,10 +11,11 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
 )
@@ -180,7 +181,7 @@ func (s *source) seal() *sourcePoint {
 	first := s.end + 1
 	s.end += 1 + ident.Seq(s.rng.IntN(5))
 	s.number++
-	c := &replicate.Commit{Group: s.group, Timeline: s.timeline, Previous: s.head, First: first, End: s.end,
+	c := &chain.Commit{Group: s.group, Timeline: s.timeline, Previous: s.head, First: first, End: s.end,
 		Time: int64(s.number), Packs: sum.Packs}
 	p := &sourcePoint{content: map[ident.VolumeID][]byte{}}
 	for i, v := range s.volumes {
@@ -188,7 +189,7 @@ func (s *source) seal() *sourcePoint {
 		if want := stateOf(v.id, v.content); state != want {
 			s.tb.Fatalf("encoder says state %v of volume %s at point %d, its content has %v", state, v.id, s.number, want)
 		}
-		c.Volumes = append(c.Volumes, replicate.VolumeState{Volume: v.id, Name: fmt.Sprint("v", i), Size: int64(len(v.content)),
+		c.Volumes = append(c.Volumes, chain.VolumeState{Volume: v.id, Name: fmt.Sprint("v", i), Size: int64(len(v.content)),
 			BlockSize: 512, State: state})
 		s.states[v.id] = state
 		p.content[v.id] = bytes.Clone(v.content)

@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/target"
 )
 
@@ -66,10 +66,10 @@ func (p *Point) Identity() ident.Point { return p.h.Point.Point }
 func (p *Point) Number() uint64 { return p.h.Number }
 
 // Commit returns the commit that made the point. It must not be changed.
-func (p *Point) Commit() *replicate.Commit { return p.h.commit }
+func (p *Point) Commit() *chain.Commit { return p.h.commit }
 
 // Volumes returns every volume of the point with its size and state hash. It must not be changed.
-func (p *Point) Volumes() []replicate.VolumeState { return p.h.commit.Volumes }
+func (p *Point) Volumes() []chain.VolumeState { return p.h.commit.Volumes }
 
 func (p *Point) view(v ident.VolumeID) (*view, error) {
 	rec := p.h.Find(v)

@@ -7,12 +7,13 @@ import (
 	iofs "io/fs"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 )
 
 // IndexBefore is the folder, beside the index, to which RebuildIndex moves the one that it replaces.
@@ -146,7 +147,7 @@ func numberAside(fs vfs.FS, folder string) error {
 
 // statesOf returns what the commit of a point says of its volumes.
 func statesOf(p *index.Point) (map[ident.VolumeID]leaf.State, error) {
-	c, err := replicate.DecodeCommit(p.Commit)
+	c, err := chain.DecodeCommit(p.Commit)
 	if err != nil {
 		return nil, err
 	}

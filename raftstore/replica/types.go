@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/disk"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/target"
 )
@@ -33,13 +33,13 @@ type (
 // the commit ever changes.
 type Entry struct {
 	Number uint64
-	Commit *replicate.Commit
+	Commit *chain.Commit
 	From   Commits // for Reconcile, in place of Commit: it is asked when the point is to be taken in
 }
 
 // Commits has the commits of a group's points, by number.
 type Commits interface {
-	Commit(number uint64) (*replicate.Commit, error)
+	Commit(number uint64) (*chain.Commit, error)
 }
 
 // FetchFunc returns a wire pack of the group from wherever it can be had. An error that is packs.ErrNotFound says that

@@ -7,7 +7,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -119,7 +119,7 @@ func mayAddDisk(s *meta.State, c Call) error {
 		return err
 	case g.GatewayName != c.Caller.Name:
 		return foreign(g, c)
-	case g.Gateway == replicate.FailedOver(g.ID):
+	case g.Gateway == chain.FailedOver(g.ID):
 		return fmt.Errorf("%w: group %s was failed over; no disk follows it until a gateway has taken it again", rpc.ErrDenied, Title(g))
 	}
 	return nil

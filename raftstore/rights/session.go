@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -58,7 +58,7 @@ func mayOpen(s *meta.State, c Call) error {
 	case !s.Standby(name):
 		return notTaken(r, g, "this gateway has volumes of its own in the cluster. Use one that has none")
 	case restores(r) && partial(s, g):
-		return fmt.Errorf("%w: group %s stays with its gateway: %w", rpc.ErrDenied, Title(g), replicate.ErrPartial)
+		return fmt.Errorf("%w: group %s stays with its gateway: %w", rpc.ErrDenied, Title(g), chain.ErrPartial)
 	case !s.Left(g.ID) && c.Gone != g.GatewayName:
 		return &Held{g.GatewayName, notTaken(r, g, "gateway "+g.GatewayName+" still runs. Stop it, or hand the group over there")}
 	}

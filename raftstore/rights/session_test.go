@@ -6,7 +6,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -14,7 +14,7 @@ func TestGroupWithoutHolderGoesToAGatewayWithoutGroup(t *testing.T) {
 	first, second := ident.GroupID{UUID: ident.UUID{1}}, ident.GroupID{UUID: ident.UUID{2}}
 	r := meta.Remnant{Node: meta.Node{Name: "n", ID: "n/1", Address: "n:1"}}
 	for _, g := range []ident.GroupID{first, second} {
-		c := replicate.Commit{Group: g, Timeline: ident.Timeline(g), First: 1, End: 1}
+		c := chain.Commit{Group: g, Timeline: ident.Timeline(g), First: 1, End: 1}
 		r.Points = append(r.Points, meta.LeftPoint{Group: g, Number: 1, Commit: string(c.Encode())})
 	}
 	s, err := r.State()

@@ -620,7 +620,7 @@ type CommitRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	Commit        []byte                 `protobuf:"bytes,3,opt,name=commit,proto3" json:"commit,omitempty"` // replicate.Commit, canonical encoding
+	Commit        []byte                 `protobuf:"bytes,3,opt,name=commit,proto3" json:"commit,omitempty"` // chain.Commit, canonical encoding
 	Packs         [][]byte               `protobuf:"bytes,4,rep,name=packs,proto3" json:"packs,omitempty"`   // packs that were not put before
 	Clock         int64                  `protobuf:"fixed64,5,opt,name=clock,proto3" json:"clock,omitempty"` // the gateway's when it sends this, Unix nanoseconds; 0: not told
 	unknownFields protoimpl.UnknownFields
