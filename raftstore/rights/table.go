@@ -82,6 +82,7 @@ var Methods = map[string]Method{
 	"Provider/NamePoint":    {everybody, holds(thePoint), AtLeader},
 	"Provider/DeletePoints": {everybody, holds(allPoints), AtLeader},
 
+	"Provider/DeleteGroup":  {everybody, holds(theGroup), AtLeader},
 	"Provider/SetRetention": {everybody, holds(theGroup), AtLeader},
 	"Points/SetRule":        {everybody, holds(theGroup), AtLeader},
 	"Points/SetQuota":       {everybody, holds(theGroup), AtLeader},

@@ -744,6 +744,110 @@ func (x *CommitReply) GetNumber() uint64 {
 	return 0
 }
 
+type DeleteGroupRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	DryRun        bool                   `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // only say what would go, or why not
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteGroupRequest) Reset() {
+	*x = DeleteGroupRequest{}
+	mi := &file_provider_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteGroupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteGroupRequest) ProtoMessage() {}
+
+func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
+func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *DeleteGroupRequest) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *DeleteGroupRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type DeleteGroupReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Points        uint64                 `protobuf:"varint,1,opt,name=points,proto3" json:"points,omitempty"` // that go with it
+	Named         uint64                 `protobuf:"varint,2,opt,name=named,proto3" json:"named,omitempty"`   // of them
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteGroupReply) Reset() {
+	*x = DeleteGroupReply{}
+	mi := &file_provider_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteGroupReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteGroupReply) ProtoMessage() {}
+
+func (x *DeleteGroupReply) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteGroupReply.ProtoReflect.Descriptor instead.
+func (*DeleteGroupReply) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *DeleteGroupReply) GetPoints() uint64 {
+	if x != nil {
+		return x.Points
+	}
+	return 0
+}
+
+func (x *DeleteGroupReply) GetNamed() uint64 {
+	if x != nil {
+		return x.Named
+	}
+	return 0
+}
+
 type PointInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Point         *Point                 `protobuf:"bytes,1,opt,name=point,proto3" json:"point,omitempty"`
@@ -760,7 +864,7 @@ type PointInfo struct {
 
 func (x *PointInfo) Reset() {
 	*x = PointInfo{}
-	mi := &file_provider_proto_msgTypes[10]
+	mi := &file_provider_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -772,7 +876,7 @@ func (x *PointInfo) String() string {
 func (*PointInfo) ProtoMessage() {}
 
 func (x *PointInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[10]
+	mi := &file_provider_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -785,7 +889,7 @@ func (x *PointInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointInfo.ProtoReflect.Descriptor instead.
 func (*PointInfo) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{10}
+	return file_provider_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PointInfo) GetPoint() *Point {
@@ -845,21 +949,22 @@ func (x *PointInfo) GetLockedSeconds() uint64 {
 }
 
 type PointsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`       // empty: all groups
-	Limit         uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`      // newest so many; 0: all
-	Paged         bool                   `protobuf:"varint,3,opt,name=paged,proto3" json:"paged,omitempty"`      // the caller asks on while there is more: an answer has at most 1 MiB instead of 8
-	Before        uint64                 `protobuf:"varint,4,opt,name=before,proto3" json:"before,omitempty"`    // points with lower numbers only; 0: from the newest on; wants a group
-	Called        string                 `protobuf:"bytes,5,opt,name=called,proto3" json:"called,omitempty"`     // the newest point with this name or, in decimal digits, this end only; wants a group
-	Brief         bool                   `protobuf:"varint,6,opt,name=brief,proto3" json:"brief,omitempty"`      // without their volumes
-	Outline       bool                   `protobuf:"varint,20,opt,name=outline,proto3" json:"outline,omitempty"` // of many points 500 that are spread evenly, and the newest 40 with a name
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Group  []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`    // empty: all groups
+	Limit  uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`   // newest so many; 0: all
+	Paged  bool                   `protobuf:"varint,3,opt,name=paged,proto3" json:"paged,omitempty"`   // the caller asks on while there is more: an answer has at most 1 MiB instead of 8
+	Before uint64                 `protobuf:"varint,4,opt,name=before,proto3" json:"before,omitempty"` // points with lower numbers only; 0: from the newest on; wants a group
+	Called string                 `protobuf:"bytes,5,opt,name=called,proto3" json:"called,omitempty"`  // only the point with this name or, in decimal digits, this end; wants a group. Of several the oldest
+	// locked one with the end, else the one with the name, else the newest with the end
+	Brief         bool `protobuf:"varint,6,opt,name=brief,proto3" json:"brief,omitempty"`      // without their volumes
+	Outline       bool `protobuf:"varint,20,opt,name=outline,proto3" json:"outline,omitempty"` // of many points 500 that are spread evenly, and the newest 40 with a name
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PointsRequest) Reset() {
 	*x = PointsRequest{}
-	mi := &file_provider_proto_msgTypes[11]
+	mi := &file_provider_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -871,7 +976,7 @@ func (x *PointsRequest) String() string {
 func (*PointsRequest) ProtoMessage() {}
 
 func (x *PointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[11]
+	mi := &file_provider_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -884,7 +989,7 @@ func (x *PointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointsRequest.ProtoReflect.Descriptor instead.
 func (*PointsRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{11}
+	return file_provider_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PointsRequest) GetGroup() []byte {
@@ -949,7 +1054,7 @@ type PointsReply struct {
 
 func (x *PointsReply) Reset() {
 	*x = PointsReply{}
-	mi := &file_provider_proto_msgTypes[12]
+	mi := &file_provider_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -961,7 +1066,7 @@ func (x *PointsReply) String() string {
 func (*PointsReply) ProtoMessage() {}
 
 func (x *PointsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[12]
+	mi := &file_provider_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -974,7 +1079,7 @@ func (x *PointsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointsReply.ProtoReflect.Descriptor instead.
 func (*PointsReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{12}
+	return file_provider_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PointsReply) GetPoints() []*PointInfo {
@@ -1022,7 +1127,7 @@ type NamePointRequest struct {
 
 func (x *NamePointRequest) Reset() {
 	*x = NamePointRequest{}
-	mi := &file_provider_proto_msgTypes[13]
+	mi := &file_provider_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1034,7 +1139,7 @@ func (x *NamePointRequest) String() string {
 func (*NamePointRequest) ProtoMessage() {}
 
 func (x *NamePointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[13]
+	mi := &file_provider_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1047,7 +1152,7 @@ func (x *NamePointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamePointRequest.ProtoReflect.Descriptor instead.
 func (*NamePointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{13}
+	return file_provider_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *NamePointRequest) GetPoint() *Point {
@@ -1072,7 +1177,7 @@ type NamePointReply struct {
 
 func (x *NamePointReply) Reset() {
 	*x = NamePointReply{}
-	mi := &file_provider_proto_msgTypes[14]
+	mi := &file_provider_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1084,7 +1189,7 @@ func (x *NamePointReply) String() string {
 func (*NamePointReply) ProtoMessage() {}
 
 func (x *NamePointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[14]
+	mi := &file_provider_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1097,7 +1202,7 @@ func (x *NamePointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamePointReply.ProtoReflect.Descriptor instead.
 func (*NamePointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{14}
+	return file_provider_proto_rawDescGZIP(), []int{16}
 }
 
 type DeletePointsRequest struct {
@@ -1109,7 +1214,7 @@ type DeletePointsRequest struct {
 
 func (x *DeletePointsRequest) Reset() {
 	*x = DeletePointsRequest{}
-	mi := &file_provider_proto_msgTypes[15]
+	mi := &file_provider_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1121,7 +1226,7 @@ func (x *DeletePointsRequest) String() string {
 func (*DeletePointsRequest) ProtoMessage() {}
 
 func (x *DeletePointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[15]
+	mi := &file_provider_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1134,7 +1239,7 @@ func (x *DeletePointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletePointsRequest.ProtoReflect.Descriptor instead.
 func (*DeletePointsRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{15}
+	return file_provider_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeletePointsRequest) GetPoints() []*Point {
@@ -1153,7 +1258,7 @@ type DeletePointsReply struct {
 
 func (x *DeletePointsReply) Reset() {
 	*x = DeletePointsReply{}
-	mi := &file_provider_proto_msgTypes[16]
+	mi := &file_provider_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1165,7 +1270,7 @@ func (x *DeletePointsReply) String() string {
 func (*DeletePointsReply) ProtoMessage() {}
 
 func (x *DeletePointsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[16]
+	mi := &file_provider_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1178,7 +1283,7 @@ func (x *DeletePointsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletePointsReply.ProtoReflect.Descriptor instead.
 func (*DeletePointsReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{16}
+	return file_provider_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DeletePointsReply) GetDeleted() uint64 {
@@ -1198,7 +1303,7 @@ type SetRetentionRequest struct {
 
 func (x *SetRetentionRequest) Reset() {
 	*x = SetRetentionRequest{}
-	mi := &file_provider_proto_msgTypes[17]
+	mi := &file_provider_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1210,7 +1315,7 @@ func (x *SetRetentionRequest) String() string {
 func (*SetRetentionRequest) ProtoMessage() {}
 
 func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[17]
+	mi := &file_provider_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1223,7 +1328,7 @@ func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionRequest.ProtoReflect.Descriptor instead.
 func (*SetRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{17}
+	return file_provider_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SetRetentionRequest) GetGroup() []byte {
@@ -1248,7 +1353,7 @@ type SetRetentionReply struct {
 
 func (x *SetRetentionReply) Reset() {
 	*x = SetRetentionReply{}
-	mi := &file_provider_proto_msgTypes[18]
+	mi := &file_provider_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1260,7 +1365,7 @@ func (x *SetRetentionReply) String() string {
 func (*SetRetentionReply) ProtoMessage() {}
 
 func (x *SetRetentionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[18]
+	mi := &file_provider_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1273,7 +1378,7 @@ func (x *SetRetentionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionReply.ProtoReflect.Descriptor instead.
 func (*SetRetentionReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{18}
+	return file_provider_proto_rawDescGZIP(), []int{20}
 }
 
 type ReadPointRequest struct {
@@ -1288,7 +1393,7 @@ type ReadPointRequest struct {
 
 func (x *ReadPointRequest) Reset() {
 	*x = ReadPointRequest{}
-	mi := &file_provider_proto_msgTypes[19]
+	mi := &file_provider_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1300,7 +1405,7 @@ func (x *ReadPointRequest) String() string {
 func (*ReadPointRequest) ProtoMessage() {}
 
 func (x *ReadPointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[19]
+	mi := &file_provider_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1313,7 +1418,7 @@ func (x *ReadPointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPointRequest.ProtoReflect.Descriptor instead.
 func (*ReadPointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{19}
+	return file_provider_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReadPointRequest) GetPoint() *Point {
@@ -1353,7 +1458,7 @@ type ReadPointReply struct {
 
 func (x *ReadPointReply) Reset() {
 	*x = ReadPointReply{}
-	mi := &file_provider_proto_msgTypes[20]
+	mi := &file_provider_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1365,7 +1470,7 @@ func (x *ReadPointReply) String() string {
 func (*ReadPointReply) ProtoMessage() {}
 
 func (x *ReadPointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[20]
+	mi := &file_provider_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1378,7 +1483,7 @@ func (x *ReadPointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPointReply.ProtoReflect.Descriptor instead.
 func (*ReadPointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{20}
+	return file_provider_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReadPointReply) GetData() []byte {
@@ -1399,7 +1504,7 @@ type Extent struct {
 
 func (x *Extent) Reset() {
 	*x = Extent{}
-	mi := &file_provider_proto_msgTypes[21]
+	mi := &file_provider_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1411,7 +1516,7 @@ func (x *Extent) String() string {
 func (*Extent) ProtoMessage() {}
 
 func (x *Extent) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[21]
+	mi := &file_provider_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1424,7 +1529,7 @@ func (x *Extent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extent.ProtoReflect.Descriptor instead.
 func (*Extent) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{21}
+	return file_provider_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Extent) GetOffset() int64 {
@@ -1461,7 +1566,7 @@ type PointExtentsRequest struct {
 
 func (x *PointExtentsRequest) Reset() {
 	*x = PointExtentsRequest{}
-	mi := &file_provider_proto_msgTypes[22]
+	mi := &file_provider_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1473,7 +1578,7 @@ func (x *PointExtentsRequest) String() string {
 func (*PointExtentsRequest) ProtoMessage() {}
 
 func (x *PointExtentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[22]
+	mi := &file_provider_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1486,7 +1591,7 @@ func (x *PointExtentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointExtentsRequest.ProtoReflect.Descriptor instead.
 func (*PointExtentsRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{22}
+	return file_provider_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PointExtentsRequest) GetPoint() *Point {
@@ -1533,7 +1638,7 @@ type PointExtentsReply struct {
 
 func (x *PointExtentsReply) Reset() {
 	*x = PointExtentsReply{}
-	mi := &file_provider_proto_msgTypes[23]
+	mi := &file_provider_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1545,7 +1650,7 @@ func (x *PointExtentsReply) String() string {
 func (*PointExtentsReply) ProtoMessage() {}
 
 func (x *PointExtentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[23]
+	mi := &file_provider_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1558,7 +1663,7 @@ func (x *PointExtentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointExtentsReply.ProtoReflect.Descriptor instead.
 func (*PointExtentsReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{23}
+	return file_provider_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PointExtentsReply) GetExtents() []*Extent {
@@ -1581,7 +1686,7 @@ type LeavesRequest struct {
 
 func (x *LeavesRequest) Reset() {
 	*x = LeavesRequest{}
-	mi := &file_provider_proto_msgTypes[24]
+	mi := &file_provider_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1593,7 +1698,7 @@ func (x *LeavesRequest) String() string {
 func (*LeavesRequest) ProtoMessage() {}
 
 func (x *LeavesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[24]
+	mi := &file_provider_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1606,7 +1711,7 @@ func (x *LeavesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeavesRequest.ProtoReflect.Descriptor instead.
 func (*LeavesRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{24}
+	return file_provider_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LeavesRequest) GetPoint() *Point {
@@ -1653,7 +1758,7 @@ type LeavesReply struct {
 
 func (x *LeavesReply) Reset() {
 	*x = LeavesReply{}
-	mi := &file_provider_proto_msgTypes[25]
+	mi := &file_provider_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1665,7 +1770,7 @@ func (x *LeavesReply) String() string {
 func (*LeavesReply) ProtoMessage() {}
 
 func (x *LeavesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[25]
+	mi := &file_provider_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1678,7 +1783,7 @@ func (x *LeavesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeavesReply.ProtoReflect.Descriptor instead.
 func (*LeavesReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{25}
+	return file_provider_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LeavesReply) GetLeaves() []byte {
@@ -1699,7 +1804,7 @@ type WaitPointRequest struct {
 
 func (x *WaitPointRequest) Reset() {
 	*x = WaitPointRequest{}
-	mi := &file_provider_proto_msgTypes[26]
+	mi := &file_provider_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1711,7 +1816,7 @@ func (x *WaitPointRequest) String() string {
 func (*WaitPointRequest) ProtoMessage() {}
 
 func (x *WaitPointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[26]
+	mi := &file_provider_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1724,7 +1829,7 @@ func (x *WaitPointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitPointRequest.ProtoReflect.Descriptor instead.
 func (*WaitPointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{26}
+	return file_provider_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WaitPointRequest) GetPoint() *Point {
@@ -1757,7 +1862,7 @@ type WaitPointReply struct {
 
 func (x *WaitPointReply) Reset() {
 	*x = WaitPointReply{}
-	mi := &file_provider_proto_msgTypes[27]
+	mi := &file_provider_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +1874,7 @@ func (x *WaitPointReply) String() string {
 func (*WaitPointReply) ProtoMessage() {}
 
 func (x *WaitPointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[27]
+	mi := &file_provider_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +1887,7 @@ func (x *WaitPointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitPointReply.ProtoReflect.Descriptor instead.
 func (*WaitPointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{27}
+	return file_provider_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WaitPointReply) GetHead() *Point {
@@ -1807,7 +1912,7 @@ type ExplainPointRequest struct {
 
 func (x *ExplainPointRequest) Reset() {
 	*x = ExplainPointRequest{}
-	mi := &file_provider_proto_msgTypes[28]
+	mi := &file_provider_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1819,7 +1924,7 @@ func (x *ExplainPointRequest) String() string {
 func (*ExplainPointRequest) ProtoMessage() {}
 
 func (x *ExplainPointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[28]
+	mi := &file_provider_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1832,7 +1937,7 @@ func (x *ExplainPointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPointRequest.ProtoReflect.Descriptor instead.
 func (*ExplainPointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{28}
+	return file_provider_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ExplainPointRequest) GetPoint() *Point {
@@ -1898,7 +2003,7 @@ type ExplainedChunk struct {
 
 func (x *ExplainedChunk) Reset() {
 	*x = ExplainedChunk{}
-	mi := &file_provider_proto_msgTypes[29]
+	mi := &file_provider_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1910,7 +2015,7 @@ func (x *ExplainedChunk) String() string {
 func (*ExplainedChunk) ProtoMessage() {}
 
 func (x *ExplainedChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[29]
+	mi := &file_provider_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1923,7 +2028,7 @@ func (x *ExplainedChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedChunk.ProtoReflect.Descriptor instead.
 func (*ExplainedChunk) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{29}
+	return file_provider_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ExplainedChunk) GetVolume() []byte {
@@ -1973,7 +2078,7 @@ type ExplainedTotal struct {
 
 func (x *ExplainedTotal) Reset() {
 	*x = ExplainedTotal{}
-	mi := &file_provider_proto_msgTypes[30]
+	mi := &file_provider_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1985,7 +2090,7 @@ func (x *ExplainedTotal) String() string {
 func (*ExplainedTotal) ProtoMessage() {}
 
 func (x *ExplainedTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[30]
+	mi := &file_provider_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1998,7 +2103,7 @@ func (x *ExplainedTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedTotal.ProtoReflect.Descriptor instead.
 func (*ExplainedTotal) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{30}
+	return file_provider_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ExplainedTotal) GetClass() uint32 {
@@ -2037,7 +2142,7 @@ type ExplainPointReply struct {
 
 func (x *ExplainPointReply) Reset() {
 	*x = ExplainPointReply{}
-	mi := &file_provider_proto_msgTypes[31]
+	mi := &file_provider_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2049,7 +2154,7 @@ func (x *ExplainPointReply) String() string {
 func (*ExplainPointReply) ProtoMessage() {}
 
 func (x *ExplainPointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[31]
+	mi := &file_provider_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2062,7 +2167,7 @@ func (x *ExplainPointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPointReply.ProtoReflect.Descriptor instead.
 func (*ExplainPointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{31}
+	return file_provider_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExplainPointReply) GetChunks() []*ExplainedChunk {
@@ -2130,7 +2235,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_provider_proto_msgTypes[32]
+	mi := &file_provider_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2142,7 +2247,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[32]
+	mi := &file_provider_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2155,7 +2260,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{32}
+	return file_provider_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Disk) GetId() []byte {
@@ -2234,7 +2339,7 @@ type DiskStatus struct {
 
 func (x *DiskStatus) Reset() {
 	*x = DiskStatus{}
-	mi := &file_provider_proto_msgTypes[33]
+	mi := &file_provider_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2246,7 +2351,7 @@ func (x *DiskStatus) String() string {
 func (*DiskStatus) ProtoMessage() {}
 
 func (x *DiskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[33]
+	mi := &file_provider_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2259,7 +2364,7 @@ func (x *DiskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskStatus.ProtoReflect.Descriptor instead.
 func (*DiskStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{33}
+	return file_provider_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DiskStatus) GetDisk() *Disk {
@@ -2355,7 +2460,7 @@ type AddDiskRequest struct {
 
 func (x *AddDiskRequest) Reset() {
 	*x = AddDiskRequest{}
-	mi := &file_provider_proto_msgTypes[34]
+	mi := &file_provider_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2367,7 +2472,7 @@ func (x *AddDiskRequest) String() string {
 func (*AddDiskRequest) ProtoMessage() {}
 
 func (x *AddDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[34]
+	mi := &file_provider_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2380,7 +2485,7 @@ func (x *AddDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddDiskRequest.ProtoReflect.Descriptor instead.
 func (*AddDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{34}
+	return file_provider_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AddDiskRequest) GetDisk() *Disk {
@@ -2399,7 +2504,7 @@ type AddDiskReply struct {
 
 func (x *AddDiskReply) Reset() {
 	*x = AddDiskReply{}
-	mi := &file_provider_proto_msgTypes[35]
+	mi := &file_provider_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2411,7 +2516,7 @@ func (x *AddDiskReply) String() string {
 func (*AddDiskReply) ProtoMessage() {}
 
 func (x *AddDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[35]
+	mi := &file_provider_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2424,7 +2529,7 @@ func (x *AddDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddDiskReply.ProtoReflect.Descriptor instead.
 func (*AddDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{35}
+	return file_provider_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AddDiskReply) GetDisk() *Disk {
@@ -2445,7 +2550,7 @@ type RemoveDiskRequest struct {
 
 func (x *RemoveDiskRequest) Reset() {
 	*x = RemoveDiskRequest{}
-	mi := &file_provider_proto_msgTypes[36]
+	mi := &file_provider_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2457,7 +2562,7 @@ func (x *RemoveDiskRequest) String() string {
 func (*RemoveDiskRequest) ProtoMessage() {}
 
 func (x *RemoveDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[36]
+	mi := &file_provider_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2470,7 +2575,7 @@ func (x *RemoveDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDiskRequest.ProtoReflect.Descriptor instead.
 func (*RemoveDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{36}
+	return file_provider_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RemoveDiskRequest) GetId() []byte {
@@ -2503,7 +2608,7 @@ type RemoveDiskReply struct {
 
 func (x *RemoveDiskReply) Reset() {
 	*x = RemoveDiskReply{}
-	mi := &file_provider_proto_msgTypes[37]
+	mi := &file_provider_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2515,7 +2620,7 @@ func (x *RemoveDiskReply) String() string {
 func (*RemoveDiskReply) ProtoMessage() {}
 
 func (x *RemoveDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[37]
+	mi := &file_provider_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2528,7 +2633,7 @@ func (x *RemoveDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDiskReply.ProtoReflect.Descriptor instead.
 func (*RemoveDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{37}
+	return file_provider_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RemoveDiskReply) GetStill() string {
@@ -2547,7 +2652,7 @@ type DisksRequest struct {
 
 func (x *DisksRequest) Reset() {
 	*x = DisksRequest{}
-	mi := &file_provider_proto_msgTypes[38]
+	mi := &file_provider_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2559,7 +2664,7 @@ func (x *DisksRequest) String() string {
 func (*DisksRequest) ProtoMessage() {}
 
 func (x *DisksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[38]
+	mi := &file_provider_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2572,7 +2677,7 @@ func (x *DisksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisksRequest.ProtoReflect.Descriptor instead.
 func (*DisksRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{38}
+	return file_provider_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DisksRequest) GetGroup() []byte {
@@ -2591,7 +2696,7 @@ type DisksReply struct {
 
 func (x *DisksReply) Reset() {
 	*x = DisksReply{}
-	mi := &file_provider_proto_msgTypes[39]
+	mi := &file_provider_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2603,7 +2708,7 @@ func (x *DisksReply) String() string {
 func (*DisksReply) ProtoMessage() {}
 
 func (x *DisksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[39]
+	mi := &file_provider_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2616,7 +2721,7 @@ func (x *DisksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisksReply.ProtoReflect.Descriptor instead.
 func (*DisksReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{39}
+	return file_provider_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DisksReply) GetDisks() []*DiskStatus {
@@ -2636,7 +2741,7 @@ type VerifyDiskRequest struct {
 
 func (x *VerifyDiskRequest) Reset() {
 	*x = VerifyDiskRequest{}
-	mi := &file_provider_proto_msgTypes[40]
+	mi := &file_provider_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2648,7 +2753,7 @@ func (x *VerifyDiskRequest) String() string {
 func (*VerifyDiskRequest) ProtoMessage() {}
 
 func (x *VerifyDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[40]
+	mi := &file_provider_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2661,7 +2766,7 @@ func (x *VerifyDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyDiskRequest.ProtoReflect.Descriptor instead.
 func (*VerifyDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{40}
+	return file_provider_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *VerifyDiskRequest) GetId() []byte {
@@ -2692,7 +2797,7 @@ type VerifyDiskReply struct {
 
 func (x *VerifyDiskReply) Reset() {
 	*x = VerifyDiskReply{}
-	mi := &file_provider_proto_msgTypes[41]
+	mi := &file_provider_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2704,7 +2809,7 @@ func (x *VerifyDiskReply) String() string {
 func (*VerifyDiskReply) ProtoMessage() {}
 
 func (x *VerifyDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[41]
+	mi := &file_provider_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2717,7 +2822,7 @@ func (x *VerifyDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyDiskReply.ProtoReflect.Descriptor instead.
 func (*VerifyDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{41}
+	return file_provider_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *VerifyDiskReply) GetPoint() *Point {
@@ -2784,7 +2889,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_provider_proto_msgTypes[42]
+	mi := &file_provider_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2796,7 +2901,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[42]
+	mi := &file_provider_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2809,7 +2914,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{42}
+	return file_provider_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NodeStatus) GetName() string {
@@ -2925,7 +3030,7 @@ type Kept struct {
 
 func (x *Kept) Reset() {
 	*x = Kept{}
-	mi := &file_provider_proto_msgTypes[43]
+	mi := &file_provider_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2937,7 +3042,7 @@ func (x *Kept) String() string {
 func (*Kept) ProtoMessage() {}
 
 func (x *Kept) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[43]
+	mi := &file_provider_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2950,7 +3055,7 @@ func (x *Kept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Kept.ProtoReflect.Descriptor instead.
 func (*Kept) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{43}
+	return file_provider_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Kept) GetOldest() int64 {
@@ -3021,7 +3126,7 @@ type GroupStatus struct {
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_provider_proto_msgTypes[44]
+	mi := &file_provider_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3033,7 +3138,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[44]
+	mi := &file_provider_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3046,7 +3151,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{44}
+	return file_provider_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GroupStatus) GetGroup() []byte {
@@ -3186,7 +3291,7 @@ type Contact struct {
 
 func (x *Contact) Reset() {
 	*x = Contact{}
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3198,7 +3303,7 @@ func (x *Contact) String() string {
 func (*Contact) ProtoMessage() {}
 
 func (x *Contact) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3211,7 +3316,7 @@ func (x *Contact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contact.ProtoReflect.Descriptor instead.
 func (*Contact) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{45}
+	return file_provider_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Contact) GetState() string {
@@ -3236,15 +3341,21 @@ func (x *Contact) GetLagMs() int64 {
 }
 
 type StatusRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Gateway       *GatewayReport         `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"` // what a gateway says of itself, once a second
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Gateway *GatewayReport         `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"` // what a gateway says of itself, once a second
+	// What follows leaves groups out of the answer. Nodes of earlier builds list all.
+	Only          []byte `protobuf:"bytes,2,opt,name=only,proto3" json:"only,omitempty"` // this group alone
+	NoGroups      bool   `protobuf:"varint,3,opt,name=no_groups,json=noGroups,proto3" json:"no_groups,omitempty"`
+	Own           bool   `protobuf:"varint,4,opt,name=own,proto3" json:"own,omitempty"`      // of a gateway: those that it has, or has had
+	Since         uint64 `protobuf:"fixed64,5,opt,name=since,proto3" json:"since,omitempty"` // edition of the last answer to this caller: groups that are as they were in it are left out
+	Watch         bool   `protobuf:"varint,6,opt,name=watch,proto3" json:"watch,omitempty"`  // give the answer an edition; see StatusWatch
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3256,7 +3367,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3269,7 +3380,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{46}
+	return file_provider_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *StatusRequest) GetGateway() *GatewayReport {
@@ -3279,19 +3390,56 @@ func (x *StatusRequest) GetGateway() *GatewayReport {
 	return nil
 }
 
+func (x *StatusRequest) GetOnly() []byte {
+	if x != nil {
+		return x.Only
+	}
+	return nil
+}
+
+func (x *StatusRequest) GetNoGroups() bool {
+	if x != nil {
+		return x.NoGroups
+	}
+	return false
+}
+
+func (x *StatusRequest) GetOwn() bool {
+	if x != nil {
+		return x.Own
+	}
+	return false
+}
+
+func (x *StatusRequest) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *StatusRequest) GetWatch() bool {
+	if x != nil {
+		return x.Watch
+	}
+	return false
+}
+
 type GatewayReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`               // empty: none is open yet
 	LagMs         int64                  `protobuf:"varint,2,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"` // age of its oldest write that is not committed
 	Moved         bool                   `protobuf:"varint,3,opt,name=moved,proto3" json:"moved,omitempty"`              // the group was cut over
 	Leaving       bool                   `protobuf:"varint,4,opt,name=leaving,proto3" json:"leaving,omitempty"`          // the last call of a gateway that was stopped
+	More          []*GroupLag            `protobuf:"bytes,5,rep,name=more,proto3" json:"more,omitempty"`                 // its further groups that lag or were cut over
+	Complete      bool                   `protobuf:"varint,6,opt,name=complete,proto3" json:"complete,omitempty"`        // its groups that are not named do neither
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GatewayReport) Reset() {
 	*x = GatewayReport{}
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3303,7 +3451,7 @@ func (x *GatewayReport) String() string {
 func (*GatewayReport) ProtoMessage() {}
 
 func (x *GatewayReport) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3316,7 +3464,7 @@ func (x *GatewayReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GatewayReport.ProtoReflect.Descriptor instead.
 func (*GatewayReport) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{47}
+	return file_provider_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GatewayReport) GetGroup() []byte {
@@ -3347,6 +3495,80 @@ func (x *GatewayReport) GetLeaving() bool {
 	return false
 }
 
+func (x *GatewayReport) GetMore() []*GroupLag {
+	if x != nil {
+		return x.More
+	}
+	return nil
+}
+
+func (x *GatewayReport) GetComplete() bool {
+	if x != nil {
+		return x.Complete
+	}
+	return false
+}
+
+type GroupLag struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	LagMs         int64                  `protobuf:"varint,2,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
+	Moved         bool                   `protobuf:"varint,3,opt,name=moved,proto3" json:"moved,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupLag) Reset() {
+	*x = GroupLag{}
+	mi := &file_provider_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupLag) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupLag) ProtoMessage() {}
+
+func (x *GroupLag) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupLag.ProtoReflect.Descriptor instead.
+func (*GroupLag) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *GroupLag) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *GroupLag) GetLagMs() int64 {
+	if x != nil {
+		return x.LagMs
+	}
+	return 0
+}
+
+func (x *GroupLag) GetMoved() bool {
+	if x != nil {
+		return x.Moved
+	}
+	return false
+}
+
 type StatusReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       []byte                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -3356,13 +3578,15 @@ type StatusReply struct {
 	Nodes         []*NodeStatus          `protobuf:"bytes,5,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	Groups        []*GroupStatus         `protobuf:"bytes,6,rep,name=groups,proto3" json:"groups,omitempty"`
 	AppliedIndex  uint64                 `protobuf:"varint,7,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
+	Edition       uint64                 `protobuf:"fixed64,8,opt,name=edition,proto3" json:"edition,omitempty"` // 0: none was asked for, or the node knows none
+	Changes       bool                   `protobuf:"varint,9,opt,name=changes,proto3" json:"changes,omitempty"`  // groups has only those that differ from the edition that was named
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3374,7 +3598,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3387,7 +3611,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{48}
+	return file_provider_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *StatusReply) GetCluster() []byte {
@@ -3439,6 +3663,20 @@ func (x *StatusReply) GetAppliedIndex() uint64 {
 	return 0
 }
 
+func (x *StatusReply) GetEdition() uint64 {
+	if x != nil {
+		return x.Edition
+	}
+	return 0
+}
+
+func (x *StatusReply) GetChanges() bool {
+	if x != nil {
+		return x.Changes
+	}
+	return false
+}
+
 type JoinRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3451,7 +3689,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3463,7 +3701,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3476,7 +3714,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{49}
+	return file_provider_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -3516,7 +3754,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3528,7 +3766,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3541,7 +3779,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{50}
+	return file_provider_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *JoinReply) GetCluster() []byte {
@@ -3561,7 +3799,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3573,7 +3811,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3586,7 +3824,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{51}
+	return file_provider_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -3611,7 +3849,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3623,7 +3861,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3636,7 +3874,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{52}
+	return file_provider_proto_rawDescGZIP(), []int{55}
 }
 
 // The small halves of the bulk calls of bulk.go.
@@ -3649,7 +3887,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3661,7 +3899,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3674,7 +3912,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{53}
+	return file_provider_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PutPackReply) GetNodes() []string {
@@ -3694,7 +3932,7 @@ type FetchPackRequest struct {
 
 func (x *FetchPackRequest) Reset() {
 	*x = FetchPackRequest{}
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3706,7 +3944,7 @@ func (x *FetchPackRequest) String() string {
 func (*FetchPackRequest) ProtoMessage() {}
 
 func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3719,7 +3957,7 @@ func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchPackRequest.ProtoReflect.Descriptor instead.
 func (*FetchPackRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{54}
+	return file_provider_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *FetchPackRequest) GetGroup() []byte {
@@ -3805,7 +4043,13 @@ const file_provider_proto_rawDesc = "" +
 	"\x05clock\x18\x05 \x01(\x10R\x05clock\"K\n" +
 	"\vCommitReply\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\x83\x02\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"C\n" +
+	"\x12DeleteGroupRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"@\n" +
+	"\x10DeleteGroupReply\x12\x16\n" +
+	"\x06points\x18\x01 \x01(\x04R\x06points\x12\x14\n" +
+	"\x05named\x18\x02 \x01(\x04R\x05named\"\x83\x02\n" +
 	"\tPointInfo\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x12\n" +
@@ -4006,14 +4250,25 @@ const file_provider_proto_rawDesc = "" +
 	"\x06age_ms\x18\x02 \x01(\x03H\x00R\x05ageMs\x88\x01\x01\x12\x1a\n" +
 	"\x06lag_ms\x18\x03 \x01(\x03H\x01R\x05lagMs\x88\x01\x01B\t\n" +
 	"\a_age_msB\t\n" +
-	"\a_lag_ms\"A\n" +
+	"\a_lag_ms\"\xb0\x01\n" +
 	"\rStatusRequest\x120\n" +
-	"\agateway\x18\x01 \x01(\v2\x16.weir.v1.GatewayReportR\agateway\"l\n" +
+	"\agateway\x18\x01 \x01(\v2\x16.weir.v1.GatewayReportR\agateway\x12\x12\n" +
+	"\x04only\x18\x02 \x01(\fR\x04only\x12\x1b\n" +
+	"\tno_groups\x18\x03 \x01(\bR\bnoGroups\x12\x10\n" +
+	"\x03own\x18\x04 \x01(\bR\x03own\x12\x14\n" +
+	"\x05since\x18\x05 \x01(\x06R\x05since\x12\x14\n" +
+	"\x05watch\x18\x06 \x01(\bR\x05watch\"\xaf\x01\n" +
 	"\rGatewayReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
 	"\x05moved\x18\x03 \x01(\bR\x05moved\x12\x18\n" +
-	"\aleaving\x18\x04 \x01(\bR\aleaving\"\xf8\x01\n" +
+	"\aleaving\x18\x04 \x01(\bR\aleaving\x12%\n" +
+	"\x04more\x18\x05 \x03(\v2\x11.weir.v1.GroupLagR\x04more\x12\x1a\n" +
+	"\bcomplete\x18\x06 \x01(\bR\bcomplete\"M\n" +
+	"\bGroupLag\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
+	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
+	"\x05moved\x18\x03 \x01(\bR\x05moved\"\xac\x02\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x16\n" +
@@ -4021,7 +4276,9 @@ const file_provider_proto_rawDesc = "" +
 	"\x0eleader_address\x18\x04 \x01(\tR\rleaderAddress\x12)\n" +
 	"\x05nodes\x18\x05 \x03(\v2\x13.weir.v1.NodeStatusR\x05nodes\x12,\n" +
 	"\x06groups\x18\x06 \x03(\v2\x14.weir.v1.GroupStatusR\x06groups\x12#\n" +
-	"\rapplied_index\x18\a \x01(\x04R\fappliedIndex\"a\n" +
+	"\rapplied_index\x18\a \x01(\x04R\fappliedIndex\x12\x18\n" +
+	"\aedition\x18\b \x01(\x06R\aedition\x12\x18\n" +
+	"\achanges\x18\t \x01(\bR\achanges\"a\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -4037,11 +4294,13 @@ const file_provider_proto_rawDesc = "" +
 	"\x05nodes\x18\x01 \x03(\tR\x05nodes\"8\n" +
 	"\x10FetchPackRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\fR\x02id2\xbf\t\n" +
+	"\x02id\x18\x02 \x01(\fR\x02id2\x86\n" +
+	"\n" +
 	"\bProvider\x12E\n" +
 	"\vOpenSession\x12\x1b.weir.v1.OpenSessionRequest\x1a\x19.weir.v1.OpenSessionReply\x12?\n" +
 	"\tHavePacks\x12\x19.weir.v1.HavePacksRequest\x1a\x17.weir.v1.HavePacksReply\x126\n" +
-	"\x06Commit\x12\x16.weir.v1.CommitRequest\x1a\x14.weir.v1.CommitReply\x126\n" +
+	"\x06Commit\x12\x16.weir.v1.CommitRequest\x1a\x14.weir.v1.CommitReply\x12E\n" +
+	"\vDeleteGroup\x12\x1b.weir.v1.DeleteGroupRequest\x1a\x19.weir.v1.DeleteGroupReply\x126\n" +
 	"\x06Points\x12\x16.weir.v1.PointsRequest\x1a\x14.weir.v1.PointsReply\x12?\n" +
 	"\tNamePoint\x12\x19.weir.v1.NamePointRequest\x1a\x17.weir.v1.NamePointReply\x12H\n" +
 	"\fDeletePoints\x12\x1c.weir.v1.DeletePointsRequest\x1a\x1a.weir.v1.DeletePointsReply\x12H\n" +
@@ -4073,7 +4332,7 @@ func file_provider_proto_rawDescGZIP() []byte {
 	return file_provider_proto_rawDescData
 }
 
-var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_provider_proto_goTypes = []any{
 	(*Point)(nil),               // 0: weir.v1.Point
 	(*PackRef)(nil),             // 1: weir.v1.PackRef
@@ -4085,51 +4344,54 @@ var file_provider_proto_goTypes = []any{
 	(*HavePacksReply)(nil),      // 7: weir.v1.HavePacksReply
 	(*CommitRequest)(nil),       // 8: weir.v1.CommitRequest
 	(*CommitReply)(nil),         // 9: weir.v1.CommitReply
-	(*PointInfo)(nil),           // 10: weir.v1.PointInfo
-	(*PointsRequest)(nil),       // 11: weir.v1.PointsRequest
-	(*PointsReply)(nil),         // 12: weir.v1.PointsReply
-	(*NamePointRequest)(nil),    // 13: weir.v1.NamePointRequest
-	(*NamePointReply)(nil),      // 14: weir.v1.NamePointReply
-	(*DeletePointsRequest)(nil), // 15: weir.v1.DeletePointsRequest
-	(*DeletePointsReply)(nil),   // 16: weir.v1.DeletePointsReply
-	(*SetRetentionRequest)(nil), // 17: weir.v1.SetRetentionRequest
-	(*SetRetentionReply)(nil),   // 18: weir.v1.SetRetentionReply
-	(*ReadPointRequest)(nil),    // 19: weir.v1.ReadPointRequest
-	(*ReadPointReply)(nil),      // 20: weir.v1.ReadPointReply
-	(*Extent)(nil),              // 21: weir.v1.Extent
-	(*PointExtentsRequest)(nil), // 22: weir.v1.PointExtentsRequest
-	(*PointExtentsReply)(nil),   // 23: weir.v1.PointExtentsReply
-	(*LeavesRequest)(nil),       // 24: weir.v1.LeavesRequest
-	(*LeavesReply)(nil),         // 25: weir.v1.LeavesReply
-	(*WaitPointRequest)(nil),    // 26: weir.v1.WaitPointRequest
-	(*WaitPointReply)(nil),      // 27: weir.v1.WaitPointReply
-	(*ExplainPointRequest)(nil), // 28: weir.v1.ExplainPointRequest
-	(*ExplainedChunk)(nil),      // 29: weir.v1.ExplainedChunk
-	(*ExplainedTotal)(nil),      // 30: weir.v1.ExplainedTotal
-	(*ExplainPointReply)(nil),   // 31: weir.v1.ExplainPointReply
-	(*Disk)(nil),                // 32: weir.v1.Disk
-	(*DiskStatus)(nil),          // 33: weir.v1.DiskStatus
-	(*AddDiskRequest)(nil),      // 34: weir.v1.AddDiskRequest
-	(*AddDiskReply)(nil),        // 35: weir.v1.AddDiskReply
-	(*RemoveDiskRequest)(nil),   // 36: weir.v1.RemoveDiskRequest
-	(*RemoveDiskReply)(nil),     // 37: weir.v1.RemoveDiskReply
-	(*DisksRequest)(nil),        // 38: weir.v1.DisksRequest
-	(*DisksReply)(nil),          // 39: weir.v1.DisksReply
-	(*VerifyDiskRequest)(nil),   // 40: weir.v1.VerifyDiskRequest
-	(*VerifyDiskReply)(nil),     // 41: weir.v1.VerifyDiskReply
-	(*NodeStatus)(nil),          // 42: weir.v1.NodeStatus
-	(*Kept)(nil),                // 43: weir.v1.Kept
-	(*GroupStatus)(nil),         // 44: weir.v1.GroupStatus
-	(*Contact)(nil),             // 45: weir.v1.Contact
-	(*StatusRequest)(nil),       // 46: weir.v1.StatusRequest
-	(*GatewayReport)(nil),       // 47: weir.v1.GatewayReport
-	(*StatusReply)(nil),         // 48: weir.v1.StatusReply
-	(*JoinRequest)(nil),         // 49: weir.v1.JoinRequest
-	(*JoinReply)(nil),           // 50: weir.v1.JoinReply
-	(*RemoveRequest)(nil),       // 51: weir.v1.RemoveRequest
-	(*RemoveReply)(nil),         // 52: weir.v1.RemoveReply
-	(*PutPackReply)(nil),        // 53: weir.v1.PutPackReply
-	(*FetchPackRequest)(nil),    // 54: weir.v1.FetchPackRequest
+	(*DeleteGroupRequest)(nil),  // 10: weir.v1.DeleteGroupRequest
+	(*DeleteGroupReply)(nil),    // 11: weir.v1.DeleteGroupReply
+	(*PointInfo)(nil),           // 12: weir.v1.PointInfo
+	(*PointsRequest)(nil),       // 13: weir.v1.PointsRequest
+	(*PointsReply)(nil),         // 14: weir.v1.PointsReply
+	(*NamePointRequest)(nil),    // 15: weir.v1.NamePointRequest
+	(*NamePointReply)(nil),      // 16: weir.v1.NamePointReply
+	(*DeletePointsRequest)(nil), // 17: weir.v1.DeletePointsRequest
+	(*DeletePointsReply)(nil),   // 18: weir.v1.DeletePointsReply
+	(*SetRetentionRequest)(nil), // 19: weir.v1.SetRetentionRequest
+	(*SetRetentionReply)(nil),   // 20: weir.v1.SetRetentionReply
+	(*ReadPointRequest)(nil),    // 21: weir.v1.ReadPointRequest
+	(*ReadPointReply)(nil),      // 22: weir.v1.ReadPointReply
+	(*Extent)(nil),              // 23: weir.v1.Extent
+	(*PointExtentsRequest)(nil), // 24: weir.v1.PointExtentsRequest
+	(*PointExtentsReply)(nil),   // 25: weir.v1.PointExtentsReply
+	(*LeavesRequest)(nil),       // 26: weir.v1.LeavesRequest
+	(*LeavesReply)(nil),         // 27: weir.v1.LeavesReply
+	(*WaitPointRequest)(nil),    // 28: weir.v1.WaitPointRequest
+	(*WaitPointReply)(nil),      // 29: weir.v1.WaitPointReply
+	(*ExplainPointRequest)(nil), // 30: weir.v1.ExplainPointRequest
+	(*ExplainedChunk)(nil),      // 31: weir.v1.ExplainedChunk
+	(*ExplainedTotal)(nil),      // 32: weir.v1.ExplainedTotal
+	(*ExplainPointReply)(nil),   // 33: weir.v1.ExplainPointReply
+	(*Disk)(nil),                // 34: weir.v1.Disk
+	(*DiskStatus)(nil),          // 35: weir.v1.DiskStatus
+	(*AddDiskRequest)(nil),      // 36: weir.v1.AddDiskRequest
+	(*AddDiskReply)(nil),        // 37: weir.v1.AddDiskReply
+	(*RemoveDiskRequest)(nil),   // 38: weir.v1.RemoveDiskRequest
+	(*RemoveDiskReply)(nil),     // 39: weir.v1.RemoveDiskReply
+	(*DisksRequest)(nil),        // 40: weir.v1.DisksRequest
+	(*DisksReply)(nil),          // 41: weir.v1.DisksReply
+	(*VerifyDiskRequest)(nil),   // 42: weir.v1.VerifyDiskRequest
+	(*VerifyDiskReply)(nil),     // 43: weir.v1.VerifyDiskReply
+	(*NodeStatus)(nil),          // 44: weir.v1.NodeStatus
+	(*Kept)(nil),                // 45: weir.v1.Kept
+	(*GroupStatus)(nil),         // 46: weir.v1.GroupStatus
+	(*Contact)(nil),             // 47: weir.v1.Contact
+	(*StatusRequest)(nil),       // 48: weir.v1.StatusRequest
+	(*GatewayReport)(nil),       // 49: weir.v1.GatewayReport
+	(*GroupLag)(nil),            // 50: weir.v1.GroupLag
+	(*StatusReply)(nil),         // 51: weir.v1.StatusReply
+	(*JoinRequest)(nil),         // 52: weir.v1.JoinRequest
+	(*JoinReply)(nil),           // 53: weir.v1.JoinReply
+	(*RemoveRequest)(nil),       // 54: weir.v1.RemoveRequest
+	(*RemoveReply)(nil),         // 55: weir.v1.RemoveReply
+	(*PutPackReply)(nil),        // 56: weir.v1.PutPackReply
+	(*FetchPackRequest)(nil),    // 57: weir.v1.FetchPackRequest
 }
 var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
@@ -4141,81 +4403,84 @@ var file_provider_proto_depIdxs = []int32{
 	0,  // 6: weir.v1.CommitReply.point:type_name -> weir.v1.Point
 	0,  // 7: weir.v1.PointInfo.point:type_name -> weir.v1.Point
 	3,  // 8: weir.v1.PointInfo.volumes:type_name -> weir.v1.VolumeState
-	10, // 9: weir.v1.PointsReply.points:type_name -> weir.v1.PointInfo
+	12, // 9: weir.v1.PointsReply.points:type_name -> weir.v1.PointInfo
 	0,  // 10: weir.v1.NamePointRequest.point:type_name -> weir.v1.Point
 	0,  // 11: weir.v1.DeletePointsRequest.points:type_name -> weir.v1.Point
 	0,  // 12: weir.v1.ReadPointRequest.point:type_name -> weir.v1.Point
 	0,  // 13: weir.v1.PointExtentsRequest.point:type_name -> weir.v1.Point
-	21, // 14: weir.v1.PointExtentsReply.extents:type_name -> weir.v1.Extent
+	23, // 14: weir.v1.PointExtentsReply.extents:type_name -> weir.v1.Extent
 	0,  // 15: weir.v1.LeavesRequest.point:type_name -> weir.v1.Point
 	0,  // 16: weir.v1.WaitPointRequest.point:type_name -> weir.v1.Point
 	0,  // 17: weir.v1.WaitPointReply.head:type_name -> weir.v1.Point
 	0,  // 18: weir.v1.ExplainPointRequest.point:type_name -> weir.v1.Point
 	0,  // 19: weir.v1.ExplainPointRequest.since:type_name -> weir.v1.Point
-	29, // 20: weir.v1.ExplainPointReply.chunks:type_name -> weir.v1.ExplainedChunk
+	31, // 20: weir.v1.ExplainPointReply.chunks:type_name -> weir.v1.ExplainedChunk
 	3,  // 21: weir.v1.ExplainPointReply.volumes:type_name -> weir.v1.VolumeState
-	30, // 22: weir.v1.ExplainPointReply.totals:type_name -> weir.v1.ExplainedTotal
+	32, // 22: weir.v1.ExplainPointReply.totals:type_name -> weir.v1.ExplainedTotal
 	0,  // 23: weir.v1.ExplainPointReply.since:type_name -> weir.v1.Point
-	32, // 24: weir.v1.DiskStatus.disk:type_name -> weir.v1.Disk
+	34, // 24: weir.v1.DiskStatus.disk:type_name -> weir.v1.Disk
 	0,  // 25: weir.v1.DiskStatus.point:type_name -> weir.v1.Point
-	21, // 26: weir.v1.DiskStatus.conflicts:type_name -> weir.v1.Extent
-	32, // 27: weir.v1.AddDiskRequest.disk:type_name -> weir.v1.Disk
-	32, // 28: weir.v1.AddDiskReply.disk:type_name -> weir.v1.Disk
-	32, // 29: weir.v1.RemoveDiskRequest.was:type_name -> weir.v1.Disk
-	33, // 30: weir.v1.DisksReply.disks:type_name -> weir.v1.DiskStatus
+	23, // 26: weir.v1.DiskStatus.conflicts:type_name -> weir.v1.Extent
+	34, // 27: weir.v1.AddDiskRequest.disk:type_name -> weir.v1.Disk
+	34, // 28: weir.v1.AddDiskReply.disk:type_name -> weir.v1.Disk
+	34, // 29: weir.v1.RemoveDiskRequest.was:type_name -> weir.v1.Disk
+	35, // 30: weir.v1.DisksReply.disks:type_name -> weir.v1.DiskStatus
 	0,  // 31: weir.v1.VerifyDiskReply.point:type_name -> weir.v1.Point
-	21, // 32: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
+	23, // 32: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
 	0,  // 33: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
 	3,  // 34: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
 	0,  // 35: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
-	43, // 36: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
-	45, // 37: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
-	47, // 38: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
-	42, // 39: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	44, // 40: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	4,  // 41: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	6,  // 42: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	8,  // 43: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	11, // 44: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	13, // 45: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	15, // 46: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	17, // 47: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	19, // 48: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	22, // 49: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	24, // 50: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	26, // 51: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	28, // 52: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	34, // 53: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	36, // 54: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	38, // 55: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	40, // 56: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	46, // 57: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	49, // 58: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	51, // 59: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	5,  // 60: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	7,  // 61: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	9,  // 62: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	12, // 63: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	14, // 64: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	16, // 65: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	18, // 66: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	20, // 67: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	23, // 68: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	25, // 69: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	27, // 70: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	31, // 71: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	35, // 72: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	37, // 73: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	39, // 74: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	41, // 75: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	48, // 76: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	50, // 77: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	52, // 78: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	60, // [60:79] is the sub-list for method output_type
-	41, // [41:60] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	45, // 36: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
+	47, // 37: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
+	49, // 38: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
+	50, // 39: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
+	44, // 40: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	46, // 41: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	4,  // 42: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	6,  // 43: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	8,  // 44: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	10, // 45: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
+	13, // 46: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	15, // 47: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	17, // 48: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	19, // 49: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	21, // 50: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	24, // 51: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	26, // 52: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	28, // 53: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	30, // 54: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	36, // 55: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	38, // 56: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	40, // 57: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	42, // 58: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	48, // 59: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	52, // 60: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	54, // 61: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	5,  // 62: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	7,  // 63: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	9,  // 64: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	11, // 65: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
+	14, // 66: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	16, // 67: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	18, // 68: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	20, // 69: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	22, // 70: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	25, // 71: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	27, // 72: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	29, // 73: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	33, // 74: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	37, // 75: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	39, // 76: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	41, // 77: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	43, // 78: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	51, // 79: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	53, // 80: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	55, // 81: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	62, // [62:82] is the sub-list for method output_type
+	42, // [42:62] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }
@@ -4223,14 +4488,14 @@ func file_provider_proto_init() {
 	if File_provider_proto != nil {
 		return
 	}
-	file_provider_proto_msgTypes[45].OneofWrappers = []any{}
+	file_provider_proto_msgTypes[47].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_provider_proto_rawDesc), len(file_provider_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   55,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

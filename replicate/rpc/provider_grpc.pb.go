@@ -25,6 +25,7 @@ const (
 	Provider_OpenSession_FullMethodName  = "/weir.v1.Provider/OpenSession"
 	Provider_HavePacks_FullMethodName    = "/weir.v1.Provider/HavePacks"
 	Provider_Commit_FullMethodName       = "/weir.v1.Provider/Commit"
+	Provider_DeleteGroup_FullMethodName  = "/weir.v1.Provider/DeleteGroup"
 	Provider_Points_FullMethodName       = "/weir.v1.Provider/Points"
 	Provider_NamePoint_FullMethodName    = "/weir.v1.Provider/NamePoint"
 	Provider_DeletePoints_FullMethodName = "/weir.v1.Provider/DeletePoints"
@@ -56,6 +57,8 @@ type ProviderClient interface {
 	HavePacks(ctx context.Context, in *HavePacksRequest, opts ...grpc.CallOption) (*HavePacksReply, error)
 	// Commit makes an epoch a point. Packs may come with it.
 	Commit(ctx context.Context, in *CommitRequest, opts ...grpc.CallOption) (*CommitReply, error)
+	// DeleteGroup forgets a group with all of its points, for good. One with a lock, a pin or a disk is refused. It may be repeated.
+	DeleteGroup(ctx context.Context, in *DeleteGroupRequest, opts ...grpc.CallOption) (*DeleteGroupReply, error)
 	// Points lists the recovery points of a group, oldest first: the newest ones that fit into an answer.
 	Points(ctx context.Context, in *PointsRequest, opts ...grpc.CallOption) (*PointsReply, error)
 	// NamePoint makes a point a named snapshot; an empty name takes the name away.
@@ -121,6 +124,16 @@ func (c *providerClient) Commit(ctx context.Context, in *CommitRequest, opts ...
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CommitReply)
 	err := c.cc.Invoke(ctx, Provider_Commit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *providerClient) DeleteGroup(ctx context.Context, in *DeleteGroupRequest, opts ...grpc.CallOption) (*DeleteGroupReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeleteGroupReply)
+	err := c.cc.Invoke(ctx, Provider_DeleteGroup_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -300,6 +313,8 @@ type ProviderServer interface {
 	HavePacks(context.Context, *HavePacksRequest) (*HavePacksReply, error)
 	// Commit makes an epoch a point. Packs may come with it.
 	Commit(context.Context, *CommitRequest) (*CommitReply, error)
+	// DeleteGroup forgets a group with all of its points, for good. One with a lock, a pin or a disk is refused. It may be repeated.
+	DeleteGroup(context.Context, *DeleteGroupRequest) (*DeleteGroupReply, error)
 	// Points lists the recovery points of a group, oldest first: the newest ones that fit into an answer.
 	Points(context.Context, *PointsRequest) (*PointsReply, error)
 	// NamePoint makes a point a named snapshot; an empty name takes the name away.
@@ -349,6 +364,9 @@ func (UnimplementedProviderServer) HavePacks(context.Context, *HavePacksRequest)
 }
 func (UnimplementedProviderServer) Commit(context.Context, *CommitRequest) (*CommitReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method Commit not implemented")
+}
+func (UnimplementedProviderServer) DeleteGroup(context.Context, *DeleteGroupRequest) (*DeleteGroupReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method DeleteGroup not implemented")
 }
 func (UnimplementedProviderServer) Points(context.Context, *PointsRequest) (*PointsReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method Points not implemented")
@@ -469,6 +487,24 @@ func _Provider_Commit_Handler(srv interface{}, ctx context.Context, dec func(int
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ProviderServer).Commit(ctx, req.(*CommitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Provider_DeleteGroup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteGroupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ProviderServer).DeleteGroup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Provider_DeleteGroup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ProviderServer).DeleteGroup(ctx, req.(*DeleteGroupRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -779,6 +815,10 @@ var Provider_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Commit",
 			Handler:    _Provider_Commit_Handler,
+		},
+		{
+			MethodName: "DeleteGroup",
+			Handler:    _Provider_DeleteGroup_Handler,
 		},
 		{
 			MethodName: "Points",
