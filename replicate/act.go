@@ -15,8 +15,8 @@ type Act string
 
 const (
 	None      Act = ""          // nothing was decided
-	Takeover  Act = "takeover"  // take the group from the gateway that holds it; the histories must be the same
-	Overwrite Act = "overwrite" // take it, and make this gateway's content the next point whatever the head holds
+	Takeover  Act = "takeover"  // take the group from the gateway that owns it; the histories must be the same
+	Overwrite Act = "overwrite" // take it, and make this gateway's content the next point whatever the head contains
 	// Restored is a takeover by a gateway that Restore has just filled from the head.
 	Restored Act = "restored"
 )
@@ -52,8 +52,8 @@ func (s *Shipper) replace(ctx context.Context, session Session) error {
 		}
 	}
 	s.over = &replaced{head: session.Head, volumes: session.Volumes}
-	if s.held != nil { // of an earlier session; its commit did not happen
-		s.held.commit, s.held.inline, s.held.sent = nil, nil, false
+	if s.current != nil { // of an earlier session; its commit did not happen
+		s.current.commit, s.current.inline, s.current.sent = nil, nil, false
 		return nil
 	}
 	group := s.opt.Group
@@ -67,9 +67,9 @@ func (s *Shipper) replace(ctx context.Context, session Session) error {
 	return nil
 }
 
-// prepareOver packages the held epoch as what turns the replaced head into the group's content.
+// prepareOver packages the current epoch as what turns the replaced head into the group's content.
 func (s *Shipper) prepareOver(ctx context.Context, term uint64) error {
-	e := s.held.epoch
+	e := s.current.epoch
 	states := make(map[ident.VolumeID]leaf.State)
 	was := make(map[ident.VolumeID]VolumeState)
 	for _, v := range s.over.volumes {

@@ -102,7 +102,7 @@ func TestRestoreAndOverwrite(t *testing.T) {
 	first.start()
 	scribble(t, rnd, a, 40)
 	scribble(t, rnd, b, 10)
-	first.settle()
+	first.commit()
 	before := first.group.Ledger().Committed
 
 	second := first.restored("second")
@@ -116,14 +116,14 @@ func TestRestoreAndOverwrite(t *testing.T) {
 	second.start()
 	for range 3 {
 		scribble(t, rnd, second.group.Volumes()[0], 20)
-		second.settle()
+		second.commit()
 		second.same(second.group.Volumes()[0])
 	}
 	second.reopen()
 	second.act = None
 	second.start()
 	scribble(t, rnd, second.group.Volumes()[1], 5)
-	second.settle()
+	second.commit()
 	second.same(second.group.Volumes()[1])
 	if second.acted != 1 || second.group.Timeline() == before.Timeline {
 		t.Errorf("acted %d times, timeline %s", second.acted, second.group.Timeline())
@@ -145,7 +145,7 @@ func TestRestoreAndOverwrite(t *testing.T) {
 	}
 	first.start()
 	scribble(t, rnd, first.group.Volumes()[0], 10)
-	first.settle()
+	first.commit()
 	for _, v := range first.group.Volumes() {
 		first.same(v)
 	}
@@ -166,11 +166,11 @@ func TestOverwriteSurvivesARestart(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(4, 4))
 		first.start()
 		scribble(t, rnd, v, 10)
-		first.settle()
+		first.commit()
 		second := first.restored("second")
 		second.start()
 		scribble(t, rnd, second.group.Volumes()[0], 10)
-		second.settle()
+		second.commit()
 		first.fenced(rpc.ErrStaleTerm)
 
 		first.reopen()
@@ -195,7 +195,7 @@ func TestOverwriteSurvivesARestart(t *testing.T) {
 		first.reopen()
 		first.start()
 		scribble(t, rnd, first.group.Volumes()[0], 10)
-		first.settle()
+		first.commit()
 		first.same(first.group.Volumes()[0])
 	}
 }
@@ -208,7 +208,7 @@ func TestRestoreChecksWhatItGets(t *testing.T) {
 	if err := v.WriteAt([]byte{1, 2, 3, 511: 4}, 4096, false); err != nil {
 		t.Fatal(err)
 	}
-	r.settle()
+	r.commit()
 	_ = r.halt()
 	r.store.mu.Lock()
 	r.store.content[v.ID()][4096]++
@@ -235,7 +235,7 @@ func TestPartialIsNotTaken(t *testing.T) {
 	v := r.volume("v", 1<<20)
 	r.start()
 	scribble(t, rand.New(rand.NewPCG(1, 0)), v, 3)
-	r.settle()
+	r.commit()
 	r.store.mu.Lock()
 	r.store.commits[len(r.store.commits)-1].Volumes[0].Partial = true
 	term := r.store.term
@@ -263,7 +263,7 @@ func TestRestoreTakesWhatIsNear(t *testing.T) {
 	if err := v.WriteAt(p, 0, false); err != nil {
 		t.Fatal(err)
 	}
-	r.settle()
+	r.commit()
 	_ = r.halt()
 	near := bytes.Clone(p)
 	for _, block := range []int{0, 17, 18, 255} {

@@ -17,12 +17,12 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// When the provider is asked what it holds, and for how much at a time.
+// When the provider is asked what it contains, and for how much at a time.
 const (
 	borrowMin    = 1 << 20  // an epoch with fewer written bytes is not asked for
 	borrowAlways = 64 << 20 // one with so many is, however often the answer was nothing
 	askBlocks    = 8192     // written blocks that one question is about
-	askNear      = 256      // blocks before and behind a hit that are asked for too
+	askNear      = 256      // blocks before and after a hit that are asked for too
 	hookShare    = 8        // one block in so many is asked for first of all
 	vainMax      = 5        // after so many vain epochs, one in 2^vainMax is asked for
 
@@ -63,7 +63,7 @@ func (b *borrowing) learn(l *loans) {
 	}
 }
 
-// borrow returns the questions of the held epoch, whose volumes are given; nil if there are none.
+// borrow returns the questions of the current epoch, whose volumes are given; nil if there are none.
 func (s *Shipper) borrow(term uint64, volumes []intercept.EpochVolume) *loans {
 	var n int64
 	for i := range volumes {
@@ -93,51 +93,51 @@ type loans struct {
 }
 
 // of returns what finds content of one volume.
-func (l *loans) of(c *codec.VolumeChange) codec.Held { return &borrower{loans: l, change: c} }
+func (l *loans) of(c *codec.VolumeChange) codec.Stored { return &borrower{loans: l, change: c} }
 
-// borrower answers codec.Held for one volume, some megabytes ahead.
+// borrower answers codec.Stored for one volume, some megabytes ahead.
 type borrower struct {
 	*loans
-	change *codec.VolumeChange
-	blocks []int64 // written blocks that were asked for, ascending
-	places []pack.Place
-	end    int64 // bytes; up to here all was asked for
-	buf    []byte
+	change    *codec.VolumeChange
+	blocks    []int64 // written blocks that were asked for, ascending
+	locations []pack.Place
+	end       int64 // bytes; up to here all was asked for
+	buf       []byte
 }
 
-// Held implements codec.Held. When the provider can not be asked, nothing is held.
-func (b *borrower) Held(ctx context.Context, off int64, places []pack.Place) error {
-	end := min(off+int64(len(places))*leaf.BlockSize, b.change.Size) // the last block may be short
+// Stored implements codec.Stored. When the provider can not be asked, nothing is stored.
+func (b *borrower) Stored(ctx context.Context, off int64, locations []pack.Place) error {
+	end := min(off+int64(len(locations))*leaf.BlockSize, b.change.Size) // the last block may be short
 	for b.end < end && !b.off && b.failed == nil {
 		if err := b.ask(ctx, off); err != nil {
 			return err
 		}
 	}
 	i, _ := slices.BinarySearch(b.blocks, off/leaf.BlockSize)
-	for ; i < len(b.blocks) && b.blocks[i] < off/leaf.BlockSize+int64(len(places)); i++ {
-		places[b.blocks[i]-off/leaf.BlockSize] = b.places[i]
+	for ; i < len(b.blocks) && b.blocks[i] < off/leaf.BlockSize+int64(len(locations)); i++ {
+		locations[b.blocks[i]-off/leaf.BlockSize] = b.locations[i]
 	}
 	return nil
 }
 
-// ask asks for the next written blocks behind those that were asked for, and forgets those before off.
+// ask asks for the next written blocks after those that were asked for, and forgets those before off.
 func (b *borrower) ask(ctx context.Context, off int64) error {
 	blocks, leaves, err := b.next(max(off, b.end))
 	if err != nil {
 		return err
 	}
-	places := make([]pack.Place, len(blocks))
-	if err := b.findAll(ctx, leaves, places); err != nil {
+	locations := make([]pack.Place, len(blocks))
+	if err := b.findAll(ctx, leaves, locations); err != nil {
 		return err
 	}
 	i, _ := slices.BinarySearch(b.blocks, off/leaf.BlockSize)
 	b.blocks = append(slices.Clone(b.blocks[i:]), blocks...)
-	b.places = append(slices.Clone(b.places[i:]), places...)
+	b.locations = append(slices.Clone(b.locations[i:]), locations...)
 	return nil
 }
 
-// findAll asks for a few blocks, and for the others around those that are held.
-func (b *borrower) findAll(ctx context.Context, leaves []leaf.Leaf, places []pack.Place) error {
+// findAll asks for a few blocks, and for the others around those that are stored.
+func (b *borrower) findAll(ctx context.Context, leaves []leaf.Leaf, locations []pack.Place) error {
 	defer b.stages.Enter(b.stages.Enter(stages.Sending))
 	var first []int
 	for i, l := range leaves {
@@ -145,11 +145,11 @@ func (b *borrower) findAll(ctx context.Context, leaves []leaf.Leaf, places []pac
 			first = append(first, i)
 		}
 	}
-	hits, err := b.find(ctx, leaves, places, first)
+	hits, err := b.find(ctx, leaves, locations, first)
 	if err != nil || len(hits) == 0 {
 		return err
 	}
-	hits, err = b.find(ctx, leaves, places, near(hits, leaves))
+	hits, err = b.find(ctx, leaves, locations, near(hits, leaves))
 	b.found += len(hits)
 	return err
 }
@@ -214,9 +214,9 @@ func near(hits []int, leaves []leaf.Leaf) (out []int) {
 	return out
 }
 
-// find asks for the leaves that wanted lists, enters their places and returns which have one. A provider that can not be
-// asked holds nothing, for the rest of the epoch.
-func (b *borrower) find(ctx context.Context, leaves []leaf.Leaf, places []pack.Place, wanted []int) (hits []int, err error) {
+// find asks for the leaves that wanted lists, enters their locations and returns which have one. A provider that can not be
+// asked contains nothing, for the rest of the epoch.
+func (b *borrower) find(ctx context.Context, leaves []leaf.Leaf, locations []pack.Place, wanted []int) (hits []int, err error) {
 	if len(wanted) == 0 {
 		return nil, nil
 	}
@@ -244,7 +244,7 @@ func (b *borrower) find(ctx context.Context, leaves []leaf.Leaf, places []pack.P
 	}
 	b.loan.Challenge = loan.Challenge
 	for i, w := range wanted {
-		if places[w] = got[i]; !got[i].IsZero() {
+		if locations[w] = got[i]; !got[i].IsZero() {
 			hits = append(hits, w)
 		}
 	}

@@ -80,7 +80,7 @@ func (r *Remote) Keep(ctx context.Context, p ident.Point, name string) error {
 	return nil
 }
 
-// remoteView is a View of a volume at a point of the provider. Behind size it yields zeroes.
+// remoteView is a View of a volume at a point of the provider. Beyond size it yields zeroes.
 type remoteView struct {
 	ctx     context.Context // of the packaging that it is made for
 	content Content

@@ -13,17 +13,17 @@ import (
 type Head struct {
 	Point   ident.Point // zero: there is none
 	Volumes []VolumeState
-	Gateway ident.UUID // that holds the group; zero: the provider does not say
+	Gateway ident.UUID // that owns the group; zero: the provider does not say
 	Name    string     // of that gateway
 }
 
-// HandedOver reports whether the gateway that held the group has left it to another one, and this is all that it had.
+// HandedOver reports whether the gateway that owned the group has left it to another one, and this is all that it had.
 func (h Head) HandedOver() bool { return chain.HandedOver(h.Point, h.Gateway) }
 
 // Changes tells what differs between two points.
 type Changes interface {
-	// Changes returns ranges, in bytes and address order, that hold all that differs between the points since and p in what lies at
-	// off and behind it in a volume; end is how far they were looked for, at most the end of the volume.
+	// Changes returns ranges, in bytes and address order, that contain all that differs between the points since and p in what lies at
+	// off and after it in a volume; end is how far they were looked for, at most the end of the volume.
 	Changes(ctx context.Context, since, p ident.Point, v ident.VolumeID, off int64) (ranges []Range, end int64, err error)
 }
 

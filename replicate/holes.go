@@ -12,7 +12,7 @@ import (
 
 // SparseContent is Content that can tell where a point has holes.
 type SparseContent interface {
-	// DataFrom returns the first offset of [off, end) from which on a volume may hold anything but zeroes at a point; end if there is none.
+	// DataFrom returns the first offset of [off, end) from which on a volume may contain anything but zeroes at a point; end if there is none.
 	DataFrom(ctx context.Context, p ident.Point, v ident.VolumeID, off, end int64) int64
 }
 
@@ -50,7 +50,7 @@ func (v *remoteView) holeBlocks(off, local int64) int64 {
 	return max(0, local-off) / leaf.BlockSize
 }
 
-// allZero reports whether leaves are those of a hole. Only behind one is it worth a call to ask how far that goes.
+// allZero reports whether leaves are those of a hole. Only after one is it worth a call to ask how far that goes.
 func allZero(leaves []leaf.Leaf) bool {
 	return !slices.ContainsFunc(leaves, func(l leaf.Leaf) bool { return l != 0 })
 }

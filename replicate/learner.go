@@ -11,16 +11,16 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// learner reads what the volumes of a group held before its encoder was made, behind a restart for one, so that copies of that are
+// learner reads what the volumes of a group held before its encoder was made, after a restart for one, so that copies of that are
 // found. It begins with the first epoch: a group that nobody writes to is left alone. One learner of the process reads at a time, on a
-// thread of low priority, and rests for learnRest times as long as it took: what holds it up, a busy disk or processor, makes it slower.
+// thread of low priority, and rests for learnRest times as long as it took: what delays it, a busy disk or processor, makes it slower.
 type learner struct {
 	group   *intercept.Group
 	encoder *codec.Encoder
 	log     *slog.Logger
 	epoch   chan struct{} // has something when an epoch was committed
 
-	// using is held by whoever uses the encoder. The shipper does from taking an epoch until that is settled or given back: packs that
+	// using is locked by whoever uses the encoder. The shipper does from taking an epoch until that is committed or given back: packs that
 	// are made anew after a break must be those that were sent.
 	using sync.Mutex
 }

@@ -19,19 +19,19 @@ func TestCopiesAfterRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.start()
-	r.settle()
+	r.commit()
 	r.reopen()
 	v = r.group.Volumes()[0]
 	r.start()
 	if err := v.WriteAt([]byte("the first epoch of the new process"), 0, false); err != nil {
 		t.Fatal(err)
 	}
-	r.settle()
+	r.commit()
 	r.learned()
 	if err := v.WriteAt(content, to, false); err != nil {
 		t.Fatal(err)
 	}
-	r.settle()
+	r.commit()
 	r.same(v)
 	if wire := r.store.commits[len(r.store.commits)-1].PackBytes(); wire > 2000 {
 		t.Errorf("a copy of %d bytes took %d bytes of packs", file, wire)
@@ -71,13 +71,13 @@ func TestStopWhileLearning(t *testing.T) {
 		}
 	}
 	r.start()
-	r.settle()
+	r.commit()
 	for range 3 {
 		r.reopen()
 		v = r.group.Volumes()[0]
 		r.start()
 		scribble(t, rand.New(rand.NewPCG(1, 1)), v, 2)
-		r.settle()
+		r.commit()
 	}
 	if err := r.halt(); err != nil {
 		t.Errorf("Run returned %v", err)

@@ -12,11 +12,11 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Lender is a Provider that tells what it holds already, so that it need not be sent. Safe for concurrent use.
+// Lender is a Provider that tells what it stores already, so that it need not be sent. Safe for concurrent use.
 type Lender interface {
-	// Find sets places[i] to where a block of 4 KiB with leaves[i] is held, or to the zero Place. loan is what PutBorrowed
+	// Find sets locations[i] to where a block of 4 KiB with leaves[i] is stored, or to the zero Place. loan is what PutBorrowed
 	// needs; one without a challenge says that nothing is lent to the group. At most lend.LeavesMax leaves.
-	Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, places []pack.Place) (loan Loan, err error)
+	Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, locations []pack.Place) (loan Loan, err error)
 
 	// PutBorrowed is PutPack of a pack that borrows; rpc.ErrMissing when that can not be had any more.
 	PutBorrowed(ctx context.Context, group ident.GroupID, term uint64, loan Loan, p pack.Pack) error
@@ -31,7 +31,7 @@ type Loan struct {
 var _ Lender = (*Remote)(nil)
 
 // Find implements Lender. The cluster of the loan is left to the caller, who knows it.
-func (r *Remote) Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, places []pack.Place) (Loan, error) {
+func (r *Remote) Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, locations []pack.Place) (Loan, error) {
 	q := &rpc.FindRequest{Group: group.UUID[:], Term: term, Leaves: make([]byte, 0, 8*len(leaves))}
 	for _, l := range leaves {
 		q.Leaves = binary.LittleEndian.AppendUint64(q.Leaves, uint64(l))
@@ -46,7 +46,7 @@ func (r *Remote) Find(ctx context.Context, group ident.GroupID, term uint64, lea
 	if n := len(reply.GetChallenge()); n != lend.ChallengeBytes {
 		return Loan{}, fmt.Errorf("%w: challenge of %d bytes", lend.ErrBad, n)
 	}
-	return Loan{Challenge: reply.GetChallenge()}, lend.Found(reply.GetRuns(), places)
+	return Loan{Challenge: reply.GetChallenge()}, lend.Found(reply.GetRuns(), locations)
 }
 
 // PutBorrowed implements Lender.

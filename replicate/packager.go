@@ -41,7 +41,7 @@ func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []inter
 	for i, v := range volumes {
 		changes[i] = p.change(v, states[v.ID])
 		if p.loans != nil {
-			changes[i].Held = p.loans.of(&changes[i])
+			changes[i].Stored = p.loans.of(&changes[i])
 		}
 		if s, ok := sensitivity[v.ID]; ok {
 			changes[i].Sensitivity = &s

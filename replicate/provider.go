@@ -40,13 +40,13 @@ type SessionRequest struct {
 	KnownHead   ident.Point     // last point known to be committed; zero: none
 	Sent        ident.Point     // its commit may have been sent; zero: none
 	Takeover    bool            // take the group from another gateway
-	Holder      ident.UUID      // with Takeover: from this one only; zero: from whichever holds it
+	Holder      ident.UUID      // with Takeover: from this one only; zero: from whichever owns it
 	Replace     bool            // go on although the head is neither KnownHead nor Sent
 	Term        uint64          // the newest that the gateway was given; 0: none is known
 	Apart       bool            // begin a group beside one of the same gateway and name
 }
 
-// Session is a granted session term and what the provider holds.
+// Session is a granted session term and what the provider stores.
 type Session struct {
 	Cluster ident.ClusterID
 	Term    uint64

@@ -20,7 +20,7 @@ type RestoreOptions struct {
 	GatewayName string
 	Cluster     ident.ClusterID // zero: not known yet
 
-	Dir       string                               // of the new group; must not hold one, but may hold what an earlier attempt has left
+	Dir       string                               // of the new group; must not contain one, but may contain what an earlier attempt has left
 	Intercept intercept.Options                    // of the new group
 	Report    func(step string, done, total int64) // step is one of the two below, in this order; bytes
 
@@ -45,13 +45,13 @@ type Filled struct {
 	Fetched int64 // bytes that came from the provider
 }
 
-// ErrEmpty says that the cluster holds no point of a group, so that nothing can be restored.
+// ErrEmpty says that the cluster stores no point of a group, so that nothing can be restored.
 var ErrEmpty = errors.New("the cluster holds no point of the group")
 
 // ErrPartial says that the first sync of a volume was never completed, so that no side but the source has all of it.
 var ErrPartial = chain.ErrPartial
 
-// Restore takes the group from whichever gateway holds it, which is fenced by that, and fills a folder from the newest
+// Restore takes the group from whichever gateway owns it, which is fenced by that, and fills a folder from the newest
 // point. When it returns nil the folder is a group whose last commit is that point; a Shipper with Act Restored
 // goes on from there. Called again after a failure it uses what it has left, by hash.
 func Restore(ctx context.Context, opt RestoreOptions) (Filled, error) {
@@ -86,7 +86,7 @@ type heads interface {
 	Head(ctx context.Context, group ident.GroupID) (Head, error)
 }
 
-// takeForRestore takes the group, from holder alone if that is not zero, and returns what its newest point holds. A group whose
+// takeForRestore takes the group, from holder alone if that is not zero, and returns what its newest point contains. A group whose
 // first sync is not complete it leaves to its gateway, which has the only copy and would take no more writes.
 func takeForRestore(ctx context.Context, opt RestoreOptions, holder ident.UUID) (Session, intercept.Origin, error) {
 	if p, ok := opt.Provider.(heads); ok {

@@ -111,7 +111,7 @@ func (r *Rewind) compare(ctx context.Context, ranges []Range, seen func(block ui
 			if err != nil {
 				return cmp.Or(reads.Wait(), err)
 			}
-			have, err := r.held(part, off, want)
+			have, err := r.present(part, off, want)
 			if err != nil {
 				return cmp.Or(reads.Wait(), err)
 			}
@@ -148,8 +148,8 @@ func (r *Rewind) wanted(ctx context.Context, first, n, end int64) ([]leaf.Leaf, 
 	return r.leaves[first-r.first:][:n], ctx.Err()
 }
 
-// held returns the leaves of the volume at off, read through buf. What is damaged differs from want, and so is written anew.
-func (r *Rewind) held(buf []byte, off int64, want []leaf.Leaf) ([]leaf.Leaf, error) {
+// present returns the leaves of the volume at off, read through buf. What is damaged differs from want, and so is written anew.
+func (r *Rewind) present(buf []byte, off int64, want []leaf.Leaf) ([]leaf.Leaf, error) {
 	have := make([]leaf.Leaf, len(want))
 	if end := off + int64(len(buf)); r.Volume.DataFrom(off, end) == end {
 		return have, nil

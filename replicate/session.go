@@ -14,7 +14,7 @@ import (
 // ErrStateMismatch says that gateway and provider agree on the head's identity but not on its content (G8).
 var ErrStateMismatch = errors.New("gateway and provider differ in the content of the head")
 
-// open gets a session term and settles what the last session left open: whether the one interval whose commit may
+// open gets a session term and resolves what the last session left open: whether the one interval whose commit may
 // have been sent is committed. After it, the provider's head is the write path's last committed point.
 func (s *Shipper) open(ctx context.Context) (term uint64, err error) {
 	ledger := s.opt.Group.Ledger()
@@ -46,7 +46,7 @@ func (s *Shipper) open(ctx context.Context) (term uint64, err error) {
 		}
 		if back && s.over == nil {
 			s.clusterWentBack(session.Head, ledger.Committed)
-			s.drop() // the held epoch continues what the cluster has lost
+			s.drop() // the current epoch continues what the cluster has lost
 		}
 		return session.Term, s.replace(ctx, session)
 	}
@@ -104,18 +104,18 @@ func (s *Shipper) reconcile(session Session) error {
 		if err := sameStates(session.Head, ledger.States, session.States); err != nil {
 			return err
 		}
-		if s.held == nil && ledger.Sent != nil {
+		if s.current == nil && ledger.Sent != nil {
 			return group.ResolveSent(false, nil)
 		}
 		return nil
-	case s.held != nil && s.held.sent && session.Head == s.held.point:
-		if s.held.commit == nil { // it was given up, for packs that were said to be missing
+	case s.current != nil && s.current.sent && session.Head == s.current.point:
+		if s.current.commit == nil { // it was given up, for packs that were said to be missing
 			s.drop()
 			s.over = nil
 			return s.reconcile(session)
 		}
-		return s.settle(0)
-	case s.held == nil && ledger.Sent != nil && session.Head == *ledger.Sent:
+		return s.committed(0)
+	case s.current == nil && ledger.Sent != nil && session.Head == *ledger.Sent:
 		if err := group.ResolveSent(true, session.States); err != nil {
 			return fmt.Errorf("recording that %s was committed: %w", session.Head, err)
 		}

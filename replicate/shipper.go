@@ -34,12 +34,15 @@ type Options struct {
 	OnTerm      func(uint64) error                // makes a session's term durable; nil: not kept
 	OnWentBack  func(head, committed ident.Point) // hears that the cluster was put back to an earlier state; nil: nobody does
 	Act         Act                               // the operator's explicit act, for the next session
-	Holder      ident.UUID                        // the Act takes the group from this gateway only; zero: from whichever holds it
+	Holder      ident.UUID                        // the Act takes the group from this gateway only; zero: from whichever owns it
 	OnAct       func() error                      // makes durable that the act is done; nil: not kept
 	Content     Content                           // of the provider's points; needed by Overwrite
 	CheckEvery  time.Duration                     // how often an idle session is checked; 0: 5 s
-	SendAll     bool                              // borrow nothing that the provider holds already
+	SendAll     bool                              // borrow nothing that the provider stores already
 	Carried     func() int64                      // bytes that have arrived at the provider in all; nil: not known
+	Pool        *Pool                             // what the groups of the gateway share; nil: one of its own
+	Weight      int                               // of the group in the Pool; 0: 100
+	Limited     func() bool                       // whether a limit of the group's own, not the link, bounds what it sends now; nil: never
 	Codec       codec.Options
 	Logger      *slog.Logger
 }
@@ -49,6 +52,7 @@ type Options struct {
 // interval whose commit may have been sent.
 type Shipper struct {
 	opt       Options
+	share     *share
 	packager  *packager
 	steering  *steering
 	stages    *stages.Meter
@@ -57,13 +61,13 @@ type Shipper struct {
 	retry     chan struct{} // an operator has acted: try again from Blocked
 	began     time.Time
 
-	// held is the epoch being shipped; it outlives a broken session. Owned by Run, as are act and over.
+	// current is the epoch being shipped; it outlives a broken session. Owned by Run, as are act and over.
 	// Invariant: while it is not nil, Run has learner.using.
-	held     *shipment
+	current  *shipment
 	act      Act
 	term     uint64    // of the last session
 	format   uint32    // highest that the provider of the session decodes
-	over     *replaced // what the held epoch replaces instead of continuing it; nil: nothing
+	over     *replaced // what the current epoch replaces instead of continuing it; nil: nothing
 	again    bool      // the provider may have packs of the epoch that is shipped next, from an earlier session
 	returned bool      // an epoch was refused and given back, and no point is committed since
 
@@ -104,6 +108,7 @@ func NewShipper(opt Options) *Shipper {
 		opt.Codec.WarmBytes = -1 // the learner sees to it, and packaging never waits for it
 	}
 	s := &Shipper{opt: opt, steering: &steering{}, stages: stages.NewMeter(time.Now), act: opt.Act, term: opt.Term, retry: make(chan struct{}, 1), began: time.Now(), again: true}
+	s.share = newShare(opt)
 	if !opt.SendAll {
 		s.borrowing.lender, _ = opt.Provider.(Lender)
 	}
@@ -204,7 +209,7 @@ func (s *Shipper) Run(ctx context.Context) error {
 			continue
 		}
 		s.again = true
-		if errors.Is(err, rpc.ErrFull) && s.held != nil && !s.held.sent && s.over == nil {
+		if errors.Is(err, rpc.ErrFull) && s.current != nil && !s.current.sent && s.over == nil {
 			s.returned = true
 			s.drop() // merged with what comes next it may need no room: hosts discard
 		}
@@ -264,28 +269,28 @@ func (s *Shipper) learn(ctx context.Context) (end func()) {
 	return func() { cancel(); <-ended }
 }
 
-// hold makes e the epoch that is shipped, until release.
-func (s *Shipper) hold(e *intercept.Epoch) {
+// begin makes e the epoch that is shipped, until release.
+func (s *Shipper) begin(e *intercept.Epoch) {
 	s.learner.using.Lock()
-	s.held = &shipment{epoch: e, hurry: s.stages.HeldUpBy(stages.Packaging)}
+	s.current = &shipment{epoch: e, hurry: s.stages.LimitedBy(stages.Packaging)}
 }
 
 func (s *Shipper) release() {
-	s.held = nil
+	s.current = nil
 	s.learner.using.Unlock()
 }
 
-// drop gives the held epoch back to the write path. Whether one is committed whose commit may have been sent is for the next
+// drop gives the current epoch back to the write path. Whether one is committed whose commit may have been sent is for the next
 // session to find out.
 func (s *Shipper) drop() {
-	if s.held == nil {
+	if s.current == nil {
 		return
 	}
 	s.packager.encoder.Forget()
-	if s.held.sent {
-		s.opt.Group.Leave(s.held.epoch)
+	if s.current.sent {
+		s.opt.Group.Leave(s.current.epoch)
 	} else {
-		s.opt.Group.Return(s.held.epoch)
+		s.opt.Group.Return(s.current.epoch)
 	}
 	s.release()
 }
@@ -297,19 +302,19 @@ func (s *Shipper) session(ctx context.Context) error {
 		return err
 	}
 	s.setState(Following, nil)
-	if s.held == nil && !s.returned { // nothing is offered that could be refused
+	if s.current == nil && !s.returned { // nothing is offered that could be refused
 		s.setRefused(nil)
 	}
 	for {
-		if s.held == nil {
+		if s.current == nil {
 			s.stages.Enter(stages.Idle)
 			e, err := s.next(ctx, term)
 			if err != nil {
 				return err
 			}
-			s.hold(e)
+			s.begin(e)
 		}
-		if s.held.commit == nil {
+		if s.current.commit == nil {
 			if err := s.prepare(ctx, term); err != nil {
 				return err
 			}
@@ -339,32 +344,32 @@ func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, erro
 	}
 }
 
-// prepare packages the held epoch and puts its packs.
+// prepare packages the current epoch and puts its packs.
 func (s *Shipper) prepare(ctx context.Context, term uint64) error {
 	if s.over != nil {
 		return s.prepareOver(ctx, term)
 	}
 	ledger := s.opt.Group.Ledger()
-	return s.pack(ctx, s.packager, term, s.held.epoch.Volumes(), ledger.Committed, ledger.States)
+	return s.pack(ctx, s.packager, term, s.current.epoch.Volumes(), ledger.Committed, ledger.States)
 }
 
-// pack packages the held epoch, as what volumes say, on top of the previous point, whose state hashes are states, and
+// pack packages the current epoch, as what volumes say, on top of the previous point, whose state hashes are states, and
 // puts its packs.
 func (s *Shipper) pack(ctx context.Context, p *packager, term uint64, volumes []intercept.EpochVolume, previous ident.Point,
 	states map[ident.VolumeID]leaf.State) error {
 	group := s.opt.Group
-	p.encoder.Hurry(s.held.hurry)
+	p.encoder.Hurry(s.current.hurry)
 	s.stages.Enter(stages.Packaging)
 	p.encoder.WriteUpTo(s.format)
 	p.loans = s.borrow(term, volumes)
 	out := newOutbox(ctx, s.opt.Provider, group.ID(), term, p.loans, s.stages)
 	out.again = s.again
-	s.stages.Begin(hostBytes(s.held.epoch), s.opt.Carried)
+	s.stages.Begin(hostBytes(s.current.epoch), s.opt.Carried)
 	put := func(made pack.Pack) error {
 		s.stages.Made(int64(made.Size), p.encoder.Packaged())
 		return out.put(made)
 	}
-	c, err := p.pack(out.ctx, s.held.epoch, volumes, previous, group.ID(), group.Timeline(), states, put)
+	c, err := p.pack(out.ctx, s.current.epoch, volumes, previous, group.ID(), group.Timeline(), states, put)
 	s.stages.Enter(stages.Sending)
 	inline, putErr := out.wait()
 	s.stages.Divide(stages.Log)
@@ -373,14 +378,14 @@ func (s *Shipper) pack(ctx context.Context, p *packager, term uint64, volumes []
 		p.encoder.Forget()
 		return err
 	}
-	s.held.commit, s.held.point, s.held.inline, s.held.sent = c, c.Point(), inline, false
-	s.held.encodings, s.held.scrambled = p.encodings, p.scrambled
+	s.current.commit, s.current.point, s.current.inline, s.current.sent = c, c.Point(), inline, false
+	s.current.encodings, s.current.scrambled = p.encodings, p.scrambled
 	return nil
 }
 
-// commit sends the held epoch's commit and settles the outcome with the write path.
+// commit sends the current epoch's commit and records the outcome in the write path.
 func (s *Shipper) commit(ctx context.Context, term uint64) error {
-	h := s.held
+	h := s.current
 	s.stages.Enter(stages.Log)
 	if !h.sent {
 		if err := s.opt.Group.MarkSent(h.epoch, h.point); err != nil {
@@ -400,21 +405,21 @@ func (s *Shipper) commit(ctx context.Context, term uint64) error {
 	if err != nil {
 		return fmt.Errorf("commit of %s: %w", h.point, err)
 	}
-	return s.settle(number)
+	return s.committed(number)
 }
 
-// answeredCommit sends the held commit and notes what became of the time.
+// answeredCommit sends the current commit and notes what became of the time.
 func (s *Shipper) answeredCommit(ctx context.Context, term uint64) (number uint64, err error) {
 	err = timed(ctx, s.stages, func(ctx context.Context) (err error) {
-		number, err = s.opt.Provider.Commit(ctx, term, s.held.commit, s.held.inline)
+		number, err = s.opt.Provider.Commit(ctx, term, s.current.commit, s.current.inline)
 		return err
 	})
 	return number, err
 }
 
-// settle tells the write path that the held epoch is committed.
-func (s *Shipper) settle(number uint64) error {
-	h := s.held
+// committed tells the write path that the current epoch is committed.
+func (s *Shipper) committed(number uint64) error {
+	h := s.current
 	states := make(map[ident.VolumeID]leaf.State, len(h.commit.Volumes))
 	for _, v := range h.commit.Volumes {
 		states[v.Volume] = v.State

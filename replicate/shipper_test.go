@@ -280,8 +280,8 @@ func (r *rig) reopen() {
 	r.group = g
 }
 
-// settle seals and waits until everything written so far is committed.
-func (r *rig) settle() {
+// commit seals and waits until everything written so far is committed.
+func (r *rig) commit() {
 	r.t.Helper()
 	end, err := r.group.Seal(r.t.Context(), "")
 	if err != nil {
@@ -296,7 +296,7 @@ func (r *rig) settle() {
 	}
 }
 
-// same holds the store's content of a volume against the volume.
+// same checks the store's content of a volume against the volume.
 func (r *rig) same(v *intercept.Volume) {
 	r.t.Helper()
 	want := make([]byte, v.Size())
@@ -341,7 +341,7 @@ func TestShipperFollows(t *testing.T) {
 	for range 8 {
 		scribble(t, rnd, a, 20)
 		scribble(t, rnd, b, 5)
-		r.settle()
+		r.commit()
 		r.same(a)
 		r.same(b)
 	}
@@ -376,7 +376,7 @@ func TestExactlyOnce(t *testing.T) {
 			v = r.group.Volumes()[0]
 			continue
 		}
-		r.settle()
+		r.commit()
 		r.same(v)
 		_ = r.halt()
 	}
@@ -390,7 +390,7 @@ func TestExactlyOnce(t *testing.T) {
 }
 
 // TestStopWhileCommitIsOpen stops a gateway while it does not know whether its last commit was agreed on. It was, and the
-// gateway goes on behind it when it is back.
+// gateway goes on after it when it is back.
 func TestStopWhileCommitIsOpen(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 1<<20)
@@ -421,7 +421,7 @@ func TestStopWhileCommitIsOpen(t *testing.T) {
 	v = r.group.Volumes()[0]
 	r.start()
 	scribble(t, rnd, v, 3)
-	r.settle()
+	r.commit()
 	r.same(v)
 }
 
@@ -431,7 +431,7 @@ func TestFencedGatewayRefusesWrites(t *testing.T) {
 	v := r.volume("v", 1<<20)
 	r.start()
 	scribble(t, rand.New(rand.NewPCG(1, 1)), v, 3)
-	r.settle()
+	r.commit()
 	if _, err := r.store.OpenSession(t.Context(), SessionRequest{}); err != nil { // another gateway
 		t.Fatal(err)
 	}
@@ -469,7 +469,7 @@ func TestMissingPacksAreSentAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.start()
-	r.settle()
+	r.commit()
 	r.same(v)
 	if !lost {
 		t.Error("the fault did not fire")
@@ -498,7 +498,7 @@ func TestCommittedAllTheSame(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.start()
-	r.settle()
+	r.commit()
 	r.same(v)
 	if !broken {
 		t.Error("the fault did not fire")
@@ -534,14 +534,14 @@ func TestRefusedUntilCommitted(t *testing.T) {
 	r.store.mu.Lock()
 	full = false
 	r.store.mu.Unlock()
-	r.settle()
+	r.commit()
 	if got := r.ship.Status().Refused; got != nil {
 		t.Errorf("once a point is committed: %v", got)
 	}
 	r.same(v)
 }
 
-// TestRefusedMakesRoom: the provider has no room for packs, and hosts discard what they hold. The epoch that was refused is merged with that,
+// TestRefusedMakesRoom: the provider has no room for packs, and hosts discard what they contain. The epoch that was refused is merged with that,
 // and what is left goes along with a commit.
 func TestRefusedMakesRoom(t *testing.T) {
 	r := newRig(t)
@@ -568,7 +568,7 @@ func TestRefusedMakesRoom(t *testing.T) {
 	if err := v.Trim(0, int64(len(noise)), false); err != nil {
 		t.Fatal(err)
 	}
-	r.settle()
+	r.commit()
 	r.same(v)
 }
 
@@ -604,7 +604,7 @@ func TestBrokenEpochGoesOn(t *testing.T) {
 		return nil
 	}
 	r.start()
-	r.settle()
+	r.commit()
 	r.same(v)
 	if breaks == 0 {
 		t.Error("no session broke")

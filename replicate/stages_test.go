@@ -61,7 +61,7 @@ func TestStages(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(1, 2))
 			for range epochs {
 				scribble(t, rnd, v, 100)
-				r.settle()
+				r.commit()
 			}
 			s := r.ship.Stages()
 			got := s.Totals.Times

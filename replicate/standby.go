@@ -16,7 +16,7 @@ import (
 const readsInFlight = 4
 
 // Standby fills a folder from one point of a group after the other while another gateway goes on with it, and takes the
-// group in the end. What the folder holds is known by hash, so what an earlier Standby has left is used where it is
+// group in the end. What the folder contains is known by hash, so what an earlier Standby has left is used where it is
 // right. One call at a time.
 type Standby struct {
 	opt RestoreOptions
@@ -33,7 +33,7 @@ type Standby struct {
 // NewStandby begins nothing yet.
 func NewStandby(opt RestoreOptions) *Standby { return &Standby{opt: opt} }
 
-// At is the point that the folder holds; zero while it holds none.
+// At is the point that the folder contains; zero while it contains none.
 func (s *Standby) At() ident.Point { return s.at }
 
 // Filled is what was done since the beginning.
@@ -52,8 +52,8 @@ func (s *Standby) Advance(ctx context.Context, h Head) error {
 	return s.advance(ctx, origin)
 }
 
-// Finish takes the group from the gateway that holds it, which is fenced by that, and makes the folder the group at its
-// newest point. If holder is not zero, the group is taken from that gateway only: rpc.ErrOwned when it is another's. After an error, or when it is called again, the folder must not be a group any more; what it holds is then read
+// Finish takes the group from the gateway that owns it, which is fenced by that, and makes the folder the group at its
+// newest point. If holder is not zero, the group is taken from that gateway only: rpc.ErrOwned when it is another's. After an error, or when it is called again, the folder must not be a group any more; what it contains is then read
 // anew.
 func (s *Standby) Finish(ctx context.Context, holder ident.UUID) (Filled, error) {
 	_, origin, err := takeForRestore(ctx, s.opt, holder)
@@ -141,7 +141,7 @@ func (s *Standby) changed(ctx context.Context, since ident.Point, o intercept.Or
 // joinedGapBytes is the gap between two ranges below which asking for the leaves of the gap too is cheaper than asking twice.
 const joinedGapBytes = 1 << 20
 
-// joined appends ranges to those of out, behind which they lie, and joins those that are near.
+// joined appends ranges to those of out, after which they lie, and joins those that are near.
 func joined(out, ranges []Range) []Range {
 	for _, r := range ranges {
 		if n := len(out); n > 0 && r.Off-(out[n-1].Off+out[n-1].Len) < joinedGapBytes {

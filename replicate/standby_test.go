@@ -64,7 +64,7 @@ func TestStandby(t *testing.T) {
 	if err := v.WriteAt(old, 0, false); err != nil {
 		t.Fatal(err)
 	}
-	r.settle()
+	r.commit()
 	old[77*4096] ^= 1 // the old source was changed meanwhile
 	dir := t.TempDir() + "/x"
 	s := r.standbyOf(dir, [][]byte{old})
@@ -86,7 +86,7 @@ func TestStandby(t *testing.T) {
 		if err := v.WriteZeroes(int64(round+20)*4096, 4096, 0); err != nil {
 			t.Fatal(err)
 		}
-		r.settle()
+		r.commit()
 		if err := s.Advance(t.Context(), r.head()); err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
@@ -94,7 +94,7 @@ func TestStandby(t *testing.T) {
 			t.Errorf("round %d fetched %d bytes for one block", round, got)
 		}
 	}
-	r.settle()
+	r.commit()
 	done, err := s.Finish(t.Context(), ident.UUID{})
 	if err != nil || done.Point != r.head().Point {
 		t.Fatalf("%+v, %v", done, err)
@@ -124,7 +124,7 @@ func TestStandbyOnABadDisk(t *testing.T) {
 			if err := v.WriteAt(want[:1<<19], 4096, false); err != nil {
 				t.Fatal(err)
 			}
-			r.settle()
+			r.commit()
 			mem := vfs.NewMem(seed)
 			s := r.standbyOf("/x", nil)
 			s.opt.Intercept.FS = mem
@@ -180,7 +180,7 @@ func TestStandbyIsNotLiedTo(t *testing.T) {
 				if err := v.WriteAt(bytes.Repeat([]byte{byte(i + 1)}, 4096), int64(i)<<20, false); err != nil {
 					t.Fatal(err)
 				}
-				r.settle()
+				r.commit()
 				if err := s.Advance(t.Context(), r.head()); err != nil {
 					t.Fatal(err)
 				}
@@ -200,7 +200,7 @@ func TestStandbyFinishesAgain(t *testing.T) {
 	if err := v.WriteAt(bytes.Repeat([]byte{5}, 8192), 4096, false); err != nil {
 		t.Fatal(err)
 	}
-	r.settle()
+	r.commit()
 	dir := t.TempDir() + "/x"
 	s := r.standbyOf(dir, nil)
 	defer s.Close()

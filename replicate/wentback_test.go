@@ -33,10 +33,10 @@ func TestProviderGoesBack(t *testing.T) {
 	origin := r.store.state()
 	r.start()
 	scribble(t, rnd, v, 20)
-	r.settle()
+	r.commit()
 	early := r.store.state()
 	scribble(t, rnd, v, 20)
-	r.settle()
+	r.commit()
 	for i, back := range []func(){early, early, early, origin} {
 		was := r.group.Ledger().Committed
 		if i >= 2 {
@@ -48,7 +48,7 @@ func TestProviderGoesBack(t *testing.T) {
 			r.start()
 		}
 		scribble(t, rnd, v, 20)
-		r.settle()
+		r.commit()
 		r.same(v)
 		if w := r.ship.Status().WentBack; w == nil || w.Committed != was {
 			t.Errorf("%d: the status says %+v, committed was %s", i, w, was)
@@ -57,7 +57,7 @@ func TestProviderGoesBack(t *testing.T) {
 			t.Errorf("%d: the timeline goes on, which has had other points", i)
 		}
 		scribble(t, rnd, v, 5)
-		r.settle()
+		r.commit()
 		r.same(v)
 	}
 }
@@ -91,6 +91,6 @@ func TestForgottenTakeover(t *testing.T) {
 	}
 	r.act = Overwrite
 	r.start()
-	r.settle()
+	r.commit()
 	r.same(v)
 }

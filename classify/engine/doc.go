@@ -6,5 +6,5 @@
 // embedded, another one can be loaded from a file.
 //
 // Learn makes a Model from samples: features, with what each answer would have cost in bytes and in work. A sample
-// holds no content. An answer never changes what is restored, only how many bytes and how much work it takes.
+// contains no content. An answer never changes what is restored, only how many bytes and how much work it takes.
 package engine

@@ -19,7 +19,7 @@ const oldestModel = 1
 // maxModelBytes bounds a model file.
 const maxModelBytes = 4 << 20
 
-// Model holds a tree for each question and sensitivity. It does not change once made; safe for concurrent use.
+// Model contains a tree for each question and sensitivity. It does not change once made; safe for concurrent use.
 type Model struct {
 	Name   string // for people: what it was learned from
 	search [NumSensitivities]*Tree

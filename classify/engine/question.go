@@ -12,7 +12,7 @@ type Search uint8
 
 const (
 	SearchPlain Search = iota // old content of the same address, and zeroes
-	SearchNear                // the last few places, and blocks that the epoch made before
+	SearchNear                // the last few locations, and blocks that the epoch made before
 	SearchIndex               // the index of earlier content
 	SearchInner               // and within deflate streams
 	NumSearch
@@ -28,14 +28,14 @@ const (
 	RunClass    = iota // classify.Class
 	RunRegion          // classify.Region of its first byte
 	RunLength          // log2 of its bytes
-	RunChanged         // share of its bytes that the same address does not hold
+	RunChanged         // share of its bytes that the same address does not contain
 	RunFresh           // share of its leaf blocks that were zeroes
 	RunRepeated        // share of its leaf blocks that the epoch made before
 	RunEntropy         // bits a byte of a sample, 0 to 8
-	RunKnown           // share of a few sampled places that the index knows; -1: too short for a sample
+	RunKnown           // share of a few sampled locations that the index knows; -1: too short for a sample
 	RunStreams         // headers of deflate streams in the sample, a KiB
 	RunIndexed         // share of what the index brought to runs of the volume lately
-	RunNear            // share of what near places brought lately
+	RunNear            // share of what near locations brought lately
 	RunInner           // share of what deflate streams brought lately
 	RunEpoch           // log2 of the bytes of leaf blocks that the epoch wrote
 	NumRunFeatures

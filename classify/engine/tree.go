@@ -17,7 +17,7 @@ type Tree struct {
 type node struct {
 	feature    int // -1: leaf
 	limit      float32
-	less, more int // nodes; each is behind this one
+	less, more int // nodes; each is after this one
 	answer     int
 }
 

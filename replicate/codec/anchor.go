@@ -9,7 +9,7 @@ import (
 
 // Content is looked up at positions that the content itself picks, so that they move with it: where the pick, a hash
 // of the beginning, the middle and the end of the next anchorBytes bytes, is largest. A hash of fewer bytes would pick what is
-// common in text, and the index has room for few places of the same content. The fingerprint of the anchorBytes bytes is what it knows.
+// common in text, and the index has room for few locations of the same content. The fingerprint of the anchorBytes bytes is what it knows.
 // Neither is a part of the format.
 const anchorBytes = lanes.PickBytes
 
@@ -67,7 +67,7 @@ type anchor struct {
 }
 
 // anchors are the positions in a chunk that are the peak of some stretch of a sub-block's length. So wherever the new
-// content holds a whole sub-block of earlier content, at any alignment, the peak of that sub-block is among them. They
+// content contains a whole sub-block of earlier content, at any alignment, the peak of that sub-block is among them. They
 // are found a piece of the chunk at a time, since most of a chunk is often found otherwise.
 type anchors struct {
 	list   []anchor
@@ -222,7 +222,7 @@ func (x *anchors) largest(from, to int, most uint32) (at int, v uint32) {
 	return at, v
 }
 
-// add notes the anchor at i, unless it is zeroes or goes on with a run of what the one noted last holds.
+// add notes the anchor at i, unless it is zeroes or goes on with a run of what the one noted last contains.
 func (x *anchors) add(content []byte, lo, i int) {
 	h := fingerprint(content[i:])
 	if n := len(x.list); h != 0 && (n == 0 || x.list[n-1].h != h || lo+i-x.list[n-1].at >= anchorBytes) {

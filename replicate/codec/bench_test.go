@@ -167,7 +167,7 @@ func threadTime(b *testing.B) time.Duration {
 }
 
 // BenchmarkScattered packages an epoch of 64 MiB: 16,384 blocks spread over 1 GiB, every second one changed in a few
-// places, the others new.
+// locations, the others new.
 func BenchmarkScattered(b *testing.B) {
 	const blocks, step = 16384, 16
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -247,7 +247,7 @@ func BenchmarkSmallEpoch(b *testing.B) {
 	b.ReportMetric(float64(wire), "wire-bytes")
 }
 
-// BenchmarkScan reads old content for the index, as behind a restart; learn-ms is the longest time for which that keeps the Encoder.
+// BenchmarkScan reads old content for the index, as after a restart; learn-ms is the longest time for which that keeps the Encoder.
 func BenchmarkScan(b *testing.B) {
 	const size = scanSubBlocks * minSubBlock
 	old := make([]byte, size)

@@ -21,7 +21,7 @@ func (c *columns) reset() {
 	}
 }
 
-// capacity is how much memory the columns hold, bytes.
+// capacity is how much memory the columns contain, bytes.
 func (c *columns) capacity() (n int) {
 	for i := range c {
 		n += cap(c[i])
@@ -81,7 +81,7 @@ func headBits(frameType uint8) int {
 	return storeBits
 }
 
-// parse reads what appendTo wrote, in a frame of a type, and returns what is behind it. Stored columns alias b, others
+// parse reads what appendTo wrote, in a frame of a type, and returns what is after it. Stored columns alias b, others
 // room, whose memory is used.
 func (c *columns) parse(b []byte, frameType uint8, room *columns, scratch []byte) (rest, kept []byte, err error) {
 	bits := headBits(frameType)
@@ -134,7 +134,7 @@ func (c *columns) parse(b []byte, frameType uint8, room *columns, scratch []byte
 	return b, scratch, nil
 }
 
-// expandS2 returns the n bytes that src holds as an S2 block, in dst if there is room.
+// expandS2 returns the n bytes that src contains as an S2 block, in dst if there is room.
 func expandS2(dst, src []byte, n int) ([]byte, error) {
 	if got, err := s2.DecodedLen(src); err != nil || got != n {
 		return nil, corrupt("S2 column of %d bytes, want %d: %v", got, n, err)

@@ -55,7 +55,7 @@ func zeroPrefix(b []byte) int {
 // zeroWord is the first position in b from which on eight bytes are zero; len(b)-7 if there is none.
 func zeroWord(b []byte) int {
 	for i := 0; i+8 <= len(b); {
-		// No eight zeroes from i to i+7 on hold the byte at i+7 when it is not zero.
+		// No eight zeroes from i to i+7 on contain the byte at i+7 when it is not zero.
 		if b[i+7] != 0 {
 			i += 8
 			continue

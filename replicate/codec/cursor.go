@@ -2,12 +2,12 @@ package codec
 
 import "math"
 
-// cursorBytes is how much old content a cursor holds.
+// cursorBytes is how much old content a cursor contains.
 const cursorBytes = 8 << 10
 
 // cursor reads the old content of one volume, or what the epoch made, at one displacement, a piece at a time.
 type cursor struct {
-	from  place
+	from  origin
 	view  View
 	floor int64 // content before this address is not to be used
 	limit int64 // content from this address on is not to be used
@@ -19,14 +19,14 @@ type cursor struct {
 	good int   // end of the last match that was found here, an offset in the window
 }
 
-// aim points the cursor at another place and forgets what it holds.
-func (c *cursor) aim(from place, view View, base int64) {
+// aim points the cursor at another origin and forgets what it contains.
+func (c *cursor) aim(from origin, view View, base int64) {
 	c.from, c.view, c.base, c.n = from, view, base, 0
 	c.floor, c.limit = 0, math.MaxInt64
 }
 
 // aimMade points the cursor into the stream of results.
-func (c *cursor) aimMade(from place, r *results, base int64) {
+func (c *cursor) aimMade(from origin, r *results, base int64) {
 	c.from, c.view, c.base, c.n = from, r, base, 0
 	c.floor, c.limit = max(0, r.total-MaxRepeat), r.total
 }
@@ -47,8 +47,8 @@ func (c *cursor) ahead(addr int64) ([]byte, error) {
 	return c.buf[addr-c.lo : c.n], nil
 }
 
-// behind returns content that ends at addr, at least one byte unless that is not to be used.
-func (c *cursor) behind(addr int64) ([]byte, error) {
+// before returns content that ends at addr, at least one byte unless that is not to be used.
+func (c *cursor) before(addr int64) ([]byte, error) {
 	if addr <= c.floor || addr > c.limit {
 		return nil, nil
 	}
@@ -88,7 +88,7 @@ func (c *cursor) extend(new []byte, addr int64) (n int, err error) {
 // extendBack is how far the end of new, which lies just before addr, agrees with what is there.
 func (c *cursor) extendBack(new []byte, addr int64) (n int, err error) {
 	for n < len(new) {
-		old, err := c.behind(addr - int64(n))
+		old, err := c.before(addr - int64(n))
 		if err != nil || len(old) == 0 {
 			return n, err
 		}

@@ -40,11 +40,11 @@ func Packs(packs ...[]byte) func(i int) ([]byte, error) {
 }
 
 // Decode turns the wire packs of one epoch back into what changed. read returns the pack of index i, in the order in
-// which the Encoder put them, and io.EOF behind the last one. The bytes of a pack must not change until the next read.
+// which the Encoder put them, and io.EOF after the last one. The bytes of a pack must not change until the next read.
 //
 // Nothing is emitted of a segment (at most 1 MiB of content, 64 MiB of zeroes) whose base or result digest differs:
 // a *BaseMismatchError says that the old content is not what the epoch was encoded against, ErrCorrupt that the packs
-// make no sense. Memory is bounded by two packs and MaxColumnBytes, whatever they hold, and work by the sizes of the
+// make no sense. Memory is bounded by two packs and MaxColumnBytes, whatever they contain, and work by the sizes of the
 // volumes where Target.Size is given.
 func Decode(ctx context.Context, read func(i int) ([]byte, error), to Target) error {
 	d := decoders.get()
@@ -176,7 +176,7 @@ func (d *decoder) shortFrame(ctx context.Context, payload []byte) (err error) {
 	return d.content(ctx)
 }
 
-// content decodes what the open frame holds.
+// content decodes what the open frame contains.
 func (d *decoder) content(ctx context.Context) error {
 	d.gapFrom = 0
 	last := -1

@@ -215,11 +215,11 @@ func TestRefused(t *testing.T) {
 		})},
 		{"a copy from nowhere", frame(func(w *frameWriter) {
 			w.begin(passData, v, 0, 0)
-			w.dataChunk(0, classify.LargeData, make([]byte, 99), 0, []match{{n: 99, op: opNear, from: place{0, -5000}}})
+			w.dataChunk(0, classify.LargeData, make([]byte, 99), 0, []match{{n: 99, op: opNear, from: origin{0, -5000}}})
 		})},
 		{"a copy from no volume", frame(func(w *frameWriter) {
 			w.begin(passData, v, 0, 0)
-			w.dataChunk(0, classify.LargeData, make([]byte, 99), 0, []match{{n: 99, op: opNear, from: place{9, 0}}})
+			w.dataChunk(0, classify.LargeData, make([]byte, 99), 0, []match{{n: 99, op: opNear, from: origin{9, 0}}})
 		})},
 		{"another result", frame(func(w *frameWriter) {
 			w.begin(passData, v, 0, 0)
@@ -261,7 +261,7 @@ func FuzzDecode(f *testing.F) {
 	w.startEpoch()
 	w.begin(passData, volumeID(1), blockSize, 0)
 	w.leaves(leaf.Of(old[:blockSize]), leaf.Of(old[blockSize:2*blockSize]))
-	w.dataChunk(0, classify.LargeData, make([]byte, blockSize), 0, []match{{n: blockSize, op: opNear, from: place{0, blockSize}}})
+	w.dataChunk(0, classify.LargeData, make([]byte, blockSize), 0, []match{{n: blockSize, op: opNear, from: origin{0, blockSize}}})
 	w.notice(volumeID(2), 0, 4096, 1)
 	w.closeSegment()
 	small, _, _ := w.appendTo(nil, nil, FrameType, [numColumns]engine.Squeeze{})

@@ -2,11 +2,11 @@
 //
 // The Encoder compares the new content of what was written with the old, classifies each change, and writes tokens:
 // runs of literals and copies. A copy comes from the same address, from earlier content of the group that the index
-// finds, or from what the epoch made before; a deflate stream travels as what it holds. What has been encoded is decoded
+// finds, or from what the epoch made before; a deflate stream travels as what it contains. What has been encoded is decoded
 // again and compared before it counts. Decode is the other side: from the packs and the previous point to the changed
 // ranges. docs/format-pack.md specifies the bytes.
 //
-// What becomes of a changed block is decided in job.blocksOf (walk.go), from the class that look (granularity.go) gives it.
+// What becomes of a changed block is decided in job.blocksOf (choose.go), from the class that look (granularity.go) gives it.
 //
 // A new encoding is an op in format.go, a search that yields matches for it (matcher.go, lookup.go and unpack.go are the
 // present ones), and its case in frameWriter.copy and decoder.apply.

@@ -75,7 +75,7 @@ func (e *Encoder) WriteUpTo(formatMax uint32) {
 // packaging for the link.
 func (e *Encoder) Hurry(on bool) { e.hurry = on }
 
-// Packaged is about the share of the epoch that the packs hold which put has got. It is for put to call.
+// Packaged is about the share of the epoch that the packs contain which put has got. It is for put to call.
 func (e *Encoder) Packaged() float64 { return e.packaged }
 
 // Accept is to be called when the epoch that was encoded last has been committed: its content is earlier content now.
@@ -164,7 +164,7 @@ func (e *Encoder) Prepare(ctx context.Context, changes []VolumeChange) error {
 	return e.Warm(ctx, changes, math.MaxInt64)
 }
 
-// readView reads old or new content; a nil view holds zeroes.
+// readView reads old or new content; a nil view contains zeroes.
 func readView(v View, p []byte, id ident.VolumeID, off int64) error {
 	if v == nil {
 		clear(p)

@@ -153,7 +153,7 @@ func TestMetadataGoesFirst(t *testing.T) {
 	}
 }
 
-// mbrHead is the beginning of a disk with an MBR and one partition behind it.
+// mbrHead is the beginning of a disk with an MBR and one partition after it.
 func mbrHead() []byte {
 	b := make([]byte, 64<<10)
 	b[510], b[511] = 0x55, 0xaa

@@ -29,7 +29,7 @@ func putSum(b []byte, sum uint32) {
 	binary.LittleEndian.PutUint16(b[extSumHigh:], uint16(sum>>16))
 }
 
-// sumChange is by which bits the checksum of an inode b differs from that of before, what it holds itself left aside. A CRC is
+// sumChange is by which bits the checksum of an inode b differs from that of before, what it contains itself left aside. A CRC is
 // linear: this needs neither the number of the inode nor the seed of the file system, which both checksums begin with.
 func sumChange(b, before []byte) uint32 {
 	var diff [extInodeBytes]byte
@@ -131,7 +131,7 @@ func (r *extRun) appendTo(out []match, c *VolumeChange, w *window) []match {
 	if readView(c.Old, before, c.Volume, w.off+int64(r.at)+r.disp) != nil {
 		return out
 	}
-	from := place{w.volume, r.disp}
+	from := origin{w.volume, r.disp}
 	z := &inner{kind: innerExtInodes, from: from, content: append([]byte(nil), w.new[r.at:r.end]...)}
 	turnSums(z.content, before)
 	z.matches = runs(nil, z.content, before, 0, w.volume, r.disp, itemRunMin)

@@ -49,7 +49,7 @@ func inodeTable(known *classify.Map) int64 {
 	return at
 }
 
-// TestInodeFromTheBeginning has what the volume begins with copied into an inode table, behind the first bytes of an inode: where
+// TestInodeFromTheBeginning has what the volume begins with copied into an inode table, after the first bytes of an inode: where
 // these would have been before lies before the volume.
 func TestInodeFromTheBeginning(t *testing.T) {
 	const size = 32 << 20
@@ -72,7 +72,7 @@ func TestInodeFromTheBeginning(t *testing.T) {
 	v, e := volumeID(1), NewEncoder(Options{})
 	e.WriteUpTo(extInodeFrameType)
 	change := []VolumeChange{{Volume: v, Size: size, Old: old, New: new, Map: known, Extents: []Extent{{Off: table, Len: 2 * blockSize}}}}
-	_, _ = encodeAll(t, e, change) // learns what the volume holds
+	_, _ = encodeAll(t, e, change) // learns what the volume contains
 	_, packs := encodeAll(t, e, change)
 	if got := apply(t, packs, map[ident.VolumeID][]byte{v: old}, map[ident.VolumeID]int64{v: size}); !bytes.Equal(got[v], new) {
 		t.Errorf("differs at %d", matchForward(got[v], new))

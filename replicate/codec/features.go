@@ -126,7 +126,7 @@ func streamHeads(b []byte, a int) float32 {
 	return float32(heads) / float32(n)
 }
 
-// known is the share of a few places in the chunk [a, b) of w whose content the index finds; -1 if the chunk is short,
+// known is the share of a few locations in the chunk [a, b) of w whose content the index finds; -1 if the chunk is short,
 // or there is no index.
 func (m *matcher) known(w *window, a, b int) float32 {
 	if m.index == nil || b-a < sampleKnown {

@@ -8,7 +8,7 @@ import (
 // from oldestFrameType on are read.
 const FrameType = 5
 
-// shortFrameType is the first that a short pack holds.
+// shortFrameType is the first that a short pack contains.
 const shortFrameType = 5
 
 // extInodeFrameType is the first that knows inodes of ext4.
@@ -23,15 +23,15 @@ const oldestFrameType = 1
 // splitFrameType is the first that knows split columns.
 const splitFrameType = 3
 
-// Limits of the format, docs/format-pack.md. They bound what a decoder allocates and holds.
+// Limits of the format, docs/format-pack.md. They bound what a decoder allocates and contains.
 const (
 	MaxColumnBytes  = 16 << 20 // all columns of a frame together, decompressed
 	MaxSegmentBytes = 1 << 20  // leaf blocks that the data chunks of a segment touch
 	MaxSegmentZero  = 64 << 20 // leaf blocks that the zero chunks of a segment touch
 	MaxRepeat       = 16 << 20 // leaf blocks made last in an epoch that can be copied again
 	MaxVolumes      = 1 << 16  // volumes that one epoch names
-	MaxInnerBytes   = 4 << 20  // what a deflate stream holds
-	MaxInnerRatio   = 64       // what a deflate stream holds, as a multiple of its length
+	MaxInnerBytes   = 4 << 20  // what a deflate stream contains
+	MaxInnerRatio   = 64       // what a deflate stream contains, as a multiple of its length
 	MaxOffset       = 1 << 56  // end of the last chunk of any volume
 	digestBytes     = 8
 )
@@ -45,7 +45,7 @@ const (
 	colGaps            // per chunk: bytes since the end of the chunk before it
 	colLiterals        // per token: length of its literal
 	colCopies          // per token with a copy: length of the copy
-	colSources         // per copy from a new place: displacement or volume and address
+	colSources         // per copy from a new origin: displacement or volume and address
 	colNotices         // per notice of unchanged content: volume, offset, length, blocks
 	colData            // the literals that are worth compressing
 	colRaw             // the literals that are not
@@ -103,18 +103,18 @@ const (
 	innerExtInodes = 33 // no deflate stream: inodes of ext4, from frame type 5 on
 )
 
-// place is where displaced copies come from: an address in the old content of a volume is the target's address plus
+// origin is where displaced copies come from: an address in the old content of a volume is the target's address plus
 // disp. For what this epoch made, both addresses are positions in the stream of results.
-type place struct {
+type origin struct {
 	volume int // number in the epoch's volume table, or made
 	disp   int64
 }
 
-// made stands in a place for the stream of results.
+// made stands in an origin for the stream of results.
 const made = -1
 
-// recent is the last three places, the latest first. It starts over with each frame.
-type recent [3]place
+// recent is the last three origins, the latest first. It starts over with each frame.
+type recent [3]origin
 
 // use moves entry i to the front.
 func (r *recent) use(i int) {
@@ -124,7 +124,7 @@ func (r *recent) use(i int) {
 }
 
 // push makes p the latest.
-func (r *recent) push(p place) {
+func (r *recent) push(p origin) {
 	r[2], r[1], r[0] = r[1], r[0], p
 }
 

@@ -138,7 +138,7 @@ func (j *job) addFrame(f *closedFrame) error {
 	j.namer.Add(j.open[at:])
 	j.book(&f.bill, f.size, len(j.open)-at)
 	for _, r := range f.lent { // raw literals are the end of a frame
-		j.lent.pack = pack.AppendLent(j.lent.pack, len(j.open)-f.bill.plain[colRaw]+r.at, r.places)
+		j.lent.pack = pack.AppendLent(j.lent.pack, len(j.open)-f.bill.plain[colRaw]+r.at, r.locations)
 	}
 	j.enc.packaged = f.part
 	return nil

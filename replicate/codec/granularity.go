@@ -21,7 +21,7 @@ const (
 type block struct {
 	class       classify.Class
 	unchanged   bool
-	held        bool // the provider holds it: no literal is sent
+	lent        bool // the provider stores it: no literal is sent
 	first, last int  // changed bytes lie in [first, last), within the block
 	changed     int
 	rest        bool // what follows last is zeroes: the end of a file

@@ -11,7 +11,7 @@ type hole struct {
 // holeMin is how long a range must be that a hole is looked for in: to read a short one costs less than the question.
 const holeMin = 64 << 10
 
-// holeAt returns where the hole at off ends, off if there is none: leaf blocks that hold nothing on either side, of those before end. One
+// holeAt returns where the hole at off ends, off if there is none: leaf blocks that contain nothing on either side, of those before end. One
 // step for all of it: a host that discards a whole disk writes to next to nothing.
 func (j *job) holeAt(i int, off, end int64) int64 {
 	if h := &j.hole; h.change == i && h.off <= off && off < h.end {

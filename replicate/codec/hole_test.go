@@ -36,7 +36,7 @@ func (v holeyView) DataFrom(off, end int64) int64 {
 	return end
 }
 
-// TestDiscardOfNothing discards a volume of 16 TiB that holds three blocks, beside a write to another one: what is read is what those blocks
+// TestDiscardOfNothing discards a volume of 16 TiB that contains three blocks, beside a write to another one: what is read is what those blocks
 // take, and all that the host discarded is counted.
 func TestDiscardOfNothing(t *testing.T) {
 	const size = 16<<40 + 512

@@ -13,13 +13,13 @@ const (
 	minIndexBytes = 64 << 10
 )
 
-// index finds earlier content of a group by what it holds. The unit is the sub-block, a stretch of 256 to 4096 bytes
+// index finds earlier content of a group by what it contains. The unit is the sub-block, a stretch of 256 to 4096 bytes
 // of a volume at an address that is a multiple of its size: each has one entry of 4 bytes, its location and a tag, in
 // the bucket that the fingerprint of its peak names. Nothing else is stored: what an entry says is checked against
 // the volume, and an entry whose content has changed since is only a miss. Its memory follows what it knows, not the size
 // of the volumes.
 type index struct {
-	*places
+	*locations
 	table   *table
 	reached uint64 // locations below it fit into the table
 	scanned map[ident.VolumeID]int64
@@ -28,7 +28,7 @@ type index struct {
 
 // newIndex returns an empty index of at most limit bytes for volumes of so many bytes together.
 func newIndex(limit, volumeBytes int64) *index {
-	x := &index{places: newPlaces(subBlockFor(limit, volumeBytes)), table: newTable(), scanned: make(map[ident.VolumeID]int64)}
+	x := &index{locations: newLocations(subBlockFor(limit, volumeBytes)), table: newTable(), scanned: make(map[ident.VolumeID]int64)}
 	x.allow(limit, volumeBytes)
 	return x
 }
@@ -36,7 +36,7 @@ func newIndex(limit, volumeBytes int64) *index {
 // allow lets the index grow as newIndex does.
 func (x *index) allow(limit, volumeBytes int64) {
 	x.table.allow(min(limit, 4*entryBytes*(volumeBytes/int64(x.sub))))
-	x.places.allow(1 << (leastReach + x.table.most))
+	x.locations.allow(1 << (leastReach + x.table.most))
 }
 
 // fits reports whether the index can go on with volumes of so many bytes together.

@@ -8,15 +8,15 @@ import (
 	"github.com/weirstor/weir/replicate/codec/deflate"
 )
 
-// inner is a deflate stream within a chunk: it travels as what it holds.
+// inner is a deflate stream within a chunk: it travels as what it contains.
 type inner struct {
 	kind    int // level, and innerZlib
 	content []byte
 	matches []match // of content
-	from    place   // of inodes of ext4: where those before them are
+	from    origin  // of inodes of ext4: where those before them are
 }
 
-// compressors of deflate streams hold some 100 KiB each; encoders and decoders share them.
+// compressors of deflate streams contain some 100 KiB each; encoders and decoders share them.
 var deflaters = sync.Pool{New: func() any { return deflate.NewCompressor() }}
 
 // zlibHead is the header of a zlib stream by level, RFC 1950, section 2.2.

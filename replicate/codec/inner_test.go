@@ -20,7 +20,7 @@ func zlibOf(content []byte, level int) []byte {
 	return deflateAs(deflate.NewCompressor(), nil, content, level|innerZlib)
 }
 
-// TestDeflateStreams writes zlib streams of content that the volume holds already, at odd places: they must cost next to
+// TestDeflateStreams writes zlib streams of content that the volume contains already, at odd locations: they must cost next to
 // nothing, and come out bit by bit.
 func TestDeflateStreams(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 6))
@@ -73,8 +73,8 @@ func TestDeflateStreams(t *testing.T) {
 	}
 }
 
-// TestHiddenStream writes a stream that begins with the same bytes as one that the volume holds: copying these must not hide
-// that the rest holds known content too.
+// TestHiddenStream writes a stream that begins with the same bytes as one that the volume contains: copying these must not hide
+// that the rest contains known content too.
 func TestHiddenStream(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(9, 10))
 	old := make([]byte, 2<<20)
@@ -147,7 +147,7 @@ func TestInnerRefused(t *testing.T) {
 	}
 }
 
-// TestMayBegin holds the quick look at a stream's beginning to streams of all levels and kinds of content.
+// TestMayBegin checks the quick look at a stream's beginning against streams of all levels and kinds of content.
 func TestMayBegin(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 5))
 	random, passed := make([]byte, 64), 0

@@ -70,7 +70,7 @@ type logItem struct {
 	addr   int64
 }
 
-// eachItem calls f with the cores that content of a log at addr holds whole. They begin at multiples of four; of one that
+// eachItem calls f with the cores that content of a log at addr contains whole. They begin at multiples of four; of one that
 // crosses the beginning of a sector, four bytes were replaced.
 func eachItem(b []byte, addr int64, f func(logItem)) {
 	for p := 0; p+inodeCore <= len(b); p += 4 {
@@ -107,8 +107,8 @@ func (j *job) readsInodes(c *VolumeChange) bool {
 	return j.enc.frameType >= inodeFrameType && c.Old != nil && strings.Contains(c.Map.FileSystem(), "xfs")
 }
 
-// holdsInodes reports whether there are inodes of XFS in the blocks [from, to) of w.
-func (j *job) holdsInodes(i int, w *window, from, to int) bool {
+// hasInodes reports whether there are inodes of XFS in the blocks [from, to) of w.
+func (j *job) hasInodes(i int, w *window, from, to int) bool {
 	if !j.readsInodes(&j.changes[i]) {
 		return false
 	}

@@ -111,7 +111,7 @@ func runs(dst []match, content, source []byte, at, volume int, disp int64, least
 	for k := 0; k < len(content); {
 		n := matchForward(content[k:], source[k:len(content)])
 		if n >= least {
-			dst = append(dst, match{at: at + k, n: n, op: opNear, from: place{volume, disp}})
+			dst = append(dst, match{at: at + k, n: n, op: opNear, from: origin{volume, disp}})
 		}
 		k += n + 1
 	}

@@ -38,7 +38,7 @@ func xfsImage() []byte {
 	return b
 }
 
-// xfsInode is inode number n after some change, as it is in its place.
+// xfsInode is inode number n after some change, as it is in its location.
 func xfsInode(rnd *rand.Rand, n uint64, bigTime bool) []byte {
 	b := make([]byte, inodeBytes)
 	for i := 8; i < inodeCore; i++ {
@@ -56,7 +56,7 @@ func xfsInode(rnd *rand.Rand, n uint64, bigTime bool) []byte {
 	return b
 }
 
-// item is the inode as the log has it: the core, and behind another header its extents.
+// item is the inode as the log has it: the core, and after another header its extents.
 func item(t testing.TB, inode []byte) []byte {
 	t.Helper()
 	b := make([]byte, inodeBytes)
@@ -95,7 +95,7 @@ func sealed(b []byte) []byte {
 	return c
 }
 
-// TestInodesFromLog lets the log of a volume have inodes, and then writes these to their place: they cost a few bytes each,
+// TestInodesFromLog lets the log of a volume have inodes, and then writes these to their location: they cost a few bytes each,
 // whether the log was seen as it was written, or is read by a new encoder. Not in the older format.
 func TestInodesFromLog(t *testing.T) {
 	const count = 400
@@ -187,7 +187,7 @@ func TestOverlay(t *testing.T) {
 		end := 0
 		for _, m := range overlay(slices.Clone(matches), over) {
 			if m.at < end || m.n <= 0 {
-				t.Fatalf("%+v behind %d", m, end)
+				t.Fatalf("%+v after %d", m, end)
 			}
 			end = m.at + m.n
 			for i := range m.n {

@@ -77,7 +77,7 @@ type job struct {
 	deflated int64 // bytes that went through the compressor
 	seen     int64 // host bytes of the windows that are done
 	gone     int64 // host bytes that are done
-	finished bool  // nothing comes behind the open frame
+	finished bool  // nothing comes after the open frame
 	zeroes   zeroRun
 	hole     hole
 	notices  []notice // by index of changes

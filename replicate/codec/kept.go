@@ -5,7 +5,7 @@ import "sync"
 // keptFew is how many values of a kind stay when nobody uses them.
 const keptFew = 2
 
-// kept holds memory that is dear to get, for the next one who needs it: a few for good, so that an epoch each second does
+// kept contains memory that is dear to get, for the next one who needs it: a few for good, so that an epoch each second does
 // not begin anew after each garbage collection, and more as long as the collector leaves them. Safe for concurrent use.
 type kept[T any] struct {
 	few  chan *T

@@ -3,17 +3,17 @@ package codec
 import "github.com/weirstor/weir/classify"
 
 // What stands around the core of an inode in the log of XFS, bytes: the operation and the item that it belongs to
-// (struct xfs_inode_log_format) before it, and what of its forks changed behind it.
+// (struct xfs_inode_log_format) before it, and what of its forks changed after it.
 const (
 	itemBefore = opHeader + 56 + opHeader
-	itemBehind = opHeader + 336
+	itemAfter  = opHeader + 336
 
 	itemRunMin  = 8   // bytes of a copy
 	itemCopyMin = 120 // bytes of an item that are copied
 )
 
-// logItems replaces, in the matches that cover the chunk [a, b) of w, a piece of a log of XFS, those of what the log held before by
-// copies from there, and those of what it did not by copies from the place of that.
+// logItems replaces, in the matches that cover the chunk [a, b) of w, a piece of a log of XFS, those of what the log had before by
+// copies from there, and those of what it did not by copies from the location of that.
 func (j *job) logItems(i int, w *window, a, b int, matches []match) []match {
 	c := &j.changes[i]
 	if kind, _ := c.Map.RegionAt(w.off + int64(a)); kind != classify.Journal || !j.readsInodes(c) {
@@ -28,7 +28,7 @@ func (j *job) logItems(i int, w *window, a, b int, matches []match) []match {
 	var last logItem
 	item := func(end int) {
 		if last.addr > 0 {
-			from, to := max(over.done, int(last.addr)-itemBefore), min(end, b, int(last.addr)+inodeCore+itemBehind)
+			from, to := max(over.done, int(last.addr)-itemBefore), min(end, b, int(last.addr)+inodeCore+itemAfter)
 			over.add(from, to, j.logItem(c, w, l, last, from, to))
 		}
 	}
@@ -65,7 +65,7 @@ func (o *covering) over(matches []match) []match {
 	return overlay(without(matches, o.ranges), o.matches)
 }
 
-// logItem is what the log held of the item x, whose core is at x.addr of w, from which [from, to) is to be covered; nil if that is
+// logItem is what the log had of the item x, whose core is at x.addr of w, from which [from, to) is to be covered; nil if that is
 // not enough.
 func (j *job) logItem(c *VolumeChange, w *window, l *inodeLog, x logItem, from, to int) []match {
 	before, ok := l.at[x.inode]
@@ -73,7 +73,7 @@ func (j *job) logItem(c *VolumeChange, w *window, l *inodeLog, x logItem, from, 
 	if !ok || to-from < itemCopyMin || w.off+int64(from)+disp < 0 {
 		return nil
 	}
-	var source [itemBefore + inodeCore + itemBehind]byte
+	var source [itemBefore + inodeCore + itemAfter]byte
 	p := source[:to-from]
 	if readView(c.Old, p, c.Volume, w.off+int64(from)+disp) != nil {
 		return nil

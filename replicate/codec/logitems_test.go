@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// pieces is an item of the log: runs of pieces of the sectors from a sector on, out of content, each behind the header of an
+// pieces is an item of the log: runs of pieces of the sectors from a sector on, out of content, each after the header of an
 // operation of the transaction id.
 func pieces(id uint32, sector uint64, content []byte, runs ...[2]int) []byte {
 	le := binary.LittleEndian
@@ -137,7 +137,7 @@ func TestWithout(t *testing.T) {
 		end := 0
 		for _, m := range without(matches, ranges) {
 			if m.at < end || m.n <= 0 {
-				t.Fatalf("%+v behind %d", m, end)
+				t.Fatalf("%+v after %d", m, end)
 			}
 			end = m.at + m.n
 			for i := range m.n {
@@ -167,7 +167,7 @@ func (p patched) ReadAt(b []byte, off int64) error {
 	return nil
 }
 
-// FuzzEncodeLog encodes logs that hold anything; Encode decodes and compares.
+// FuzzEncodeLog encodes logs that contain anything; Encode decodes and compares.
 func FuzzEncodeLog(f *testing.F) {
 	rnd := rand.New(rand.NewPCG(5, 6))
 	f.Add(item(f, xfsInode(rnd, 9, true)), item(f, xfsInode(rnd, 9, false)))

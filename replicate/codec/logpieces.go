@@ -6,7 +6,7 @@ import (
 )
 
 // Other metadata in the log of XFS (struct xfs_buf_log_format): the sectors that it is of, a map of the pieces that changed, and
-// behind an operation's header each run of these.
+// after an operation's header each run of these.
 const (
 	pieceBytes  = 128
 	pieceItem   = 0x123c // its first two bytes
@@ -38,15 +38,15 @@ func (s *inodeLogs) addRun(l *inodeLog, x logRun) {
 	}
 }
 
-// place is where piece p was last, in the log or in its place; false if that is not known.
-func (l *inodeLog) place(p uint64) (int64, bool) {
+// address is where piece p was last, in the log or in its location; false if that is not known.
+func (l *inodeLog) address(p uint64) (int64, bool) {
 	if at, ok := l.pieces[p]; ok {
 		return at, true
 	}
 	return l.base + int64(p)*pieceBytes, l.base >= 0
 }
 
-// eachRun calls f with the runs that content of a log at addr holds whole.
+// eachRun calls f with the runs that content of a log at addr contains whole.
 func eachRun(b []byte, addr int64, f func(logRun)) {
 	for p := 0; p+pieceMap+4+opHeader <= len(b); p += 4 {
 		if binary.LittleEndian.Uint16(b[p:]) != pieceItem {
@@ -102,7 +102,7 @@ func (j *job) logRun(c *VolumeChange, w *window, l *inodeLog, x logRun, over *co
 	var source [pieceBytes]byte
 	for i := range x.n {
 		from := int(x.at) + i*pieceBytes
-		addr, ok := l.place(x.first + uint64(i))
+		addr, ok := l.address(x.first + uint64(i))
 		if !ok || addr < 0 || addr > c.Size-pieceBytes || readView(c.Old, source[:], c.Volume, addr) != nil {
 			continue
 		}

@@ -43,13 +43,13 @@ const gainLook = 4096
 // try checks one location for anchor x: it rereads the sub-block, finds its peak, and extends both ways. A match
 // longer than than leaves its cursor in m.spare.
 func (m *matcher) try(w *window, x anchor, loc uint32, a, b, than int) match {
-	id, off := m.index.place(loc)
+	id, off := m.index.address(loc)
 	number, view, ok := m.volumes.source(id)
 	if !ok {
 		return match{}
 	}
 	c := m.trial
-	c.aim(place{number, 0}, view, w.off)
+	c.aim(origin{number, 0}, view, w.off)
 	old, err := c.ahead(off)
 	if err != nil {
 		return match{}

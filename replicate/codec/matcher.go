@@ -10,24 +10,24 @@ import (
 const (
 	minSelf     = 8        // copy from the same address
 	minZeroRun  = 32       // zeroes within a chunk
-	minRecent   = 8        // copy from a recent place
-	minNew      = 40       // copy from a new place, as a whole
-	minGain     = 24       // copy from a new place, bytes of it that the same address does not hold
+	minRecent   = 8        // copy from a recent origin
+	minNew      = 40       // copy from a new origin, as a whole
+	minGain     = 24       // copy from a new origin, bytes of it that the same address does not contain
 	solidMatch  = 32       // a shorter match may give way to one that the index finds
 	lookupAfter = 16       // bytes without such a match after which the index is asked
-	recentReach = 8 << 10  // bytes since its last match after which a recent place is only tried where a chunk begins
+	recentReach = 8 << 10  // bytes since its last match after which a recent origin is only tried where a chunk begins
 	enough      = 64 << 10 // a match so long is not compared with others
 )
 
 // window is contiguous leaf blocks of a volume, old beside new.
 //
-// What a deflate stream of it holds is a window too: off is the address of the stream, and old is nil.
+// What a deflate stream of it contains is a window too: off is the address of the stream, and old is nil.
 type window struct {
 	volume   int // its number
 	off      int64
 	old, new []byte
 	blocks   []block
-	placed   bool // new lies where the stream of results has it, and every block becomes a part of that
+	inStream bool // new lies where the stream of results has it, and every block becomes a part of that
 }
 
 // sources knows the volumes that content can be copied from.
@@ -37,11 +37,11 @@ type sources interface {
 }
 
 // matcher finds where new content comes from; level says where it looks. Sources are an offer: one that can not be read
-// is not used. It keeps the three last places, as cursors, over all chunks of an epoch.
+// is not used. It keeps the three last origins, as cursors, over all chunks of an epoch.
 type matcher struct {
 	level   engine.Search
 	work    int64  // that was done, picoseconds
-	index   *index // nil: only the same address and recent places
+	index   *index // nil: only the same address and recent origins
 	volumes sources
 	made    *results // shared by matchers of one epoch
 	repeats repeats
@@ -76,7 +76,7 @@ func (m *matcher) start(x *index, volumes sources) {
 	m.repeats.reset()
 	m.last = lastChunk{}
 	for _, c := range m.recents {
-		c.aim(place{}, nil, 0)
+		c.aim(origin{}, nil, 0)
 	}
 }
 
@@ -173,7 +173,7 @@ func (m *matcher) end(w *window, a, b int) {
 		if l := w.blocks[k].after; l != 0 {
 			m.repeats.add(l, m.stream+int64(k*blockSize))
 		}
-		if !w.placed {
+		if !w.inStream {
 			m.made.add(w.new[k*blockSize : (k+1)*blockSize])
 		} else {
 			m.made.take(blockSize)
@@ -188,10 +188,10 @@ func (m *matcher) again(w *window, p, b int) match {
 		return match{}
 	}
 	at, ok := m.repeats.find(w.blocks[k].after)
-	if !ok || !m.made.holds(at, blockSize) {
+	if !ok || !m.made.has(at, blockSize) {
 		return match{}
 	}
-	from := place{made, at - m.stream - int64(k*blockSize)}
+	from := origin{made, at - m.stream - int64(k*blockSize)}
 	c := m.spare
 	c.aimMade(from, m.made, m.stream)
 	n, err := c.extend(w.new[p:b], c.addr(p))
@@ -220,7 +220,7 @@ func (m *matcher) scan(w *window, p, stop int) int {
 	return p + lanes.SameWord(w.old[p:][:len(new)], new)
 }
 
-// scanRecent is scan where recent places are to be tried as well.
+// scanRecent is scan where recent origins are to be tried as well.
 func (m *matcher) scanRecent(w *window, p, stop int) int {
 	for ; p < stop; p++ {
 		x := load64(w.new, p)
@@ -240,7 +240,7 @@ func (m *matcher) scanRecent(w *window, p, stop int) int {
 	return p
 }
 
-// here tries the same address, zeroes and the recent places at p.
+// here tries the same address, zeroes and the recent origins at p.
 func (m *matcher) here(w *window, p, b int) (best match) {
 	word := load64(w.new, p)
 	if w.old != nil && load64(w.old, p) == word {
@@ -266,7 +266,7 @@ func (m *matcher) here(w *window, p, b int) (best match) {
 	return best
 }
 
-// recentAt is how many bytes of w from p on, which begin with word, the place of c holds. A place that can not be read
+// recentAt is how many bytes of w from p on, which begin with word, the origin of c contains. An origin that can not be read
 // is forgotten.
 func (m *matcher) recentAt(c *cursor, p, b int, w *window, word uint64) int {
 	addr := c.addr(p)
@@ -311,7 +311,7 @@ func (m *matcher) accept(x match) int {
 			return end
 		}
 	}
-	// The index found a new place; its cursor is the spare one.
+	// The index found a new origin; its cursor is the spare one.
 	c := m.spare
 	m.spare = m.recents[2]
 	m.recents[2], m.recents[1], m.recents[0] = m.recents[1], m.recents[0], c

@@ -51,7 +51,7 @@ func (r *frameReader) open(payload []byte, frameType uint8, table []ident.Volume
 	}
 	b, scratch, err = r.cols.parse(b, frameType, r.room, scratch)
 	if err == nil && len(b) > 0 {
-		err = corrupt("%d bytes behind the columns", len(b))
+		err = corrupt("%d bytes after the columns", len(b))
 	}
 	return table, scratch, err
 }
@@ -97,13 +97,13 @@ func (r *frameReader) literal(t token) (b []byte, err error) {
 	return b, err
 }
 
-// source is the place that a displaced copy of t, within volume, comes from.
-func (r *frameReader) source(t token, volume int) (place, error) {
+// source is the origin that a displaced copy of t, within volume, comes from.
+func (r *frameReader) source(t token, volume int) (origin, error) {
 	if t.op >= opLast && t.op <= opLast3 {
 		r.recent.use(int(t.op - opLast))
 		return r.recent[0], nil
 	}
-	p := place{volume: volume}
+	p := origin{volume: volume}
 	if t.op == opOther {
 		n, err := r.uvarint(colSources)
 		if err != nil || n >= MaxVolumes {
@@ -116,7 +116,7 @@ func (r *frameReader) source(t token, volume int) (place, error) {
 		return p, err
 	}
 	if t.op == opMade {
-		p = place{made, -int64(min(u, MaxOffset))}
+		p = origin{made, -int64(min(u, MaxOffset))}
 		r.recent.push(p)
 		return p, nil
 	}

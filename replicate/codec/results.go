@@ -6,15 +6,15 @@ import "github.com/weirstor/weir/intercept/leaf"
 // copied. Encoder and decoder keep the same. It begins anew with each epoch.
 //
 // The decoder that checks an encoder's frame is lent the encoder's stream, which is ahead of its own by that frame. What it
-// decoded of the stream has been compared by its leaves, so both hold the same.
+// decoded of the stream has been compared by its leaves, so both contain the same.
 type results struct {
 	buf   []byte   // grows up to ring bytes, then is a ring
 	total int64    // bytes that were ever added
 	ahead int64    // by which the one that this is lent to may lag, bytes
-	from  *results // lent; nil: buf holds the stream
+	from  *results // lent; nil: buf contains the stream
 }
 
-// ring is how much of the stream is held, bytes.
+// ring is how much of the stream is stored, bytes.
 func (r *results) ring() int64 { return MaxRepeat + r.ahead }
 
 func (r *results) reset() { r.buf, r.total, r.from = r.buf[:0], 0, nil }
@@ -43,7 +43,7 @@ func (r *results) add(b []byte) {
 }
 
 // room is the memory of the next n bytes of the stream, to be filled before take; nil where they would not lie in one piece. What
-// is in it counts only after take, and stays until as many bytes as the ring holds have been taken.
+// is in it counts only after take, and stays until as many bytes as the ring contains have been taken.
 func (r *results) room(n int) []byte {
 	ring := int(r.ring())
 	at := len(r.buf)
@@ -67,12 +67,12 @@ func (r *results) take(n int) {
 	r.total += int64(n)
 }
 
-// holds reports whether n bytes at position at of the stream are still there.
-func (r *results) holds(at, n int64) bool {
+// has reports whether n bytes at position at of the stream are still there.
+func (r *results) has(at, n int64) bool {
 	return at >= 0 && n >= 0 && at >= r.total-MaxRepeat && at+n <= r.total
 }
 
-// ReadAt implements View, so that a cursor can look at the stream. What is not held reads as zeroes.
+// ReadAt implements View, so that a cursor can look at the stream. What is not stored reads as zeroes.
 func (r *results) ReadAt(p []byte, at int64) error {
 	if r.from != nil {
 		return r.from.ReadAt(p, at)
@@ -106,7 +106,7 @@ type repeat struct {
 	at   int64
 }
 
-const repeatEntries = 1 << 13 // twice the leaf blocks that the stream holds
+const repeatEntries = 1 << 13 // twice the leaf blocks that the stream contains
 
 func (r *repeats) reset() { clear(r.table) }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// TestLongStream makes more in one epoch than the encoder holds of the stream of results, with copies of what is just within
+// TestLongStream makes more in one epoch than the encoder contains of the stream of results, with copies of what is just within
 // reach and just beyond it, over frames of all kinds.
 func TestLongStream(t *testing.T) {
 	const size = 2*MaxRepeat + 6<<20
@@ -76,7 +76,7 @@ func TestWrongLeaf(t *testing.T) {
 	}
 }
 
-// TestRoom fills the stream of results in place and by copying, in turns, over its end again and again, and reads back what is held.
+// TestRoom fills the stream of results in place and by copying, in turns, over its end again and again, and reads back what is stored.
 func TestRoom(t *testing.T) {
 	var r, want results
 	r.ahead, want.ahead = MaxRepeat, MaxRepeat

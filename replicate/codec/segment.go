@@ -47,11 +47,11 @@ func (d *decoder) segment(last int) (int, error) {
 // enter begins a segment of a volume: the order within an epoch is by pass, then volume, then offset.
 func (d *decoder) enter(pass, volume int, fresh bool) error {
 	if pass < d.pass {
-		return corrupt("pass %d behind pass %d", pass, d.pass)
+		return corrupt("pass %d after pass %d", pass, d.pass)
 	}
 	if pass != d.pass || volume != d.volume {
 		if pass == d.pass && volume < d.volume {
-			return corrupt("volume %d behind volume %d", volume, d.volume)
+			return corrupt("volume %d after volume %d", volume, d.volume)
 		}
 		d.pass, d.volume, d.end = pass, volume, 0
 	}
@@ -75,7 +75,7 @@ func (d *decoder) chunk(n uint64) (used uint64, err error) {
 		return 0, err
 	}
 	off := d.gapFrom + int64(min(gap, MaxOffset))
-	if err := d.place(off, length); err != nil {
+	if err := d.advance(off, length); err != nil {
 		return 0, err
 	}
 	t, err := d.frame.next()
@@ -95,8 +95,8 @@ func (d *decoder) chunk(n uint64) (used uint64, err error) {
 	return d.dataChunk(c, t, n, self)
 }
 
-// place checks where the next chunk lies and moves the position behind it.
-func (d *decoder) place(off, length int64) error {
+// advance checks where the next chunk lies and moves the position after it.
+func (d *decoder) advance(off, length int64) error {
 	limit := int64(MaxOffset)
 	if d.to.Size != nil {
 		limit = d.to.Size(d.table[d.volume])
@@ -242,7 +242,7 @@ func (d *decoder) before(old []byte, read bool) (l leaf.Leaf) {
 	return l
 }
 
-// extended is b, n bytes longer; these hold anything.
+// extended is b, n bytes longer; these contain anything.
 func extended(b []byte, n int64) []byte {
 	if int64(cap(b)-len(b)) < n {
 		b = append(make([]byte, 0, max(int64(len(b))+n, min(2*int64(cap(b)), MaxSegmentBytes))), b...)
@@ -275,7 +275,7 @@ func (d *decoder) apply(t token, out, old []byte, off, stream int64) error {
 	}
 	if p.volume == made {
 		src := off + stream + p.disp
-		if !d.made.holds(src, int64(t.copy)) {
+		if !d.made.has(src, int64(t.copy)) {
 			return corrupt("copy of %d bytes of the stream of results at %d, which has %d", t.copy, src, d.made.total)
 		}
 		return d.made.ReadAt(out, src)

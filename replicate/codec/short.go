@@ -132,7 +132,7 @@ func (r *frameReader) readShort(t *tight.Reader, volumes, table []ident.VolumeID
 		}
 	}
 	if len(head) > 0 {
-		err = corrupt("%d bytes behind the head", len(head))
+		err = corrupt("%d bytes after the head", len(head))
 	}
 	return table, err
 }

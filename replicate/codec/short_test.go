@@ -85,7 +85,7 @@ func TestShortDamage(t *testing.T) {
 	}
 }
 
-// checkShort decodes what may be anything behind the head of a short pack: no panic, errors of known kinds, and nothing but what was
+// checkShort decodes what may be anything after the head of a short pack: no panic, errors of known kinds, and nothing but what was
 // packaged.
 func checkShort(t testing.TB, old, new, b []byte) {
 	t.Helper()
@@ -103,7 +103,7 @@ func checkShort(t testing.TB, old, new, b []byte) {
 	}
 }
 
-// FuzzShort feeds the decoder short packs that may hold anything.
+// FuzzShort feeds the decoder short packs that may contain anything.
 func FuzzShort(f *testing.F) {
 	old, new, changes := smallEdit()
 	_, packs := encodeAll(f, NewEncoder(Options{}), changes)

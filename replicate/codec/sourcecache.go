@@ -10,12 +10,12 @@ const (
 )
 
 // sourceCache is pages of the old content of the volumes of an epoch: a table without chains, a page that is read
-// takes the place of the one that was there.
+// replaces the one that was there.
 type sourceCache struct {
 	pages [sourcePages]sourcePage
 }
 
-// sourcePage is sourcePageBytes of a volume from off on; valid says whether it holds anything.
+// sourcePage is sourcePageBytes of a volume from off on; valid says whether it contains anything.
 type sourcePage struct {
 	valid  bool
 	volume ident.VolumeID
@@ -51,7 +51,7 @@ func (c *sourceCache) read(view View, v ident.VolumeID, p []byte, off int64) err
 }
 
 // page returns the page at off, nil if it can not be read: then what was asked for is to be read by itself, since the
-// page may hold damage beside it.
+// page may contain damage beside it.
 func (c *sourceCache) page(view View, v ident.VolumeID, off int64) []byte {
 	p := &c.pages[(uint64(off)/sourcePageBytes+uint64(v.UUID[0])*7)%sourcePages]
 	if p.valid && p.off == off && p.volume == v {

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// TestSpecification holds the tables of docs/format-pack.md against the code.
+// TestSpecification checks the tables of docs/format-pack.md against the code.
 func TestSpecification(t *testing.T) {
 	b, err := os.ReadFile("../../docs/format-pack.md")
 	if err != nil {

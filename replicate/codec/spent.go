@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Spent is what the data chunks that began at one place, of one length and class, have cost in committed epochs.
+// Spent is what the data chunks that began at one location, of one length and class, have cost in committed epochs.
 type Spent struct {
 	Off, Len int64
 	Class    classify.Class
@@ -16,7 +16,7 @@ type Spent struct {
 	Wire     int64 // bytes of packs, shares of shared streams included
 }
 
-// spentMax bounds how many places are told apart, over all volumes; some 100 bytes each.
+// spentMax bounds how many locations are told apart, over all volumes; some 100 bytes each.
 const spentMax = 1 << 16
 
 type spentKey struct {
@@ -29,15 +29,15 @@ type spentSum struct{ changed, wire int64 }
 
 // account sums what chunks cost, so that the dearest can be named. Safe for concurrent use.
 //
-// Invariant: rest and places together are all that was added.
+// Invariant: rest and locations together are all that was added.
 type account struct {
 	mu     sync.Mutex
-	places map[spentKey]spentSum
-	rest   map[ident.VolumeID]spentSum // of places that were given up, the cheapest ones
+	chunks map[spentKey]spentSum
+	rest   map[ident.VolumeID]spentSum // of locations that were given up, the cheapest ones
 }
 
 func newAccount() *account {
-	return &account{places: make(map[spentKey]spentSum), rest: make(map[ident.VolumeID]spentSum)}
+	return &account{chunks: make(map[spentKey]spentSum), rest: make(map[ident.VolumeID]spentSum)}
 }
 
 // spending is one entry that waits for its epoch to be committed.
@@ -50,37 +50,37 @@ func (a *account) add(list []spending) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, s := range list {
-		sum := a.places[s.key]
-		a.places[s.key] = spentSum{sum.changed + s.sum.changed, sum.wire + s.sum.wire}
+		sum := a.chunks[s.key]
+		a.chunks[s.key] = spentSum{sum.changed + s.sum.changed, sum.wire + s.sum.wire}
 	}
-	if len(a.places) > spentMax {
+	if len(a.chunks) > spentMax {
 		a.pruneLocked()
 	}
 }
 
-// pruneLocked gives up the cheaper half of the places.
+// pruneLocked gives up the cheaper half of the locations.
 func (a *account) pruneLocked() {
-	costs := make([]int64, 0, len(a.places))
-	for _, s := range a.places {
+	costs := make([]int64, 0, len(a.chunks))
+	for _, s := range a.chunks {
 		costs = append(costs, s.wire)
 	}
 	slices.Sort(costs)
 	limit, drop := costs[len(costs)/2], len(costs)/2
-	for k, s := range a.places {
+	for k, s := range a.chunks {
 		if s.wire > limit || drop == 0 {
 			continue
 		}
 		r := a.rest[k.volume]
 		a.rest[k.volume] = spentSum{r.changed + s.changed, r.wire + s.wire}
-		delete(a.places, k)
+		delete(a.chunks, k)
 		drop--
 	}
 }
 
-// of lists the places of a volume, by address.
+// of lists the locations of a volume, by address.
 func (a *account) of(v ident.VolumeID) (list []Spent, rest Spent) {
 	a.mu.Lock()
-	for k, s := range a.places {
+	for k, s := range a.chunks {
 		if k.volume == v {
 			list = append(list, Spent{Off: k.off, Len: k.len, Class: k.class, Changed: s.changed, Wire: s.wire})
 		}
@@ -97,6 +97,6 @@ func (a *account) of(v ident.VolumeID) (list []Spent, rest Spent) {
 }
 
 // Spent returns, by address, what the data chunks of volume v have cost since the Encoder was made, in epochs that were
-// accepted. Only the dearest places are told apart; rest is the sum of the others. Safe for concurrent use, also with
+// accepted. Only the dearest locations are told apart; rest is the sum of the others. Safe for concurrent use, also with
 // Encode.
 func (e *Encoder) Spent(v ident.VolumeID) (list []Spent, rest Spent) { return e.spent.of(v) }

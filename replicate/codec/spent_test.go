@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// TestSpent packages two epochs over the same place and one over another: what they cost is told by place, and only for
+// TestSpent packages two epochs over the same location and one over another: what they cost is told by location, and only for
 // epochs that were accepted.
 func TestSpent(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 1))
@@ -47,7 +47,7 @@ func TestSpent(t *testing.T) {
 	}
 }
 
-// TestSpentIsBounded adds more places than are told apart: the dearest stay, and nothing is lost from the sum.
+// TestSpentIsBounded adds more locations than are told apart: the dearest stay, and nothing is lost from the sum.
 func TestSpentIsBounded(t *testing.T) {
 	a := newAccount()
 	var want int64

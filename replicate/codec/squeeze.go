@@ -35,7 +35,7 @@ func sampleRatio(b, scratch []byte) (ratio float32, kept []byte) {
 	return min(1, float32(out)/float32(n)), scratch
 }
 
-// hurryMin is the length from which on a column is compressed with less effort when packaging is what holds replication up, bytes.
+// hurryMin is the length from which on a column is compressed with less effort when packaging is what limits replication, bytes.
 const hurryMin = 64 << 10
 
 // squeezes decides how the columns of the open frame are compressed.

@@ -1,7 +1,7 @@
 package codec
 
-// table holds the entries of an index, 4 bytes each, in buckets of bucketWays, the latest first. An entry is a location and a tag:
-// what the place of the bucket does not say of the first nameBits bits of the hash.
+// table contains the entries of an index, 4 bytes each, in buckets of bucketWays, the latest first. An entry is a location and a tag:
+// what the location of the bucket does not say of the first nameBits bits of the hash.
 //
 // The table grows with what is in it. It consists of parts, one for each value of the first bits of the hash, and each doubles by
 // itself: so growing never takes long, nor much memory beside what stays. When a part doubles, the first bit of a tag becomes a bit of
@@ -57,7 +57,7 @@ func (t *table) size() (room, used int) {
 	return room, used
 }
 
-// full reports whether next to all that comes in takes the place of something else.
+// full reports whether next to all that comes in replaces something else.
 func (t *table) full() bool {
 	p := &t.parts[0] // hashes are even: one is like the others
 	return p.bits == t.most && p.used > len(p.entries)*15/16
@@ -114,7 +114,7 @@ func (t *table) insert(h uint64, loc uint32) {
 		p.double()
 		p, b, tag, low = t.bucket(h)
 	}
-	at := len(b) - 1 // of the entry that e takes the place of: an unused one, or the oldest of the same content, or the oldest of all
+	at := len(b) - 1 // of the entry that e replaces: an unused one, or the oldest of the same content, or the oldest of all
 	for i, same := 0, 0; i < len(b); i++ {
 		if b[i] == 0 || b[i] == tag|loc {
 			at = i
@@ -139,7 +139,7 @@ func (t *table) first(h uint64) uint32 {
 	return b[0]
 }
 
-// lookup appends to dst the locations that may hold content of fingerprint h, the latest first.
+// lookup appends to dst the locations that may contain content of fingerprint h, the latest first.
 func (t *table) lookup(h uint64, dst []uint32) []uint32 {
 	_, b, tag, low := t.bucket(h)
 	for _, e := range b {

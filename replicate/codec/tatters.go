@@ -29,7 +29,7 @@ func (t *tatters) add(gap int) bool {
 	return t.sum >= t.enough
 }
 
-// mend looks for a copy that takes the place of the matches of the same address around p, the end of the last one, in the
+// mend looks for a copy that replaces the matches of the same address around p, the end of the last one, in the
 // chunk [a, b), and returns where what is covered ends now.
 func (m *matcher) mend(w *window, a, p, b int) int {
 	t := &m.tatters

@@ -7,19 +7,19 @@ import (
 // What the parts of a search take, picoseconds of one core, and what a token costs, bytes.
 const (
 	workScan    = 100    // a byte that is compared with the same address
-	workNear    = 500    // a byte that is compared with near places too
+	workNear    = 500    // a byte that is compared with near origins too
 	workAnchor  = 500    // a byte that is searched for anchors
 	workLookup  = 100000 // an anchor that is looked up
 	workSeek    = 200    // a byte that is searched for deflate streams
-	workInflate = 5000   // a byte that a stream holds
+	workInflate = 5000   // a byte that a stream contains
 	workDeflate = 30000  // a byte that is compressed again to compare
 	tokenCost   = 3      // a token with a copy
-	placeCost   = 2      // a new place
+	originCost  = 2      // a new origin
 )
 
 // matcherState is what a search changes in a matcher.
 type matcherState struct {
-	from [3]place
+	from [3]origin
 	view [3]View
 }
 
@@ -41,7 +41,7 @@ func (m *matcher) restore(s matcherState) {
 // can be taken together with it. What the job and its searches remember stays as it is.
 //
 // Where deflate streams do not end with the chunk, all ways are tried for what the chunk would become if they travelled as what
-// they hold.
+// they contain.
 func (j *job) try(w *window, a, b int, data, more bool) (out [engine.NumSearch]engine.Outcome) {
 	t := trial{job: j, w: w, matcher: j.matcher.save(), inner: j.unpacker.matcher.save(), tried: j.unpacker.tried}
 	if data {
@@ -67,7 +67,7 @@ type trial struct {
 	w              *window
 	matcher, inner matcherState
 	tried          int64
-	tail, alone    int // bytes of literals before the chunk that those of the chunk are compressed behind, and what they become
+	tail, alone    int // bytes of literals before the chunk that those of the chunk are compressed after, and what they become
 }
 
 // restore makes the searches as they were.
@@ -93,7 +93,7 @@ func (t *trial) search(s engine.Search, a, b int) []match {
 }
 
 // whole is the chunk that [a, b) would become with deflate streams: up to the end of the last one that begins in it, or up to the
-// beginning of one that goes on behind w.
+// beginning of one that goes on after w.
 func (t *trial) whole(a, b int, more bool) (int, int) {
 	u := t.unpacker
 	for {
@@ -112,7 +112,7 @@ func (t *trial) whole(a, b int, more bool) (int, int) {
 	return a, b
 }
 
-// What literals are compressed behind, at most: as many times the bytes of the chunk, and some more.
+// What literals are compressed after, at most: as many times the bytes of the chunk, and some more.
 const (
 	tailMax   = 128 << 10
 	tailTimes = 4
@@ -140,19 +140,19 @@ func (t *trial) cost(base int, matches []match, content []byte) int64 {
 	n := int64(1)
 	t.literals, n = literalsOf(t.literals[:0], n, content, base, matches)
 	data := t.frame.cols[colData]
-	behind := append(t.packed[:0], data[len(data)-t.tail:]...)
+	continued := append(t.packed[:0], data[len(data)-t.tail:]...)
 	for b := t.literals; len(b) > 0; {
 		k, raw := probe(b)
 		if raw {
 			n += int64(k)
 		} else {
-			behind = append(behind, b[:k]...)
+			continued = append(continued, b[:k]...)
 		}
 		b = b[k:]
 	}
-	t.packed = behind
-	if len(behind) > t.tail {
-		n += int64(max(1, t.squeezed(behind)-t.alone))
+	t.packed = continued
+	if len(continued) > t.tail {
+		n += int64(max(1, t.squeezed(continued)-t.alone))
 	}
 	return n
 }
@@ -166,7 +166,7 @@ func literalsOf(dst []byte, cost int64, content []byte, base int, matches []matc
 		at = m.at - base + m.n
 		cost += tokenCost
 		if m.fresh {
-			cost += placeCost
+			cost += originCost
 		}
 		if m.op == opInner {
 			dst, cost = literalsOf(dst, cost+tokenCost, m.inner.content, 0, m.inner.matches)

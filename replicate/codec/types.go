@@ -30,7 +30,7 @@ type VolumeChange struct {
 	Map     *classify.Map // file-system knowledge; nil: none
 
 	Sensitivity *Sensitivity // nil: that of the Options
-	Held        Held         // what of New the provider holds; nil: nothing is known
+	Stored      Stored       // what of New the provider stores; nil: nothing is known
 }
 
 // ClassCount is what one class did to one volume in one epoch.

@@ -13,18 +13,18 @@ import (
 
 // Which deflate streams are worth the attempt.
 const (
-	innerMin    = 48       // bytes of a stream; shorter ones are not looked at
-	innerChunk  = 4 << 20  // literals of all streams of a chunk
-	innerHeld   = 16 << 20 // content of all streams of a chunk
-	innerTried  = 64 << 20 // content of all streams of an epoch that are looked at
-	hiddenReach = 64 << 10 // bytes at the end of a match within which a stream that it hides may begin
-	innerToken  = 5        // what a copy in the content costs, about, bytes
-	innerFactor = 5        // literals of the content become a fifth, about
+	innerMin      = 48       // bytes of a stream; shorter ones are not looked at
+	innerChunk    = 4 << 20  // literals of all streams of a chunk
+	innerInflated = 16 << 20 // content of all streams of a chunk
+	innerTried    = 64 << 20 // content of all streams of an epoch that are looked at
+	hiddenReach   = 64 << 10 // bytes at the end of a match within which a stream that it hides may begin
+	innerToken    = 5        // what a copy in the content costs, about, bytes
+	innerFactor   = 5        // literals of the content become a fifth, about
 )
 
 // unpacker finds deflate streams in new content that compress again to the same bytes.
 type unpacker struct {
-	matcher  *matcher // of what the streams hold
+	matcher  *matcher // of what the streams contain
 	inflater *deflate.Inflater
 	tried    int64
 	work     int64 // that was done, picoseconds
@@ -32,9 +32,9 @@ type unpacker struct {
 	out      []match
 
 	literals int // of the streams of this chunk
-	held     int // content of the streams of this chunk
-	beyond   int // end of a stream that begins in the chunk and ends behind it; -1: none
-	cut      int // where a stream begins that goes on behind what was searched, if that is at a leaf block; -1: none
+	inflated int // content of the streams of this chunk
+	beyond   int // end of a stream that begins in the chunk and ends after it; -1: none
+	cut      int // where a stream begins that goes on after what was searched, if that is at a leaf block; -1: none
 }
 
 func newUnpacker(made *results) *unpacker {
@@ -52,11 +52,11 @@ func (u *unpacker) start(x *index, volumes sources) {
 // unpack replaces, in the matches that cover the chunk [a, b) of w, what begins a deflate stream where no match is, or where
 // one covers only its beginning. The result is valid until the next call. stream is the position in the stream of results of the window's first byte.
 //
-// Streams are looked for up to end, behind the chunk: one that ends behind b sets beyond, and one that goes on behind
+// Streams are looked for up to end, after the chunk: one that ends after b sets beyond, and one that goes on after
 // end sets cut; the caller moves b then.
 func (u *unpacker) unpack(w *window, a, b, end int, matches []match, stream int64) []match {
 	u.out = u.out[:0]
-	u.literals, u.held, u.cut, u.beyond = 0, 0, -1, -1
+	u.literals, u.inflated, u.cut, u.beyond = 0, 0, -1, -1
 	at := a // content before it is done
 	for i := 0; ; i++ {
 		gap := b
@@ -105,7 +105,7 @@ func (u *unpacker) unpack(w *window, a, b, end int, matches []match, stream int6
 	}
 }
 
-// hidden is find for a stream that begins at a leaf block of b within m and ends behind m: many streams begin alike, and such
+// hidden is find for a stream that begins at a leaf block of b within m and ends after m: many streams begin alike, and such
 // a match would hide them. It returns where the stream begins too. Only the last block near m's end that looks like the
 // beginning of a stream is tried.
 func (u *unpacker) hidden(b []byte, m match) (p, n int, z *inner) {
@@ -162,7 +162,7 @@ var levelsOf = [4][]int{{1}, {5, 4, 3, 2}, {6}, {9, 8, 7}}
 // zlib is find for a zlib stream.
 func (u *unpacker) zlib(b []byte, p int) (int, *inner) {
 	body := b[p+2:]
-	limit := min(MaxInnerBytes, innerHeld-u.held, MaxInnerRatio*len(body))
+	limit := min(MaxInnerBytes, innerInflated-u.inflated, MaxInnerRatio*len(body))
 	if u.tried > innerTried || u.literals > innerChunk {
 		return 0, nil
 	}
@@ -221,7 +221,7 @@ func mayBegin(b []byte) bool {
 	return all == 128
 }
 
-// worth looks for copies in what a stream at p holds, and reports whether that is likely cheaper than the n bytes of the
+// worth looks for copies in what a stream at p contains, and reports whether that is likely cheaper than the n bytes of the
 // stream that no match covers.
 func (u *unpacker) worth(w *window, p, n int, z *inner, stream int64) bool {
 	v := &window{volume: w.volume, off: w.off + int64(p), new: z.content}
@@ -231,7 +231,7 @@ func (u *unpacker) worth(w *window, p, n int, z *inner, stream int64) bool {
 	for _, m := range u.matcher.out {
 		cost -= m.n
 	}
-	u.held += len(z.content)
+	u.inflated += len(z.content)
 	u.literals += cost
 	cost = cost/innerFactor + innerToken*(1+len(u.matcher.out))
 	z.matches = append([]match(nil), u.matcher.out...)

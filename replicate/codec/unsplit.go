@@ -5,7 +5,7 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// expandSplit returns the n bytes that src holds taken apart, in dst if there is room.
+// expandSplit returns the n bytes that src contains taken apart, in dst if there is room.
 func expandSplit(dst, src []byte, n int) ([]byte, error) {
 	s := splitters.get()
 	defer s.release()
@@ -24,7 +24,7 @@ func expandSplit(dst, src []byte, n int) ([]byte, error) {
 		}
 	}
 	if len(src) > 0 {
-		return nil, corrupt("%d bytes behind a split column", len(src))
+		return nil, corrupt("%d bytes after a split column", len(src))
 	}
 	if cap(dst) < n {
 		dst = make([]byte, n)
@@ -69,7 +69,7 @@ func (s *splitter) stream(dst, src []byte, size int) (out, rest []byte, err erro
 	return dst, src, nil
 }
 
-// huffman fills to with what part holds.
+// huffman fills to with what part contains.
 func (s *splitter) huffman(to, part []byte) (err error) {
 	if s.decoder, part, err = huff0.ReadTable(part, s.decoder); err != nil {
 		return corrupt("Huffman table: %v", err)

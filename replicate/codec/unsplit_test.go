@@ -37,7 +37,7 @@ func blockOf(n int, streams [numStreams][]byte) []byte {
 	return b
 }
 
-// TestSplitIsABlock holds what the streams say to the block that they come from, and what is made of them to what S2 makes of it.
+// TestSplitIsABlock checks what the streams say against the block that they come from, and what is made of them to what S2 makes of it.
 func TestSplitIsABlock(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.OneOf(rapid.IntRange(1, 300), rapid.IntRange(1, 400000)).Draw(t, "bytes")

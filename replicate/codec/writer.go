@@ -14,8 +14,8 @@ import (
 type match struct {
 	at, n int
 	op    uint8 // opSelf, opZero, opInner, or opNear for any displaced copy
-	from  place
-	fresh bool   // the index found it, or the stream of results: no recent place
+	from  origin
+	fresh bool   // the index found it, or the stream of results: no recent origin
 	inner *inner // with opInner
 }
 
@@ -26,7 +26,7 @@ type share struct {
 	encoding Encoding
 }
 
-// frameContent is what a frame holds, before it is compressed.
+// frameContent is what a frame contains, before it is compressed.
 type frameContent struct {
 	fresh    []ident.VolumeID // named for the first time in this frame
 	segments int

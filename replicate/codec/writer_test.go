@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestPut holds a column of literals to what was put into it, however much of it is one piece of content that stays, and the
+// TestPut checks a column of literals against what was put into it, however much of it is one piece of content that stays, and the
 // content to what it was.
 func TestPut(t *testing.T) {
 	content := make([]byte, 4096)

@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// Inodes of XFS, version 3, 512 bytes (struct xfs_dinode). The log holds the same core with its numbers in the order of the
+// Inodes of XFS, version 3, 512 bytes (struct xfs_dinode). The log contains the same core with its numbers in the order of the
 // machine that wrote it (struct xfs_log_dinode), little-endian here, and without checksum.
 const (
 	inodeBytes  = 512

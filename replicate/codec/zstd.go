@@ -62,7 +62,7 @@ func compress(src, scratch []byte, e engine.Squeeze) (out, kept []byte) {
 	return scratch[4:], scratch
 }
 
-// expand appends to dst the n bytes that src holds compressed, without a magic number.
+// expand appends to dst the n bytes that src contains compressed, without a magic number.
 func expand(dst, src []byte, n int, scratch []byte) (out, kept []byte, err error) {
 	scratch = binary.LittleEndian.AppendUint32(scratch[:0], zstdMagic)
 	scratch = append(scratch, src...)

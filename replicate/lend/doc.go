@@ -1,4 +1,4 @@
-// Package lend is the conversation in which a gateway learns what content a provider holds already, and sends a pack
+// Package lend is the conversation in which a gateway learns what content a provider stores already, and sends a pack
 // without it. docs/format-lending.md specifies it; service Lending of replicate/rpc carries it.
 //
 // A gateway asks by leaves (hashes of 64 bits), which only find: what counts is a proof over the content itself, keyed by

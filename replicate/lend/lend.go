@@ -32,42 +32,42 @@ func Proof(cluster ident.ClusterID, group ident.GroupID, challenge []byte) hash.
 	return hmac.New(sha256.New, append(key, challenge...))
 }
 
-// AppendFound appends the places that are not zero to runs, as FindReply carries them.
-func AppendFound(runs []uint64, places []pack.Place) []uint64 {
+// AppendFound appends the locations that are not zero to runs, as FindReply carries them.
+func AppendFound(runs []uint64, locations []pack.Place) []uint64 {
 	skipped := 0
-	for i := 0; i < len(places); {
-		if places[i].IsZero() {
+	for i := 0; i < len(locations); {
+		if locations[i].IsZero() {
 			i, skipped = i+1, skipped+1
 			continue
 		}
 		n := 1
-		for i+n < len(places) && places[i+n-1].Next(places[i+n]) {
+		for i+n < len(locations) && locations[i+n-1].Next(locations[i+n]) {
 			n++
 		}
-		runs = append(runs, uint64(skipped), uint64(n), uint64(places[i].Volume), places[i].Number, places[i].Block)
+		runs = append(runs, uint64(skipped), uint64(n), uint64(locations[i].Volume), locations[i].Number, locations[i].Block)
 		i, skipped = i+n, 0
 	}
 	return runs
 }
 
-// Found reads what AppendFound wrote into places, one for each leaf that was asked for, which are zero before.
-func Found(runs []uint64, places []pack.Place) error {
+// Found reads what AppendFound wrote into locations, one for each leaf that was asked for, which are zero before.
+func Found(runs []uint64, locations []pack.Place) error {
 	if len(runs)%runNumbers != 0 {
 		return fmt.Errorf("%w: %d numbers", ErrBad, len(runs))
 	}
 	at := 0
 	for ; len(runs) > 0; runs = runs[runNumbers:] {
-		r, err := parse(runs, len(places)-at)
+		r, err := parse(runs, len(locations)-at)
 		if err != nil {
 			return err
 		}
-		if r.blocks == 0 || r.blocks > len(places)-at-r.before {
-			return fmt.Errorf("%w: %d blocks behind %d, %d are left", ErrBad, r.blocks, r.before, len(places)-at)
+		if r.blocks == 0 || r.blocks > len(locations)-at-r.before {
+			return fmt.Errorf("%w: %d blocks after %d, %d are left", ErrBad, r.blocks, r.before, len(locations)-at)
 		}
 		at += r.before
 		for k := range r.blocks {
-			places[at] = r.from
-			places[at].Block += uint64(k)
+			locations[at] = r.from
+			locations[at].Block += uint64(k)
 			at++
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func places(t *rapid.T) []pack.Place {
+func locations(t *rapid.T) []pack.Place {
 	var out []pack.Place
 	for range rapid.IntRange(0, 20).Draw(t, "runs") {
 		if rapid.Bool().Draw(t, "held") {
@@ -31,7 +31,7 @@ func places(t *rapid.T) []pack.Place {
 
 func TestFound(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		want := places(t)
+		want := locations(t)
 		got := make([]pack.Place, len(want))
 		if err := Found(AppendFound(nil, want), got); err != nil || !slices.Equal(got, want) {
 			t.Errorf("got %v, %v, want %v", got, err, want)
@@ -44,7 +44,7 @@ func TestSplitJoin(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		store := map[pack.Place][]byte{}
 		var p pack.Pack
-		for _, at := range places(t) {
+		for _, at := range locations(t) {
 			if at.IsZero() {
 				p.Bytes = append(p.Bytes, rapid.SliceOfN(rapid.Byte(), 0, 50).Draw(t, "literal")...)
 				continue

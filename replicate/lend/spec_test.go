@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestSpecification holds the table of constants in docs/format-lending.md against the code.
+// TestSpecification checks the table of constants in docs/format-lending.md against the code.
 func TestSpecification(t *testing.T) {
 	b, err := os.ReadFile("../../docs/format-lending.md")
 	if err != nil {

@@ -21,7 +21,7 @@ func Split(p pack.Pack, proof hash.Hash) (literals []byte, parts []uint64) {
 	return append(literals, p.Bytes[at:]...), parts
 }
 
-// Join makes the size bytes of a pack of what Split made of it. read fills b with the blocks from a place on; proof is fed
+// Join makes the size bytes of a pack of what Split made of it. read fills b with the blocks from a location on; proof is fed
 // what it brings. What read refuses ends it.
 func Join(size int, literals []byte, parts []uint64, proof hash.Hash, read func(from pack.Place, b []byte) error) ([]byte, error) {
 	if size < 0 || size > pack.MaxBytes || len(parts)%runNumbers != 0 {

@@ -85,5 +85,5 @@ type Pack struct {
 	Ref
 	Bytes []byte
 
-	Lent []Lent // what of it the provider holds already, in order; none: nothing is known of it
+	Lent []Lent // what of it the provider stores already, in order; none: nothing is known of it
 }

@@ -91,7 +91,7 @@ func TestEveryByteCounts(t *testing.T) {
 	}
 }
 
-// TestEveryPrefix cuts a pack at each length: what is left holds whole frames, or is an error.
+// TestEveryPrefix cuts a pack at each length: what is left contains whole frames, or is an error.
 func TestEveryPrefix(t *testing.T) {
 	p := build(t, Store, []byte("one"), []byte("two and a half"))
 	ends := map[int]int{HeaderBytes: 0, HeaderBytes + FrameHeadBytes + 3: 1, len(p.Bytes): 2}

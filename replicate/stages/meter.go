@@ -80,7 +80,7 @@ func (m *Meter) Answered(s Spent) {
 	m.mu.answered.Quorum += s.Quorum
 }
 
-// Divide gives what was spent Sending so far to the stages behind it, by the answers since the last Divide, and begins s.
+// Divide gives what was spent Sending so far to the stages after it, by the answers since the last Divide, and begins s.
 func (m *Meter) Divide(s Stage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -167,9 +167,9 @@ func (m *Meter) Snapshot() Snapshot {
 	return s
 }
 
-// HeldUpBy reports whether a stage took three quarters of the last minute: what hosts write has to wait for it. A group that is
-// younger than half a minute is held up by nothing.
-func (m *Meter) HeldUpBy(s Stage) bool {
+// LimitedBy reports whether a stage took three quarters of the last minute: what hosts write has to wait for it. A group that is
+// younger than half a minute is limited by nothing.
+func (m *Meter) LimitedBy(s Stage) bool {
 	times, all := m.Snapshot().Recent.Times, time.Duration(0)
 	for _, t := range times {
 		all += t

@@ -112,8 +112,8 @@ func BenchmarkEpoch(b *testing.B) {
 	}
 }
 
-// TestHeldUpBy lets packaging take more and more of each ten seconds.
-func TestHeldUpBy(t *testing.T) {
+// TestLimitedBy lets packaging take more and more of each ten seconds.
+func TestLimitedBy(t *testing.T) {
 	for _, tc := range []struct {
 		epochs, packaging int
 		want              bool
@@ -127,7 +127,7 @@ func TestHeldUpBy(t *testing.T) {
 			c.pass(time.Duration(tc.packaging) * time.Second)
 			m.End(1, 1)
 		}
-		if got := m.HeldUpBy(Packaging); got != tc.want {
+		if got := m.LimitedBy(Packaging); got != tc.want {
 			t.Errorf("%d times %d of 10 seconds: %t", tc.epochs, tc.packaging, got)
 		}
 	}

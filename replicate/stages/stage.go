@@ -18,7 +18,7 @@ const (
 	count
 )
 
-// All lists the stages, Sending left out: it stands for the three behind it.
+// All lists the stages, Sending left out: it stands for the three after it.
 var All = []Stage{Connecting, Idle, Packaging, Log, Link, ProviderDisk, Quorum}
 
 var names = [count]string{"connecting", "idle", "packaging", "gateway_disk", "sending", "link", "provider_disk", "quorum"}

@@ -17,7 +17,7 @@ const (
 	tooFar       = 4096
 )
 
-// level is one line of zlib's configuration table.
+// level is one row of zlib's configuration table.
 type level struct {
 	good, lazy, nice, chain int
 	slow                    bool
@@ -35,7 +35,7 @@ var levels = [10]level{
 	9: {32, 258, 258, 4096, true},
 }
 
-// Compressor compresses one stream after the other. It holds about 320 KiB. Not safe for concurrent use.
+// Compressor compresses one stream after the other. It contains about 320 KiB. Not safe for concurrent use.
 type Compressor struct {
 	window [2*windowSize + maxMatch]byte // the rest is never part of a match
 	head   [hashSize]uint16

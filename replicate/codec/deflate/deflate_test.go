@@ -68,7 +68,7 @@ func inputs() map[string][]byte {
 	return in
 }
 
-// golden is, by level, the SHA-256 of what zlib 1.2.13 makes of all inputs, in the order of their names, one behind the
+// golden is, by level, the SHA-256 of what zlib 1.2.13 makes of all inputs, in the order of their names, one after the
 // other, with windowBits -15 and memLevel 8.
 var golden = [10]string{
 	1: "069297f21728a668246807de6bc6965369c6b5aea8d6464a03e05749e59bf317",

@@ -9,7 +9,7 @@ import (
 	"github.com/klauspost/compress/flate"
 )
 
-// ErrTooLong says that a stream holds more than the caller wants.
+// ErrTooLong says that a stream contains more than the caller wants.
 var ErrTooLong = errors.New("deflate stream is too long")
 
 // Inflater decompresses one stream after the other. Not safe for concurrent use.
@@ -21,7 +21,7 @@ type Inflater struct {
 // NewInflater returns an Inflater.
 func NewInflater() *Inflater { return &Inflater{r: flate.NewReader(bytes.NewReader(nil))} }
 
-// Append appends to dst what the raw deflate stream at the beginning of src holds, at most limit bytes, and returns how
+// Append appends to dst what the raw deflate stream at the beginning of src contains, at most limit bytes, and returns how
 // long the stream is.
 func (f *Inflater) Append(dst, src []byte, limit int) (out []byte, used int, err error) {
 	f.in.Reset(src)

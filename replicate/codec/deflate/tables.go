@@ -21,7 +21,7 @@ const (
 	repeatZero11   = 18 // zeroes, 7 bits
 	minMatch       = 3
 	maxMatch       = 258
-	blockSymbols   = 1<<14 - 1 // a block is closed when it holds so many
+	blockSymbols   = 1<<14 - 1 // a block is closed when it contains so many
 	heapSize       = 2*litCodes + 1
 	distTableBytes = 512
 )

@@ -79,7 +79,7 @@ func Changed(a, b []byte) int {
 // are zero; len(b)-7, or 0 if that is less, if there is none.
 func SameWord(a, b []byte) int {
 	for i := sameWordFast(a, b); i+8 <= len(b); {
-		// Neither can hold the byte at i+7 when it differs and is not zero.
+		// Neither can contain the byte at i+7 when it differs and is not zero.
 		if b[i+7] != 0 && a[i+7] != b[i+7] {
 			i += 8
 			continue

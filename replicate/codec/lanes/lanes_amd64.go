@@ -28,7 +28,7 @@ func picksAVX2(picks, maxes *uint32, b *byte, n int)
 func changedAVX2(a, b *byte, n int) int
 
 // sameWordAVX2 looks at n > 0 steps of sameWordStep bytes, and reads sameWordRead from the beginning of the last one on. It
-// returns the position that SameWord is after, or a step behind which there may be one.
+// returns the position that SameWord is after, or a step after which there may be one.
 //
 //go:noescape
 func sameWordAVX2(a, b *byte, n int) int

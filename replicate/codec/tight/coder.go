@@ -10,7 +10,7 @@ import (
 // Limits of the format.
 const (
 	Kinds      = 16       // of bytes that are told apart
-	BytesMax   = 4 << 10  // that one stream holds
+	BytesMax   = 4 << 10  // that one stream contains
 	learnedMax = 12 << 10 // bytes that a model knows from the beginning
 	newStream  = 0xff     // in learned: a stream begins
 )
@@ -63,7 +63,7 @@ func fresh() *model {
 type Writer struct {
 	m      *model
 	out    []byte
-	lo, hi uint32 // what the bytes behind out may be
+	lo, hi uint32 // what the bytes after out may be
 	n      int
 }
 
@@ -92,9 +92,9 @@ func (w *Writer) Write(kind int, run []byte) {
 // Len is how many bytes there are so far, those before the stream included; up to four more may follow.
 func (w *Writer) Len() int { return len(w.out) }
 
-// Finish returns dst with the stream behind it. The Writer must not be used any more.
+// Finish returns dst with the stream after it. The Writer must not be used any more.
 func (w *Writer) Finish() []byte {
-	for n := range 5 { // as few bytes as name a number from lo to hi; a Reader sees zeroes behind them
+	for n := range 5 { // as few bytes as name a number from lo to hi; a Reader sees zeroes after them
 		step := uint64(1) << (32 - 8*n)
 		if v := (uint64(w.lo) + step - 1) / step * step; v <= uint64(w.hi) {
 			for i := range n {
@@ -122,7 +122,7 @@ type Reader struct {
 	m      *model
 	in     []byte
 	lo, hi uint32
-	v      uint32 // the next four bytes, zeroes behind the last one
+	v      uint32 // the next four bytes, zeroes after the last one
 	n      int
 }
 

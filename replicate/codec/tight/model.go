@@ -10,9 +10,9 @@ const (
 	matchMin  = 3          // bytes that agree before what followed them is foretold
 	matchMax  = 15         // more of them count as so many
 	countMax  = 60         // bits after which a slot learns no slower
-	pointBits = 16         // of weights and probabilities, behind the point
+	pointBits = 16         // of weights and probabilities, after the point
 	learnBits = 12         // by which the mixer's steps are shifted
-	lastBits  = 12         // of the table of places
+	lastBits  = 12         // of the table of locations
 	pairBits  = 10         // of the table of what followed two bytes
 	placeMax  = 40         // in a run; what stands farther counts as there
 )
@@ -26,7 +26,7 @@ func (s *slot) learn(bit int) {
 	s.n = min(s.n+1, countMax)
 }
 
-// model foretells bits: contexts look up how often a bit was set behind them, and a mixer, a neuron that learns which of
+// model foretells bits: contexts look up how often a bit was set after them, and a mixer, a neuron that learns which of
 // them to trust, makes one probability of these. It counts in whole numbers, so that it is the same on every machine.
 type model struct {
 	slots   [orders][1 << slotBits]slot
@@ -35,14 +35,14 @@ type model struct {
 	last    [1 << lastBits]uint16           // where in seen the last bytes stood before
 	seen    [learnedMax + BytesMax + 1]byte // from 1 on
 	n       int                             // how much of it is filled
-	behind  [1 << pairBits]byte             // what followed two bytes last, in this stream
+	after   [1 << pairBits]byte             // what followed two bytes last, in this stream
 
 	kind    int
 	recent  uint64 // the last bytes of this run, the latest lowest
 	at      int    // bytes of this run
 	match   int    // where in seen stands what a match foretells; 0: there is none
 	agreed  int    // bytes before that agree
-	partial uint32 // the bits of the byte so far, behind a one
+	partial uint32 // the bits of the byte so far, after a one
 
 	hashes  [orders]uint32 // of the contexts of this byte
 	used    [orders]uint32 // slots that the last bit was foretold from
@@ -57,7 +57,7 @@ var knots = [33]int32{
 	40793, 47911, 53581, 57724, 60565, 62428, 63615, 64357, 64816, 65097, 65269, 65374, 65438, 65476, 65500, 65514,
 }
 
-// squashed are probabilities by ln(p / (1 - p)), 8 bits behind the point, from -8 on; stretched is the inverse, for p in steps of
+// squashed are probabilities by ln(p / (1 - p)), 8 bits after the point, from -8 on; stretched is the inverse, for p in steps of
 // 1/4096.
 var stretched, squashed = curves()
 
@@ -77,7 +77,7 @@ func curves() (stretch, squash [4096]int32) {
 }
 
 // stream begins a stream.
-func (m *model) stream() { m.behind = [1 << pairBits]byte{} }
+func (m *model) stream() { m.after = [1 << pairBits]byte{} }
 
 // begin begins a run of bytes of a kind.
 func (m *model) begin(kind int) {
@@ -85,8 +85,8 @@ func (m *model) begin(kind int) {
 	m.next()
 }
 
-// pair is the slot of the last two bytes in behind.
-func (m *model) pair() *byte { return &m.behind[uint16(m.recent)*0x9e37>>(16-pairBits)] }
+// pair is the slot of the last two bytes in after.
+func (m *model) pair() *byte { return &m.after[uint16(m.recent)*0x9e37>>(16-pairBits)] }
 
 // next sets the contexts of the next byte: the byte before it; three of them; where in the run it stands; the two before the last
 // two; and what followed the last two before.
@@ -178,7 +178,7 @@ func (m *model) end(b byte) {
 	m.next()
 }
 
-// follow makes what stands behind the byte at p of seen the match, if enough before that agrees.
+// follow makes what stands after the byte at p of seen the match, if enough before that agrees.
 func (m *model) follow(p int) {
 	n := 0
 	for n < min(p, m.at, matchMax) && m.seen[p-n] == m.seen[m.n-n] {

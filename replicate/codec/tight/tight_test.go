@@ -53,7 +53,7 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-// TestSmall holds what the model is for: what it has learned costs next to nothing, what it has not costs hardly more than it is.
+// TestSmall checks what the model is for: what it has learned costs next against nothing, what it has not costs hardly more than it is.
 func TestSmall(t *testing.T) {
 	for at := 0; at < len(learned); {
 		if learned[at] == newStream {
@@ -76,7 +76,7 @@ func TestSmall(t *testing.T) {
 	}
 }
 
-// TestModelStays holds the model to what it was when its type of frame was new: packs are decoded by other builds, on other machines.
+// TestModelStays checks the model against what it was when its type of frame was new: packs are decoded by other builds, on other machines.
 func TestModelStays(t *testing.T) {
 	b := written([]run{{0, []byte("\x00\x03digests.")}, {7, []byte("some content, and some content again")}, {7, []byte{1, 2, 3, 4, 5, 250, 251}}})
 	if got, want := hex.EncodeToString(b), "f7a1acd1d96ab1d4fdd3dc569dbf81156509755156e7a02cdc19cb89deba2380c18c98e455cadd6180b8db"; got != want {

@@ -102,16 +102,16 @@ func (j *job) blockRun(ctx context.Context, i, pass int, at, end int64) error {
 func (j *job) window(ctx context.Context, i, pass int, off int64, n int, more bool) (int, error) {
 	c := &j.changes[i]
 	w := &window{volume: j.frame.number(c.Volume), off: off, old: j.old[:n]}
-	j.settleIn(w, n)
+	j.allot(w, n)
 	if err := j.look(c, w, pass == passMeta); err != nil {
 		return 0, err
 	}
-	j.stayIn(w)
+	j.leaveStream(w)
 	if pass == passData {
 		joinRuns(j.blocks)
 	}
 	w.blocks = j.blocks
-	if err := j.lookHeld(ctx, i, pass, w); err != nil {
+	if err := j.lookLent(ctx, i, pass, w); err != nil {
 		return 0, err
 	}
 	from := 0
@@ -133,19 +133,19 @@ func (j *job) window(ctx context.Context, i, pass int, off int64, n int, more bo
 	return from * blockSize, nil
 }
 
-// settleIn gives w the memory for n bytes of new content: where the stream of results will have it, if all of the window before was
+// allot gives w the memory for n bytes of new content: where the stream of results will have it, if all of the window before was
 // data, so that it need not be copied there.
-func (j *job) settleIn(w *window, n int) {
+func (j *job) allot(w *window, n int) {
 	if !j.mixed {
 		w.new = j.made.room(n)
 	}
-	if w.placed = w.new != nil; !w.placed {
+	if w.inStream = w.new != nil; !w.inStream {
 		w.new = j.new[:n]
 	}
 }
 
-// stayIn takes w out of the memory of the stream of results unless all of its blocks will be a part of that.
-func (j *job) stayIn(w *window) {
+// leaveStream takes w out of the memory of the stream of results unless all of its blocks will be a part of that.
+func (j *job) leaveStream(w *window) {
 	j.mixed = false
 	for k := range j.blocks {
 		if b := &j.blocks[k]; b.unchanged || b.zero() {
@@ -153,8 +153,8 @@ func (j *job) stayIn(w *window) {
 			break
 		}
 	}
-	if w.placed && j.mixed {
-		w.placed = false
+	if w.inStream && j.mixed {
+		w.inStream = false
 		copy(j.new, w.new)
 		w.new = j.new[:len(w.new)]
 	}
@@ -181,7 +181,7 @@ func (j *job) look(c *VolumeChange, w *window, meta bool) error {
 // sameChunk reports whether block to can go on with the chunk that began with block from.
 func (j *job) sameChunk(from, to int) bool {
 	a, b := &j.blocks[from], &j.blocks[to]
-	return a.unchanged == b.unchanged && a.class == b.class && a.held == b.held
+	return a.unchanged == b.unchanged && a.class == b.class && a.lent == b.lent
 }
 
 // tally adds blocks, the first of which is at off, to the volume's state and counts.
@@ -224,12 +224,12 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 	if err := j.closeZeroes(i, pass); err != nil {
 		return 0, err
 	}
-	if first.held {
+	if first.lent {
 		j.borrow(i, w, from, to)
 		return to, j.grown(int64((to - from) * blockSize))
 	}
 	a, b := j.bounds(i, w, from, to)
-	inodes := j.holdsInodes(i, w, from, to)
+	inodes := j.hasInodes(i, w, from, to)
 	if inodes {
 		a, b = widen(w, a, b, int(min(int64(to*blockSize), j.changes[i].Size-w.off)))
 	}
@@ -314,7 +314,7 @@ func (j *job) dataChunk(i, pass int, w *window, from, to, a, b int, matches []ma
 		j.frame.leaves(j.blocks[k].before, j.blocks[k].after)
 	}
 	j.matcher.end(w, a, b)
-	j.frame.stable = w.placed
+	j.frame.stable = w.inStream
 	encoding, got := j.frame.dataChunk(w.off+int64(a), class, w.new[a:b], a, matches)
 	j.frame.stable = false
 	every := 1

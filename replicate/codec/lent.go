@@ -8,50 +8,50 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Held tells which blocks of a volume's new content the provider holds already, of another volume or an older point. What
+// Stored tells which blocks of a volume's new content the provider stores already, of another volume or an older point. What
 // it tells is a hint: the pack has the content in any case, and says beside it where the provider has the same.
-type Held interface {
-	// Held sets places[i] to where the block of 4 KiB at off+i*4096 is held, or to the zero Place. Encode asks in ascending
+type Stored interface {
+	// Stored sets locations[i] to where the block of 4 KiB at off+i*4096 is stored, or to the zero Place. Encode asks in ascending
 	// order of offsets.
-	Held(ctx context.Context, off int64, places []pack.Place) error
+	Stored(ctx context.Context, off int64, locations []pack.Place) error
 }
 
-// heldFrame is how much content a frame has at most when some of it is lent, bytes: together with a last chunk and the
+// lentFrame is how much content a frame has at most when some of it is lent, bytes: together with a last chunk and the
 // columns that say what is what it must fit into a pack.
-const heldFrame = 5 << 20
+const lentFrame = 5 << 20
 
-// lending notes what of the open frame and pack the provider holds.
+// lending notes what of the open frame and pack the provider stores.
 type lending struct {
-	places []pack.Place // of the window that is being encoded, by block
-	frame  []lentRun    // of the open frame
-	bytes  int          // that these stand for
-	pack   []pack.Lent  // of the open pack
+	locations []pack.Place // of the window that is being encoded, by block
+	frame     []lentRun    // of the open frame
+	bytes     int          // that these stand for
+	pack      []pack.Lent  // of the open pack
 }
 
 // lentRun is content of the column of raw literals.
 type lentRun struct {
-	at     int // in the column
-	places []pack.Place
+	at        int // in the column
+	locations []pack.Place
 }
 
-// lookHeld finds out which new blocks of w the provider holds: those that would travel as a whole.
-func (j *job) lookHeld(ctx context.Context, i, pass int, w *window) error {
+// lookLent finds out which new blocks of w the provider stores: those that would travel as a whole.
+func (j *job) lookLent(ctx context.Context, i, pass int, w *window) error {
 	c := &j.changes[i]
-	if c.Held == nil || pass == passMeta {
+	if c.Stored == nil || pass == passMeta {
 		return nil
 	}
-	if cap(j.lent.places) < len(w.blocks) {
-		j.lent.places = make([]pack.Place, windowBytes/blockSize)
+	if cap(j.lent.locations) < len(w.blocks) {
+		j.lent.locations = make([]pack.Place, windowBytes/blockSize)
 	}
-	places := j.lent.places[:len(w.blocks)]
-	clear(places)
-	if err := c.Held.Held(ctx, w.off, places); err != nil {
-		return fmt.Errorf("asking what the provider holds: %w", err)
+	locations := j.lent.locations[:len(w.blocks)]
+	clear(locations)
+	if err := c.Stored.Stored(ctx, w.off, locations); err != nil {
+		return fmt.Errorf("asking what the provider stores: %w", err)
 	}
 	for k := range w.blocks {
 		b := &w.blocks[k]
 		whole := w.off+int64((k+1)*blockSize) <= c.Size
-		b.held = whole && !places[k].IsZero() && b.class == classify.LargeData && !b.unchanged
+		b.lent = whole && !locations[k].IsZero() && b.class == classify.LargeData && !b.unchanged
 	}
 	return nil
 }
@@ -67,16 +67,16 @@ func (j *job) borrow(i int, w *window, from, to int) {
 	j.matcher.end(w, a, b)
 	before, off := f.sizes(), w.off+int64(a)
 	f.cols.uvarint(colGaps, uint64(off-f.end))
-	run := lentRun{at: len(f.cols[colRaw]), places: append([]pack.Place(nil), j.lent.places[from:to]...)}
+	run := lentRun{at: len(f.cols[colRaw]), locations: append([]pack.Place(nil), j.lent.locations[from:to]...)}
 	f.token(opNone, uint8(classify.LargeData), w.new[a:b], true, 0)
 	f.end = off + int64(b-a)
-	f.account(classify.LargeData, EncodedHeld, before)
-	f.shares[share{f.volume, classify.LargeData, EncodedHeld}][colRaw] -= b - a
+	f.account(classify.LargeData, EncodedLent, before)
+	f.shares[share{f.volume, classify.LargeData, EncodedLent}][colRaw] -= b - a
 	j.lent.frame, j.lent.bytes = append(j.lent.frame, run), j.lent.bytes+b-a
 	j.enc.learn(c.Volume, off, w.new[a:b], 1)
 	s := &j.summary.Volumes[i]
 	s.Counts[classify.LargeData].Chunks++
-	n := &s.Encodings[classify.LargeData][EncodedHeld]
+	n := &s.Encodings[classify.LargeData][EncodedLent]
 	n.Chunks, n.Bytes = n.Chunks+1, n.Bytes+uint64(b-a)
 	j.traits, j.answer = j.features(i, passData, w, from, to, a, b), 0
 	got := f.sizes()
@@ -84,14 +84,14 @@ func (j *job) borrow(i int, w *window, from, to int) {
 		got[col] -= before[col]
 	}
 	got[colRaw] = 0
-	j.decided(c.Volume, off, b-a, j.blocks[from:to], EncodedHeld, nil, got)
+	j.decided(c.Volume, off, b-a, j.blocks[from:to], EncodedLent, nil, got)
 }
 
 // unlent is how much of the bound on a frame's literals the open frame has used, bytes: what is lent counts only as far as
 // the frame must fit into a pack.
 func (j *job) unlent() int {
 	all := len(j.frame.cols[colData]) + len(j.frame.cols[colRaw])
-	if j.lent.bytes > 0 && all >= heldFrame {
+	if j.lent.bytes > 0 && all >= lentFrame {
 		return frameLiterals
 	}
 	return all - j.lent.bytes

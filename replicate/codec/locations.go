@@ -2,9 +2,9 @@ package codec
 
 import "github.com/weirstor/weir/intercept/ident"
 
-// places gives the sub-blocks of volumes numbers, their locations, a slot of neighbours at a time and only where there is content. When
-// it has given out all, the slot that was given out first serves anew: entries that meant its old place lead to other content then.
-type places struct {
+// locations gives the sub-blocks of volumes numbers, their locations, a slot of neighbours at a time and only where there is content. When
+// it has given out all, the slot that was given out first serves anew: entries that meant its old location lead to other content then.
+type locations struct {
 	sub     int // bytes of a sub-block
 	per     uint32
 	volumes []ident.VolumeID
@@ -26,17 +26,17 @@ type slot uint64
 
 const slotBytes = 1 << 20
 
-// newPlaces returns places for sub-blocks of so many bytes.
-func newPlaces(sub int) *places {
-	return &places{sub: sub, per: uint32(slotBytes / sub), numbers: make(map[ident.VolumeID]uint64), slots: make([]slot, 1),
+// newLocations returns locations for sub-blocks of so many bytes.
+func newLocations(sub int) *locations {
+	return &locations{sub: sub, per: uint32(slotBytes / sub), numbers: make(map[ident.VolumeID]uint64), slots: make([]slot, 1),
 		first: make(map[slot]uint32), next: 1}
 }
 
 // allow has locations below end given out.
-func (p *places) allow(end uint64) { p.most = int(end / uint64(p.per)) }
+func (p *locations) allow(end uint64) { p.most = int(end / uint64(p.per)) }
 
 // locate returns the location of the sub-block at off of volume v.
-func (p *places) locate(v ident.VolumeID, off int64) uint32 {
+func (p *locations) locate(v ident.VolumeID, off int64) uint32 {
 	l := &p.lately
 	if n := off / slotBytes; l.slot == 0 || n != l.n || v != l.volume {
 		l.volume, l.n, l.slot = v, n, p.number(v, n)
@@ -45,7 +45,7 @@ func (p *places) locate(v ident.VolumeID, off int64) uint32 {
 }
 
 // number returns the number of the nth slot of volume v.
-func (p *places) number(v ident.VolumeID, n int64) uint32 {
+func (p *locations) number(v ident.VolumeID, n int64) uint32 {
 	volume, ok := p.numbers[v]
 	if !ok {
 		volume = uint64(len(p.volumes))
@@ -72,10 +72,10 @@ func (p *places) number(v ident.VolumeID, n int64) uint32 {
 }
 
 // end is above all locations that were given out.
-func (p *places) end() uint64 { return uint64(len(p.slots)) * uint64(p.per) }
+func (p *locations) end() uint64 { return uint64(len(p.slots)) * uint64(p.per) }
 
-// place is the inverse of locate.
-func (p *places) place(loc uint32) (ident.VolumeID, int64) {
+// address is the inverse of locate.
+func (p *locations) address(loc uint32) (ident.VolumeID, int64) {
 	s := p.slots[loc/p.per]
 	return p.volumes[s>>32], int64(s&(1<<32-1))*slotBytes + int64(loc%p.per)*int64(p.sub)
 }

@@ -1,23 +1,23 @@
 package pack
 
-// Place is where a provider holds a block of 4 KiB that it offers to lend, in the provider's own words: gateways hand it
+// Place is where a provider stores a block of 4 KiB that it offers to lend, in the provider's own words: gateways hand it
 // back as it was given. The zero Place is none.
 type Place struct {
-	Volume uint32 // never 0 for a place
+	Volume uint32 // never 0 for a location
 	Number uint64 // of the point
 	Block  uint64
 }
 
-// IsZero reports whether p is no place.
+// IsZero reports whether p is no location.
 func (p Place) IsZero() bool { return p.Volume == 0 }
 
-// Next reports whether q is right behind p.
+// Next reports whether q is right after p.
 func (p Place) Next(q Place) bool {
 	return q.Volume == p.Volume && q.Number == p.Number && q.Block == p.Block+1
 }
 
-// Lent is content of a pack that the provider holds already: Blocks blocks of 4 KiB from byte At of the pack on, the
-// first of them at From, the others behind it.
+// Lent is content of a pack that the provider stores already: Blocks blocks of 4 KiB from byte At of the pack on, the
+// first of them at From, the others after it.
 type Lent struct {
 	At     int
 	Blocks int
@@ -27,9 +27,9 @@ type Lent struct {
 // LentBlock is the unit in which content is lent, bytes.
 const LentBlock = 4096
 
-// AppendLent appends the blocks that lie at places, the first at byte at of a pack, to list, which ends before it.
-func AppendLent(list []Lent, at int, places []Place) []Lent {
-	for _, p := range places {
+// AppendLent appends the blocks that lie at locations, the first at byte at of a pack, to list, which ends before it.
+func AppendLent(list []Lent, at int, locations []Place) []Lent {
+	for _, p := range locations {
 		if n := len(list); n > 0 {
 			l := &list[n-1]
 			last := l.From

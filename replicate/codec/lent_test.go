@@ -13,23 +13,23 @@ import (
 	"pgregory.net/rapid"
 )
 
-// heldBlocks is a Held by block number.
-type heldBlocks map[int64]pack.Place
+// storedBlocks is a Stored by block number.
+type storedBlocks map[int64]pack.Place
 
-func (h heldBlocks) Held(_ context.Context, off int64, places []pack.Place) error {
-	for i := range places {
-		places[i] = h[off/blockSize+int64(i)]
+func (h storedBlocks) Stored(_ context.Context, off int64, locations []pack.Place) error {
+	for i := range locations {
+		locations[i] = h[off/blockSize+int64(i)]
 	}
 	return nil
 }
 
-type heldFails struct{ err error }
+type storedFails struct{ err error }
 
-func (h heldFails) Held(context.Context, int64, []pack.Place) error { return h.err }
+func (h storedFails) Stored(context.Context, int64, []pack.Place) error { return h.err }
 
-// TestHeldIsNamed encodes content of which the provider is said to hold parts: packs decode as ever, and what they say they
-// borrow is that content, at the places that were told.
-func TestHeldIsNamed(t *testing.T) {
+// TestStoredIsNamed encodes content of which the provider is said to store parts: packs decode as ever, and what they say they
+// borrow is that content, at the locations that were told.
+func TestStoredIsNamed(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rnd := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 1))
 		size := rapid.IntRange(1, 24<<20).Draw(t, "size")
@@ -38,14 +38,14 @@ func TestHeldIsNamed(t *testing.T) {
 		for at := 0; at+8192 < size; at += 1 + rnd.IntN(1<<18) { // some of it can be compressed
 			clear(content[at : at+rnd.IntN(8192)])
 		}
-		held, where, number := heldBlocks{}, map[pack.Place]int64{}, uint64(1)
+		stored, where, number := storedBlocks{}, map[pack.Place]int64{}, uint64(1)
 		for at := int64(0); at < int64(size)/blockSize; {
 			n := 1 + rnd.Int64N(700)
 			if rnd.IntN(3) > 0 {
 				from := rnd.Uint64N(1 << 20)
 				for k := range n {
 					p := pack.Place{Volume: 3, Number: number, Block: from + uint64(k)}
-					held[at+k], where[p] = p, at+k
+					stored[at+k], where[p] = p, at+k
 				}
 			}
 			at += n
@@ -56,19 +56,19 @@ func TestHeldIsNamed(t *testing.T) {
 		var packs [][]byte
 		borrowed := 0
 		_, err := e.Encode(context.Background(), []VolumeChange{{Volume: v, Size: int64(size), Extents: []Extent{{Len: int64(size)}},
-			New: memView(content), Held: held}}, func(p pack.Pack) error {
+			New: memView(content), Stored: stored}}, func(p pack.Pack) error {
 			packs = append(packs, p.Bytes)
 			end := 0
 			for _, l := range p.Lent {
 				if l.At < end || l.At+l.Blocks*pack.LentBlock > len(p.Bytes) {
-					t.Fatalf("%+v of a pack of %d bytes, behind %d", l, len(p.Bytes), end)
+					t.Fatalf("%+v of a pack of %d bytes, after %d", l, len(p.Bytes), end)
 				}
 				for k := range l.Blocks {
 					place := l.From
 					place.Block += uint64(k)
 					at, ok := where[place]
 					if !ok || !bytes.Equal(content[at*blockSize:][:blockSize], p.Bytes[l.At+k*pack.LentBlock:][:pack.LentBlock]) {
-						t.Fatalf("block %d of %+v is not what is held there", k, l)
+						t.Fatalf("block %d of %+v is not what is stored there", k, l)
 					}
 				}
 				end = l.At + l.Blocks*pack.LentBlock
@@ -80,13 +80,13 @@ func TestHeldIsNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 		want := 0
-		for at := range held {
+		for at := range stored {
 			if (at+1)*blockSize <= int64(size) && !isZero(content[at*blockSize:][:blockSize]) {
 				want++
 			}
 		}
 		if borrowed != want {
-			t.Errorf("%d blocks are borrowed, %d are held", borrowed, want)
+			t.Errorf("%d blocks are borrowed, %d are stored", borrowed, want)
 		}
 		out := make([]byte, size)
 		err = Decode(context.Background(), Packs(packs...), Target{Old: func(ident.VolumeID) View { return nil }, Volumes: []ident.VolumeID{volumeID(1)},
@@ -99,28 +99,28 @@ func TestHeldIsNamed(t *testing.T) {
 
 func isZero(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
 
-func TestHeldCostsNothing(t *testing.T) {
+func TestStoredCostsNothing(t *testing.T) {
 	content := make([]byte, 2<<20)
 	fill(rand.New(rand.NewPCG(1, 1)), content)
-	held := heldBlocks{}
+	stored := storedBlocks{}
 	for i := range int64(len(content) / blockSize) {
-		held[i] = pack.Place{Volume: 1, Block: uint64(i)}
+		stored[i] = pack.Place{Volume: 1, Block: uint64(i)}
 	}
 	sum, _ := encodeAll(t, NewEncoder(Options{}), []VolumeChange{{Volume: volumeID(1), Size: int64(len(content)),
-		Extents: []Extent{{Len: int64(len(content))}}, New: memView(content), Held: held}})
+		Extents: []Extent{{Len: int64(len(content))}}, New: memView(content), Stored: stored}})
 	v := sum.Volumes[0]
 	if n := v.Counts[classify.LargeData].WireBytes; n > 1<<10 {
 		t.Errorf("%d bytes are counted", n)
 	}
-	if n := v.Encodings[classify.LargeData][EncodedHeld]; n.Bytes != 2<<20 {
-		t.Errorf("counted as held: %+v", n)
+	if n := v.Encodings[classify.LargeData][EncodedLent]; n.Bytes != 2<<20 {
+		t.Errorf("counted as stored: %+v", n)
 	}
 }
 
-func TestHeldFails(t *testing.T) {
+func TestStoredFails(t *testing.T) {
 	gone := errors.New("gone")
 	_, err := NewEncoder(Options{}).Encode(context.Background(), []VolumeChange{{Volume: volumeID(1), Size: 1 << 20,
-		Extents: []Extent{{Len: 1 << 20}}, New: memView{1}, Held: heldFails{gone}}}, discard)
+		Extents: []Extent{{Len: 1 << 20}}, New: memView{1}, Stored: storedFails{gone}}}, discard)
 	if !errors.Is(err, gone) {
 		t.Errorf("got %v", err)
 	}

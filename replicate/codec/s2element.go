@@ -1,6 +1,6 @@
 package codec
 
-// elementShort is how many bytes of a literal or a copy are moved at once: most have no more. Streams have as much room behind their end.
+// elementShort is how many bytes of a literal or a copy are moved at once: most have no more. Streams have as much room after their end.
 const elementShort = 16
 
 // Kinds of elements of an S2 block: bits 0 and 1 of the tag.

@@ -12,10 +12,10 @@ const (
 	EncodedPatch                   // the same address, with few literal bytes
 	EncodedCopy                    // earlier content from elsewhere in the group
 	EncodedRepeat                  // what the epoch made before
-	EncodedStream                  // deflate streams, as what they hold
+	EncodedStream                  // deflate streams, as what they contain
 	EncodedLiteral                 // literal bytes, compressed
 	EncodedRaw                     // literal bytes that nothing compresses
-	EncodedHeld                    // content that the provider holds already, named by its place
+	EncodedLent                    // content that the provider stores already, named by its location
 	NumEncodings
 )
 

@@ -18,7 +18,7 @@ func TestLocations(t *testing.T) {
 				t.Fatalf("volume %d at %d: location %d", v, off, loc)
 			}
 			seen[loc] = true
-			if id, at := x.place(loc); id != volumeID(v) || at != off {
+			if id, at := x.address(loc); id != volumeID(v) || at != off {
 				t.Fatalf("location %d is %v at %d, want %d", loc, id, at, off)
 			}
 		}
@@ -27,7 +27,7 @@ func TestLocations(t *testing.T) {
 
 // TestLocationsServeAnew asks for more locations than there are: the latest ones lead back, and memory has an end.
 func TestLocationsServeAnew(t *testing.T) {
-	x := newPlaces(maxSubBlock)
+	x := newLocations(maxSubBlock)
 	x.allow(1 << 14)
 	slots := (1<<14)/(slotBytes/maxSubBlock) - 1 // the first one stays unused
 	at := func(i int) (ident.VolumeID, int64) { return volumeID(byte(1 + i%3)), int64(i) << 33 }
@@ -38,7 +38,7 @@ func TestLocationsServeAnew(t *testing.T) {
 		}
 		for k := max(0, i-slots+1); k <= i; k += 1 + slots/3 {
 			v, off := at(k)
-			if id, got := x.place(x.locate(v, off)); id != v || got != off {
+			if id, got := x.address(x.locate(v, off)); id != v || got != off {
 				t.Fatalf("location of %v at %d leads to %v at %d", v, off, id, got)
 			}
 		}
