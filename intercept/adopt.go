@@ -17,41 +17,41 @@ import (
 
 // makeBase makes the files of a new volume: all zero, what was imported, or the image to adopt, whose size info gets if it
 // has none. Durable on return.
-func (g *Group) makeBase(info *checkpoint.Volume, spec *VolumeSpec) (*base, error) {
+func (c *catalog) makeBase(info *checkpoint.Volume, spec *VolumeSpec) (*base, error) {
 	path := spec.Adopt
 	if spec.Import != nil {
-		return g.takeImport(info, spec.Import)
+		return c.takeImport(info, spec.Import)
 	}
 	if path == "" {
-		return createBase(g.opt.FS, g.dir, info.Number, info.ID, info.Size)
+		return createBase(c.folder.fs, c.folder.path, info.Number, info.ID, info.Size)
 	}
-	image, err := g.claimImage(info, path)
+	image, err := c.folder.claimImage(info, path)
 	if err != nil {
 		return nil, err
 	}
-	m, err := g.firstTodo(image, info)
+	m, err := firstTodo(image, info)
 	if err != nil {
 		image.Close()
 		return nil, err
 	}
-	b, err := g.adopt(info, image, path)
+	b, err := c.folder.adopt(info, image, path)
 	if err != nil {
 		return nil, err
 	}
-	if err := g.syncing.add(g, b, m); err != nil {
+	if err := c.firstSyncs.add(b, m); err != nil {
 		b.close()
-		b.remove(g.opt.FS, g.dir)
+		b.remove(c.folder.fs, c.folder.path)
 		return nil, err
 	}
 	return b, nil
 }
 
 // claimImage opens an image that nobody else uses and checks that it can be a volume.
-func (g *Group) claimImage(info *checkpoint.Volume, path string) (vfs.File, error) {
-	if rel, err := filepath.Rel(g.dir, path); err == nil && !strings.HasPrefix(rel, "..") {
+func (dir *folder) claimImage(info *checkpoint.Volume, path string) (vfs.File, error) {
+	if rel, err := filepath.Rel(dir.path, path); err == nil && !strings.HasPrefix(rel, "..") {
 		return nil, fmt.Errorf("%w: %s lies in the folder of the group", ErrImage, path)
 	}
-	f, err := g.opt.FS.Claim(path)
+	f, err := dir.fs.Claim(path)
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
 		return nil, fmt.Errorf("%w: %w", ErrInUse, err)
@@ -95,23 +95,23 @@ func checkImage(f vfs.File, info *checkpoint.Volume, path string) error {
 
 // adopt makes the image the base of a volume: the group's folder gets a name for it and a leaf table that knows nothing
 // yet. The image is closed if that fails.
-func (g *Group) adopt(info *checkpoint.Volume, image vfs.File, path string) (*base, error) {
-	raw, leaves := baseNames(g.dir, info.ID)
+func (dir *folder) adopt(info *checkpoint.Volume, image vfs.File, path string) (*base, error) {
+	raw, leaves := baseNames(dir.path, info.ID)
 	b := &base{number: info.Number, id: info.ID, file: image, path: path}
-	err := rememberDevice(g.opt.FS, path, deviceName(g.dir, info.ID))
+	err := rememberDevice(dir.fs, path, deviceName(dir.path, info.ID))
 	if err == nil {
-		err = g.opt.FS.Link(path, raw)
+		err = dir.fs.Link(path, raw)
 	}
-	b, err = b.addLeaves(g.opt.FS, g.dir, raw, leaves, false, err)
+	b, err = b.addLeaves(dir.fs, dir.path, raw, leaves, false, err)
 	if err != nil {
-		_ = g.opt.FS.Remove(deviceName(g.dir, info.ID)) // what stays is removed when the group is next opened
+		_ = dir.fs.Remove(deviceName(dir.path, info.ID)) // what stays is removed when the group is next opened
 		return nil, fmt.Errorf("base: %w", err)
 	}
 	return b, nil
 }
 
 // firstTodo is what of an image the provider must get: all but holes.
-func (g *Group) firstTodo(image vfs.File, info *checkpoint.Volume) (*todo.Map, error) {
+func firstTodo(image vfs.File, info *checkpoint.Volume) (*todo.Map, error) {
 	m := todo.New(info.Size)
 	for at := int64(0); at < info.Size; {
 		data, hole, err := nextData(image, at, info.Size)
@@ -139,20 +139,20 @@ func nextData(f vfs.File, at, size int64) (data, hole int64, err error) {
 	return data, min(hole, size), err
 }
 
-// complete seals and returns when the base holds everything.
-func (g *Group) complete(b *base) error {
-	ctx, cancel := context.WithTimeout(context.Background(), g.opt.SpaceWait)
+// awaitImage seals and returns when the base has everything.
+func (c *catalog) awaitImage(b *base) error {
+	ctx, cancel := context.WithTimeout(context.Background(), c.patience)
 	defer cancel()
-	end, err := g.Seal(ctx, "")
+	end, err := c.sealer.seal(ctx, "")
 	if err != nil {
 		return err
 	}
 	for {
-		g.stacks.Lock()
-		changed, first := g.stacks.changed, g.stacks.current.Load().layers[0].first
-		g.stacks.Unlock()
-		if err := g.log.Err(); err != nil {
-			return g.deviceError(err)
+		c.stacks.Lock()
+		changed, first := c.stacks.changed, c.stacks.current.Load().layers[0].first
+		c.stacks.Unlock()
+		if err := c.log.Err(); err != nil {
+			return deviceError(err)
 		}
 		if first > end {
 			return nil

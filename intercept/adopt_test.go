@@ -116,7 +116,7 @@ func testAdopt(t *testing.T, seed uint64, crash string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	same(t, "adopted volume", content(t, v), image)
+	same(t, "adopted volume", contentOf(t, v), image)
 	f := &follower{t: t, content: map[string][]byte{}}
 	left := int64(1 << 40)
 	rounds := 0
@@ -182,7 +182,7 @@ func testAdopt(t *testing.T, seed uint64, crash string) {
 	f.take(e)
 	commit(t, g, e)
 	same(t, "what the provider has", f.content["v"], image)
-	same(t, "what the volume has", content(t, v), image)
+	same(t, "what the volume has", contentOf(t, v), image)
 	if f.sent > 3*14*todo.UnitBytesMin {
 		t.Errorf("%d bytes were sent of an image with %d", f.sent, 14*todo.UnitBytesMin)
 	}
@@ -260,7 +260,7 @@ func testAdoptPowerLoss(t *testing.T, create func(*Group, []byte) error) {
 			t.Fatalf("%s: %v", what, err)
 		}
 		if err == nil {
-			same(t, what, content(t, v), image)
+			same(t, what, contentOf(t, v), image)
 			committed := g.Ledger().Sent != nil && g.Ledger().Sent.End == f.end()
 			if g.Ledger().Sent != nil {
 				if err := g.ResolveSent(committed, nil); err != nil {
@@ -397,7 +397,7 @@ func TestDeleteAdopted(t *testing.T) {
 	if err := g.DeleteVolume("v"); !errors.Is(err, ErrBusy) {
 		t.Fatalf("with an epoch that is not committed: %v", err)
 	}
-	same(t, "the volume", content(t, v), image)
+	same(t, "the volume", contentOf(t, v), image)
 	g.SetReplication(false)
 	for err = ErrBusy; errors.Is(err, ErrBusy); {
 		err = g.DeleteVolume("v")
@@ -410,7 +410,7 @@ func TestDeleteAdopted(t *testing.T) {
 	same(t, "the image", readFile(t, m, imagePath), image)
 }
 
-// What an image has behind the end of the volume when it is made longer is not shown: what a volume grows by reads as zeroes.
+// What an image has beyond the end of the volume when it is made longer is not shown: what a volume grows by reads as zeroes.
 func TestGrownImage(t *testing.T) {
 	const size = 3*leaf.BlockSize + 512
 	m := vfs.NewMem(rand.Uint64())
@@ -444,7 +444,7 @@ func TestGrownImage(t *testing.T) {
 	}
 	ship()
 	want := append(image, make([]byte, size)...)
-	same(t, "grown volume", content(t, v), want)
+	same(t, "grown volume", contentOf(t, v), want)
 	same(t, "what the provider has", f.content["v"], want)
 	closeGroup(t, g)
 }
@@ -465,7 +465,7 @@ func TestWriteWhileImageIsGivenBack(t *testing.T) {
 	g.Hold()
 	written := make(chan error, 1)
 	go func() { written <- v.WriteAt(fill(2, 512), 0, false) }()
-	for v.Stats().Writes.Ops == 0 { // it waits for its place in the log
+	for v.Stats().Writes.Ops == 0 { // it waits for its position in the log
 		runtime.Gosched()
 	}
 	if err := g.DeleteVolume("v"); err != nil {

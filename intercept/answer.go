@@ -24,7 +24,7 @@ func (v *Volume) SetCached(on bool) error {
 	}
 	// Who saw the old value has completed its write before, so that the watermark covers it.
 	if err := v.group.log.Sync(v.group.log.Watermark()); err != nil {
-		return fmt.Errorf("volume %q: %w", v.name, v.group.deviceError(err))
+		return fmt.Errorf("volume %q: %w", v.name, deviceError(err))
 	}
 	return nil
 }
@@ -38,5 +38,5 @@ func (v *Volume) answerable(seq ident.Seq, fua bool) error {
 	if err := v.group.log.Sync(seq); err != nil || !fua {
 		return err
 	}
-	return v.group.awaitCommit(seq)
+	return v.group.commitWaits.await(seq)
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -27,23 +28,24 @@ type arrival struct {
 }
 
 // arrivals keeps when writes came that are not committed, where the log can not tell: they were destaged, or not sealed when
-// the process ended. One is kept for each place at which an epoch can begin. Only the lag rests on them, so a group works without
+// the process ended. One is kept for each position at which an epoch can begin. Only the lag rests on them, so a group works without
 // its file. One goroutine at a time adds; anybody reads.
 type arrivals struct {
-	fs   vfs.FS
-	name string
-	list atomic.Pointer[[]arrival] // by sequence
+	fs     vfs.FS
+	name   string
+	logger *slog.Logger
+	list   atomic.Pointer[[]arrival] // by sequence
 }
 
-func newArrivals(fsys vfs.FS, dir string) *arrivals {
-	a := &arrivals{fs: fsys, name: filepath.Join(dir, arrivalsName)}
+func newArrivals(fsys vfs.FS, dir string, logger *slog.Logger) *arrivals {
+	a := &arrivals{fs: fsys, logger: logger, name: filepath.Join(dir, arrivalsName)}
 	a.list.Store(new([]arrival))
 	return a
 }
 
 func bySeq(a arrival, seq ident.Seq) int { return cmp.Compare(a.Seq, seq) }
 
-// upTo returns the last arrival that is not behind seq: the write seq came then or later. Zero: there is none.
+// upTo returns the last arrival that is not after seq: the write seq came then or later. Zero: there is none.
 func (a *arrivals) upTo(seq ident.Seq) arrival {
 	list := *a.list.Load()
 	if i, _ := slices.BinarySearchFunc(list, seq+1, bySeq); i > 0 {
@@ -52,10 +54,10 @@ func (a *arrivals) upTo(seq ident.Seq) arrival {
 	return arrival{}
 }
 
-// add notes an arrival, and forgets those that the commit up to settled has made needless. After an error it is known until the
+// add notes an arrival, and forgets those that the commit up to committed has made needless. After an error it is known until the
 // process ends.
-func (a *arrivals) add(x arrival, settled ident.Seq) error {
-	needed := a.upTo(settled + 1).Seq
+func (a *arrivals) add(x arrival, committed ident.Seq) error {
+	needed := a.upTo(committed + 1).Seq
 	list := slices.DeleteFunc(slices.Clone(*a.list.Load()), func(o arrival) bool { return o.Seq < needed || o.Seq == x.Seq })
 	i, _ := slices.BinarySearchFunc(list, x.Seq, bySeq)
 	list = slices.Insert(list, i, x)
@@ -72,6 +74,13 @@ func (a *arrivals) add(x arrival, settled ident.Seq) error {
 		return err
 	}
 	return f.Close()
+}
+
+// note keeps when the write seq came.
+func (a *arrivals) note(committed, seq ident.Seq, at time.Time) {
+	if err := a.add(arrival{seq, at}, committed); err != nil {
+		a.logger.Warn("the age of writes that wait is not saved: after a restart the lag may be wrong", "reason", err)
+	}
 }
 
 // load reads the file, if there is one.
@@ -98,35 +107,6 @@ func (a *arrivals) load() error {
 	slices.SortFunc(list, func(x, y arrival) int { return bySeq(x, y.Seq) })
 	a.list.Store(&list)
 	return nil
-}
-
-// noteArrival keeps when the write seq came.
-func noteArrival(g *Group, seq ident.Seq, at time.Time) {
-	if err := g.arrivals.add(arrival{seq, at}, g.settledEnd()); err != nil {
-		g.opt.Logger.Warn("the age of writes that wait is not saved: after a restart the lag may be wrong", "group", g.id, "reason", err)
-	}
-}
-
-// date gives the layers that were read from the log the time of their first write. Records have no time, so it is that of the
-// seal, or for the open layer that of the last write to the log, written; both are late by one epoch at most.
-func (r *replay) date(written time.Time) {
-	g := r.group
-	if err := g.arrivals.load(); err != nil {
-		g.opt.Logger.Warn("the age of writes that wait is not known: the lag may be too short", "group", g.id, "reason", err)
-	}
-	for _, l := range r.layers {
-		switch known := g.arrivals.upTo(l.first); {
-		case l.end == 0 && r.since.Records == 0:
-		case known.Seq == l.first:
-			l.began = known.At
-		case l.end == 0:
-			l.began = written
-			noteArrival(g, l.first, written)
-		}
-	}
-	if next, bottom := g.settledEnd()+1, r.layers[0]; bottom.first > next && g.arrivals.upTo(next).At.IsZero() {
-		noteArrival(g, next, cmp.Or(bottom.began, written)) // the best that is known without the file
-	}
 }
 
 // logWritten is when the log in dir was last written to; now, where the file system does not tell.

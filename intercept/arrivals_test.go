@@ -20,7 +20,7 @@ func wantOldest(t *testing.T, when string, g *Group, hours time.Duration) {
 }
 
 func TestLagOutlivesOverflowAndRestart(t *testing.T) {
-	for name, committed := range map[string]bool{"behind a point": true, "before the first point": false} {
+	for name, committed := range map[string]bool{"after a point": true, "before the first point": false} {
 		t.Run(name, func(t *testing.T) {
 			var hour atomic.Int64
 			opt := testOptions()
@@ -43,7 +43,7 @@ func TestLagOutlivesOverflowAndRestart(t *testing.T) {
 			g = reopen(t, g, dir, opt)
 			wantOldest(t, "after a restart", g, 1)
 			commit(t, g, next(t, g))
-			wantOldest(t, "behind the named point", g, 4)
+			wantOldest(t, "after the named point", g, 4)
 			for p := g.Pending(); p.Overflow || p.Epochs > 0; p = g.Pending() {
 				commit(t, g, next(t, g))
 			}
@@ -82,7 +82,7 @@ func FuzzArrivals(f *testing.F) {
 	f.Add(`[{"seq":9,"at":"2026-01-01T00:00:00Z"},{"seq":2}]`)
 	dir := f.TempDir()
 	f.Fuzz(func(t *testing.T, content string) {
-		a := newArrivals(vfs.OS{}, dir)
+		a := newArrivals(vfs.OS{}, dir, nil)
 		if err := os.WriteFile(a.name, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}

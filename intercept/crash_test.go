@@ -231,7 +231,7 @@ func (s *scenario) commit() error {
 	}
 	s.sent, s.sentAt = p, s.h.acked
 	if e.End() != s.lastSeal() {
-		s.sentAt = 0 // more was sealed behind it
+		s.sentAt = 0 // more was sealed after it
 	}
 	if err := s.group.MarkSent(e, p); err != nil {
 		s.sent = ident.Point{}
@@ -246,7 +246,7 @@ func (s *scenario) commit() error {
 	return s.destaged(ctx, p.End)
 }
 
-// destaged waits until the base holds everything up to seq.
+// destaged waits until the base has everything up to seq.
 func (s *scenario) destaged(ctx context.Context, seq ident.Seq) error {
 	for {
 		s.group.stacks.Lock()
@@ -269,9 +269,9 @@ func (s *scenario) destaged(ctx context.Context, seq ident.Seq) error {
 }
 
 func (s *scenario) lastSeal() ident.Seq {
-	s.group.sealing.Lock()
-	defer s.group.sealing.Unlock()
-	return s.group.sealed
+	s.group.sealer.Lock()
+	defer s.group.sealer.Unlock()
+	return s.group.sealer.end
 }
 
 // readAll reads what a packager would.

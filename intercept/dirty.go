@@ -3,6 +3,7 @@ package intercept
 import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
 )
 
 // dirty calls fn, in no order and maybe twice, for every block within a range of b's volume that may differ between the points that end
@@ -10,11 +11,11 @@ import (
 //
 // Of the blocks that the volume had at from, these are the ones in the shadows between the two points. The others were added since, as
 // zeroes, and a shadow from before that does not note them. They differ if they hold data at to: that is still in the base, or was
-// saved in a shadow at or behind to.
-func (g *Group) dirty(b *base, within span, from, to ident.Seq, fn func(block int64)) error {
-	first, end := within.off/leaf.BlockSize, alignUp(within.end)/leaf.BlockSize
+// saved in a shadow at or after to.
+func (sh *shadows) dirty(b *base, within target.Range, from, to ident.Seq, fn func(block int64)) error {
+	first, end := within.Off/leaf.BlockSize, alignUp(within.End())/leaf.BlockSize
 	added := first
-	for _, s := range *g.shadows.chain.Load() {
+	for _, s := range *sh.chain.Load() {
 		if s.end == from {
 			added = max(first, alignUp(s.table.size(b.number))/leaf.BlockSize)
 		}
@@ -31,12 +32,12 @@ func (g *Group) dirty(b *base, within span, from, to ident.Seq, fn func(block in
 	if err := scan(b, added, written); err != nil {
 		return err
 	}
-	for _, s := range *g.shadows.chain.Load() {
+	for _, s := range *sh.chain.Load() {
 		info := s.table.find(b.number)
 		if s.end < from || info == nil {
 			continue
 		}
-		saved, err := s.file(g, info, false)
+		saved, err := s.file(sh.folder, info, false)
 		switch {
 		case saved == nil:
 		case s.end < to:

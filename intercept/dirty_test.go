@@ -34,7 +34,7 @@ func (o *outage) destage(point string) { awaitDestaged(o.t, o.group, seal(o.t, o
 // ship commits one epoch, and checks before that Uncommitted names all that the follower lacks.
 func (o *outage) ship() {
 	for _, v := range o.group.Volumes() {
-		have, now := make([]byte, v.Size()), content(o.t, v)
+		have, now := make([]byte, v.Size()), contentOf(o.t, v)
 		copy(have, o.content[v.Name()])
 		list, _, err := v.Uncommitted(0, v.Size())
 		for _, x := range list {
@@ -96,7 +96,7 @@ func TestOverflowOfWhatIsNew(t *testing.T) {
 					o.ship()
 				}
 				for _, v := range o.group.Volumes() {
-					same(t, "what the follower has", o.content[v.Name()], content(t, v))
+					same(t, "what the follower has", o.content[v.Name()], contentOf(t, v))
 				}
 			})
 		}

@@ -1,6 +1,6 @@
 // Package intercept is the write path: volumes whose every write goes to a local write log, in one order for all volumes
 // of a group, before it is acknowledged; and what is needed to read them, to hand sealed intervals of the log to
-// replication, and to move them to the base behind it.
+// replication, and to move them to the base below it.
 //
 // # Vocabulary
 //
@@ -18,17 +18,34 @@
 // the log's page cache (Write), readers find it (the active layer), and when every earlier record is written too it is
 // acknowledged (Complete). A flush is an fdatasync of the log that serves all who wait.
 //
-// # Who owns what
+// # The parts of a group
 //
-// A Group owns two goroutines: the sealer, which ends epochs by time and size, and the destager, which moves layers to
-// the base. Close joins them. The order of locks: Group.admin, Group.sealing, then the log's own, then Group.stacks;
-// Group.durable is taken with nothing else but Group.admin held.
+// A Group owns these. Each guards its own state and calls only parts above it; parts.go says which.
+//
+//	folder       the files' names, the lock against other processes, room on the disk
+//	wal.Log      the order of writes, and their stable storage
+//	ledger       the checkpoint: where the log begins, what is committed
+//	stacks       the layers, and who has pinned them
+//	merger       makes one layer of several
+//	bases        the open bases
+//	shadows      old content of points that the base has passed
+//	content      reads through all of those
+//	firstSyncs   what the provider lacks of adopted and imported volumes
+//	sealer       ends epochs; a goroutine
+//	catalog      makes, grows and deletes volumes
+//	commitWaits  mode sync
+//	outbox       hands epochs to replication, and takes their outcome
+//	throttle     delays answers
+//	destager     moves layers to the base by its baseWriter, and frees the log; a goroutine
+//
+// The order of locks: catalog, sealer, merger or shadows, ledger, the log's own, stacks. The groups of a gateway know nothing of each
+// other; what they share is a Pool.
 //
 // # Layout of a group's folder
 //
 //	LOCK               one process at a time
 //	checkpoint         two slots, see package checkpoint
 //	log-NNNNNN.seg     segments of the write log, see package wal
-//	base-ID.raw        content of a volume behind the log; sparse
+//	base-ID.raw        content of a volume below the log; sparse
 //	base-ID.leaf       its leaf table, see package leaf
 package intercept

@@ -6,8 +6,9 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/weirstor/weir/intercept/leaf"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/intercept/leaf"
 )
 
 // readOnlyTable is the file of a leaf table that is only looked at.

@@ -59,13 +59,13 @@ func commitCut(t *testing.T, seed uint64, k int) (through bool) {
 	if g, err = Open(scenarioDir, scenarioOptions(m.AfterPowerLoss())); err != nil {
 		t.Fatalf("seed %d, operation %d: %v", seed, k, err)
 	}
-	g.sealing.Lock()
-	sealed := g.sealed
-	g.sealing.Unlock()
+	g.sealer.Lock()
+	sealed := g.sealer.end
+	g.sealer.Unlock()
 	if sealed < p.End {
 		t.Fatalf("seed %d, operation %d: the log goes to %d, the point to %d", seed, k, sealed, p.End)
 	}
-	same(t, "what the gateway has of the point", content(t, volume(t, g, "v")), want)
+	same(t, "what the gateway has of the point", contentOf(t, volume(t, g, "v")), want)
 	if l := g.Ledger(); l.Sent != nil && *l.Sent != p || l.Committed.End > p.End || through && l.Committed != p {
 		t.Fatalf("seed %d, operation %d: ledger %+v, want %v", seed, k, l, p)
 	}

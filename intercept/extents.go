@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// extentsBaseMax bounds how much of the base that is no hole one call of Extents looks at; what lies behind is called data.
+// extentsBaseMax bounds how much of the base that is no hole one call of Extents looks at; what lies beyond is called data.
 const extentsBaseMax = 4 << 30
 
 // extentList collects extents in address order, joining what has the same kind.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -18,11 +19,19 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/todo"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/wal"
 )
 
-// syncing is the volumes of which the provider does not have everything yet. Each epoch takes a piece of what is missing
-// along; what no epoch took reads as zeroes in its views, on both sides.
-type syncing struct {
+// firstSyncs is the volumes of which the provider does not have everything yet. Each epoch takes a piece of what is missing
+// along; what no epoch took reads as zeroes in its views, on both sides. It guards the maps of what is missing, and their files.
+type firstSyncs struct {
+	folder             *folder
+	log                *wal.Log
+	bases              *bases
+	logger             *slog.Logger
+	pieceMin, pieceMax int64 // bytes
+	learned            func(volume string, layout *classify.Map)
+
 	sync.Mutex
 	volumes map[uint32]*firstSync
 	budget  int64 // bytes of the next piece
@@ -65,19 +74,19 @@ func todoName(dir string, id ident.VolumeID, end ident.Seq) string {
 }
 
 // any reports whether something is missing anywhere.
-func (s *syncing) any() bool {
+func (s *firstSyncs) any() bool {
 	s.Lock()
 	defer s.Unlock()
 	return len(s.volumes) > 0
 }
 
-func (s *syncing) find(number uint32) *firstSync {
+func (s *firstSyncs) find(number uint32) *firstSync {
 	s.Lock()
 	defer s.Unlock()
 	return s.volumes[number]
 }
 
-func (s *syncing) putLocked(f *firstSync) {
+func (s *firstSyncs) putLocked(f *firstSync) {
 	if s.volumes == nil {
 		s.volumes = make(map[uint32]*firstSync)
 	}
@@ -85,19 +94,19 @@ func (s *syncing) putLocked(f *firstSync) {
 }
 
 // files sets the names of the maps in keep.
-func (s *syncing) files(dir string, keep map[string]bool) {
+func (s *firstSyncs) files(keep map[string]bool) {
 	s.Lock()
 	defer s.Unlock()
 	for _, f := range s.volumes {
 		for end := range f.stored {
-			keep[todoName(dir, f.id, end)] = true
+			keep[todoName(s.folder.path, f.id, end)] = true
 		}
 	}
 }
 
 // add begins to send what m says of a volume that is about to be made; durable on return.
-func (s *syncing) add(g *Group, b *base, m *todo.Map) error {
-	if err := g.storeTodo(b.id, 0, m); err != nil {
+func (s *firstSyncs) add(b *base, m *todo.Map) error {
+	if err := s.storeTodo(b.id, 0, m); err != nil {
 		return err
 	}
 	s.Lock()
@@ -107,9 +116,9 @@ func (s *syncing) add(g *Group, b *base, m *todo.Map) error {
 }
 
 // storeTodo writes a map; durable on return.
-func (g *Group) storeTodo(id ident.VolumeID, end ident.Seq, m *todo.Map) error {
-	name := todoName(g.dir, id, end)
-	f, err := durable.Put(g.opt.FS, name, name+newSuffix, func(f vfs.File) error {
+func (s *firstSyncs) storeTodo(id ident.VolumeID, end ident.Seq, m *todo.Map) error {
+	name := todoName(s.folder.path, id, end)
+	f, err := durable.Put(s.folder.fs, name, name+newSuffix, func(f vfs.File) error {
 		_, err := f.WriteAt(m.Encode(end), 0)
 		return err
 	})
@@ -119,13 +128,13 @@ func (g *Group) storeTodo(id ident.VolumeID, end ident.Seq, m *todo.Map) error {
 	return f.Close()
 }
 
-// loadSyncs reads the maps of the volumes that are there.
-func (g *Group) loadSyncs() error {
-	names, err := g.opt.FS.List(g.dir)
+// load reads the maps of the volumes that are there.
+func (s *firstSyncs) load(committed ident.Seq) error {
+	names, err := s.folder.fs.List(s.folder.path)
 	if err != nil {
 		return fmt.Errorf("map of what is to do: %w", err)
 	}
-	for _, b := range g.volumes.bases {
+	for _, b := range s.bases.all() {
 		f := &firstSync{number: b.number, id: b.id, stored: make(map[ident.Seq]*todo.Map)}
 		for _, name := range names {
 			rest, ok := strings.CutPrefix(name, todoPrefix+b.id.String()+"-")
@@ -134,19 +143,19 @@ func (g *Group) loadSyncs() error {
 			if !ok || !whole || err != nil {
 				continue
 			}
-			if f.stored[ident.Seq(end)], err = g.loadTodo(filepath.Join(g.dir, name), ident.Seq(end)); err != nil {
+			if f.stored[ident.Seq(end)], err = s.loadTodo(filepath.Join(s.folder.path, name), ident.Seq(end)); err != nil {
 				return err
 			}
 		}
 		if len(f.stored) > 0 {
-			g.syncing.putLocked(f)
+			s.putLocked(f)
 		}
 	}
-	return g.settleSyncs(g.settledEnd())
+	return s.advance(committed)
 }
 
-func (g *Group) loadTodo(name string, end ident.Seq) (*todo.Map, error) {
-	f, err := g.opt.FS.Open(name)
+func (s *firstSyncs) loadTodo(name string, end ident.Seq) (*todo.Map, error) {
+	f, err := s.folder.fs.Open(name)
 	if err != nil {
 		return nil, fmt.Errorf("map of what is to do: %w", err)
 	}
@@ -173,25 +182,24 @@ func (g *Group) loadTodo(name string, end ident.Seq) (*todo.Map, error) {
 }
 
 // storePieces makes durable what is missing once e is committed, and what was learned of the pieces.
-func (g *Group) storePieces(e *Epoch) error {
+func (s *firstSyncs) storePieces(e *Epoch) error {
 	for number, p := range e.pieces {
-		if err := g.base(number).syncLeaves(); err != nil {
-			return g.failed(err) // the destager's entries may be among those that are lost
+		if err := s.bases.get(number).syncLeaves(); err != nil {
+			return latchSync(s.log, err) // the destager's entries may be among those that are lost
 		}
-		if err := g.storeTodo(p.sync.id, e.end, p.next); err != nil {
+		if err := s.storeTodo(p.sync.id, e.end, p.next); err != nil {
 			return err
 		}
-		g.syncing.Lock()
+		s.Lock()
 		p.sync.stored[e.end] = p.next
-		g.syncing.Unlock()
+		s.Unlock()
 	}
 	return nil
 }
 
-// settleSyncs goes on to the maps of the point that ends at end, which is committed. After an error a map stays that is
+// advance goes on to the maps of the point that ends at end, which is committed. After an error a map stays that is
 // not needed any more.
-func (g *Group) settleSyncs(end ident.Seq) (failed error) {
-	s := &g.syncing
+func (s *firstSyncs) advance(end ident.Seq) (failed error) {
 	s.Lock()
 	defer s.Unlock()
 	for number, f := range s.volumes {
@@ -204,31 +212,31 @@ func (g *Group) settleSyncs(end ident.Seq) (failed error) {
 			continue
 		}
 		f.hidden = f.stored[ends[last]]
-		err := g.dropTodo(f, ends[:last])
+		err := s.dropTodo(f, ends[:last])
 		if f.hidden.Bytes() > 0 {
 			continue
 		}
-		err = errors.Join(err, g.dropTodo(f, ends[last+1:]))
+		err = errors.Join(err, s.dropTodo(f, ends[last+1:]))
 		delete(s.volumes, number)
 		// An older map that stays, or comes back after a power loss, would hide again what the provider has: the newest goes
 		// when the others are gone for good.
 		if err == nil {
-			err = g.opt.FS.SyncDir(g.dir)
+			err = s.folder.fs.SyncDir(s.folder.path)
 		}
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("map of what is to do: %w", err))
 		} else {
-			_ = g.dropTodo(f, ends[last:last+1]) // what stays hides nothing, and is removed when the group is next opened
-			g.opt.Logger.Info("the provider has all of the volume", "group", g.id, "volume", f.id)
+			_ = s.dropTodo(f, ends[last:last+1]) // what stays hides nothing, and is removed when the group is next opened
+			s.logger.Info("the provider has all of the volume", "volume", f.id)
 		}
 	}
 	return failed
 }
 
 // dropTodo removes the maps at ends. One that can not be removed stays known, for the next try.
-func (g *Group) dropTodo(f *firstSync, ends []ident.Seq) (failed error) {
+func (s *firstSyncs) dropTodo(f *firstSync, ends []ident.Seq) (failed error) {
 	for _, end := range ends {
-		if err := g.opt.FS.Remove(todoName(g.dir, f.id, end)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := s.folder.fs.Remove(todoName(s.folder.path, f.id, end)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			failed = errors.Join(failed, err)
 			continue
 		}
@@ -237,9 +245,8 @@ func (g *Group) dropTodo(f *firstSync, ends []ident.Seq) (failed error) {
 	return failed
 }
 
-// forgetSync drops what was to do of a volume that is gone.
-func (g *Group) forgetSync(b *base) {
-	s := &g.syncing
+// forget drops what was to do of a volume that is gone.
+func (s *firstSyncs) forget(b *base) {
 	s.Lock()
 	defer s.Unlock()
 	f := s.volumes[b.number]
@@ -248,12 +255,12 @@ func (g *Group) forgetSync(b *base) {
 	}
 	delete(s.volumes, b.number)
 	for end := range f.stored {
-		_ = g.opt.FS.Remove(todoName(g.dir, f.id, end))
+		_ = s.folder.fs.Remove(todoName(s.folder.path, f.id, end))
 	}
 }
 
 // measure notes how long a committed epoch and its pieces took.
-func (s *syncing) measure(e *Epoch) {
+func (s *firstSyncs) measure(e *Epoch) {
 	s.Lock()
 	defer s.Unlock()
 	var total int64
@@ -284,7 +291,7 @@ type FirstSync struct {
 // FirstSync returns how far the provider is with the content that the volume was made with; false when it has all of
 // it. Safe for concurrent use.
 func (v *Volume) FirstSync() (FirstSync, bool) {
-	s := &v.group.syncing
+	s := v.group.firstSyncs
 	s.Lock()
 	defer s.Unlock()
 	f := s.volumes[v.number]
@@ -293,6 +300,3 @@ func (v *Volume) FirstSync() (FirstSync, bool) {
 	}
 	return FirstSync{Total: f.hidden.Total(), Left: f.hidden.Bytes(), Rate: f.rate}, true
 }
-
-// Image is the path of the image that was adopted as the volume's base; "" when the base is the group's own.
-func (v *Volume) Image() string { return v.base.path }

@@ -67,8 +67,8 @@ func mustCreateVolume(t *testing.T, g *Group, name string, size int64) *Volume {
 	return v
 }
 
-// content reads a whole volume in pieces of odd sizes.
-func content(t *testing.T, v *Volume) []byte {
+// contentOf reads a whole volume in pieces of odd sizes.
+func contentOf(t *testing.T, v *Volume) []byte {
 	t.Helper()
 	p := make([]byte, v.Size())
 	for at := int64(0); at < v.Size(); {
@@ -163,7 +163,7 @@ func seal(t *testing.T, g *Group, name string) ident.Seq {
 	return s
 }
 
-// awaitDestaged waits until the base holds everything up to seq.
+// awaitDestaged waits until the base has everything up to seq.
 func awaitDestaged(t *testing.T, g *Group, seq ident.Seq) {
 	t.Helper()
 	deadline := time.After(2 * time.Minute)
@@ -196,8 +196,8 @@ func TestWholePath(t *testing.T) {
 		end := seal(t, g, "")
 		after := bytes.Clone(a.want)
 		a.scribble(20)
-		same(t, "a", content(t, a.v), a.want)
-		same(t, "b", content(t, b.v), b.want)
+		same(t, "a", contentOf(t, a.v), a.want)
+		same(t, "b", contentOf(t, b.v), b.want)
 
 		e := next(t, g)
 		if e.End() != end || len(e.Volumes()) != 2 {
@@ -216,13 +216,13 @@ func TestWholePath(t *testing.T) {
 		if round%3 == 2 {
 			g = reopen(t, g, dir, opt)
 			a.v, b.v = volume(t, g, "a"), volume(t, g, "b")
-			same(t, "a reopened", content(t, a.v), a.want)
-			same(t, "b reopened", content(t, b.v), b.want)
+			same(t, "a reopened", contentOf(t, a.v), a.want)
+			same(t, "b reopened", contentOf(t, b.v), b.want)
 		}
 	}
 	awaitDestaged(t, g, g.Ledger().Committed.End)
-	same(t, "a", content(t, a.v), a.want)
-	same(t, "b", content(t, b.v), b.want)
+	same(t, "a", contentOf(t, a.v), a.want)
+	same(t, "b", contentOf(t, b.v), b.want)
 	closeGroup(t, g)
 	if _, err := Create(dir, opt); !errors.Is(err, ErrExists) {
 		t.Fatalf("creating over a group: %v", err)

@@ -84,6 +84,6 @@ func TestFailedSyncOfGrownBase(t *testing.T) {
 	if g, err = Open(scenarioDir, scenarioOptions(m.AfterPowerLoss())); err != nil {
 		t.Fatal(err)
 	}
-	same(t, "after the power loss", content(t, volume(t, g, "v")), want)
+	same(t, "after the power loss", contentOf(t, volume(t, g, "v")), want)
 	closeGroup(t, g)
 }

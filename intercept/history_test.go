@@ -29,7 +29,7 @@ func (c contents) clone() contents {
 func (c contents) apply(w write) {
 	b := c[w.volume]
 	if int64(len(b)) < w.off+w.n {
-		return // the volume is not there at this place of the order, or not yet that large
+		return // the volume is not there at this position of the order, or not yet that large
 	}
 	clear(b[w.off : w.off+w.n])
 	copy(b[w.off:w.off+w.n], w.data)
@@ -80,7 +80,7 @@ func (h *history) prefix(t *testing.T, g *Group, least int, what string) int {
 	got := make(contents)
 	want := make(contents)
 	for _, v := range g.Volumes() {
-		got[v.Name()] = content(t, v)
+		got[v.Name()] = contentOf(t, v)
 		want[v.Name()] = h.begin(v.Name(), v.Size())
 	}
 	found := -1

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// TestHold holds a group under writers: what is acknowledged by then is in the epoch sealed next, nothing comes behind it,
+// TestHold holds a group under writers: what is acknowledged by then is in the epoch sealed next, nothing comes after it,
 // and the writers go on when they are let go.
 func TestHold(t *testing.T) {
 	g, _ := create(t, testOptions())
@@ -40,7 +40,7 @@ func TestHold(t *testing.T) {
 			t.Fatal(err)
 		}
 		if again, err := g.Seal(context.Background(), ""); err != nil || again != end {
-			t.Fatalf("sealed up to %d, then %d (%v): something was written behind a hold", end, again, err)
+			t.Fatalf("sealed up to %d, then %d (%v): something was written after a hold", end, again, err)
 		}
 		g.Release()
 	}

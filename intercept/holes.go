@@ -55,27 +55,27 @@ func (b *base) dataFrom(off, end int64) (int64, error) {
 }
 
 // dataFrom is that of b's volume as st, which the caller has pinned, shows it; at as for readThrough.
-func (g *Group) dataFrom(st *stack, b *base, off, end int64, at *past) (int64, error) {
-	return g.dataBelow(st.layers, b, off, end, at)
+func (c *content) dataFrom(st *stack, b *base, off, end int64, at *past) (int64, error) {
+	return c.dataBelow(st.layers, b, off, end, at)
 }
 
-func (g *Group) dataBelow(layers []*layer, b *base, off, end int64, at *past) (int64, error) {
+func (c *content) dataBelow(layers []*layer, b *base, off, end int64, at *past) (int64, error) {
 	if len(layers) == 0 {
-		return g.baseFrom(b, off, end, at)
+		return c.shadows.dataFrom(b, off, end, at)
 	}
 	below := layers[:len(layers)-1]
 	v := layers[len(layers)-1].volume(b.number)
 	if v == nil {
-		return g.dataBelow(below, b, off, end, at)
+		return c.dataBelow(below, b, off, end, at)
 	}
 	var m extent.Map = v.get()
 	for off < end {
 		e, ok := m.First(off, end)
 		if !ok {
-			return g.dataBelow(below, b, off, end, at)
+			return c.dataBelow(below, b, off, end, at)
 		}
 		if off < e.Off {
-			if data, err := g.dataBelow(below, b, off, e.Off, at); err != nil || data < e.Off {
+			if data, err := c.dataBelow(below, b, off, e.Off, at); err != nil || data < e.Off {
 				return data, err
 			}
 		}
@@ -87,19 +87,19 @@ func (g *Group) dataBelow(layers []*layer, b *base, off, end int64, at *past) (i
 	return end, nil
 }
 
-// baseFrom is dataFrom of the base as it was at the point at, if that is not nil. As for a read, the base is asked first: a block that is
+// dataFrom is dataFrom of the base as it was at the point at, if that is not nil. As for a read, the base is asked first: a block that is
 // in no shadow then was not overwritten when it was looked at.
-func (g *Group) baseFrom(b *base, off, end int64, at *past) (int64, error) {
+func (sh *shadows) dataFrom(b *base, off, end int64, at *past) (int64, error) {
 	first, err := b.dataFrom(off, end)
 	if err != nil || at == nil {
 		return first, err
 	}
-	for _, s := range *g.shadows.chain.Load() {
+	for _, s := range *sh.chain.Load() {
 		info := s.table.find(b.number)
 		if s.end < at.end || info == nil || first == off {
 			continue
 		}
-		f, err := s.file(g, info, false)
+		f, err := s.file(sh.folder, info, false)
 		if err != nil {
 			return off, err
 		}
@@ -126,7 +126,7 @@ func (v *view) DataFrom(off, end int64) int64 {
 		if from, until, ok := v.hidden.Next(off, stop); ok {
 			to, next = from, until
 		}
-		data, err := v.pin.group.dataFrom(v.pin.stack, v.base, off, to, &v.pin.past)
+		data, err := v.pin.content.dataFrom(v.pin.stack, v.base, off, to, &v.pin.past)
 		if err != nil {
 			return off
 		}
@@ -146,7 +146,7 @@ func (v *Volume) DataFrom(off, end int64) int64 {
 	st := v.group.stacks.pin()
 	defer v.group.stacks.unpin(st)
 	stop := min(end, v.Size())
-	data, err := v.group.dataFrom(st, v.base, off, stop, nil)
+	data, err := v.group.content.dataFrom(st, v.base, off, stop, nil)
 	switch {
 	case err != nil:
 		return off

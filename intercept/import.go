@@ -20,11 +20,11 @@ const (
 // Import is content that is brought in to become a volume: a file in the group's folder that no host sees. A crash leaves
 // nothing of it, for the file is removed when the group is next opened. WriteAt may be called from several goroutines.
 type Import struct {
-	group *Group
-	file  vfs.File
-	name  string
-	size  int64
-	taken bool // it is the base of a volume
+	folder *folder
+	file   vfs.File
+	name   string
+	size   int64
+	taken  bool // it is the base of a volume
 }
 
 // NewImport makes an import of size bytes, all zero. The caller gives it to CreateVolume, and ends it with Close in any case.
@@ -32,12 +32,12 @@ func (g *Group) NewImport(size int64) (*Import, error) {
 	if size <= 0 {
 		return nil, fmt.Errorf("import of %d bytes: %w", size, ErrArgument)
 	}
-	name := filepath.Join(g.dir, importPrefix+ident.NewUUID().String()+rawSuffix)
-	f, err := g.opt.FS.Create(name)
+	name := filepath.Join(g.folder.path, importPrefix+ident.NewUUID().String()+rawSuffix)
+	f, err := g.folder.fs.Create(name)
 	if err != nil {
 		return nil, fmt.Errorf("import: %w", err)
 	}
-	i := &Import{group: g, file: f, name: name, size: size}
+	i := &Import{folder: g.folder, file: f, name: name, size: size}
 	if err := f.Truncate(size); err != nil {
 		_ = i.Close()
 		return nil, fmt.Errorf("import: %w", err)
@@ -47,7 +47,7 @@ func (g *Group) NewImport(size int64) (*Import, error) {
 
 // Room returns target.ErrNoSpace unless n more bytes fit beside what hosts need of the same file system.
 func (i *Import) Room(n int64) error {
-	if free, ok := i.group.opt.FS.Free(i.group.dir); ok && free < n+importSpare {
+	if free, ok := i.folder.fs.Free(i.folder.path); ok && free < n+importSpare {
 		return fmt.Errorf("%w: %d bytes of an import and %d to spare are wanted, %d are free", target.ErrNoSpace, n, int64(importSpare), free)
 	}
 	return nil
@@ -65,8 +65,8 @@ func (i *Import) WriteAt(p []byte, off int64) error {
 	return nil
 }
 
-// Settle makes what was written durable and gives its pages back.
-func (i *Import) Settle() error {
+// Sync makes what was written durable and gives its pages back.
+func (i *Import) Sync() error {
 	if err := i.file.Datasync(); err != nil {
 		return fmt.Errorf("import: %w", err)
 	}
@@ -80,37 +80,37 @@ func (i *Import) Close() error {
 		return nil
 	}
 	i.file.Close()
-	if err := i.group.opt.FS.Remove(i.name); err != nil {
+	if err := i.folder.fs.Remove(i.name); err != nil {
 		return fmt.Errorf("import: %w", err)
 	}
 	return nil
 }
 
 // takeImport makes the import the base of a volume, whose size gets it. Durable on return.
-func (g *Group) takeImport(info *checkpoint.Volume, i *Import) (*base, error) {
+func (c *catalog) takeImport(info *checkpoint.Volume, i *Import) (*base, error) {
 	if i.size%int64(info.BlockSize) != 0 || info.Size != 0 && info.Size != i.size {
 		return nil, fmt.Errorf("import of %d bytes for a volume of %d with blocks of %d: %w", i.size, info.Size, info.BlockSize, ErrArgument)
 	}
 	info.Size = i.size
-	m, err := g.firstTodo(i.file, info)
+	m, err := firstTodo(i.file, info)
 	if err == nil {
-		err = i.Settle()
+		err = i.Sync()
 	}
 	if err != nil {
 		return nil, err
 	}
-	raw, leaves := baseNames(g.dir, info.ID)
-	if err := g.opt.FS.Rename(i.name, raw); err != nil {
+	raw, leaves := baseNames(c.folder.path, info.ID)
+	if err := c.folder.fs.Rename(i.name, raw); err != nil {
 		return nil, fmt.Errorf("import: %w", err)
 	}
 	i.taken = true
 	b := &base{number: info.Number, id: info.ID, file: i.file}
-	if b, err = b.addLeaves(g.opt.FS, g.dir, raw, leaves, false, nil); err != nil {
+	if b, err = b.addLeaves(c.folder.fs, c.folder.path, raw, leaves, false, nil); err != nil {
 		return nil, fmt.Errorf("base: %w", err)
 	}
-	if err := g.syncing.add(g, b, m); err != nil {
+	if err := c.firstSyncs.add(b, m); err != nil {
 		b.close()
-		b.remove(g.opt.FS, g.dir)
+		b.remove(c.folder.fs, c.folder.path)
 		return nil, err
 	}
 	return b, nil

@@ -17,7 +17,7 @@ func importContent(g *Group, content []byte) (err error) {
 	}
 	defer func() { err = errors.Join(err, i.Close()) }()
 	half := len(content) / 2
-	err = errors.Join(i.WriteAt(content[half:], int64(half)), i.WriteAt(content[:half], 0), i.Settle())
+	err = errors.Join(i.WriteAt(content[half:], int64(half)), i.WriteAt(content[:half], 0), i.Sync())
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func TestImport(t *testing.T) {
 		t.Fatal(err)
 	}
 	v := volume(t, g, "v")
-	same(t, "the volume", content(t, v), want)
+	same(t, "the volume", contentOf(t, v), want)
 	if v.Image() != "" {
 		t.Errorf("it is said to be at %s", v.Image())
 	}
@@ -58,7 +58,7 @@ func TestImport(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := i.WriteAt(make([]byte, 512), 4000); !errors.Is(err, ErrArgument) {
-		t.Errorf("behind its end: %v", err)
+		t.Errorf("after its end: %v", err)
 	}
 	if _, err := g.CreateVolume(VolumeSpec{Name: "w", Import: i, Size: 8192}); !errors.Is(err, ErrArgument) {
 		t.Errorf("another size: %v", err)

@@ -33,7 +33,7 @@ var operationNames = [NumOperations]string{"read", "write", "flush"}
 
 func (o Operation) String() string { return operationNames[o] }
 
-// Latency is how long operations took, from when a door handed one to the volume until it was answered there. An
+// Latency is how long operations took, from when a frontend handed one to the volume until it was answered there. An
 // operation of a batch takes as long as the batch.
 type Latency struct {
 	Buckets [LatencyBuckets]uint64 // number of operations

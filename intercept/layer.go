@@ -1,6 +1,7 @@
 package intercept
 
 import (
+	"cmp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -149,4 +150,10 @@ func (l *layer) len() int {
 		}
 	}
 	return n
+}
+
+// seal sets the end of the interval; called with the stacks locked.
+func (l *layer) seal(end ident.Seq, endPos wal.Pos, after *table, name string, at time.Time) {
+	l.end, l.endPos, l.after, l.name, l.sealedAt, l.oldest = end, endPos, after, name, at, at
+	l.began = cmp.Or(l.began, at)
 }

@@ -1,14 +1,38 @@
 package intercept
 
 import (
-	"fmt"
 	"maps"
-	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/wal"
 )
+
+// ledger is what the checkpoint has: where the log begins, what is committed, the shadows. It guards that state and its file, and
+// calls only the log, which a failed write latches.
+type ledger struct {
+	log *wal.Log
+
+	sync.Mutex
+	store *checkpoint.Store
+	state checkpoint.State
+
+	// Read without the lock, which a write keeps until it is durable.
+	baseEnd     atomic.Uint64 // last sequence that the base has
+	sentEnd     atomic.Uint64 // end of the interval whose commit may have been sent; 0: none
+	committed   atomic.Uint64 // end of the last committed epoch; stacks.notify follows each change
+	replicating atomic.Bool   // sealed epochs wait for a commit; not durable
+}
+
+func newLedger(log *wal.Log, store *checkpoint.Store, state checkpoint.State) *ledger {
+	lg := &ledger{log: log, store: store, state: state}
+	lg.committed.Store(uint64(state.Committed.End))
+	lg.replicating.Store(true)
+	return lg
+}
 
 // Ledger is what the group knows of its commits.
 type Ledger struct {
@@ -18,10 +42,12 @@ type Ledger struct {
 }
 
 // Ledger returns what is durable of the group's commits. The caller owns it.
-func (g *Group) Ledger() Ledger {
-	g.durable.Lock()
-	defer g.durable.Unlock()
-	s := &g.durable.state
+func (g *Group) Ledger() Ledger { return g.ledger.read() }
+
+func (lg *ledger) read() Ledger {
+	lg.Lock()
+	defer lg.Unlock()
+	s := &lg.state
 	l := Ledger{Committed: s.Committed, States: maps.Clone(s.States)}
 	if s.Sent != nil {
 		p := s.Sent.Point
@@ -30,105 +56,41 @@ func (g *Group) Ledger() Ledger {
 	return l
 }
 
-// MarkSent records that the commit of e as p is about to be sent; durable on return. From here on the interval is
-// frozen: it stays as it is, across restarts, until Committed, Return or ResolveSent. It may be called again with
-// another p while the commit before is known not to have happened.
-func (g *Group) MarkSent(e *Epoch, p ident.Point) error {
-	if err := g.checkHanded(e); err != nil {
-		return err
-	}
-	if p.End != e.End() {
-		return fmt.Errorf("point ends at %d, epoch at %d: %w", p.End, e.End(), ErrArgument)
-	}
-	if err := g.storePieces(e); err != nil {
-		return err
-	}
-	return g.update(func(s *checkpoint.State) { s.Sent = &checkpoint.Sent{First: e.First(), Point: p} })
-}
+// committedEnd is the end of the last committed epoch. Who waits for it to change takes stacks.changed first.
+func (lg *ledger) committedEnd() ident.Seq { return ident.Seq(lg.committed.Load()) }
 
-// checkHanded reports whether e is the epoch that Next handed out.
-func (g *Group) checkHanded(e *Epoch) error {
-	g.handed.Lock()
-	defer g.handed.Unlock()
-	if g.handed.epoch != e || e == nil {
-		return fmt.Errorf("epoch is not the one that is handed out: %w", ErrArgument)
+// update changes the durable state by fn and makes it durable. A failure latches the group.
+func (lg *ledger) update(fn func(*checkpoint.State)) error {
+	lg.Lock()
+	defer lg.Unlock()
+	s := lg.state.Clone()
+	fn(&s)
+	s.Start.Synced = max(s.Start.Synced, lg.log.Synced())
+	if err := lg.store.Write(&s); err != nil {
+		lg.log.Fail(err)
+		return err
 	}
+	lg.state = s
+	lg.baseEnd.Store(uint64(s.Start.Seq - 1))
+	sent := uint64(0)
+	if s.Sent != nil {
+		sent = uint64(s.Sent.Point.End)
+	}
+	lg.sentEnd.Store(sent)
 	return nil
 }
 
-// Committed records that e is committed as p, with the state hashes of the volumes there; durable on return. The epoch
-// is destaged once it is released. Another epoch may be taken.
-func (g *Group) Committed(e *Epoch, p ident.Point, states map[ident.VolumeID]leaf.State) error {
-	if err := g.checkHanded(e); err != nil {
-		return err
-	}
-	if p.End != e.End() {
-		return fmt.Errorf("point ends at %d, epoch at %d: %w", p.End, e.End(), ErrArgument)
-	}
-	if err := g.settle(p, states); err != nil {
-		return err
-	}
-	g.syncing.measure(e)
-	g.meter.commit(e.hostBytes(), e.taken, g.opt.Now())
-	g.handed.Lock()
-	g.handed.epoch = nil
-	g.handed.Unlock()
-	g.keepsUp(e.SealedAt())
-	return nil
+// Timeline names the group's present history.
+func (g *Group) Timeline() ident.Timeline {
+	g.ledger.Lock()
+	defer g.ledger.Unlock()
+	return g.ledger.state.Timeline
 }
 
-// settle records p as the newest commit.
-func (g *Group) settle(p ident.Point, states map[ident.VolumeID]leaf.State) error {
-	err := g.update(func(s *checkpoint.State) {
-		s.Committed, s.States, s.Sent = p, maps.Clone(states), nil
-		s.Shadows = slices.DeleteFunc(s.Shadows, func(h checkpoint.Shadow) bool { return h.End < p.End })
-	})
-	if err != nil {
-		return err
-	}
-	g.settled.Store(uint64(p.End))
-	if err := g.settleSyncs(p.End); err != nil {
-		g.opt.Logger.Warn("the first sync is complete, but a file of it stays", "group", g.id, "reason", err)
-	}
-	g.pruneShadows()
-	g.stacks.notify()
-	return nil
-}
-
-// Return gives e, which was not sent or is known not to be committed, back to the queue, where it may be merged with
-// what follows. It releases e. Returning an epoch that is not handed out only releases it.
-func (g *Group) Return(e *Epoch) {
-	if g.checkHanded(e) == nil && g.Ledger().Sent != nil && g.log.Err() == nil {
-		_ = g.update(func(s *checkpoint.State) { s.Sent = nil }) // a failure latches the group
-	}
-	g.Leave(e)
-}
-
-// Leave gives up e like Return, and leaves open whether it is committed: the interval stays frozen until ResolveSent, by this
-// process or the next.
-func (g *Group) Leave(e *Epoch) {
-	e.Release()
-	if e.layer != nil {
-		e.layer.handed.Store(false)
-	}
-	if g.checkHanded(e) != nil {
-		return
-	}
-	g.handed.Lock()
-	g.handed.epoch = nil
-	g.handed.Unlock()
-	g.stacks.notify()
-}
-
-// ResolveSent settles what a restart left open: whether Ledger().Sent is committed, and then with which state hashes.
-// Durable on return. ErrArgument when nothing is open.
-func (g *Group) ResolveSent(committed bool, states map[ident.VolumeID]leaf.State) error {
-	sent := g.Ledger().Sent
-	if sent == nil {
-		return fmt.Errorf("nothing was sent: %w", ErrArgument)
-	}
-	if committed {
-		return g.settle(*sent, states)
-	}
-	return g.update(func(s *checkpoint.State) { s.Sent = nil })
+// NewTimeline begins a new history of the group: what is committed from here on does not continue the points that were
+// committed before. An interval whose commit may have been sent is taken back: on the old timeline it does not count
+// any more. Durable on return. No epoch may be handed out.
+func (g *Group) NewTimeline() (ident.Timeline, error) {
+	t := ident.Timeline{UUID: ident.NewUUID()}
+	return t, g.ledger.update(func(s *checkpoint.State) { s.Timeline, s.Sent = t, nil })
 }

@@ -77,12 +77,3 @@ func (g *Group) sampleMeter() {
 	}
 	g.meter.sample(wrote, now)
 }
-
-// hostBytes is what hosts wrote in the epoch.
-func (e *Epoch) hostBytes() int64 {
-	var n int64
-	for i := range e.vols {
-		n += e.vols[i].HostBytes
-	}
-	return n
-}

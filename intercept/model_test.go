@@ -9,13 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
-	"pgregory.net/rapid"
 )
 
-// stage is one step of a group's history: what the volumes held after it, and what a crash may leave in its middle.
+// stage is one step of a group's history: what the volumes had after it, and what a crash may leave in its middle.
 type stage struct {
 	after  contents
 	middle []contents
@@ -343,12 +344,12 @@ func TestModel(t *testing.T) {
 
 // local turns replication off or on: what is sealed while it is off is destaged without a commit.
 func (m *model) local() {
-	m.group.SetReplication(!m.group.replicating.Load())
+	m.group.SetReplication(!m.group.ledger.replicating.Load())
 }
 
 // overflow has all that was written destaged without a commit.
 func (m *model) overflow() {
-	defer m.group.SetReplication(m.group.replicating.Load())
+	defer m.group.SetReplication(m.group.ledger.replicating.Load())
 	m.group.SetReplication(false)
 	m.seal()
 	for deadline := time.Now().Add(2 * time.Minute); m.group.Pending().Epochs > 0; time.Sleep(100 * time.Microsecond) {

@@ -5,40 +5,14 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/durable"
-	"github.com/weirstor/weir/intercept/extent"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/intercept/wal"
 )
-
-const lockName = "LOCK"
-
-// newGroup returns a group on dir, which it locks; nothing is read yet.
-func newGroup(dir string, opt Options) (*Group, error) {
-	g := &Group{opt: opt, dir: dir, sealKick: make(chan struct{}, 1), done: make(chan struct{})}
-	g.volumes.bases = make(map[uint32]*base)
-	g.replicating.Store(true)
-	g.stacks.init()
-	g.arrivals = newArrivals(opt.FS, dir)
-	g.shadows.chain.Store(new([]*shadow))
-	lock, err := opt.FS.Lock(filepath.Join(dir, lockName))
-	switch {
-	case errors.Is(err, vfs.ErrLocked):
-		return nil, fmt.Errorf("%s: %w", dir, ErrInUse)
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%s: %w", dir, ErrNotGroup)
-	case err != nil:
-		return nil, fmt.Errorf("group folder: %w", err)
-	}
-	g.lock = lock
-	return g, nil
-}
 
 // Create makes a new group without volumes in dir, which is made if it does not exist; durable on return. ErrExists
 // when dir holds a group, ErrInUse when another process has it open.
@@ -51,222 +25,159 @@ func Create(dir string, opt Options) (*Group, error) {
 	if err := opt.FS.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("group folder: %w", err)
 	}
-	g, err := newGroup(dir, opt)
+	f, err := lockFolder(dir, opt)
 	if err != nil {
 		return nil, err
 	}
+	g := newGroup(f, opt)
 	if err := g.create(); err != nil {
-		g.closeFiles()
+		f.unlock()
 		return nil, err
 	}
 	return g, nil
 }
 
+// newGroup returns a group with the parts that need no log.
+func newGroup(f *folder, opt Options) *Group {
+	return &Group{opt: opt, folder: f, stacks: newStacks(), bases: newBases(), meter: new(meter), done: make(chan struct{})}
+}
+
 // create fills an empty folder. What a creation left that a crash ended is removed first; it had no volumes yet, so where there
 // are some the checkpoint was lost, and their content and the log are all that is left of them.
 func (g *Group) create() error {
-	names, err := g.opt.FS.List(g.dir)
-	if err != nil {
-		return fmt.Errorf("group folder: %w", err)
-	}
-	for _, name := range names {
-		if name == checkpoint.FileName {
-			return fmt.Errorf("%s holds a group: %w", g.dir, ErrExists)
-		}
-	}
-	if i := slices.IndexFunc(names, ownName.MatchString); i >= 0 {
-		return &DamageError{Path: filepath.Join(g.dir, checkpoint.FileName), Err: fmt.Errorf("%w, and %s is there", fs.ErrNotExist, names[i])}
-	}
-	for _, name := range names {
-		if ok, _ := filepath.Match("log-*.seg", name); ok {
-			if err := g.opt.FS.Remove(filepath.Join(g.dir, name)); err != nil {
-				return fmt.Errorf("group folder: %w", err)
-			}
-		}
-	}
-	g.id = ident.GroupID{UUID: ident.NewUUID()}
-	log, start, err := wal.Create(g.logOptions(g.opt.SegmentBytes))
+	f := g.folder
+	names, err := f.unfounded()
 	if err != nil {
 		return err
 	}
-	g.log = log
-	g.durable.state = checkpoint.State{Group: g.id, Timeline: ident.Timeline{UUID: ident.NewUUID()}, SegmentBytes: g.opt.SegmentBytes,
-		Start: start}
-	if g.durable.store, err = checkpoint.Create(g.opt.FS, g.dir, &g.durable.state); err != nil {
-		return errors.Join(err, log.Abandon())
+	if i := slices.IndexFunc(names, ownName.MatchString); i >= 0 {
+		return &DamageError{Path: filepath.Join(f.path, checkpoint.FileName), Err: fmt.Errorf("%w, and %s is there", fs.ErrNotExist, names[i])}
 	}
-	if err := g.opt.FS.SyncDir(filepath.Dir(g.dir)); err != nil {
-		return errors.Join(fmt.Errorf("group folder: %w", err), log.Abandon())
+	if err := f.remove(names, isSegment); err != nil {
+		return err
 	}
-	g.table.Store(new(table))
-	g.begin([]*layer{newLayer(start.Seq, start.Pos, g.table.Load())}, wal.Usage{})
+	state := checkpoint.State{Group: ident.GroupID{UUID: ident.NewUUID()}, Timeline: ident.Timeline{UUID: ident.NewUUID()},
+		SegmentBytes: g.opt.SegmentBytes}
+	if g.log, state.Start, err = wal.Create(g.logOptions(&state)); err != nil {
+		return err
+	}
+	store, err := checkpoint.Create(f.fs, f.path, &state)
+	if err != nil {
+		return errors.Join(err, g.log.Abandon())
+	}
+	if err := f.fs.SyncDir(filepath.Dir(f.path)); err != nil {
+		return errors.Join(fmt.Errorf("group folder: %w", err), g.log.Abandon(), store.Close())
+	}
+	g.assemble(store, state)
+	g.begin(newReplay(&state))
 	return nil
 }
 
-// Open opens the group in dir: it reads the log that the base does not hold yet, and goes on in a new segment. What a
+// Open opens the group in dir: it reads the log that the base does not have yet, and goes on in a new segment. What a
 // power loss may have left behind the last complete record is cut off; damage before it is a *DamageError and the
 // group does not open. ErrNotGroup, ErrInUse.
 func Open(dir string, opt Options) (*Group, error) {
 	opt = opt.withDefaults()
-	g, err := newGroup(dir, opt)
+	f, err := lockFolder(dir, opt)
 	if err != nil {
 		return nil, err
 	}
+	g := newGroup(f, opt)
 	if err := g.open(); err != nil {
-		if g.log != nil {
-			_ = g.log.Abandon()
-		}
-		g.closeFiles()
+		f.unlock()
 		return nil, fmt.Errorf("group in %s: %w", dir, err)
 	}
 	return g, nil
 }
 
 func (g *Group) open() error {
-	written := onClock(logWritten(g.opt.FS, g.dir), g.opt.Now())
-	if err := durable.Reread(g.opt.FS, g.dir, inPlace.MatchString); err != nil {
+	f := g.folder
+	written := onClock(logWritten(f.fs, f.path), g.opt.Now())
+	if err := durable.Reread(f.fs, f.path, inPlace.MatchString); err != nil {
 		return err
 	}
-	store, state, err := checkpoint.Open(g.opt.FS, g.dir)
+	store, state, err := checkpoint.Open(f.fs, f.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return ErrNotGroup
 	case errors.Is(err, checkpoint.ErrCorrupt):
-		return &DamageError{Path: filepath.Join(g.dir, checkpoint.FileName), Err: err}
+		return &DamageError{Path: filepath.Join(f.path, checkpoint.FileName), Err: err}
 	case err != nil:
 		return err
 	}
-	g.durable.store, g.durable.state = store, state
-	g.id = state.Group
-	var chain []*shadow
-	r := &replay{group: g, bases: make(map[uint32]ident.VolumeID)}
-	for i := range state.Shadows {
-		s := openShadow(&state.Shadows[i])
-		chain = append(chain, s)
-		for j := range s.table.volumes {
-			r.bases[s.table.volumes[j].Number] = s.table.volumes[j].ID
-		}
-	}
-	g.shadows.chain.Store(&chain)
-	r.start(&state)
-	began := time.Now()
-	log, found, err := wal.Recover(g.logOptions(state.SegmentBytes), state.Start, r.record)
-	if err != nil {
+	r, began := newReplay(&state), time.Now()
+	var found wal.Recovered
+	if g.log, found, err = wal.Recover(g.logOptions(&state), state.Start, r.record); err != nil {
+		store.Close()
 		return err
 	}
-	g.log = log
-	if err := g.openBases(r.bases); err != nil {
-		return err
-	}
-	if err := g.finishRedo(r); err != nil {
-		return err
-	}
-	if err := g.update(func(s *checkpoint.State) { s.Start.Cuts = found.Cuts }); err != nil {
+	g.assemble(store, state)
+	if err := g.resume(r, found.Cuts); err != nil {
+		_ = g.log.Abandon()
+		g.closeFiles()
 		return err
 	}
 	g.opt.Logger.Info("write log read", "group", g.id, "records", found.Records, "bytes", found.Bytes,
 		"dropped", found.Dropped, "took", time.Since(began))
-	r.date(written)
-	g.begin(r.layers, r.since)
+	r.date(g.arrivals, state.Committed.End, written)
+	g.begin(r)
 	return nil
 }
 
-// inPlace are the names of files that the group writes in place, and a start reads anew. The bases of volumes are not among them:
-// what they have since the checkpoint comes from the log, which writes it again, and the pages that hosts read stay in memory.
-var inPlace = regexp.MustCompile(`^(` + checkpoint.FileName + `|log-[0-9]+\.seg|` + redoName + `-[01]|base-.*\.leaf|shadow-.*\.(raw|leaf))$`)
-
-// finishRedo settles the blocks that the last process may have been writing.
-func (g *Group) finishRedo(p *replay) error {
-	r, err := g.loadRedo()
-	if r == nil || err != nil {
-		return err
-	}
-	if err := g.settleRedo(r, p.layers); err != nil {
-		return err
-	}
-	if run := r.of(p.layers); len(run) > 1 {
-		p.layers = slices.Insert(p.layers[len(run):], 0, mergeLayers(run))
-	}
-	return nil
-}
-
-// replay builds the layers from the log.
-type replay struct {
-	group  *Group
-	layers []*layer
-	since  wal.Usage                 // of the last layer
-	bases  map[uint32]ident.VolumeID // of every volume that is in some table
-}
-
-func (r *replay) top() *layer { return r.layers[len(r.layers)-1] }
-
-// start begins with the state of the checkpoint.
-func (r *replay) start(s *checkpoint.State) {
-	t := &table{next: s.NextNumber, volumes: s.Volumes}
-	for i := range t.volumes {
-		r.bases[t.volumes[i].Number] = t.volumes[i].ID
-	}
-	r.group.table.Store(t)
-	r.group.sealed = s.Start.Seq - 1
-	r.group.settled.Store(uint64(s.Committed.End))
-	r.layers = []*layer{newLayer(s.Start.Seq, s.Start.Pos, t)}
-}
-
-// record takes one record of the log.
-func (r *replay) record(rec *wal.Record) error {
-	g, l := r.group, r.top()
-	r.since.Records++
-	r.since.Bytes += wal.RecordBytes(int64(len(rec.Payload)))
-	switch rec.Kind {
-	case wal.KindWrite, wal.KindZero:
-		v := l.writable(rec.Volume)
-		v.active.Load().Insert(extent.Entry{Pos: rec.Pos, Payload: uint32(len(rec.Payload)), Tag: rec.Tag}, rec.Off, rec.Len)
-		v.hostBytes.Add(rec.Len)
-	case wal.KindTable:
-		c, err := decodeTableChange(rec.Payload)
-		if err != nil {
-			return fmt.Errorf("record %d: %w", rec.Seq, err)
-		}
-		g.table.Store(g.table.Load().with(c))
-		r.bases[c.volume.Number] = c.volume.ID
-	case wal.KindSeal:
-		end := rec.Pos + wal.Pos(wal.RecordBytes(int64(len(rec.Payload))))
-		l.seal(rec.Seq, end, g.table.Load(), string(rec.Payload), time.Unix(0, int64(rec.Aux)))
-		l.finish()
-		g.sealed, r.since = rec.Seq, wal.Usage{}
-		r.layers = append(r.layers, newLayer(rec.Seq+1, end, g.table.Load()))
-	}
-	return nil
-}
-
-// openBases opens what the volumes hold behind the log.
-func (g *Group) openBases(ids map[uint32]ident.VolumeID) error {
-	for number, id := range ids {
-		b, err := openBase(g.opt.FS, g.dir, number, id)
+// resume opens the files of the volumes, finishes what the last process was writing to them, and makes the cuts durable.
+func (g *Group) resume(r *replay, cuts []wal.Cut) (err error) {
+	for number, id := range r.bases {
+		b, err := openBase(g.folder.fs, g.folder.path, number, id)
 		if err != nil {
 			return err
 		}
-		g.volumes.bases[number] = b
+		g.bases.put(b)
 	}
-	t := g.table.Load()
-	for i := range t.volumes {
-		info := &t.volumes[i]
-		g.volumes.list = append(g.volumes.list, g.newVolume(info, g.volumes.bases[info.Number]))
-	}
-	if err := g.loadSyncs(); err != nil {
+	if err := g.firstSyncs.load(g.ledger.committedEnd()); err != nil {
 		return err
 	}
-	return g.removeOrphans()
+	if err := g.removeOrphans(); err != nil {
+		return err
+	}
+	if r.layers, err = g.destager.writer.resume(r.layers); err != nil {
+		return err
+	}
+	return g.ledger.update(func(s *checkpoint.State) { s.Start.Cuts = cuts })
 }
 
-// begin starts the group with its layers, the last of which is open.
-func (g *Group) begin(layers []*layer, since wal.Usage) {
-	segment := g.durable.state.SegmentBytes
-	g.batchMax = wal.BatchBytesMax(segment) - wal.PageBytes
-	g.recordMax = min(recordBytesMax, g.batchMax/2/wal.PageBytes*wal.PageBytes)
-	g.stacks.install(layers)
-	g.log.Begin(layers[len(layers)-1], since)
-	g.workers.Add(2)
-	go g.sealer()
-	go g.destager()
+// begin starts the group with the layers of r, the last of which is open.
+func (g *Group) begin(r *replay) {
+	g.stacks.table.Store(r.table)
+	g.stacks.install(r.layers)
+	for i := range r.table.volumes {
+		g.catalog.add(&r.table.volumes[i])
+	}
+	g.sealer.end = r.top().first - 1
+	g.SetWeight(g.opt.Weight)
+	g.log.Begin(r.top(), r.since)
+	g.workers.Go(g.sealer.run)
+	g.workers.Go(g.destager.run)
+}
+
+// removeOrphans removes the files of volumes and shadows that are in no table: left by what a crash cut off.
+func (g *Group) removeOrphans() error {
+	names, err := g.folder.fs.List(g.folder.path)
+	if err != nil {
+		return fmt.Errorf("base: %w", err)
+	}
+	keep := make(map[string]bool)
+	for _, b := range g.bases.all() {
+		raw, leaves := baseNames(g.folder.path, b.id)
+		keep[raw], keep[leaves], keep[deviceName(g.folder.path, b.id)] = true, true, true
+	}
+	g.firstSyncs.files(keep)
+	for _, s := range *g.shadows.chain.Load() {
+		for i := range s.table.volumes {
+			raw, leaves := shadowNames(g.folder.path, s.id, s.table.volumes[i].ID)
+			keep[raw], keep[leaves] = true, true
+		}
+	}
+	return g.folder.remove(names, func(name string) bool {
+		return ownName.MatchString(name) && !keep[filepath.Join(g.folder.path, name)]
+	})
 }

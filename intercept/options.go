@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/intercept/wal"
@@ -28,7 +29,10 @@ type DamageError = wal.DamageError
 
 // Options say how a group works. The zero Options are good ones, without a sealing interval.
 type Options struct {
-	LogBudget     int64         // bytes that the log may take on disk; 0: 4 GiB. At least four segments
+	Pool   *Pool // what the group shares with others; nil: it has one of its own, of LogBudget
+	Weight int   // in the pool; 0: 1
+
+	LogBudget     int64         // bytes that the log may take on disk; 0: all of the pool's. At least four segments
 	SegmentBytes  int64         // length of a log segment, fixed when the group is created; 0: 32 MiB, less if the budget is small
 	EpochInterval time.Duration // a epoch that holds anything is sealed after this time; 0: only by size and on request
 	EpochBytes    int64         // an epoch is sealed when it takes this much of the log; 0: 64 MiB, at most a quarter of LogBudget
@@ -37,7 +41,7 @@ type Options struct {
 	Logger        *slog.Logger  // nil: nothing is logged
 	FS            vfs.FS        // nil: that of the operating system
 
-	// OnDegraded, when set, is told when mode sync stops waiting for commits, and when it waits again; with no lock held.
+	// OnDegraded, when set, is told when mode sync stops waiting for commits, and when it waits again; with nothing locked.
 	OnDegraded func(degraded bool, why string)
 
 	// Cached says of a volume that is opened or made whether its plain writes are answered before they are on stable
@@ -63,8 +67,11 @@ const (
 
 // withDefaults fills in what is not set.
 func (o Options) withDefaults() Options {
+	if o.Pool == nil {
+		o.Pool = NewPool(PoolOptions{LogBudget: o.LogBudget})
+	}
 	if o.LogBudget == 0 {
-		o.LogBudget = defaultLogBudget
+		o.LogBudget = o.Pool.opt.LogBudget
 	}
 	if o.SegmentBytes == 0 {
 		o.SegmentBytes = min(defaultSegmentBytes, o.LogBudget/8) / wal.PageBytes * wal.PageBytes
@@ -101,17 +108,15 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// logOptions are those of the group's log, whose segments have segmentBytes.
-func (g *Group) logOptions(segmentBytes int64) wal.Options {
+// forLog are the options of the log in dir, whose checkpoint is s.
+func (o Options) forLog(dir string, s *checkpoint.State) wal.Options {
 	return wal.Options{
-		FS: g.opt.FS, Dir: g.dir, Group: g.id,
-		SegmentBytes: segmentBytes,
-		SegmentsMax:  int(max(segmentsMin, g.opt.LogBudget/segmentBytes)),
-		LeaveBytes:   g.opt.LeaveBytes,
-		SpaceWait:    g.opt.SpaceWait,
-		Retry:        g.opt.retry,
-		OnFull:       g.pressure,
-		OnFail:       g.stacks.notify,
-		Logger:       g.opt.Logger,
+		FS: o.FS, Dir: dir, Group: s.Group,
+		SegmentBytes: s.SegmentBytes,
+		SegmentsMax:  int(max(segmentsMin, o.LogBudget/s.SegmentBytes)),
+		LeaveBytes:   o.LeaveBytes,
+		SpaceWait:    o.SpaceWait,
+		Retry:        o.retry,
+		Logger:       o.Logger,
 	}
 }

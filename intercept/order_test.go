@@ -9,7 +9,7 @@ import (
 )
 
 // A write waits for the end of a hold when its connection breaks. It is sent again over another path, answered, and newer
-// content is written there: that stays.
+// contentOf is written there: that stays.
 func TestHeldWriteKeepsItsPlace(t *testing.T) {
 	g, _ := create(t, testOptions())
 	v := mustCreateVolume(t, g, "v", 4*mib)
@@ -17,7 +17,7 @@ func TestHeldWriteKeepsItsPlace(t *testing.T) {
 		g.Hold()
 		var all sync.WaitGroup
 		store := func(ops ...target.WriteOp) {
-			p := v.Place(nil)
+			p := v.Turn(nil)
 			p.Take()
 			all.Go(func() {
 				for _, op := range ops {
@@ -26,7 +26,7 @@ func TestHeldWriteKeepsItsPlace(t *testing.T) {
 					}
 				}
 				p.Leave()
-				if err := p.Settle(false); err != nil {
+				if err := p.Await(false); err != nil {
 					t.Error(err)
 				}
 			})
@@ -36,21 +36,21 @@ func TestHeldWriteKeepsItsPlace(t *testing.T) {
 		}
 		long := fill(1, mib) // several batches of the log
 		store(target.WriteOp{Data: fill(3, 4096), Off: 2 * mib}, target.WriteOp{Data: long})
-		again := v.Place(nil)
+		again := v.Turn(nil)
 		again.Take()
 		all.Go(func() {
 			if err := again.WriteAt(long, 0, false); err != nil {
 				t.Error(err)
 			}
 			again.Leave()
-			if err := again.Settle(false); err != nil {
+			if err := again.Await(false); err != nil {
 				t.Error(err)
 			}
 			mustWrite(t, v, 0, fill(2, len(long)))
 		})
 		g.Release()
 		all.Wait()
-		same(t, "the volume", content(t, v)[:len(long)], fill(2, len(long)))
+		same(t, "the volume", contentOf(t, v)[:len(long)], fill(2, len(long)))
 		if t.Failed() {
 			t.Fatalf("round %d", round)
 		}
@@ -60,7 +60,7 @@ func TestHeldWriteKeepsItsPlace(t *testing.T) {
 	closeGroup(t, g)
 }
 
-// A throttle delays the answer to a write and not the write: one that came before others is not stored behind them. When
+// A throttle delays the answer to a write and not the write: one that came before others is not stored after them. When
 // hosts are not slowed down any more, all are answered.
 func TestThrottledWriteIsStored(t *testing.T) {
 	g, _ := create(t, testOptions())

@@ -46,25 +46,25 @@ func TestOverflowConverges(t *testing.T) {
 	if p := g.Pending(); p.Overflow || p.Epochs != 0 {
 		t.Errorf("it did not catch up: %+v", p)
 	}
-	same(t, "what the follower has", f.content["v"], content(t, v))
+	same(t, "what the follower has", f.content["v"], contentOf(t, v))
 	closeGroup(t, g)
 }
 
-// Hosts are slowed down only when that was asked for, the group is behind and something was committed; then to a share
+// Hosts are slowed down only when that was asked for, the group lags and something was committed; then to a share
 // of what is committed.
 func TestThrottle(t *testing.T) {
 	g, _ := memGroup(t)
 	v := mustCreateVolume(t, g, "v", 64<<10)
-	if g.Throttle() || g.allowed() != 0 {
+	if g.Throttle() || g.throttle.allowed() != 0 {
 		t.Fatal("hosts are slowed down from the start")
 	}
 	at := time.Now()
 	g.meter.commit(10<<20, at, at.Add(time.Second))
-	if g.allowed() != 0 {
+	if g.throttle.allowed() != 0 {
 		t.Error("slowed down while the group is not behind")
 	}
 	g.Hurry(true)
-	if got, want := g.allowed(), 0.25*(10<<20); got < want-1 || got > want+1 {
+	if got, want := g.throttle.allowed(), 0.25*(10<<20); got < want-1 || got > want+1 {
 		t.Errorf("slowed down to %v in a hurry, want %v", got, want)
 	}
 	g.Hurry(false)
@@ -72,7 +72,7 @@ func TestThrottle(t *testing.T) {
 		mustWrite(t, v, 0, fill(1, 6000))
 	}
 	seal(t, g, "")
-	if got, want := g.allowed(), 0.8*(10<<20); got < want-1 || got > want+1 {
+	if got, want := g.throttle.allowed(), 0.8*(10<<20); got < want-1 || got > want+1 {
 		t.Errorf("slowed down to %v, want %v", got, want)
 	}
 	g.meter.commit(1, at.Add(time.Second), at.Add(1000*time.Second))
@@ -80,7 +80,7 @@ func TestThrottle(t *testing.T) {
 		g.meter.commit(1, at, at.Add(1000*time.Second))
 		g.meter.committed = at
 	}
-	if got := g.allowed(); got < throttleRateMin {
+	if got := g.throttle.allowed(); got < throttleRateMin {
 		t.Errorf("slowed down to %v", got)
 	}
 	g.SetThrottle(true)

@@ -31,7 +31,7 @@ func TestPacer(t *testing.T) {
 	}
 }
 
-// Destaging waits while the doors are busy, and goes on when half of the log is full although they still are.
+// Destaging waits while the frontends are busy, and goes on when half of the log is full although they still are.
 func TestDestageYields(t *testing.T) {
 	g, _ := create(t, Options{LogBudget: 64 << 20, EpochBytes: 4 << 20})
 	g.SetReplication(false)
@@ -42,7 +42,7 @@ func TestDestageYields(t *testing.T) {
 		data[i] = byte(i)*3 + 1
 	}
 	deadline := time.Now().Add(time.Minute)
-	for i := int64(0); g.baseEnd.Load() == 0; i++ {
+	for i := int64(0); g.ledger.baseEnd.Load() == 0; i++ {
 		if err := v.WriteAt(data, i%16<<20, false); err != nil {
 			t.Fatal(err)
 		}

@@ -31,22 +31,22 @@ func (p *Pending) Oldest() time.Time {
 
 // Pending returns what waits in the log.
 func (g *Group) Pending() Pending {
-	p := Pending{EpochsSealed: g.epochs.Load()}
+	p := Pending{EpochsSealed: g.sealer.count.Load()}
 	p.LogUsed, p.LogBudget = g.log.Used()
 	since, _ := g.log.Since()
 	p.ActiveBytes, p.OldestActive = since.Bytes, onClock(since.Began, g.opt.Now())
 	p.Dirtying, p.Draining = g.meter.rates()
-	p.NoSpace, p.FullSince = g.noSpace()
-	p.Overflow = g.baseEnd.Load() > g.settled.Load()
+	p.NoSpace, p.FullSince = g.destager.noSpace()
+	p.Overflow = g.ledger.baseEnd.Load() > g.ledger.committed.Load()
 	g.stacks.Lock()
 	defer g.stacks.Unlock()
-	settled, layers := g.settledEnd(), g.stacks.current.Load().layers
-	if layers[0].first > settled+1 {
-		p.OldestWrite = g.arrivals.upTo(settled + 1).At
+	committed, layers := g.ledger.committedEnd(), g.stacks.current.Load().layers
+	if layers[0].first > committed+1 {
+		p.OldestWrite = g.arrivals.upTo(committed + 1).At
 	}
 	p.OldestActive = cmp.Or(g.stacks.topLocked().began, p.OldestActive)
 	for _, l := range layers {
-		if l.end == 0 || l.end <= settled {
+		if l.end == 0 || l.end <= committed {
 			continue
 		}
 		p.Epochs++

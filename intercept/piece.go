@@ -12,18 +12,17 @@ import (
 
 // choosePieces decides what e takes along of volumes that the provider does not have in full: metadata of their file
 // systems first, then the rest by address.
-func (g *Group) choosePieces(e *Epoch) error {
-	e.taken = g.opt.Now()
-	g.syncing.Lock()
-	left := min(max(g.syncing.budget, g.opt.pieceMin), g.opt.pieceMax)
-	g.syncing.Unlock()
+func (s *firstSyncs) choosePieces(e *Epoch) error {
+	s.Lock()
+	left := min(max(s.budget, s.pieceMin), s.pieceMax)
+	s.Unlock()
 	for i := range e.after.volumes {
 		info := &e.after.volumes[i]
-		f := g.syncing.find(info.Number)
+		f := s.find(info.Number)
 		if f == nil {
 			continue
 		}
-		c := &chooser{group: g, base: g.base(info.Number), next: f.hidden.Clone(), left: left}
+		c := &chooser{learned: s.learned, base: s.bases.get(info.Number), next: f.hidden.Clone(), left: left}
 		if err := c.choose(f, e, info); err != nil {
 			return fmt.Errorf("volume %q: %w", info.Name, err)
 		}
@@ -38,13 +37,13 @@ func (g *Group) choosePieces(e *Epoch) error {
 
 // chooser picks a piece of one volume.
 type chooser struct {
-	group *Group
-	base  *base
-	next  *todo.Map
-	list  extent.Blocks
-	taken int64 // bytes
-	left  int64 // that may be taken
-	buf   []byte
+	learned func(volume string, layout *classify.Map)
+	base    *base
+	next    *todo.Map
+	list    extent.Blocks
+	taken   int64 // bytes
+	left    int64 // that may be taken
+	buf     []byte
 }
 
 func (c *chooser) choose(f *firstSync, e *Epoch, info *checkpoint.Volume) error {
@@ -54,9 +53,7 @@ func (c *chooser) choose(f *firstSync, e *Epoch, info *checkpoint.Volume) error 
 			return fmt.Errorf("layout: %w", err)
 		}
 		f.layout = m
-		if v, err := c.group.Volume(info.Name); err == nil {
-			v.tagger.Learn(m)
-		}
+		c.learned(info.Name, m)
 	}
 	if err := c.within(0, min(layoutHeadBytes, info.Size)); err != nil {
 		return err

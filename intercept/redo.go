@@ -19,10 +19,10 @@ import (
 // half is what of a volume is being written. The parts that an epoch overwrites are read from the log, so that only the
 // rest of such a block must check.
 type half struct {
-	group  *Group
-	number uint32
-	layer  *layer
-	blocks []redoBlock // in order
+	content *content
+	number  uint32
+	layer   *layer
+	blocks  []redoBlock // in order
 }
 
 // holds reports whether data, the content of a block whose leaf is not e's, is one that is being written, of which all
@@ -38,7 +38,7 @@ func (h *half) holds(block int64, data []byte, e leaf.Entry) bool {
 	p := slices.Clone(data)
 	off := block * leaf.BlockSize
 	for _, e := range h.layer.sealed(h.number).Append(nil, off, off+leaf.BlockSize) {
-		if h.group.readEntry(e, p[e.Off-off:e.End()-off]) != nil {
+		if h.content.readEntry(e, p[e.Off-off:e.End()-off]) != nil {
 			return false
 		}
 	}
@@ -46,11 +46,11 @@ func (h *half) holds(block int64, data []byte, e leaf.Entry) bool {
 }
 
 // intend finds the blocks that l overwrites in part and makes what they are going to be durable.
-func (d *destager) intend(l *layer) error {
+func (d *baseWriter) intend(l *layer) error {
 	d.redo, d.halves = redo{end: l.end}, nil
 	for i := range l.after.volumes {
 		info := &l.after.volumes[i]
-		b, sealed := d.group.base(info.Number), l.sealed(info.Number)
+		b, sealed := d.bases.get(info.Number), l.sealed(info.Number)
 		from := len(d.redo.blocks)
 		var err error
 		partly(sealed, info.Size, func(block int64) bool {
@@ -71,16 +71,16 @@ func (d *destager) intend(l *layer) error {
 			return fmt.Errorf("volume %q: %w", info.Name, err)
 		}
 		if n := len(d.redo.blocks); n > from {
-			d.halves = append(d.halves, &half{group: d.group, number: info.Number, layer: l, blocks: d.redo.blocks[from:n:n]})
+			d.halves = append(d.halves, &half{content: d.content, number: info.Number, layer: l, blocks: d.redo.blocks[from:n:n]})
 		}
 	}
 	if len(d.redo.blocks) == 0 && !l.merged {
 		return nil
 	}
 	for _, h := range d.halves {
-		d.group.base(h.number).setHalf(h)
+		d.bases.get(h.number).setHalf(h)
 	}
-	return d.group.failed(d.group.storeRedo(&d.redo))
+	return latchSync(d.log, d.redoSlots.store(&d.redo))
 }
 
 // partly calls fn for each block below size of which m holds a part but not all, in order, until fn returns false.
@@ -133,20 +133,20 @@ func (r *redo) of(layers []*layer) []*layer {
 	return layers[:n]
 }
 
-// settleRedo brings every block of r that is neither old nor new to what it was to become, by the records of layers up
+// finishRedo brings every block of r that is neither old nor new to what it was to become, by the records of layers up
 // to r.end, and marks those as damaged that do not get there. Durable on return.
-func (g *Group) settleRedo(r *redo, layers []*layer) error {
+func (d *baseWriter) finishRedo(r *redo, layers []*layer) error {
 	run := r.of(layers)
 	changed := make(map[uint32]bool)
 	for _, x := range r.blocks {
 		if len(run) == 0 {
 			break
 		}
-		b := g.base(x.number)
+		b := d.bases.get(x.number)
 		if b == nil {
 			continue
 		}
-		did, err := g.settleBlock(b, x, run)
+		did, err := d.finishBlock(b, x, run)
 		if err != nil {
 			return err
 		}
@@ -155,15 +155,15 @@ func (g *Group) settleRedo(r *redo, layers []*layer) error {
 		}
 	}
 	for number := range changed {
-		if err := g.base(number).syncLeaves(); err != nil {
+		if err := d.bases.get(number).syncLeaves(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// settleBlock settles one block, and reports whether it had to.
-func (g *Group) settleBlock(b *base, x redoBlock, run []*layer) (bool, error) {
+// finishBlock finishes one block, and reports whether it had to.
+func (d *baseWriter) finishBlock(b *base, x redoBlock, run []*layer) (bool, error) {
 	b.writing.Lock()
 	defer b.writing.Unlock()
 	off := x.block * leaf.BlockSize
@@ -181,7 +181,7 @@ func (g *Group) settleBlock(b *base, x redoBlock, run []*layer) (bool, error) {
 	end := off
 	for _, l := range run {
 		for _, e := range l.sealed(x.number).Append(nil, off, off+leaf.BlockSize) {
-			if err := g.readEntry(e, p[e.Off-off:e.End()-off]); err != nil {
+			if err := d.content.readEntry(e, p[e.Off-off:e.End()-off]); err != nil {
 				return false, err
 			}
 			end = max(end, e.End())
@@ -189,8 +189,7 @@ func (g *Group) settleBlock(b *base, x redoBlock, run []*layer) (bool, error) {
 	}
 	after := leaf.Of(p)
 	if after != x.leaf {
-		g.opt.Logger.Error("a block of the base that was being written is neither old nor new; it stays unreadable until all of it is written",
-			"group", g.id, "volume", b.id, "offset", off)
+		d.logger.Error("a block of the base that was being written is neither old nor new; it stays unreadable until all of it is written", "volume", b.id, "offset", off)
 		after = leaf.Bad
 	} else if err := b.redoWrite(p[:end-off], off); err != nil {
 		return false, err
@@ -204,4 +203,37 @@ func (b *base) redoWrite(p []byte, off int64) error {
 		return fmt.Errorf("base at %d: %w", off, err)
 	}
 	return b.sync()
+}
+
+// finishTry finishes the blocks that an earlier try to write l may have left half written.
+func (d *baseWriter) finishTry(l *layer) error {
+	if d.redo.end != l.end {
+		return nil
+	}
+	return latchSync(d.log, d.finishRedo(&d.redo, []*layer{l}))
+}
+
+// whole tells readers that no block is half written any more.
+func (d *baseWriter) whole() {
+	for _, h := range d.halves {
+		if b := d.bases.get(h.number); b != nil {
+			b.setHalf(nil)
+		}
+	}
+}
+
+// resume finishes the blocks that the last process may have been writing, and returns the layers with those merged that it
+// destaged as one.
+func (d *baseWriter) resume(layers []*layer) ([]*layer, error) {
+	r, err := d.redoSlots.load()
+	if r == nil || err != nil {
+		return layers, err
+	}
+	if err := d.finishRedo(r, layers); err != nil {
+		return nil, err
+	}
+	if run := r.of(layers); len(run) > 1 {
+		layers = slices.Insert(layers[len(run):], 0, mergeLayers(run))
+	}
+	return layers, nil
 }

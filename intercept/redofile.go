@@ -64,7 +64,7 @@ func redoCRC(b []byte) uint32 {
 	return crc32c.SumBlanked(b, offRedoCRC)
 }
 
-// decodeRedo reads what encode wrote; bytes behind it are left from longer ones.
+// decodeRedo reads what encode wrote; bytes after it are left from longer ones.
 func decodeRedo(b []byte) (*redo, error) {
 	le := binary.LittleEndian
 	if len(b) < redoHeaderBytes || string(b[:len(redoMagic)]) != redoMagic {
@@ -91,8 +91,9 @@ func decodeRedo(b []byte) (*redo, error) {
 
 // redoSlots are the two files that take turns, so that what was true before survives a crash while one is written.
 type redoSlots struct {
-	files [2]vfs.File // nil: not made yet
-	last  int         // the one that was written last
+	folder *folder
+	files  [2]vfs.File // nil: not made yet
+	last   int         // the one that was written last
 }
 
 func (s *redoSlots) close() {
@@ -107,15 +108,15 @@ func redoPath(dir string, slot int) string {
 	return filepath.Join(dir, fmt.Sprintf("%s-%d", redoName, slot))
 }
 
-// storeRedo writes r over the older of the two files; durable on return.
-func (g *Group) storeRedo(r *redo) error {
-	slot := 1 - g.redo.last
-	f := g.redo.files[slot]
+// store writes r over the older of the two files; durable on return.
+func (s *redoSlots) store(r *redo) error {
+	slot := 1 - s.last
+	f := s.files[slot]
 	if f == nil {
 		var err error
-		if f, err = g.opt.FS.Create(redoPath(g.dir, slot)); err == nil {
-			g.redo.files[slot] = f
-			err = g.opt.FS.SyncDir(g.dir)
+		if f, err = s.folder.fs.Create(redoPath(s.folder.path, slot)); err == nil {
+			s.files[slot] = f
+			err = s.folder.fs.SyncDir(s.folder.path)
 		}
 		if err != nil {
 			return fmt.Errorf("redo file: %w", err)
@@ -127,30 +128,30 @@ func (g *Group) storeRedo(r *redo) error {
 	if err := f.Datasync(); err != nil {
 		return &syncError{fmt.Errorf("redo file: %w", err)}
 	}
-	g.redo.last = slot
+	s.last = slot
 	return nil
 }
 
-// loadRedo returns what the last process was about; nil if nothing is left of that.
-func (g *Group) loadRedo() (*redo, error) {
+// load returns what the last process was about; nil if nothing is left of that.
+func (s *redoSlots) load() (*redo, error) {
 	var newest *redo
-	for slot := range g.redo.files {
-		name := redoPath(g.dir, slot)
-		f, err := g.opt.FS.Open(name)
+	for slot := range s.files {
+		name := redoPath(s.folder.path, slot)
+		f, err := s.folder.fs.Open(name)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		if err != nil {
 			return nil, fmt.Errorf("redo file: %w", err)
 		}
-		g.redo.files[slot] = f
+		s.files[slot] = f
 		r, err := readRedo(f)
 		switch {
 		case errors.Is(err, errRedo):
 		case err != nil:
 			return nil, fmt.Errorf("%s: %w", name, err)
 		case newest == nil || r.end > newest.end:
-			newest, g.redo.last = r, slot
+			newest, s.last = r, slot
 		}
 	}
 	return newest, nil

@@ -100,8 +100,8 @@ func (r *Restoring) leftIn(names []string) map[string]bool {
 		return left
 	}
 	for _, v := range r.origin.Volumes {
-		name := rawName(r.group.dir, v.ID)
-		image, err := r.group.opt.FS.LinkedTo(filepath.Join(r.group.dir, name))
+		name := rawName(r.folder.path, v.ID)
+		image, err := r.folder.fs.LinkedTo(filepath.Join(r.folder.path, name))
 		left[name] = err == nil && image == "" && slices.Contains(names, name)
 	}
 	return left
@@ -109,7 +109,7 @@ func (r *Restoring) leftIn(names []string) map[string]bool {
 
 // leftBase opens the base that an earlier attempt has left, with leaves that know of nothing.
 func (r *Restoring) leftBase(number uint32, v *OriginVolume) (*base, error) {
-	fs, dir := r.group.opt.FS, r.group.dir
+	fs, dir := r.folder.fs, r.folder.path
 	raw, leaves := baseNames(dir, v.ID)
 	f, err := fs.Open(raw)
 	if err != nil {
@@ -122,7 +122,7 @@ func (r *Restoring) leftBase(number uint32, v *OriginVolume) (*base, error) {
 	return b, nil
 }
 
-// reread stores the leaves of what the base holds; looked is told how far it is.
+// reread stores the leaves of what the base has; looked is told how far it is.
 func (v *restoringVolume) reread(ctx context.Context, looked func(at int64)) error {
 	buf := make([]byte, refillBytes)
 	for off := int64(0); off < v.size; {

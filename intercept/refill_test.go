@@ -35,7 +35,7 @@ func TestRefill(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.WriteAt([]byte("behind the back"), 40<<10); err != nil {
+	if _, err := f.WriteAt([]byte("after the back"), 40<<10); err != nil {
 		t.Fatal(err)
 	}
 	if err := f.Close(); err != nil {
@@ -68,7 +68,7 @@ func TestRefill(t *testing.T) {
 	}
 	defer closeGroup(t, g)
 	for i, v := range g.Volumes() {
-		if !bytes.Equal(content(t, v), want[i]) {
+		if !bytes.Equal(contentOf(t, v), want[i]) {
 			t.Errorf("volume %s differs", v.Name())
 		}
 	}
@@ -183,7 +183,7 @@ func TestAimRefuses(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r.Abort()
-	if _, err := Refill(ctx, r.group.dir, testOptions(), o, nil); !errors.Is(err, context.Canceled) {
+	if _, err := Refill(ctx, r.folder.path, testOptions(), o, nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("canceled: %v", err)
 	}
 }

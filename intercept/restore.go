@@ -33,7 +33,8 @@ type OriginVolume struct {
 // Restoring is a group folder that is being filled from an Origin. Until Finish the folder is not a group: a crash
 // leaves files that the next Restore in it removes, and the next Refill uses. Used by one goroutine.
 type Restoring struct {
-	group   *Group
+	folder  *folder
+	opt     Options
 	origin  Origin
 	reuse   bool                      // what an earlier attempt has left of the bases is read and used
 	left    map[string]bool           // names of the files that it has left
@@ -54,7 +55,7 @@ func Restore(dir string, opt Options, o Origin) (*Restoring, error) {
 }
 
 // RestoreOn makes dir a group whose volumes are those of o, with the images at the paths given as their content, whatever
-// that is; durable on return. The group goes on behind o's point and knows no commit: its first one has to say how the
+// that is; durable on return. The group goes on after o's point and knows no commit: its first one has to say how the
 // content differs from o. ErrImage and ErrInUse as for volumes that adopt an image.
 func RestoreOn(dir string, opt Options, o Origin, images map[ident.VolumeID]string) error {
 	r, err := restore(dir, opt, o, &Restoring{images: images})
@@ -73,12 +74,11 @@ func restore(dir string, opt Options, o Origin, r *Restoring) (*Restoring, error
 	if err := opt.FS.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("group folder: %w", err)
 	}
-	g, err := newGroup(dir, opt)
+	f, err := lockFolder(dir, opt)
 	if err != nil {
 		return nil, err
 	}
-	g.id = o.Point.Group
-	r.group, r.origin = g, o
+	r.folder, r.opt, r.origin = f, opt, o
 	if err := r.begin(); err != nil {
 		r.Abort()
 		return nil, err
@@ -88,25 +88,14 @@ func restore(dir string, opt Options, o Origin, r *Restoring) (*Restoring, error
 
 // begin empties the folder and makes the bases.
 func (r *Restoring) begin() error {
-	g := r.group
-	names, err := g.opt.FS.List(g.dir)
+	names, err := r.folder.unfounded()
 	if err != nil {
-		return fmt.Errorf("group folder: %w", err)
-	}
-	for _, name := range names {
-		if name == checkpoint.FileName {
-			return fmt.Errorf("%s holds a group: %w", g.dir, ErrExists)
-		}
+		return err
 	}
 	r.left = r.leftIn(names)
-	for _, name := range names {
-		segment, _ := filepath.Match("log-*.seg", name)
-		if !segment && !ownName.MatchString(name) || r.left[name] {
-			continue
-		}
-		if err := g.opt.FS.Remove(filepath.Join(g.dir, name)); err != nil {
-			return fmt.Errorf("group folder: %w", err)
-		}
+	err = r.folder.remove(names, func(name string) bool { return (isSegment(name) || ownName.MatchString(name)) && !r.left[name] })
+	if err != nil {
+		return err
 	}
 	for i, v := range r.origin.Volumes {
 		spec := VolumeSpec{Name: v.Name, Size: v.Size, BlockSize: v.BlockSize}
@@ -117,7 +106,6 @@ func (r *Restoring) begin() error {
 		if err != nil {
 			return fmt.Errorf("volume %q: %w", v.Name, err)
 		}
-		g.volumes.bases[uint32(i)] = b
 		r.volumes = append(r.volumes, restoringVolume{base: b, size: v.Size})
 	}
 	return nil
@@ -125,23 +113,22 @@ func (r *Restoring) begin() error {
 
 // base makes the base of a volume: of zeroes, or what its image holds.
 func (r *Restoring) base(number uint32, v *OriginVolume) (*base, error) {
-	g := r.group
-	if r.left[rawName(g.dir, v.ID)] {
+	if r.left[rawName(r.folder.path, v.ID)] {
 		return r.leftBase(number, v)
 	}
 	if r.images == nil {
-		return createBase(g.opt.FS, g.dir, number, v.ID, v.Size)
+		return createBase(r.folder.fs, r.folder.path, number, v.ID, v.Size)
 	}
 	path := r.images[v.ID]
 	if path == "" {
 		return nil, fmt.Errorf("%w: none was given", ErrImage)
 	}
 	info := &checkpoint.Volume{Number: number, ID: v.ID, Name: v.Name, Size: v.Size, BlockSize: v.BlockSize}
-	image, err := g.claimImage(info, path)
+	image, err := r.folder.claimImage(info, path)
 	if err != nil {
 		return nil, err
 	}
-	b, err := g.adopt(info, image, path)
+	b, err := r.folder.adopt(info, image, path)
 	if err != nil {
 		image.Close()
 	}
@@ -188,8 +175,8 @@ func (r *Restoring) Finish() error {
 	for i, v := range r.origin.Volumes {
 		b := r.volumes[i].base
 		if err := errors.Join(b.file.Datasync(), b.leaves.Sync()); err != nil {
-			raw, _ := baseNames(r.group.dir, v.ID)
-			return errors.Join(fmt.Errorf("volume %q: %w", v.Name, err), r.group.opt.FS.Remove(raw))
+			raw, _ := baseNames(r.folder.path, v.ID)
+			return errors.Join(fmt.Errorf("volume %q: %w", v.Name, err), r.folder.fs.Remove(raw))
 		}
 	}
 	return r.found()
@@ -197,13 +184,8 @@ func (r *Restoring) Finish() error {
 
 // found makes the log and the checkpoint, which makes the folder a group.
 func (r *Restoring) found() error {
-	g := r.group
-	log, start, err := wal.CreateFrom(g.logOptions(g.opt.SegmentBytes), r.origin.Point.End+1)
-	if err != nil {
-		return err
-	}
 	s := checkpoint.State{
-		Group: g.id, Timeline: ident.Timeline{UUID: ident.NewUUID()}, SegmentBytes: g.opt.SegmentBytes, Start: start,
+		Group: r.origin.Point.Group, Timeline: ident.Timeline{UUID: ident.NewUUID()}, SegmentBytes: r.opt.SegmentBytes,
 		NextNumber: uint32(len(r.origin.Volumes)), Committed: r.origin.Point, States: make(map[ident.VolumeID]leaf.State),
 	}
 	for i, v := range r.origin.Volumes {
@@ -215,17 +197,28 @@ func (r *Restoring) found() error {
 	if r.images != nil {
 		s.Committed = ident.Point{}
 	}
-	g.durable.store, err = checkpoint.Create(g.opt.FS, g.dir, &s)
+	log, start, err := wal.CreateFrom(r.opt.forLog(r.folder.path, &s), r.origin.Point.End+1)
+	if err != nil {
+		return err
+	}
+	s.Start = start
+	store, err := checkpoint.Create(r.folder.fs, r.folder.path, &s)
+	if err == nil {
+		store.Close()
+	}
 	err = errors.Join(err, log.Abandon())
-	return errors.Join(err, g.opt.FS.SyncDir(filepath.Dir(g.dir)))
+	return errors.Join(err, r.folder.fs.SyncDir(filepath.Dir(r.folder.path)))
 }
 
 // Abort closes the files and gives the folder up as it is. After Finish it does nothing.
 func (r *Restoring) Abort() {
-	if r.group.lock != nil {
-		r.group.closeFiles()
-		r.group.lock = nil
+	if r.folder.lock == nil {
+		return
 	}
+	for _, v := range r.volumes {
+		v.base.close()
+	}
+	r.folder.unlock()
 }
 
 // GroupIn returns the ID of the group in a folder that no process has open, without opening it.

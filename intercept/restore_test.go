@@ -105,7 +105,7 @@ func TestRestore(t *testing.T) {
 	g = reopen(t, g, dir, testOptions())
 	defer closeGroup(t, g)
 	for i, v := range g.Volumes() {
-		if !bytes.Equal(content(t, v), want[i]) {
+		if !bytes.Equal(contentOf(t, v), want[i]) {
 			t.Errorf("volume %s differs", v.Name())
 		}
 	}
@@ -128,7 +128,7 @@ func TestRestoreRefusesBadRanges(t *testing.T) {
 	}
 }
 
-// TestRestoreOn makes images the volumes of a group that goes on behind a point.
+// TestRestoreOn makes images the volumes of a group that goes on after a point.
 func TestRestoreOn(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 3))
 	o, want := filled(rng, 1*mib, 256<<10)
@@ -154,7 +154,7 @@ func TestRestoreOn(t *testing.T) {
 		t.Errorf("the group knows commits: %+v", l)
 	}
 	for i, v := range g.Volumes() {
-		if _, going := v.FirstSync(); going || v.ID() != o.Volumes[i].ID || v.Image() != images[v.ID()] || !bytes.Equal(content(t, v), want[i]) {
+		if _, going := v.FirstSync(); going || v.ID() != o.Volumes[i].ID || v.Image() != images[v.ID()] || !bytes.Equal(contentOf(t, v), want[i]) {
 			t.Errorf("volume %s is not its image", v.Name())
 		}
 	}
@@ -182,6 +182,6 @@ func TestOldContent(t *testing.T) {
 		t.Error("the base reads something else")
 	}
 	if old.ReadAt(o.Volumes[0].ID, p, 1*mib-4096) || old.ReadAt(ident.VolumeID{UUID: ident.NewUUID()}, p, 0) {
-		t.Error("read behind the end, or of a volume that is not there")
+		t.Error("read beyond the end, or of a volume that is not there")
 	}
 }

@@ -136,7 +136,7 @@ func TestSegmentUnderReader(t *testing.T) {
 		seal(t, g, "")
 	}
 	p := make([]byte, 8000)
-	if err := g.readThrough(st, v.base, p, 0, nil); err != nil {
+	if err := g.content.read(st, v.base, p, 0, nil); err != nil {
 		t.Fatal(err)
 	}
 	same(t, "what the reader pinned", p, fill(1, 8000))
@@ -308,20 +308,20 @@ func TestVolumesInEpochs(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = names
-	g, err = Open(scenarioDir, scenarioOptions(g.opt.FS.(*vfs.Mem)))
+	g, err = Open(scenarioDir, scenarioOptions(g.folder.fs.(*vfs.Mem)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := len(g.volumes.bases); n != 1 {
+	if n := len(g.bases.byNumber); n != 1 {
 		t.Fatalf("%d bases, want 1", n)
 	}
-	if names, err = g.opt.FS.List(scenarioDir); err != nil || strings.Count(strings.Join(names, " "), basePrefix) != 2 {
+	if names, err = g.folder.fs.List(scenarioDir); err != nil || strings.Count(strings.Join(names, " "), basePrefix) != 2 {
 		t.Fatalf("files %v, %v", names, err)
 	}
 	closeGroup(t, g)
 }
 
-// A changed byte of the base, of its leaf table or of the log is an error with its place, never content.
+// A changed byte of the base, of its leaf table or of the log is an error with its location, never content.
 func TestDamageIsNotReturned(t *testing.T) {
 	g, m := memGroup(t)
 	v := mustCreateVolume(t, g, "v", 64<<10)
@@ -537,9 +537,7 @@ func take(t *testing.T, v View, size int64) []byte {
 func nextUpTo(t *testing.T, g *Group, end ident.Seq) *Epoch {
 	t.Helper()
 	for {
-		g.stacks.Lock()
-		changed := g.stacks.changed
-		g.stacks.Unlock()
+		changed := g.stacks.next()
 		e := next(t, g)
 		if e.End() == end {
 			return e
@@ -573,7 +571,7 @@ func TestOverflow(t *testing.T) {
 		flood()
 		flood()
 		end := seal(t, g, "")
-		sealed := content(t, v)
+		sealed := contentOf(t, v)
 		if p := g.Pending(); !p.Overflow || p.LogUsed > p.LogBudget {
 			t.Fatalf("round %d: pending %+v", round, p)
 		}
@@ -601,7 +599,7 @@ func TestOverflow(t *testing.T) {
 			}
 			flood()
 			e.Release()
-			now := content(t, v)
+			now := contentOf(t, v)
 			_ = g.Close()
 			m = m.AfterKill()
 			var err error
@@ -609,7 +607,7 @@ func TestOverflow(t *testing.T) {
 				t.Fatal(err)
 			}
 			v = volume(t, g, "v")
-			same(t, "volume after a restart", content(t, v), now)
+			same(t, "volume after a restart", contentOf(t, v), now)
 			if err := g.ResolveSent(true, nil); err != nil {
 				t.Fatal(err)
 			}
@@ -619,7 +617,7 @@ func TestOverflow(t *testing.T) {
 
 	flood()
 	seal(t, g, "monday")
-	monday := content(t, v)
+	monday := contentOf(t, v)
 	flood()
 	flood()
 	end := seal(t, g, "")
@@ -631,8 +629,8 @@ func TestOverflow(t *testing.T) {
 	same(t, "named point", take(t, e.Volumes()[0].New, v.Size()), monday)
 	commit(t, g, e)
 	e = nextUpTo(t, g, end)
-	same(t, "old view behind the named point", take(t, e.Volumes()[0].Old, v.Size()), monday)
-	same(t, "newest", take(t, e.Volumes()[0].New, v.Size()), content(t, v))
+	same(t, "old view after the named point", take(t, e.Volumes()[0].Old, v.Size()), monday)
+	same(t, "newest", take(t, e.Volumes()[0].New, v.Size()), contentOf(t, v))
 	commit(t, g, e)
 	awaitDestaged(t, g, e.End())
 	if p := g.Pending(); p.Overflow || p.Epochs != 0 {

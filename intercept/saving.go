@@ -10,20 +10,19 @@ import (
 )
 
 // save makes what l changes survive for the points that need it, before l goes to the base. Durable on return.
-func (d *destager) save(l *layer, kept ident.Seq) error {
+func (d *baseWriter) save(l *layer, kept ident.Seq) error {
 	if kept == 0 {
 		return nil
 	}
-	g := d.group
-	chain := *g.shadows.chain.Load()
+	chain := *d.shadows.chain.Load()
 	if len(chain) == 0 || chain[len(chain)-1].end < kept {
 		if kept != l.first-1 {
 			return fmt.Errorf("the state at %d is gone, the base is at %d", kept, l.first-1)
 		}
-		if err := g.addShadow(&shadow{end: kept, table: l.before, files: make(map[uint32]*base)}, nil); err != nil {
+		if err := d.shadows.add(&shadow{end: kept, table: l.before, files: make(map[uint32]*base)}, nil); err != nil {
 			return err
 		}
-		chain = *g.shadows.chain.Load()
+		chain = *d.shadows.chain.Load()
 	}
 	s := chain[len(chain)-1]
 	for i := range s.table.volumes {
@@ -49,12 +48,12 @@ type saving struct {
 }
 
 // saveVolume saves the blocks of one volume that l touches and s does not have.
-func (d *destager) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) error {
-	to, err := s.file(d.group, info, true)
+func (d *baseWriter) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) error {
+	to, err := s.file(d.folder, info, true)
 	if err != nil {
 		return err
 	}
-	sv := &saving{from: d.group.base(info.Number), to: to}
+	sv := &saving{from: d.bases.get(info.Number), to: to}
 	next := int64(0)
 	for e := range l.sealed(info.Number).All() {
 		end := alignUp(min(e.End(), info.Size)) / leaf.BlockSize
@@ -84,7 +83,7 @@ func (d *destager) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) erro
 
 // saveBlocks saves n blocks from first on, as far as they are not saved yet. What is not saved was never overwritten,
 // so it must check; a damaged block is saved as one.
-func (d *destager) saveBlocks(sv *saving, first, n int64) error {
+func (d *baseWriter) saveBlocks(sv *saving, first, n int64) error {
 	have := make([]leaf.Entry, 2*n)
 	have, want := have[:n], have[n:]
 	if err := errors.Join(sv.to.leaves.Load(have, first), sv.from.leaves.Load(want, first)); err != nil {
@@ -108,7 +107,7 @@ func (d *destager) saveBlocks(sv *saving, first, n int64) error {
 }
 
 // saveRun saves the blocks from first on, none of which is saved yet, and whose leaves are want.
-func (d *destager) saveRun(sv *saving, first int64, want []leaf.Entry) error {
+func (d *baseWriter) saveRun(sv *saving, first int64, want []leaf.Entry) error {
 	p := d.buf[:len(want)*leaf.BlockSize]
 	if err := sv.from.content(p, first*leaf.BlockSize, want); err != nil {
 		return err
@@ -118,7 +117,7 @@ func (d *destager) saveRun(sv *saving, first int64, want []leaf.Entry) error {
 		if data == end {
 			return nil
 		}
-		if err := d.group.room(); err != nil {
+		if err := d.folder.room(); err != nil {
 			return err
 		}
 		off := (first + int64(data)) * leaf.BlockSize
@@ -164,10 +163,5 @@ func (sv *saving) flush() error {
 	sv.blocks, sv.leaves = sv.blocks[:0], sv.leaves[:0]
 	return nil
 }
-
-// syncError is a failed sync: what the file holds is not known any more.
-type syncError struct{ err error }
-
-func (e *syncError) Error() string { return e.err.Error() }
 
 func (e *syncError) Unwrap() error { return e.err }

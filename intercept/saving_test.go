@@ -42,7 +42,7 @@ func TestDiscardThatIsNotCommitted(t *testing.T) {
 	}
 	end = seal(t, g, "")
 	for ; g.Pending().NoSpace == ""; time.Sleep(time.Millisecond) {
-		if g.baseEnd.Load() >= uint64(end) {
+		if g.ledger.baseEnd.Load() >= uint64(end) {
 			t.Fatal("the old content has taken the last room")
 		}
 	}

@@ -46,7 +46,7 @@ func TestTakenAgainInOverflow(t *testing.T) {
 	for ship() != last {
 		t.Log("more is left")
 	}
-	same(t, "what the follower has", f.content["v"], content(t, volume(t, g, "v")))
+	same(t, "what the follower has", f.content["v"], contentOf(t, volume(t, g, "v")))
 	closeGroup(t, g)
 }
 

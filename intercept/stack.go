@@ -18,21 +18,20 @@ type stack struct {
 	view   bool // that of a pinned point, whose end says what it needs of the base
 }
 
-// stacks is the current stack and the ones before that are still pinned.
+// stacks is the current stack and the ones before that are still pinned. It calls no other part. Its lock also guards the ends of
+// layers, and every part that waits for another waits for its next change.
 type stacks struct {
 	sync.Mutex
 	current atomic.Pointer[stack]
+	table   atomic.Pointer[table] // the volumes of the open layer; changed under the log's lock
 	live    map[*stack]struct{}
 	views   map[*pinned]struct{}
 	saving  ident.Seq     // end of the point whose blocks the destager is saving; 0: none
 	changed chan struct{} // closed and replaced at each change of live or of a layer's end
 }
 
-// init prepares an empty set.
-func (s *stacks) init() {
-	s.live = make(map[*stack]struct{})
-	s.views = make(map[*pinned]struct{})
-	s.changed = make(chan struct{})
+func newStacks() *stacks {
+	return &stacks{live: make(map[*stack]struct{}), views: make(map[*pinned]struct{}), changed: make(chan struct{})}
 }
 
 // install makes layers the current stack.
@@ -177,4 +176,42 @@ func (s *stacks) oldestPosLocked() wal.Pos {
 		}
 	}
 	return oldest
+}
+
+// next returns what is closed at the next change. Who waits for something takes it before it looks.
+func (s *stacks) next() <-chan struct{} {
+	s.Lock()
+	defer s.Unlock()
+	return s.changed
+}
+
+// runLocked returns the oldest complete layers after committed, up to a named one.
+func (s *stacks) runLocked(committed ident.Seq) []*layer {
+	var run []*layer
+	for _, l := range s.current.Load().layers {
+		if l.end != 0 && l.end <= committed {
+			continue
+		}
+		if !l.complete.Load() {
+			break
+		}
+		run = append(run, l)
+		if l.name != "" {
+			break
+		}
+	}
+	return run
+}
+
+// after returns the layers of a stack that are not in a committed point.
+func (s *stacks) after(st *stack, committed ident.Seq) []*layer {
+	s.Lock() // a layer that takes writes is sealed under it
+	defer s.Unlock()
+	var list []*layer
+	for _, l := range st.layers {
+		if l.end == 0 || l.end > committed {
+			list = append(list, l)
+		}
+	}
+	return list
 }

@@ -4,11 +4,18 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/weirstor/weir/intercept/wal"
 )
 
-// throttle slows hosts down to what is committed, so that a group that is behind catches up although they go on writing. It
+// throttle slows hosts down to what is committed, so that a group that lags catches up although they go on writing. It
 // delays the answers, never the writes: those keep the order in which they came.
 type throttle struct {
+	log    *wal.Log
+	ledger *ledger
+	meter  *meter
+	done   <-chan struct{}
+
 	on    atomic.Bool
 	hurry atomic.Bool // whatever waits is wanted at the provider soon
 
@@ -22,13 +29,13 @@ const (
 	hurryShare      = 0.25    // of it, in a hurry
 	throttleRateMin = 1 << 20 // bytes per second; nobody is slowed down below
 
-	// throttleWaitMax is how long an answer waits at most: hosts take one that is not answered in 30 s for lost, and doors
+	// throttleWaitMax is how long an answer waits at most: hosts take one that is not answered in 30 s for lost, and frontends
 	// that close wait for it.
 	throttleWaitMax = 10 * time.Second
 )
 
-// SetThrottle says whether hosts are slowed down while the group is behind (off at first): to 0.8 of the rate at which
-// what they write was committed of late, at least 1 MiB/s. Behind means that epochs overflow or that half of the log is
+// SetThrottle says whether hosts are slowed down while the group lags (off at first): to 0.8 of the rate at which
+// what they write was committed of late, at least 1 MiB/s. Lagging means that epochs overflow or that half of the log is
 // used. While nothing was ever committed nobody is slowed down. No answer waits longer than 10 s, however many wait.
 func (g *Group) SetThrottle(on bool) { g.throttle.set(&g.throttle.on, on) }
 
@@ -36,7 +43,7 @@ func (g *Group) SetThrottle(on bool) { g.throttle.set(&g.throttle.on, on) }
 func (g *Group) Throttle() bool { return g.throttle.on.Load() }
 
 // Hurry says whether hosts are slowed down to a quarter of the rate at which what they write was committed of late, at least 1 MiB/s,
-// however little the group is behind: for one who waits until next to nothing is left to be committed. It is off at first and does not
+// however little the group lags: for one who waits until next to nothing is left to be committed. It is off at first and does not
 // outlive the process.
 func (g *Group) Hurry(on bool) { g.throttle.set(&g.throttle.hurry, on) }
 
@@ -56,12 +63,11 @@ func (t *throttle) set(reason *atomic.Bool, on bool) {
 }
 
 // slow waits until a host that has written n bytes may be answered.
-func (g *Group) slow(n int64) {
-	t := &g.throttle
+func (t *throttle) slow(n int64) {
 	if !t.on.Load() && !t.hurry.Load() {
 		return
 	}
-	rate := g.allowed()
+	rate := t.allowed()
 	if rate == 0 {
 		return
 	}
@@ -74,20 +80,20 @@ func (g *Group) slow(n int64) {
 	select {
 	case <-timer.C:
 	case <-lifted:
-	case <-g.done:
+	case <-t.done:
 	}
 }
 
 // allowed is the rate to which hosts are slowed down, in bytes per second; 0: they are not.
-func (g *Group) allowed() float64 {
-	used, budget := g.log.Used()
-	_, draining := g.meter.rates()
+func (t *throttle) allowed() float64 {
+	used, budget := t.log.Used()
+	_, draining := t.meter.rates()
 	switch {
 	case draining == 0:
 		return 0
-	case g.throttle.hurry.Load():
+	case t.hurry.Load():
 		return max(draining*hurryShare, throttleRateMin)
-	case used < budget/2 && g.baseEnd.Load() <= g.settled.Load():
+	case used < budget/2 && t.ledger.baseEnd.Load() <= t.ledger.committed.Load():
 		return 0
 	}
 	return max(draining*throttleShare, throttleRateMin)

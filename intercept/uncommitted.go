@@ -5,11 +5,12 @@ import (
 	"github.com/weirstor/weir/intercept/extent"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
 )
 
 // Uncommitted returns the ranges of [off, off+n), sorted and without overlap, whose content may differ from that at the
 // last committed point, with the in-path tag of the last write, and that point; every write that was acknowledged before
-// the call and is not in the point is covered. Ranges of which only the place is known, because the base has gone on
+// the call and is not in the point is covered. Ranges of which only the location is known, because the base has gone on
 // beyond the point, are whole blocks with the tag of LargeData. A volume of which the provider does not have everything
 // yet is reported as a whole.
 func (v *Volume) Uncommitted(off, n int64) ([]Extent, ident.Point, error) {
@@ -21,7 +22,7 @@ func (v *Volume) Uncommitted(off, n int64) ([]Extent, ident.Point, error) {
 		if v.group.Ledger().Committed == committed {
 			return list, committed, err
 		}
-		// A commit meanwhile has taken away what told of the blocks that the base held newer than the point before.
+		// A commit meanwhile has taken away what told of the blocks that the base had newer than the point before.
 	}
 }
 
@@ -31,14 +32,14 @@ func (v *Volume) uncommitted(off, n int64) ([]Extent, ident.Point, error) {
 	st := g.stacks.pin() // before the ledger is read: what is not in it any more is in the point
 	defer g.stacks.unpin(st)
 	committed := g.Ledger().Committed
-	m, err := v.passedBy(committed.End, span{off, off + n})
+	m, err := v.passedBy(committed.End, target.Range{Off: off, Len: n})
 	if err != nil {
 		return nil, committed, err
 	}
 	if _, first := v.FirstSync(); first {
 		m.Insert(extent.Entry{Tag: unknownTag}, off, n)
 	}
-	for _, l := range g.behind(st, committed.End) {
+	for _, l := range g.stacks.after(st, committed.End) {
 		written := l.volume(v.number)
 		if written == nil {
 			continue
@@ -56,31 +57,18 @@ func (v *Volume) uncommitted(off, n int64) ([]Extent, ident.Point, error) {
 
 var unknownTag = uint8(classify.MakeTag(classify.LargeData, classify.Unknown, false))
 
-// passedBy returns the blocks that the base holds newer than a committed point, where the log ran full or replication was
+// passedBy returns the blocks that the base has newer than a committed point, where the log ran full or replication was
 // off.
-func (v *Volume) passedBy(committed ident.Seq, within span) (*extent.Active, error) {
+func (v *Volume) passedBy(committed ident.Seq, within target.Range) (*extent.Active, error) {
 	m, g := extent.NewActive(), v.group
-	end := ident.Seq(g.baseEnd.Load())
-	info := g.table.Load().find(v.number)
+	end := ident.Seq(g.ledger.baseEnd.Load())
+	info := g.stacks.table.Load().find(v.number)
 	if end <= committed || info == nil {
 		return m, nil
 	}
-	err := g.dirty(v.base, within, committed, end, func(block int64) {
+	err := g.shadows.dirty(v.base, within, committed, end, func(block int64) {
 		at := block * leaf.BlockSize
 		m.Insert(extent.Entry{Tag: unknownTag}, at, min(leaf.BlockSize, info.Size-at))
 	})
 	return m, err
-}
-
-// behind returns the layers of a stack that are not in a committed point.
-func (g *Group) behind(st *stack, committed ident.Seq) []*layer {
-	g.stacks.Lock() // a layer that takes writes is sealed under it
-	defer g.stacks.Unlock()
-	var list []*layer
-	for _, l := range st.layers {
-		if l.end == 0 || l.end > committed {
-			list = append(list, l)
-		}
-	}
-	return list
 }

@@ -51,7 +51,7 @@ func TestUncommitted(t *testing.T) {
 		t.Fatalf("destaged before the commit: %+v, %v; want %+v first", got, err, whole)
 	}
 	if _, _, err := v.Uncommitted(1<<20, 1); err == nil {
-		t.Error("a range behind the end is accepted")
+		t.Error("a range beyond the end is accepted")
 	}
 }
 

@@ -38,7 +38,7 @@ func (v *view) ReadAt(p []byte, off int64) error {
 	var err error
 	read := func(to int64) {
 		if at < to && err == nil {
-			err = v.pin.group.readThrough(v.pin.stack, v.base, p[at-off:to-off], at, &v.pin.past)
+			err = v.pin.content.read(v.pin.stack, v.base, p[at-off:to-off], at, &v.pin.past)
 		}
 	}
 	v.hidden.Within(off, off+n, func(from, to int64) bool {
@@ -55,24 +55,25 @@ func (v *view) ReadAt(p []byte, off int64) error {
 // fail.
 type pinned struct {
 	past
-	table *table // volumes that exist there
+	content *content
+	table   *table // volumes that exist there
 
 	mu       sync.RWMutex
 	stack    *stack
 	released bool
 }
 
-// pinLocked pins the point that ends at end, with the layers that the base does not hold. Called with the stacks locked.
-func (g *Group) pinLocked(end ident.Seq, t *table) *pinned {
+// pinLocked pins the point that ends at end, with the layers that the base does not have. Called with the stacks locked.
+func (c *content) pinLocked(end ident.Seq, t *table) *pinned {
 	var layers []*layer
-	for _, l := range g.stacks.current.Load().layers {
+	for _, l := range c.stacks.current.Load().layers {
 		if l.end != 0 && l.end <= end {
 			layers = append(layers, l)
 		}
 	}
-	p := &pinned{past: past{group: g, end: end}, table: t, stack: g.stacks.newLocked(layers)}
+	p := &pinned{past: past{shadows: c.shadows, end: end}, content: c, table: t, stack: c.stacks.newLocked(layers)}
 	p.stack.view = true
-	g.stacks.views[p] = struct{}{}
+	c.stacks.views[p] = struct{}{}
 	return p
 }
 
@@ -84,13 +85,13 @@ func (p *pinned) release() {
 		return
 	}
 	p.released = true
-	p.group.stacks.Lock()
-	delete(p.group.stacks.views, p)
-	p.group.stacks.Unlock()
-	p.group.stacks.unpin(p.stack)
+	p.content.stacks.Lock()
+	delete(p.content.stacks.views, p)
+	p.content.stacks.Unlock()
+	p.content.stacks.unpin(p.stack)
 }
 
-// rebase makes p do without its oldest layer, l, which the base holds now, so that the log's segments can be used again.
+// rebase makes p do without its oldest layer, l, which the base has now, so that the log's segments can be used again.
 func (p *pinned) rebase(l *layer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -98,9 +99,9 @@ func (p *pinned) rebase(l *layer) {
 		return
 	}
 	old := p.stack
-	p.group.stacks.Lock()
-	p.stack = p.group.stacks.newLocked(old.layers[1:])
+	p.content.stacks.Lock()
+	p.stack = p.content.stacks.newLocked(old.layers[1:])
 	p.stack.view = true
-	p.group.stacks.Unlock()
-	p.group.stacks.unpin(old)
+	p.content.stacks.Unlock()
+	p.content.stacks.unpin(old)
 }

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/wal"
 	"github.com/weirstor/weir/target"
@@ -64,7 +65,7 @@ func (v *Volume) checkWrite(off, n int64) error {
 		return err
 	}
 	if err := v.group.log.Err(); err != nil {
-		return v.group.deviceError(err)
+		return deviceError(err)
 	}
 	return nil
 }
@@ -87,7 +88,7 @@ func (v *Volume) Inspect(p []byte, off int64) error {
 	}
 	st := v.group.stacks.pin()
 	defer v.group.stacks.unpin(st)
-	if err := v.group.readThrough(st, v.base, p, off, nil); err != nil {
+	if err := v.group.content.read(st, v.base, p, off, nil); err != nil {
 		return fmt.Errorf("volume %q: %w", v.name, err)
 	}
 	return nil
@@ -96,7 +97,7 @@ func (v *Volume) Inspect(p []byte, off int64) error {
 // WriteAt implements target.Device.
 func (v *Volume) WriteAt(p []byte, off int64, fua bool) error { return v.writeAt(nil, p, off, fua) }
 
-func (v *Volume) writeAt(at *place, p []byte, off int64, fua bool) error {
+func (v *Volume) writeAt(at *turn, p []byte, off int64, fua bool) error {
 	w := newWriter(at)
 	defer w.done()
 	w.one[0] = target.WriteOp{Data: p, Off: off, FUA: fua}
@@ -108,7 +109,7 @@ func (v *Volume) writeAt(at *place, p []byte, off int64, fua bool) error {
 // write. With one op that asks for FUA the whole batch is made durable.
 func (v *Volume) WriteBatch(ops []target.WriteOp) { v.writeBatch(nil, ops) }
 
-func (v *Volume) writeBatch(at *place, ops []target.WriteOp) {
+func (v *Volume) writeBatch(at *turn, ops []target.WriteOp) {
 	w := newWriter(at)
 	defer w.done()
 	w.write(v, ops)
@@ -119,7 +120,7 @@ func (v *Volume) WriteZeroes(off, n int64, flags target.ZeroFlags) error {
 	return v.writeZeroes(nil, off, n, flags)
 }
 
-func (v *Volume) writeZeroes(at *place, off, n int64, flags target.ZeroFlags) error {
+func (v *Volume) writeZeroes(at *turn, off, n int64, flags target.ZeroFlags) error {
 	var f wal.Flags
 	if flags&target.ZeroNoHole != 0 {
 		f = wal.FlagNoHole
@@ -134,7 +135,7 @@ func (v *Volume) writeZeroes(at *place, off, n int64, flags target.ZeroFlags) er
 // Trim implements target.Device.
 func (v *Volume) Trim(off, n int64, fua bool) error { return v.trim(nil, off, n, fua) }
 
-func (v *Volume) trim(at *place, off, n int64, fua bool) error {
+func (v *Volume) trim(at *turn, off, n int64, fua bool) error {
 	err := v.zero(at, off, n, wal.FlagTrim, fua)
 	if err == nil {
 		v.stats.trimmed(n)
@@ -149,9 +150,20 @@ func (v *Volume) Flush() error {
 	}
 	v.stats.flushed()
 	began := clock()
-	if err := v.group.flush(); err != nil {
-		return v.group.deviceError(err)
+	if err := v.group.Flush(); err != nil {
+		return deviceError(err)
 	}
 	v.latency.watches[OpFlush].add(began, 1)
 	return nil
+}
+
+// Image is the path of the image that was adopted as the volume's base; "" when the base is the group's own.
+func (v *Volume) Image() string { return v.base.path }
+
+func (g *Group) newVolume(info *checkpoint.Volume, b *base) *Volume {
+	v := &Volume{group: g, number: info.Number, id: info.ID, name: info.Name, blockSize: info.BlockSize, base: b,
+		tagger: classify.NewTagger()}
+	v.size.Store(info.Size)
+	v.cached.Store(g.opt.Cached != nil && g.opt.Cached(v.id))
+	return v
 }

@@ -9,9 +9,6 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// blockRun is the blocks [from, to) of a window.
-type blockRun struct{ from, to int64 }
-
 // window is the part of a volume that one step covers: whole blocks, and what a layer wrote in them.
 type window struct {
 	off, end int64 // bytes, multiples of leaf.BlockSize
@@ -44,7 +41,7 @@ func windows(m *extent.Sealed, size int64) iter.Seq[window] {
 }
 
 // window writes one step: each run of touched blocks, then the leaves of all.
-func (d *destager) window(b *base, w window, size int64) error {
+func (d *baseWriter) window(b *base, w window, size int64) error {
 	b.writing.Lock()
 	defer b.writing.Unlock()
 	if w.zero {
@@ -53,7 +50,6 @@ func (d *destager) window(b *base, w window, size int64) error {
 		}
 		return b.leaves.StoreZero(w.off/leaf.BlockSize, (w.end-w.off)/leaf.BlockSize)
 	}
-	first := w.off / leaf.BlockSize
 	d.touched = d.touched[:0]
 	for i := 0; i < len(w.entries); {
 		off, end := w.entries[i].Off/leaf.BlockSize*leaf.BlockSize, alignUp(w.entries[i].End())
@@ -64,16 +60,16 @@ func (d *destager) window(b *base, w window, size int64) error {
 		if err := d.run(b, off, end, size, w.entries[i:j]); err != nil {
 			return err
 		}
-		d.touched = append(d.touched, blockRun{off/leaf.BlockSize - first, end/leaf.BlockSize - first})
+		d.touched = append(d.touched, leaf.Run{First: uint64(off) / leaf.BlockSize, Count: uint64(end-off) / leaf.BlockSize})
 		i = j
 	}
-	return d.storeLeaves(b, first)
+	return d.storeLeaves(b)
 }
 
 func alignUp(n int64) int64 { return (n + leaf.BlockSize - 1) / leaf.BlockSize * leaf.BlockSize }
 
 // run writes the blocks [off, end), each of which entries touch, and notes their leaves.
-func (d *destager) run(b *base, off, end, size int64, entries []extent.Entry) error {
+func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) error {
 	at := off % destageStep
 	p := d.buf[at : at+end-off]
 	if err := d.fill(b, p, off, entries); err != nil {
@@ -101,19 +97,18 @@ func (d *destager) run(b *base, off, end, size int64, entries []extent.Entry) er
 	return nil
 }
 
-// storeLeaves stores the leaves of the runs that were touched, in a window whose first block is first.
-func (d *destager) storeLeaves(b *base, first int64) error {
-	shift := first % int64(len(d.leaves))
+// storeLeaves stores the leaves of the runs that were touched.
+func (d *baseWriter) storeLeaves(b *base) error {
 	for _, r := range d.touched {
-		if err := b.leaves.Store(d.leaves[shift+r.from:shift+r.to], first+r.from); err != nil {
+		if err := b.leaves.Store(d.leaves[r.First%uint64(len(d.leaves)):][:r.Count], int64(r.First)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// fill composes the new content of whole blocks: what entries say over what the base holds.
-func (d *destager) fill(b *base, p []byte, off int64, entries []extent.Entry) error {
+// fill composes the new content of whole blocks: what entries say over what the base has.
+func (d *baseWriter) fill(b *base, p []byte, off int64, entries []extent.Entry) error {
 	d.bad = d.bad[:0]
 	at, next := off, off
 	for i := 0; i <= len(entries); i++ {
@@ -133,7 +128,7 @@ func (d *destager) fill(b *base, p []byte, off int64, entries []extent.Entry) er
 		}
 	}
 	for _, e := range entries {
-		if err := d.group.readEntry(e, p[e.Off-off:e.End()-off]); err != nil {
+		if err := d.content.readEntry(e, p[e.Off-off:e.End()-off]); err != nil {
 			return err
 		}
 	}
@@ -141,7 +136,7 @@ func (d *destager) fill(b *base, p []byte, off int64, entries []extent.Entry) er
 }
 
 // keep fills p with whole blocks of the base from off on, and notes in bad those that are damaged.
-func (d *destager) keep(b *base, p []byte, off int64) error {
+func (d *baseWriter) keep(b *base, p []byte, off int64) error {
 	if len(p) == 0 {
 		return nil
 	}
@@ -158,8 +153,7 @@ func (d *destager) keep(b *base, p []byte, off int64) error {
 			continue
 		}
 		d.bad = append(d.bad, first+int64(i))
-		d.group.opt.Logger.Error("damaged block of the base is partly overwritten; it stays unreadable until all of it is",
-			"group", d.group.id, "volume", b.id, "offset", (first+int64(i))*leaf.BlockSize)
+		d.logger.Error("damaged block of the base is partly overwritten; it stays unreadable until all of it is", "volume", b.id, "offset", (first+int64(i))*leaf.BlockSize)
 	}
 	return nil
 }

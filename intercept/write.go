@@ -27,7 +27,7 @@ type writer struct {
 	one   [1]target.WriteOp
 	ops   []*target.WriteOp // the op of each record of the batch
 	bytes int64             // of the batch
-	place *place            // of the door that calls; nil: the call has a place of its own
+	turn  *turn             // of the frontend that calls; nil: the call has a turn of its own
 	fua   bool              // all of the call is to be on stable storage
 
 	last   ident.Seq // of what the call has logged
@@ -36,10 +36,10 @@ type writer struct {
 
 var writerPool = sync.Pool{New: func() any { return new(writer) }}
 
-func newWriter(p *place) *writer {
+func newWriter(p *turn) *writer {
 	w := writerPool.Get().(*writer)
-	if w.place = p; p != nil {
-		w.batch.Turn = &p.turn
+	if w.turn = p; p != nil {
+		w.batch.Turn = &p.queued
 	}
 	return w
 }
@@ -54,7 +54,7 @@ func (w *writer) reset() {
 func (w *writer) done() {
 	w.reset()
 	w.one[0] = target.WriteOp{}
-	w.batch.Context, w.batch.Turn, w.place = nil, nil, nil
+	w.batch.Context, w.batch.Turn, w.turn = nil, nil, nil
 	w.fua, w.last, w.logged = false, 0, 0
 	writerPool.Put(w)
 }
@@ -69,14 +69,14 @@ func (w *writer) write(v *Volume, ops []target.WriteOp) {
 		}
 	}
 	w.submit(v, false)
-	err := w.settle(v)
+	err := w.await(v)
 	for i := range ops {
 		if ops[i].Err == nil {
 			ops[i].Err = err
 		}
 	}
-	if w.place != nil {
-		w.place.stored(began, ops)
+	if w.turn != nil {
+		w.turn.stored(began, ops)
 		return
 	}
 	plain, fua := succeeded(ops)
@@ -132,9 +132,9 @@ func (w *writer) submit(v *Volume, more bool) {
 	if len(w.ops) == 0 {
 		return
 	}
-	w.batch.More = more || w.place != nil
+	w.batch.More = more || w.turn != nil
 	if err := w.log(v); err != nil {
-		err = v.group.deviceError(err)
+		err = deviceError(err)
 		for _, op := range w.ops {
 			op.Err = err
 		}
@@ -155,7 +155,7 @@ func (w *writer) log(v *Volume) error {
 		insert(b.Context.(*layer), v.number, b.Records)
 	}
 	if b.Since.Bytes >= g.opt.EpochBytes {
-		g.sealSoon()
+		g.sealer.soon()
 	}
 	if cerr := g.log.Complete(b); err == nil {
 		err = cerr
@@ -163,25 +163,25 @@ func (w *writer) log(v *Volume) error {
 	return err
 }
 
-// settle waits for what the answer to the call has to wait for although all of it is in the log. A door that has a place asks
+// await waits for what the answer to the call has to wait for although all of it is in the log. A frontend that has a turn asks
 // for that itself.
-func (w *writer) settle(v *Volume) error {
+func (w *writer) await(v *Volume) error {
 	if w.last == 0 {
 		return nil
 	}
-	if w.place != nil {
-		w.place.last, w.place.owed = w.last, w.place.owed+w.logged
+	if w.turn != nil {
+		w.turn.last, w.turn.owed = w.last, w.turn.owed+w.logged
 		return nil
 	}
-	return v.settle(w.last, w.fua, w.logged)
+	return v.await(w.last, w.fua, w.logged)
 }
 
-// settle returns when writes up to seq may be answered, n bytes of them not counted by the throttle yet.
-func (v *Volume) settle(seq ident.Seq, fua bool, n int64) error {
+// await returns when writes up to seq may be answered, n bytes of them not counted by the throttle yet.
+func (v *Volume) await(seq ident.Seq, fua bool, n int64) error {
 	if err := v.answerable(seq, fua); err != nil {
-		return v.group.deviceError(err)
+		return deviceError(err)
 	}
-	v.group.slow(n)
+	v.group.throttle.slow(n)
 	return v.check(0, 0) // deleted meanwhile: its image may have been given back without these writes
 }
 
@@ -199,7 +199,7 @@ func insert(l *layer, number uint32, recs []wal.Record) {
 }
 
 // zero logs that [off, off+n) reads as zeroes.
-func (v *Volume) zero(p *place, off, n int64, flags wal.Flags, fua bool) error {
+func (v *Volume) zero(p *turn, off, n int64, flags wal.Flags, fua bool) error {
 	if err := v.checkWrite(off, n); err != nil || n == 0 {
 		return err
 	}
@@ -214,11 +214,11 @@ func (v *Volume) zero(p *place, off, n int64, flags wal.Flags, fua bool) error {
 	if err := w.one[0].Err; err != nil {
 		return err
 	}
-	return w.settle(v)
+	return w.await(v)
 }
 
 // deviceError turns an error of the log into one of those that a Device returns.
-func (g *Group) deviceError(err error) error {
+func deviceError(err error) error {
 	switch {
 	case errors.Is(err, wal.ErrFull):
 		return fmt.Errorf("%w: %w", target.ErrNoSpace, err)

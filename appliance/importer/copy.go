@@ -24,8 +24,8 @@ type Sink interface {
 	// Room returns an error when n more bytes would not fit.
 	Room(n int64) error
 	WriteAt(p []byte, off int64) error
-	// Settle makes what was written durable.
-	Settle() error
+	// Sync makes what was written durable.
+	Sync() error
 }
 
 // run is a range that may hold anything but zeroes.
@@ -59,12 +59,12 @@ func Copy(ctx context.Context, dst Sink, src Source, report func(done, total int
 		if err := c.copyRuns(ctx, runs[:n]); err != nil {
 			return err
 		}
-		if err := dst.Settle(); err != nil {
+		if err := dst.Sync(); err != nil {
 			return err
 		}
 		runs = runs[n:]
 	}
-	return dst.Settle()
+	return dst.Sync()
 }
 
 // dataOf returns what of a source may not be zero, in pieces that lie within a multiple of settleBytes each, and how many bytes

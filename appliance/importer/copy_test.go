@@ -64,7 +64,7 @@ func (s *slab) WriteAt(p []byte, off int64) error {
 	return nil
 }
 
-func (s *slab) Settle() error {
+func (s *slab) Sync() error {
 	s.settled = s.written
 	return nil
 }

@@ -35,7 +35,7 @@ func (s *vhdxSource) rest(off, n int64) int64 { return min(n, s.image.Block-off%
 func (s *vhdxSource) ReadAt(p []byte, off int64) error {
 	for len(p) > 0 {
 		n := s.rest(off, int64(len(p)))
-		at, err := s.image.Place(off)
+		at, err := s.image.Offset(off)
 		if clear(p[:n]); at != 0 {
 			_, err = s.file.ReadAt(p[:n], at)
 		}
@@ -48,7 +48,7 @@ func (s *vhdxSource) ReadAt(p []byte, off int64) error {
 }
 
 func (s *vhdxSource) Extents(off, n int64) ([]Extent, error) {
-	at, err := s.image.Place(off)
+	at, err := s.image.Offset(off)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSource, err)
 	}

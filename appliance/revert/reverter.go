@@ -178,18 +178,18 @@ func (r *Reverter) stop(rec record, err error) error {
 
 // apply writes the record's patch to those of its volumes that are still there. Not durable: SealSpan is.
 func (r *Reverter) apply(rec record, report func(api.Progress)) error {
-	places := map[ident.VolumeID]target.Place{}
+	turns := map[ident.VolumeID]target.Turn{}
 	for _, v := range r.opt.Group.Volumes() {
-		places[v.ID()] = v.Place(func() bool { return r.life.Err() != nil })
+		turns[v.ID()] = v.Turn(func() bool { return r.life.Err() != nil })
 	}
 	report(api.Progress{What: StepWrite, Total: rec.PatchBytes, Unit: "bytes"})
 	return readPatch(filepath.Join(r.opt.Dir, rec.Patch), rec.PatchBytes, func(w write, read int64) error {
-		if places[w.volume] == nil {
+		if turns[w.volume] == nil {
 			return nil
 		}
-		err := w.to(places[w.volume])
+		err := w.to(turns[w.volume])
 		for errors.Is(err, target.ErrNoSpace) && r.opt.Group.Pending().NoSpace == "" && r.life.Err() == nil {
-			err = w.to(places[w.volume]) // the disk has room: the log is emptied more slowly than a host would wait for
+			err = w.to(turns[w.volume]) // the disk has room: the log is emptied more slowly than a host would wait for
 		}
 		report(api.Progress{What: StepWrite, Done: read, Total: rec.PatchBytes, Unit: "bytes"})
 		return errors.Join(err, r.life.Err())
@@ -197,7 +197,7 @@ func (r *Reverter) apply(rec record, report func(api.Progress)) error {
 }
 
 // to logs w without waiting for stable storage.
-func (w write) to(p target.Place) error {
+func (w write) to(p target.Turn) error {
 	p.Take()
 	defer p.Leave()
 	if len(w.data) == 0 {

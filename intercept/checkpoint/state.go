@@ -49,7 +49,7 @@ type State struct {
 	Timeline     ident.Timeline
 	SegmentBytes int64
 
-	// Start is where the log begins that the base does not hold yet.
+	// Start is where the log begins that the base does not have yet.
 	Start wal.Start
 
 	NextNumber uint32   // of the next volume
@@ -63,7 +63,7 @@ type State struct {
 	Shadows    []Shadow // in the order of their ends, none before Committed
 }
 
-// Shadow keeps what the base held at End, where the base has gone on since.
+// Shadow keeps what the base had at End, where the base has gone on since.
 type Shadow struct {
 	ID         uint32    // in the names of its files; never used again
 	End        ident.Seq // last sequence of the state that it keeps

@@ -43,7 +43,7 @@ const convert = "qemu-img convert -O raw PATH OUT"
 // seSparse begins what a snapshot of ESXi holds of a disk; before version 6.5 that began with COWD.
 const seSparse = "\xbe\xba\xfe\xca\x00\x00\x00\x00"
 
-// formats are told by bytes at a place; the first that fits counts. A negative offset counts from the end.
+// formats are told by bytes at a position; the first that fits counts. A negative offset counts from the end.
 var formats = []struct {
 	off   int
 	magic string
@@ -93,7 +93,7 @@ var formats = []struct {
 	{0, "MSWIM\x00\x00\x00", Format{"a Windows image (WIM)", Foreign, "", "wimlib-imagex apply PATH 1 VOLUME"}},
 }
 
-// blockOfBzip2 stands behind the level; three letters alone may begin anything.
+// blockOfBzip2 stands after the level; three letters alone may begin anything.
 var blockOfBzip2 = []byte("1AY&SY")
 
 // Of tells the format of a file by its first and its last sector, each filled up with zeroes; nil: it may be the plain content of a disk.

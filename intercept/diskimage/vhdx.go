@@ -134,8 +134,8 @@ func (v *VHDX) metadata(region io.ReaderAt) error {
 	return unknown
 }
 
-// Place returns where in the file the byte at off of the disk lies, and with it the rest of its block; 0: these are zeroes (section 2.5).
-func (v *VHDX) Place(off int64) (int64, error) {
+// Offset returns where in the file the byte at off of the disk lies, and with it the rest of its block; 0: these are zeroes (section 2.5).
+func (v *VHDX) Offset(off int64) (int64, error) {
 	const unmapped, present = 3, 6 // states up to the first read as zeroes
 	block := off / v.Block
 	perBitmap := int64(v.Sector) << 23 / v.Block // after so many entries comes one for a bitmap of sectors

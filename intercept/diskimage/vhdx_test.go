@@ -31,10 +31,10 @@ func TestVHDXPlace(t *testing.T) {
 	if err != nil || v.Size != 5<<30 || v.Sector != 512 {
 		t.Fatalf("%+v, %v", v, err)
 	}
-	if at, err := v.Place(v.Size - 1); err != nil || b[at] != 7 {
+	if at, err := v.Offset(v.Size - 1); err != nil || b[at] != 7 {
 		t.Errorf("the last byte lies at %d, %v", at, err)
 	}
-	if at, err := v.Place(v.Size - 1 - v.Block); err != nil || at != 0 {
+	if at, err := v.Offset(v.Size - 1 - v.Block); err != nil || at != 0 {
 		t.Errorf("a hole lies at %d, %v", at, err)
 	}
 }
@@ -50,7 +50,7 @@ func FuzzVHDX(f *testing.F) {
 		copy(b[int(table%64)*vhdxTable+int(off):], other)
 		if v, err := ReadVHDX(bytes.NewReader(b)); err == nil {
 			for _, off := range []int64{0, v.Size - 1} {
-				if at, _ := v.Place(off); at < 0 {
+				if at, _ := v.Offset(off); at < 0 {
 					t.Errorf("byte %d lies at %d", off, at)
 				}
 			}

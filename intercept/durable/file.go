@@ -16,7 +16,7 @@ const (
 )
 
 // Replace writes b to path, for its owner alone. On return it is on stable storage, and so is the name; after an error
-// path holds what it held before, or b. Of calls that overlap one is the last.
+// path holds what it had before, or b. Of calls that overlap one is the last.
 func Replace(path string, b []byte) error {
 	return ReplaceWith(path, OwnerOnly, func(w io.Writer) error {
 		_, err := w.Write(b)

@@ -67,7 +67,7 @@ func TestReplaceFails(t *testing.T) {
 		t.Errorf("error %v, want %v", err, broken)
 	}
 	if got := read(t, path); got != "old" {
-		t.Errorf("holds %q, want what it held before", got)
+		t.Errorf("holds %q, want what it had before", got)
 	}
 	if m := entries(t, dir); len(m) != 1 {
 		t.Errorf("the folder has %v, want f alone", m)

@@ -19,7 +19,7 @@ type Active struct {
 	shards map[int64]*shard
 
 	// long holds the zeroes that cover whole shards, so that to discard a large volume is few entries. What lies there of long and of the
-	// shards is settled by position when it is asked for.
+	// shards is decided by position when it is asked for.
 	long   shard
 	isLong atomic.Bool // there is something in long
 }
@@ -140,7 +140,7 @@ func (m *Active) firstShort(off, end int64) (Entry, bool) {
 	return Entry{}, false
 }
 
-// nextShard returns where the first shard behind that of off begins; end if that is not before it.
+// nextShard returns where the first shard after that of off begins; end if that is not before it.
 func (m *Active) nextShard(off, end int64) int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -204,7 +204,7 @@ func (s *shard) len() int {
 	return n
 }
 
-// find returns leaf and index of the first entry that ends behind off; leaf is len(s.leaves) when there is none.
+// find returns leaf and index of the first entry that ends after off; leaf is len(s.leaves) when there is none.
 func (s *shard) find(off int64) (leaf, index int) {
 	leaf, exact := slices.BinarySearch(s.starts, off)
 	if exact {
@@ -220,7 +220,7 @@ func (s *shard) find(off int64) (leaf, index int) {
 	return leaf, 0
 }
 
-// searchEnd returns the index of the first entry of list that ends behind off.
+// searchEnd returns the index of the first entry of list that ends after off.
 func searchEnd(list []Entry, off int64) int {
 	lo, hi := 0, len(list)
 	for lo < hi {
@@ -272,7 +272,7 @@ func (s *shard) insert(e Entry) {
 		leaf--
 		index = len(s.leaves[leaf])
 	}
-	// Most writes meet nothing, or exactly what an earlier one of the same place and length left.
+	// Most writes meet nothing, or exactly what an earlier one of the same location and length left.
 	if index < len(s.leaves[leaf]) {
 		if o := &s.leaves[leaf][index]; o.Off == e.Off && o.Len == e.Len {
 			if o.Pos < e.Pos {

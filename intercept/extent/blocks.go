@@ -1,6 +1,6 @@
 package extent
 
-// Blocks collects ranges in any order of which only the place is known, for a Sealed without records. The zero Blocks is
+// Blocks collects ranges in any order of which only the location is known, for a Sealed without records. The zero Blocks is
 // empty.
 type Blocks struct{ active *Active }
 

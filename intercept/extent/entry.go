@@ -16,7 +16,7 @@ type Entry struct {
 // LenMax is the longest entry in bytes; a longer range is several entries.
 const LenMax = 1 << 30
 
-// End is the offset behind the entry.
+// End is the offset after the entry.
 func (e Entry) End() int64 { return e.Off + int64(e.Len) }
 
 // Zero reports whether the range reads as zeroes.

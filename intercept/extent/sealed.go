@@ -93,7 +93,7 @@ func merge(newer, older []Entry, emit func(Entry)) {
 				emit(o.clip(at, e.Off))
 			}
 			if older[j].End() > e.Off {
-				break // what is left of it comes behind e
+				break // what is left of it comes after e
 			}
 			j++
 		}

@@ -21,7 +21,7 @@ var ZeroPage [BlockSize]byte
 type Leaf uint64
 
 // Of returns the leaf of block b, at most BlockSize bytes. A short block has the leaf of the same bytes with zeroes
-// behind them, so that a volume can grow without a change of its leaves. A block that is not zero never has leaf 0.
+// after them, so that a volume can grow without a change of its leaves. A block that is not zero never has leaf 0.
 func Of(b []byte) Leaf {
 	if IsZero(b) {
 		return 0

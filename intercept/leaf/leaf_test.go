@@ -44,7 +44,7 @@ func TestStateTellsApart(t *testing.T) {
 	a, b := make([]byte, 2*BlockSize), make([]byte, 2*BlockSize)
 	a[0], b[BlockSize] = 1, 1
 	if stateOf(v, a) == stateOf(v, b) {
-		t.Error("the same block at another place has the same state")
+		t.Error("the same block at another location has the same state")
 	}
 	if stateOf(v, a) == stateOf(w, a) {
 		t.Error("the same content of another volume has the same state")

@@ -42,7 +42,7 @@ const (
 // ErrTable: the file is not a leaf table, or not one that this version reads.
 var ErrTable = errors.New("not a leaf table")
 
-// Table keeps the leaves of one volume's base: what each block held when it was last written or first read. Methods are
+// Table keeps the leaves of one volume's base: what each block had when it was last written or first read. Methods are
 // safe for concurrent use as far as the file is; two calls for the same block must be ordered by the caller.
 type Table struct {
 	file      TableFile

@@ -76,7 +76,7 @@ func Decode(b []byte) (*Map, ident.Seq, error) {
 		return nil, 0, fmt.Errorf("%w: %d bytes to do of %d", ErrCorrupt, m.Bytes(), m.total)
 	}
 	if rest := m.units() % wordBits; rest != 0 && m.words[len(m.words)-1]>>rest != 0 {
-		return nil, 0, fmt.Errorf("%w: a unit behind the end of the volume is to do", ErrCorrupt)
+		return nil, 0, fmt.Errorf("%w: a unit beyond the end of the volume is to do", ErrCorrupt)
 	}
 	return m, ident.Seq(le.Uint64(b[offEnd:])), nil
 }

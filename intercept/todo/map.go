@@ -15,7 +15,7 @@ const (
 // Map says of each unit of a volume whether it is to do. A nil Map has nothing to do. A Map that others can see is not
 // changed any more.
 type Map struct {
-	size  int64 // bytes of the volume; what lies behind is done
+	size  int64 // bytes of the volume; what lies beyond is done
 	unit  int64 // bytes, a power of two
 	words []uint64
 	left  int64 // units to do

@@ -210,7 +210,7 @@ func resize(b []byte, n int64) []byte {
 	return append(b[:len(b):len(b)], make([]byte, n-int64(len(b)))...)
 }
 
-// begin counts an operation and lets the hook fail it; called with mu held.
+// begin counts an operation and lets the hook fail it; called with mu locked.
 func (m *Mem) begin(name, path string, off, n int64) error {
 	if m.off {
 		return ErrPowerLost

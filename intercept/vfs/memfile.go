@@ -93,7 +93,7 @@ func (f *memFile) WritevAt(bufs [][]byte, off int64) error {
 	return err
 }
 
-// write changes the cache. early says, for each sector that is overwritten while it is dirty, whether what it held had
+// write changes the cache. early says, for each sector that is overwritten while it is dirty, whether what it had had
 // reached the disk by then.
 func (n *memNode) write(p []byte, off int64, early func() bool) {
 	end := off + int64(len(p))
@@ -102,7 +102,7 @@ func (n *memNode) write(p []byte, off int64, early func() bool) {
 	}
 	for s := off / SectorBytes; s*SectorBytes < end; s++ {
 		if n.dirty[s] && early() {
-			n.settle(s)
+			n.writeBack(s)
 		}
 	}
 	copy(n.cache[off:], p)
@@ -119,8 +119,8 @@ func (n *memNode) touch(off, end int64) {
 	}
 }
 
-// settle writes sector s to the disk.
-func (n *memNode) settle(s int64) {
+// writeBack writes sector s to the disk.
+func (n *memNode) writeBack(s int64) {
 	if need := min((s+1)*SectorBytes, int64(len(n.cache))); need > int64(len(n.disk)) {
 		n.disk = resize(n.disk, need)
 	}
@@ -131,7 +131,7 @@ func (n *memNode) settle(s int64) {
 func (n *memNode) flush() {
 	n.disk = resize(n.disk, int64(len(n.cache)))
 	for s := range n.dirty {
-		n.settle(s)
+		n.writeBack(s)
 	}
 	clear(n.dirty)
 }
@@ -156,7 +156,7 @@ func (f *memFile) Datasync() error {
 func (n *memNode) lose(written func() bool) {
 	for s := range n.dirty {
 		if written() {
-			n.settle(s)
+			n.writeBack(s)
 		}
 	}
 	clear(n.dirty)

@@ -58,10 +58,10 @@ func TestFileOperations(t *testing.T) {
 			t.Errorf("size %d, %v", n, err)
 		}
 		if err := f.ReadvAt([][]byte{make([]byte, 10)}, 9995); !errors.Is(err, io.ErrUnexpectedEOF) {
-			t.Errorf("vector behind the end: %v", err)
+			t.Errorf("vector beyond the end: %v", err)
 		}
 		if n, err := f.ReadAt(make([]byte, 10), 9995); n != 5 || err != io.EOF {
-			t.Errorf("read behind the end: %d, %v", n, err)
+			t.Errorf("read beyond the end: %d, %v", n, err)
 		}
 		r, err := fsys.OpenDirect(name)
 		must(t, err)

@@ -3,8 +3,9 @@ package wal
 import (
 	"fmt"
 
-	"github.com/weirstor/weir/intercept/vfs"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/weirstor/weir/intercept/vfs"
 )
 
 // What is read at a time: many requests keep a disk busy that one alone does not.

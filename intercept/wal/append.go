@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -20,7 +21,7 @@ type Batch struct {
 	// for every later record and for no earlier one. It must be short and must not call the log. A context other than
 	// nil becomes that of every later batch.
 	OnReserve func(b *Batch) (context any)
-	// Turn is the place in the line of writers that b has, should there be one; nil: it comes last. With More the turn is
+	// Turn is the place in the queue of writers that b has, should there be one; nil: it comes last. With More the turn is
 	// kept for what is reserved next.
 	Turn *Turn
 	More bool
@@ -123,7 +124,7 @@ func (l *Log) orderLocked(b *Batch) {
 	}
 }
 
-// startLocked is where a batch reserved now begins: behind the last record or, while other batches are in flight, on a
+// startLocked is where a batch reserved now begins: after the last record or, while other batches are in flight, on a
 // page of its own.
 func (l *Log) startLocked() int64 {
 	if l.mu.head == l.mu.next {
@@ -331,4 +332,12 @@ func (l *Log) settle(segs []*segment, reached ident.Seq) {
 	l.sync.dirty = l.sync.dirty[full:]
 	l.synced.Store(uint64(max(reached, l.Synced())))
 	l.sync.Unlock()
+}
+
+// Append is Reserve, Write and Complete, for records that no reader has to find.
+func (l *Log) Append(b *Batch) error {
+	if err := l.Reserve(b); err != nil {
+		return err
+	}
+	return cmp.Or(l.Write(b), l.Complete(b))
 }

@@ -11,8 +11,8 @@ func (l *Log) setHeld(held bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.held = held
-	l.busy.Store(held || len(l.mu.line) > 0)
-	for _, t := range l.mu.line {
+	l.busy.Store(held || len(l.mu.queue) > 0)
+	for _, t := range l.mu.queue {
 		signal(t.wake) // their time limits end, or begin
 	}
 	l.changedLocked()

@@ -22,7 +22,7 @@ var (
 	ErrClosed = errors.New("write log is closed")
 	// ErrTooLarge: the batch does not fit in a segment.
 	ErrTooLarge = errors.New("batch is longer than a segment")
-	// ErrHungUp: the batch stood in the line, and Turn.HungUp said that its writer's connection is closed.
+	// ErrHungUp: the batch stood in the queue, and Turn.HungUp said that its writer's connection is closed.
 	ErrHungUp = errors.New("the connection was closed while the write waited")
 )
 
@@ -53,7 +53,7 @@ type Log struct {
 	synced    atomic.Uint64              // every record up to here is on stable storage; ≤ watermark
 	live      atomic.Pointer[[]*segment] // in the order of their numbers; replaced, never changed
 	failed    atomic.Pointer[error]      // the latch: set once
-	busy      atomic.Bool                // held, or there is a line; changed under mu
+	busy      atomic.Bool                // held, or there is a queue; changed under mu
 	kick      chan struct{}              // the preparer has something to do
 	done      chan struct{}              // closed by Close
 	preparer  sync.WaitGroup
@@ -75,7 +75,7 @@ type Log struct {
 		rolled     time.Time     // when the current segment was begun
 		filled     time.Duration // that the one before it took
 		changed    chan struct{}
-		line       []*Turn   // writers that wait, first come, first served; see Turn
+		queue      []*Turn   // writers that wait, first come, first served; see Turn
 		noSpace    bool      // making another file failed for want of space; tried again at each need
 		held       bool      // only control batches are reserved
 		reason     error     // why no file could be made; nil since one was
@@ -156,7 +156,7 @@ func (l *Log) wakeAllLocked() {
 	for t := l.mu.head; t < l.mu.next; t++ {
 		signal(l.mu.flight[t%maxInFlight].wake)
 	}
-	for _, t := range l.mu.line {
+	for _, t := range l.mu.queue {
 		signal(t.wake)
 	}
 	l.changedLocked()

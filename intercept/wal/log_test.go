@@ -226,7 +226,7 @@ func TestHoleBelowAcknowledged(t *testing.T) {
 	}
 }
 
-// A hole that a power loss leaves ends the log, whatever is complete behind it.
+// A hole that a power loss leaves ends the log, whatever is complete after it.
 func TestHoleEndsLog(t *testing.T) {
 	f := newFixture(t)
 	f.mustAppend(1, 5000)
@@ -316,7 +316,7 @@ func TestIncarnation(t *testing.T) {
 	}
 }
 
-// What a recovery has read is durable: a power loss behind it takes nothing of it away.
+// What a recovery has read is durable: a power loss after it takes nothing of it away.
 func TestRecoveredTailIsSynced(t *testing.T) {
 	for range 20 {
 		f := newFixture(t)
@@ -333,7 +333,7 @@ func TestRecoveredTailIsSynced(t *testing.T) {
 	}
 }
 
-// A changed bit in what was flushed is damage, with its place, and never the end of the log.
+// A changed bit in what was flushed is damage, with its location, and never the end of the log.
 func TestBitFlipInFlushedLog(t *testing.T) {
 	f := newFixture(t)
 	var batches []*Batch

@@ -7,8 +7,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/weirstor/weir/intercept/vfs"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/weirstor/weir/intercept/vfs"
 )
 
 const (

@@ -52,7 +52,7 @@ type Recovered struct {
 	Cuts    []Cut // must be durable before Begin
 	Records int64 // read
 	Bytes   int64 // of segments read
-	Dropped int64 // records behind the end, whole or not: none of them was promised to survive
+	Dropped int64 // records beyond the end, whole or not: none of them was promised to survive
 }
 
 // Create makes the first segment of a new log in opt.Dir. Begin must follow once the owner has made start durable.
@@ -86,7 +86,7 @@ func (l *Log) Begin(context any, since Usage) {
 }
 
 // Recover opens the log in opt.Dir, calls fn for every record from start on in order (payloads are valid during the
-// call only), and ends the log behind the last one. When it returns, everything that fn has seen is durable, and a new
+// call only), and ends the log after the last one. When it returns, everything that fn has seen is durable, and a new
 // segment is ready; Begin must follow once the owner has made Recovered.Cuts durable. Damage is a *DamageError.
 func Recover(opt Options, start Start, fn func(*Record) error) (*Log, Recovered, error) {
 	l := newLog(opt)
@@ -119,7 +119,7 @@ type recovery struct {
 	ahead  ahead     // reads the segments
 	buf    []byte    // the one being replayed
 	seq    ident.Seq // expected next
-	end    int64     // offset behind the last good record of the last of chain
+	end    int64     // offset after the last good record of the last of chain
 	synced ident.Seq // known to have been durable
 	found  Recovered
 }
@@ -279,7 +279,7 @@ func (r *recovery) damage(s *segment, off int64, err error) error {
 }
 
 // endOrDamage decides what a bad record at off of s means: nil is the end of the log. It is damage when anything
-// behind it says that it had been synced.
+// after it says that it had been synced.
 func (r *recovery) endOrDamage(s *segment, off int64, cut *Cut, bad error) error {
 	if cut != nil {
 		return r.damage(s, off, bad)
@@ -299,7 +299,7 @@ func (r *recovery) endOrDamage(s *segment, off int64, cut *Cut, bad error) error
 	return nil
 }
 
-// evidenceSpan is how far behind the end of the log a record is looked for, in sequences.
+// evidenceSpan is how far beyond the end of the log a record is looked for, in sequences.
 const evidenceSpan = 1 << 32
 
 // evidence looks for records of s anywhere in b and notes what they say was synced.

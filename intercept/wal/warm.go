@@ -1,8 +1,9 @@
 package wal
 
 import (
-	"github.com/weirstor/weir/intercept/vfs"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/intercept/vfs"
 )
 
 const (
@@ -11,7 +12,7 @@ const (
 )
 
 // warmBytes is how much of the free files of a log stays in the page cache. A write to pages that the cache still has is
-// a copy; new ones must first be found and mapped, and in a guest whose host took its free memory back, be fetched from
+// a copy; new ones must first be found and mapped, and in a virtual machine whose hypervisor took its free memory back, be fetched from
 // there: half of the processor time of a large write. The file that was used last is used next, so that a log keeps no
 // more than its bursts have needed, and what stays is clean: the kernel takes it when something else needs the memory.
 func warmBytes() int64 {

@@ -8,8 +8,9 @@ import (
 	"net"
 	"sync"
 
-	"github.com/weirstor/weir/target"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/target"
 )
 
 // Refusal is an error whose text the client is told; of other errors it learns only that there was one.
@@ -33,7 +34,7 @@ type Attempt struct {
 	Cut func(why error)
 }
 
-// Attachment is the place that an Attempt was given.
+// Attachment is the slot that an Attempt was given.
 type Attachment interface {
 	// Detach is called once, when no request of the client is with the device any more.
 	Detach()
@@ -43,7 +44,7 @@ type Attachment interface {
 type leash struct {
 	mu  sync.Mutex
 	why error       // it was cut
-	end func(error) // ends the connection; called with mu held; nil: there is nothing to end
+	end func(error) // ends the connection; called with mu locked; nil: there is nothing to end
 }
 
 // cut ends the connection. The first reason counts.
@@ -108,7 +109,7 @@ func (p Peer) String() string {
 	return p.Addr.String()
 }
 
-// attach asks for a place for t, which its end gives back.
+// attach asks for a slot for t, which its end gives back.
 func (h *handshake) attach(ctx context.Context, t *terms) error {
 	if h.opt.Attach != nil {
 		h.leash.hold(func(error) { _ = h.conn.Close() })
@@ -124,7 +125,7 @@ func (h *handshake) attach(ctx context.Context, t *terms) error {
 	return nil
 }
 
-// end gives back what t has of device and place.
+// end gives back what t has of device and slot.
 func (t *terms) end() {
 	t.intake.Leave()
 	if t.attachment != nil {

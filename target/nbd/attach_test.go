@@ -43,12 +43,12 @@ func (g *gate) last() Attempt {
 	return g.attempts[len(g.attempts)-1]
 }
 
-// Each connection is asked for once, is told why it is refused, and gives its place back when it ends.
+// Each connection is asked for once, is told why it is refused, and gives its slot back when it ends.
 func TestAttach(t *testing.T) {
 	g := &gate{}
 	s, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{Attach: g.attach})
 	one := attach(t, addr, "v", structured)
-	wait(t, "session", func() bool { return len(s.Sessions()) > 0 }) // it begins behind the last answer of the handshake
+	wait(t, "session", func() bool { return len(s.Sessions()) > 0 }) // it begins after the last answer of the handshake
 	if list := s.Sessions(); len(list) != 1 || list[0].Attachment != Attachment(g) || list[0].InFlight != 0 {
 		t.Errorf("sessions %+v", list)
 	}
@@ -69,7 +69,7 @@ func TestAttach(t *testing.T) {
 	}
 }
 
-// A client is cut off from outside: its connection ends, and its place is free after that and not before.
+// A client is cut off from outside: its connection ends, and its slot is free after that and not before.
 func TestCut(t *testing.T) {
 	g := &gate{}
 	s, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{Attach: g.attach})

@@ -10,8 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstor/weir/target"
 	"pgregory.net/rapid"
+
+	"github.com/weirstor/weir/target"
 )
 
 // wait lets other goroutines run until ok is true.
@@ -81,7 +82,7 @@ func TestSlowCommandHoldsNobodyUp(t *testing.T) {
 			makeFast(t, c)
 			for round := range 3 {
 				open := dev.hold(s.method)
-				// One packet: the command that hangs, and others before and behind it.
+				// One packet: the command that hangs, and others before and after it.
 				var b []byte
 				lens := map[uint64]int{}
 				add := func(r request, payload []byte) uint64 {

@@ -76,7 +76,7 @@ func newConn(s *Server, t *terms, tr transport, log *slog.Logger) *conn {
 func (c *conn) serve(early []byte) error {
 	c.intake.Open(c.tr.Socket)
 	defer c.intake.Leave()
-	c.intake.AwaitOlder() // before it has a place in the device's line, which they would wait behind
+	c.intake.AwaitOlder() // before it has a turn in the device's queue, which they would wait behind
 	l := c.newLane()
 	l.end = copy(l.in, early)
 	c.role.lane = l

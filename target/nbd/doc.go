@@ -1,4 +1,4 @@
-// Package nbd is the NBD door: a server for the protocol of the NetworkBlockDevice project, doc/proto.md (called
+// Package nbd is the NBD server, for the protocol of the NetworkBlockDevice project, doc/proto.md (called
 // "proto.md" in comments, by section), with the extension of its branch extension-ext-header ("ext-header").
 //
 // It speaks the fixed newstyle handshake with LIST, INFO, GO, EXPORT_NAME, ABORT, STARTTLS, STRUCTURED_REPLY,

@@ -20,7 +20,7 @@ const (
 	maxMessage       = 512 // bytes of an error text sent to a client, below the protocol's 4096
 )
 
-// refusal is a request refused by the door itself, before the device saw it.
+// refusal is a request refused by the frontend itself, before the device saw it.
 type refusal struct {
 	errno errno
 	why   string

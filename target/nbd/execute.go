@@ -8,7 +8,7 @@ import "github.com/weirstor/weir/target"
 func (c *conn) execute(l *lane) bool {
 	l.next.Store(0)
 	c.count(&l.tally)
-	if l.place != nil {
+	if l.turn != nil {
 		c.store(l)
 	}
 	if len(l.plain.ops) > 0 {

@@ -60,7 +60,7 @@ var attacks = []attack{
 		c.write(append(optionHeader(optGo, 1000), 1, 2, 3))
 		_ = c.conn.Close()
 	}},
-	{"clear text behind STARTTLS", func(t *testing.T, addr string) {
+	{"clear text after STARTTLS", func(t *testing.T, addr string) {
 		c := dial(t, addr, 3)
 		c.write(append(optionHeader(optStartTLS, 0), optionHeader(optList, 0)...))
 		_ = c.conn.Close()
@@ -123,7 +123,7 @@ var attacks = []attack{
 		_, _ = c.conn.Write(b)
 		_ = c.conn.Close()
 	}},
-	{"requests behind a disconnect", func(t *testing.T, addr string) {
+	{"requests after a disconnect", func(t *testing.T, addr string) {
 		c := attach(t, addr, "v", structured)
 		c.write(append(c.header(request{cmd: cmdDisc}), c.header(request{cmd: cmdFlush})...))
 		c.gone()
@@ -271,7 +271,7 @@ func TestTooManyConnections(t *testing.T) {
 	if _, err := io.Copy(io.Discard, one.conn); err != nil {
 		t.Fatal(err)
 	}
-	wait(t, "a place", func() bool {
+	wait(t, "a slot", func() bool {
 		c := dial(t, addr, 3)
 		list := c.option(optGo, infoData("v"))
 		return list[len(list)-1].kind == repAck

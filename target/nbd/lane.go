@@ -25,10 +25,10 @@ type lane struct {
 	pos, end int    // in[pos:end] has arrived and is not parsed
 	out      []byte // replies that are not sent
 
-	place target.Place // where writes are stored; nil for a device that keeps nobody waiting
+	turn  target.Turn  // where writes are stored; nil for a device that keeps nobody waiting
 	plain writes       // without FUA
 	sync  writes       // with FUA
-	zero  writes       // TRIM and WRITE_ZEROES, for a place only
+	zero  writes       // TRIM and WRITE_ZEROES, for a turn only
 	rest  []request    // all other commands
 	next  atomic.Int64 // index in rest of the first that nobody has begun
 	tally tally
@@ -120,7 +120,7 @@ func (l *lane) appetite() int {
 	return receiveBytes
 }
 
-// makeRoom moves what is not parsed to the start of the window when the room behind it is needed.
+// makeRoom moves what is not parsed to the start of the window when the room after it is needed.
 func (l *lane) makeRoom() {
 	if l.pos == l.end {
 		l.pos, l.end = 0, 0
@@ -162,7 +162,7 @@ func (c *conn) take(l *lane, r request, head int) bool {
 	if !r.hasPayload(c.style == extended) {
 		l.pos += head
 		l.tally.add(&r)
-		if l.place != nil && r.refused == nil && kindOf(r.cmd) == kindZero {
+		if l.turn != nil && r.refused == nil && kindOf(r.cmd) == kindZero {
 			l.zero.add(r, nil)
 		} else {
 			l.rest = append(l.rest, r)

@@ -8,9 +8,10 @@ import (
 	"syscall"
 	"testing"
 
+	"go.uber.org/goleak"
+
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/memory"
-	"go.uber.org/goleak"
 )
 
 // serveEnv makes the test binary a server of a memory device, at the address that it holds, until SIGTERM. Benchmarks

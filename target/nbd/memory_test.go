@@ -20,11 +20,11 @@ func TestBudget(t *testing.T) {
 		for i := range conns {
 			conns[i].init(p, minConnBytes)
 		}
-		type held struct {
+		type granted struct {
 			b *budget
 			g grant
 		}
-		var all []held
+		var all []granted
 		var own, pooled int64
 		for range rapid.IntRange(1, 300).Draw(t, "steps") {
 			if len(all) > 0 && rapid.Bool().Draw(t, "release") {
@@ -37,7 +37,7 @@ func TestBudget(t *testing.T) {
 				fits := b.own+n <= p.own.Load() && b.own+b.pooled+n <= b.most
 				g, ok := b.tryAcquire(n)
 				if ok {
-					all = append(all, held{b, g})
+					all = append(all, granted{b, g})
 				}
 				if fits && (!ok || g.pooled) {
 					t.Fatalf("%d bytes fit into the connection's part: %v, %+v", n, ok, g)

@@ -5,8 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/weirstor/weir/target"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/target"
 )
 
 // errHungUp ends a connection whose client has closed it without NBD_CMD_DISC while requests waited. They are not served:

@@ -26,7 +26,7 @@ func (h *handshake) startTLS(ctx context.Context, data []byte) error {
 	if err := h.w.Flush(); err != nil {
 		return err
 	}
-	// Whatever was sent in the clear behind the option could have been put there by somebody in between.
+	// Whatever was sent in the clear after the option could have been put there by somebody in between.
 	if n := h.r.Buffered(); n > 0 {
 		return fmt.Errorf("%w: %d bytes sent in the clear after STARTTLS", errProtocol, n)
 	}

@@ -6,7 +6,7 @@ import "github.com/weirstor/weir/target"
 // newer content. A write that is stored late, after that, would replace the newer content. So
 //
 //   - writes that came together are stored together, before any of them waits for stable storage,
-//   - who waits keeps the place in which it came (target.Place), and is dropped when its client has hung up,
+//   - who waits keeps the turn in which it came (target.Turn), and is dropped when its client has hung up,
 //   - what lay unread while the server could not go on is served only if the client is still there: see stillThere,
 //   - a new connection lets the older ones store what has arrived: see target.Intakes.
 
@@ -14,28 +14,28 @@ import "github.com/weirstor/weir/target"
 func (c *conn) newLane() *lane {
 	l := newLane()
 	if c.queue != nil {
-		l.place = c.queue.Place(c.hungUp)
+		l.turn = c.queue.Turn(c.hungUp)
 	}
 	return l
 }
 
-// arrive gives the writes that are complete in the window their place; leave gives it up.
+// arrive gives the writes that are complete in the window their turn; leave gives it up.
 func (l *lane) arrive() {
-	if l.place != nil {
-		l.place.Take()
+	if l.turn != nil {
+		l.turn.Take()
 	}
 }
 
 func (l *lane) leave() {
-	if l.place != nil {
-		l.place.Leave()
+	if l.turn != nil {
+		l.turn.Leave()
 	}
 }
 
 // store stores the lane's writes, all before any is answered.
 func (c *conn) store(l *lane) {
 	if len(l.plain.ops)+len(l.sync.ops)+len(l.zero.ops) == 0 {
-		l.place.Leave()
+		l.turn.Leave()
 		return
 	}
 	ticket := c.intake.Begin()
@@ -47,31 +47,31 @@ func (c *conn) store(l *lane) {
 func (c *conn) storeNow(l *lane, ticket target.Ticket) {
 	c.enter(l)
 	if len(l.plain.ops) > 0 {
-		l.place.WriteBatch(l.plain.ops)
+		l.turn.WriteBatch(l.plain.ops)
 	}
 	if len(l.sync.ops) > 0 {
-		l.place.WriteBatch(l.sync.ops)
+		l.turn.WriteBatch(l.sync.ops)
 	}
 	for i := range l.zero.ops {
-		l.zero.ops[i].Err = makeZero(l.place, &l.zero.reqs[i])
+		l.zero.ops[i].Err = makeZero(l.turn, &l.zero.reqs[i])
 	}
-	l.place.Leave()
+	l.turn.Leave()
 	c.intake.End(ticket)
 	var err error
 	plain, fua := l.kinds()
 	if plain {
-		err = l.place.Settle(false)
+		err = l.turn.Await(false)
 	}
 	c.leave(l)
 	if plain {
-		c.settled(l, false, err)
+		c.answerWrites(l, false, err)
 	}
 	if fua {
 		c.sendLane(l) // do not let others wait for stable storage
 		c.enter(l)
-		err = l.place.Settle(true)
+		err = l.turn.Await(true)
 		c.leave(l)
-		c.settled(l, true, err)
+		c.answerWrites(l, true, err)
 	}
 	l.plain.reset()
 	l.sync.reset()
@@ -92,8 +92,8 @@ func (c *conn) putAside(l *lane, ticket target.Ticket) bool {
 		return false
 	}
 	// Nobody relieves it of a lead that it does not have: that is what lost says.
-	aside := &lane{place: l.place, plain: l.plain, sync: l.sync, zero: l.zero, grant: g, lost: true}
-	l.place, l.plain, l.sync, l.zero = c.queue.Place(c.hungUp), writes{}, writes{}, writes{}
+	aside := &lane{turn: l.turn, plain: l.plain, sync: l.sync, zero: l.zero, grant: g, lost: true}
+	l.turn, l.plain, l.sync, l.zero = c.queue.Turn(c.hungUp), writes{}, writes{}, writes{}
 	l.arrive() // more may be complete in the window
 	v := getBuffer(size)
 	for _, w := range aside.writes() {
@@ -128,8 +128,8 @@ func (l *lane) kinds() (plain, fua bool) {
 	return plain, fua
 }
 
-// settled answers the writes with FUA, or those without, err being why none of them counts as stored.
-func (c *conn) settled(l *lane, fua bool, err error) {
+// answerWrites answers the writes with FUA, or those without, err being why none of them counts as stored.
+func (c *conn) answerWrites(l *lane, fua bool, err error) {
 	for _, w := range l.writes() {
 		for i := range w.ops {
 			if w.ops[i].FUA != fua {

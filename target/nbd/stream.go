@@ -27,8 +27,8 @@ func (c *conn) stream(l *lane) {
 	if failed == nil {
 		c.enter(l) // from here on the lead can pass to another
 		switch {
-		case l.place != nil:
-			failed = l.place.Settle(r.fua())
+		case l.turn != nil:
+			failed = l.turn.Await(r.fua())
 		case r.fua():
 			failed = c.dev.Flush()
 		}
@@ -43,12 +43,12 @@ func (c *conn) stream(l *lane) {
 func (c *conn) takeIn(l *lane, r *request) (failed, err error) {
 	defer l.leave()
 	dev := c.dev
-	if l.place != nil {
-		dev = l.place
+	if l.turn != nil {
+		dev = l.turn
 	}
 	for off, left := r.off, r.n; left > 0; {
 		n := min(left, streamStep-off%streamStep)
-		if l.place != nil && l.end-l.pos+c.arrived() < int(n) {
+		if l.turn != nil && l.end-l.pos+c.arrived() < int(n) {
 			l.leave()
 		}
 		if err := c.fill(l, int(n)); err != nil {

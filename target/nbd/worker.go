@@ -15,7 +15,7 @@ func (c *conn) dispatch(r request) {
 	}
 	j := job{r: r, cost: g}
 	if c.unfinished.Add(1) > c.workers && c.workers < int64(cap(c.jobs)) {
-		c.workers++ // so every job has a worker that is not held up by another
+		c.workers++ // so every job has a worker that is not delayed by another
 		c.others.Add(1)
 		go c.work()
 	}

@@ -14,7 +14,7 @@ var ErrTLSRequired = errors.New("the server requires TLS")
 const repErrTLSRequired = repError | 5 // NBD_REP_ERR_TLS_REQD
 
 // Handshake connects to a server ("tcp" or "unix") and enters the transmission phase of an export. The connection is
-// then the caller's, nothing was sent or read on it behind the handshake; for handing it to a kernel.
+// then the caller's, nothing was sent or read on it after the handshake; for handing it to a kernel.
 func Handshake(ctx context.Context, network, addr, export string) (net.Conn, Info, error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, network, addr)

@@ -76,7 +76,7 @@ func TestOpen(t *testing.T) {
 		}
 	}
 	if err := c.ReadAt(got[:512], size); !errors.Is(err, syscall.EINVAL) {
-		t.Errorf("behind the end: %v", err)
+		t.Errorf("beyond the end: %v", err)
 	}
 	if err := c.WriteAt(want[:512], 0, true); err != nil {
 		t.Error(err)
@@ -178,11 +178,11 @@ func FuzzChunks(f *testing.F) {
 func TestAnswersAreBounded(t *testing.T) {
 	p := &call{read: make([]byte, 1<<20)}
 	for i := range partsMax {
-		if _, err := p.place(uint64(i), 1); err != nil {
+		if _, err := p.part(uint64(i), 1); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := p.place(partsMax, 1); err == nil {
+	if _, err := p.part(partsMax, 1); err == nil {
 		t.Error("a read was answered in too many parts")
 	}
 	p = &call{chunks: chunkOf{status: true, extents: make([]Extent, extentsMax-1)}}

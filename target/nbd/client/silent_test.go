@@ -65,7 +65,7 @@ func TestLongRanges(t *testing.T) {
 	wg.Wait()
 }
 
-// silent accepts connections, reads what comes, and never says anything behind the first greeted bytes.
+// silent accepts connections, reads what comes, and never says anything after the first greeted bytes.
 func silent(t *testing.T, greeting []byte) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -94,7 +94,7 @@ func silent(t *testing.T, greeting []byte) string {
 }
 
 // TestSilentServer: a server that takes everything and answers nothing keeps nobody who wants to end: not in the handshake, and not
-// behind it.
+// after it.
 func TestSilentServer(t *testing.T) {
 	for _, greeting := range []string{"", "NBDMAGICIHAVEOPT\x00\x03"} {
 		ctx, cancel := context.WithCancel(context.Background())

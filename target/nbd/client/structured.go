@@ -125,8 +125,8 @@ func (p *call) take(r io.Reader, typ uint16, n uint32, context uint32) error {
 	return fmt.Errorf("chunk of type %#x with %d bytes", typ, n)
 }
 
-// place returns the part of the read at off, which nothing has filled yet.
-func (p *call) place(off uint64, n int) ([]byte, error) {
+// part returns the part of the read at off, which nothing has filled yet.
+func (p *call) part(off uint64, n int) ([]byte, error) {
 	at := int64(off) - p.chunks.off
 	if at < 0 || n <= 0 || at > int64(len(p.read))-int64(n) {
 		return nil, fmt.Errorf("chunk of %d bytes at %d, %d bytes at %d were asked for", n, off, len(p.read), p.chunks.off)
@@ -150,7 +150,7 @@ func (p *call) takeData(r io.Reader, n int) error {
 	if _, err := io.ReadFull(r, b[:]); err != nil {
 		return err
 	}
-	to, err := p.place(binary.BigEndian.Uint64(b[:]), n)
+	to, err := p.part(binary.BigEndian.Uint64(b[:]), n)
 	if err == nil {
 		_, err = io.ReadFull(r, to)
 	}
@@ -162,7 +162,7 @@ func (p *call) takeHole(r io.Reader) error {
 	if _, err := io.ReadFull(r, b[:]); err != nil {
 		return err
 	}
-	to, err := p.place(binary.BigEndian.Uint64(b[:]), int(binary.BigEndian.Uint32(b[8:])))
+	to, err := p.part(binary.BigEndian.Uint64(b[:]), int(binary.BigEndian.Uint32(b[8:])))
 	clear(to)
 	return err
 }

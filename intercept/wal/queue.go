@@ -6,22 +6,22 @@ import (
 	"time"
 )
 
-// Turn is a place in the line of writers. There is a line only while a writer waits: for room, for the end of a hold, or for
-// those before it. Who comes then stands behind all others, and nobody passes. It is used by one goroutine at a time.
+// Turn is a place in the queue of writers. There is a queue only while a writer waits: for room, for the end of a hold, or for
+// those before it. Who comes then stands after all others, and nobody passes. It is used by one goroutine at a time.
 type Turn struct {
 	// HungUp, if not nil, reports that nobody will hear how what is written has ended, since the connection is closed. A batch
-	// that stood in the line is refused with ErrHungUp then: its client may have written it again elsewhere, and newer content
-	// behind that. It is called with the log's lock held: it must be quick and must not call the log.
+	// that stood in the queue is refused with ErrHungUp then: its client may have written it again elsewhere, and newer content
+	// after that. It is called with the log's lock held: it must be quick and must not call the log.
 	HungUp func() bool
 
-	// Under the log's lock while the turn is in the line.
-	lined bool
-	batch *Batch // waits for its place in the order; nil: the turn is kept for what comes next
-	err   error  // how that ended
-	wake  chan struct{}
+	// Under the log's lock while the turn is in the queue.
+	queued bool
+	batch  *Batch // waits for its place in the order; nil: the turn is kept for what comes next
+	err    error  // how that ended
+	wake   chan struct{}
 }
 
-// Take puts t at the end of the line, if there is one: whatever is reserved with it until Leave comes before all that
+// Take puts t at the end of the queue, if there is one: whatever is reserved with it until Leave comes before all that
 // arrives later. Between the two the caller must not wait for anything but Reserve, since others wait for it.
 func (l *Log) Take(t *Turn) {
 	if !l.busy.Load() {
@@ -29,15 +29,15 @@ func (l *Log) Take(t *Turn) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.lineUpLocked(t)
+	l.enqueueLocked(t)
 }
 
-// Waiting reports whether there is a line, or would be with the next writer since the log is held.
+// Waiting reports whether there is a queue, or would be with the next writer since the log is held.
 func (l *Log) Waiting() bool { return l.busy.Load() }
 
 // Leave gives the place of t up, if it has one.
 func (l *Log) Leave(t *Turn) {
-	if !t.lined {
+	if !t.queued {
 		return
 	}
 	l.mu.Lock()
@@ -45,32 +45,32 @@ func (l *Log) Leave(t *Turn) {
 	l.leaveLocked(t)
 }
 
-func (l *Log) lineUpLocked(t *Turn) {
-	if t.lined {
+func (l *Log) enqueueLocked(t *Turn) {
+	if t.queued {
 		return
 	}
 	if t.wake == nil {
 		t.wake = make(chan struct{}, 1)
 	}
-	t.lined = true
-	l.mu.line = append(l.mu.line, t)
+	t.queued = true
+	l.mu.queue = append(l.mu.queue, t)
 	l.busy.Store(true)
 }
 
 func (l *Log) leaveLocked(t *Turn) {
-	if i := slices.Index(l.mu.line, t); i >= 0 {
-		l.mu.line = slices.Delete(l.mu.line, i, i+1)
+	if i := slices.Index(l.mu.queue, t); i >= 0 {
+		l.mu.queue = slices.Delete(l.mu.queue, i, i+1)
 	}
-	t.lined = false
-	l.busy.Store(l.mu.held || len(l.mu.line) > 0)
+	t.queued = false
+	l.busy.Store(l.mu.held || len(l.mu.queue) > 0)
 	l.serveLocked()
 }
 
-// serveLocked gives those at the head of the line their places in the order, as far as there is room. It does so for all of
-// them at once: were each to take its own when it wakes up, the line would hardly ever end while writers are busy.
+// serveLocked gives those at the head of the queue their places in the order, as far as there is room. It does so for all of
+// them at once: were each to take its own when it wakes up, the queue would hardly ever end while writers are busy.
 func (l *Log) serveLocked() {
-	for len(l.mu.line) > 0 && !l.mu.held && l.Err() == nil {
-		t := l.mu.line[0]
+	for len(l.mu.queue) > 0 && !l.mu.held && l.Err() == nil {
+		t := l.mu.queue[0]
 		b := t.batch
 		if b == nil {
 			return // it is on its way with what comes next
@@ -88,9 +88,9 @@ func (l *Log) serveLocked() {
 		t.batch = nil
 		signal(t.wake)
 		if !b.More {
-			t.lined = false
-			l.mu.line = slices.Delete(l.mu.line, 0, 1)
-			l.busy.Store(len(l.mu.line) > 0)
+			t.queued = false
+			l.mu.queue = slices.Delete(l.mu.queue, 0, 1)
+			l.busy.Store(len(l.mu.queue) > 0)
 		}
 	}
 }
@@ -99,11 +99,11 @@ func (l *Log) serveLocked() {
 // waits Options.SpaceWait from when it came, however many stand before it. A log that has been full for that long makes
 // nobody wait as long again: only until it was tried once more to find room.
 func (l *Log) standLocked(t *Turn, b *Batch) error {
-	l.lineUpLocked(t)
+	l.enqueueLocked(t)
 	t.batch, t.err = b, nil
 	defer func() {
 		t.batch = nil
-		if t.lined && !b.More {
+		if t.queued && !b.More {
 			l.leaveLocked(t)
 		}
 	}()
@@ -129,7 +129,7 @@ func (l *Log) standLocked(t *Turn, b *Batch) error {
 	return t.err
 }
 
-// roomLocked returns when the control batch b has room. It stands in no line: what the line waits for may need it.
+// roomLocked returns when the control batch b has room. It stands in no queue: what the queue waits for may need it.
 func (l *Log) roomLocked(b *Batch) error {
 	var limit *time.Timer
 	for {

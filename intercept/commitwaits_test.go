@@ -97,12 +97,12 @@ func TestSyncWaitsForTheCommit(t *testing.T) {
 		}
 	}
 	end := g.log.Watermark()
-	if err := g.awaitCommit(g.settledEnd()); err != nil || end < g.settledEnd() {
+	if err := g.commitWaits.await(g.ledger.committedEnd()); err != nil || end < g.ledger.committedEnd() {
 		t.Errorf("what is committed waits: %v", err)
 	}
 }
 
-// A wait ends with the mode, with a fence and with the doors; only the first of them is a success.
+// A wait ends with the mode, with a fence and with the frontends; only the first of them is a success.
 func TestSyncWaitsEnd(t *testing.T) {
 	for name, c := range map[string]struct {
 		end  func(*Group)
@@ -152,7 +152,7 @@ func TestSyncDegrades(t *testing.T) {
 		t.Fatal(err)
 	}
 	g.SetSync(SyncMode{On: true, DegradeAfter: time.Hour})
-	g.degrade(true, "again")
+	g.commitWaits.degrade(true, "again")
 	<-told
 	if _, err := g.Seal(t.Context(), ""); err != nil {
 		t.Fatal(err)

@@ -6,18 +6,38 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
-	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/wal"
 )
 
+// catalog is the volumes of a group: it makes, grows and deletes them, each by a record in the log, and guards their list.
+type catalog struct {
+	folder     *folder
+	log        *wal.Log
+	stacks     *stacks
+	bases      *bases
+	firstSyncs *firstSyncs
+	sealer     *sealer
+	patience   time.Duration // with an image that has to get all its writes
+	newVolume  func(*checkpoint.Volume, *base) *Volume
+
+	changing sync.Mutex // one change of the volume table at a time
+
+	mu   sync.RWMutex
+	list []*Volume
+}
+
 // Volume returns the volume with that name; ErrNotFound.
-func (g *Group) Volume(name string) (*Volume, error) {
-	g.volumes.RLock()
-	defer g.volumes.RUnlock()
-	for _, v := range g.volumes.list {
+func (g *Group) Volume(name string) (*Volume, error) { return g.catalog.find(name) }
+
+func (c *catalog) find(name string) (*Volume, error) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	for _, v := range c.list {
 		if v.name == name {
 			return v, nil
 		}
@@ -26,10 +46,12 @@ func (g *Group) Volume(name string) (*Volume, error) {
 }
 
 // Volumes returns the volumes in the order of their creation.
-func (g *Group) Volumes() []*Volume {
-	g.volumes.RLock()
-	defer g.volumes.RUnlock()
-	return slices.Clone(g.volumes.list)
+func (g *Group) Volumes() []*Volume { return g.catalog.all() }
+
+func (c *catalog) all() []*Volume {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return slices.Clone(c.list)
 }
 
 // VolumeSpec describes a new volume.
@@ -65,83 +87,67 @@ func (s *VolumeSpec) check() error {
 
 // CreateVolume makes a volume of zeroes, or one of the content of an existing image; durable on return. ErrExists when
 // the name is taken, ErrArgument; ErrImage when the image can not be a volume, ErrInUse when somebody else has it open.
-func (g *Group) CreateVolume(spec VolumeSpec) (*Volume, error) {
+func (g *Group) CreateVolume(spec VolumeSpec) (*Volume, error) { return g.catalog.create(spec) }
+
+func (c *catalog) create(spec VolumeSpec) (*Volume, error) {
 	if err := spec.check(); err != nil {
 		return nil, err
 	}
-	g.admin.Lock()
-	defer g.admin.Unlock()
-	if _, err := g.Volume(spec.Name); err == nil {
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	if _, err := c.find(spec.Name); err == nil {
 		return nil, fmt.Errorf("volume %q: %w", spec.Name, ErrExists)
 	}
-	t := g.table.Load()
+	t := c.stacks.table.Load()
 	if len(t.volumes) >= checkpoint.VolumesMax {
 		return nil, fmt.Errorf("a group has at most %d volumes; another gateway, with a data folder of its own, takes more: %w", checkpoint.VolumesMax, ErrArgument)
 	}
 	info := checkpoint.Volume{Number: t.next, ID: cmp.Or(spec.ID, ident.NewVolumeID()), Name: spec.Name,
 		Size: spec.Size, BlockSize: spec.BlockSize}
-	b, err := g.makeBase(&info, &spec)
+	b, err := c.makeBase(&info, &spec)
 	if err != nil {
 		return nil, fmt.Errorf("volume %q: %w", spec.Name, err)
 	}
-	g.volumes.Lock()
-	g.volumes.bases[info.Number] = b
-	g.volumes.Unlock()
-	if err := g.change(tableChange{op: tableCreate, volume: info}); err != nil {
-		if g.log.Err() == nil { // it did not reach the log
-			g.forget(b)
+	c.bases.put(b)
+	if err := c.change(tableChange{op: tableCreate, volume: info}); err != nil {
+		if c.log.Err() == nil { // it did not reach the log
+			c.forget(b)
 		}
 		return nil, fmt.Errorf("volume %q: %w", spec.Name, err)
 	}
-	v := g.newVolume(&info, b)
-	g.volumes.Lock()
-	defer g.volumes.Unlock()
-	g.volumes.list = append(g.volumes.list, v)
-	return v, nil
+	return c.add(&info), nil
 }
 
-// forget closes and removes the files of a volume that nothing needs any more.
-func (g *Group) forget(b *base) {
-	g.volumes.Lock()
-	delete(g.volumes.bases, b.number)
-	g.volumes.Unlock()
-	b.close()
-	b.remove(g.opt.FS, g.dir)
-	g.forgetSync(b)
-}
-
-func (g *Group) newVolume(info *checkpoint.Volume, b *base) *Volume {
-	v := &Volume{group: g, number: info.Number, id: info.ID, name: info.Name, blockSize: info.BlockSize, base: b,
-		tagger: classify.NewTagger()}
-	v.size.Store(info.Size)
-	v.cached.Store(g.opt.Cached != nil && g.opt.Cached(v.id))
+// add lists a volume whose base is open.
+func (c *catalog) add(info *checkpoint.Volume) *Volume {
+	v := c.newVolume(info, c.bases.get(info.Number))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.list = append(c.list, v)
 	return v
 }
 
-// change logs a change of the volume table, durably.
-func (g *Group) change(c tableChange) error {
-	b := &wal.Batch{Records: []wal.Record{c.record()}, Control: true}
-	b.OnReserve = func(*wal.Batch) any {
-		g.table.Store(g.table.Load().with(c))
-		return nil
-	}
-	return g.control(b)
+// forget closes and removes the files of a volume that nothing needs any more.
+func (c *catalog) forget(b *base) {
+	c.bases.drop(b)
+	b.close()
+	b.remove(c.folder.fs, c.folder.path)
+	c.firstSyncs.forget(b)
 }
 
-// control takes a batch of control records through the log, durably.
-func (g *Group) control(b *wal.Batch) error {
-	if err := g.log.Reserve(b); err != nil {
-		return g.deviceError(err)
+// change logs a change of the volume table, durably.
+func (c *catalog) change(tc tableChange) error {
+	b := &wal.Batch{Records: []wal.Record{tc.record()}, Control: true}
+	b.OnReserve = func(*wal.Batch) any {
+		c.stacks.table.Store(c.stacks.table.Load().with(tc))
+		return nil
 	}
-	err := g.log.Write(b)
-	if cerr := g.log.Complete(b); err == nil {
-		err = cerr
-	}
+	err := c.log.Append(b)
 	if err == nil {
-		err = g.log.Sync(b.Last())
+		err = c.log.Sync(b.Last())
 	}
 	if err != nil {
-		return g.deviceError(err)
+		return deviceError(err)
 	}
 	return nil
 }
@@ -149,37 +155,40 @@ func (g *Group) control(b *wal.Batch) error {
 // DeleteVolume removes a volume and, once nothing needs it any more, its content; durable on return. Calls on the
 // Volume fail from then on. ErrNotFound. An image that was adopted stays, with all that was written to the volume; while
 // that can not be moved to it within Options.SpaceWait, because it is not committed yet, the volume stays too: ErrBusy.
-func (g *Group) DeleteVolume(name string) error {
-	g.admin.Lock()
-	defer g.admin.Unlock()
-	v, err := g.Volume(name)
+func (g *Group) DeleteVolume(name string) error { return g.catalog.delete(name) }
+
+func (c *catalog) delete(name string) error {
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	v, err := c.find(name)
 	if err != nil {
 		return err
 	}
-	info := g.table.Load().find(v.number)
+	info := c.stacks.table.Load().find(v.number)
 	v.gone.Store(true)
 	if v.base.path != "" {
-		if err := g.complete(v.base); err != nil {
+		if err := c.awaitImage(v.base); err != nil {
 			v.gone.Store(false)
 			return fmt.Errorf("volume %q: %w", name, err)
 		}
 	}
-	if err := g.change(tableChange{op: tableDelete, volume: *info}); err != nil {
-		v.gone.Store(g.log.Err() != nil) // it is still there when the change did not reach the log
+	if err := c.change(tableChange{op: tableDelete, volume: *info}); err != nil {
+		v.gone.Store(c.log.Err() != nil) // it is still there when the change did not reach the log
 		return fmt.Errorf("volume %q: %w", name, err)
 	}
-	g.volumes.Lock()
-	defer g.volumes.Unlock()
-	g.volumes.list = slices.DeleteFunc(g.volumes.list, func(o *Volume) bool { return o == v })
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.list = slices.DeleteFunc(c.list, func(o *Volume) bool { return o == v })
 	return nil
 }
 
 // Resize grows the volume to size bytes, a multiple of its block size; what is added reads as zeroes. Durable on
 // return. ErrArgument when size is below the present one.
-func (v *Volume) Resize(size int64) error {
-	g := v.group
-	g.admin.Lock()
-	defer g.admin.Unlock()
+func (v *Volume) Resize(size int64) error { return v.group.catalog.resize(v, size) }
+
+func (c *catalog) resize(v *Volume, size int64) error {
+	c.changing.Lock()
+	defer c.changing.Unlock()
 	if err := v.check(0, 0); err != nil {
 		return err
 	}
@@ -192,11 +201,11 @@ func (v *Volume) Resize(size int64) error {
 		err = v.base.blank(v.Size(), size)
 	}
 	if err != nil {
-		return fmt.Errorf("volume %q: %w", v.name, g.failed(err))
+		return fmt.Errorf("volume %q: %w", v.name, latchSync(c.log, err))
 	}
-	info := *g.table.Load().find(v.number)
+	info := *c.stacks.table.Load().find(v.number)
 	info.Size = size
-	if err := g.change(tableChange{op: tableResize, volume: info}); err != nil {
+	if err := c.change(tableChange{op: tableResize, volume: info}); err != nil {
 		return fmt.Errorf("volume %q: %w", v.name, err)
 	}
 	v.size.Store(size)

@@ -12,7 +12,7 @@ import (
 // is the device's identity.
 const deviceSuffix = ".device"
 
-// byPath begins the names that stay with a place where a device is plugged in.
+// byPath begins the names that stay with a location where a device is plugged in.
 const byPath = "/dev/disk/by-"
 
 func deviceName(dir string, id ident.VolumeID) string {

@@ -22,19 +22,19 @@ func (f *fixture) fill() (last *Batch) {
 	}
 }
 
-// standing waits until n writers stand in the line.
+// standing waits until n writers stand in the queue.
 func (f *fixture) standing(n int) {
 	f.t.Helper()
 	for range 10_000 {
 		f.log.mu.Lock()
-		got := len(f.log.mu.line)
+		got := len(f.log.mu.queue)
 		f.log.mu.Unlock()
 		if got == n {
 			return
 		}
 		time.Sleep(time.Millisecond)
 	}
-	f.t.Fatalf("never %d writers in the line", n)
+	f.t.Fatalf("never %d writers in the queue", n)
 }
 
 func batchOf(id byte, n int, turn *Turn, more bool) *Batch {
@@ -49,9 +49,9 @@ func (f *fixture) store(b *Batch) error {
 	return errors.Join(f.log.Write(b), f.log.Complete(b))
 }
 
-// Writers that wait come into the order as they came to the line, each with all of its batches, however late it gets to
+// Writers that wait come into the order as they came to the queue, each with all of its batches, however late it gets to
 // reserve them.
-func TestLineKeepsOrder(t *testing.T) {
+func TestQueueKeepsOrder(t *testing.T) {
 	for _, full := range []bool{false, true} {
 		f := newFixture(t)
 		var all sync.WaitGroup
@@ -90,13 +90,13 @@ func TestLineKeepsOrder(t *testing.T) {
 			}
 		}
 		if f.log.busy.Load() {
-			t.Error("there is a line although nobody waits")
+			t.Error("there is a queue although nobody waits")
 		}
 	}
 }
 
 // Whoever waits in a full log hears of it after the same time, however many wait before it.
-func TestLineTimeLimit(t *testing.T) {
+func TestQueueTimeLimit(t *testing.T) {
 	f := newFixture(t)
 	f.fill()
 	began := time.Now()
@@ -115,8 +115,8 @@ func TestLineTimeLimit(t *testing.T) {
 	}
 }
 
-// What a client that has hung up left in the line is not stored; what did not have to wait is.
-func TestLineHungUp(t *testing.T) {
+// What a client that has hung up left in the queue is not stored; what did not have to wait is.
+func TestQueueHungUp(t *testing.T) {
 	f := newFixture(t)
 	gone := &Turn{HungUp: func() bool { return true }}
 	if err := f.store(batchOf(1, 100, gone, false)); err != nil {
@@ -142,8 +142,8 @@ func TestLineHungUp(t *testing.T) {
 	}
 }
 
-// A turn that was taken and not used keeps nobody waiting once it is given up; a control record waits for no line.
-func TestLineLeave(t *testing.T) {
+// A turn that was taken and not used keeps nobody waiting once it is given up; a control record waits for no queue.
+func TestQueueLeave(t *testing.T) {
 	f := newFixture(t)
 	f.log.Hold()
 	var first Turn

@@ -1,0 +1,136 @@
+package intercept
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
+)
+
+// errLeaf: a block of the base is not what was last written there.
+var errLeaf = errors.New("content does not match its leaf")
+
+// baseScratch is what one read of the base needs beside the caller's slice.
+type baseScratch struct {
+	edge    []byte
+	entries []leaf.Entry
+}
+
+var basePool = sync.Pool{New: func() any { return new(baseScratch) }}
+
+// baseReadMax bounds what one call reads, and so the scratch that it keeps.
+const baseReadMax = 1 << 20
+
+// past is a point at which the base is read, though it may have gone on since.
+type past struct {
+	shadows *shadows
+	end     ident.Seq
+}
+
+// read fills p with the content at off and checks it. What the file does not have reads as zeroes. With at, blocks that
+// changed since that point are taken from its shadows.
+func (b *base) read(p []byte, off int64, at *past) error {
+	for len(p) > 0 {
+		n := int(min(int64(len(p)), baseReadMax-off%baseReadMax))
+		err := b.readSome(p[:n], off, at, nil)
+		if errors.Is(err, errLeaf) { // or it was being written
+			b.writing.Lock()
+			err = b.readSome(p[:n], off, at, b.half)
+			b.writing.Unlock()
+		}
+		if err != nil {
+			return err
+		}
+		p, off = p[n:], off+int64(n)
+	}
+	return nil
+}
+
+// readSome is read of a range within baseReadMax. With h, blocks that were half written when that failed are accepted if
+// what is kept of them checks.
+func (b *base) readSome(p []byte, off int64, at *past, h *half) error {
+	sc := basePool.Get().(*baseScratch)
+	defer basePool.Put(sc)
+	first, end := off/leaf.BlockSize, (off+int64(len(p))+leaf.BlockSize-1)/leaf.BlockSize
+	from, n := first*leaf.BlockSize, int((end-first)*leaf.BlockSize)
+	data := p
+	if from != off || n != len(p) {
+		sc.edge = slices.Grow(sc.edge[:0], n)
+		data = sc.edge[:n]
+	}
+	sc.entries = slices.Grow(sc.entries[:0], int(end-first))[:end-first]
+	if err := b.leaves.Load(sc.entries, first); err != nil {
+		return err
+	}
+	if err := b.content(data, from, sc.entries); err != nil {
+		return err
+	}
+	var kept []bool
+	// The base is read first: a block that is not in a shadow then was not overwritten when it was read.
+	if at != nil && len(*at.shadows.chain.Load()) > 0 {
+		kept = make([]bool, end-first)
+		if err := at.shadows.read(data, b.number, first, at.end, kept); err != nil {
+			return err
+		}
+	}
+	if err := b.check(data, sc.entries, first, kept, h); err != nil {
+		return err
+	}
+	if n != len(p) {
+		copy(p, data[off-from:])
+	}
+	return nil
+}
+
+// check compares whole blocks, the first of which is number first, with what the leaf table has, except those in skip.
+func (b *base) check(data []byte, entries []leaf.Entry, first int64, skip []bool, h *half) error {
+	for i := range entries {
+		block := data[i*leaf.BlockSize : (i+1)*leaf.BlockSize]
+		if skip != nil && skip[i] || entries[i].Matches(leaf.Of(block)) || h.holds(first+int64(i), block, entries[i]) {
+			continue
+		}
+		return &target.MediumError{Off: (first + int64(i)) * leaf.BlockSize, Len: leaf.BlockSize,
+			Err: fmt.Errorf("%w (base of volume %s)", errLeaf, b.id)}
+	}
+	return nil
+}
+
+// holeMin is how many bytes of zeroes are looked for as a hole before they are read: a volume that is filled for the first time is
+// holes, and pages of zeroes in the cache would cost more than all else that is done with them.
+const holeMin = 64 << 10
+
+// content fills p, whole blocks, with what the file has at off; expected is what their leaves say. Only where that is zeroes alone the
+// file is asked for a hole: the question waits for whoever writes to the file, and a host's read should not.
+func (b *base) content(p []byte, off int64, expected []leaf.Entry) error {
+	if len(p) >= holeMin && !slices.ContainsFunc(expected, mayHoldData) {
+		data, err := b.file.NextData(off)
+		if errors.Is(err, io.EOF) || err == nil && data >= off+int64(len(p)) {
+			clear(p)
+			return nil
+		}
+	}
+	if err := readFull(b.file, p, off); err != nil {
+		return fmt.Errorf("base at %d: %w", off, err)
+	}
+	return nil
+}
+
+func mayHoldData(e leaf.Entry) bool {
+	l, known := e.Leaf()
+	return !known || l != 0
+}
+
+// readFull fills p from f at off, with zeroes beyond the end of the file.
+func readFull(f io.ReaderAt, p []byte, off int64) error {
+	n, err := f.ReadAt(p, off)
+	if errors.Is(err, io.EOF) {
+		clear(p[n:])
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,239 @@
+package intercept
+
+import (
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/wal"
+)
+
+// destager decides when the oldest layer goes to the base, has its writer take it there, and frees the log that it took. It is one
+// goroutine, whose own its state is, but for space.
+type destager struct {
+	log        *wal.Log
+	ledger     *ledger
+	stacks     *stacks
+	merger     *merger
+	bases      *bases
+	shadows    *shadows
+	catalog    *catalog
+	arrivals   *arrivals
+	writer     *baseWriter
+	logger     *slog.Logger
+	retry      time.Duration
+	foreground bool
+	done       <-chan struct{}
+
+	overflowing bool
+	pace        pacer
+	space       space
+}
+
+const (
+	destageStep      = 1 << 20 // bytes of a volume that one step covers
+	destageWriteback = 8       // steps after which write-back of what they wrote is begun
+	shadowsReserved  = 3       // shadows that named points leave for the last commit and the epoch being sent
+)
+
+// run moves committed layers to the base, the oldest first.
+func (d *destager) run() {
+	if !d.foreground {
+		lowerPriority()
+	}
+	for {
+		l, kept := d.await()
+		if l == nil {
+			return
+		}
+		err := d.destage(l, kept)
+		news := d.space.note(err)
+		switch {
+		case err != nil && news:
+			d.logger.Error("no room on the disk for what hosts wrote; it is tried again until there is", "reason", err)
+		case err != nil && !vfs.IsNoSpace(err):
+			d.logger.Warn("destage failed; trying again", "reason", err)
+		case err == nil && news:
+			d.logger.Info("there is room on the disk again")
+		}
+		if vfs.IsNoSpace(err) && d.log.Err() == nil {
+			d.leave(l)
+		}
+		if err != nil && (d.log.Err() != nil || !d.pause(d.retry)) {
+			return
+		}
+	}
+}
+
+// pause waits; false when the group is closed meanwhile.
+func (d *destager) pause(wait time.Duration) bool {
+	t := time.NewTimer(wait)
+	defer t.Stop()
+	select {
+	case <-d.done:
+		return false
+	case <-t.C:
+		return true
+	}
+}
+
+// await waits for the oldest layer to be complete, and committed unless the log overflows, and for every reader
+// of an older state to be gone. kept is the point before it whose state must stay readable beside it, 0 if there is
+// none. nil: the group is closed or has failed.
+func (d *destager) await() (l *layer, kept ident.Seq) {
+	for {
+		changed := d.stacks.next()
+		overflow := d.overflow()
+		var again <-chan time.Time
+		if d.yields() {
+			again = time.After(paceTick)
+		} else {
+			l, kept = d.destageable(overflow)
+		}
+		if d.log.Err() != nil || d.closing() { // what waits is as safe in the log
+			return nil, 0
+		}
+		if l != nil {
+			return l, kept
+		}
+		d.recycle()
+		select {
+		case <-d.done:
+			return nil, 0
+		case <-changed:
+		case <-again:
+		}
+	}
+}
+
+// closing reports whether Close has been called.
+func (d *destager) closing() bool {
+	select {
+	case <-d.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// destageable returns the oldest layer if it may be destaged now, and takes it out of the reach of merging.
+func (d *destager) destageable(overflow bool) (l *layer, kept ident.Seq) {
+	d.stacks.Lock()
+	defer d.stacks.Unlock()
+	l = d.stacks.current.Load().layers[0]
+	committed := l.end <= d.ledger.committedEnd()
+	if !l.complete.Load() || !committed && !overflow || d.stacks.olderThanLocked(l.end, !committed) {
+		return nil, 0
+	}
+	l.busy = true
+	if !committed {
+		kept = d.shadows.keptBeforeLocked(l.end)
+	}
+	d.stacks.saving = kept
+	return l, kept
+}
+
+// recycle frees the log segments that neither a recovery nor a reader needs.
+func (d *destager) recycle() {
+	d.ledger.Lock()
+	floor := d.ledger.state.Start.Pos
+	d.ledger.Unlock()
+	d.stacks.Lock()
+	floor = min(floor, d.stacks.oldestPosLocked())
+	d.stacks.Unlock()
+	d.log.Free(d.log.Segment(floor))
+}
+
+// destage moves l, the oldest layer, to the base: what it changes of the point kept is saved; content and leaves
+// durable, then the checkpoint, then the layer is dropped. It may be repeated after a failure or a crash at any step.
+func (d *destager) destage(l *layer, kept ident.Seq) error {
+	if err := d.log.Sync(l.end); err != nil {
+		return err
+	}
+	if l.end > d.ledger.committedEnd() && l.first == kept+1 { // an epoch can begin here
+		d.arrivals.note(d.ledger.committedEnd(), l.first, l.began)
+	}
+	err := d.writer.save(l, kept)
+	d.stacks.saved()
+	if err != nil {
+		return latchSync(d.log, err)
+	}
+	if err := d.writer.write(l); err != nil {
+		return err
+	}
+	if err := d.moveStart(l); err != nil {
+		return err
+	}
+	d.writer.whole()
+	d.stacks.drop(l)
+	d.shadows.prune()
+	d.forgetDeleted(l.after)
+	d.recycle()
+	return nil
+}
+
+// leave gives up l, which found no room, so that it can be merged. What it wrote to the base so far stays covered by the log.
+func (d *destager) leave(l *layer) {
+	if d.writer.finishTry(l) != nil {
+		return // it is tried again as it is
+	}
+	d.writer.whole()
+	d.stacks.Lock()
+	l.busy = false
+	d.stacks.Unlock()
+	d.merger.squeeze()
+}
+
+// moveStart records that the base has l; durable on return. A named point that no commit names yet gets a shadow with
+// it, so that it can still be one.
+func (d *destager) moveStart(l *layer) error {
+	change := func(s *checkpoint.State) {
+		s.Start.Pos, s.Start.Seq = l.endPos, l.end+1
+		s.NextNumber, s.Volumes = l.after.next, slices.Clone(l.after.volumes)
+		first := d.log.Segment(l.endPos)
+		s.Start.Cuts = slices.DeleteFunc(s.Start.Cuts, func(c wal.Cut) bool { return c.Segment < first })
+	}
+	if l.name == "" || l.end <= d.ledger.committedEnd() {
+		return d.ledger.update(change)
+	}
+	if len(*d.shadows.chain.Load()) >= checkpoint.ShadowsMax-shadowsReserved {
+		d.logger.Warn("too many named points wait; one is given up", "name", l.name)
+		return d.ledger.update(change)
+	}
+	return d.shadows.add(&shadow{end: l.end, name: l.name, sealedAt: l.sealedAt, table: l.after, files: make(map[uint32]*base)},
+		change)
+}
+
+// forgetDeleted removes the files of volumes that are not in t, the table at the base, and are older than it.
+func (d *destager) forgetDeleted(t *table) {
+	for _, b := range d.bases.all() {
+		if b.number < t.next && t.find(b.number) == nil && !d.shadows.keptVolume(b.number) {
+			d.catalog.forget(b)
+		}
+	}
+}
+
+// overflowAt and overflowTo say, in quarters of the log's budget, when epochs that are not committed are destaged, and
+// until when.
+const (
+	overflowAt = 3
+	overflowTo = 2
+)
+
+// overflow reports whether epochs are destaged that are not committed.
+func (d *destager) overflow() bool {
+	if !d.ledger.replicating.Load() {
+		return true
+	}
+	used, budget := d.log.Used()
+	on := used >= budget/4*overflowAt || d.overflowing && used > budget/4*overflowTo
+	if on && !d.overflowing {
+		d.logger.Warn("write log runs full; epochs are destaged before they are committed",
+			"used", used, "budget", budget)
+	}
+	d.overflowing = on
+	return on
+}

@@ -1,0 +1,96 @@
+package intercept
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"syscall"
+
+	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/intercept/vfs"
+)
+
+const lockName = "LOCK"
+
+// folder is where a group's files lie, locked against other processes. It calls no other part.
+type folder struct {
+	fs    vfs.FS
+	path  string
+	leave int64     // bytes of the disk that volumes leave free
+	lock  io.Closer // nil: given up
+}
+
+// lockFolder takes the folder dir; nothing is read yet.
+func lockFolder(dir string, opt Options) (*folder, error) {
+	lock, err := opt.FS.Lock(filepath.Join(dir, lockName))
+	switch {
+	case errors.Is(err, vfs.ErrLocked):
+		return nil, fmt.Errorf("%s: %w", dir, ErrInUse)
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, fmt.Errorf("%s: %w", dir, ErrNotGroup)
+	case err != nil:
+		return nil, fmt.Errorf("group folder: %w", err)
+	}
+	return &folder{fs: opt.FS, path: dir, leave: opt.LeaveBytes, lock: lock}, nil
+}
+
+func (dir *folder) unlock() {
+	dir.lock.Close()
+	dir.lock = nil
+}
+
+// unfounded returns the names in a folder that is to become a group; ErrExists if it is one.
+func (dir *folder) unfounded() ([]string, error) {
+	names, err := dir.fs.List(dir.path)
+	if err != nil {
+		return nil, fmt.Errorf("group folder: %w", err)
+	}
+	if slices.Contains(names, checkpoint.FileName) {
+		return nil, fmt.Errorf("%s holds a group: %w", dir.path, ErrExists)
+	}
+	return names, nil
+}
+
+// remove removes those of names that are doomed.
+func (dir *folder) remove(names []string, doomed func(name string) bool) error {
+	for _, name := range names {
+		if !doomed(name) {
+			continue
+		}
+		if err := dir.fs.Remove(filepath.Join(dir.path, name)); err != nil {
+			return fmt.Errorf("group folder: %w", err)
+		}
+	}
+	return nil
+}
+
+func isSegment(name string) bool {
+	ok, _ := filepath.Match("log-*.seg", name)
+	return ok
+}
+
+// leaveBytes is what volumes leave free on the disk of the group's folder unless Options say more: for the log, the checkpoint and what
+// else lives there and could not go on, or start, without room.
+const leaveBytes = 16 << 20
+
+// room fails when the volumes of the group have to leave the rest of the disk alone.
+func (dir *folder) room() error {
+	free, ok := dir.fs.Free(dir.path)
+	if !ok || free >= dir.leave {
+		return nil
+	}
+	return fmt.Errorf("base: %w: %d bytes are free in %s, and volumes leave %d", syscall.ENOSPC, free, dir.path, dir.leave)
+}
+
+// ownName are the names of files that the group makes for volumes.
+var ownName = regexp.MustCompile(`^((base|import|shadow-[0-9]+)-` + uuidPattern + `\.(raw|leaf|leaf\.new|device)|todo-` + uuidPattern + `-[0-9]+\.map(\.new)?)$`)
+
+const uuidPattern = `[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`
+
+// inPlace are the names of files that the group writes in place, and a start reads anew. The bases of volumes are not among them:
+// what they have since the checkpoint comes from the log, which writes it again, and the pages that hosts read stay in memory.
+var inPlace = regexp.MustCompile(`^(` + checkpoint.FileName + `|log-[0-9]+\.seg|` + redoName + `-[01]|base-.*\.leaf|shadow-.*\.(raw|leaf))$`)

@@ -1,0 +1,172 @@
+package intercept
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/intercept/extent"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
+)
+
+// take waits for the epoch that Next returns.
+func (o *outbox) take(ctx context.Context) (*Epoch, error) {
+	e, err := o.await(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.log.Sync(e.end); err != nil {
+		o.giveBack(e)
+		return nil, deviceError(err)
+	}
+	e.taken = o.now()
+	if err := o.firstSyncs.choosePieces(e); err != nil {
+		o.giveBack(e)
+		return nil, err
+	}
+	for i := range e.after.volumes {
+		v, err := o.epochVolume(e, &e.after.volumes[i])
+		if err != nil {
+			o.giveBack(e)
+			return nil, err
+		}
+		e.vols = append(e.vols, v)
+	}
+	return e, nil
+}
+
+var errClosing = errors.New("group is being closed")
+
+// await waits for something sealed that is not committed, and pins it.
+func (o *outbox) await(ctx context.Context) (*Epoch, error) {
+	for {
+		if err := o.log.Err(); err != nil {
+			return nil, deviceError(err)
+		}
+		e, changed, err := o.gather()
+		if e != nil || err != nil {
+			return e, err
+		}
+		if o.firstSyncs.any() && o.sealer.currentSpan().committedBy(o.ledger.committedEnd()) { // there is something to send though no host writes
+			if err := o.sealer.sealEmpty(ctx); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-o.done:
+			return nil, errClosing
+		case <-changed:
+		}
+	}
+}
+
+// gather makes an epoch of what is sealed and not committed, up to the first named point. nil: there is nothing until
+// changed is closed.
+func (o *outbox) gather() (e *Epoch, changed chan struct{}, err error) {
+	o.merger.Lock()
+	defer o.merger.Unlock()
+	for {
+		o.stacks.Lock()
+		changed = o.stacks.changed
+		run := o.stacks.runLocked(o.ledger.committedEnd())
+		if len(run) > 1 && run[0].busy {
+			run = run[:1]
+		}
+		if len(run) <= 1 || o.shadows.keptPointLocked() != nil || o.sealer.currentSpan().splits(run[len(run)-1].end) {
+			e, err = o.epochLocked(run)
+			o.stacks.Unlock()
+			return e, changed, err
+		}
+		o.stacks.Unlock()
+		o.stacks.replace(run, mergeLayers(run)) // when the destager was faster there are fewer the next time
+	}
+}
+
+// epochLocked pins the epoch that begins after the last commit: up to a point that the base has passed, or to the end of
+// run, or, when the log overflowed, to where the base is. nil: there is none.
+func (o *outbox) epochLocked(run []*layer) (*Epoch, error) {
+	committed := o.ledger.committedEnd()
+	bottom := o.stacks.current.Load().layers[0]
+	e := &Epoch{shadows: o.shadows, first: committed + 1}
+	switch s := o.shadows.keptPointLocked(); {
+	case s != nil && s.name == "": // when it was sealed is not known any more
+		e.end, e.sealedAt, e.after = s.end, o.now(), s.table
+	case s != nil:
+		e.end, e.name, e.sealedAt, e.after = s.end, s.name, s.sealedAt, s.table
+	case len(run) > 0:
+		e.layer = run[0]
+		e.end, e.name, e.sealedAt, e.after = e.layer.end, e.layer.name, e.layer.sealedAt, e.layer.after
+	case bottom.first-1 > committed:
+		e.end, e.sealedAt, e.after = bottom.first-1, o.now(), bottom.before
+	default:
+		return nil, nil
+	}
+	if o.sealer.currentSpan().splits(e.end) {
+		return nil, nil
+	}
+	var err error
+	if e.before, err = o.shadows.tableAtLocked(committed); err != nil {
+		return nil, err
+	}
+	if e.layer != nil {
+		e.layer.handed.Store(true)
+	}
+	e.old, e.new = o.content.pinLocked(committed, e.before), o.content.pinLocked(e.end, e.after)
+	return e, nil
+}
+
+func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, error) {
+	b := o.bases.get(info.Number)
+	v := EpochVolume{
+		ID: info.ID, Name: info.Name, Size: info.Size, BlockSize: info.BlockSize,
+		Created: e.before.find(info.Number) == nil,
+		Old:     &view{pin: e.old, base: b, size: e.before.size(info.Number)},
+		New:     &view{pin: e.new, base: b, size: info.Size},
+	}
+	pc := e.pieces[info.Number]
+	if pc != nil {
+		v.Old.(*view).hidden, v.New.(*view).hidden = pc.sync.hidden, pc.next
+	}
+	written := new(extent.Sealed)
+	if e.layer != nil {
+		written = e.layer.sealed(info.Number)
+		if w := e.layer.volume(info.Number); w != nil {
+			v.HostBytes = w.hostBytes.Load()
+		}
+	}
+	if o.bases.get(info.Number) != nil && e.first <= ident.Seq(o.ledger.baseEnd.Load()) {
+		passed, err := o.passed(e, info)
+		if err != nil {
+			return v, fmt.Errorf("volume %q: %w", info.Name, err)
+		}
+		v.HostBytes += passed.Bytes()
+		written = extent.Merge(written, passed)
+	}
+	if pc != nil {
+		written = extent.Merge(written, pc.ranges)
+	}
+	for x := range written.All() {
+		v.Extents = appendExtent(v.Extents, Extent{Off: x.Off, Len: int64(x.Len), Zero: x.Zero() && x.Pos != 0, Tag: classify.Tag(x.Tag)})
+	}
+	if pc != nil {
+		v.Extents, v.Partial = visible(v.Extents, pc.next), pc.next.Bytes() > 0
+	}
+	return v, nil
+}
+
+// passed returns, as entries without a record, what the epoch may have changed of a volume where the base has gone on.
+func (o *outbox) passed(e *Epoch, info *checkpoint.Volume) (*extent.Sealed, error) {
+	var list extent.Blocks
+	err := o.shadows.dirty(o.bases.get(info.Number), target.Range{Len: info.Size}, e.first-1, e.end, func(block int64) {
+		off := block * leaf.BlockSize
+		list.Add(off, min(leaf.BlockSize, info.Size-off), unknownTag)
+	})
+	return list.Sealed(), err
+}

@@ -1,0 +1,53 @@
+package intercept
+
+import (
+	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/wal"
+)
+
+// assemble makes the parts of a group whose log is open, and gives each the ones that it may call: all stand before it.
+func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
+	g.id = state.Group
+	g.batchMax = wal.BatchBytesMax(state.SegmentBytes) - wal.PageBytes
+	g.recordMax = min(recordBytesMax, g.batchMax/2/wal.PageBytes*wal.PageBytes)
+	opt, logger := g.opt, g.opt.Logger.With("group", g.id)
+
+	g.ledger = newLedger(g.log, store, state)
+	g.arrivals = newArrivals(opt.FS, g.folder.path, logger)
+	g.merger = &merger{ledger: g.ledger, stacks: g.stacks}
+	g.shadows = newShadows(g.folder, g.ledger, g.stacks, state.Shadows)
+	g.content = &content{log: g.log, stacks: g.stacks, shadows: g.shadows}
+	g.firstSyncs = &firstSyncs{folder: g.folder, log: g.log, bases: g.bases, logger: logger,
+		pieceMin: opt.pieceMin, pieceMax: opt.pieceMax, learned: g.learnLayout}
+	g.sealer = &sealer{log: g.log, stacks: g.stacks, merger: g.merger, logger: logger, now: opt.Now,
+		interval: opt.EpochInterval, sampleMeter: g.sampleMeter, kick: make(chan struct{}, 1), done: g.done}
+	g.catalog = &catalog{folder: g.folder, log: g.log, stacks: g.stacks, bases: g.bases, firstSyncs: g.firstSyncs,
+		sealer: g.sealer, patience: opt.SpaceWait, newVolume: g.newVolume}
+	g.commitWaits = &commitWaits{log: g.log, ledger: g.ledger, stacks: g.stacks, sealer: g.sealer, logger: logger,
+		now: opt.Now, onDegraded: opt.OnDegraded}
+	g.outbox = &outbox{log: g.log, ledger: g.ledger, stacks: g.stacks, merger: g.merger, bases: g.bases, shadows: g.shadows,
+		content: g.content, firstSyncs: g.firstSyncs, sealer: g.sealer, commitWaits: g.commitWaits, meter: g.meter,
+		logger: logger, now: opt.Now, done: g.done}
+	g.throttle = &throttle{log: g.log, ledger: g.ledger, meter: g.meter, done: g.done}
+	g.destager = &destager{log: g.log, ledger: g.ledger, stacks: g.stacks, merger: g.merger, bases: g.bases, shadows: g.shadows,
+		catalog: g.catalog, arrivals: g.arrivals, logger: logger, retry: opt.retry, foreground: opt.foreground, done: g.done}
+	g.destager.writer = &baseWriter{folder: g.folder, log: g.log, bases: g.bases, shadows: g.shadows, content: g.content,
+		logger: logger, breathe: g.destager.breathe, redoSlots: redoSlots{folder: g.folder},
+		buf: make([]byte, destageStep), leaves: make([]leaf.Leaf, destageStep/leaf.BlockSize)}
+}
+
+// logOptions are those of the group's log, which tells the parts of a full log and of a failure.
+func (g *Group) logOptions(s *checkpoint.State) wal.Options {
+	o := g.opt.forLog(g.folder.path, s)
+	o.OnFull, o.OnFail = func() { g.sealer.pressure() }, g.stacks.notify
+	return o
+}
+
+// learnLayout tells the tagger of a volume where its metadata lies.
+func (g *Group) learnLayout(volume string, m *classify.Map) {
+	if v, err := g.catalog.find(volume); err == nil {
+		v.tagger.Learn(m)
+	}
+}

@@ -1,0 +1,151 @@
+package intercept
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/wal"
+)
+
+// sealer ends epochs: by time and size in a goroutine of its own, and for whoever asks. Its lock lets one seal run at a time.
+type sealer struct {
+	log         *wal.Log
+	stacks      *stacks
+	merger      *merger
+	logger      *slog.Logger
+	now         func() time.Time
+	interval    time.Duration
+	sampleMeter func()
+	kick        chan struct{}
+	done        <-chan struct{}
+
+	span  atomic.Pointer[Span] // nil: there never was one
+	count atomic.Uint64        // epochs since the group was opened
+
+	sync.Mutex
+	batch wal.Batch // of the seal under way
+	end   ident.Seq // of the newest sealed epoch
+}
+
+// Seal ends the current epoch and returns its last sequence; every write that was acknowledged before the call is in it
+// or in an earlier one. With a name the epoch becomes a named point, even an empty one; without, an empty epoch is not
+// sealed and the end of the one before is returned. ErrArgument for a name of more than 255 bytes, ErrBusy for any name
+// while a Span is open.
+func (g *Group) Seal(ctx context.Context, name string) (ident.Seq, error) {
+	return g.sealer.seal(ctx, name)
+}
+
+func (s *sealer) seal(ctx context.Context, name string) (ident.Seq, error) {
+	if len(name) > checkpoint.NameBytesMax {
+		return 0, fmt.Errorf("name of a point with %d bytes: %w", len(name), ErrArgument)
+	}
+	s.Lock()
+	defer s.Unlock()
+	if err := ctx.Err(); err != nil {
+		return 0, err
+	}
+	if err := s.log.Err(); err != nil {
+		return 0, deviceError(err)
+	}
+	if name != "" && s.currentSpan().Open() {
+		return 0, fmt.Errorf("point %q inside a span: %w", name, ErrBusy)
+	}
+	since, _ := s.log.Since()
+	if since.Records == 0 && name == "" {
+		return s.end, nil
+	}
+	return s.sealLocked(name)
+}
+
+// sealEmpty ends the current epoch even if nothing was written in it.
+func (s *sealer) sealEmpty(ctx context.Context) error {
+	s.Lock()
+	defer s.Unlock()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	_, err := s.sealLocked("")
+	return err
+}
+
+// sealLocked ends the current epoch.
+func (s *sealer) sealLocked(name string) (ident.Seq, error) {
+	ended, err := s.logSeal(name)
+	if err != nil {
+		return 0, fmt.Errorf("seal: %w", deviceError(err))
+	}
+	ended.finish()
+	s.end = ended.end
+	s.count.Add(1)
+	s.merger.compact()
+	s.stacks.notify()
+	return ended.end, nil
+}
+
+// logSeal logs the end of the current epoch. On return every write of the interval is complete.
+func (s *sealer) logSeal(name string) (*layer, error) {
+	b := &s.batch
+	now := s.now()
+	b.Control = true
+	b.Records = append(b.Records[:0], wal.Record{Kind: wal.KindSeal, Aux: uint64(now.UnixNano()), Payload: []byte(name)})
+	var ended *layer
+	b.OnReserve = func(b *wal.Batch) any {
+		next := newLayer(b.Last()+1, b.End, s.stacks.table.Load())
+		s.stacks.Lock()
+		defer s.stacks.Unlock()
+		ended = s.stacks.topLocked()
+		ended.began = cmp.Or(ended.began, onClock(b.Since.Began, now))
+		ended.seal(b.Last(), b.End, next.before, name, now)
+		s.stacks.pushLocked(next)
+		return next
+	}
+	err := s.log.Append(b)
+	return ended, err
+}
+
+// soon asks the sealer to end the current epoch now.
+func (s *sealer) soon() {
+	select {
+	case s.kick <- struct{}{}:
+	default:
+	}
+}
+
+// pressure makes room in a log that runs full: the current epoch is sealed, and the destager looks again.
+func (s *sealer) pressure() {
+	s.soon()
+	s.stacks.notify()
+}
+
+// run ends epochs by time, and when it is asked to.
+func (s *sealer) run() {
+	var tick <-chan time.Time
+	if s.interval > 0 {
+		t := time.NewTicker(s.interval)
+		defer t.Stop()
+		tick = t.C
+	}
+	sample := time.NewTicker(meterEvery)
+	defer sample.Stop()
+	for {
+		select {
+		case <-s.done:
+			return
+		case <-sample.C:
+			s.sampleMeter()
+			continue
+		case <-tick:
+		case <-s.kick:
+		}
+		if _, err := s.seal(context.Background(), ""); err != nil && s.log.Err() == nil {
+			s.logger.Warn("epoch not sealed; trying again", "reason", err)
+		}
+	}
+}

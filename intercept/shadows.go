@@ -1,0 +1,191 @@
+package intercept
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
+)
+
+// shadows is the chain of shadows, in the order of their ends. The state at a point is, for each block, what the first
+// shadow at or after the point has, else what the base has. It guards the chain, and keeps it as the ledger has it and views need it.
+type shadows struct {
+	folder *folder
+	ledger *ledger
+	stacks *stacks
+
+	sync.Mutex // guards changes, and orders them with those of the durable state
+	chain      atomic.Pointer[[]*shadow]
+}
+
+func newShadows(f *folder, lg *ledger, st *stacks, stored []checkpoint.Shadow) *shadows {
+	sh := &shadows{folder: f, ledger: lg, stacks: st}
+	var chain []*shadow
+	for i := range stored {
+		chain = append(chain, openShadow(&stored[i]))
+	}
+	sh.chain.Store(&chain)
+	return sh
+}
+
+// add makes a shadow for the state that the base has now, durable in the checkpoint together with change.
+func (sh *shadows) add(s *shadow, change func(*checkpoint.State)) error {
+	sh.Lock()
+	defer sh.Unlock()
+	err := sh.ledger.update(func(st *checkpoint.State) {
+		s.id = st.NextShadow
+		st.NextShadow++
+		st.Shadows = append(st.Shadows, checkpoint.Shadow{ID: s.id, End: s.end, Name: s.name,
+			SealedAt: s.sealedAt.UnixNano(), NextNumber: s.table.next, Volumes: slices.Clone(s.table.volumes)})
+		if change != nil {
+			change(st)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	chain := append(slices.Clone(*sh.chain.Load()), s)
+	sh.chain.Store(&chain)
+	return nil
+}
+
+// prune removes the shadows before the last commit that no view needs, and that the destager is not writing.
+func (sh *shadows) prune() {
+	sh.Lock()
+	defer sh.Unlock()
+	for _, s := range sh.unneeded() {
+		s.discard(sh.folder)
+	}
+}
+
+// unneeded takes out of the chain what pruneShadows removes. Called with the shadows locked.
+func (sh *shadows) unneeded() []*shadow {
+	sh.stacks.Lock()
+	defer sh.stacks.Unlock()
+	needed := sh.ledger.committedEnd()
+	if sh.stacks.saving > 0 {
+		needed = min(needed, sh.stacks.saving)
+	}
+	for p := range sh.stacks.views {
+		needed = min(needed, p.end)
+	}
+	chain := *sh.chain.Load()
+	keep := 0
+	for keep < len(chain) && chain[keep].end < needed {
+		keep++
+	}
+	rest := slices.Clone(chain[keep:])
+	sh.chain.Store(&rest)
+	return chain[:keep]
+}
+
+// keptBeforeLocked returns the newest point before end whose state must stay readable; 0 is that of no writes, for
+// which nothing needs to be kept. Called with the stacks locked.
+func (sh *shadows) keptBeforeLocked(end ident.Seq) ident.Seq {
+	var kept ident.Seq
+	consider := func(seq ident.Seq) {
+		if seq < end {
+			kept = max(kept, seq)
+		}
+	}
+	consider(sh.ledger.committedEnd())
+	consider(ident.Seq(sh.ledger.sentEnd.Load()))
+	for p := range sh.stacks.views {
+		consider(p.end)
+	}
+	for _, s := range *sh.chain.Load() {
+		consider(s.end)
+	}
+	return kept
+}
+
+// keptPointLocked returns the shadow of the first point after the last commit at which an epoch has to end though the base
+// has passed it; nil if there is none. It is a named one. When there is room for one shadow more only, it is also the end of
+// an epoch that was taken and given back: each other end could need a shadow of its own.
+func (sh *shadows) keptPointLocked() *shadow {
+	chain := *sh.chain.Load()
+	crowded := len(chain) >= checkpoint.ShadowsMax-1
+	for _, s := range chain {
+		if (s.name != "" || crowded) && s.end > sh.ledger.committedEnd() {
+			return s
+		}
+	}
+	return nil
+}
+
+// keptVolume reports whether a point that must stay readable has the volume.
+func (sh *shadows) keptVolume(number uint32) bool {
+	for _, s := range *sh.chain.Load() {
+		if s.table.find(number) != nil {
+			return true
+		}
+	}
+	sh.stacks.Lock()
+	defer sh.stacks.Unlock()
+	for p := range sh.stacks.views {
+		if p.table.find(number) != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// tableAtLocked returns the volume table at the last committed point.
+func (sh *shadows) tableAtLocked(committed ident.Seq) (*table, error) {
+	if committed == 0 {
+		return new(table), nil
+	}
+	for _, l := range sh.stacks.current.Load().layers {
+		if l.first == committed+1 {
+			return l.before, nil
+		}
+	}
+	for _, s := range *sh.chain.Load() {
+		if s.end == committed {
+			return s.table, nil
+		}
+	}
+	return nil, fmt.Errorf("the state at %d, which is committed, was not kept: %w", committed, ErrNotFound)
+}
+
+// read replaces the blocks in data, the first of which is number first, that a shadow at or after end has, and
+// sets their entry in done.
+func (sh *shadows) read(data []byte, number uint32, first int64, end ident.Seq, done []bool) error {
+	entries := make([]leaf.Entry, len(done))
+	for _, s := range *sh.chain.Load() {
+		info := s.table.find(number)
+		if s.end < end || info == nil {
+			continue
+		}
+		b, err := s.file(sh.folder, info, false)
+		if err != nil {
+			return err
+		}
+		if b == nil {
+			continue
+		}
+		if err := b.leaves.Load(entries, first); err != nil {
+			return err
+		}
+		for i, e := range entries {
+			if done[i] || !e.Set() {
+				continue
+			}
+			off := (first + int64(i)) * leaf.BlockSize
+			block := data[i*leaf.BlockSize : (i+1)*leaf.BlockSize]
+			if err := readFull(b.file, block, off); err != nil {
+				return fmt.Errorf("shadow %d at %d: %w", s.id, off, err)
+			}
+			if !e.Matches(leaf.Of(block)) {
+				return &target.MediumError{Off: off, Len: leaf.BlockSize, Err: fmt.Errorf("%w (shadow %d of volume %s)", errLeaf, s.id, b.id)}
+			}
+			done[i] = true
+		}
+	}
+	return nil
+}

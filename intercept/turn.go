@@ -1,0 +1,79 @@
+package intercept
+
+import (
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/wal"
+	"github.com/weirstor/weir/target"
+)
+
+// turn is a volume for a frontend that stores several requests which came together. The volume's reading calls are its own.
+type turn struct {
+	*Volume
+	queued wal.Turn
+	last   ident.Seq // of what was written
+	owed   int64     // bytes written that the throttle does not know of
+
+	began      time.Duration // the oldest write that is not awaited, by clock
+	plain, fua int           // writes that are not awaited
+}
+
+// Turn implements target.Queuer.
+func (v *Volume) Turn(hungUp func() bool) target.Turn {
+	return &turn{Volume: v, queued: wal.Turn{HungUp: hungUp}}
+}
+
+// Waiting implements target.Queuer.
+func (v *Volume) Waiting() bool { return v.group.log.Waiting() }
+
+// Intakes implements target.Queuer.
+func (v *Volume) Intakes() *target.Intakes { return &v.intakes }
+
+// Take implements target.Turn.
+func (p *turn) Take() { p.group.log.Take(&p.queued) }
+
+// Leave implements target.Turn.
+func (p *turn) Leave() { p.group.log.Leave(&p.queued) }
+
+// Await implements target.Turn.
+func (p *turn) Await(fua bool) error {
+	if p.last == 0 {
+		return nil
+	}
+	owed := p.owed
+	p.owed = 0
+	if err := p.await(p.last, fua, owed); err != nil {
+		return err
+	}
+	count := &p.plain
+	if fua {
+		count = &p.fua
+	}
+	p.latency.watches[OpWrite].add(p.began, *count)
+	*count = 0
+	return nil
+}
+
+// stored notes what is to be awaited.
+func (p *turn) stored(began time.Duration, ops []target.WriteOp) {
+	if p.plain+p.fua == 0 {
+		p.began = began
+	}
+	plain, fua := succeeded(ops)
+	p.plain, p.fua = p.plain+plain, p.fua+fua
+}
+
+// WriteAt implements target.Device.
+func (p *turn) WriteAt(b []byte, off int64, fua bool) error { return p.writeAt(p, b, off, fua) }
+
+// WriteBatch implements target.BatchWriter.
+func (p *turn) WriteBatch(ops []target.WriteOp) { p.writeBatch(p, ops) }
+
+// WriteZeroes implements target.Device.
+func (p *turn) WriteZeroes(off, n int64, flags target.ZeroFlags) error {
+	return p.writeZeroes(p, off, n, flags)
+}
+
+// Trim implements target.Device.
+func (p *turn) Trim(off, n int64, fua bool) error { return p.trim(p, off, n, fua) }
