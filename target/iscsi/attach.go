@@ -29,7 +29,7 @@ type Attempt struct {
 	Cut func()
 }
 
-// Attachment is the place that an Attempt was given.
+// Attachment is the access that an Attempt was given.
 type Attachment interface {
 	// ReadOnly says that the volume is write-protected for this session.
 	ReadOnly() bool
@@ -37,7 +37,7 @@ type Attachment interface {
 	Detach()
 }
 
-// attachment asks for a place for c. The end of the connection gives it back.
+// attachment asks for access for c. The end of the connection gives it back.
 func (s *Server) attachment(c *conn, replaced *Machine) error {
 	if s.opt.Attach == nil {
 		return nil
@@ -51,16 +51,16 @@ func (s *Server) attachment(c *conn, replaced *Machine) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c.place = a
+	c.attached = a
 	return nil
 }
 
 func (c *conn) machine() Machine { return Machine{Peer: c.nc.RemoteAddr(), Alias: c.alias} }
 
-// detach gives the place of c back. Nothing of c is with the device any more.
+// detach gives the attachment of c back. Nothing of c is with the device any more.
 func (c *conn) detach() {
-	if c.place != nil {
-		c.place.Detach()
+	if c.attached != nil {
+		c.attached.Detach()
 	}
 }
 

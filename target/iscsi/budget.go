@@ -36,7 +36,7 @@ func (b *budget) fitsLocked(t *task) bool { return b.used == 0 || b.used+t.wants
 
 func (b *budget) grantLocked(t *task) {
 	b.used += t.wants
-	t.held += t.wants
+	t.granted += t.wants
 	t.wants = 0
 }
 

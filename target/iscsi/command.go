@@ -10,48 +10,43 @@ import (
 const immediateMax = 64
 
 // onCommand takes a SCSI command (RFC 7143, section 11.3) and its immediate data.
-func (c *conn) onCommand(h *wire.Header, ahs []byte, held *uint64) error {
+func (c *conn) onCommand(h *wire.Header, ahs []byte, mark *uint64) error {
 	n := h.DataLen()
-	verdict, err := c.accept(h)
+	verdict, err := c.window.accept(h)
 	if err != nil {
-		return c.violation(h, err.Error())
+		return c.send.violation(h, err.Error())
 	}
 	if verdict == ignore {
 		return c.rd.Data(nil, n)
 	}
 	if c.nexus == nil {
-		return c.violation(h, "SCSI command in a discovery session")
+		return c.send.violation(h, "SCSI command in a discovery session")
 	}
 	t, reason := c.begin(h)
 	if t == nil {
 		if err := c.rd.Data(nil, n); err != nil {
 			return err
 		}
-		c.reject(h, reason)
+		c.send.reject(h, reason)
 		return nil
 	}
 	if len(ahs) > 0 {
 		if _, err := wire.ParseAHS(ahs); err != nil {
 			c.drop(t)
-			return c.violation(h, err.Error())
+			return c.send.violation(h, err.Error())
 		}
 	}
 	if what := c.badImmediate(t, h); what != "" {
 		c.drop(t)
-		return c.violation(h, what)
+		return c.send.violation(h, what)
 	}
-	return c.start(t, h, held)
+	return c.start(t, h, mark)
 }
 
 // begin makes a task for h, unless its tag is in use or there are too many immediate commands.
 func (c *conn) begin(h *wire.Header) (*task, byte) {
-	if h.Immediate() {
-		if c.immediate.Add(1) > immediateMax {
-			c.immediate.Add(-1)
-			return nil, rejectTooMany
-		}
-	} else {
-		c.inflight.Add(1)
+	if !c.window.enter(h.Immediate()) {
+		return nil, rejectTooMany
 	}
 	t := newTask(c, h)
 	c.mu.Lock()
@@ -62,7 +57,7 @@ func (c *conn) begin(h *wire.Header) (*task, byte) {
 	}
 	c.mu.Unlock()
 	if used || t.itt == wire.NoTag {
-		c.settleWindow(t)
+		c.window.leave(t.immediate)
 		t.free()
 		return nil, rejectInProgress
 	}
@@ -86,7 +81,7 @@ func (c *conn) badImmediate(t *task, h *wire.Header) string {
 }
 
 // start begins a command whose header is in order.
-func (c *conn) start(t *task, h *wire.Header, held *uint64) error {
+func (c *conn) start(t *task, h *wire.Header, mark *uint64) error {
 	n := h.DataLen()
 	ready := c.nexus.Begin(&t.op, h.LUN(), h[wire.OffCDB:])
 	if ready && !c.fits(t) {
@@ -107,7 +102,7 @@ func (c *conn) start(t *task, h *wire.Header, held *uint64) error {
 			return err
 		}
 		c.setState(t, running)
-		return c.submit(t, held)
+		return c.submit(t, mark)
 	}
 	c.reserveWrite(t, n)
 	if err := c.rd.Data(t.out, n); err != nil {
@@ -115,7 +110,7 @@ func (c *conn) start(t *task, h *wire.Header, held *uint64) error {
 		return err
 	}
 	t.got = n
-	return c.collect(t, held)
+	return c.collect(t, mark)
 }
 
 // fits compares what the command takes with what the initiator has. More is ignored and less is written as far as it
@@ -142,7 +137,7 @@ func (c *conn) reserveWrite(t *task, immediate int) {
 }
 
 // collect goes on with a command after some of its data has come.
-func (c *conn) collect(t *task, held *uint64) error {
+func (c *conn) collect(t *task, mark *uint64) error {
 	c.mu.Lock()
 	complete := t.got >= t.takes
 	switch {
@@ -161,7 +156,7 @@ func (c *conn) collect(t *task, held *uint64) error {
 	}
 	c.mu.Unlock()
 	if complete {
-		return c.submit(t, held)
+		return c.submit(t, mark)
 	}
 	if len(t.out) < t.takes {
 		t.wants = int64(t.takes - len(t.out))

@@ -2,8 +2,6 @@ package iscsi
 
 import (
 	"errors"
-	"fmt"
-	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -25,23 +23,25 @@ var errProtocol = errors.New("protocol error")
 
 // conn is one connection and the session on it.
 type conn struct {
-	srv *Server
-	nc  net.Conn
-	tap target.Tap   // what rd reads
-	rd  *wire.Reader // the holder of the role only
-	out outbox
-	neg negotiated
-	id  sessionID
+	srv    *Server
+	nc     net.Conn
+	tap    target.Tap   // what rd reads
+	rd     *wire.Reader // the holder of the role only
+	out    outbox
+	neg    negotiated
+	window window
+	send   responder
+	id     sessionID
 
-	info   TargetInfo     // of a normal session
-	nexus  *scsi.Nexus    // of a normal session
-	queue  target.Queuer  // its device, if that keeps writes waiting at times
-	intake *target.Intake // nil unless it may write to a target.Queuer
-	tsih   uint16
-	place  Attachment // guarded by srv.mu until the session begins; nil without Options.Attach
-	user   string     // CHAP name
-	alias  string     // InitiatorAlias
-	since  time.Time  // begin of the session
+	info     TargetInfo     // of a normal session
+	nexus    *scsi.Nexus    // of a normal session
+	queue    target.Queuer  // its device, if that keeps writes waiting at times
+	intake   *target.Intake // nil unless it may write to a target.Queuer
+	tsih     uint16
+	attached Attachment // guarded by srv.mu until the session begins; nil without Options.Attach
+	user     string     // CHAP name
+	alias    string     // InitiatorAlias
+	since    time.Time  // begin of the session
 
 	stats struct {
 		commands, read, written atomic.Uint64 // read and written in bytes, by the initiator
@@ -52,14 +52,8 @@ type conn struct {
 	paces  [scsi.Other + 1]pace
 	budget budget
 
-	expCmdSN  atomic.Uint32 // written by the holder of the role
-	maxCmdSN  atomic.Uint32 // guarded by out.mu for writing
-	statSN    uint32        // guarded by out.mu
-	inflight  atomic.Int32  // commands that hold a place in the window
-	immediate atomic.Int32  // immediate commands being carried out
-	depth     int32
-	nextTTT   uint32 // the holder of the role, or under mu for solicitations
-	text      textExchange
+	nextTTT uint32 // the holder of the role, or under mu for solicitations
+	text    textExchange
 
 	lastSeen atomic.Int64 // clock of the server at the last PDU
 	pinged   atomic.Bool
@@ -80,7 +74,8 @@ func newConn(s *Server, nc net.Conn) *conn {
 		done: make(chan struct{})}
 	c.rd = wire.NewReader(&c.tap, loginBuffer)
 	c.out.init(nc)
-	c.budget.limit = &s.share
+	c.budget.limit, c.window.share = &s.share, &s.share
+	c.send = responder{&c.out, &c.window, &c.neg}
 	c.lastSeen.Store(s.clock.Load())
 	return c
 }
@@ -115,14 +110,14 @@ func (c *conn) serve() {
 }
 
 // read takes PDUs until the connection ends or another goroutine has the role.
-func (c *conn) read(held uint64) {
+func (c *conn) read(mark uint64) {
 	var h wire.Header
-	if held != 0 && c.hungUp() { // another goroutine was kept by the device, and what it has read lay there meanwhile
+	if mark != 0 && c.hungUp() { // another goroutine was kept by the device, and what it has read lay there meanwhile
 		c.finishReading(errHungUp)
 		return
 	}
 	for {
-		err := c.next(&h, &held)
+		err := c.next(&h, &mark)
 		if err == nil {
 			continue
 		}
@@ -133,7 +128,7 @@ func (c *conn) read(held uint64) {
 	}
 }
 
-func (c *conn) next(h *wire.Header, held *uint64) error {
+func (c *conn) next(h *wire.Header, mark *uint64) error {
 	dry := !c.rd.Buffered()
 	if !dry {
 		full, err := c.out.full()
@@ -143,7 +138,7 @@ func (c *conn) next(h *wire.Header, held *uint64) error {
 		dry = full
 	}
 	if dry {
-		if err := c.settle(held); err != nil {
+		if err := c.endRound(mark); err != nil {
 			return err
 		}
 	}
@@ -153,7 +148,7 @@ func (c *conn) next(h *wire.Header, held *uint64) error {
 	}
 	c.lastSeen.Store(c.srv.clock.Load())
 	c.pinged.Store(false)
-	return c.handle(h, ahs, held)
+	return c.handle(h, ahs, mark)
 }
 
 // errHungUp ends a session whose initiator has closed the connection without a logout.
@@ -196,13 +191,13 @@ func (c *conn) end(err error) {
 // kill ends the connection from outside.
 func (c *conn) kill() { _ = c.nc.Close() }
 
-func (c *conn) handle(h *wire.Header, ahs []byte, held *uint64) error {
+func (c *conn) handle(h *wire.Header, ahs []byte, mark *uint64) error {
 	n := h.DataLen()
 	switch h.Opcode() {
 	case wire.SCSICommand:
-		return c.onCommand(h, ahs, held)
+		return c.onCommand(h, ahs, mark)
 	case wire.DataOut:
-		return c.onDataOut(h, held)
+		return c.onDataOut(h, mark)
 	case wire.NopOut:
 		return c.onNopOut(h, n)
 	case wire.TaskRequest:
@@ -224,99 +219,8 @@ func (c *conn) handle(h *wire.Header, ahs []byte, held *uint64) error {
 		return err
 	}
 	if h.Opcode() == wire.LoginReq {
-		return c.violation(h, "login request in a session")
+		return c.send.violation(h, "login request in a session")
 	}
-	c.reject(h, rejectNotSupported)
+	c.send.reject(h, rejectNotSupported)
 	return nil
-}
-
-// Verdicts of accept.
-const (
-	take   = iota // carry out
-	ignore        // outside the window: as if it had not come
-)
-
-// accept checks CmdSN (RFC 7143, section 4.2.2.1). With one connection commands come in order, so a gap is a loss
-// that error recovery level 0 does not mend.
-func (c *conn) accept(h *wire.Header) (int, error) {
-	if h.Immediate() {
-		return take, nil
-	}
-	sn, exp := h.Word(wire.OffCmdSN), c.expCmdSN.Load()
-	switch {
-	case wire.SNLess(sn, exp) || wire.SNLess(c.maxCmdSN.Load(), sn):
-		return ignore, nil
-	case sn != exp:
-		return ignore, fmt.Errorf("%w: CmdSN %d, want %d", errProtocol, sn, exp)
-	}
-	c.expCmdSN.Store(exp + 1)
-	return take, nil
-}
-
-// Reasons of a Reject (RFC 7143, section 11.17.1).
-const (
-	rejectDataDigest   = 0x02
-	rejectProtocol     = 0x04
-	rejectNotSupported = 0x05
-	rejectTooMany      = 0x06
-	rejectInProgress   = 0x07
-	rejectField        = 0x09
-)
-
-// reject tells the initiator that h was not carried out.
-func (c *conn) reject(h *wire.Header, reason byte) {
-	var r wire.Header
-	r.SetOpcode(wire.Reject)
-	r.SetFlags(wire.Final)
-	r[2] = reason
-	r.SetITT(wire.NoTag)
-	c.reply(&r, h[:])
-}
-
-// violation rejects h and ends the connection.
-func (c *conn) violation(h *wire.Header, what string) error {
-	c.reject(h, rejectProtocol)
-	c.out.drain()
-	return fmt.Errorf("%w: %s", errProtocol, what)
-}
-
-// reply queues a PDU that carries a status, which takes a StatSN.
-func (c *conn) reply(h *wire.Header, data []byte) {
-	c.out.makeRoom()
-	c.out.mu.Lock()
-	c.numberLocked(h, true)
-	c.out.addLocked(h, data, nil)
-	c.out.mu.Unlock()
-}
-
-// window returns how many commands the initiator may have with us: as many as have room for their unsolicited data in
-// the session's share of memory.
-func (c *conn) window() int32 {
-	if !c.loggedIn.Load() {
-		return c.depth
-	}
-	return min(c.depth, c.windowFor(c.srv.share.Load()))
-}
-
-func (c *conn) windowFor(share int64) int32 {
-	return int32(min(max(windowLeast, share/int64(max(c.neg.firstBurst, 4096))), math.MaxInt16))
-}
-
-// windowLeast is the smallest command window of a session.
-const windowLeast = 8
-
-// numberLocked fills in StatSN, ExpCmdSN and MaxCmdSN (RFC 7143, section 4.2.2). MaxCmdSN never goes back.
-func (c *conn) numberLocked(h *wire.Header, status bool) {
-	h.SetWord(wire.OffStatSN, c.statSN)
-	if status {
-		c.statSN++
-	}
-	exp := c.expCmdSN.Load()
-	last := exp + uint32(max(0, c.window()-c.inflight.Load())) - 1
-	if wire.SNLess(last, c.maxCmdSN.Load()) {
-		last = c.maxCmdSN.Load()
-	}
-	c.maxCmdSN.Store(last)
-	h.SetWord(wire.OffExpCmdSN, exp)
-	h.SetWord(wire.OffMaxCmdSN, last)
 }

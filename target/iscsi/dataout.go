@@ -32,7 +32,7 @@ func (c *conn) askLocked(t *task) {
 	}
 }
 
-// newTTT returns a fresh target transfer tag; c.mu is held.
+// newTTT returns a fresh target transfer tag; c.mu is locked.
 func (c *conn) newTTT() uint32 {
 	c.nextTTT++
 	if c.nextTTT == wire.NoTag {
@@ -53,14 +53,14 @@ func (c *conn) sendR2T(t *task, b *burst) {
 	h.SetWord(wire.OffLength, uint32(b.end-b.next))
 	t.r2tSN++
 	c.out.mu.Lock()
-	c.numberLocked(&h, false)
+	c.window.numberLocked(&h, false)
 	c.out.addLocked(&h, nil, nil)
 	c.out.mu.Unlock()
 }
 
 // onDataOut takes data of a write (RFC 7143, section 11.7). Data of a command that has ended already is dropped. Data
 // that is not in order fails its command, since error recovery level 0 can not ask for it again.
-func (c *conn) onDataOut(h *wire.Header, held *uint64) error {
+func (c *conn) onDataOut(h *wire.Header, mark *uint64) error {
 	n := h.DataLen()
 	t := c.receive(h.ITT())
 	if t == nil {
@@ -82,7 +82,7 @@ func (c *conn) onDataOut(h *wire.Header, held *uint64) error {
 		c.drop(t)
 		return err
 	}
-	return c.received(t, h, off+n, held)
+	return c.received(t, h, off+n, mark)
 }
 
 // receive finds the task that waits for data and marks it as busy with the reader.
@@ -122,11 +122,11 @@ func (t *task) checkData(h *wire.Header, off, n, firstBurst int) error {
 }
 
 // received goes on after data up to end was stored.
-func (c *conn) received(t *task, h *wire.Header, end int, held *uint64) error {
+func (c *conn) received(t *task, h *wire.Header, end int, mark *uint64) error {
 	t.got = end
 	if h.Word(wire.OffTTT) == wire.NoTag {
 		t.unsolicited = !h.Final()
-		return c.collect(t, held)
+		return c.collect(t, mark)
 	}
 	if b := t.bursts[0]; b.next == b.end && h.Final() {
 		t.nBursts--
@@ -137,7 +137,7 @@ func (c *conn) received(t *task, h *wire.Header, end int, held *uint64) error {
 		return nil
 	}
 	if t.got >= t.takes {
-		return c.collect(t, held)
+		return c.collect(t, mark)
 	}
 	c.ask(t)
 	return nil

@@ -1,4 +1,4 @@
-// Package iscsi is the iSCSI door: a target (RFC 7143) that shows each volume as LUN 0 of a target of its own.
+// Package iscsi is the iSCSI target (RFC 7143) that shows each volume as LUN 0 of a target of its own.
 //
 // A session has one connection. Its PDUs are read by one goroutine at a time, the holder of the connection's reading
 // role. Commands that the device answers quickly run in that goroutine, and writes that arrived together are handed to

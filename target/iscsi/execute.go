@@ -151,26 +151,26 @@ func (c *conn) execute(t *task) {
 	c.paces[t.op.Class].note(time.Since(begin), 1)
 }
 
-// submit starts a command whose data-out is complete. Only the reader calls it; held is its mark.
-func (c *conn) submit(t *task, held *uint64) error {
+// submit starts a command whose data-out is complete. Only the reader calls it, with its mark.
+func (c *conn) submit(t *task, mark *uint64) error {
 	if t.ticket = 0; t.op.Class == scsi.Other {
 		c.intake.AwaitOlder()
 		t.ticket = c.intake.Begin()
 	}
 	switch class := t.op.Class; {
 	case class == scsi.Write:
-		return c.submitWrite(t, held)
+		return c.submitWrite(t, mark)
 	case class == scsi.Read && !c.reserveRead(t):
 		return nil // goes on when earlier commands have ended
 	case c.paces[class].quick():
-		return c.inline(held, t)
+		return c.inline(mark, t)
 	}
 	c.dispatch(t)
 	return nil
 }
 
 // submitWrite adds a write to the batch that is run when the input runs dry.
-func (c *conn) submitWrite(t *task, held *uint64) error {
+func (c *conn) submitWrite(t *task, mark *uint64) error {
 	if c.batch == nil {
 		c.intake.AwaitOlder()
 		c.batch = batchPool.Get().(*batch)
@@ -178,7 +178,7 @@ func (c *conn) submitWrite(t *task, held *uint64) error {
 	}
 	c.batch.add(t)
 	if c.batch.full() {
-		return c.runBatch(held)
+		return c.runBatch(mark)
 	}
 	return nil
 }
@@ -191,7 +191,7 @@ func (c *conn) reserveRead(t *task) bool {
 		return false
 	}
 	c.setState(t, running)
-	t.buf = getBuffer(int(t.held))
+	t.buf = getBuffer(int(t.granted))
 	return true
 }
 
@@ -205,7 +205,7 @@ func (c *conn) granted(t *task) {
 	case aborted:
 		c.finish(t)
 	case t.op.Class == scsi.Read:
-		t.buf = getBuffer(int(t.held))
+		t.buf = getBuffer(int(t.granted))
 		c.dispatch(t)
 	default:
 		c.enlarge(t)
@@ -221,15 +221,15 @@ func (c *conn) dispatch(t *task) {
 }
 
 // inline runs t in the reading goroutine.
-func (c *conn) inline(held *uint64, t *task) error {
-	c.enter(*held)
+func (c *conn) inline(mark *uint64, t *task) error {
+	c.enter(*mark)
 	c.execute(t)
 	c.finish(t)
-	return c.leave(held)
+	return c.leave(mark)
 }
 
 // runBatch runs the writes that have collected, here if the device is quick.
-func (c *conn) runBatch(held *uint64) error {
+func (c *conn) runBatch(mark *uint64) error {
 	if !c.paces[scsi.Write].quick() || c.queue != nil && c.queue.Waiting() {
 		c.passBatch()
 		return nil
@@ -238,10 +238,10 @@ func (c *conn) runBatch(held *uint64) error {
 	if b == nil {
 		return nil
 	}
-	c.enter(*held)
+	c.enter(*mark)
 	b.execute()
 	b.recycle()
-	return c.leave(held)
+	return c.leave(mark)
 }
 
 // passBatch gives the writes that have collected to a worker. Who has taken a PDU that is not answered yet must not lose
@@ -267,28 +267,28 @@ func (c *conn) takeBatch() *batch {
 	return b
 }
 
-// settle ends a round of reading: nothing complete is left in the input, so what has collected is run and answered.
-func (c *conn) settle(held *uint64) error {
-	if err := c.runBatch(held); err != nil {
+// endRound ends a round of reading: nothing complete is left in the input, so what has collected is run and answered.
+func (c *conn) endRound(mark *uint64) error {
+	if err := c.runBatch(mark); err != nil {
 		return err
 	}
-	c.enter(*held)
+	c.enter(*mark)
 	c.out.flush()
-	return c.leave(held)
+	return c.leave(mark)
 }
 
-func (c *conn) enter(held uint64) {
-	c.role.enter(held)
+func (c *conn) enter(mark uint64) {
+	c.role.enter(mark)
 	c.srv.watcher.stir()
 }
 
 // leave returns errRoleLost, after the answers were sent, if another goroutine reads now.
-func (c *conn) leave(held *uint64) error {
-	mark, ok := c.role.leave(*held)
+func (c *conn) leave(mark *uint64) error {
+	next, ok := c.role.leave(*mark)
 	if !ok {
 		c.out.flush()
 		return errRoleLost
 	}
-	*held = mark
+	*mark = next
 	return nil
 }

@@ -7,10 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/iscsi/wire"
 	"github.com/weirstor/weir/target/memory"
-	"pgregory.net/rapid"
 )
 
 // single serves one memory volume.
@@ -93,13 +94,13 @@ func TestBudget(t *testing.T) {
 			default:
 				n := running[0]
 				running = running[1:]
-				for g := b.release(n.held); g != nil; g = b.release(0) {
+				for g := b.release(n.granted); g != nil; g = b.release(0) {
 					grant(g)
 				}
 			}
 			var held int64
 			for _, r := range running {
-				held += r.held
+				held += r.granted
 			}
 			if held > total || held != b.used {
 				t.Fatalf("%d given out, %d counted, of %d", held, b.used, total)

@@ -136,10 +136,7 @@ func (l *login) check() error {
 		c.id.isid = l.isid
 		c.id.cid = uint16(l.h.Word(wire.OffLoginCID) >> 16)
 		c.tsih = uint16(l.h.Word(12))
-		c.expCmdSN.Store(l.h.Word(wire.OffCmdSN))
-		c.maxCmdSN.Store(c.expCmdSN.Load() - 1)
-		c.depth = 1
-		c.statSN = l.h.Word(wire.OffExpStatSN)
+		c.window.open(&l.h)
 	}
 	if csg != l.stage || csg > stageOperational {
 		return refuse(loginInvalidRequest, "stage %d, want %d", csg, l.stage)
@@ -203,13 +200,14 @@ func (l *login) finish(out []byte, transit bool, next byte) (bool, error) {
 		}
 		return false, nil
 	}
-	c.neg.settle()
+	c.neg.reconcile()
 	if err := l.enter(); err != nil {
 		return false, err
 	}
-	c.depth = min(int32(c.srv.opt.QueueDepth), c.windowFor(c.srv.opt.Memory))
+	c.window.depth = min(int32(c.srv.opt.QueueDepth), windowFor(c.srv.opt.Memory, c.neg.firstBurst))
 	l.send(out, true, next)
 	c.out.mu.Lock()
+	c.window.firstBurst = c.neg.firstBurst
 	c.out.headerDigest, c.out.dataDigest = c.neg.headerDigest, c.neg.dataDigest
 	c.out.mu.Unlock()
 	return true, nil
@@ -294,7 +292,7 @@ func (l *login) send(text []byte, transit bool, next byte) {
 			r[wire.OffTSIH], r[wire.OffTSIH+1] = byte(c.tsih>>8), byte(c.tsih)
 		}
 	}
-	c.reply(&r, text)
+	c.send.reply(&r, text)
 	c.out.drain()
 }
 
@@ -311,6 +309,6 @@ func (l *login) response() wire.Header {
 func (l *login) sendRefusal(s loginStatus) {
 	r := l.response()
 	r[wire.OffLoginState], r[wire.OffLoginState+1] = byte(s>>8), byte(s)
-	l.c.reply(&r, nil)
+	l.c.send.reply(&r, nil)
 	l.c.out.drain()
 }

@@ -36,15 +36,15 @@ const (
 // onTaskRequest carries out a task management function. The answer is sent when every command that it ends has ended:
 // after it none of them changes anything any more (RFC 7143, section 11.5; SAM-5, section 7).
 func (c *conn) onTaskRequest(h *wire.Header) error {
-	verdict, err := c.accept(h)
+	verdict, err := c.window.accept(h)
 	if err != nil {
-		return c.violation(h, err.Error())
+		return c.send.violation(h, err.Error())
 	}
 	if verdict == ignore {
 		return nil
 	}
 	if c.nexus == nil {
-		return c.violation(h, "task management in a discovery session")
+		return c.send.violation(h, "task management in a discovery session")
 	}
 	function, itt := h.Flags()&0x7f, h.ITT()
 	if function != abortTask && function < targetWarmReset && h.LUN() != 0 && h.LUN() != 0x4000<<48 {
@@ -97,7 +97,7 @@ func (c *conn) answerTaskRequest(itt uint32, response byte) {
 	r.SetFlags(wire.Final)
 	r[2] = response
 	r.SetITT(itt)
-	c.reply(&r, nil)
+	c.send.reply(&r, nil)
 }
 
 // abortOne ends the command with tag ref. One that is answered already is not there any more.
@@ -152,9 +152,9 @@ func (c *conn) abortUnit(a *abort, cleared bool) {
 
 // onLogout ends the session: commands are dropped, those with the device are waited for (RFC 7143, section 11.14).
 func (c *conn) onLogout(h *wire.Header) error {
-	verdict, err := c.accept(h)
+	verdict, err := c.window.accept(h)
 	if err != nil {
-		return c.violation(h, err.Error())
+		return c.send.violation(h, err.Error())
 	}
 	if verdict == ignore {
 		return nil
@@ -171,7 +171,7 @@ func (c *conn) onLogout(h *wire.Header) error {
 		r[2] = logoutNoConnection
 	}
 	if r[2] != logoutDone {
-		c.reply(&r, nil)
+		c.send.reply(&r, nil)
 		return nil
 	}
 	ended := make(chan struct{})
@@ -181,7 +181,7 @@ func (c *conn) onLogout(h *wire.Header) error {
 	c.out.flush()
 	<-ended
 	c.logout.Store(true)
-	c.reply(&r, nil)
+	c.send.reply(&r, nil)
 	c.out.drain()
 	return errLoggedOut
 }
@@ -193,10 +193,10 @@ func (c *conn) onNopOut(h *wire.Header, n int) error {
 		buf.release()
 		return err
 	}
-	verdict, err := c.accept(h)
+	verdict, err := c.window.accept(h)
 	if err != nil {
 		buf.release()
-		return c.violation(h, err.Error())
+		return c.send.violation(h, err.Error())
 	}
 	if verdict == ignore || h.ITT() == wire.NoTag {
 		buf.release()
@@ -210,7 +210,7 @@ func (c *conn) onNopOut(h *wire.Header, n int) error {
 	r.SetWord(wire.OffTTT, wire.NoTag)
 	c.out.makeRoom()
 	c.out.mu.Lock()
-	c.numberLocked(&r, true)
+	c.window.numberLocked(&r, true)
 	c.out.addLocked(&r, buf.b[:min(n, c.neg.maxSend)], buf)
 	c.out.mu.Unlock()
 	return nil
@@ -226,25 +226,7 @@ func (c *conn) ping() {
 	h.SetWord(wire.OffTTT, c.newTTT())
 	c.mu.Unlock()
 	c.out.mu.Lock()
-	c.numberLocked(&h, false)
-	c.out.addLocked(&h, nil, nil)
-	c.out.mu.Unlock()
-	c.out.flush()
-}
-
-// Asynchronous events (RFC 7143, section 11.9.1).
-const asyncLogout = 1
-
-// requestLogout asks the initiator to log out within seconds.
-func (c *conn) requestLogout(seconds int) {
-	var h wire.Header
-	h.SetOpcode(wire.AsyncMessage)
-	h.SetFlags(wire.Final)
-	h.SetITT(wire.NoTag)
-	h[36] = asyncLogout
-	h[42], h[43] = byte(seconds>>8), byte(seconds) // Parameter3
-	c.out.mu.Lock()
-	c.numberLocked(&h, true)
+	c.window.numberLocked(&h, false)
 	c.out.addLocked(&h, nil, nil)
 	c.out.mu.Unlock()
 	c.out.flush()

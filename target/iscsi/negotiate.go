@@ -125,8 +125,8 @@ func (n *negotiated) answer(p wire.Pair) (reply string, known bool, err error) {
 	return reply, true, nil
 }
 
-// settle brings FirstBurstLength below MaxBurstLength (section 13.14).
-func (n *negotiated) settle() {
+// reconcile brings FirstBurstLength below MaxBurstLength (section 13.14).
+func (n *negotiated) reconcile() {
 	n.firstBurst = min(n.firstBurst, n.maxBurst)
 	n.seen = nil
 }

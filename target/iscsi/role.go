@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// errRoleLost ends a reader whose place another goroutine has taken.
+// errRoleLost ends a reader whose role another goroutine has taken.
 var errRoleLost = errors.New("reading role taken over")
 
 // role is the right to read from a connection. Its holder marks when it does something that may block for reasons
@@ -18,16 +18,16 @@ type role struct {
 	seen uint64 // the watcher's
 }
 
-// enter marks the holder, whose mark is held, as one that may block.
-func (r *role) enter(held uint64) { r.v.Store(held | 1) }
+// enter notes the holder, which has mark, as one that may block.
+func (r *role) enter(mark uint64) { r.v.Store(mark | 1) }
 
 // leave returns the holder's new mark, or false if it holds the role no more.
-func (r *role) leave(held uint64) (uint64, bool) {
-	return held + 2, r.v.CompareAndSwap(held|1, held+2)
+func (r *role) leave(mark uint64) (uint64, bool) {
+	return mark + 2, r.v.CompareAndSwap(mark|1, mark+2)
 }
 
 // take gives the role to the caller if the holder has been blocked since the call before.
-func (r *role) take() (held uint64, ok bool) {
+func (r *role) take() (mark uint64, ok bool) {
 	v := r.v.Load()
 	if v&1 == 0 || v != r.seen {
 		r.seen = v
@@ -101,8 +101,8 @@ func (s *Server) relieve() bool {
 	defer s.mu.Unlock()
 	for c := range s.mu.conns {
 		before := c.role.seen
-		if held, ok := c.role.take(); ok {
-			c.wg.Go(func() { c.read(held) })
+		if mark, ok := c.role.take(); ok {
+			c.wg.Go(func() { c.read(mark) })
 		}
 		busy = busy || c.role.seen != before || c.role.seen&1 == 1
 	}

@@ -146,10 +146,10 @@ func (s *Server) Sessions() []SessionInfo {
 	list := make([]SessionInfo, 0, len(s.mu.handles))
 	for _, c := range s.mu.handles {
 		list = append(list, SessionInfo{Initiator: c.id.initiator, IQN: c.info.IQN, Peer: c.nc.RemoteAddr().String(),
-			TSIH: c.tsih, InFlight: int(c.inflight.Load()), LastSeen: time.Unix(c.lastSeen.Load(), 0),
+			TSIH: c.tsih, InFlight: int(c.window.inflight.Load()), LastSeen: time.Unix(c.lastSeen.Load(), 0),
 			User: c.user, Since: c.since, ReadOnly: c.nexus != nil && c.nexus.WriteProtected(),
 			Commands: c.stats.commands.Load(), BytesRead: c.stats.read.Load(), BytesWritten: c.stats.written.Load(),
-			Attachment: c.place})
+			Attachment: c.attached})
 	}
 	sort.Slice(list, func(i, j int) bool { return list[i].TSIH < list[j].TSIH })
 	return list
@@ -230,7 +230,7 @@ func (s *Server) farewell(conns []*conn) {
 	for _, c := range conns {
 		if c.loggedIn.Load() && c.info.IQN != "" {
 			asked = append(asked, c)
-			s.wg.Go(func() { c.requestLogout(int(s.opt.LogoutGrace / time.Second)) })
+			s.wg.Go(func() { c.send.requestLogout(int(s.opt.LogoutGrace / time.Second)) })
 		} else {
 			c.kill()
 		}

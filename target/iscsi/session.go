@@ -97,7 +97,7 @@ func (s *Server) attach(c *conn, dev target.Device, info TargetInfo) error {
 	}
 	c.nexus = unit.Attach(c.id.port())
 	c.queue, _ = dev.(target.Queuer)
-	if containsName(info.Access.ReadOnly, c.id.initiator) || c.place != nil && c.place.ReadOnly() {
+	if containsName(info.Access.ReadOnly, c.id.initiator) || c.attached != nil && c.attached.ReadOnly() {
 		c.nexus.ReadOnly()
 	} else if c.queue != nil {
 		c.intake = c.queue.Intakes().Join()

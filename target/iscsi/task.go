@@ -48,9 +48,9 @@ type task struct {
 
 	sense [2 + scsi.SenseMax]byte // length and sense data of the answer
 
-	dataIn uint32 // data-in PDUs sent
-	held   int64  // bytes of the budget that the task has
-	wants  int64  // and that it waits for
+	dataIn  uint32 // data-in PDUs sent
+	granted int64  // bytes of the budget that the task has
+	wants   int64  // and that it waits for
 
 	// guarded
 	state   taskState
@@ -80,7 +80,7 @@ func (t *task) free() {
 	t.buf.release()
 	t.c, t.buf, t.out = nil, nil, nil
 	t.takes, t.got, t.dataSN, t.unsolicited, t.asked, t.r2tSN, t.nBursts = 0, 0, 0, false, 0, 0, 0
-	t.dataIn, t.held, t.wants, t.state, t.aborted = 0, 0, 0, collecting, nil
+	t.dataIn, t.granted, t.wants, t.state, t.aborted = 0, 0, 0, collecting, nil
 	t.op.In, t.op.Preempted = nil, nil
 	taskPool.Put(t)
 }

@@ -20,9 +20,9 @@ func (c *conn) onText(h *wire.Header, n int) error {
 	if err := c.rd.Data(data, n); err != nil {
 		return err
 	}
-	verdict, err := c.accept(h)
+	verdict, err := c.window.accept(h)
 	if err != nil {
-		return c.violation(h, err.Error())
+		return c.send.violation(h, err.Error())
 	}
 	if verdict == ignore {
 		return nil
@@ -31,11 +31,11 @@ func (c *conn) onText(h *wire.Header, n int) error {
 	if ttt := h.Word(wire.OffTTT); ttt == wire.NoTag {
 		*x = textExchange{} // a new request ends what was open (section 11.10.4)
 	} else if ttt != x.ttt || x.ttt == 0 {
-		c.reject(h, rejectField)
+		c.send.reject(h, rejectField)
 		return nil
 	}
 	if len(x.request)+n > textMax {
-		return c.violation(h, "text is too long")
+		return c.send.violation(h, "text is too long")
 	}
 	x.request = append(x.request, data...)
 	if h.Flags()&wire.Continue != 0 {
@@ -45,7 +45,7 @@ func (c *conn) onText(h *wire.Header, n int) error {
 	if len(x.answer) == 0 {
 		pairs, err := wire.ParseText(x.request)
 		if err != nil {
-			return c.violation(h, err.Error())
+			return c.send.violation(h, err.Error())
 		}
 		x.answer, x.request = c.answerText(pairs), nil
 	}
@@ -77,7 +77,7 @@ func (c *conn) sendText(h *wire.Header, part []byte, last bool) {
 		}
 		r.SetWord(wire.OffTTT, x.ttt)
 	}
-	c.reply(&r, part)
+	c.send.reply(&r, part)
 }
 
 // answerText answers the keys that are allowed in full feature phase (RFC 7143, section 13).

@@ -6,8 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstor/weir/target/memory"
 	"pgregory.net/rapid"
+
+	"github.com/weirstor/weir/target/memory"
 )
 
 // Spans that conflict are never held together, all are granted, and nothing is left behind.

@@ -8,8 +8,9 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"github.com/weirstor/weir/target/iscsi/wire"
 	"pgregory.net/rapid"
+
+	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
 // What AppendPDU writes, Reader takes, whatever the fragmentation, the buffer and the digests.

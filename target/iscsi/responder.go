@@ -1,0 +1,154 @@
+package iscsi
+
+import (
+	"fmt"
+
+	"github.com/weirstor/weir/target/iscsi/scsi"
+	"github.com/weirstor/weir/target/iscsi/wire"
+)
+
+// responder makes the PDUs that a conn sends, numbers them and puts them in its outbox, whose lock keeps them in order. Any goroutine of
+// the connection may call it.
+type responder struct {
+	out    *outbox
+	window *window
+	neg    *negotiated
+}
+
+// Reasons of a Reject (RFC 7143, section 11.17.1).
+const (
+	rejectDataDigest   = 0x02
+	rejectProtocol     = 0x04
+	rejectNotSupported = 0x05
+	rejectTooMany      = 0x06
+	rejectInProgress   = 0x07
+	rejectField        = 0x09
+)
+
+// reject tells the initiator that h was not carried out.
+func (p responder) reject(h *wire.Header, reason byte) {
+	var r wire.Header
+	r.SetOpcode(wire.Reject)
+	r.SetFlags(wire.Final)
+	r[2] = reason
+	r.SetITT(wire.NoTag)
+	p.reply(&r, h[:])
+}
+
+// violation rejects h and ends the connection.
+func (p responder) violation(h *wire.Header, what string) error {
+	p.reject(h, rejectProtocol)
+	p.out.drain()
+	return fmt.Errorf("%w: %s", errProtocol, what)
+}
+
+// reply queues a PDU that carries a status, which takes a StatSN.
+func (p responder) reply(h *wire.Header, data []byte) {
+	p.out.makeRoom()
+	p.out.mu.Lock()
+	p.window.numberLocked(h, true)
+	p.out.addLocked(h, data, nil)
+	p.out.mu.Unlock()
+}
+
+// answer queues data-in and status of t. The caller has locked conn.mu, so that nobody
+// finds the command gone before its answer is on the way.
+func (p responder) answer(t *task) {
+	p.out.mu.Lock()
+	defer p.out.mu.Unlock()
+	if t.op.Status == scsi.Good && len(t.op.In) > 0 && t.room() > 0 {
+		p.sendDataInLocked(t)
+		return
+	}
+	p.sendStatusLocked(t)
+}
+
+// residual returns the flag and the count for the difference between what the initiator expects and what the command
+// moves (RFC 7143, section 11.4.5).
+func (t *task) residual() (flag byte, count int) {
+	moves, expects := max(t.op.InLen, len(t.op.In)), t.room()
+	if t.isWrite || t.op.OutLen > 0 {
+		moves, expects = t.op.OutLen, t.expects()
+	} else if t.op.Failed() {
+		moves = 0
+	}
+	switch {
+	case moves > expects:
+		return wire.ResidualOver, moves - expects
+	case moves < expects:
+		return wire.ResidualUnd, expects - moves
+	}
+	return 0, 0
+}
+
+// sendDataInLocked queues the data in PDUs and sequences as long as negotiated, and the status in the last one (RFC
+// 7143, section 11.7.3).
+func (p responder) sendDataInLocked(t *task) {
+	data := t.op.In[:min(len(t.op.In), t.room())]
+	maxPDU, sequence := p.neg.maxSend, 0
+	for off := 0; off < len(data); {
+		n := min(len(data)-off, maxPDU, p.neg.maxBurst-sequence)
+		var h wire.Header
+		h.SetOpcode(wire.DataIn)
+		h.SetITT(t.itt)
+		h.SetWord(wire.OffTTT, wire.NoTag)
+		h.SetWord(wire.OffDataSN, t.dataIn)
+		h.SetWord(wire.OffBufferOff, uint32(off))
+		t.dataIn++
+		sequence += n
+		last := off+n == len(data)
+		if sequence == p.neg.maxBurst {
+			h.SetFlags(wire.Final)
+			sequence = 0
+		}
+		p.window.numberLocked(&h, last)
+		var buf *buffer
+		if last {
+			flag, count := t.residual()
+			h.SetFlags(wire.Final | wire.DataStatus | flag)
+			h.SetWord(wire.OffLength, uint32(count))
+			buf, t.buf = t.buf, nil
+		} else {
+			h.SetWord(wire.OffStatSN, 0)
+		}
+		p.out.addLocked(&h, data[off:off+n], buf)
+		off += n
+	}
+}
+
+// sendStatusLocked queues a SCSI response, with sense data if there is any (RFC 7143, section 11.4).
+func (p responder) sendStatusLocked(t *task) {
+	var h wire.Header
+	flag, count := t.residual()
+	h.SetOpcode(wire.SCSIResponse)
+	h.SetFlags(wire.Final | flag)
+	h[3] = byte(t.op.Status)
+	h.SetITT(t.itt)
+	h.SetWord(wire.OffLength, uint32(count))
+	h.SetWord(wire.OffDataSN, t.dataIn+t.r2tSN) // ExpDataSN
+	p.window.numberLocked(&h, true)
+	data := t.sense[:0]
+	if t.op.Status == scsi.CheckCondition {
+		data = t.op.Sense.Append(t.sense[:2], t.op.Descriptor())
+		t.sense[1] = byte(len(data) - 2) // SenseLength
+	}
+	p.out.addLocked(&h, data, nil)
+}
+
+// Asynchronous events (RFC 7143, section 11.9.1).
+const asyncLogout = 1
+
+// requestLogout asks the initiator to log out within seconds.
+func (p responder) requestLogout(seconds int) {
+	var h wire.Header
+	h.SetOpcode(wire.AsyncMessage)
+	h.SetFlags(wire.Final)
+	h.SetITT(wire.NoTag)
+	h[36] = asyncLogout
+	h[42], h[43] = byte(seconds>>8), byte(seconds) // Parameter3
+	p.out.mu.Lock()
+	p.window.numberLocked(&h, true)
+	p.out.addLocked(&h, nil, nil)
+	p.out.mu.Unlock()
+	p.out.flush()
+}
