@@ -3,12 +3,15 @@ package fs
 import (
 	"fmt"
 	"time"
+
+	"github.com/weirstor/weir/target"
 )
 
 // FileSystem is a file system found on a View. Offsets are those of the View it was opened on. Methods read the View
 // when they are called, so they show the state that it shows then; they may be called from several goroutines if the
 // View's ReadAt may. Errors are those of the View: what makes no sense is left out without one.
 type FileSystem interface {
+	Locator
 	// Kind is "ext4", "xfs" or "ntfs".
 	Kind() string
 	// Size is the number of bytes that it covers, from the start of its View.
@@ -58,14 +61,14 @@ type Inode struct {
 	Size       int64
 	Links      uint32
 	Modified   time.Time
-	Record     Span   // where the inode itself lies
-	Digest     uint64 // xxh3 of its record, to tell whether anything in it changed
-	Runs       []Run  // its content
-	Nodes      []Span // blocks that say where its content is
-	Inline     []byte // content that lies within the record
-	Partial    bool   // some of Runs is missing: too many, or damaged
-	Opaque     string // why what lies at Runs is not what a reader of the file gets: "compressed", …; "" if it is
-	Unwritten  int64  // so many bytes at the end read as zeroes, whatever lies there
+	Record     target.Range   // where the inode itself lies
+	Digest     uint64         // xxh3 of its record, to tell whether anything in it changed
+	Runs       []Run          // its content
+	Nodes      []target.Range // blocks that say where its content is
+	Inline     []byte         // content that lies within the record
+	Partial    bool           // some of Runs is missing: too many, or damaged
+	Opaque     string         // why what lies at Runs is not what a reader of the file gets: "compressed", …; "" if it is
+	Unwritten  int64          // so many bytes at the end read as zeroes, whatever lies there
 }
 
 // MaxRuns bounds the runs that one inode is read with; a file with more is marked Partial.

@@ -1,10 +1,17 @@
 package fs
 
-// Locator is a FileSystem that can search from a place on. File systems have no map from blocks to files, but they put a file's
+// Locator is the part of a FileSystem that searches by offset. File systems have no map from blocks to files, but most put a file's
 // content near its inode, and that near the inode of its directory.
 type Locator interface {
-	// InodesNear is Inodes for those inodes only whose content is most likely to lie at off, the likelier ones first.
+	// Tables returns where inodes in use may lie.
+	Tables() (Ranges, error)
+	// InodesAt is Inodes for those only whose records the ranges touch.
+	InodesAt(in Ranges, visit func(*Inode)) error
+	// InodesNear is Inodes for those only whose content is most likely to lie at off, the likelier ones first.
 	InodesNear(off int64, visit func(*Inode) bool) error
-	// Parent returns the number of the directory that a directory says it is in; 0 if it does not say.
-	Parent(dir *Inode) (uint64, error)
+	// Free returns at least those parts of the ranges that the file system lists as free, if its lists are understood. It is for
+	// reports: the lists of a mounted file system are older than its data.
+	Free(in Ranges) (Ranges, error)
+	// Parent returns the number of the directory that an inode says it is in; 0 if it does not say.
+	Parent(ino *Inode) (uint64, error)
 }

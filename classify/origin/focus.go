@@ -1,78 +1,82 @@
 package origin
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"math"
 	"slices"
-	"sort"
 
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/fs/layout"
+	"github.com/weirstor/weir/target"
 )
 
 // ReadRanges is Read for those who ask about some ranges of the volume only: the Tree has the files that lie there. With first above 0
 // it answers for the first so many parts of the ranges. It must not be compared.
 //
-// Where no file can lie, no inode is looked for. The owners of a short range are searched near it. Otherwise all inodes are read, but
+// Where no file can lie, no inode is looked for. Owners are searched near their blocks. If one is not found there all inodes are read, but
 // only directories and what was asked for take memory.
-func ReadRanges(ctx context.Context, r fs.View, size int64, ranges []fs.Span, first int) (*Tree, error) {
+func ReadRanges(ctx context.Context, r fs.View, size int64, ranges []target.Range, first int) (*Tree, error) {
+	asked := fs.Union(ranges)
 	return read(ctx, r, size, func(t *Tree, found layout.Found, s *system) error {
-		f := &focus{on: found, first: first, horizon: math.MaxInt64}
-		if f.aim(t.regions, union(slices.Clone(ranges))); len(f.spans) == 0 {
+		in := inSystem(found, ofKinds(t.regions, asked, holdsFiles))
+		if len(in) == 0 {
 			return nil
 		}
-		if done, err := t.readNear(ctx, f, s); done || err != nil {
+		near, err := newFocus(found, in, first).search(ctx, t.regions, asked)
+		if errors.Is(err, errNotNear) {
+			f := newFocus(found, in, first)
+			return t.addInodes(ctx, found, s, found.Inodes, func(ino *fs.Inode) bool { return f.takes(ino) || ino.Type == fs.Dir })
+		}
+		if err != nil {
 			return err
 		}
-		return t.readInodes(ctx, found, s, func(ino *fs.Inode) bool { return f.takes(ino) || ino.Type == fs.Dir })
+		return t.addInodes(ctx, found, s, near.each, everyInode)
 	})
 }
 
 // focus is what is asked about one file system.
 type focus struct {
-	on    layout.Found
-	spans []fs.Span // by the file system's offsets, sorted, apart
+	on layout.Found
+	in fs.Ranges // by the file system's offsets
 
 	first   int
 	starts  []int64 // on the volume, of parts that were found
-	horizon int64   // what begins behind it on the volume is not among the first parts
+	horizon int64   // what begins beyond it on the volume is not among the first parts
 }
 
-// aim finds the parts of sorted ranges of the volume where the file system may have a file or its inode.
-func (f *focus) aim(regions *classify.Map, ranges []fs.Span) {
-	f.on.Place(0, f.on.Size(), func(in, out, n int64) {
-		overlaps(ranges, out, n, func(r fs.Span) {
-			for off, stop := r.Off, r.Off+r.Len; off < stop; {
-				kind, end := regions.RegionAt(off)
-				end = max(min(end, stop), off+1)
-				switch kind {
-				case fs.Unknown, fs.Data, fs.Directory, fs.ExtentTree, fs.InodeTable:
-					f.spans = append(f.spans, fs.Span{Off: in + off - out, Len: end - off})
-				}
-				off = end
-			}
-		})
-	})
-	f.spans = union(f.spans)
+func newFocus(on layout.Found, in fs.Ranges, first int) *focus {
+	return &focus{on: on, in: in, first: first, horizon: math.MaxInt64}
 }
 
-// parts calls visit for what an inode has of the spans.
-func (f *focus) parts(ino *fs.Inode, visit func(fs.Span)) {
-	overlaps(f.spans, ino.Record.Off, ino.Record.Len, visit)
-	for _, r := range ino.Runs {
-		overlaps(f.spans, r.Off, r.Len, visit)
+// search goes through the asked ranges of the volume in growing steps, until the first parts are known.
+func (f *focus) search(ctx context.Context, regions *classify.Map, asked fs.Ranges) (*search, error) {
+	s := newSearch(f.on)
+	take := func(ino *fs.Inode) {
+		if !f.on.Reserved(ino.Number) && f.takes(ino) {
+			s.keep(ino)
+		}
 	}
-	for _, n := range ino.Nodes {
-		overlaps(f.spans, n.Off, n.Len, visit)
+	for n := int64(nearBytes); len(asked) > 0 && asked[0].Off < f.horizon; n *= 4 {
+		step := asked.Within(asked[0].Off, n)
+		if err := f.on.InodesAt(inSystem(f.on, step), take); err != nil {
+			return nil, err
+		}
+		if err := s.owners(ctx, inSystem(f.on, ofKinds(regions, step.Within(0, f.horizon), holdsContent)), take); err != nil {
+			return nil, err
+		}
+		asked = asked.Without(step)
 	}
+	return s, s.paths(ctx)
 }
 
 // takes reports whether an inode is needed for the answer.
 func (f *focus) takes(ino *fs.Inode) bool {
 	start := int64(math.MaxInt64)
-	f.parts(ino, func(p fs.Span) { f.on.Place(p.Off, p.Len, func(_, out, _ int64) { start = min(start, out) }) })
+	for _, p := range append(blocksIn(f.in, ino), f.in.Within(ino.Record.Off, ino.Record.Len)...) {
+		f.on.Place(p.Off, p.Len, func(_, out, _ int64) { start = min(start, out) })
+	}
 	if start >= f.horizon {
 		return false
 	}
@@ -88,25 +92,37 @@ func (f *focus) takes(ino *fs.Inode) bool {
 	return true
 }
 
-// overlaps calls visit for what spans, sorted and apart, have of n bytes at off.
-func overlaps(spans []fs.Span, off, n int64, visit func(fs.Span)) {
-	i := sort.Search(len(spans), func(i int) bool { return spans[i].Off+spans[i].Len > off })
-	for ; n > 0 && i < len(spans) && spans[i].Off < off+n; i++ {
-		from := max(off, spans[i].Off)
-		visit(fs.Span{Off: from, Len: min(off+n, spans[i].Off+spans[i].Len) - from})
-	}
+// holdsContent reports whether blocks of a file may lie in a region.
+func holdsContent(kind fs.Region) bool {
+	return kind == fs.Unknown || kind == fs.Data || kind == fs.Directory || kind == fs.ExtentTree
 }
 
-// union sorts spans and joins those that touch, in place.
-func union(spans []fs.Span) []fs.Span {
-	slices.SortFunc(spans, func(a, b fs.Span) int { return cmp.Compare(a.Off, b.Off) })
-	out := spans[:0]
-	for _, s := range spans {
-		if last := len(out) - 1; last >= 0 && s.Off <= out[last].Off+out[last].Len {
-			out[last].Len = max(out[last].Len, s.Off+s.Len-out[last].Off)
-		} else {
-			out = append(out, s)
+// holdsFiles reports whether blocks of a file or its inode may lie in a region.
+func holdsFiles(kind fs.Region) bool { return holdsContent(kind) || kind == fs.InodeTable }
+
+// ofKinds returns the parts of ranges of the volume that lie in regions of the wanted kinds.
+func ofKinds(regions *classify.Map, ranges fs.Ranges, wanted func(fs.Region) bool) fs.Ranges {
+	var out []target.Range
+	for _, r := range ranges {
+		for off := r.Off; off < r.End(); {
+			kind, end := regions.RegionAt(off)
+			end = max(min(end, r.End()), off+1)
+			if wanted(kind) {
+				out = append(out, target.Range{Off: off, Len: end - off})
+			}
+			off = end
 		}
 	}
-	return out
+	return fs.Union(out)
+}
+
+// inSystem returns what a file system has of ranges of the volume, by its own offsets.
+func inSystem(on layout.Found, ranges fs.Ranges) fs.Ranges {
+	var own []target.Range
+	on.Place(0, on.Size(), func(in, out, n int64) {
+		for _, r := range ranges.Within(out, n) {
+			own = append(own, target.Range{Off: in + r.Off - out, Len: r.Len})
+		}
+	})
+	return fs.Union(own)
 }

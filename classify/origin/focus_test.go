@@ -9,14 +9,14 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/fs/fstest"
+	"github.com/weirstor/weir/target"
 )
 
 var manyFiles = flag.Int("files", 8000, "files on the file systems of TestRangeAmongManyFiles")
 
 // sameParts holds the first parts of a range against the tree of all files.
-func sameParts(t *testing.T, got, all *Tree, r fs.Span, first int) {
+func sameParts(t *testing.T, got, all *Tree, r target.Range, first int) {
 	t.Helper()
 	for off, stop := r.Off, r.Off+r.Len; off < stop && first > 0; first-- {
 		g, gotEnd := got.At(off)
@@ -43,13 +43,13 @@ func TestRangesAnswerAsAllFilesDo(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			ranges := []fs.Span{{Len: m.size}, {Len: 512}, {Off: m.size - 8192, Len: 4096}}
+			ranges := []target.Range{{Len: m.size}, {Len: 512}, {Off: m.size - 8192, Len: 4096}}
 			for range 8 {
 				ranges = append(ranges, all.records[rnd.IntN(len(all.records))].record,
-					fs.Span{Off: all.owned[rnd.IntN(len(all.owned))].off, Len: 512 << rnd.IntN(10)})
+					target.Range{Off: all.owned[rnd.IntN(len(all.owned))].off, Len: 512 << rnd.IntN(10)})
 			}
 			for _, r := range ranges {
-				got, err := ReadRanges(t.Context(), view, m.size, []fs.Span{r}, 40)
+				got, err := ReadRanges(t.Context(), view, m.size, []target.Range{r}, 40)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -92,8 +92,8 @@ func TestRangeAmongManyFiles(t *testing.T) {
 			}
 			_, regions := cost(ReadRanges(t.Context(), view, m.size, nil, 0))
 			all, whole := cost(Read(t.Context(), view, m.size))
-			r := fs.Span{Off: all.Runs(all.File(asked))[0].Off, Len: 4096}
-			got, near := cost(ReadRanges(t.Context(), view, m.size, []fs.Span{r}, 0))
+			r := target.Range{Off: all.Runs(all.File(asked))[0].Off, Len: 4096}
+			got, near := cost(ReadRanges(t.Context(), view, m.size, []target.Range{r}, 0))
 			sameParts(t, got, all, r, 1)
 			files, err := OpenFiles(t.Context(), view, m.size)
 			if err == nil {
@@ -103,6 +103,18 @@ func TestRangeAmongManyFiles(t *testing.T) {
 			t.Logf("%d files; KiB read: by path %d, regions %d, with a range %d, with all files %d", *manyFiles, byPath>>10, regions>>10, near>>10, whole>>10)
 			if kept := len(got.systems[0].files); kept != 4 || 3*(near-regions) > whole-regions {
 				t.Errorf("%d inodes are kept, want a file and three directories, for a third of the reading at most", kept)
+			}
+			_, free := cost(ReadRanges(t.Context(), view, m.size, []target.Range{{Off: m.size - 1<<20, Len: 4096}}, 0))
+			before := copyImage(t, path)
+			dir, unmount = fstest.Mount(t, path, m.kind)
+			if err := os.WriteFile(dir+asked, []byte("changed"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			unmount()
+			diff, both := checkChanged(t, before, path, m.size)
+			t.Logf("KiB read: for a free block %d; for one changed file %d, with all files twice %d", free>>10, diff>>10, both>>10)
+			if 4*(free-regions) > whole-regions || 2*(diff-regions-byPath) > both-2*regions {
+				t.Error("a free block or a changed file takes too much reading")
 			}
 		})
 	}

@@ -9,12 +9,13 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/fs/fstest"
 	"github.com/weirstor/weir/classify/fs/layout"
+	"github.com/weirstor/weir/target"
 )
 
 // damaged is an image with bytes of its structures changed.
 type damaged struct {
 	memView
-	spans []fs.Span // of structures
+	spans []target.Range // of structures
 	total int64
 }
 
@@ -66,7 +67,7 @@ func FuzzRead(f *testing.F) {
 		}
 		err = found.Systems[0].Regions(fs.NewFuel(1000), func(off, n int64, kind fs.Region) {
 			if kind.IsMetadata() {
-				d.spans = append(d.spans, fs.Span{Off: off, Len: n})
+				d.spans = append(d.spans, target.Range{Off: off, Len: n})
 				d.total += n
 			}
 		})
@@ -93,11 +94,16 @@ func FuzzRead(f *testing.F) {
 			}
 		})
 		for _, o := range tree.owned[:min(len(tree.owned), 8)] {
-			if _, err := ReadRanges(context.Background(), view, int64(len(view)), []fs.Span{{Off: o.off, Len: 512}}, 2); err != nil {
+			if _, err := ReadRanges(context.Background(), view, int64(len(view)), []target.Range{{Off: o.off, Len: 512}}, 2); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if _, err := Compare(context.Background(), tree, tree, nil); err != nil {
+		at := Moment{view, int64(len(view))}
+		before, after, err := ReadChanged(t.Context(), at, at, []Range{{Len: at.Size}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Compare(context.Background(), before, after, nil); err != nil {
 			t.Fatal(err)
 		}
 	})

@@ -3,104 +3,178 @@ package origin
 import (
 	"cmp"
 	"context"
+	"errors"
+	"maps"
 	"slices"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/classify/fs/layout"
+	"github.com/weirstor/weir/target"
 )
 
 const (
-	nearBytes  = 4 << 20 // the longest range whose owners are searched near it
-	nearInodes = 1 << 15 // bounds how far a search climbs
+	nearBytes   = 4 << 20 // the range whose owners one look at nearby inodes has to find
+	searchSteps = 1 << 18 // inodes, after which no further look begins
 )
 
-// search looks for the owners of a short range, and for their paths.
+// errNotNear ends a search for what only a read of all inodes can tell.
+var errNotNear = errors.New("not found nearby")
+
+// search finds the owners of ranges, and their paths, without reading all inodes. Offsets are those of the file system.
 type search struct {
-	*focus
-	locator fs.Locator
-	inodes  map[uint64]*fs.Inode // owners, and directories on the way to them
-	names   map[uint64]name      // of those that have one so far; the root's is empty
+	on      layout.Found
+	inodes  map[uint64]*fs.Inode // what was found, and the directories on the way to it
+	unnamed map[uint64]bool      // those of them whose directory is still missing
+	fuel    *fs.Fuel
 }
 
-// readNear adds the owners of what is asked for, if all of it has owners whose inodes and directories lie near it.
-func (t *Tree) readNear(ctx context.Context, f *focus, s *system) (done bool, err error) {
-	locator, ok := f.on.FileSystem.(fs.Locator)
-	if last := f.spans[len(f.spans)-1]; !ok || last.Off+last.Len-f.spans[0].Off > nearBytes {
-		return false, nil
-	}
-	k := &search{focus: f, locator: locator, inodes: map[uint64]*fs.Inode{}, names: map[uint64]name{}}
-	if done, err = k.run(ctx); !done || err != nil {
-		return false, err
-	}
-	for number, ino := range k.inodes {
-		s.files[number] = t.add(s, f.on, ino)
-		if number != s.root {
-			s.files[number].names = []name{k.names[number]}
-		}
-	}
-	return true, nil
+func newSearch(on layout.Found) *search {
+	return &search{on: on, inodes: map[uint64]*fs.Inode{}, unnamed: map[uint64]bool{}, fuel: fs.NewFuel(searchSteps)}
 }
 
-func (k *search) run(ctx context.Context) (done bool, failed error) {
-	var covered []fs.Span
-	var unread []*fs.Inode // directories that came by
-	err := k.locator.InodesNear(k.spans[0].Off, func(ino *fs.Inode) bool {
-		if k.on.Reserved(ino.Number) {
-			return true
-		}
-		before := len(covered)
-		if k.parts(ino, func(p fs.Span) { covered = append(covered, p) }); len(covered) > before {
-			k.inodes[ino.Number], covered = ino, union(covered)
-			failed = k.climb(ino)
-		}
-		if ino.Type == fs.Dir {
-			unread = append(unread, ino)
-		}
-		if slices.Equal(covered, k.spans) {
-			for ; len(unread) > 0 && !k.named() && failed == nil; unread = unread[:len(unread)-1] {
-				failed = k.readDir(unread[len(unread)-1])
+func (s *search) keep(ino *fs.Inode) {
+	if ino == nil || s.inodes[ino.Number] != nil || s.on.Reserved(ino.Number) {
+		return
+	}
+	s.inodes[ino.Number] = ino
+	if ino.Number != s.on.Root() && ino.Links > 0 {
+		s.unnamed[ino.Number] = true
+	}
+}
+
+// near visits the inodes near off until visit returns true.
+func (s *search) near(ctx context.Context, off int64, visit func(*fs.Inode) (done bool)) error {
+	if !s.fuel.Use(1) {
+		return errNotNear
+	}
+	done := false
+	err := s.on.InodesNear(off, func(ino *fs.Inode) bool {
+		s.fuel.Use(1)
+		done = visit(ino)
+		return !done && ctx.Err() == nil
+	})
+	if err := cmp.Or(err, ctx.Err()); err != nil || done {
+		return err
+	}
+	return errNotNear
+}
+
+// owners calls found for the inodes, other than those that are kept, whose blocks lie in the ranges.
+func (s *search) owners(ctx context.Context, left fs.Ranges, found func(*fs.Inode)) error {
+	left, err := s.unexplained(left)
+	for err == nil && len(left) > 0 {
+		var owned []target.Range
+		wanted := left.Within(left[0].Off, nearBytes)
+		err = s.near(ctx, left[0].Off, func(ino *fs.Inode) bool {
+			if own := blocksIn(left, ino); len(own) > 0 {
+				owned, wanted = append(owned, own...), wanted.Without(own)
+				found(ino)
 			}
-			done = k.named()
-		}
-		return !done && failed == nil && ctx.Err() == nil
-	})
-	return done, cmp.Or(err, failed, ctx.Err())
+			return len(wanted) == 0
+		})
+		left = left.Without(fs.Union(owned))
+	}
+	return err
 }
 
-// named reports whether all inodes have a name.
-func (k *search) named() bool { return len(k.names) == len(k.inodes) }
-
-// readDir names the inodes that are in a directory; if there are some, it finds the way to the directory too.
-func (k *search) readDir(dir *fs.Inode) error {
-	before := len(k.names)
-	err := k.on.ReadDir(dir, func(b []byte, child uint64) bool {
-		if _, has := k.names[child]; !has && k.inodes[child] != nil {
-			k.names[child] = name{dir.Number, string(b)}
-		}
-		return !k.named()
-	})
-	if err != nil || len(k.names) == before || k.inodes[dir.Number] != nil {
-		return err
-	}
-	k.inodes[dir.Number] = dir
-	return k.climb(dir)
-}
-
-// climb names a directory and those above it. It ends at one that is known, so also where directories contain each other.
-func (k *search) climb(dir *fs.Inode) error {
-	if dir.Number == k.on.Root() {
-		k.names[dir.Number] = name{}
-		return nil
-	}
-	if dir.Type != fs.Dir || len(k.inodes) > nearInodes {
-		return nil
-	}
-	number, err := k.locator.Parent(dir)
+// unexplained leaves out of the ranges what is free, holds inodes, or belongs to a kept inode.
+func (s *search) unexplained(in fs.Ranges) (fs.Ranges, error) {
+	known, err := s.on.Tables()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	parent, err := k.on.Inode(number)
-	if err != nil || parent == nil {
-		return err
+	for _, ino := range s.inodes {
+		known = append(known, blocksIn(in, ino)...)
 	}
-	return k.readDir(parent)
+	if in = in.Without(fs.Union(known)); len(in) == 0 {
+		return nil, nil
+	}
+	free, err := s.on.Free(in)
+	return in.Without(free), err
+}
+
+// blocksIn returns what an inode owns of the ranges.
+func blocksIn(in fs.Ranges, ino *fs.Inode) fs.Ranges {
+	var out []target.Range
+	for _, r := range ino.Runs {
+		out = append(out, in.Within(r.Off, r.Len)...)
+	}
+	for _, n := range ino.Nodes {
+		out = append(out, in.Within(n.Off, n.Len)...)
+	}
+	return fs.Union(out)
+}
+
+// paths keeps directories until every inode has a way to the root. It goes up level by level, so that a directory is not read for
+// each of its entries.
+func (s *search) paths(ctx context.Context) error {
+	for _, ino := range s.inodes {
+		if err := cmp.Or(ctx.Err(), s.readDir(ino)); err != nil {
+			return err
+		}
+	}
+	for len(s.unnamed) > 0 {
+		level := slices.Sorted(maps.Keys(s.unnamed))
+		for _, number := range level {
+			if err := cmp.Or(ctx.Err(), s.findDir(ctx, s.inodes[number])); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// findDir keeps a directory that names ino, unless it has one.
+func (s *search) findDir(ctx context.Context, ino *fs.Inode) error {
+	if !s.unnamed[ino.Number] {
+		return nil
+	}
+	number, err := s.on.Parent(ino)
+	switch {
+	case err != nil:
+		return err
+	case number == 0:
+		notFound := s.near(ctx, ino.Record.Off, func(dir *fs.Inode) bool {
+			err = s.readDir(dir)
+			return err != nil || !s.unnamed[ino.Number]
+		})
+		return cmp.Or(err, notFound)
+	case s.on.Reserved(number): // its entries name nobody's files
+		delete(s.unnamed, ino.Number)
+		return nil
+	}
+	dir, err := s.on.Inode(number)
+	if err == nil && dir != nil {
+		err = s.readDir(dir)
+	}
+	if err == nil && s.unnamed[ino.Number] {
+		return errNotNear
+	}
+	return err
+}
+
+// readDir keeps dir if it is a directory that names an unnamed inode.
+func (s *search) readDir(dir *fs.Inode) error {
+	before := len(s.unnamed)
+	if dir.Type != fs.Dir || before == 0 {
+		return nil
+	}
+	err := s.on.ReadDir(dir, func(_ []byte, child uint64) bool {
+		delete(s.unnamed, child)
+		return len(s.unnamed) > 0
+	})
+	if len(s.unnamed) < before {
+		s.keep(dir)
+	}
+	return err
+}
+
+// each visits the kept inodes in the order of their numbers, as fs.FileSystem.Inodes does.
+func (s *search) each(visit func(*fs.Inode) bool) error {
+	for _, number := range slices.Sorted(maps.Keys(s.inodes)) {
+		if !visit(s.inodes[number]) {
+			break
+		}
+	}
+	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/fs/layout"
+	"github.com/weirstor/weir/target"
 )
 
 // Bounds of a Tree: what a volume has beyond them is left out, and Tree.Complete says so. A run takes 32 bytes, a file
@@ -51,7 +52,7 @@ type File struct {
 
 	system *system
 	digest uint64
-	record fs.Span // on the volume
+	record target.Range // on the volume
 	names  []name
 	layout uint64 // digest of where its content lies
 }
@@ -72,7 +73,7 @@ type owned struct {
 // Read looks at a volume of size bytes. Errors are those of r and of ctx; structures that make no sense are left out.
 func Read(ctx context.Context, r fs.View, size int64) (*Tree, error) {
 	return read(ctx, r, size, func(t *Tree, found layout.Found, s *system) error {
-		return t.readInodes(ctx, found, s, func(*fs.Inode) bool { return true })
+		return t.addInodes(ctx, found, s, found.Inodes, everyInode)
 	})
 }
 
@@ -82,6 +83,11 @@ func read(ctx context.Context, r fs.View, size int64, fill func(*Tree, layout.Fo
 	if err != nil {
 		return nil, err
 	}
+	return build(ctx, found, regions, fill)
+}
+
+// build is read for file systems that have been found. Without regions the Tree does not answer for offsets.
+func build(ctx context.Context, found *layout.Layout, regions *classify.Map, fill func(*Tree, layout.Found, *system) error) (*Tree, error) {
 	t := &Tree{Complete: true, name: found.Name(), regions: regions}
 	places, _, err := placesOf(ctx, found)
 	if err != nil {
@@ -121,10 +127,15 @@ func (t *Tree) addSystem(found layout.Found, at place) *system {
 	return s
 }
 
-// readInodes reads all inodes of a file system, and adds those that are wanted.
-func (t *Tree) readInodes(ctx context.Context, found layout.Found, s *system, wanted func(*fs.Inode) bool) error {
+// inodes visits inodes in the order of their numbers, until visit returns false.
+type inodes = func(visit func(*fs.Inode) bool) error
+
+func everyInode(*fs.Inode) bool { return true }
+
+// addInodes adds the wanted ones of some inodes of a file system, with the names that the directories among them give them.
+func (t *Tree) addInodes(ctx context.Context, found layout.Found, s *system, each inodes, wanted func(*fs.Inode) bool) error {
 	var dirs []*fs.Inode
-	err := found.Inodes(func(ino *fs.Inode) bool {
+	err := each(func(ino *fs.Inode) bool {
 		if len(s.files) >= maxFiles {
 			t.Complete = false
 			return false

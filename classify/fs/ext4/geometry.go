@@ -7,6 +7,7 @@ import (
 	"math/bits"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target"
 )
 
 // Bounds of what is read of one file system.
@@ -164,11 +165,11 @@ func (f *FileSystem) sound() bool {
 func (f *FileSystem) inTree(block uint64) bool { return block > f.firstData && block < f.blocks }
 
 // span is n blocks from block number first as bytes, cut to the file system; its Len is 0 if there are none.
-func (f *FileSystem) span(first, n uint64) fs.Span {
+func (f *FileSystem) span(first, n uint64) target.Range {
 	if first >= f.blocks || n == 0 {
-		return fs.Span{}
+		return target.Range{}
 	}
-	return fs.Span{Off: int64(first) * f.block, Len: int64(min(n, f.blocks-first)) * f.block}
+	return target.Range{Off: int64(first) * f.block, Len: int64(min(n, f.blocks-first)) * f.block}
 }
 
 func (f *FileSystem) inodeTableBlocks() uint64 {

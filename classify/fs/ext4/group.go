@@ -3,7 +3,10 @@ package ext4
 import "fmt"
 
 // Flags of a group descriptor ("Block Group Descriptors").
-const groupInodesUninit = 0x1
+const (
+	groupInodesUninit = 0x1
+	groupBlocksUninit = 0x2
+)
 
 // group is what a group descriptor says.
 type group struct {
@@ -11,6 +14,7 @@ type group struct {
 	inodeBitmap uint64
 	inodeTable  uint64
 	used        uint64 // inodes from the first of the group that may be in use
+	untouched   bool   // no file has a block here, and the bitmap of blocks was never written
 }
 
 // visitGroups reads all group descriptors in order.
@@ -51,6 +55,7 @@ func (f *FileSystem) parseDesc(d []byte) group {
 	if f.descSize >= 64 {
 		unused |= uint64(le16(d, 0x32)) << 16
 	}
+	g.untouched = le16(d, 0x12)&groupBlocksUninit != 0
 	g.used -= min(unused, g.used)
 	if le16(d, 0x12)&groupInodesUninit != 0 {
 		g.used = 0

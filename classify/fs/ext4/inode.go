@@ -8,6 +8,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target"
 )
 
 // Inode flags, "Index Nodes".
@@ -35,12 +36,9 @@ func (f *FileSystem) Inode(number uint64) (*fs.Inode, error) {
 // visitInodes reads the tables of inodes; with nodesOnly content is looked up only for directories, and for files as
 // far as their tree blocks are concerned.
 func (f *FileSystem) visitInodes(visit func(*fs.Inode) bool, fuel *fs.Fuel, nodesOnly bool) error {
-	t := &tables{FileSystem: f, fuel: fuel, nodesOnly: nodesOnly, visit: visit, table: make([]byte, step), bitmap: make([]byte, f.block)}
-	err := f.visitGroups(t.group)
-	if errors.Is(err, errEnough) {
-		return nil
-	}
-	return err
+	t := f.newTables(fuel, visit)
+	t.nodesOnly = nodesOnly
+	return t.all()
 }
 
 // errEnough ends a walk that wants no more.
@@ -52,7 +50,20 @@ type tables struct {
 	fuel          *fs.Fuel
 	nodesOnly     bool
 	visit         func(*fs.Inode) bool
+	only          fs.Ranges // records that these do not touch are passed over
 	table, bitmap []byte
+}
+
+func (f *FileSystem) newTables(fuel *fs.Fuel, visit func(*fs.Inode) bool) *tables {
+	return &tables{FileSystem: f, fuel: fuel, visit: visit, only: fs.Ranges{{Len: f.Size()}}, table: make([]byte, step), bitmap: make([]byte, f.block)}
+}
+
+// all visits the inodes of all groups.
+func (t *tables) all() error {
+	if err := t.visitGroups(t.group); !errors.Is(err, errEnough) {
+		return err
+	}
+	return nil
 }
 
 // group visits the inodes of group g.
@@ -60,13 +71,19 @@ func (t *tables) group(g uint64, d group) error {
 	if d.used == 0 || !t.inTree(d.inodeTable) || !t.inTree(d.inodeBitmap) || d.inodeTable+t.inodeTableBlocks() > t.blocks {
 		return nil
 	}
+	asked := t.only.Units(int64(d.inodeTable)*t.block, t.inodeSize, int64(d.used))
+	if len(asked) == 0 {
+		return nil
+	}
 	if err := t.r.ReadAt(t.bitmap, int64(d.inodeBitmap)*t.block); err != nil {
 		return fmt.Errorf("ext4 inode bitmap of group %d: %w", g, err)
 	}
 	per := uint64(int64(len(t.table)) / t.inodeSize)
-	for first := uint64(0); first < d.used; first += per {
-		if err := t.part(g, d, first, min(per, d.used-first)); err != nil {
-			return err
+	for _, r := range asked {
+		for first, end := uint64(r.Off), uint64(r.End()); first < end; first += per {
+			if err := t.part(g, d, first, min(per, end-first)); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -85,7 +102,7 @@ func (t *tables) part(g uint64, d group, first, n uint64) error {
 		if j := first + i; t.bitmap[j/8]>>(j%8)&1 == 0 {
 			continue
 		}
-		record := fs.Span{Off: at + int64(i)*t.inodeSize, Len: t.inodeSize}
+		record := target.Range{Off: at + int64(i)*t.inodeSize, Len: t.inodeSize}
 		ino, err := t.parseInode(g*t.inodesPerGroup+first+i+1, t.table[int64(i)*t.inodeSize:][:t.inodeSize], record, t.fuel, t.nodesOnly)
 		if err != nil {
 			return err
@@ -115,12 +132,12 @@ func (f *FileSystem) readInode(number uint64, fuel *fs.Fuel) (*fs.Inode, []byte,
 	if err := f.r.ReadAt(raw, at); err != nil {
 		return nil, nil, fmt.Errorf("ext4 inode %d: %w", number, err)
 	}
-	ino, err := f.parseInode(number, raw, fs.Span{Off: at, Len: f.inodeSize}, fuel, false)
+	ino, err := f.parseInode(number, raw, target.Range{Off: at, Len: f.inodeSize}, fuel, false)
 	return ino, raw, err
 }
 
 // parseInode returns nil for an inode that is not in use.
-func (f *FileSystem) parseInode(number uint64, raw []byte, record fs.Span, fuel *fs.Fuel, nodesOnly bool) (*fs.Inode, error) {
+func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, fuel *fs.Fuel, nodesOnly bool) (*fs.Inode, error) {
 	mode, links := le16(raw, 0x0), le16(raw, 0x1a)
 	if mode == 0 || links == 0 || number == resizeInode {
 		return nil, nil

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target"
 )
 
 // Block types and flags of the journal ("Journal (jbd2)"). Everything in it is big-endian.
@@ -57,7 +58,11 @@ func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	if len(j.places) == 0 {
 		return f.r, fs.Replay{}, nil
 	}
-	return newOverlay(f, j.places), fs.Replay{Blocks: len(j.places)}, nil
+	var over []target.Range
+	for block := range j.places {
+		over = append(over, f.span(block, 1))
+	}
+	return newOverlay(f, j.places), fs.Replay{Blocks: len(over), Over: fs.Union(over)}, nil
 }
 
 // unreplayed says that the journal can not be replayed, and why, if it would have to be.

@@ -5,16 +5,15 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target"
 )
-
-var _ fs.Locator = (*FileSystem)(nil)
 
 // flexGroups is how many block groups allocate together unless mke2fs is told otherwise ("Flexible Block Groups").
 const flexGroups = 16
 
 // InodesNear implements fs.Locator: those of the flexible group of off, then those of the one before, which overflows into it.
 func (f *FileSystem) InodesNear(off int64, visit func(*fs.Inode) bool) error {
-	t := &tables{FileSystem: f, fuel: fs.NewFuel(int64(f.blocks)), visit: visit, table: make([]byte, step), bitmap: make([]byte, f.block)}
+	t := f.newTables(fs.NewFuel(int64(f.blocks)), visit)
 	own := off / f.block / int64(f.blocksPerGroup) / flexGroups * flexGroups
 	for _, first := range []int64{own, own - flexGroups} {
 		for g := max(first, 0); g < min(first+flexGroups, int64(f.groups)); g++ {
@@ -35,6 +34,9 @@ func (f *FileSystem) InodesNear(off int64, visit func(*fs.Inode) bool) error {
 
 // Parent implements fs.Locator. ".." is the second entry; a directory within its inode begins with that number ("Inline Directories").
 func (f *FileSystem) Parent(dir *fs.Inode) (uint64, error) {
+	if dir.Type != fs.Dir {
+		return 0, nil
+	}
 	if len(dir.Inline) >= 4 {
 		return uint64(le32(dir.Inline, 0)), nil
 	}
@@ -46,4 +48,49 @@ func (f *FileSystem) Parent(dir *fs.Inode) (uint64, error) {
 		return 0, fmt.Errorf("ext4 directory %d: %w", dir.Number, err)
 	}
 	return uint64(le32(b, 12)), nil
+}
+
+// Tables implements fs.Locator.
+func (f *FileSystem) Tables() (fs.Ranges, error) {
+	var out []target.Range
+	err := f.visitGroups(func(_ uint64, d group) error {
+		if d.used > 0 && f.inTree(d.inodeTable) {
+			out = append(out, target.Range{Off: int64(d.inodeTable) * f.block, Len: int64(d.used) * f.inodeSize})
+		}
+		return nil
+	})
+	return fs.Union(out), err
+}
+
+// InodesAt implements fs.Locator.
+func (f *FileSystem) InodesAt(in fs.Ranges, visit func(*fs.Inode)) error {
+	t := f.newTables(fs.NewFuel(int64(f.blocks)), func(ino *fs.Inode) bool {
+		visit(ino)
+		return true
+	})
+	t.only = in
+	return t.all()
+}
+
+// Free implements fs.Locator. Bitmaps of clusters ("Bigalloc") are not read.
+func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
+	if le32(f.sb[:], 0x1c) != le32(f.sb[:], 0x18) || f.blocksPerGroup > 8*uint64(f.block) {
+		return nil, nil
+	}
+	var out []target.Range
+	bitmap, size := make([]byte, f.blocksPerGroup/8), int64(f.blocksPerGroup)*f.block
+	err := f.visitGroups(func(g uint64, d group) error {
+		switch off := int64(f.groupStart(g)) * f.block; {
+		case len(in.Within(off, size)) == 0 || !f.inTree(d.blockBitmap):
+		case d.untouched:
+			out = append(out, target.Range{Off: off, Len: size})
+		default:
+			if err := f.r.ReadAt(bitmap, int64(d.blockBitmap)*f.block); err != nil {
+				return fmt.Errorf("ext4 block bitmap of group %d: %w", g, err)
+			}
+			out = append(out, fs.ClearBits(bitmap, off, f.block)...)
+		}
+		return nil
+	})
+	return fs.Union(out), err
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target"
 )
 
 // Bounds of LVM2's structures: the label lies in one of the first four sectors; a metadata area is not larger than this
@@ -44,7 +45,7 @@ func (l *Layout) physical(on *layer, label string, depth int) (bool, error) {
 // lvmPV is what the label of a physical volume says.
 type lvmPV struct {
 	uuid string // 32 characters, without the dashes of the text form
-	mdas []fs.Span
+	mdas []target.Range
 }
 
 // findPV returns nil if there is no label.
@@ -76,7 +77,7 @@ func parsePV(sector []byte) *lvmPV {
 		case off == 0:
 			list++
 		case list == 1 && off < 1<<62 && n < 1<<62:
-			pv.mdas = append(pv.mdas, fs.Span{Off: int64(off), Len: int64(n)})
+			pv.mdas = append(pv.mdas, target.Range{Off: int64(off), Len: int64(n)})
 		}
 	}
 	return pv
@@ -101,7 +102,7 @@ func (l *Layout) metadata(on *layer, pv *lvmPV) ([]byte, error) {
 }
 
 // readMDA reads the newest text of a metadata area: a ring behind a header of one sector.
-func readMDA(on *layer, area fs.Span) ([]byte, error) {
+func readMDA(on *layer, area target.Range) ([]byte, error) {
 	var h [512]byte
 	if area.Len <= 512 || area.Off+area.Len > on.size() {
 		return nil, nil

@@ -10,6 +10,7 @@ import (
 const (
 	attrStandard = 0x10
 	attrList     = 0x20
+	attrName     = 0x30
 	attrData     = 0x80
 	attrRoot     = 0x90
 	attrIndex    = 0xa0
@@ -32,6 +33,7 @@ type file struct {
 	bitmap  stream
 	root    []byte // index root of a directory
 	list    []byte // attribute list
+	parent  uint64 // a directory that names it
 
 	elsewhere string // why the data is not the file's content, by its reparse point
 }
@@ -117,6 +119,10 @@ func (w *file) attribute(kind uint32, a []byte) {
 	case attrStandard:
 		if v := resident(a); len(v) >= 16 {
 			w.ino.Modified = fileTime(le64(v, 8))
+		}
+	case attrName:
+		if v := resident(a); len(v) >= 8 {
+			w.parent = le64(v, 0) & (1<<48 - 1)
 		}
 	case attrList:
 		var s stream

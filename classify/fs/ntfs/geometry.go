@@ -6,6 +6,7 @@ import (
 	"math/bits"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target"
 )
 
 // Record numbers of the system files.
@@ -113,12 +114,12 @@ func (f *FileSystem) unit(n int8) int64 {
 }
 
 // span is n clusters from lcn as bytes; its Len is 0 if they are out of place.
-func (f *FileSystem) span(lcn, n uint64) fs.Span {
+func (f *FileSystem) span(lcn, n uint64) target.Range {
 	clusters := uint64(f.total / f.cluster)
 	if n == 0 || lcn >= clusters || n > clusters-lcn {
-		return fs.Span{}
+		return target.Range{}
 	}
-	return fs.Span{Off: int64(lcn) * f.cluster, Len: int64(n) * f.cluster}
+	return target.Range{Off: int64(lcn) * f.cluster, Len: int64(n) * f.cluster}
 }
 
 // findMFT reads record 0 at its cluster and learns from it where all records lie.

@@ -7,6 +7,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target"
 )
 
 const (
@@ -49,7 +50,7 @@ func (f *FileSystem) inode(n uint64, fuel *fs.Fuel) (*fs.Inode, error) {
 		ino.Type = fs.Dir
 	}
 	off, _ := place(f.mft, int64(n)*f.record)
-	ino.Record = fs.Span{Off: off, Len: f.record}
+	ino.Record = target.Range{Off: off, Len: f.record}
 	rec := &file{f: f, ino: ino, fuel: fuel}
 	rec.attributes(raw)
 	if err := rec.extensions(n); err != nil {

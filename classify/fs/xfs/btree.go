@@ -1,6 +1,9 @@
 package xfs
 
-import "github.com/weirstor/weir/classify/fs"
+import (
+	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target"
+)
 
 // tree walks a B+tree of an allocation group: pointers of 32 bits, relative to the group (struct xfs_btree_block,
 // short form).
@@ -11,7 +14,7 @@ type tree struct {
 	key   int       // bytes of a key in an inner block
 	fuel  *fs.Fuel
 
-	block func(fs.Span)                       // each block of the tree; may be nil
+	block func(target.Range)                  // each block of the tree; may be nil
 	leaf  func(b []byte, n int) (bool, error) // records of a leaf, behind its header; false ends the walk; may be nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"math/bits"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target"
 )
 
 // Bounds of what is read of one file system.
@@ -164,20 +165,20 @@ func (f *FileSystem) sound() bool {
 func (f *FileSystem) agSize(ag uint64) uint64 { return min(f.agBlocks, f.blocks-ag*f.agBlocks) }
 
 // agSpan is n blocks from block of an allocation group as bytes; its Len is 0 if they are out of place.
-func (f *FileSystem) agSpan(ag, block, n uint64) fs.Span {
+func (f *FileSystem) agSpan(ag, block, n uint64) target.Range {
 	if ag >= f.ags || block >= f.agSize(ag) || n == 0 || n > f.agSize(ag)-block {
-		return fs.Span{}
+		return target.Range{}
 	}
-	return fs.Span{Off: int64(ag*f.agBlocks+block) * f.block, Len: int64(n) * f.block}
+	return target.Range{Off: int64(ag*f.agBlocks+block) * f.block, Len: int64(n) * f.block}
 }
 
 // fsSpan is agSpan for a block number of the whole file system, which holds the group in its upper bits.
-func (f *FileSystem) fsSpan(block, n uint64) fs.Span {
+func (f *FileSystem) fsSpan(block, n uint64) target.Range {
 	return f.agSpan(block>>f.agBlkLog, block&(1<<f.agBlkLog-1), n)
 }
 
 // read returns the block that a span begins with.
-func (f *FileSystem) read(s fs.Span) ([]byte, error) {
+func (f *FileSystem) read(s target.Range) ([]byte, error) {
 	b := make([]byte, f.block)
 	if err := f.r.ReadAt(b, s.Off); err != nil {
 		return nil, fmt.Errorf("xfs block at %d: %w", s.Off, err)

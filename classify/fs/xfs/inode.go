@@ -7,6 +7,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target"
 )
 
 // Formats of a fork and flags of an inode (struct xfs_dinode).
@@ -47,8 +48,12 @@ func (f *FileSystem) Inode(number uint64) (*fs.Inode, error) {
 }
 
 func (f *FileSystem) inodes(fuel *fs.Fuel, visit func(*fs.Inode) bool) error {
+	return f.visitChunks(fuel, func(c chunk) (bool, error) { return f.visitChunk(c, fuel, visit) })
+}
+
+func (f *FileSystem) visitChunks(fuel *fs.Fuel, visit func(chunk) (bool, error)) error {
 	for ag := range f.ags {
-		more, err := f.visitAG(ag, fuel, func(c chunk) (bool, error) { return f.visitChunk(c, fuel, visit) })
+		more, err := f.visitAG(ag, fuel, visit)
 		if !more || err != nil {
 			return err
 		}
@@ -100,13 +105,23 @@ func (f *FileSystem) header(ag uint64, n int64, magic string) ([]byte, error) {
 }
 
 // place is where inode i of a chunk lies; Len 0 if nowhere.
-func (f *FileSystem) place(c chunk, i uint64) fs.Span {
+func (f *FileSystem) place(c chunk, i uint64) target.Range {
 	n := c.first + i
 	s := f.agSpan(c.ag, n>>f.inopLog, 1)
 	if s.Len == 0 || c.holes>>(i/4)&1 != 0 {
-		return fs.Span{}
+		return target.Range{}
 	}
-	return fs.Span{Off: s.Off + int64(n&(1<<f.inopLog-1))*f.inodeSize, Len: f.inodeSize}
+	return target.Range{Off: s.Off + int64(n&(1<<f.inopLog-1))*f.inodeSize, Len: f.inodeSize}
+}
+
+// records is where the inodes of a chunk lie.
+func (f *FileSystem) records(c chunk) fs.Ranges {
+	var out []target.Range
+	for i := uint64(0); i < chunkInodes; i += 4 {
+		first := f.place(c, i)
+		out = append(out, target.Range{Off: first.Off, Len: 4 * first.Len})
+	}
+	return fs.Union(out)
 }
 
 // visitChunk reads the inodes of a chunk that are in use.
@@ -136,7 +151,7 @@ func (f *FileSystem) visitChunk(c chunk, fuel *fs.Fuel, visit func(*fs.Inode) bo
 }
 
 // parseInode returns nil for what is no inode in use.
-func (f *FileSystem) parseInode(number uint64, raw []byte, record fs.Span, fuel *fs.Fuel) (*fs.Inode, error) {
+func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, fuel *fs.Fuel) (*fs.Inode, error) {
 	mode := be16(raw, 2)
 	if string(raw[:2]) != "IN" || mode == 0 || raw[4] < 2 || raw[4] > 3 {
 		return nil, nil

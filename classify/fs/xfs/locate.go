@@ -5,9 +5,8 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target"
 )
-
-var _ fs.Locator = (*FileSystem)(nil)
 
 // nearChunks is how many chunks of inodes count as near.
 const nearChunks = 2048
@@ -34,6 +33,9 @@ func (f *FileSystem) InodesNear(off int64, visit func(*fs.Inode) bool) error {
 
 // Parent implements fs.Locator. It stands in struct xfs_dir2_sf_hdr, or is the second entry of the first block.
 func (f *FileSystem) Parent(dir *fs.Inode) (uint64, error) {
+	if dir.Type != fs.Dir {
+		return 0, nil
+	}
 	switch b := dir.Inline; {
 	case len(b) >= 10 && b[1] != 0:
 		return be64(b, 2), nil
@@ -48,4 +50,60 @@ func (f *FileSystem) Parent(dir *fs.Inode) (uint64, error) {
 	b := make([]byte, header+dotBytes+8)
 	err := f.readDirBlock(dir, 0, b)
 	return be64(b, header+dotBytes), err
+}
+
+// Tables implements fs.Locator, for up to 64 million inodes.
+func (f *FileSystem) Tables() (fs.Ranges, error) {
+	var out []target.Range
+	err := f.visitChunks(fs.NewFuel(int64(f.blocks)), func(c chunk) (bool, error) {
+		out = append(out, f.records(c)...)
+		return len(out) < fs.MaxRuns, nil
+	})
+	return fs.Union(out), err
+}
+
+// InodesAt implements fs.Locator.
+func (f *FileSystem) InodesAt(in fs.Ranges, visit func(*fs.Inode)) error {
+	fuel := fs.NewFuel(int64(f.blocks))
+	return f.visitChunks(fuel, func(c chunk) (bool, error) {
+		var asked uint64
+		for _, r := range in.Units(f.place(chunk{ag: c.ag, first: c.first}, 0).Off, f.inodeSize, chunkInodes) {
+			asked |= (1<<r.Len - 1) << r.Off
+		}
+		if asked == 0 {
+			return true, nil
+		}
+		c.free |= ^asked
+		return f.visitChunk(c, fuel, func(ino *fs.Inode) bool {
+			visit(ino)
+			return true
+		})
+	})
+}
+
+// Free implements fs.Locator, from the tree of free space by block number.
+func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
+	var out []target.Range
+	fuel, size := fs.NewFuel(int64(f.blocks)), int64(f.agBlocks)*f.block
+	for ag := range f.ags {
+		if len(in.Within(int64(ag)*size, size)) == 0 {
+			continue
+		}
+		agf, err := f.header(ag, 1, "XAGF")
+		if err != nil || agf == nil {
+			return nil, err
+		}
+		t := &tree{f: f, ag: ag, magic: freeByBlock.magic, key: freeByBlock.key, fuel: fuel}
+		t.leaf = func(b []byte, n int) (bool, error) {
+			for i := range min(n, len(b)/8) {
+				free := f.agSpan(ag, uint64(be32(b, 8*i)), uint64(be32(b, 8*i+4)))
+				out = append(out, in.Within(free.Off, free.Len)...)
+			}
+			return len(out) < fs.MaxRuns, nil
+		}
+		if _, err := t.walk(uint64(be32(agf, freeByBlock.root)), int(be32(agf, freeByBlock.levels))-1); err != nil {
+			return nil, err
+		}
+	}
+	return fs.Union(out), nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/crc32c"
 )
 
@@ -52,7 +53,11 @@ func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	if len(p.over.sectors) == 0 {
 		return f.r, fs.Replay{Cut: p.whyCut()}, nil
 	}
-	return p.over, fs.Replay{Blocks: len(p.over.sectors), Cut: p.whyCut()}, nil
+	var over []target.Range
+	for sector := range p.over.sectors {
+		over = append(over, target.Range{Off: sector * logSector, Len: logSector})
+	}
+	return p.over, fs.Replay{Blocks: len(over), Over: fs.Union(over), Cut: p.whyCut()}, nil
 }
 
 // logRing reads the log. Sectors are counted from its beginning.

@@ -1,6 +1,9 @@
 package xfs
 
-import "github.com/weirstor/weir/classify/fs"
+import (
+	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/target"
+)
 
 // Regions implements fs.FileSystem.
 func (f *FileSystem) Regions(fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) error {
@@ -28,15 +31,16 @@ func (f *FileSystem) agRegions(ag uint64, fuel *fs.Fuel, add func(off, n int64, 
 		return err
 	}
 	_, err := f.visitAG(ag, fuel, func(c chunk) (bool, error) {
-		for i := uint64(0); i < chunkInodes; i += 4 {
-			if s := f.place(c, i); s.Len > 0 {
-				add(s.Off, 4*f.inodeSize, fs.InodeTable)
-			}
+		for _, r := range f.records(c) {
+			add(r.Off, r.Len, fs.InodeTable)
 		}
 		return true, nil
 	})
 	return err
 }
+
+// freeByBlock is the tree of free space that is sorted by block number.
+var freeByBlock = agTree{16, 28, [2]string{"AB3B", "ABTB"}, 8, true}
 
 // freeTrees reports the trees whose roots the AGF names.
 func (f *FileSystem) freeTrees(ag uint64, fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) error {
@@ -45,7 +49,7 @@ func (f *FileSystem) freeTrees(ag uint64, fuel *fs.Fuel, add func(off, n int64, 
 		return err
 	}
 	trees := []agTree{
-		{16, 28, [2]string{"AB3B", "ABTB"}, 8, true},
+		freeByBlock,
 		{20, 32, [2]string{"AB3C", "ABTC"}, 8, true},
 		{24, 36, [2]string{"RMB3", "RMB3"}, 40, f.rmap},
 		{88, 92, [2]string{"R3FC", "R3FC"}, 4, f.reflink},
@@ -79,7 +83,7 @@ func (f *FileSystem) reportTrees(ag uint64, header []byte, trees []agTree, fuel 
 		if !at.there {
 			continue
 		}
-		t := &tree{f: f, ag: ag, magic: at.magic, key: at.key, fuel: fuel, block: func(s fs.Span) { add(s.Off, s.Len, kind) }}
+		t := &tree{f: f, ag: ag, magic: at.magic, key: at.key, fuel: fuel, block: func(s target.Range) { add(s.Off, s.Len, kind) }}
 		if _, err := t.walk(uint64(be32(header, at.root)), int(be32(header, at.levels))-1); err != nil {
 			return err
 		}

@@ -1,0 +1,76 @@
+package fs
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"github.com/weirstor/weir/target"
+)
+
+// Ranges is a set of bytes: ranges that are sorted, not empty, and do not touch.
+type Ranges []target.Range
+
+// Union returns the bytes that are in any of the lists.
+func Union(lists ...[]target.Range) Ranges {
+	all := slices.Concat(lists...)
+	slices.SortFunc(all, func(a, b target.Range) int { return cmp.Compare(a.Off, b.Off) })
+	out := all[:0]
+	for _, r := range all {
+		if last := len(out) - 1; last >= 0 && r.Off <= out[last].End() {
+			out[last].Len = max(out[last].Len, r.End()-out[last].Off)
+		} else if r.Len > 0 {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// Within returns what the set has of n bytes at off.
+func (s Ranges) Within(off, n int64) (out Ranges) {
+	i := sort.Search(len(s), func(i int) bool { return s[i].End() > off })
+	for ; n > 0 && i < len(s) && s[i].Off < off+n; i++ {
+		from := max(off, s[i].Off)
+		out = append(out, target.Range{Off: from, Len: min(off+n, s[i].End()) - from})
+	}
+	return out
+}
+
+// Without returns the bytes of s that are not in other.
+func (s Ranges) Without(other Ranges) (out Ranges) {
+	for _, r := range s {
+		from := r.Off
+		for _, gap := range append(other.Within(r.Off, r.Len), target.Range{Off: r.End()}) {
+			if gap.Off > from {
+				out = append(out, target.Range{Off: from, Len: gap.Off - from})
+			}
+			from = gap.End()
+		}
+	}
+	return out
+}
+
+// Units returns the numbers of the units that the set touches, of count units of size bytes in a row from off on.
+func (s Ranges) Units(off, size, count int64) Ranges {
+	out := s.Within(off, size*count)
+	for i, r := range out {
+		first := (r.Off - off) / size
+		out[i] = target.Range{Off: first, Len: (r.End()-1-off)/size - first + 1}
+	}
+	return Union(out)
+}
+
+// ClearBits returns the units whose bits are 0, of units of size bytes from off on. The lowest bit of a byte comes first.
+func ClearBits(bitmap []byte, off, size int64) (out Ranges) {
+	for i := range int64(8 * len(bitmap)) {
+		if bitmap[i/8]>>(i%8)&1 != 0 {
+			continue
+		}
+		if last := len(out) - 1; last >= 0 && out[last].End() == off+i*size {
+			out[last].Len += size
+		} else {
+			out = append(out, target.Range{Off: off + i*size, Len: size})
+		}
+	}
+	return out
+}
