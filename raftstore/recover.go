@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/index"
@@ -133,7 +134,7 @@ func (r *remains) state(ctx context.Context, n *Node) (*meta.State, error) {
 		return nil, err
 	}
 	left.Points, err = leftPoints(db)
-	for no, u := range db.Usage() {
+	for no, u := range db.Packs.All() {
 		if storepack.IsShared(no) && u.Live > 0 {
 			left.Objects[no&^storepack.Shared] = true
 		}
@@ -159,11 +160,11 @@ func (n *Node) recoveredAddress() string {
 }
 
 func leftPoints(db *index.DB) ([]meta.LeftPoint, error) {
-	groups, err := db.Groups()
+	groups, err := db.Points.Groups()
 	var out []meta.LeftPoint
 	for _, g := range groups {
-		err = errors.Join(err, db.Numbers(g, func(number uint64, _ bool) error {
-			p, err := db.Point(g, number)
+		err = errors.Join(err, db.Points.Numbers(g, func(number uint64, _ bool) error {
+			p, err := db.Points.Point(g, number)
 			if err == nil {
 				out = append(out, meta.LeftPoint{Group: g, Number: number, Commit: string(p.Commit)})
 			}

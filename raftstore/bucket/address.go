@@ -25,7 +25,7 @@ var bucketName = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`)
 func ParseAddress(s string) (Address, error) {
 	u, err := url.Parse(s)
 	if err != nil {
-		return Address{}, fmt.Errorf("%w: it does not parse as a URL", ErrAddress) // the error would repeat what it holds
+		return Address{}, fmt.Errorf("%w: it does not parse as a URL", ErrAddress) // the error would repeat what it has
 	}
 	name, prefix, _ := strings.Cut(strings.Trim(u.Path, "/"), "/")
 	a := Address{Host: u.Host, TLS: u.Scheme == "https", Bucket: name, Prefix: prefix}

@@ -54,7 +54,7 @@ type Bucket struct {
 	opt   Options
 	stats stats
 
-	clocking, probing sync.Mutex // held while the object of that name is in use
+	clocking, probing sync.Mutex // locked while the object of that name is in use
 }
 
 // New returns a Bucket. It makes no call yet.

@@ -84,7 +84,7 @@ func parseKey(name string) (rangeKey, error) {
 
 func (c *Cache) path(name string) string { return filepath.Join(c.dir, name) }
 
-// addLocked enters a file, and removes those used longest ago until the bound holds.
+// addLocked enters a file, and removes those used longest ago until the bound has.
 func (c *Cache) addLocked(k rangeKey, n int64) {
 	if e := c.files[k]; e != nil {
 		c.forgetLocked(e)

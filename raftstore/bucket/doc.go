@@ -8,7 +8,7 @@
 //	CLUSTER/probe/NODE        written, read and deleted to see whether the bucket works
 //	CLUSTER/clock/NODE        written and deleted to learn the time of the server
 //
-// An object is never changed: its name is the digest of its bytes, and the bytes hold a random number, so that the same
+// An object is never changed: its name is the digest of its bytes, and the bytes have a random number, so that the same
 // name is never given twice. A Bucket ends calls in which nothing moves and tries again what may work later; it says when the
 // bucket has stopped to answer. Cache keeps ranges of objects on local disk.
 package bucket

@@ -25,7 +25,7 @@ func client(t *testing.T, url, secret string) bucket.Client {
 	return c
 }
 
-// TestServer holds the client to a real server: what it must do, what it says of wrong keys and of a bucket that is not
+// TestServer has the client to a real server: what it must do, what it says of wrong keys and of a bucket that is not
 // there, and of a server that goes away and comes back.
 func TestServer(t *testing.T) {
 	s := buckettest.StartServer(t)

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// answered writes to a clone until the power is cut at operation cut, and returns what was answered, what the clone was to hold
+// answered writes to a clone until the power is cut at operation cut, and returns what was answered, what the clone was to have
 // after each of the writes that were on their way, and the file system afterwards.
 func answered(t *testing.T, seed uint64, cut int, cached bool) (answered []byte, sent [][]byte, after *vfs.Mem) {
 	t.Helper()

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 )
@@ -37,7 +38,7 @@ func (c *Clone) Device(volume string) *Device {
 	return nil
 }
 
-// OwnBytes is how much of its volumes the clone holds itself.
+// OwnBytes is how much of its volumes the clone has itself.
 func (c *Clone) OwnBytes() int64 {
 	var n int64
 	for _, d := range c.devices {

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Device is one volume of a clone for a door. Safe for concurrent use.
+// Device is one volume of a clone for a frontend. Safe for concurrent use.
 type Device struct {
 	name  string // VOLUME@CLONE
 	clone ident.UUID

@@ -9,7 +9,7 @@ import (
 )
 
 // TestPowerLossAfterErrorAndRestart has every k-th operation of a history fail and the process end. The next one goes on with the clone,
-// and then the power goes: what was flushed by either is there, and no block holds what was never written.
+// and then the power goes: what was flushed by either is there, and no block has what was never written.
 func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 	for seed := range uint64(*rounds) {
 		for k := 1; ; k++ {
@@ -47,7 +47,7 @@ func afterError(t *testing.T, seed uint64, k int, fs *vfs.Mem, base *memory, m *
 	if err := m.afterLoss(got); err != nil {
 		t.Fatalf("seed %d, error at %d, started again: %v", seed, k, err)
 	}
-	m = newModel(got) // what an opened clone holds is on stable storage
+	m = newModel(got) // what an opened clone has is on stable storage
 	rng := rand.New(rand.NewPCG(seed, uint64(k)))
 	for range rng.IntN(12) {
 		if err := m.step(o, rng); err != nil {

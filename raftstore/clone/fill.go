@@ -14,10 +14,10 @@ const (
 	fillFlush = 256 << 20 // content between two flushes, so that a fill that was cut off goes on near where it was
 )
 
-// Fill copies from the point what the overlay does not hold, while the volume is in use: what was written to the clone
+// Fill copies from the point what the overlay does not have, while the volume is in use: what was written to the clone
 // is never overwritten. On return without error everything is on stable storage in the volume's own disk or data file,
 // which is a plain disk from then on, and the point is not read any more. A Fill that was ended by ctx or by a crash goes
-// on where it was. done, if not nil, is told how many of the volume's bytes are settled.
+// on where it was. done, if not nil, is told how many of the volume's bytes the overlay has.
 func (d *Device) Fill(ctx context.Context, done func(bytes, size int64)) error {
 	leave, err := d.enter(0, 0, true)
 	if err != nil {
@@ -33,7 +33,7 @@ func (d *Device) Fill(ctx context.Context, done func(bytes, size int64)) error {
 	return d.Flush()
 }
 
-// Filled reports whether the overlay holds the whole volume, durably.
+// Filled reports whether the overlay has the whole volume, durably.
 func (d *Device) Filled() bool { return d.over != nil && d.over.complete() }
 
 type filler struct {

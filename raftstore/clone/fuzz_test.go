@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -49,8 +50,8 @@ func FuzzRecords(f *testing.F) {
 		if err != nil && !errors.Is(err, ErrDamaged) {
 			t.Errorf("error is %v", err)
 		}
-		if err == nil && r.settled.GetCardinality() > blockCount(size) {
-			t.Errorf("%d blocks of %d", r.settled.GetCardinality(), blockCount(size))
+		if err == nil && r.committed.GetCardinality() > blockCount(size) {
+			t.Errorf("%d blocks of %d", r.committed.GetCardinality(), blockCount(size))
 		}
 	})
 }
@@ -82,7 +83,7 @@ func TestMapDamage(t *testing.T) {
 		if err == nil {
 			r, err = replay(bad, h)
 		}
-		if err == nil && r.settled.GetCardinality() != 4 {
+		if err == nil && r.committed.GetCardinality() != 4 {
 			t.Errorf("damage at %d loses blocks", i)
 		}
 		if err != nil && !errors.Is(err, ErrDamaged) {
@@ -100,7 +101,7 @@ func TestMapDamage(t *testing.T) {
 	}
 }
 
-// TestSpecification holds docs/format-clone.md against the code.
+// TestSpecification has docs/format-clone.md against the code.
 func TestSpecification(t *testing.T) {
 	b, err := os.ReadFile("../../docs/format-clone.md")
 	if err != nil {

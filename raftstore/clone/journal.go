@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// ErrDamaged says that the files of a clone hold what they can not have been given.
+// ErrDamaged says that the files of a clone have what they can not have been given.
 var ErrDamaged = errors.New("clone is damaged")
 
 // Layout of a map; docs/format-clone.md has the tables.

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
@@ -33,11 +34,11 @@ type mapFile struct {
 
 	longBytes int64 // see long
 
-	mu      sync.Mutex
-	f       vfs.File
-	at      int64 // where the next record goes
-	settled int64 // every record before is covered by a durable commit
-	short   int64 // length of the file when it was written anew
+	mu        sync.Mutex
+	f         vfs.File
+	at        int64 // where the next record goes
+	committed int64 // every record before is covered by a durable commit
+	short     int64 // length of the file when it was written anew
 }
 
 // createMap writes a map of the blocks of set in place of the file name, if there is one. It is durable on return.
@@ -111,15 +112,15 @@ func (m *mapFile) appendLocked(r record) error {
 	return nil
 }
 
-// commit makes all records before line durable, and that they are complete. One call at a time.
-func (m *mapFile) commit(line int64) error {
+// commit makes all records before cut durable, and that they are complete. One call at a time.
+func (m *mapFile) commit(cut int64) error {
 	m.mu.Lock()
-	if line == m.settled {
+	if cut == m.committed {
 		m.mu.Unlock()
 		return nil
 	}
 	at, f := m.at, m.f
-	err := m.appendLocked(record{kind: recordCommit, first: uint64(line)})
+	err := m.appendLocked(record{kind: recordCommit, first: uint64(cut)})
 	end := m.at
 	m.mu.Unlock()
 	if err != nil {
@@ -130,12 +131,12 @@ func (m *mapFile) commit(line int64) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	alone := at == line && m.at == end // no other record since line
+	alone := at == cut && m.at == end // no other record since cut
 	if err := m.appendLocked(record{kind: recordDurable, first: uint64(end)}); err != nil {
 		return err
 	}
-	if m.settled = line; alone {
-		m.settled = m.at
+	if m.committed = cut; alone {
+		m.committed = m.at
 	}
 	return nil
 }
@@ -162,7 +163,7 @@ func (m *mapFile) rewrite(set *roaring64.Bitmap) error {
 		err = m.f.Close()
 	}
 	m.f, m.head = f, head
-	m.at, m.settled, m.short = int64(len(b)), int64(len(b)), int64(len(b))
+	m.at, m.committed, m.short = int64(len(b)), int64(len(b)), int64(len(b))
 	return err
 }
 

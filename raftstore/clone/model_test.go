@@ -6,10 +6,11 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"go.uber.org/goleak"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
-	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -80,7 +81,7 @@ func reopen(fs vfs.FS, base *memory) (*overlay, error) {
 	return o, err
 }
 
-// model is what an overlay may hold: of each sector what it holds now, and what it may hold after a power loss.
+// model is what an overlay may have: of each sector what it has now, and what it may have after a power loss.
 type model struct {
 	now    []byte
 	maybe  map[int][][]byte // by sector: contents since the last flush that was answered, the one at that flush first

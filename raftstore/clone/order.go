@@ -39,7 +39,7 @@ func (d *Device) FillMetadata(ctx context.Context, done func(bytes, size int64))
 	return d.Flush()
 }
 
-// padded reads as zeroes behind the end of a device.
+// padded reads as zeroes after the end of a device.
 type padded struct{ d *Device }
 
 func (p padded) ReadAt(b []byte, off int64) error {

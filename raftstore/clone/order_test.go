@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// TestFillMetadata fills what an ext4 says of itself before what its files hold.
+// TestFillMetadata fills what an ext4 says of itself before what its files have.
 func TestFillMetadata(t *testing.T) {
 	if _, err := exec.LookPath("mke2fs"); err != nil {
 		if os.Getenv("WEIR_REQUIRE_TOOLS") != "" {
@@ -58,7 +58,7 @@ func TestFillMetadata(t *testing.T) {
 		end = min(end, size)
 		for b := at; kind.IsMetadata() && b < end; b += BlockBytes {
 			metadata++
-			if c, _ := d.over.classify(uint64(b/BlockBytes), uint64(b/BlockBytes)); c != settled {
+			if c, _ := d.over.classify(uint64(b/BlockBytes), uint64(b/BlockBytes)); c != committed {
 				t.Fatalf("block at %d (%v) is not filled", b, kind)
 			}
 		}

@@ -7,11 +7,12 @@ import (
 	"sync/atomic"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
 )
 
-// BlockBytes is the unit in which an overlay holds content; the last block of a volume may be shorter.
+// BlockBytes is the unit in which an overlay has content; the last block of a volume may be shorter.
 const BlockBytes = 4096
 
 const sizeMax = 1 << 60
@@ -28,7 +29,7 @@ type Base interface {
 
 // overlay is a volume over a base. Safe for concurrent use.
 //
-// Each block is absent (read from the base), open (in the data file, with a record that no commit covers) or settled (in
+// Each block is absent (read from the base), open (in the data file, with a record that no commit covers) or committed (in
 // the data file, covered by a commit). A block never becomes absent again.
 type overlay struct {
 	base Base
@@ -36,14 +37,14 @@ type overlay struct {
 	data vfs.File
 	maps *mapFile
 
-	life sync.RWMutex // read-held by every call, held by close
-	gate sync.RWMutex // read-held while a change is under way, held while a flush draws the line
+	life sync.RWMutex // read-locked by every call, locked by close
+	gate sync.RWMutex // read-locked while a change is under way, locked while a flush makes its cut
 	rows rows         // per region: one change at a time
 
 	mu       sync.RWMutex
-	present  *roaring64.Bitmap // open or settled
-	open     *roaring64.Bitmap // written since the last flush drew its line
-	flushing *roaring64.Bitmap // open before that line, not settled yet
+	present  *roaring64.Bitmap // open or committed
+	open     *roaring64.Bitmap // written since the last flush made its cut
+	flushing *roaring64.Bitmap // open before that cut, not committed yet
 
 	flushMu  sync.Mutex
 	arrivals atomic.Uint64 // flushes asked for
@@ -64,7 +65,7 @@ type class int
 const (
 	absent class = iota
 	open
-	settled
+	committed
 )
 
 // classify returns the state of block first and how many blocks from it on, up to last, have it too.
@@ -93,7 +94,7 @@ func (o *overlay) classLocked(b uint64) class {
 	case o.open.Contains(b) || o.flushing.Contains(b):
 		return open
 	}
-	return settled
+	return committed
 }
 
 // add makes absent blocks open.
@@ -124,7 +125,7 @@ func (o *overlay) read(p []byte, off int64) error {
 	return nil
 }
 
-// ioError gives an error the meaning that a door knows.
+// ioError gives an error the meaning that a frontend knows.
 func ioError(what string, off int64, n int, err error) error {
 	switch {
 	case vfs.IsNoSpace(err):
@@ -149,14 +150,14 @@ func (o *overlay) latched() error {
 	return nil
 }
 
-// presentBytes is how much of the volume the overlay holds.
+// presentBytes is how much of the volume the overlay has.
 func (o *overlay) presentBytes() int64 {
 	o.mu.RLock()
 	defer o.mu.RUnlock()
 	return min(int64(o.present.GetCardinality())*BlockBytes, o.size)
 }
 
-// complete reports whether every block is settled.
+// complete reports whether every block is committed.
 func (o *overlay) complete() bool {
 	o.mu.RLock()
 	defer o.mu.RUnlock()
@@ -173,23 +174,23 @@ func (o *overlay) flush() error {
 		return o.latched()
 	}
 	upTo := o.arrivals.Load()
-	if err := o.settle(); err != nil {
+	if err := o.commit(); err != nil {
 		return err
 	}
 	o.flushed = upTo
 	return nil
 }
 
-// settle makes everything durable that was acknowledged before, and settles it. The caller holds flushMu.
-func (o *overlay) settle() error {
+// commit makes everything durable that was acknowledged before, and commits it. The caller has locked flushMu.
+func (o *overlay) commit() error {
 	if err := o.latched(); err != nil {
 		return err
 	}
-	line := o.drawLine()
+	cut := o.cut()
 	if err := o.data.Datasync(); err != nil {
 		return o.fail(err)
 	}
-	if err := o.maps.commit(line); err != nil {
+	if err := o.maps.commit(cut); err != nil {
 		o.mu.Lock()
 		o.open.Or(o.flushing)
 		o.flushing = roaring64.New()
@@ -208,8 +209,8 @@ func (o *overlay) settle() error {
 	return nil
 }
 
-// drawLine returns the end of the map's records, of which every change is complete.
-func (o *overlay) drawLine() int64 {
+// cut returns the end of the map's records, of which every change is complete.
+func (o *overlay) cut() int64 {
 	o.gate.Lock()
 	defer o.gate.Unlock()
 	o.mu.Lock()

@@ -25,7 +25,7 @@ func (s *Set) nudge() {
 	}
 }
 
-// keepPins brings the pins in order when something may have left them behind, until ctx ends.
+// keepPins brings the pins in order when something may have left them after, until ctx ends.
 func (s *Set) keepPins(ctx context.Context) {
 	defer close(s.joined)
 	var again <-chan time.Time
@@ -45,7 +45,7 @@ func (s *Set) keepPins(ctx context.Context) {
 }
 
 // orderPins releases pins without a clone that needs them: one that was deleted or filled, or whose making a crash cut
-// off. A clone that needs its point and lost its pin gets it again. Pins of clones that this folder never held are left
+// off. A clone that needs its point and lost its pin gets it again. Pins of clones that this folder never stored are left
 // alone: the folder of these clones may not be mounted.
 func (s *Set) orderPins(ctx context.Context) error {
 	s.changes.Lock()

@@ -32,14 +32,14 @@ func openOverlay(fsys vfs.FS, name string, want header, base Base, data vfs.File
 	if err := k.run(); err != nil {
 		return nil, err
 	}
-	m, err := createMap(fsys, name, *h, r.settled)
+	m, err := createMap(fsys, name, *h, r.committed)
 	if err != nil {
 		return nil, err
 	}
-	return newOverlay(base, h.size, data, m, r.settled), nil
+	return newOverlay(base, h.size, data, m, r.committed), nil
 }
 
-// recovery adds to the settled blocks of a map those that were written without a commit.
+// recovery adds to the committed blocks of a map those that were written without a commit.
 type recovery struct {
 	data vfs.File
 	size int64
@@ -63,7 +63,7 @@ func (k *recovery) run() error {
 			return err
 		}
 	}
-	k.r.settled.Or(found)
+	k.r.committed.Or(found)
 	return nil
 }
 

@@ -12,12 +12,12 @@ type run struct{ first, count uint64 }
 
 // replayed is what a map says.
 type replayed struct {
-	settled *roaring64.Bitmap   // blocks that are in the data file for certain
-	sums    map[uint64][]uint32 // others that were written: checksums of which one must be that of the content
-	zeroes  []run               // others that were made zero
+	committed *roaring64.Bitmap   // blocks that are in the data file for certain
+	sums      map[uint64][]uint32 // others that were written: checksums of which one must be that of the content
+	zeroes    []run               // others that were made zero
 }
 
-// replay reads the records of a map file b whose header is h. What stands behind the last commit may be cut off
+// replay reads the records of a map file b whose header is h. What stands after the last commit may be cut off
 // anywhere; damage before it is ErrDamaged.
 func replay(b []byte, h *header) (*replayed, error) {
 	type entry struct {
@@ -44,7 +44,7 @@ func replay(b []byte, h *header) (*replayed, error) {
 	if commit < 0 || confirmed(b, seed, at) {
 		return nil, fmt.Errorf("%w: bad record at %d of a map of %d bytes", ErrDamaged, at, len(b))
 	}
-	s := &replayed{settled: roaring64.New(), sums: make(map[uint64][]uint32)}
+	s := &replayed{committed: roaring64.New(), sums: make(map[uint64][]uint32)}
 	blocks := blockCount(h.size)
 	for _, e := range list {
 		if err := s.take(e.record, e.at < commit, blocks); err != nil {
@@ -54,7 +54,7 @@ func replay(b []byte, h *header) (*replayed, error) {
 	return s, nil
 }
 
-// confirmed reports whether a record behind offset at says that what stands at that offset had been on stable storage: then
+// confirmed reports whether a record after offset at says that what stands at that offset had been on stable storage: then
 // the record there is damaged, and not the end of what was written. A commit alone does not say so: power may have been
 // lost while it was made durable, and it have got there first.
 func confirmed(b []byte, seed uint32, at int64) bool {
@@ -80,7 +80,7 @@ func (s *replayed) take(r record, committed bool, blocks uint64) error {
 			return fmt.Errorf("%w: checksums of %d bytes (%v)", ErrDamaged, len(r.body), err)
 		}
 		if committed {
-			s.settled.AddRange(r.first, r.first+n)
+			s.committed.AddRange(r.first, r.first+n)
 			return nil
 		}
 		for i := range n {
@@ -95,7 +95,7 @@ func (s *replayed) take(r record, committed bool, blocks uint64) error {
 			return err
 		}
 		if committed {
-			s.settled.AddRange(r.first, r.first+n)
+			s.committed.AddRange(r.first, r.first+n)
 		} else {
 			s.zeroes = append(s.zeroes, run{r.first, n})
 		}
@@ -120,7 +120,7 @@ func (s *replayed) takeRuns(r record, blocks uint64) error {
 		if err := inside(at+gap, count, blocks); err != nil {
 			return err
 		}
-		s.settled.AddRange(at+gap, at+gap+count)
+		s.committed.AddRange(at+gap, at+gap+count)
 		at, b = at+gap+count, b[n+k:]
 	}
 	return nil

@@ -112,7 +112,7 @@ func contentOf(t *testing.T, d target.Device) []byte {
 	return b
 }
 
-// TestSeveralClones: clones of one point do not see each other's writes, survive restarts, and leave nothing behind.
+// TestSeveralClones: clones of one point do not see each other's writes, survive restarts, and leave nothing after.
 func TestSeveralClones(t *testing.T) {
 	folder, p, base := filepath.Join(t.TempDir(), "clones"), newPins(), newMemory(1, size)
 	s := mustOpen(t, vfs.OS{}, folder, p, base)

@@ -45,7 +45,7 @@ type Volume struct {
 	Size      int64          `json:"size"`       // bytes
 	BlockSize int            `json:"block_size"` // 512 or 4096
 	// Place is the raw file or block device that takes the content; empty: a file beside the map. A file at Place must
-	// not exist or hold no data; a device is overwritten from its start on. It stays when the clone is deleted.
+	// not exist or have no data; a device is overwritten from its start on. It stays when the clone is deleted.
 	Place string `json:"place,omitempty"`
 }
 

@@ -16,7 +16,7 @@ func (o *overlay) blockRange(b uint64) (off int64, n int) {
 	return off, int(min(BlockBytes, o.size-off))
 }
 
-// readEdges reads what a write of n bytes at off must keep of absent blocks. The base never changes, so no lock is held.
+// readEdges reads what a write of n bytes at off must keep of absent blocks. The base never changes, so no lock is taken.
 func (o *overlay) readEdges(off int64, n int) (e edges, err error) {
 	end := off + int64(n)
 	if off%BlockBytes != 0 {
@@ -75,7 +75,7 @@ func (o *overlay) writeRun(c class, b, n uint64, p []byte, off int64, e edges) e
 	end := min(start+int64(n)*BlockBytes, o.size)
 	from, to := max(off, start), min(off+int64(len(p)), end)
 	part := p[from-off : to-off]
-	if c == settled {
+	if c == committed {
 		return o.store(part, from)
 	}
 	if from != start || to != end {
@@ -109,7 +109,7 @@ func (o *overlay) fillEdges(c class, whole []byte, start, from, to int64, e edge
 	return nil
 }
 
-// install stores whole blocks that are not settled. The content of an absent block stands in the data file before its
+// install stores whole blocks that are not committed. The content of an absent block stands in the data file before its
 // record does, so that a record never tells of a block that was never written; the record of an open block goes first,
 // so that its content always has the checksum of some record.
 func (o *overlay) install(c class, b uint64, p []byte) error {

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// ErrGone says that the node does not hold a point any more.
+// ErrGone says that the node does not store a point any more.
 var ErrGone = errors.New("point is not held any more")
 
 // Content is a volume at one point. Safe for concurrent use.
@@ -32,7 +32,7 @@ type BlockInfo struct {
 	Class classify.Class // of the change that brought it
 }
 
-// Volume is the history of one volume, as far as its node holds it.
+// Volume is the history of one volume, as far as its node stores it.
 type Volume interface {
 	// Newest returns the newest point of the volume and keeps it, and the points with the given numbers, from being
 	// forgotten until the next call. It returns nil, nil when the volume is not part of the newest point.
@@ -60,7 +60,7 @@ type Backing interface {
 	// Size is the size in bytes.
 	Size() (int64, error)
 
-	// Data returns the first range at or behind off that may hold anything but zeroes, and off < start ≤ end = size
+	// Data returns the first range at or after off that may have anything but zeroes, and off < start ≤ end = size
 	// where there is none.
 	Data(off int64) (start, end int64, err error)
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 )
 
@@ -61,7 +62,7 @@ func recovered(t *testing.T, h *history, c crashed) {
 		return
 	}
 	r := newRig(t, h, c.p, c.FS, Refuse)
-	side, err := loadSidecar(c.FS, r.sidecarPath())
+	side, err := loadSidecar(c.FS, r.records.sidecarPath())
 	if err != nil {
 		t.Fatalf("operation %d: %v", c.Op, err)
 	}
@@ -78,7 +79,7 @@ func recovered(t *testing.T, h *history, c crashed) {
 	r.close()
 }
 
-// checkExact checks that a disk whose sidecar says clean holds exactly that point, before anything repairs it.
+// checkExact checks that a disk whose sidecar says clean has exactly that point, before anything repairs it.
 func checkExact(t *testing.T, h *history, c crashed, m mark) {
 	t.Helper()
 	if m.Point.IsZero() {

@@ -26,23 +26,23 @@ func (b *file) identity() (string, error) {
 
 // sameDevice refuses a device that is not the one that the disk was first opened with: names such as /dev/sdb move from one to another
 // when a machine starts anew.
-func (d *Disk) sameDevice(b Backing) error {
+func (r *records) sameDevice(b Backing) error {
 	device, ok := b.(identified)
-	if !ok || d.spec.Kind != Block {
+	if !ok || r.spec.Kind != Block {
 		return nil
 	}
 	got, err := device.identity()
 	if err != nil {
 		return fmt.Errorf("identity of the device: %w", err)
 	}
-	path := d.opt.FS.PathJoin(d.opt.Dir, d.spec.ID.String()+".device")
-	want, err := durable.ReadFile(d.opt.FS, path, identityBytesMax)
+	path := r.fs.PathJoin(r.dir, r.spec.ID.String()+".device")
+	want, err := durable.ReadFile(r.fs, path, identityBytesMax)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && got == "":
-		d.opt.Logger.Warn("the device has no serial number or WWN: it is known by its name alone, which another one may have when the machine has started anew")
+		r.log.Warn("the device has no serial number or WWN: it is known by its name alone, which another one may have when the machine has started anew")
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
-		return durable.WriteFile(d.opt.FS, path, path+".tmp", []byte(got))
+		return durable.WriteFile(r.fs, path, path+".tmp", []byte(got))
 	case err != nil:
 		return fmt.Errorf("identity of the device: %w", err)
 	case string(want) != got:

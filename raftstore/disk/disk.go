@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/target"
 )
 
 // Options configure a Disk.
@@ -23,41 +24,34 @@ type Options struct {
 	Logger      *slog.Logger    // default: discard
 }
 
-// Disk is one disk that follows a volume. Follow, Verify and Close exclude each other; Status may be called at any time.
+// Disk is one disk that follows a volume. It decides what is done to the disk, in follow.go, and owns the parts that do it. Follow,
+// Verify, Repair and Close exclude each other; Status may be called at any time.
 type Disk struct {
-	spec Spec
-	opt  Options
+	spec  Spec
+	opt   Options
+	board board
 
-	work    sync.Mutex // held by Follow, Verify, Close; guards what follows
-	backing *patient   // nil: not opened yet
-	closed  bool       // by Close; nothing opens it again
+	work    sync.Mutex // locked by Follow, Verify, Repair, Close; guards what follows
+	records records
+	watch   watch
+	copier  copier
+	backing *patient // nil: not opened yet
+	closed  bool     // by Close; nothing opens it again
 	created bool
 	side    *sidecar  // nil: the disk is not adopted yet
-	buf     []byte    // of write
 	began   time.Time // of the latest Follow
-	job     *job      // of the work under way
-
 	// doubt says that others may have written to the disk, also where no change will look: all of it is compared before it is called
 	// clean again.
 	doubt bool
 	left  ident.UUID // the disk that the sidecar was written for, when that was let go and added anew; zero once all was compared
-	seen  stamp      // that the disk keeps while nobody else writes to it
-	noted bool       // that it has shown a point, by noteShown
-	whole bool       // nobody else can have written to it since all of it was known to hold its point
 
-	life      context.Context // ends with Close
-	end       context.CancelFunc
-	staying   context.Context // ends with Leave
-	leave     context.CancelFunc
-	finishing context.Context // of begin: for a change that is under way
+	life    context.Context // ends with Close
+	end     context.CancelFunc
+	staying context.Context // ends with Leave
+	leave   context.CancelFunc
 
-	asked atomic.Int64 // since when the disk has not answered, as for patient
-
-	waiting int // callers of Hurry; guarded by the lock of opt.Precedence
-
-	mu     sync.Mutex
-	status Status
-	remote Backing // an export that is open
+	remote  atomic.Pointer[patient] // an export that is open
+	waiting int                     // callers of Hurry; guarded by the lock of opt.Precedence
 }
 
 // New returns a disk that has not been looked at yet.
@@ -81,7 +75,9 @@ func New(spec Spec, opt Options) (*Disk, error) {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
 	opt.Logger = opt.Logger.With("disk", spec.ID, "place", spec.Place)
-	d := &Disk{spec: spec, opt: opt, status: Status{Spec: spec, State: Fresh}}
+	d := &Disk{spec: spec, opt: opt, board: board{status: Status{Spec: spec, State: Fresh}},
+		records: records{spec: spec, fs: opt.FS, dir: opt.Dir, log: opt.Logger}}
+	d.copier.board = &d.board
 	d.life, d.end = context.WithCancel(context.Background())
 	d.staying, d.leave = context.WithCancel(d.life)
 	return d, nil
@@ -91,29 +87,7 @@ func New(spec Spec, opt Options) (*Disk, error) {
 func (d *Disk) Spec() Spec { return d.spec }
 
 // Status returns the condition of the disk.
-func (d *Disk) Status() Status {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	s := d.status
-	if err := d.silence(); err != nil {
-		s.State, s.Err = Failed, err
-	}
-	return s
-}
-
-func (d *Disk) set(f func(s *Status)) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	f(&d.status)
-}
-
-// sidecarPath is where the disk's sidecar is: beside a raw file, in the node's folder for everything else.
-func (d *Disk) sidecarPath() string {
-	if d.spec.Kind == Raw {
-		return d.spec.Place + ".weir"
-	}
-	return d.opt.FS.PathJoin(d.opt.Dir, d.spec.ID.String()+".weir")
-}
+func (d *Disk) Status() Status { return d.board.get() }
 
 // Remember returns what Needs will once the disk is open, by its sidecar alone: a disk that does not answer needs its points too.
 func (d *Disk) Remember() []uint64 {
@@ -122,7 +96,7 @@ func (d *Disk) Remember() []uint64 {
 	if d.backing != nil {
 		return d.needs()
 	}
-	side, err := d.sidecar()
+	side, err := d.records.load()
 	if err != nil {
 		return nil // Follow says why
 	}
@@ -177,7 +151,7 @@ func (d *Disk) LetGo() error {
 	}
 	side := *d.side
 	side.LetGo = true
-	err = errors.Join(err, side.store(d.opt.FS, d.sidecarPath()), d.forgetShown())
+	err = errors.Join(err, d.records.store(&side), d.records.forgetShown())
 	if side.Phase == phaseApplying && !side.From.Point.IsZero() {
 		err = errors.Join(fmt.Errorf("%w: %v and %v", ErrTorn, side.From.Point, side.To.Point), err)
 	}
@@ -216,9 +190,7 @@ func (d *Disk) disconnect() error {
 	if d.backing == nil {
 		return nil
 	}
-	d.mu.Lock()
-	d.remote = nil
-	d.mu.Unlock()
+	d.remote.Store(nil)
 	err := d.backing.Close()
 	d.backing = nil
 	return err
@@ -229,7 +201,7 @@ func (d *Disk) failed(err error) error {
 	if err == nil {
 		return nil
 	}
-	d.set(func(s *Status) {
+	d.board.set(func(s *Status) {
 		s.Err, s.State = err, Failed
 		s.Doubted = s.Doubted || errors.Is(err, ErrNoFile)
 		if errors.Is(err, ErrConflict) {
@@ -239,122 +211,54 @@ func (d *Disk) failed(err error) error {
 	return fmt.Errorf("disk %s at %s: %w", d.spec.ID, d.spec.Place, err)
 }
 
-func (d *Disk) follow(ctx context.Context, v Volume) error {
-	newest, err := v.Newest(d.needs()...)
-	if err != nil {
-		return err
+// Look finds out, without reading the disk, whether it may have become another one since it was called clean: its file was taken away
+// or replaced, or somebody has written to it. It is not called clean any more then, and Follow finds out what it has. So it does when a
+// file that was gone is back. A disk that is being worked at is not looked at.
+func (d *Disk) Look() (changed bool) {
+	if !d.work.TryLock() {
+		return false
 	}
-	if newest == nil {
-		return nil
+	defer d.work.Unlock()
+	st := d.Status()
+	if errors.Is(st.Err, ErrNoFile) {
+		_, err := os.Stat(d.spec.Place)
+		return err == nil
 	}
-	if d.side == nil {
-		return d.adopt(ctx, v, newest)
+	if d.closed || d.backing == nil || st.State != Clean || !d.backing.moved() && !d.watch.touched() {
+		return false
 	}
-	switch d.side.Phase {
-	case phaseApplying:
-		if err := d.redo(ctx, v, newest); err != nil {
-			return err
-		}
-	case phaseConflict:
-		if d.spec.Policy == Refuse {
-			return d.conflict(d.side.From, d.side.Blocks, "found earlier")
-		}
-		return d.resync(ctx, v, newest)
-	}
-	if d.doubt {
-		if differs, err := d.recheck(ctx, v); err != nil {
-			return err
-		} else if differs {
-			return d.resync(ctx, v, newest)
-		}
-	}
-	if d.side.From.Point == newest.Point() {
-		d.clean()
-		return nil
-	}
-	return d.apply(ctx, v, newest)
+	d.board.doubted()
+	return true
 }
 
-// clean says that the disk shows what its sidecar says.
-func (d *Disk) clean() {
-	d.set(func(s *Status) {
-		s.State, s.Err, s.Conflicts, s.Target, s.Doubted = Clean, nil, nil, ident.Point{}, false
-		s.Point, s.Number = d.side.From.Point, d.side.From.Number
+// begin takes the disk for work until end is called. The context that it returns ends with ctx and with Close; a call to a server
+// that does not answer ends then, too.
+func (d *Disk) begin(ctx context.Context) (_ context.Context, end func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	closing := context.AfterFunc(d.life, cancel)
+	d.work.Lock()
+	d.copier.job, d.copier.finishing = d.opt.Precedence.begin(&d.waiting), ctx
+	hung := make(chan struct{})
+	interrupt := context.AfterFunc(ctx, func() {
+		defer close(hung)
+		d.interrupt()
 	})
-}
-
-// conflict records that blocks of the disk are not what they should be, and returns the error that says so.
-func (d *Disk) conflict(shows mark, blocks runs, how string) error {
-	size, err := d.backing.Size()
-	if err != nil {
-		return err
-	}
-	side := d.newSidecar(phaseConflict, shows, mark{})
-	side.Blocks = blocks
-	if d.side == nil || d.side.Phase != phaseConflict {
-		if err := side.store(d.opt.FS, d.sidecarPath()); err != nil {
-			return err
+	return ctx, func() {
+		if !interrupt() { // its connection has ended; the next call opens it again
+			<-hung
+			_ = d.reconnect()
 		}
+		closing()
+		cancel()
+		d.copier.job.end()
+		d.work.Unlock()
 	}
-	d.side = side
-	list := blocks.extents(size)
-	d.set(func(s *Status) { s.Conflicts, s.Doubted = list, false })
-	err = fmt.Errorf("%w: %d blocks are not what point %v has (%s)", ErrConflict, blocks.blocks(), shows.Point, how)
-	if !shows.Known {
-		err = fmt.Errorf("%w: it has content and no sidecar; policy resync or overwrite adopts it", ErrConflict)
-	}
-	if len(list) > 0 {
-		err = fmt.Errorf("%w, the first at %d+%d", err, list[0].Off, list[0].Len)
-	}
-	return err
 }
 
-func (d *Disk) newSidecar(p phase, from, to mark) *sidecar {
-	id := d.spec.ID
-	if !d.left.IsZero() {
-		id = d.left
+// interrupt ends the connection of an export: whoever waits for its server's answer gets an error. Files need none: their calls
+// are short, and nothing could end them.
+func (d *Disk) interrupt() {
+	if b := d.remote.Load(); b != nil {
+		_ = b.Close()
 	}
-	if p == phaseClean {
-		to = d.seen.inSidecar(d.spec.Group, d.whole)
-	}
-	return &sidecar{Phase: p, LetGo: id != d.spec.ID, Disk: id, Group: d.spec.Group, Volume: d.spec.Volume, From: from, To: to}
-}
-
-func markOf(c Content) mark {
-	return mark{Known: true, Number: c.Number(), Point: c.Point(), Size: c.Size()}
-}
-
-// adopt begins with a disk that has no sidecar. One that is all zero is as good as a new one.
-func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
-	d.set(func(s *Status) { s.State = Checking })
-	d.fresh()
-	blocks, err := d.content(ctx)
-	if err != nil {
-		return err
-	}
-	size, err := d.backing.Size()
-	if err != nil {
-		return err
-	}
-	switch {
-	case len(blocks) == 0:
-		d.doubt, d.whole = false, true
-		d.side = d.newSidecar(phaseClean, mark{Known: true, Size: size}, mark{})
-		return d.apply(ctx, v, newest)
-	case d.spec.Policy == Refuse:
-		return d.conflict(mark{}, blocks, "not empty")
-	}
-	return d.resync(ctx, v, newest)
-}
-
-// Ranges of a status or report.
-func appendRange(list []target.Extent, off, n int64) []target.Extent {
-	if k := len(list) - 1; k >= 0 && list[k].Off+list[k].Len == off {
-		list[k].Len += n
-		return list
-	}
-	if len(list) == ConflictsMax {
-		return list
-	}
-	return append(list, target.Extent{Off: off, Len: n})
 }

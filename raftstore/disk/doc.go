@@ -7,4 +7,7 @@
 //
 // Before a disk is written, the blocks that will change are read and their leaves compared with the point that the disk
 // shows. A difference means that somebody else has written to the disk; what happens then is the disk's Policy.
+//
+// A Disk decides; Disk.follow is its state machine. Its parts do the work: the copier reads and writes blocks, the watch notices other
+// writers, the records are its small files, and the board has its Status. The disks of a node share a Precedence.
 package disk

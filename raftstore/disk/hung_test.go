@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/memory"
@@ -17,7 +18,7 @@ import (
 // stuck is a device that takes reads and answers none until the gate opens, as an NBD server does that hangs or whose storage does.
 type stuck struct {
 	target.Device
-	asked chan struct{} // holds one
+	asked chan struct{} // has one
 	gate  chan struct{}
 }
 

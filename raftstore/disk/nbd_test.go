@@ -59,7 +59,7 @@ func freePort(t *testing.T) int {
 	return l.Addr().(*net.TCPAddr).Port
 }
 
-// TestQcow2 has a disk behind qemu-nbd follow a volume, through a restart of qemu-nbd.
+// TestQcow2 has a disk after qemu-nbd follow a volume, through a restart of qemu-nbd.
 func TestQcow2(t *testing.T) {
 	needTools(t, "qemu-nbd", "qemu-img")
 	const size = 1 << 20
@@ -108,7 +108,7 @@ func TestQcow2(t *testing.T) {
 	}
 }
 
-// TestExportTooSmall expects a clear error for an export that can not hold the volume.
+// TestExportTooSmall expects a clear error for an export that can not have the volume.
 func TestExportTooSmall(t *testing.T) {
 	needTools(t, "qemu-nbd")
 	h := newHistory(21)

@@ -3,7 +3,6 @@ package disk
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/weirstor/weir/intercept/ident"
 )
@@ -28,10 +27,10 @@ func (d *Disk) open(ctx context.Context) error {
 		d.side = nil
 	}
 	if d.backing != nil {
-		d.doubt = d.doubt || d.touched()
+		d.doubt = d.doubt || d.watch.touched()
 		return nil
 	}
-	side, err := d.sidecar()
+	side, err := d.records.load()
 	if err != nil {
 		return err
 	}
@@ -45,14 +44,12 @@ func (d *Disk) open(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, b.Close())
 	}
-	d.backing, d.created, d.side, d.left = &patient{b, &d.asked}, created, side, ident.UUID{}
+	d.backing, d.created, d.side, d.left = &patient{b, &d.board.asked}, created, side, ident.UUID{}
 	if d.spec.Kind == NBD {
-		d.mu.Lock()
-		d.remote = b
-		d.mu.Unlock()
+		d.remote.Store(d.backing)
 	}
-	d.set(func(s *Status) { s.Opened = true })
-	d.doubt, d.seen, d.whole = replaced, stamp{}, false
+	d.board.set(func(s *Status) { s.Opened = true })
+	d.doubt, d.watch, d.copier.backing = replaced, watch{backing: b}, d.backing
 	if side != nil {
 		d.recognise()
 	}
@@ -64,40 +61,26 @@ func (d *Disk) recognise() {
 	if d.side.Disk != d.spec.ID {
 		d.left, d.doubt = d.side.Disk, true
 	}
-	if d.seen, d.whole = d.side.seen(); d.touched() {
+	if d.watch.seen, d.watch.whole = d.side.seen(); d.watch.touched() {
 		d.opt.Logger.Warn("the disk was written to while it was not followed: all of it is compared")
 		d.doubt = true
 	}
-	d.set(func(s *Status) { s.Point, s.Number = d.side.From.Point, d.side.From.Number })
-}
-
-// sidecar reads what is known of the disk; nil: nothing.
-func (d *Disk) sidecar() (*sidecar, error) {
-	side, err := loadSidecar(d.opt.FS, d.sidecarPath())
-	switch {
-	case err != nil || side == nil:
-		return nil, err
-	case side.Volume != d.spec.Volume || side.Group != d.spec.Group:
-		return nil, fmt.Errorf("%w: its sidecar says that it follows volume %s of group %s", ErrConflict, side.Volume, side.Group)
-	case side.LetGo && side.Disk == d.spec.ID:
-		return nil, fmt.Errorf("%w: it was detached, and belongs to whoever uses it now; to let it follow again, add it anew", ErrConflict)
-	}
-	return side, nil
+	d.board.set(func(s *Status) { s.Point, s.Number = d.side.From.Point, d.side.From.Number })
 }
 
 // openBacking opens the disk. One that has shown a point is not made anew where it is missing: its file system may not be mounted.
 func (d *Disk) openBacking(ctx context.Context, side *sidecar) (Backing, bool, error) {
-	shown, err := d.shownBefore()
+	shown, err := d.records.shownBefore()
 	if err != nil {
 		return nil, false, err
 	}
 	isNew := !shown && (side == nil || side.Disk != d.spec.ID)
-	defer asking(&d.asked)()
+	defer asking(&d.board.asked)()
 	b, created, err := d.opt.OpenBacking(ctx, d.spec, isNew)
 	if err != nil {
 		return nil, false, err
 	}
-	if err := d.sameDevice(b); err != nil {
+	if err := d.records.sameDevice(b); err != nil {
 		return nil, false, errors.Join(err, b.Close())
 	}
 	return b, created, nil

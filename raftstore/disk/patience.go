@@ -1,9 +1,7 @@
 package disk
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 )
@@ -70,48 +68,4 @@ func (p *patient) Close() error { return p.b.Close() }
 func (p *patient) moved() bool {
 	m, ok := p.b.(movable)
 	return ok && m.moved()
-}
-
-// silence is why a disk counts as failed that has not answered for long; nil when it has, or nothing was asked.
-func (d *Disk) silence() error {
-	since := d.asked.Load()
-	if waits := time.Since(time.Unix(0, since)); since != 0 && waits > answerMax {
-		return fmt.Errorf("%w for %v: what it was asked may still be done", ErrSilent, waits.Round(time.Second))
-	}
-	return nil
-}
-
-// begin takes the disk for work until end is called. The context that it returns ends with ctx and with Close; a call to a server
-// that does not answer ends then, too.
-func (d *Disk) begin(ctx context.Context) (_ context.Context, end func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	closing := context.AfterFunc(d.life, cancel)
-	d.work.Lock()
-	d.job, d.finishing = d.opt.Precedence.begin(&d.waiting), ctx
-	hung := make(chan struct{})
-	interrupt := context.AfterFunc(ctx, func() {
-		defer close(hung)
-		d.interrupt()
-	})
-	return ctx, func() {
-		if !interrupt() { // its connection has ended; the next call opens it again
-			<-hung
-			_ = d.reconnect()
-		}
-		closing()
-		cancel()
-		d.job.end()
-		d.work.Unlock()
-	}
-}
-
-// interrupt ends the connection of an export: whoever waits for its server's answer gets an error. Files need none: their calls
-// are short, and nothing could end them.
-func (d *Disk) interrupt() {
-	d.mu.Lock()
-	b := d.remote
-	d.mu.Unlock()
-	if b != nil {
-		_ = b.Close()
-	}
 }

@@ -93,7 +93,7 @@ func (p Places) refuse(place string) error {
 		ErrPlace, place, strings.Join(p.listed, ", "))
 }
 
-// hold looks at both the name, beside which sidecars are written, and at what it links to.
+// have looks at both the name, beside which sidecars are written, and at what it links to.
 func (p Places) hold(path string) bool {
 	name := inRealFolder(path)
 	if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {

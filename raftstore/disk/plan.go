@@ -7,14 +7,14 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// bridgeBlocksMax is how many blocks that stay as they are may be written together with those before and behind them: writing 16 KiB
+// bridgeBlocksMax is how many blocks that stay as they are may be written together with those before and after them: writing 16 KiB
 // more costs a disk less than another write does.
 const bridgeBlocksMax = 4
 
 // plan is what has to be written to bring a disk to a point.
 type plan struct {
 	blocks    runs // all that change
-	important runs // of them, those that hold metadata of a file system
+	important runs // of them, those that have metadata of a file system
 	bridges   runs // blocks between them that do not change and are written too; the disk has what the point has there
 	foreign   runs // blocks that are not what the disk should show
 }
@@ -35,11 +35,11 @@ func (p *plan) written() runs {
 }
 
 // difference finds the blocks in which two points differ and checks that the disk has there what from has.
-func (d *Disk) difference(ctx context.Context, v Volume, from, to Content) (*plan, error) {
-	c := &comparison{d: d, from: from, to: to, plan: &plan{}, buf: make([]byte, stepBlocks*leaf.BlockSize)}
-	d.job.become(urgencyOf(0))
+func (k *copier) difference(ctx context.Context, v Volume, from, to Content) (*plan, error) {
+	c := &comparison{k: k, from: from, to: to, plan: &plan{}, buf: make([]byte, stepBlocks*leaf.BlockSize)}
+	k.job.become(urgencyOf(0))
 	err := v.Changed(from, to, func(first, count uint64) error {
-		return runs{{first, count}}.pieces(stepBlocks, func(first, count uint64) error { return c.add(ctx, first, count) })
+		return runs{{First: first, Count: count}}.pieces(stepBlocks, func(first, count uint64) error { return c.add(ctx, first, count) })
 	})
 	if err == nil {
 		err = c.flush(ctx)
@@ -49,11 +49,11 @@ func (d *Disk) difference(ctx context.Context, v Volume, from, to Content) (*pla
 
 // comparison compares two points in windows of at most stepBlocks blocks.
 type comparison struct {
-	d        *Disk
+	k        *copier
 	from, to Content // from is nil for zeroes
 	plan     *plan
-	found    uint64 // blocks of plan
-	window   run    // not compared yet
+	found    uint64   // blocks of plan
+	window   leaf.Run // not compared yet
 	was, is  [stepBlocks]BlockInfo
 	buf      []byte
 }
@@ -68,18 +68,18 @@ func (c *comparison) add(ctx context.Context, first, count uint64) error {
 	if err := c.flush(ctx); err != nil {
 		return err
 	}
-	*w = run{first, count}
+	*w = leaf.Run{First: first, Count: count}
 	return nil
 }
 
 // flush compares the window.
 func (c *comparison) flush(ctx context.Context) error {
 	w := c.window
-	c.window = run{}
+	c.window = leaf.Run{}
 	if w.Count == 0 {
 		return nil
 	}
-	if err := c.d.job.step(ctx); err != nil {
+	if err := c.k.job.step(ctx); err != nil {
 		return err
 	}
 	was, is := c.was[:w.Count], c.is[:w.Count]
@@ -106,7 +106,7 @@ func (c *comparison) flush(ctx context.Context) error {
 }
 
 // stretchOf returns how many blocks are written together, the first of which differs: up to the last one that differs and is not more
-// than bridgeBlocksMax blocks behind another. Zeroes are no bridge: they may be a hole.
+// than bridgeBlocksMax blocks after another. Zeroes are no bridge: they may be a hole.
 func stretchOf(was, is []BlockInfo) int {
 	n := 1
 	for i := 1; i < len(is) && i <= n+bridgeBlocksMax; i++ {
@@ -122,12 +122,12 @@ func stretchOf(was, is []BlockInfo) int {
 // compare adds blocks to the plan, with what the disk has there.
 func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 	b := c.buf[:len(is)*leaf.BlockSize]
-	if err := c.d.backing.ReadAt(b, int64(first)*leaf.BlockSize); err != nil {
+	if err := c.k.backing.ReadAt(b, int64(first)*leaf.BlockSize); err != nil {
 		return err
 	}
 	before := urgencyOf(c.found)
 	if c.found += uint64(len(is)); urgencyOf(c.found) != before {
-		c.d.job.become(urgencyOf(c.found))
+		c.k.job.become(urgencyOf(c.found))
 	}
 	size := int64(0)
 	if c.from != nil {
@@ -148,8 +148,8 @@ func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 }
 
 // gather fills b with the blocks from first on: the bridges with what the disk has there, where that is still what the point has, all
-// else from the store. Bridges may begin before the blocks, or end behind them.
-func (d *Disk) gather(to Content, first uint64, b []byte, bridges runs) error {
+// else from the store. Bridges may begin before the blocks, or end after them.
+func (k *copier) gather(to Content, first uint64, b []byte, bridges runs) error {
 	if len(bridges) == 0 {
 		return to.ReadAt(b, int64(first)*leaf.BlockSize)
 	}
@@ -158,7 +158,7 @@ func (d *Disk) gather(to Content, first uint64, b []byte, bridges runs) error {
 	last := bridges[len(bridges)-1]
 	from, until := max(bridges[0].First, first), min(last.First+last.Count, end)
 	var is [stepBlocks]BlockInfo
-	if err := d.backing.ReadAt(b[at(from):at(until)], int64(from)*leaf.BlockSize); err != nil {
+	if err := k.backing.ReadAt(b[at(from):at(until)], int64(from)*leaf.BlockSize); err != nil {
 		return err
 	}
 	if err := to.Blocks(from, is[:until-from]); err != nil {
@@ -173,7 +173,7 @@ func (d *Disk) gather(to Content, first uint64, b []byte, bridges runs) error {
 	}
 	for _, r := range bridges {
 		lo, hi := max(r.First, first), min(r.First+r.Count, end)
-		if lo >= hi || !holds(b[at(lo):at(hi)], is[lo-from:hi-from]) {
+		if lo >= hi || !matches(b[at(lo):at(hi)], is[lo-from:hi-from]) {
 			continue
 		}
 		if err := read(lo); err != nil {
@@ -184,8 +184,8 @@ func (d *Disk) gather(to Content, first uint64, b []byte, bridges runs) error {
 	return read(end)
 }
 
-// holds reports whether b is the blocks that is describes.
-func holds(b []byte, is []BlockInfo) bool {
+// matches reports whether b is the blocks that is describes.
+func matches(b []byte, is []BlockInfo) bool {
 	if len(b) != len(is)*leaf.BlockSize {
 		return false
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/leaf"
 )
@@ -64,7 +65,7 @@ func TestBridgeThatMoves(t *testing.T) {
 	h.add(content)
 	r.follow()
 	h.add(h.changedAt(content, 10, 12, 300, 303))
-	p.step = func() { // the first operation is behind the check
+	p.step = func() { // the first operation is after the check
 		p.step = func() {}
 		copy(p.content[11*leaf.BlockSize:], "meanwhile")
 		copy(p.content[302*leaf.BlockSize:], "meanwhile")

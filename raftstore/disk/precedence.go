@@ -18,9 +18,9 @@ const (
 const (
 	smallBlocks = 4096 // of a change that goes before larger ones of other disks: 16 MiB
 
-	// A disk holds back for holdBackMax at a time, and then works for workMin whatever others do: a fifth of the time is its own.
-	holdBackMax = time.Second
-	workMin     = holdBackMax / 4
+	// A disk gives way for giveWayMax at a time, and then works for workMin whatever others do: a fifth of the time is its own.
+	giveWayMax = time.Second
+	workMin    = giveWayMax / 4
 )
 
 // urgencyOf returns how urgent a change of so many blocks is.
@@ -31,22 +31,22 @@ func urgencyOf(blocks uint64) urgency {
 	return small
 }
 
-// Precedence has the disks that share it hold back, between two steps of their work, while more urgent changes of others
+// Precedence has the disks that share it give way, between two steps of their work, while more urgent changes of others
 // are made. What a disk shows, and the order in which its own blocks are written, do not depend on it. The zero value is
 // ready for use, by several goroutines.
 type Precedence struct {
 	mu   sync.Mutex
 	jobs map[*job]bool
-	news chan struct{} // closed when who holds back for whom may have changed; nil: nobody waits for that
+	news chan struct{} // closed when who gives way to whom may have changed; nil: nobody waits for that
 }
 
 // job is the work at one disk. All but free is guarded by the lock of its Precedence.
 type job struct {
 	of      *Precedence
-	free    time.Time // until then it does not hold back; belongs to the goroutine that works
+	free    time.Time // until then it does not give way; belongs to the goroutine that works
 	level   urgency   // while nobody waits for the disk
 	waiting *int      // who waits for it
-	moved   time.Time // when its latest step began: one that stands still holds nobody up
+	moved   time.Time // when its latest step began: one that stands still delays nobody
 }
 
 // begin enters work at a disk for which *waiting wait. It ends with end.
@@ -66,7 +66,7 @@ func (j *job) end() { j.of.change(func() { delete(j.of.jobs, j) }) }
 // become says how urgent the work is while nobody waits for the disk.
 func (j *job) become(u urgency) { j.of.change(func() { j.level = u }) }
 
-// change makes a change and has those that hold back look again.
+// change makes a change and has those that give way look again.
 func (p *Precedence) change(f func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -77,23 +77,23 @@ func (p *Precedence) change(f func()) {
 	}
 }
 
-// step is called before each step. It waits while more urgent work is done, for holdBackMax at most. Errors: of ctx.
+// step is called before each step. It waits while more urgent work is done, for giveWayMax at most. Errors: of ctx.
 func (j *job) step(ctx context.Context) error {
-	if news := j.behind(); news != nil {
-		if err := j.holdBack(ctx, news); err != nil {
+	if news := j.outranked(); news != nil {
+		if err := j.giveWay(ctx, news); err != nil {
 			return err
 		}
 	}
 	return ctx.Err()
 }
 
-func (j *job) holdBack(ctx context.Context, news <-chan struct{}) error {
-	enough := time.NewTimer(holdBackMax)
+func (j *job) giveWay(ctx context.Context, news <-chan struct{}) error {
+	enough := time.NewTimer(giveWayMax)
 	defer enough.Stop()
 	for news != nil {
 		select {
 		case <-news:
-			news = j.behind()
+			news = j.outranked()
 		case <-enough.C:
 			j.free = time.Now().Add(workMin)
 			return nil
@@ -104,14 +104,14 @@ func (j *job) holdBack(ctx context.Context, news <-chan struct{}) error {
 	return nil
 }
 
-// behind returns nil when j may make a step, else what is closed when it is to look again.
-func (j *job) behind() <-chan struct{} {
+// outranked returns nil when j may make a step, else what is closed when it is to look again.
+func (j *job) outranked() <-chan struct{} {
 	now, p := time.Now(), j.of
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if now.After(j.free) {
 		for o := range p.jobs {
-			if o.urgencyLocked() > j.urgencyLocked() && now.Sub(o.moved) < holdBackMax {
+			if o.urgencyLocked() > j.urgencyLocked() && now.Sub(o.moved) < giveWayMax {
 				if p.news == nil {
 					p.news = make(chan struct{})
 				}
@@ -130,7 +130,7 @@ func (j *job) urgencyLocked() urgency {
 	return j.level
 }
 
-// Hurry has other disks of the same Precedence hold back for this one until release is called.
+// Hurry has other disks of the same Precedence give way to this one until release is called.
 func (d *Disk) Hurry() (release func()) {
 	d.opt.Precedence.change(func() { d.waiting++ })
 	return func() { d.opt.Precedence.change(func() { d.waiting-- }) }

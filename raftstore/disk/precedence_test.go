@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 )
@@ -78,7 +79,7 @@ func (r *race) between(name string) (others int) {
 	return others
 }
 
-// TestSmallChangeGoesFirst: while a small change of one disk is made, a large one of another holds back.
+// TestSmallChangeGoesFirst: while a small change of one disk is made, a large one of another gives way.
 func TestSmallChangeGoesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &race{t: t, order: &Precedence{}}
@@ -120,7 +121,7 @@ func TestAwaitedDiskGoesFirst(t *testing.T) {
 	})
 }
 
-// TestNoDiskStarves: beside urgent work that does not end, a large change has a fifth of the time; work that stands still holds
+// TestNoDiskStarves: beside urgent work that does not end, a large change has a fifth of the time; work that stands still has
 // nobody up.
 func TestNoDiskStarves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -128,7 +129,7 @@ func TestNoDiskStarves(t *testing.T) {
 		waits := 1
 		urgent := r.order.begin(&waits)
 		large, _ := r.racer("large", 3*largeBlocks)
-		for range 2 * (holdBackMax + workMin) / operation {
+		for range 2 * (giveWayMax + workMin) / operation {
 			if err := urgent.step(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -137,7 +138,7 @@ func TestNoDiskStarves(t *testing.T) {
 		if n, want := len(r.made()), int(2*workMin/operation); n < want-4 || n > want+4 {
 			t.Errorf("%d steps beside urgent work, want %d", n, want)
 		}
-		time.Sleep(holdBackMax + workMin) // without a step
+		time.Sleep(giveWayMax + workMin) // without a step
 		began := len(r.made())
 		time.Sleep(10 * operation)
 		if n := len(r.made()) - began; n < 9 {

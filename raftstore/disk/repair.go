@@ -19,7 +19,7 @@ type Repair struct {
 }
 
 // Repair compares the whole disk with the point that it shows, and writes the blocks that differ, after saving what they
-// hold. A crash in the middle is made good by the next Follow, as for a change to another point. It reads the disk again
+// have. A crash in the middle is made good by the next Follow, as for a change to another point. It reads the disk again
 // before it returns. A disk in conflict is clean then, whatever its policy, and follows on. Errors: ErrNoPoint, ErrGone,
 // or the disk's.
 func (d *Disk) Repair(ctx context.Context, v Volume) (Repair, error) {
@@ -36,8 +36,8 @@ func (d *Disk) Repair(ctx context.Context, v Volume) (Repair, error) {
 }
 
 func (d *Disk) repair(ctx context.Context, v Volume) (r Repair, err error) {
-	if d.doubt || d.seen == (stamp{}) {
-		d.fresh()
+	if d.doubt || d.watch.seen == (stamp{}) {
+		d.watch.fresh()
 	}
 	c, found, p, err := d.compareAll(ctx, v)
 	r.Found = found
@@ -47,8 +47,8 @@ func (d *Disk) repair(ctx context.Context, v Volume) (r Repair, err error) {
 	if len(p.blocks) == 0 && d.side.Phase == phaseClean {
 		return r, d.compared()
 	}
-	d.whole = true
-	if r.Saved, err = d.save(ctx, p.blocks); err != nil {
+	d.watch.whole = true
+	if r.Saved, err = d.records.save(ctx, d.backing, p.blocks); err != nil {
 		return r, err
 	}
 	d.doubt, d.left = false, ident.UUID{}

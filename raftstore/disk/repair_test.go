@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/target"
@@ -59,7 +60,7 @@ func TestRepair(t *testing.T) {
 	}
 }
 
-// TestRepairWithoutPoint leaves a disk alone of which is not known what it should hold.
+// TestRepairWithoutPoint leaves a disk alone of which is not known what it should have.
 func TestRepairWithoutPoint(t *testing.T) {
 	h, p := newHistory(3), newPlatter()
 	p.content = bytes.Repeat([]byte{9}, 64<<10)
@@ -103,7 +104,7 @@ func TestRepairCrash(t *testing.T) {
 	}
 	for i, c := range rec.Stop() {
 		again := newRig(t, h, platters[i], c.FS, Refuse)
-		side, err := loadSidecar(c.FS, again.sidecarPath())
+		side, err := loadSidecar(c.FS, again.records.sidecarPath())
 		if err != nil {
 			t.Fatalf("operation %d: %v", c.Op, err)
 		}

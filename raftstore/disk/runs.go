@@ -7,11 +7,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// run is Count blocks from block First on.
-type run struct{ First, Count uint64 }
-
 // runs is a set of blocks as ascending runs that do not touch.
-type runs []run
+type runs []leaf.Run
 
 // add adds a block; blocks come in ascending order.
 func (r *runs) add(block uint64) {
@@ -19,7 +16,7 @@ func (r *runs) add(block uint64) {
 		(*r)[n-1].Count++
 		return
 	}
-	*r = append(*r, run{block, 1})
+	*r = append(*r, leaf.Run{First: block, Count: 1})
 }
 
 // blocks is the number of blocks in the set.
@@ -33,7 +30,7 @@ func (r runs) blocks() (n uint64) {
 // union returns the set of the blocks that are in r or in o.
 func (r runs) union(o runs) runs {
 	all := append(slices.Clone(r), o...)
-	slices.SortFunc(all, func(a, b run) int {
+	slices.SortFunc(all, func(a, b leaf.Run) int {
 		if a.First < b.First {
 			return -1
 		}
@@ -51,7 +48,7 @@ func (r runs) union(o runs) runs {
 	return out
 }
 
-// before returns the runs that begin before a block, and those that end behind it; one that does both is in both.
+// before returns the runs that begin before a block, and those that end after it; one that does both is in both.
 func (r runs) before(block uint64) (before, behind runs) {
 	n := 0
 	for n < len(r) && r[n].First < block {
@@ -88,4 +85,21 @@ func (r runs) pieces(n uint64, f func(first, count uint64) error) error {
 		}
 	}
 	return nil
+}
+
+// has reports whether the last run has the block already: two extents can share one.
+func (r runs) has(block uint64) bool {
+	return len(r) > 0 && block < r[len(r)-1].First+r[len(r)-1].Count
+}
+
+// Ranges of a status or report.
+func appendRange(list []target.Extent, off, n int64) []target.Extent {
+	if k := len(list) - 1; k >= 0 && list[k].Off+list[k].Len == off {
+		list[k].Len += n
+		return list
+	}
+	if len(list) == ConflictsMax {
+		return list
+	}
+	return append(list, target.Extent{Off: off, Len: n})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/target/crc32c"
 )
@@ -153,12 +154,12 @@ func (s *sidecar) parseBlocks(b []byte) error {
 		if j <= 0 || count == 0 || count > 1<<52 || last+gap+count > 1<<52 || (gap == 0 && last > 0) {
 			return fmt.Errorf("%w: run of %d blocks %d behind %d", ErrSidecar, count, gap, last)
 		}
-		s.Blocks = append(s.Blocks, run{last + gap, count})
+		s.Blocks = append(s.Blocks, leaf.Run{First: last + gap, Count: count})
 		last += gap + count
 		b = b[k+j:]
 	}
 	if len(b) > 0 {
-		return fmt.Errorf("%w: %d bytes behind the list of blocks", ErrSidecar, len(b))
+		return fmt.Errorf("%w: %d bytes after the list of blocks", ErrSidecar, len(b))
 	}
 	return nil
 }

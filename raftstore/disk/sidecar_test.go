@@ -7,8 +7,10 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/weirstor/weir/intercept/ident"
 	"pgregory.net/rapid"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 )
 
 func drawRuns(t *rapid.T) runs {
@@ -19,7 +21,7 @@ func drawRuns(t *rapid.T) runs {
 		if i == 0 {
 			gap--
 		}
-		x := run{at + gap, rapid.Uint64Range(1, 1<<30).Draw(t, "count")}
+		x := leaf.Run{First: at + gap, Count: rapid.Uint64Range(1, 1<<30).Draw(t, "count")}
 		out = append(out, x)
 		at = x.First + x.Count
 	}
@@ -59,7 +61,7 @@ func TestSidecarReadsBack(t *testing.T) {
 func FuzzDecodeSidecar(f *testing.F) {
 	s := &sidecar{Phase: phaseApplying, Disk: ident.UUID{1}, Group: ident.GroupID{UUID: ident.UUID{2}},
 		Volume: ident.VolumeID{UUID: ident.UUID{3}}, From: mark{Known: true, Size: 512}, To: mark{Known: true, Number: 3},
-		Blocks: runs{{0, 2}, {9, 1}}}
+		Blocks: runs{{First: 0, Count: 2}, {First: 9, Count: 1}}}
 	b := s.encode()
 	f.Add(b[:len(b)-4], true)
 	f.Add(b, false)

@@ -27,7 +27,7 @@ const (
 	NBD   Kind = "nbd"   // an export of an NBD server, by URI
 )
 
-// Policy says what to do with a disk that does not hold what it should.
+// Policy says what to do with a disk that does not have what it should.
 type Policy string
 
 const (
@@ -85,7 +85,7 @@ type Status struct {
 	Compared     time.Time       // when all of it was last read and found equal; zero: not since the process began
 	Opened       bool            // it was reached since the process began
 	Doubted      bool            // others may have changed what it shows; until all of it was compared
-	Conflicts    []target.Extent // ranges that do not hold what they should, in address order; at most ConflictsMax
+	Conflicts    []target.Extent // ranges that do not have what they should, in address order; at most ConflictsMax
 	AppliedBytes int64           // bytes written to the disk since the process began
 	ChangeBytes  int64           // to be written to bring it to Target; 0 while that is not known, or nothing is
 	ChangedBytes int64           // of them, those that are written

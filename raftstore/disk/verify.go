@@ -30,8 +30,8 @@ func (d *Disk) VerifyUnlessKnown(ctx context.Context, v Volume) (r Report, known
 	if err := d.open(ctx); err != nil {
 		return Report{}, false, d.failed(err)
 	}
-	d.watched()
-	if d.side != nil && d.side.Phase == phaseClean && d.whole && !d.doubt && d.seen != (stamp{}) && !d.touched() {
+	d.watch.checkAlone()
+	if d.side != nil && d.side.Phase == phaseClean && d.watch.whole && !d.doubt && d.watch.seen != (stamp{}) && !d.watch.touched() {
 		return Report{Point: d.side.From.Point}, true, nil
 	}
 	if r, err = d.verify(ctx, v); err != nil {
@@ -42,8 +42,8 @@ func (d *Disk) VerifyUnlessKnown(ctx context.Context, v Volume) (r Report, known
 
 // verify compares the whole disk with the point that it shows. One that differs is not called clean any more.
 func (d *Disk) verify(ctx context.Context, v Volume) (Report, error) {
-	if d.doubt || d.seen == (stamp{}) { // else the one that it has shows whether anybody writes meanwhile, also to who starts anew
-		d.fresh()
+	if d.doubt || d.watch.seen == (stamp{}) { // else the one that it has shows whether anybody writes meanwhile, also to who starts anew
+		d.watch.fresh()
 	}
 	_, r, p, err := d.compareAll(ctx, v)
 	if err != nil || d.side.Phase != phaseClean {
@@ -51,7 +51,7 @@ func (d *Disk) verify(ctx context.Context, v Volume) (Report, error) {
 	}
 	if len(p.blocks) > 0 {
 		d.doubt = true
-		d.doubted()
+		d.board.doubted()
 		return r, nil
 	}
 	return r, d.compared()
@@ -67,7 +67,7 @@ func (d *Disk) compareAll(ctx context.Context, v Volume) (Content, Report, *plan
 		return nil, Report{}, nil, err
 	}
 	r, p := Report{Point: c.Point(), Blocks: uint64((c.Size() + leaf.BlockSize - 1) / leaf.BlockSize), StateWant: c.State()}, &plan{}
-	err = d.walk(ctx, v, c, func(block uint64, want BlockInfo, got leaf.Leaf) {
+	err = d.copier.walk(ctx, v, c, func(block uint64, want BlockInfo, got leaf.Leaf) {
 		r.StateGot = r.StateGot.Replace(d.spec.Volume, block, 0, got)
 		if want.Leaf != got {
 			off := int64(block) * leaf.BlockSize

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -68,7 +69,7 @@ func BenchmarkPoints(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				if _, err := db.Newest(g); err != nil {
+				if _, err := db.Points.Newest(g); err != nil {
 					b.Fatal(err)
 				}
 				if err := db.Close(); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -119,9 +120,9 @@ func bookKey(volume uint32, slot uint64, no, at uint32) []byte {
 	return binary.BigEndian.AppendUint32(k, at)
 }
 
-// bookValue is the length of the frame (4), the blocks that it has (2), the place of the first of them in the frame (1), and for each
+// bookValue is the length of the frame (4), the blocks that it has (2), the position of the first of them in the frame (1), and for each
 // its class (1) and leaf (8).
-func bookValue(f *storepack.Placement, s storepack.SlotChange, first int) []byte {
+func bookValue(f *storepack.FrameAt, s storepack.SlotChange, first int) []byte {
 	v := binary.LittleEndian.AppendUint32(nil, f.Len)
 	v = binary.LittleEndian.AppendUint16(v, s.Data)
 	v = append(v, byte(first))

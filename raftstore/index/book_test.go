@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -39,7 +40,7 @@ func TestBook(t *testing.T) {
 		at := uint32(16)
 		for range 4 {
 			v := rng.IntN(2)
-			p := storepack.Placement{At: at, Len: 100}
+			p := storepack.FrameAt{At: at, Len: 100}
 			p.Volume, p.Point = uint32(v), 7
 			for slot := range uint64(3) {
 				s := storepack.SlotChange{Slot: slot, Data: uint16(rng.Uint32()) & 0x1111, Zero: 2}
@@ -133,7 +134,7 @@ func fillBook(b *Book, volume ident.VolumeID) error {
 	for no := uint32(1); no <= 40; no++ {
 		c := &storepack.Catalogue{Volumes: []ident.VolumeID{volume}}
 		for at := uint32(16); at < 16+1200; at++ {
-			p := storepack.Placement{At: at, Len: 100}
+			p := storepack.FrameAt{At: at, Len: 100}
 			p.Slots = []storepack.SlotChange{{Slot: uint64(no*7919+at) % 1000, Data: 0xffff}}
 			p.Blocks = heads
 			c.Frames = append(c.Frames, p)

@@ -35,7 +35,7 @@ func decodeChanged(b []byte, f func(slot uint64)) error {
 		}
 	}
 	if d.err == nil && len(d.b) > 0 {
-		d.err = fmt.Errorf("%w: %d bytes behind a list of slots", ErrDamaged, len(d.b))
+		d.err = fmt.Errorf("%w: %d bytes after a list of slots", ErrDamaged, len(d.b))
 	}
 	return d.err
 }

@@ -5,15 +5,16 @@ import (
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// eraseBatch is the number of entries removed with one batch.
-const eraseBatch = 4096
+// forgetBatch is the number of entries removed with one batch.
+const forgetBatch = 4096
 
-// eraser removes entries and counts off the blocks that die with them. The batch says so key by key: a deletion of a range for every
+// forgetter removes entries and counts off the blocks that die with them. The batch says so key by key: a deletion of a range for every
 // point would overlap with those before it, and each reader would pay for all pairs of them.
-type eraser struct {
+type forgetter struct {
 	d     *DB
 	group ident.GroupID
 	r     *Reader
@@ -21,16 +22,16 @@ type eraser struct {
 	batch *pebble.Batch
 	usage usageDelta
 	count int
-	held  heldDelta
+	size  sizeDelta
 	a     around
 }
 
-func (d *DB) newEraser(g ident.GroupID) (*eraser, error) {
+func (d *DB) newForgetter(g ident.GroupID) (*forgetter, error) {
 	lists, err := d.newLists()
 	if err != nil {
 		return nil, err
 	}
-	e := &eraser{d: d, group: g, lists: lists, usage: usageDelta{}}
+	e := &forgetter{d: d, group: g, lists: lists, usage: usageDelta{}}
 	if err := e.renew(); err != nil {
 		return nil, errors.Join(err, lists.Close())
 	}
@@ -38,7 +39,7 @@ func (d *DB) newEraser(g ident.GroupID) (*eraser, error) {
 }
 
 // renew begins a batch, with a Reader that sees what is left.
-func (e *eraser) renew() (err error) {
+func (e *forgetter) renew() (err error) {
 	if e.r, err = e.d.NewReader(); err == nil {
 		e.batch = e.d.db.NewBatch()
 	}
@@ -48,13 +49,13 @@ func (e *eraser) renew() (err error) {
 // lookAround finds the entry of the slot that is visible at the point with the number, and its neighbours if it was written above
 // floor. A point sees each entry, so the one before is what the point before that entry sees: to step there would be to pass the
 // remains of all that were forgotten in between.
-func (e *eraser) lookAround(volume uint32, slot, number, floor uint64) (err error) {
+func (e *forgetter) lookAround(volume uint32, slot, number, floor uint64) (err error) {
 	a := &e.a
 	*a = around{}
 	if a.number, err = e.r.find(volume, slot, number, &a.entry); err != nil || a.number <= floor {
 		return err
 	}
-	below, err := e.d.below(e.group, a.number)
+	below, err := e.d.Points.below(e.group, a.number)
 	if err == nil {
 		_, err = e.r.find(volume, slot, below, &a.older)
 	}
@@ -64,10 +65,10 @@ func (e *eraser) lookAround(volume uint32, slot, number, floor uint64) (err erro
 	return err
 }
 
-// erase removes the entry of the slot that is visible at the point with the number if it was written above floor.
-// A block dies with the entry unless the entry before or the one behind has it at the same place too: a block keeps its
-// place as long as it is not changed.
-func (e *eraser) erase(volume uint32, slot, number, floor uint64) error {
+// forgetEntry removes the entry of the slot that is visible at the point with the number if it was written above floor.
+// A block dies with the entry unless the entry before or the one after has it at the same location too: a block keeps its
+// location as long as it is not changed.
+func (e *forgetter) forgetEntry(volume uint32, slot, number, floor uint64) error {
 	if err := e.lookAround(volume, slot, number, floor); err != nil {
 		return err
 	}
@@ -78,22 +79,22 @@ func (e *eraser) erase(volume uint32, slot, number, floor uint64) error {
 		at, older, newer := e.a.entry[i].Loc, e.a.older[i].Loc, e.a.newer[i].Loc
 		if at != (Loc{}) && at != older && at != newer {
 			e.usage.dead(at.Pack)
-			e.held.dead++
+			e.size.dead++
 		}
 		if older != (Loc{}) && older == newer && at != older { // it had come back: two stretches become one
 			e.usage.dead(older.Pack)
-			e.held.dead++
+			e.size.dead++
 		}
 	}
 	return e.remove(appendSlotKey(nil, volume, slot, e.a.number))
 }
 
 // remove has the batch delete a key.
-func (e *eraser) remove(key []byte) error {
+func (e *forgetter) remove(key []byte) error {
 	if err := e.batch.Delete(key, nil); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
-	if e.count++; e.count%eraseBatch != 0 {
+	if e.count++; e.count%forgetBatch != 0 {
 		return nil
 	}
 	if err := e.commit(); err != nil {
@@ -102,21 +103,21 @@ func (e *eraser) remove(key []byte) error {
 	return e.renew()
 }
 
-// eraseWritten erases what is visible at the point with the number of the slots that points above from, up to and including to, have
+// forgetWritten forgets what is visible at the point with the number of the slots that points above from, up to and including to, have
 // written.
-func (e *eraser) eraseWritten(volume uint32, from, to, number, floor uint64) error {
+func (e *forgetter) forgetWritten(volume uint32, from, to, number, floor uint64) error {
 	slots, err := changed(e.lists, volume, from, to)
 	if err != nil {
 		return err
 	}
 	for it := slots.Iterator(); it.HasNext() && err == nil; {
-		err = e.erase(volume, it.Next(), number, floor)
+		err = e.forgetEntry(volume, it.Next(), number, floor)
 	}
 	return err
 }
 
-// dropLists removes the lists of changed slots of the points from first to last.
-func (e *eraser) dropLists(volume uint32, first, last uint64) error {
+// forgetLists removes the lists of changed slots of the points from first to last.
+func (e *forgetter) forgetLists(volume uint32, first, last uint64) error {
 	e.lists.SetBounds(changedKey(volume, first, 0), changedKey(volume, last+1, 0))
 	for ok := e.lists.First(); ok; ok = e.lists.Next() {
 		if err := e.remove(e.lists.Key()); err != nil {
@@ -129,29 +130,29 @@ func (e *eraser) dropLists(volume uint32, first, last uint64) error {
 	return nil
 }
 
-// commit applies what was erased so far.
-func (e *eraser) commit() error {
+// commit applies what was forgotten so far.
+func (e *forgetter) commit() error {
 	err := e.usage.write(e.batch)
 	if err == nil {
 		err = e.batch.Commit(pebble.NoSync)
 	}
 	if err = errors.Join(err, e.closeBatch()); err != nil {
-		return fmt.Errorf("snapshot index: erase: %w", err)
+		return fmt.Errorf("snapshot index: forget: %w", err)
 	}
-	e.d.applyUsage(e.usage)
+	e.d.Packs.apply(e.usage)
 	clear(e.usage)
-	e.d.applyHeld(e.group, e.held)
-	e.held = heldDelta{}
+	e.d.Sizes.apply(e.group, e.size)
+	e.size = sizeDelta{}
 	return nil
 }
 
 // finish applies the rest and ends the use of e.
-func (e *eraser) finish() error { return errors.Join(e.commit(), e.close()) }
+func (e *forgetter) finish() error { return errors.Join(e.commit(), e.close()) }
 
-// close ends the use of e, without what was erased since the last commit.
-func (e *eraser) close() error { return errors.Join(e.closeBatch(), e.lists.Close()) }
+// close ends the use of e, without what was forgotten since the last commit.
+func (e *forgetter) close() error { return errors.Join(e.closeBatch(), e.lists.Close()) }
 
-func (e *eraser) closeBatch() error {
+func (e *forgetter) closeBatch() error {
 	var err error
 	if e.batch != nil {
 		err = e.batch.Close()
@@ -172,7 +173,7 @@ func (d *DB) Forget(g ident.GroupID, number uint64, hidden func()) error {
 	return d.forget(g, number, false, hidden)
 }
 
-// ForgetLast is Forget for the newest point of a group that the node does not hold any more, too.
+// ForgetLast is Forget for the newest point of a group that the node does not store any more, too.
 func (d *DB) ForgetLast(g ident.GroupID, number uint64, hidden func()) error {
 	return d.forget(g, number, true, hidden)
 }
@@ -180,7 +181,7 @@ func (d *DB) ForgetLast(g ident.GroupID, number uint64, hidden func()) error {
 // finishForgetLast removes the points above the newest kept one that ForgetLast has left half.
 func (d *DB) finishForgetLast(g ident.GroupID) error {
 	for {
-		p, err := d.Newest(g)
+		p, err := d.Points.Newest(g)
 		if errors.Is(err, ErrNoPoint) {
 			return nil
 		}
@@ -194,18 +195,18 @@ func (d *DB) finishForgetLast(g ident.GroupID) error {
 }
 
 func (d *DB) forget(g ident.GroupID, number uint64, last bool, hidden func()) error {
-	p, err := d.anyPoint(g, number)
+	p, err := d.Points.anyPoint(g, number)
 	if err != nil {
 		return fmt.Errorf("forget: %w", err)
 	}
-	if newest, err := d.isNewest(g, number); err != nil || newest && !last {
+	if newest, err := d.Points.isNewest(g, number); err != nil || newest && !last {
 		return errors.Join(err, fmt.Errorf("forget point %d of group %s: it is the newest", number, g))
 	}
-	before, next, err := d.neighbours(g, number)
+	before, next, err := d.Points.neighbours(g, number)
 	if err != nil {
 		return err
 	}
-	if err := d.beginForget(p); err != nil {
+	if err := d.Points.beginForget(p); err != nil {
 		return err
 	}
 	if hidden != nil {
@@ -214,13 +215,13 @@ func (d *DB) forget(g ident.GroupID, number uint64, last bool, hidden func()) er
 	if err := d.forgetVolumes(p, before, next); err != nil {
 		return fmt.Errorf("forget point %d of group %s: %w", number, g, err)
 	}
-	d.recorded(g, number, false)
+	d.Points.recorded(g, number, false)
 	return nil
 }
 
 // forgetVolumes removes the entries that only the point sees, and its record with the last of them.
 func (d *DB) forgetVolumes(p, before, next *Point) error {
-	e, err := d.newEraser(p.Group)
+	e, err := d.newForgetter(p.Group)
 	if err != nil {
 		return err
 	}
@@ -235,63 +236,14 @@ func (d *DB) forgetVolumes(p, before, next *Point) error {
 	if err := e.finish(); err != nil {
 		return err
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, v := range p.Volumes {
-		if !before.has(&v) {
-			d.trimmed[v.Number] = true
-		}
-	}
+	d.Volumes.forgot(p, before)
 	return nil
-}
-
-// beginForget hides the point.
-func (d *DB) beginForget(p *Point) error {
-	p.Forgetting = true
-	b := d.db.NewBatch()
-	err := errors.Join(b.Set(pointKey(p.Group, p.Number), EncodePoint(p), nil), b.Delete(identityKey(p.Point), nil),
-		b.Commit(pebble.NoSync), b.Close())
-	if err != nil {
-		return fmt.Errorf("snapshot index: %w", err)
-	}
-	return nil
-}
-
-// neighbours returns the points before and behind the one with the number, nil where there is none. One that a crash has left half
-// forgotten counts: what it may still see goes when it is forgotten itself.
-func (d *DB) neighbours(g ident.GroupID, number uint64) (before, next *Point, err error) {
-	below, err := d.below(g, number)
-	if err == nil && below != 0 {
-		before, err = d.anyPoint(g, below)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	above, err := d.above(g, number)
-	if err == nil && above != 0 {
-		next, err = d.anyPoint(g, above)
-	}
-	return before, next, err
-}
-
-// isNewest reports whether no point behind the one with the number is kept.
-func (d *DB) isNewest(g ident.GroupID, number uint64) (bool, error) {
-	for {
-		above, err := d.above(g, number)
-		if err != nil || above == 0 {
-			return err == nil, err
-		}
-		if p, err := d.anyPoint(g, above); err != nil || !p.Forgetting {
-			return false, err
-		}
-		number = above
-	}
 }
 
 // forgetVolume removes the entries of a volume that only the point with the number sees. Of a slot that was written again up to the
 // next point those are the ones above the point before; of a volume that the next point lacks, all of those. The lists of changed slots
 // go with the volume's oldest point: what that one has is not compared with anything older.
-func (e *eraser) forgetVolume(v *Volume, number uint64, before, next *Point) error {
+func (e *forgetter) forgetVolume(v *Volume, number uint64, before, next *Point) error {
 	floor, end := uint64(0), number
 	if before != nil {
 		floor = before.Number
@@ -301,29 +253,21 @@ func (e *eraser) forgetVolume(v *Volume, number uint64, before, next *Point) err
 	}
 	var err error
 	if next.has(v) {
-		err = e.eraseWritten(v.Number, number, end, number, floor)
+		err = e.forgetWritten(v.Number, number, end, number, floor)
 	} else {
-		err = e.eraseAll(v.Number, number, floor)
+		err = e.forgetAll(v.Number, number, floor)
 	}
 	if err != nil || before.has(v) {
 		return err
 	}
 	first := uint64(0)
-	if e.d.isTrimmed(v.Number) {
+	if e.d.Volumes.hasShortLists(v.Number) {
 		first = number
 	}
-	return e.dropLists(v.Number, first, end)
+	return e.forgetLists(v.Number, first, end)
 }
 
-// isTrimmed reports whether the volume has no lists of changed slots below its oldest point. Where that is not known, as after
-// a start, one look passes what has become of them.
-func (d *DB) isTrimmed(volume uint32) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.trimmed[volume]
-}
-
-func (e *eraser) eraseAll(volume uint32, number, floor uint64) error {
+func (e *forgetter) forgetAll(volume uint32, number, floor uint64) error {
 	r, err := e.d.NewReader()
 	if err != nil {
 		return err
@@ -331,7 +275,7 @@ func (e *eraser) eraseAll(volume uint32, number, floor uint64) error {
 	var s Slot
 	slot, ok, err := r.Next(volume, 0, number, &s)
 	for ; ok && err == nil; slot, ok, err = r.Next(volume, slot+1, number, &s) {
-		if err = e.erase(volume, slot, number, floor); err != nil {
+		if err = e.forgetEntry(volume, slot, number, floor); err != nil {
 			break
 		}
 	}

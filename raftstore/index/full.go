@@ -51,11 +51,3 @@ func (d *DB) Waiting() int { return d.fs.Waiting() }
 
 // Leave has calls that wait for room on a full disk return with ErrFull, now and from now on. Only Close may follow.
 func (d *DB) Leave() { d.fs.Leave() }
-
-// lost returns ErrFull when what was written may not be on the disk: the index was left while that was full.
-func (d *DB) lost() error {
-	if d.fs.Frozen() {
-		return fmt.Errorf("snapshot index: %w: it was closed before that was written", ErrFull)
-	}
-	return nil
-}

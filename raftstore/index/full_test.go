@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -65,7 +66,7 @@ const courseVolume, courseSlots, coursePoints = 1, 6, 12
 
 var courseGroup = ident.GroupID{UUID: ident.UUID{7}}
 
-// slotAt is what slot i of the volume holds at a point: each point writes the slots that its number is a multiple of.
+// slotAt is what slot i of the volume has at a point: each point writes the slots that its number is a multiple of.
 func slotAt(i int, number uint64) (s Slot) {
 	for n := number; n > 0; n-- {
 		if n%uint64(i+1) == 0 {
@@ -144,7 +145,7 @@ func (c *course) check(t *testing.T) {
 	}
 	defer func() { _ = r.Close() }()
 	for n := uint64(1); n <= coursePoints; n++ {
-		_, err := c.db.Point(courseGroup, n)
+		_, err := c.db.Points.Point(courseGroup, n)
 		var begun uint64
 		gone := false
 		c.note(func() { begun, gone = c.begun, c.forgotten[n] })
@@ -197,7 +198,7 @@ func awaitRoom(t *testing.T, db *DB) {
 	}
 }
 
-// onBrim opens an index on a disk that holds k more operations, and runs the course on it. ok is false when the disk did
+// onBrim opens an index on a disk that has k more operations, and runs the course on it. ok is false when the disk did
 // not run full.
 func onBrim(t *testing.T, k, spare int, then func(t *testing.T, b *brim, mem vfs.FS, c *course, ended <-chan error, err error, over bool)) (ran bool) {
 	b := &brim{left: plenty, spare: spare}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -18,7 +19,7 @@ type Intake struct {
 	number uint64
 	batch  *pebble.Batch
 	usage  usageDelta
-	held   heldDelta
+	size   sizeDelta
 	key    []byte // scratch
 	value  []byte // scratch
 
@@ -54,11 +55,11 @@ func (k *Intake) PutSlot(volume uint32, slot uint64, older, own, s *Slot) error 
 		}
 		if now != (Loc{}) && now != before && now != mine {
 			k.usage.born(now.Pack)
-			k.held.born++
+			k.size.born++
 		}
 		if mine != (Loc{}) && mine != before && mine != now {
 			k.usage.dead(mine.Pack)
-			k.held.dead++
+			k.size.dead++
 		}
 	}
 	k.key = appendSlotKey(k.key[:0], volume, slot, k.number)
@@ -72,8 +73,8 @@ func (k *Intake) PutSlot(volume uint32, slot uint64, older, own, s *Slot) error 
 
 // Wrote says that of the blocks put, so many were written to store packs for this point, with so many bytes.
 func (k *Intake) Wrote(blocks, bytes int64) {
-	k.held.fresh += blocks
-	k.held.bytes += bytes
+	k.size.fresh += blocks
+	k.size.bytes += bytes
 }
 
 // Len is the size of what was put since the last Flush, in bytes.
@@ -118,10 +119,10 @@ func (k *Intake) commit(o *pebble.WriteOptions) error {
 	if err := k.d.lost(); err != nil {
 		return err
 	}
-	k.d.applyUsage(k.usage)
+	k.d.Packs.apply(k.usage)
 	clear(k.usage)
-	k.d.applyHeld(k.group, k.held)
-	k.held = heldDelta{}
+	k.d.Sizes.apply(k.group, k.size)
+	k.size = sizeDelta{}
 	if err := k.batch.Close(); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
@@ -141,7 +142,7 @@ func (k *Intake) Commit(p *Point) error {
 	}
 	number := binary.BigEndian.AppendUint64(nil, p.Number)
 	err := errors.Join(k.batch.Set(pointKey(p.Group, p.Number), EncodePoint(p), nil),
-		k.batch.Set(identityKey(p.Point), number, nil), k.d.nameVolumes(k.batch, p))
+		k.batch.Set(identityKey(p.Point), number, nil), k.d.Volumes.nameVolumes(k.batch, p))
 	if k.flushed {
 		err = errors.Join(err, k.batch.Delete(intakeKey(k.group), nil))
 	}
@@ -151,8 +152,8 @@ func (k *Intake) Commit(p *Point) error {
 	if err := k.commit(pebble.Sync); err != nil {
 		return err
 	}
-	k.d.namedVolumes(p)
-	k.d.recorded(p.Group, p.Number, true)
+	k.d.Volumes.namedVolumes(p)
+	k.d.Points.recorded(p.Group, p.Number, true)
 	return k.batch.Close()
 }
 
@@ -211,13 +212,13 @@ func (d *DB) cleanIntake(g ident.GroupID) error {
 }
 
 func (d *DB) cleanVolume(g ident.GroupID, volume uint32, number uint64) error {
-	e, err := d.newEraser(g)
+	e, err := d.newForgetter(g)
 	if err != nil {
 		return err
 	}
-	err = e.eraseWritten(volume, number-1, number, number, number-1)
+	err = e.forgetWritten(volume, number-1, number, number, number-1)
 	if err == nil {
-		err = e.dropLists(volume, number, number)
+		err = e.forgetLists(volume, number, number)
 	}
 	if err != nil {
 		return errors.Join(err, e.close())

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -77,7 +78,7 @@ func changedKey(volume uint32, number uint64, part uint32) []byte {
 
 func packKey(no uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyPack}, no) }
 
-// after returns the first key behind all keys that begin with prefix.
+// after returns the first key after all keys that begin with prefix.
 func after(prefix []byte) []byte {
 	b := bytes.Clone(prefix)
 	for i := len(b) - 1; i >= 0; i-- {

@@ -8,11 +8,12 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"pgregory.net/rapid"
+
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"pgregory.net/rapid"
 )
 
 // at is a slot of a volume.
@@ -21,7 +22,7 @@ type at struct {
 	slot   uint64
 }
 
-// model is a DB beside maps that hold every kept point in full.
+// model is a DB beside maps that have every kept point in full.
 type model struct {
 	t      *rapid.T
 	fs     *vfs.MemFS
@@ -145,7 +146,7 @@ func (m *model) forget() {
 	hidden := false
 	m.must(m.db.Forget(m.group, n, func() {
 		hidden = true
-		if _, err := m.db.Lookup(m.ids[n].Point); !errors.Is(err, ErrNoPoint) {
+		if _, err := m.db.Points.Lookup(m.ids[n].Point); !errors.Is(err, ErrNoPoint) {
 			m.t.Fatalf("a point being forgotten is found: %v", err)
 		}
 	}))
@@ -163,12 +164,12 @@ func (m *model) cutOff() {
 	}
 	i := rapid.IntRange(0, len(m.order)-2).Draw(m.t, "which")
 	n := m.order[i]
-	p, err := m.db.Point(m.group, n)
+	p, err := m.db.Points.Point(m.group, n)
 	m.must(err)
-	before, next, err := m.db.neighbours(m.group, n)
+	before, next, err := m.db.Points.neighbours(m.group, n)
 	m.must(err)
-	m.must(m.db.beginForget(p))
-	e, err := m.db.newEraser(m.group)
+	m.must(m.db.Points.beginForget(p))
+	e, err := m.db.newForgetter(m.group)
 	m.must(err)
 	m.must(e.forgetVolume(&p.Volumes[0], n, before, next))
 	m.must(e.finish())
@@ -201,7 +202,7 @@ func (m *model) checkNothingLeft() {
 			end = number
 			return true
 		}))
-		if len(m.order) > 0 && m.db.isTrimmed(volume) {
+		if len(m.order) > 0 && m.db.Volumes.hasShortLists(volume) {
 			old, err := m.db.Changed(volume, 0, m.order[0])
 			m.must(err)
 			if !old.IsEmpty() {
@@ -293,7 +294,7 @@ func (m *model) checkUsage() {
 		last, newer = append(last[:0], k[:slotPrefixBytes]...), s
 		return nil
 	}))
-	got := m.db.Usage()
+	got := m.db.Packs.All()
 	for no, u := range got {
 		if u.Live != want[no] || u.Total < u.Live {
 			m.t.Fatalf("pack %d: %+v, counted %d", no, u, want[no])
@@ -348,7 +349,7 @@ func TestPoints(t *testing.T) {
 	fs := vfs.NewMem()
 	db := openDB(t, fs)
 	g := ident.GroupID{UUID: ident.NewUUID()}
-	if _, err := db.Newest(g); !errors.Is(err, ErrNoPoint) {
+	if _, err := db.Points.Newest(g); !errors.Is(err, ErrNoPoint) {
 		t.Fatal(err)
 	}
 	var all []*Point
@@ -379,7 +380,7 @@ func TestPoints(t *testing.T) {
 	db = openDB(t, fs)
 	defer db.Close()
 	for _, p := range all {
-		got, err := db.Lookup(p.Point)
+		got, err := db.Points.Lookup(p.Point)
 		if p.Number == 2 {
 			if !errors.Is(err, ErrNoPoint) {
 				t.Errorf("a forgotten point: %v", err)
@@ -390,12 +391,12 @@ func TestPoints(t *testing.T) {
 			t.Errorf("point %d: %+v, %v", p.Number, got, err)
 		}
 	}
-	groups, err := db.Groups()
+	groups, err := db.Points.Groups()
 	if err != nil || !slices.Equal(groups, []ident.GroupID{g}) {
 		t.Errorf("groups %v, %v", groups, err)
 	}
 	var numbers []uint64
-	if err := db.Numbers(g, func(n uint64, _ bool) error { numbers = append(numbers, n); return nil }); err != nil {
+	if err := db.Points.Numbers(g, func(n uint64, _ bool) error { numbers = append(numbers, n); return nil }); err != nil {
 		t.Fatal(err)
 	}
 	if !slices.Equal(numbers, []uint64{1, 3, 4, 5}) {
@@ -407,7 +408,7 @@ func TestPoints(t *testing.T) {
 		}
 		numbers = numbers[:len(numbers)-1]
 	}
-	if p, err := db.Newest(g); err != nil || p.Number != 1 {
+	if p, err := db.Points.Newest(g); err != nil || p.Number != 1 {
 		t.Errorf("newest %+v, %v", p, err)
 	}
 }
@@ -418,7 +419,7 @@ func TestVolumeNumbersAreNotReused(t *testing.T) {
 	for range 3 {
 		db := openDB(t, fs)
 		for range volumeLease + 5 {
-			n, err := db.NewVolume()
+			n, err := db.Volumes.NewNumber()
 			if err != nil || seen[n] || n == 0 {
 				t.Fatalf("number %d, %v", n, err)
 			}

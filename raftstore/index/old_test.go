@@ -34,7 +34,7 @@ func TestOverlappingRangeDeletions(t *testing.T) {
 	}
 	r.db = db
 	for n := uint64(1); n <= r.number; n++ {
-		if _, err := db.Point(r.group, n); err != nil {
+		if _, err := db.Points.Point(r.group, n); err != nil {
 			t.Error(err)
 		}
 	}

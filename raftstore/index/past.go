@@ -12,7 +12,7 @@ import (
 	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
-	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
@@ -20,7 +20,7 @@ import (
 // ErrLocal says that a point needs a block that is in a store pack of the node and not in the bucket yet.
 var ErrLocal = errors.New("a block of the point is not in the bucket yet")
 
-// WritePast writes what the index says of the points of a group up to the one with the number, for a bucket that holds their blocks:
+// WritePast writes what the index says of the points of a group up to the one with the number, for a bucket that has their blocks:
 // records, and where each block is; leaves and classes are in the catalogues of the objects. It returns the numbers of the
 // objects that it names, with storepack.Shared set. The points must not be forgotten meanwhile, as far as they are to come out whole.
 // ErrLocal, with some of it written: a block is elsewhere.
@@ -54,7 +54,7 @@ func (d *DB) WritePast(w io.Writer, g ident.GroupID, upTo uint64) (*roaring64.Bi
 	return p.objects, nil
 }
 
-// pastWriter writes, behind the records, for each volume its number and its entries, by slot and newest first; each number is a
+// pastWriter writes, after the records, for each volume its number and its entries, by slot and newest first; each number is a
 // distance from the one before where that makes it small.
 type pastWriter struct {
 	w       *bufio.Writer // keeps its first error until Flush
@@ -89,7 +89,7 @@ func (p *pastWriter) volume(d *DB, no uint32) (err error) {
 }
 
 // entry writes the distance of the slot and one, that of the number, a bit for each block that is not zero, and runs of these blocks
-// that follow each other in a frame: how many less one, the place of the first in the frame, object, and offset of the frame.
+// that follow each other in a frame: how many less one, the position of the first in the frame, object, and offset of the frame.
 func (p *pastWriter) entry(slot, number uint64, s *Slot) error {
 	b := binary.AppendUvarint(p.buf[:0], slot-p.slot+1)
 	b = binary.AppendVarint(b, int64(number-p.number))
@@ -232,39 +232,3 @@ func (p *pastReader) slot() error {
 	}
 	return nil
 }
-
-// PutPast notes which objects the past names that the bucket tells of a group, instead of those noted before. It is durable on return.
-func (d *DB) PutPast(g ident.GroupID, objects *roaring64.Bitmap) error {
-	b, err := objects.ToBytes()
-	if err == nil {
-		err = d.db.Set(pastKey(g), b, pebble.Sync)
-	}
-	if err != nil {
-		return fmt.Errorf("snapshot index: %w", err)
-	}
-	return d.lost()
-}
-
-// DropPast forgets what PutPast has noted of a group.
-func (d *DB) DropPast(g ident.GroupID) error {
-	if err := d.db.Delete(pastKey(g), pebble.NoSync); err != nil {
-		return fmt.Errorf("snapshot index: %w", err)
-	}
-	return nil
-}
-
-// Pasts returns what PutPast has noted.
-func (d *DB) Pasts() (map[ident.GroupID]*roaring64.Bitmap, error) {
-	out := map[ident.GroupID]*roaring64.Bitmap{}
-	err := d.scan([]byte{keyPast}, func(k, v []byte) error {
-		objects := roaring64.New()
-		if err := objects.UnmarshalBinary(slices.Clone(v)); err != nil || len(k) != 17 {
-			return fmt.Errorf("%w: objects of a past under %x: %w", ErrDamaged, k, errors.Join(err))
-		}
-		out[ident.GroupID{UUID: ident.UUID(k[1:])}] = objects
-		return nil
-	})
-	return out, err
-}
-
-func pastKey(g ident.GroupID) []byte { return append([]byte{keyPast}, g.UUID[:]...) }

@@ -15,7 +15,7 @@ const (
 	CommitBytesMax = 64 << 20
 )
 
-// Point is the record of a point whose blocks this node holds.
+// Point is the record of a point whose blocks this node stores.
 type Point struct {
 	ident.Point
 	Number     uint64
@@ -102,7 +102,7 @@ func DecodePoint(b []byte) (*Point, error) {
 	}
 	p.Commit = append(p.Commit, d.bytes(int(d.below(CommitBytesMax+1)))...)
 	if d.err == nil && len(d.b) > 0 {
-		d.err = fmt.Errorf("%w: %d bytes behind a record", ErrDamaged, len(d.b))
+		d.err = fmt.Errorf("%w: %d bytes after a record", ErrDamaged, len(d.b))
 	}
 	if d.err != nil {
 		return nil, d.err

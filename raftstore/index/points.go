@@ -4,14 +4,25 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Lookup returns the record of a point, ErrNoPoint if it is not held or being forgotten.
-func (d *DB) Lookup(p ident.Point) (*Point, error) {
-	v, err := d.get(identityKey(p))
+// Points finds the records of points. An Intake adds one, Forget removes one. It guards the numbers that each group has, and calls
+// nothing but the database.
+type Points struct {
+	kv *kv
+
+	mu      sync.Mutex
+	records map[ident.GroupID]*records
+}
+
+// Lookup returns the record of a point, ErrNoPoint if it is not stored or being forgotten.
+func (t *Points) Lookup(p ident.Point) (*Point, error) {
+	v, err := t.kv.get(identityKey(p))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, fmt.Errorf("%w: %v", ErrNoPoint, p)
 	}
@@ -21,12 +32,12 @@ func (d *DB) Lookup(p ident.Point) (*Point, error) {
 	if len(v) != 8 {
 		return nil, fmt.Errorf("%w: identity record of %d bytes", ErrDamaged, len(v))
 	}
-	return d.Point(p.Group, binary.BigEndian.Uint64(v))
+	return t.Point(p.Group, binary.BigEndian.Uint64(v))
 }
 
-// Point returns the record of the group's point with the number, ErrNoPoint if it is not held or being forgotten.
-func (d *DB) Point(g ident.GroupID, number uint64) (*Point, error) {
-	p, err := d.anyPoint(g, number)
+// Point returns the record of the group's point with the number, ErrNoPoint if it is not stored or being forgotten.
+func (t *Points) Point(g ident.GroupID, number uint64) (*Point, error) {
+	p, err := t.anyPoint(g, number)
 	if err == nil && p.Forgetting {
 		return nil, fmt.Errorf("%w: number %d of group %s is being forgotten", ErrNoPoint, number, g)
 	}
@@ -34,8 +45,8 @@ func (d *DB) Point(g ident.GroupID, number uint64) (*Point, error) {
 }
 
 // anyPoint is Point, for one that is being forgotten too.
-func (d *DB) anyPoint(g ident.GroupID, number uint64) (*Point, error) {
-	v, err := d.get(pointKey(g, number))
+func (t *Points) anyPoint(g ident.GroupID, number uint64) (*Point, error) {
+	v, err := t.kv.get(pointKey(g, number))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, fmt.Errorf("%w: number %d of group %s", ErrNoPoint, number, g)
 	}
@@ -46,8 +57,8 @@ func (d *DB) anyPoint(g ident.GroupID, number uint64) (*Point, error) {
 }
 
 // Newest returns the point of the group with the highest number, ErrNoPoint if there is none.
-func (d *DB) Newest(g ident.GroupID) (*Point, error) {
-	it, err := d.db.NewIter(&pebble.IterOptions{LowerBound: pointKey(g, 0), UpperBound: after(pointKey(g, 0)[:17])})
+func (t *Points) Newest(g ident.GroupID) (*Point, error) {
+	it, err := t.kv.db.NewIter(&pebble.IterOptions{LowerBound: pointKey(g, 0), UpperBound: after(pointKey(g, 0)[:17])})
 	if err != nil {
 		return nil, fmt.Errorf("snapshot index: %w", err)
 	}
@@ -66,24 +77,24 @@ func (d *DB) Newest(g ident.GroupID) (*Point, error) {
 }
 
 // Before returns the kept point of the group with the highest number below the one given, ErrNoPoint if there is none.
-func (d *DB) Before(g ident.GroupID, number uint64) (*Point, error) {
+func (t *Points) Before(g ident.GroupID, number uint64) (*Point, error) {
 	for below := number; ; {
 		var err error
-		if below, err = d.below(g, below); err != nil {
+		if below, err = t.below(g, below); err != nil {
 			return nil, err
 		}
 		if below == 0 {
 			return nil, fmt.Errorf("%w: group %s has none before number %d", ErrNoPoint, g, number)
 		}
-		if p, err := d.Point(g, below); !errors.Is(err, ErrNoPoint) {
+		if p, err := t.Point(g, below); !errors.Is(err, ErrNoPoint) {
 			return p, err
 		}
 	}
 }
 
 // Numbers calls f with the number of every point of the group, ascending, those being forgotten included.
-func (d *DB) Numbers(g ident.GroupID, f func(number uint64, forgetting bool) error) error {
-	all, err := d.readRecords(g)
+func (t *Points) Numbers(g ident.GroupID, f func(number uint64, forgetting bool) error) error {
+	all, err := t.readRecords(g)
 	for i := 0; i < len(all) && err == nil; i++ {
 		err = f(all[i].number, all[i].forgetting)
 	}
@@ -91,10 +102,10 @@ func (d *DB) Numbers(g ident.GroupID, f func(number uint64, forgetting bool) err
 }
 
 // Groups returns all groups that have a point or an unfinished one.
-func (d *DB) Groups() ([]ident.GroupID, error) {
+func (t *Points) Groups() ([]ident.GroupID, error) {
 	seen := map[ident.GroupID]bool{}
 	for _, kind := range []byte{keyPoint, keyIntake} {
-		if err := d.groupsOf(kind, seen); err != nil {
+		if err := t.groupsOf(kind, seen); err != nil {
 			return nil, err
 		}
 	}
@@ -106,8 +117,8 @@ func (d *DB) Groups() ([]ident.GroupID, error) {
 }
 
 // groupsOf finds the groups that have a key of the kind, one seek for each.
-func (d *DB) groupsOf(kind byte, seen map[ident.GroupID]bool) error {
-	it, err := d.db.NewIter(&pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: []byte{kind + 1}})
+func (t *Points) groupsOf(kind byte, seen map[ident.GroupID]bool) error {
+	it, err := t.kv.db.NewIter(&pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: []byte{kind + 1}})
 	if err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
@@ -126,4 +137,47 @@ func (d *DB) groupsOf(kind byte, seen map[ident.GroupID]bool) error {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
 	return nil
+}
+
+// beginForget hides the point.
+func (t *Points) beginForget(p *Point) error {
+	p.Forgetting = true
+	b := t.kv.db.NewBatch()
+	err := errors.Join(b.Set(pointKey(p.Group, p.Number), EncodePoint(p), nil), b.Delete(identityKey(p.Point), nil),
+		b.Commit(pebble.NoSync), b.Close())
+	if err != nil {
+		return fmt.Errorf("snapshot index: %w", err)
+	}
+	return nil
+}
+
+// neighbours returns the points before and after the one with the number, nil where there is none. One that a crash has left half
+// forgotten counts: what it may still see goes when it is forgotten itself.
+func (t *Points) neighbours(g ident.GroupID, number uint64) (before, next *Point, err error) {
+	below, err := t.below(g, number)
+	if err == nil && below != 0 {
+		before, err = t.anyPoint(g, below)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	above, err := t.above(g, number)
+	if err == nil && above != 0 {
+		next, err = t.anyPoint(g, above)
+	}
+	return before, next, err
+}
+
+// isNewest reports whether no point after the one with the number is kept.
+func (t *Points) isNewest(g ident.GroupID, number uint64) (bool, error) {
+	for {
+		above, err := t.above(g, number)
+		if err != nil || above == 0 {
+			return err == nil, err
+		}
+		if p, err := t.anyPoint(g, above); err != nil || !p.Forgetting {
+			return false, err
+		}
+		number = above
+	}
 }

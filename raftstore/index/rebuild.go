@@ -10,6 +10,7 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -257,7 +258,7 @@ func (r *rebuild) write() error {
 	}
 	for g, points := range r.records {
 		for number := range points {
-			if err := r.d.nameVolumes(r.batch, points[number]); err != nil {
+			if err := r.d.Volumes.nameVolumes(r.batch, points[number]); err != nil {
 				return err
 			}
 			if !r.good[g][number] {
@@ -291,7 +292,7 @@ func (r *rebuild) write() error {
 	if err := r.flush(pebble.Sync); err != nil {
 		return err
 	}
-	return r.d.putFormat(r.highest)
+	return r.d.Volumes.putFormat(r.highest)
 }
 
 // writeVolume writes the entries that a point sees, and the lists of what the points wrote.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -67,7 +68,7 @@ func (r *rebuild) past(p *Past) error {
 	if err != nil {
 		return err
 	}
-	return r.d.PutPast(p.Group, objects)
+	return r.d.Objects.PutPast(p.Group, objects)
 }
 
 // heads puts aside what the catalogues say of frames, and returns the numbers of the objects.

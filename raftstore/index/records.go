@@ -23,26 +23,26 @@ type record struct {
 	forgetting bool
 }
 
-func (d *DB) recordsOf(g ident.GroupID) *records {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	r := d.records[g]
+func (t *Points) recordsOf(g ident.GroupID) *records {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r := t.records[g]
 	if r == nil {
 		r = &records{}
-		d.records[g] = r
+		t.records[g] = r
 	}
 	return r
 }
 
 // readRecords reads which records a group has. Below and above need not read them again.
-func (d *DB) readRecords(g ident.GroupID) ([]record, error) {
-	r := d.recordsOf(g)
+func (t *Points) readRecords(g ident.GroupID) ([]record, error) {
+	r := t.recordsOf(g)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.readLocked(d, g)
+	return r.readLocked(t.kv, g)
 }
 
-func (r *records) readLocked(d *DB, g ident.GroupID) ([]record, error) {
+func (r *records) readLocked(d *kv, g ident.GroupID) ([]record, error) {
 	var all []record
 	err := d.scan(pointKey(g, 0)[:17], func(k, v []byte) error {
 		if len(k) != 25 || len(v) < 2 {
@@ -61,13 +61,13 @@ func (r *records) readLocked(d *DB, g ident.GroupID) ([]record, error) {
 	return all, nil
 }
 
-// look calls f with the numbers of the group's records, and the place among them that number has or would have.
-func (d *DB) look(g ident.GroupID, number uint64, f func(numbers []uint64, i int, there bool)) error {
-	r := d.recordsOf(g)
+// look calls f with the numbers of the group's records, and the position among them that number has or would have.
+func (t *Points) look(g ident.GroupID, number uint64, f func(numbers []uint64, i int, there bool)) error {
+	r := t.recordsOf(g)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.known {
-		if _, err := r.readLocked(d, g); err != nil {
+		if _, err := r.readLocked(t.kv, g); err != nil {
 			return err
 		}
 	}
@@ -77,8 +77,8 @@ func (d *DB) look(g ident.GroupID, number uint64, f func(numbers []uint64, i int
 }
 
 // below returns the highest number below the one given that a record of the group has, 0 if there is none.
-func (d *DB) below(g ident.GroupID, number uint64) (below uint64, err error) {
-	err = d.look(g, number, func(numbers []uint64, i int, _ bool) {
+func (t *Points) below(g ident.GroupID, number uint64) (below uint64, err error) {
+	err = t.look(g, number, func(numbers []uint64, i int, _ bool) {
 		if i > 0 {
 			below = numbers[i-1]
 		}
@@ -87,8 +87,8 @@ func (d *DB) below(g ident.GroupID, number uint64) (below uint64, err error) {
 }
 
 // above returns the lowest number above the one given that a record of the group has, 0 if there is none.
-func (d *DB) above(g ident.GroupID, number uint64) (above uint64, err error) {
-	err = d.look(g, number, func(numbers []uint64, i int, there bool) {
+func (t *Points) above(g ident.GroupID, number uint64) (above uint64, err error) {
+	err = t.look(g, number, func(numbers []uint64, i int, there bool) {
 		if there {
 			i++
 		}
@@ -100,8 +100,8 @@ func (d *DB) above(g ident.GroupID, number uint64) (above uint64, err error) {
 }
 
 // recorded takes note that the record with the number was committed, or that its removal was.
-func (d *DB) recorded(g ident.GroupID, number uint64, there bool) {
-	r := d.recordsOf(g)
+func (t *Points) recorded(g ident.GroupID, number uint64, there bool) {
+	r := t.recordsOf(g)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	i, found := slices.BinarySearch(r.numbers, number)

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// ErrDamaged says that the index holds what it can not have been given.
+// ErrDamaged says that the index has what it can not have been given.
 var ErrDamaged = errors.New("snapshot index is damaged")
 
 // Sizes of the unit of the index.
@@ -52,7 +52,7 @@ func (s *Slot) Mask() uint16 {
 	return m
 }
 
-// follows reports whether b is in the same frame as a, right behind it, with the same class.
+// follows reports whether b is in the same frame as a, right after it, with the same class.
 func (b *Block) follows(a *Block) bool {
 	return b.Class == a.Class && b.Loc.Ref == a.Loc.Ref && b.Loc.Block == a.Loc.Block+1
 }

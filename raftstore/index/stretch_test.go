@@ -4,11 +4,12 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// TestStretchesMeet has a block go back to where it was, and two blocks with the same content move to one place: when what lay between is
+// TestStretchesMeet has a block go back to where it was, and two blocks with the same content move to one location: when what lay between is
 // forgotten, or both are there, each place counts once, so that its pack can be deleted when the last point that needs it goes.
 func TestStretchesMeet(t *testing.T) {
 	d, err := Open("index", Options{FS: vfs.NewMem()})
@@ -43,7 +44,7 @@ func TestStretchesMeet(t *testing.T) {
 	live := func(want ...int64) {
 		t.Helper()
 		for pack, n := range want {
-			if got := d.PackUsage(uint32(pack + 1)).Live; got != n {
+			if got := d.Packs.Usage(uint32(pack + 1)).Live; got != n {
 				t.Errorf("pack %d has %d live blocks, want %d", pack+1, got, n)
 			}
 		}

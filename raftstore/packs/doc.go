@@ -1,4 +1,4 @@
-// Package packs keeps packs, named by their content, in a local directory. It holds the wire packs of a node from the
+// Package packs keeps packs, named by their content, in a local directory. It has the wire packs of a node from the
 // moment they are received until every replica has taken them in, and knows nothing of what they mean. The sub-package
 // storepack keeps the node's own frames of volume content.
 //

@@ -9,16 +9,17 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/replicate/pack"
 )
 
 const (
-	landBatchBytes = 4 << 20   // packs that share a write and an fdatasync, at most
-	zeroStep       = 256 << 10 // a new segment grows by this, so that few fdatasyncs have to write metadata
-	sparesMax      = 2         // segments kept for use again
-	tombsMax       = 1024      // deletions that wait for a write of packs to go with
-	tombsHeld      = 8192      // deletions that wait for a write that is under way to end, at most
+	landBatchBytes  = 4 << 20   // packs that share a write and an fdatasync, at most
+	zeroStep        = 256 << 10 // a new segment grows by this, so that few fdatasyncs have to write metadata
+	sparesMax       = 2         // segments kept for use again
+	tombsMax        = 1024      // deletions that wait for a write of packs to go with
+	tombsWaitingMax = 8192      // deletions that wait for a write that is under way to end, at most
 )
 
 // landing is the log of small packs. Packs that are put at the same time share one write and one fdatasync, which one of
@@ -28,7 +29,7 @@ type landing struct {
 	fs           vfs.FS
 	log          *slog.Logger
 	segmentBytes int64 // size at which a segment ends
-	seals        bool  // packs may be sealed
+	encrypts     bool  // packs may be encrypted
 
 	mu       sync.Mutex
 	waiting  []*landRequest
@@ -50,24 +51,24 @@ type landing struct {
 
 // segment is a file of the log. Its counts are guarded by landing.mu.
 type segment struct {
-	no      uint32
-	f       vfs.File
-	live    int   // packs that are here and not deleted or replaced
-	bytes   int64 // of those
-	readers int
-	sealed  bool // not written to any more
+	no       uint32
+	f        vfs.File
+	live     int   // packs that are here and not deleted or replaced
+	bytes    int64 // of those
+	readers  int
+	finished bool // not written to any more
 }
 
-// place is where a pack is in the log; the zero place is no place in it.
-type place struct{ no, at uint32 }
+// location is where a pack is in the log; the zero location is no location in it.
+type location struct{ no, at uint32 }
 
 type landRequest struct {
-	id    pack.ID
-	kind  byte // recordPack or recordSealed
-	b     []byte
-	turn  chan bool // true: write for all who wait; false: done
-	place place
-	err   error
+	id       pack.ID
+	kind     byte // recordPack or recordEncrypted
+	b        []byte
+	turn     chan bool // true: write for all who wait; false: done
+	location location
+	err      error
 }
 
 func newLanding(fsys vfs.FS, dir string, log *slog.Logger) *landing {
@@ -75,14 +76,14 @@ func newLanding(fsys vfs.FS, dir string, log *slog.Logger) *landing {
 		segments: map[uint32]*segment{}, next: 1}
 }
 
-// append stores a pack of at most landedBytesMax bytes, or what it is sealed, as kind says; on return without error it is
+// append stores a pack of at most landedBytesMax bytes, or what it is encrypted, as kind says; on return without error it is
 // on stable storage and counted in its segment as live.
-func (l *landing) append(id pack.ID, kind byte, b []byte) (place, error) {
+func (l *landing) append(id pack.ID, kind byte, b []byte) (location, error) {
 	r := &landRequest{id: id, kind: kind, b: b, turn: make(chan bool, 1)}
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
-		return place{}, ErrClosed
+		return location{}, ErrClosed
 	}
 	l.waiting = append(l.waiting, r)
 	lead := !l.running
@@ -91,7 +92,7 @@ func (l *landing) append(id pack.ID, kind byte, b []byte) (place, error) {
 	if lead || <-r.turn {
 		l.lead()
 	}
-	return r.place, r.err
+	return r.location, r.err
 }
 
 // lead writes what waits, as much as goes into one batch, and gives the turn away. The caller has it.
@@ -160,7 +161,7 @@ func (l *landing) write(batch []*landRequest, tombs []pack.ID, need int) (*segme
 		l.buf = appendRecord(l.buf, seed, record{kind: recordDeleted, id: id, synced: uint32(l.synced)}, nil)
 	}
 	for _, r := range batch {
-		r.place = place{l.active.no, uint32(at) + uint32(len(l.buf))}
+		r.location = location{l.active.no, uint32(at) + uint32(len(l.buf))}
 		l.buf = appendRecord(l.buf, seed, record{kind: r.kind, id: r.id, synced: uint32(l.synced)}, r.b)
 	}
 	l.end += int64(len(l.buf))
@@ -177,7 +178,7 @@ func (l *landing) write(batch []*landRequest, tombs []pack.ID, need int) (*segme
 		l.buf = nil
 	}
 	if err != nil {
-		l.seal()
+		l.finish()
 		return nil, fmt.Errorf("segment %d of the landing log at %d: %w", seg.no, at, err)
 	}
 	if len(batch) > 0 {
@@ -186,23 +187,23 @@ func (l *landing) write(batch []*landRequest, tombs []pack.ID, need int) (*segme
 	return seg, nil
 }
 
-// seal ends the active segment. What a failed write or fdatasync left in it is never relied on, nor written again.
-func (l *landing) seal() {
+// finish ends the active segment. What a failed write or fdatasync left in it is never relied on, nor written again.
+func (l *landing) finish() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.active != nil {
-		l.active.sealed = true
+		l.active.finished = true
 		l.active = nil
 	}
 }
 
 // begin makes a new active segment, durably, out of a spare file if there is one.
 func (l *landing) begin() error {
-	h := segmentHead{no: l.next, seals: l.seals}
+	h := segmentHead{no: l.next, encrypts: l.encrypts}
 	if l.active != nil {
 		h.before, h.beforeEnd = l.active.no, uint32(l.synced)
 	}
-	l.seal()
+	l.finish()
 	l.next++
 	var random [8]byte
 	_, _ = rand.Read(random[:]) // never fails

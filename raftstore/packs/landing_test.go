@@ -12,9 +12,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+	"pgregory.net/rapid"
+
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/replicate/pack"
-	"pgregory.net/rapid"
 )
 
 func put(tb testing.TB, s *Store, p pack.Pack) {
@@ -31,7 +32,7 @@ func remove(tb testing.TB, s *Store, id pack.ID) {
 	}
 }
 
-// TestSharedSync holds the first fdatasync back until nine more packs wait: one more fdatasync is enough for them.
+// TestSharedSync has the first fdatasync back until nine more packs wait: one more fdatasync is enough for them.
 func TestSharedSync(t *testing.T) {
 	var syncs atomic.Int32
 	var held atomic.Pointer[chan struct{}]
@@ -81,7 +82,7 @@ func TestSegmentsAreUsedAgain(t *testing.T) {
 		}
 	}
 	names, err := fs.List("packs/landing")
-	if err != nil || len(names) > sealedMin+sparesMax+2 {
+	if err != nil || len(names) > finishedMin+sparesMax+2 {
 		t.Errorf("%d files, %v", len(names), err)
 	}
 	want := append(last, long.ID)
@@ -124,7 +125,7 @@ func TestLandingDamage(t *testing.T) {
 			}
 			at := int64(3)
 			if c.at >= 0 {
-				at = int64(s.have[packs[1].ID].place.at) + c.at
+				at = int64(s.have[packs[1].ID].location.at) + c.at
 			}
 			if _, err := s.landing.active.f.WriteAt([]byte("spoiled"), at); err != nil {
 				t.Fatal(err)

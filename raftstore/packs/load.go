@@ -44,7 +44,7 @@ func (s *Store) load() error {
 }
 
 func (s *Store) loadFile(folder, name string) error {
-	bare, sealed := strings.CutSuffix(name, sealedSuffix)
+	bare, encrypted := strings.CutSuffix(name, encryptedSuffix)
 	id, err := pack.ParseID(bare)
 	if err != nil {
 		s.opt.Logger.Warn("pack store: file is not a pack, left alone", "file", s.path(folder, name))
@@ -54,10 +54,10 @@ func (s *Store) loadFile(folder, name string) error {
 	if err != nil {
 		return err
 	}
-	e := entry{size: uint32(min(info.Size(), pack.MaxBytes+keys.Overhead+1)), sealed: sealed}
+	e := entry{size: uint32(min(info.Size(), pack.MaxBytes+keys.Overhead+1)), encrypted: encrypted}
 	e.damaged = e.plain() > pack.MaxBytes || e.plain() < pack.ShortHeadBytes
-	if old, had := s.have[id]; had && (e.damaged || !old.damaged && old.sealed) {
-		return nil // a crash has left both; the sealed one is newer
+	if old, had := s.have[id]; had && (e.damaged || !old.damaged && old.encrypted) {
+		return nil // a crash has left both; the encrypted one is newer
 	}
 	s.bytes += int64(e.size) - int64(s.have[id].size)
 	s.have[id] = e
@@ -168,7 +168,7 @@ func (s *Store) replay(found []*loaded) {
 	var dead []*segment
 	s.landing.mu.Lock()
 	for _, g := range found {
-		g.sealed = true // only now, so that none is retired before all was counted
+		g.finished = true // only now, so that none is retired before all was counted
 		if s.landing.deadLocked(g.segment) {
 			dead = append(dead, g.segment)
 		}
@@ -180,7 +180,7 @@ func (s *Store) replay(found []*loaded) {
 func (s *Store) replayRecord(g *loaded, r record) {
 	old, had := s.have[r.id]
 	if r.kind == recordDeleted {
-		if had && old.place.no != 0 {
+		if had && old.location.no != 0 {
 			s.drop(r.id)
 		}
 		return
@@ -191,7 +191,7 @@ func (s *Store) replayRecord(g *loaded, r record) {
 	}
 	g.live++
 	g.bytes += int64(r.size)
-	s.enter(r.id, entry{size: r.size, place: place{g.no, r.at}, sealed: r.kind == recordSealed, damaged: damaged})
+	s.enter(r.id, entry{size: r.size, location: location{g.no, r.at}, encrypted: r.kind == recordEncrypted, damaged: damaged})
 }
 
 // tellDamage names what can not be read of the part of a segment that was on stable storage.

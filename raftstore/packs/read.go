@@ -38,8 +38,8 @@ func (s *Store) stored(id pack.ID) ([]byte, entry, error) {
 // content opens what is stored for the pack, and checks that it is the pack. A key that can not be had is no damage.
 func (s *Store) content(id pack.ID, b []byte, e entry) ([]byte, error) {
 	var err error
-	if e.sealed {
-		if b, err = s.opt.Keys.Open(b, sealedWith(id)); errors.Is(err, keys.ErrKey) || errors.Is(err, keys.ErrVersion) {
+	if e.encrypted {
+		if b, err = s.opt.Keys.Open(b, encryptedWith(id)); errors.Is(err, keys.ErrKey) || errors.Is(err, keys.ErrVersion) {
 			return nil, fmt.Errorf("pack %s: %w", id, err)
 		}
 	}
@@ -53,14 +53,14 @@ func (s *Store) content(id pack.ID, b []byte, e entry) ([]byte, error) {
 }
 
 // ReadFrame returns the one frame at offset at of the pack, its checksum checked; the caller owns the payload. Errors
-// as for Get. Of a pack that is not sealed only the frame is read, so damage elsewhere in it goes unnoticed.
+// as for Get. Of a pack that is not encrypted only the frame is read, so damage elsewhere in it goes unnoticed.
 func (s *Store) ReadFrame(id pack.ID, at uint32) (pack.Frame, error) {
 	o, err := s.open(id)
 	if err != nil {
 		return pack.Frame{}, err
 	}
 	defer o.release()
-	if o.sealed {
+	if o.encrypted {
 		b, err := s.Get(id)
 		if err != nil {
 			return pack.Frame{}, err
@@ -78,19 +78,19 @@ func (s *Store) ReadFrame(id pack.ID, at uint32) (pack.Frame, error) {
 	return fr, nil
 }
 
-// MissingKey returns an error with keys.ErrKey, group and key when a pack here is sealed with a key that the ring does not
+// MissingKey returns an error with keys.ErrKey, group and key when a pack here is encrypted with a key that the ring does not
 // have, and how many are. Damage is passed over: it is told of where packs are read.
 func (s *Store) MissingKey() (missing int, err error) {
 	s.mu.Lock()
-	var sealed []pack.ID
+	var encrypted []pack.ID
 	for id, e := range s.have {
-		if e.sealed && !e.damaged {
-			sealed = append(sealed, id)
+		if e.encrypted && !e.damaged {
+			encrypted = append(encrypted, id)
 		}
 	}
 	s.mu.Unlock()
 	head := make([]byte, keys.HeadBytes)
-	for _, id := range sealed {
+	for _, id := range encrypted {
 		o, openErr := s.open(id)
 		if openErr != nil {
 			continue
@@ -116,18 +116,18 @@ func (s *Store) open(id pack.ID) (opened, error) {
 	s.mu.Lock()
 	e, ok := s.have[id]
 	var seg *segment
-	if ok && e.place.no != 0 {
-		seg = s.landing.pin(e.place)
+	if ok && e.location.no != 0 {
+		seg = s.landing.pin(e.location)
 	}
 	s.mu.Unlock()
 	if !ok {
 		return opened{}, fmt.Errorf("%w: %s", ErrNotFound, id)
 	}
 	if seg != nil {
-		r := io.NewSectionReader(seg.f, int64(e.place.at)+recordHeadBytes, int64(e.size))
+		r := io.NewSectionReader(seg.f, int64(e.location.at)+recordHeadBytes, int64(e.size))
 		return opened{r, e, func() { s.landing.unpin(seg) }}, nil
 	}
-	f, err := s.opt.FS.Open(s.file(id, e.sealed))
+	f, err := s.opt.FS.Open(s.file(id, e.encrypted))
 	if errors.Is(err, fs.ErrNotExist) {
 		return opened{}, s.lost(id, e)
 	}

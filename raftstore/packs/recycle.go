@@ -17,10 +17,10 @@ const (
 	newSuffix     = ".new" // a file without content that matters
 )
 
-// From sealedMin sealed segments on, the emptiest one is emptied when less than one part in sealedShare of all is live.
+// From finishedMin finished segments on, the emptiest one is emptied when less than one part in finishedShare of all is live.
 const (
-	sealedMin   = 8
-	sealedShare = 4
+	finishedMin   = 8
+	finishedShare = 4
 )
 
 func (l *landing) path(no uint32, suffix string) string {
@@ -34,7 +34,7 @@ func parseSegmentName(name, suffix string) (uint32, bool) {
 }
 
 // pin keeps the segment of a pack from being used again until unpin.
-func (l *landing) pin(p place) *segment {
+func (l *landing) pin(p location) *segment {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.segments[p.no]
@@ -53,7 +53,7 @@ func (l *landing) unpin(s *segment) {
 }
 
 // free says that the pack of size bytes at p is not needed there any more.
-func (l *landing) free(p place, size uint32) {
+func (l *landing) free(p location, size uint32) {
 	l.mu.Lock()
 	s := l.segments[p.no]
 	s.live--
@@ -67,7 +67,7 @@ func (l *landing) free(p place, size uint32) {
 
 // deadLocked reports whether nobody needs the segment any more, and takes it out of the log then.
 func (l *landing) deadLocked(s *segment) bool {
-	if !s.sealed || s.live > 0 || s.readers > 0 || l.closed || l.segments[s.no] != s {
+	if !s.finished || s.live > 0 || s.readers > 0 || l.closed || l.segments[s.no] != s {
 		return false
 	}
 	delete(l.segments, s.no)
@@ -101,7 +101,7 @@ func (l *landing) retire(dead []*segment) {
 // segment with the packs. A pack whose deletion is not written may be back at the next start, whole.
 func (l *landing) deleted(id pack.ID) {
 	l.mu.Lock()
-	if l.closed || len(l.tombs) == tombsHeld {
+	if l.closed || len(l.tombs) == tombsWaitingMax {
 		l.mu.Unlock()
 		return
 	}
@@ -124,22 +124,22 @@ func (s *Store) LandingBytes() int64 {
 	return int64(len(l.segments)+len(l.spares)) * l.segmentBytes
 }
 
-// victim returns the sealed segment that should be emptied; ok is false when the log is dense enough.
+// victim returns the finished segment that should be emptied; ok is false when the log is dense enough.
 func (l *landing) victim() (no uint32, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var sealed []*segment
+	var finished []*segment
 	live := int64(0)
 	for _, s := range l.segments {
-		if s.sealed {
-			sealed = append(sealed, s)
+		if s.finished {
+			finished = append(finished, s)
 			live += s.bytes
 		}
 	}
-	if len(sealed) < sealedMin || live*sealedShare >= int64(len(sealed))*l.segmentBytes {
+	if len(finished) < finishedMin || live*finishedShare >= int64(len(finished))*l.segmentBytes {
 		return 0, false
 	}
-	return slices.MinFunc(sealed, func(a, b *segment) int { return cmp.Compare(a.bytes, b.bytes) }).no, true
+	return slices.MinFunc(finished, func(a, b *segment) int { return cmp.Compare(a.bytes, b.bytes) }).no, true
 }
 
 // condense moves the packs of a segment that is mostly dead, so that the segment can be used again.
@@ -156,7 +156,7 @@ func (s *Store) condense() {
 	}
 	s.condensing = true
 	for id, e := range s.have {
-		if e.place.no == no {
+		if e.location.no == no {
 			ids = append(ids, id)
 		}
 	}
@@ -176,7 +176,7 @@ func (s *Store) condense() {
 func (s *Store) move(id pack.ID, no uint32) error {
 	defer s.take(id)()
 	s.mu.Lock()
-	here := s.have[id].place.no == no
+	here := s.have[id].location.no == no
 	s.mu.Unlock()
 	if !here {
 		return nil
@@ -195,6 +195,6 @@ func (s *Store) move(id pack.ID, no uint32) error {
 	if err != nil {
 		return err
 	}
-	s.enter(id, entry{size: e.size, place: p, sealed: e.sealed})
+	s.enter(id, entry{size: e.size, location: p, encrypted: e.encrypted})
 	return nil
 }

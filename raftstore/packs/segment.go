@@ -12,16 +12,16 @@ import (
 
 // Sizes and marks of a segment of the landing log, docs/format-store.md, section 1.1.
 const (
-	segmentVersion   = 2 // 1, without sealed packs, is still what a store writes that does not seal
+	segmentVersion   = 2 // 1, without encrypted packs, is still what a store writes that does not encrypt
 	segmentHeadBytes = 64
 	recordHeadBytes  = 64
 	recordAlign      = 64
 	segmentBytesMax  = 16 << 20
 	landedBytesMax   = 128 << 10 // a larger pack gets a file of its own
 
-	recordPack    = 1
-	recordDeleted = 2
-	recordSealed  = 3 // a pack, sealed by package keys
+	recordPack      = 1
+	recordDeleted   = 2
+	recordEncrypted = 3 // a pack, encrypted by package keys
 )
 
 const (
@@ -41,11 +41,11 @@ type segmentHead struct {
 	incarnation uint64 // random; seeds the checksums of records, so that those of an earlier use never check
 	before      uint32 // number of the segment that was written before this one; 0: none in the same run
 	beforeEnd   uint32 // up to where that one was synced
-	seals       bool   // there may be sealed packs in it
+	encrypts    bool   // there may be encrypted packs in it
 }
 
 func (h segmentHead) version() uint32 {
-	if h.seals {
+	if h.encrypts {
 		return segmentVersion
 	}
 	return 1
@@ -79,7 +79,7 @@ func parseSegmentHead(b []byte, no uint32) (segmentHead, error) {
 		incarnation: binary.LittleEndian.Uint64(b[16:]),
 		before:      binary.LittleEndian.Uint32(b[24:]),
 		beforeEnd:   binary.LittleEndian.Uint32(b[28:]),
-		seals:       binary.LittleEndian.Uint32(b[8:]) == segmentVersion,
+		encrypts:    binary.LittleEndian.Uint32(b[8:]) == segmentVersion,
 	}
 	if h.no != no {
 		return h, fmt.Errorf("%w: segment %d says that it is %d", errSegment, no, h.no)
@@ -137,7 +137,7 @@ func parseRecord(b []byte, seed uint32) (r record, ok bool) {
 	switch r.kind {
 	case recordPack:
 		ok = r.size <= landedBytesMax
-	case recordSealed:
+	case recordEncrypted:
 		ok = r.size >= keys.Overhead && r.size <= landedBytesMax+keys.Overhead
 	case recordDeleted:
 		ok = r.size == 0
@@ -149,7 +149,7 @@ func parseRecord(b []byte, seed uint32) (r record, ok bool) {
 type gap struct{ from, to uint32 }
 
 // scan finds the records of a segment, b being all of it. What does not check is passed over: it was never synced, or
-// it is damage, which a synced above it tells. Bytes behind the last record are no gap.
+// it is damage, which a synced above it tells. Bytes after the last record are no gap.
 func scan(b []byte, h segmentHead) (records []record, gaps []gap, synced uint32) {
 	seed := h.seed()
 	end := segmentHeadBytes // of the last record

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestSpecification holds the constants of docs/format-store.md against the code.
+// TestSpecification has the constants of docs/format-store.md against the code.
 func TestSpecification(t *testing.T) {
 	text, err := os.ReadFile("../../docs/format-store.md")
 	if err != nil {
@@ -28,8 +28,8 @@ func TestSpecification(t *testing.T) {
 		"segmentBytesMax":  segmentBytesMax,
 		"landedBytesMax":   landedBytesMax,
 		"zeroStep":         zeroStep,
-		"sealedMin":        sealedMin,
-		"sealedShare":      sealedShare,
+		"finishedMin":      finishedMin,
+		"finishedShare":    finishedShare,
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("the specification says %v, the code %v", got, want)

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/durable"
@@ -29,7 +30,7 @@ type Options struct {
 	FS           vfs.FS       // default: the operating system's
 	BytesMax     int64        // total size of all packs; 0: no limit
 	ReserveBytes int64        // space of the file system that Put leaves free
-	Keys         *keys.Ring   // seals packs, and opens those that are; nil: all are in the clear
+	Keys         *keys.Ring   // encrypts packs, and opens those that are; nil: all are in the clear
 	Logger       *slog.Logger // default: discard
 
 	segmentBytes int64 // of the landing log; tests make it small
@@ -53,32 +54,32 @@ type Store struct {
 }
 
 type entry struct {
-	size    uint32 // as stored
-	place   place  // in the landing log; zero: the pack has a file of its own
-	sealed  bool   // stored as package keys has sealed it
-	damaged bool   // found wrong when read; the next Put replaces it
+	size      uint32   // as stored
+	location  location // in the landing log; zero: the pack has a file of its own
+	encrypted bool     // stored as package keys has encrypted it
+	damaged   bool     // found wrong when read; the next Put replaces it
 }
 
-// sealedSuffix ends the name of a file that holds a sealed pack.
-const sealedSuffix = ".sealed"
+// encryptedSuffix ends the name of a file that has an encrypted pack.
+const encryptedSuffix = ".sealed"
 
 // plain returns the size of the pack itself.
 func (e entry) plain() uint32 {
-	if e.sealed {
+	if e.encrypted {
 		return max(e.size, keys.Overhead) - keys.Overhead
 	}
 	return e.size
 }
 
 func (e entry) kind() byte {
-	if e.sealed {
-		return recordSealed
+	if e.encrypted {
+		return recordEncrypted
 	}
 	return recordPack
 }
 
-// sealedWith is what is bound to a sealed pack.
-func sealedWith(id pack.ID) []byte { return append([]byte("wire pack "), id[:]...) }
+// encryptedWith is what is bound to an encrypted pack.
+func encryptedWith(id pack.ID) []byte { return append([]byte("wire pack "), id[:]...) }
 
 // Open opens the store in dir, which it creates durably if absent. What a crash left half-written is removed.
 func Open(dir string, opt Options) (*Store, error) {
@@ -90,7 +91,7 @@ func Open(dir string, opt Options) (*Store, error) {
 	}
 	s := &Store{dir: dir, opt: opt, have: map[pack.ID]entry{}, busy: map[pack.ID]chan struct{}{}, made: map[string]bool{}}
 	s.landing = newLanding(opt.FS, s.path("landing"), opt.Logger)
-	s.landing.seals = opt.Keys != nil
+	s.landing.encrypts = opt.Keys != nil
 	if opt.segmentBytes > 0 {
 		s.landing.segmentBytes = opt.segmentBytes
 	}
@@ -122,11 +123,11 @@ func (s *Store) path(elem ...string) string {
 
 func (s *Store) folder(id pack.ID) string { return s.path(id.String()[2:4]) }
 
-func (s *Store) file(id pack.ID, sealed bool) string {
+func (s *Store) file(id pack.ID, encrypted bool) string {
 	name := id.String()
 	folder := name[2:4]
-	if sealed {
-		name += sealedSuffix
+	if encrypted {
+		name += encryptedSuffix
 	}
 	return s.path(folder, name)
 }
@@ -193,7 +194,7 @@ func (s *Store) take(id pack.ID) (release func()) {
 	}
 }
 
-// Put stores the pack id whose bytes are b, after checking that they are; it is sealed for the group if the store seals.
+// Put stores the pack id whose bytes are b, after checking that they are; it is encrypted for the group if the store encrypts.
 // On return without error it is on stable storage, and so is its directory entry. A pack that is there already is not
 // written again. b is not kept. Errors: pack.ErrCorrupt when b is not the pack, ErrFull, keys.ErrKey, or the file
 // system's.
@@ -241,15 +242,15 @@ func (s *Store) enter(id pack.ID, e entry) {
 	s.bytes += int64(e.size) - int64(old.size)
 	s.mu.Unlock()
 	switch {
-	case old.place.no != 0:
-		s.landing.free(old.place, old.size)
-	case had && (e.place.no != 0 || e.sealed != old.sealed):
-		s.removeFile(id, old.sealed)
+	case old.location.no != 0:
+		s.landing.free(old.location, old.size)
+	case had && (e.location.no != 0 || e.encrypted != old.encrypted):
+		s.removeFile(id, old.encrypted)
 	}
 }
 
-func (s *Store) removeFile(id pack.ID, sealed bool) {
-	if err := durable.Remove(s.opt.FS, s.file(id, sealed)); err != nil {
+func (s *Store) removeFile(id pack.ID, encrypted bool) {
+	if err := durable.Remove(s.opt.FS, s.file(id, encrypted)); err != nil {
 		s.opt.Logger.Warn("pack store: remove a file that is not needed", "pack", id, "err", err)
 	}
 }
@@ -297,15 +298,15 @@ func (s *Store) makeFolder(dir string) error {
 
 // write stores a small pack in the landing log and a large one in a file of its own.
 func (s *Store) write(id pack.ID, b []byte, sealer *keys.Sealer) (entry, error) {
-	e := entry{sealed: sealer != nil}
+	e := entry{encrypted: sealer != nil}
 	lands := len(b) <= landedBytesMax
-	if e.sealed {
-		b = sealer.Seal(make([]byte, 0, len(b)+keys.Overhead), b, sealedWith(id))
+	if e.encrypted {
+		b = sealer.Seal(make([]byte, 0, len(b)+keys.Overhead), b, encryptedWith(id))
 	}
 	e.size = uint32(len(b))
 	var err error
 	if lands {
-		e.place, err = s.landing.append(id, e.kind(), b)
+		e.location, err = s.landing.append(id, e.kind(), b)
 		return e, err
 	}
 	if err := s.makeFolder(s.folder(id)); err != nil {
@@ -315,7 +316,7 @@ func (s *Store) write(id pack.ID, b []byte, sealer *keys.Sealer) (entry, error) 
 	s.writes++
 	temp := s.path("tmp", strconv.FormatUint(s.writes, 10))
 	s.mu.Unlock()
-	if e.sealed {
+	if e.encrypted {
 		return e, durable.WriteFile(s.opt.FS, s.file(id, true), temp, b)
 	}
 	return e, durable.WriteChecked(s.opt.FS, s.file(id, false), temp, b, pack.Checker(b, id))
@@ -323,7 +324,7 @@ func (s *Store) write(id pack.ID, b []byte, sealer *keys.Sealer) (entry, error) 
 
 // forget takes a pack whose write failed out of the store: it is not known to be durable.
 func (s *Store) forget(id pack.ID, e entry) {
-	s.removeFile(id, e.sealed)
+	s.removeFile(id, e.encrypted)
 	s.drop(id)
 }
 
@@ -333,8 +334,8 @@ func (s *Store) drop(id pack.ID) {
 	s.bytes -= int64(e.size)
 	delete(s.have, id)
 	s.mu.Unlock()
-	if e.place.no != 0 {
-		s.landing.free(e.place, e.size)
+	if e.location.no != 0 {
+		s.landing.free(e.location, e.size)
 	}
 }
 
@@ -353,9 +354,9 @@ func (s *Store) remove(id pack.ID) error {
 	s.mu.Lock()
 	e := s.have[id]
 	s.mu.Unlock()
-	if e.place.no != 0 {
+	if e.location.no != 0 {
 		s.landing.deleted(id)
-	} else if err := durable.Remove(s.opt.FS, s.file(id, e.sealed)); err != nil {
+	} else if err := durable.Remove(s.opt.FS, s.file(id, e.encrypted)); err != nil {
 		return err
 	}
 	s.drop(id)

@@ -12,11 +12,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+	"go.uber.org/goleak"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/replicate/pack"
-	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -206,14 +207,14 @@ func spoil(t *testing.T, s *Store, id pack.ID, change func([]byte) []byte) {
 		t.Fatal(err)
 	}
 	b := change(bytes.Clone(was))
-	if o.place.no == 0 {
-		if err := durable.WriteFile(s.opt.FS, s.file(id, o.sealed), "temp", b); err != nil {
+	if o.location.no == 0 {
+		if err := durable.WriteFile(s.opt.FS, s.file(id, o.encrypted), "temp", b); err != nil {
 			t.Fatal(err)
 		}
 		return
 	}
 	b = append(b, make([]byte, len(was)-len(b))...)
-	if _, err := s.landing.segments[o.place.no].f.WriteAt(b, int64(o.place.at)+recordHeadBytes); err != nil {
+	if _, err := s.landing.segments[o.location.no].f.WriteAt(b, int64(o.location.at)+recordHeadBytes); err != nil {
 		t.Fatal(err)
 	}
 }

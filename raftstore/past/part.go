@@ -19,11 +19,11 @@ const (
 	partHeadBytes = 16
 	partBytesMax  = 4 << 20 // of the stream
 
-	flagLast   = 1
-	flagSealed = 2
+	flagLast      = 1
+	flagEncrypted = 2
 )
 
-// boundTo is what is bound to a sealed part: it can be opened under its name and no other.
+// boundTo is what is bound to an encrypted part: it can be opened under its name and no other.
 func boundTo(name string) []byte { return []byte("past " + name) }
 
 // encodePart returns the part that has the name. sealer may be nil.
@@ -36,7 +36,7 @@ func encodePart(name string, piece []byte, last bool, sealer *keys.Sealer) []byt
 	if sealer == nil {
 		b = append(b, piece...)
 	} else {
-		b[9] |= flagSealed
+		b[9] |= flagEncrypted
 		b = sealer.Seal(b, piece, boundTo(name))
 	}
 	binary.LittleEndian.PutUint32(b[12:], partSum(b))
@@ -48,7 +48,7 @@ func partSum(b []byte) uint32 {
 	return crc32c.Update(crc32c.Sum(b[:12]), b[partHeadBytes:])
 }
 
-// decodePart returns the piece of the stream that a part holds. ring opens one that is sealed; its errors come through.
+// decodePart returns the piece of the stream that a part has. ring opens one that is encrypted; its errors come through.
 func decodePart(name string, b []byte, ring *keys.Ring) (piece []byte, last bool, err error) {
 	switch {
 	case len(b) < partHeadBytes || string(b[:8]) != partMagic:
@@ -60,7 +60,7 @@ func decodePart(name string, b []byte, ring *keys.Ring) (piece []byte, last bool
 		return nil, false, fmt.Errorf("%w: %s has the checksum %08x, want %08x", ErrDamaged, name, got, want)
 	}
 	piece, last = b[partHeadBytes:], b[9]&flagLast != 0
-	if b[9]&flagSealed != 0 {
+	if b[9]&flagEncrypted != 0 {
 		if piece, err = ring.Open(piece, boundTo(name)); err != nil {
 			return nil, false, fmt.Errorf("%s: %w", name, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
@@ -56,11 +57,11 @@ func told(t *testing.T, b past.Bucket, g ident.GroupID, ring *keys.Ring) (string
 // TestPast tells the past of a group again and again while calls to the bucket fail one after the other: what is read is always the
 // last that was told whole, or the one whose end failed.
 func TestPast(t *testing.T) {
-	for _, sealed := range []bool{false, true} {
+	for _, encrypted := range []bool{false, true} {
 		mem := buckettest.New()
 		b, g := newBucket(t, mem), ident.GroupID{UUID: ident.NewUUID()}
 		var ring *keys.Ring
-		if sealed {
+		if encrypted {
 			ring = keystest.Ring(t, vfs.NewMem(), "keys")
 		}
 		if _, _, err := told(t, b, g, ring); !errors.Is(err, past.ErrNone) {
@@ -97,7 +98,7 @@ func TestPast(t *testing.T) {
 		if groups, err := past.Groups(t.Context(), b); err != nil || len(groups) != 1 || groups[0] != g {
 			t.Errorf("groups: %v, %v", groups, err)
 		}
-		if sealed {
+		if encrypted {
 			if _, _, err := told(t, b, g, nil); !errors.Is(err, keys.ErrKey) {
 				t.Errorf("read without the key: %v", err)
 			}

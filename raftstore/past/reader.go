@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/klauspost/compress/zstd"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/keys"
 )
@@ -69,7 +70,7 @@ type Reader struct {
 }
 
 // Open opens the newest past of a group that is whole: all of it is read and checked first. ring, which may be nil, opens what is
-// sealed. Errors: ErrNone, with what is wrong with those that are there, which may be an error of package keys or of the bucket.
+// encrypted. Errors: ErrNone, with what is wrong with those that are there, which may be an error of package keys or of the bucket.
 func Open(ctx context.Context, b Bucket, g ident.GroupID, ring *keys.Ring) (*Reader, error) {
 	all, err := versions(ctx, b, g.String()+"/")
 	if err != nil {
@@ -110,7 +111,7 @@ func open(parts func(kind string) io.Reader) (*Reader, error) {
 // Close ends the use of r.
 func (r *Reader) Close() { r.z.Close() }
 
-// parts is the stream that parts hold together.
+// parts is the stream that parts have together.
 type parts struct {
 	ctx    context.Context
 	bucket Bucket

@@ -19,12 +19,12 @@ func BenchmarkReadBucket(b *testing.B) {
 	}
 	q := src.seal()
 	m := &member{pool: p, Bucket: realBucket(b)}
-	n := newNode(b, vfs.NewMem(), src, func(o *Options) { o.Shared, o.LiftAfter, o.FrameCacheBytes = m, time.Hour, 1 })
+	n := newNode(b, vfs.NewMem(), src, func(o *Options) { o.Shared, o.LiftAfter, o.frameCacheBytes = m, time.Hour, 1 })
 	p.nodes = []*node{n}
 	n.Advance(q.entry)
 	n.wait(q, false)
 	n.mustLift()
-	p.settled(n)
+	p.indexed(n)
 	pt, err := n.Point(q.point)
 	if err != nil {
 		b.Fatal(err)

@@ -102,7 +102,7 @@ func BenchmarkRead(b *testing.B) {
 		seq   bool
 	}{{"random4k", 1, 4096, false}, {"random4k-cached", 256 << 20, 4096, false}, {"sequential1m", 1, 1 << 20, true}} {
 		b.Run(c.name, func(b *testing.B) {
-			n := newNode(b, nil, src, func(o *Options) { o.FrameCacheBytes = c.cache })
+			n := newNode(b, nil, src, func(o *Options) { o.frameCacheBytes = c.cache })
 			n.Advance(p.entry)
 			n.wait(p, false)
 			q, err := n.Point(p.point)
@@ -147,7 +147,7 @@ func BenchmarkCompaction(b *testing.B) {
 		n.Advance(p.entry)
 		n.wait(p, false)
 		n.Reconcile(src.group, kept(points))
-		n.settle()
+		n.awaitIdle()
 		n.compact()
 	}
 	u := n.Usage()

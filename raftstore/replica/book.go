@@ -11,47 +11,47 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// bookFolder holds the book of a group while that is taken in from a peer.
+// bookFolder has the book of a group while that is taken in from a peer.
 const bookFolder = "book."
 
 // bucketBook finds blocks of a group in the bucket for points that are copied from a peer. It is used by the group's worker, from the
 // first such point until nothing waits to be taken in.
 type bucketBook struct {
-	h    *shared
-	book *index.Book
-	held map[uint32]bool // whether entries may refer to an object: asked once for each point
+	h      *shared
+	book   *index.Book
+	pinned map[uint32]bool // whether entries may refer to an object: asked once for each point
 }
 
 // bookOf returns the group's book, which it makes for a group of which this node has nothing yet; nil: there is none, and content
-// is copied. The group's work is held.
-func (s *Set) bookOf(ctx context.Context, g *group, newest *held) (*bucketBook, error) {
-	if g.book != nil || s.shared == nil || newest != nil {
+// is copied. The group's work is locked.
+func (in *ingester) bookOf(ctx context.Context, g *group, newest *stored) (*bucketBook, error) {
+	if g.book != nil || in.shared == nil || newest != nil {
 		return g.book, nil
 	}
-	objects := s.shared.objectsOf(g.id)
+	objects := in.shared.objectsOf(g.id)
 	if len(objects) == 0 {
 		return nil, nil
 	}
-	book, err := index.OpenBook(s.opt.FS, s.path(bookFolder+g.id.String()), s.opt.ReserveBytes, s.opt.Logger)
+	book, err := index.OpenBook(in.s.opt.FS, in.s.path(bookFolder+g.id.String()), in.s.opt.ReserveBytes, in.s.opt.Logger)
 	if err != nil {
 		return nil, err
 	}
 	for _, o := range objects {
-		c, err := s.shared.catalogue(ctx, o)
+		c, err := in.shared.catalogue(ctx, o)
 		if isDamage(err) {
-			s.opt.Logger.Warn("replica: an object of the bucket is passed over", "object", o.ID, "err", err)
+			in.s.opt.Logger.Warn("replica: an object of the bucket is passed over", "object", o.ID, "err", err)
 			continue
 		}
 		if err == nil {
-			s.shared.noteNonce(o.Pack, c.Nonce)
+			in.shared.noteNonce(o.Pack, c.Nonce)
 			err = book.Add(o.Pack, c)
 		}
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("find out what the bucket has of the group: %w", err), book.Close())
 		}
 	}
-	g.book = &bucketBook{h: s.shared, book: book, held: map[uint32]bool{}}
-	s.opt.Logger.Info("replica: a group is taken in from the bucket's catalogues", "group", g.id, "objects", len(objects))
+	g.book = &bucketBook{h: in.shared, book: book, pinned: map[uint32]bool{}}
+	in.s.opt.Logger.Info("replica: a group is taken in from the bucket's catalogues", "group", g.id, "objects", len(objects))
 	return g.book, nil
 }
 
@@ -76,13 +76,13 @@ func (h *shared) noteNonce(no uint32, nonce storepack.Nonce) {
 	}
 }
 
-// find returns the blocks of a slot with the leaves in want that are in the bucket. Their objects are held until release.
+// find returns the blocks of a slot with the leaves in want that are in the bucket. Their objects are pinned until release.
 func (b *bucketBook) find(v ident.VolumeID, slot uint64, want *[index.SlotBlocks]leaf.Leaf) (index.Slot, error) {
 	return b.book.Find(v, slot, want, func(no uint32) bool {
-		may, asked := b.held[no]
+		may, asked := b.pinned[no]
 		if !asked {
-			may = b.h.hold(no)
-			b.held[no] = may
+			may = b.h.pin(no)
+			b.pinned[no] = may
 		}
 		return may
 	})
@@ -93,35 +93,35 @@ func (b *bucketBook) release() {
 	if b == nil {
 		return
 	}
-	for no, may := range b.held {
+	for no, may := range b.pinned {
 		if may {
-			b.h.release(no)
+			b.h.unpin(no)
 		}
 	}
-	clear(b.held)
+	clear(b.pinned)
 }
 
-// leaveLostBook gives up a book that the disk had no room for. The group's work is held.
+// leaveLostBook gives up a book that the disk had no room for. The group's work is locked.
 func (g *group) leaveLostBook() {
 	if g.book != nil && g.book.book.Lost() {
 		g.closeBook()
 	}
 }
 
-// closeBook ends the use of the group's book. The group's work is held, or nobody works any more.
+// closeBook ends the use of the group's book. The group's work is locked, or nobody works any more.
 func (g *group) closeBook() {
 	if g.book == nil {
 		return
 	}
 	g.book.release()
 	if err := g.book.book.Close(); err != nil {
-		g.s.opt.Logger.Warn("replica: the book of a group's objects is not removed", "group", g.id, "err", err)
+		g.log.Warn("replica: the book of a group's objects is not removed", "group", g.id, "err", err)
 	}
 	g.book = nil
 }
 
 // removeBooks removes what a process that was killed has left.
-func (s *Set) removeBooks() error {
+func (s *stores) removeBooks() error {
 	names, err := s.opt.FS.List(s.opt.Dir)
 	for _, name := range names {
 		if len(name) > len(bookFolder) && name[:len(bookFolder)] == bookFolder {
@@ -132,9 +132,9 @@ func (s *Set) removeBooks() error {
 }
 
 // refer takes the blocks of a run that the bucket has, so that they need not be read from the peer, and returns which it has.
-func (l *landing) refer(v *landVolume, first uint64, theirs, mine []leaf.Leaf) ([]bool, error) {
+func (a *assembly) refer(v *newVolume, first uint64, theirs, mine []leaf.Leaf) ([]bool, error) {
 	found := make([]bool, len(theirs))
-	if l.book == nil {
+	if a.book == nil {
 		return found, nil
 	}
 	for i := 0; i < len(theirs); {
@@ -148,27 +148,27 @@ func (l *landing) refer(v *landVolume, first uint64, theirs, mine []leaf.Leaf) (
 			}
 		}
 		if any {
-			have, err := l.book.find(v.id, slot, &want)
+			have, err := a.book.find(v.id, slot, &want)
 			if err != nil {
 				return nil, err
 			}
 			for k := i; k < i+n; k++ {
 				if at := have[(first+uint64(k))%index.SlotBlocks]; !at.IsZero() {
 					found[k] = true
-					l.put(v, first+uint64(k), at)
+					a.put(v, first+uint64(k), at)
 				}
 			}
 		}
 		i += n
 	}
-	return found, l.relieve()
+	return found, a.relieve()
 }
 
-// put makes a block of the landing one that is in the bucket.
-func (l *landing) put(v *landVolume, i uint64, at index.Block) {
+// put makes a block of the assembly one that is in the bucket.
+func (a *assembly) put(v *newVolume, i uint64, at index.Block) {
 	if b := v.blocks[i]; b != nil {
-		l.release(b)
+		a.release(b)
 	}
-	v.blocks[i] = &landBlock{class: at.Class, there: &at}
-	l.bytes += blockCost
+	v.blocks[i] = &newBlock{class: at.Class, there: &at}
+	a.bytes += blockCost
 }

@@ -48,7 +48,7 @@ func joinable(t *testing.T, p *pool, seed uint64) (*source, *node) {
 		a.wait(q, false)
 		if i == 5 {
 			a.mustLift()
-			p.settled(a)
+			p.indexed(a)
 		}
 	}
 	src.packs.forget()
@@ -85,18 +85,18 @@ func (n *node) offer(src *source) {
 // TestJoinFromBucket has an empty node take a group in: of what is in the bucket it reads catalogues alone, of what is not content from
 // a peer. It goes on, lifts and scrubs as the others do, and nothing of its book is left.
 func TestJoinFromBucket(t *testing.T) {
-	for _, landing := range []int64{0, 100 << 10} {
+	for _, assembly := range []int64{0, 100 << 10} {
 		p := newPool(t)
 		src, a := joinable(t, p, 71)
 		from := &countedPeer{peer: peer{a}}
-		b := p.node(src, 1, func(o *Options) { o.Peer, o.LandingBytes = from, landing })
+		b := p.node(src, 1, func(o *Options) { o.Peer, o.assemblyBytes = from, assembly })
 		p.join(b)
 		b.takeIn(src)
-		held := b.index.Sum().Live * leaf.BlockSize
+		held := b.stores.index.Packs.Sum().Live * leaf.BlockSize
 		local := b.local() * leaf.BlockSize
 		read := b.opt.Shared.(*member).Stats().Read
 		whole := &countedPeer{peer: peer{a}}
-		c := p.node(src, 1, func(o *Options) { o.Peer, o.LandingBytes = whole, landing })
+		c := p.node(src, 1, func(o *Options) { o.Peer, o.assemblyBytes = whole, assembly })
 		p.nodes = p.nodes[:2]
 		c.close()
 		c.open() // nobody tells it of objects
@@ -109,16 +109,16 @@ func TestJoinFromBucket(t *testing.T) {
 		for _, q := range src.points {
 			b.check(q)
 		}
-		p.settled(b)
+		p.indexed(b)
 		b.checkCounts(8)
-		q := src.seals(1)[0]
+		q := src.encrypts(1)[0]
 		for _, n := range []*node{a, b} {
 			n.Advance(q.entry)
 			n.wait(q, false)
 		}
 		a.mustLift()
 		for _, n := range []*node{a, b} {
-			p.settled(n)
+			p.indexed(n)
 			for _, q := range src.points {
 				n.check(q)
 			}
@@ -148,7 +148,7 @@ func TestJoinBesideCondemned(t *testing.T) {
 	}
 	b := p.node(src, 1, func(o *Options) { o.Peer = &peer{a} })
 	b.join(p, src)
-	for no, u := range b.index.Usage() {
+	for no, u := range b.stores.index.Packs.All() {
 		if _, there := p.all[no]; there && u.Live > 0 {
 			t.Errorf("entries began to refer to object %d, which is condemned", no)
 		}
@@ -170,7 +170,7 @@ func TestJoinCrash(t *testing.T) {
 	src, a := joinable(t, p, seed)
 	rec := durabletest.New(t, seed)
 	rec.Stride = 12
-	b := p.node(src, 1, func(o *Options) { o.Peer, o.FS, o.LandingBytes = &peer{a}, rec, 100<<10 })
+	b := p.node(src, 1, func(o *Options) { o.Peer, o.FS, o.assemblyBytes = &peer{a}, rec, 100<<10 })
 	b.fs = rec
 	b.close()
 	b.open()
@@ -190,7 +190,7 @@ func TestJoinCrash(t *testing.T) {
 		n.fs, n.opt.FS = c.FS, c.FS
 		n.open()
 		n.join(p, src)
-		p.settled(n)
+		p.indexed(n)
 		n.close()
 		p.nodes = p.nodes[:1]
 	}

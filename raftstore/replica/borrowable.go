@@ -19,7 +19,7 @@ type borrowable struct {
 	taken map[[3]uint64]bool // slots that are in it: volume, number, slot
 }
 
-func (s *Set) newBorrowable(own ident.GroupID, heads []*held) (*borrowable, error) {
+func (s *stores) newBorrowable(own ident.GroupID, heads []*stored) (*borrowable, error) {
 	b := &borrowable{own: map[uint32]uint64{}, at: map[leaf.Leaf]pack.Place{}, leaf: map[pack.Place]leaf.Leaf{}, taken: map[[3]uint64]bool{}}
 	for _, h := range heads {
 		if h.Group == own {
@@ -65,7 +65,7 @@ func (b *borrowable) load(h hook) error {
 	return nil
 }
 
-// places returns a place for each leaf that has one, behind that of the leaf before where that is possible.
+// places returns a place for each leaf that has one, after that of the leaf before where that is possible.
 func (b *borrowable) places(leaves []leaf.Leaf) []pack.Place {
 	out := make([]pack.Place, len(leaves))
 	for i, l := range leaves {
@@ -85,7 +85,7 @@ func (b *borrowable) places(leaves []leaf.Leaf) []pack.Place {
 // Read fills p with the blocks from a place on that Find has told of, if a group of groups still has them there; what it
 // brings is whatever is there now.
 func (l *Lender) Read(groups []ident.GroupID, from pack.Place, p []byte) error {
-	for _, h := range l.s.newestOf(groups) {
+	for _, h := range l.groups.newestOf(groups) {
 		for _, v := range h.Volumes {
 			if v.Number != from.Volume || from.Number > h.Number {
 				continue

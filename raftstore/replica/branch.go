@@ -4,49 +4,49 @@ import "github.com/weirstor/weir/raftstore/index"
 
 // branch prepares a point that does not build on the newest one: a history that was cut off stays readable as far as
 // its points are kept, and the new point begins with the slots of base where the two differ.
-func (l *landing) branch(newest *held) error {
-	if newest == nil || l.base == nil || newest.Number == l.base.Number {
+func (a *assembly) branch(newest *stored) error {
+	if newest == nil || a.base == nil || newest.Number == a.base.Number {
 		return nil
 	}
 	var err error
-	if l.reader, err = l.s.index.NewReader(); err != nil {
+	if a.reader, err = a.s.index.NewReader(); err != nil {
 		return err
 	}
-	for _, v := range l.order {
+	for _, v := range a.order {
 		switch {
 		case v.old == nil:
 			continue
 		case v.old.volume == v.number:
-			err = l.revert(v, newest.Number)
+			err = a.revert(v, newest.Number)
 		default:
-			err = l.adopt(v)
+			err = a.adopt(v)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return l.flush()
+	return a.flush()
 }
 
 // revert writes the slots that points after base have changed as they were at base.
-func (l *landing) revert(v *landVolume, newest uint64) error {
-	slots, err := l.s.index.Changed(v.number, l.base.Number, newest)
+func (a *assembly) revert(v *newVolume, newest uint64) error {
+	slots, err := a.s.index.Changed(v.number, a.base.Number, newest)
 	if err != nil {
 		return err
 	}
 	var older, now index.Slot
 	for it := slots.Iterator(); it.HasNext(); {
 		slot := it.Next()
-		if _, err := l.reader.Lookup(v.number, slot, newest, &older); err != nil {
+		if _, err := a.reader.Lookup(v.number, slot, newest, &older); err != nil {
 			return err
 		}
-		if _, err := l.reader.Lookup(v.number, slot, l.base.Number, &now); err != nil {
+		if _, err := a.reader.Lookup(v.number, slot, a.base.Number, &now); err != nil {
 			return err
 		}
 		if older == now {
 			continue
 		}
-		if err := l.intake.PutSlot(v.number, slot, &older, nil, &now); err != nil {
+		if err := a.intake.PutSlot(v.number, slot, &older, nil, &now); err != nil {
 			return err
 		}
 	}
@@ -54,14 +54,14 @@ func (l *landing) revert(v *landVolume, newest uint64) error {
 }
 
 // adopt writes the slots of a volume that the newest point lacks under its new number.
-func (l *landing) adopt(v *landVolume) error {
+func (a *assembly) adopt(v *newVolume) error {
 	var none, s index.Slot
-	slot, ok, err := l.reader.Next(v.old.volume, 0, l.base.Number, &s)
-	for ; ok && err == nil; slot, ok, err = l.reader.Next(v.old.volume, slot+1, l.base.Number, &s) {
+	slot, ok, err := a.reader.Next(v.old.volume, 0, a.base.Number, &s)
+	for ; ok && err == nil; slot, ok, err = a.reader.Next(v.old.volume, slot+1, a.base.Number, &s) {
 		if s == none {
 			continue
 		}
-		if err := l.intake.PutSlot(v.number, slot, &none, nil, &s); err != nil {
+		if err := a.intake.PutSlot(v.number, slot, &none, nil, &s); err != nil {
 			return err
 		}
 	}

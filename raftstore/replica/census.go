@@ -16,7 +16,7 @@ import (
 // A crash leaves such packs too, with copies of old blocks and, of each group, the one point that was being taken in. More than
 // that is there when the database opened without a part of itself, which it does where the end of its log or list of files does not
 // check.
-func (s *Set) checkUnknown(usage map[uint32]index.Usage) error {
+func (s *stores) checkUnknown(usage map[uint32]index.Usage) error {
 	c := census{s: s, wrote: map[written]bool{}, whole: map[ident.GroupID]uint64{}}
 	for _, no := range slices.Sorted(maps.Keys(s.store.Packs())) {
 		if _, known := usage[no]; known {
@@ -32,9 +32,9 @@ func (s *Set) checkUnknown(usage map[uint32]index.Usage) error {
 
 // census finds out which points are in packs, in the order of the packs.
 type census struct {
-	s     *Set
+	s     *stores
 	wrote map[written]bool         // there is content that a point brought
-	whole map[ident.GroupID]uint64 // the point behind the newest one that the index has, of which all was stored
+	whole map[ident.GroupID]uint64 // the point after the newest one that the index has, of which all was stored
 }
 
 // written is a volume, by number, at a point.
@@ -58,12 +58,12 @@ func (c *census) frame(ref storepack.Ref, typ uint8, payload []byte) error {
 	return err
 }
 
-// point takes the record of a point, which stands behind its content.
+// point takes the record of a point, which stands after its content.
 func (c *census) point(ref storepack.Ref, p *index.Point) error {
 	if !slices.ContainsFunc(p.Volumes, func(v index.Volume) bool { return c.wrote[written{v.Number, p.Number}] }) {
 		return nil
 	}
-	newest, err := c.s.index.Newest(p.Group)
+	newest, err := c.s.index.Points.Newest(p.Group)
 	if err != nil && !errors.Is(err, index.ErrNoPoint) {
 		return err
 	}

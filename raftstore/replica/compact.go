@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,33 +8,28 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/target/backoff"
 )
 
-// A store pack with less than one block in compactShare live is rewritten: what it still holds goes to a new pack, and
+// A store pack with less than one block in compactShare live is rewritten: what it still has goes to a new pack, and
 // the file goes. So a block is written at most once more for each time that as many blocks beside it have died.
 const compactShare = 2
 
 // compactor rewrites store packs that are mostly dead. It works on one group at a time, under the group's lock, so that
-// a point being taken in or forgotten never sees a block that moves; readers look up again what has moved.
+// a point being taken in or forgotten never sees a block that moves; readers look up again what has moved. The Set owns it and its
+// goroutine, which alone has its state.
 type compactor struct {
-	s    *Set
-	wake chan struct{}    // holds one: something died
-	left map[uint32]int64 // live blocks of packs that could not be emptied, when that was tried
-
-	volumes map[uint32]volumeOf                   // by number
-	numbers map[ident.GroupID]map[uint32][]uint32 // all numbers of the same volume, by each of them
+	s       *stores
+	groups  *groups
+	deleter *deleter
+	wake    chan struct{}    // has one: something died
+	left    map[uint32]int64 // live blocks of packs that could not be emptied, when that was tried
 }
 
-type volumeOf struct {
-	group ident.GroupID
-	id    ident.VolumeID
-}
-
-func newCompactor(s *Set) *compactor {
-	return &compactor{s: s, wake: make(chan struct{}, 1), left: map[uint32]int64{}}
+func newCompactor(s *stores, groups *groups, deleter *deleter) *compactor {
+	return &compactor{s: s, groups: groups, deleter: deleter, wake: make(chan struct{}, 1), left: map[uint32]int64{}}
 }
 
 // signal has the compactor look for packs soon. It never blocks.
@@ -48,7 +42,7 @@ func (c *compactor) signal() {
 
 // run works until the set is closed.
 func (c *compactor) run() {
-	c.s.lowerPriority()
+	c.s.opt.lowerPriority()
 	for {
 		select {
 		case <-c.s.ctx.Done():
@@ -67,19 +61,20 @@ func (c *compactor) round(ctx context.Context) error {
 	if len(victims) == 0 {
 		return nil
 	}
-	if err := c.loadVolumes(); err != nil {
+	o, err := c.s.owners()
+	if err != nil {
 		return err
 	}
 	var errs []error
 	sizes := c.s.store.Packs()
 	for _, no := range victims {
-		if err := c.empty(ctx, no); err != nil {
+		if err := c.empty(ctx, o, no); err != nil {
 			errs = append(errs, err)
 		}
-		if live := c.s.index.PackUsage(no).Live; live > 0 {
+		if live := c.s.index.Packs.Usage(no).Live; live > 0 {
 			c.left[no] = live
 		}
-		errs = append(errs, c.s.sweep())
+		errs = append(errs, c.deleter.deleteDead())
 		if !pause(ctx, sizes[no], c.s.opt.CompactBytesPerSec) {
 			break
 		}
@@ -89,17 +84,12 @@ func (c *compactor) round(ctx context.Context) error {
 
 // pause waits as long as n bytes take at the rate, and reports whether ctx goes on.
 func pause(ctx context.Context, n, perSec int64) bool {
-	select {
-	case <-time.After(time.Duration(float64(n) / float64(perSec) * float64(time.Second))):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return backoff.Sleep(ctx, time.Duration(float64(n)/float64(perSec)*float64(time.Second))) == nil
 }
 
 // victims lists the packs to empty, those with the fewest live blocks first.
 func (c *compactor) victims() []uint32 {
-	usage := c.s.index.Usage()
+	usage := c.s.index.Packs.All()
 	var out []uint32
 	for no, u := range usage {
 		if u.Live <= 0 || u.Live*compactShare > u.Total || !c.s.store.Closed(no) {
@@ -118,70 +108,9 @@ func (c *compactor) victims() []uint32 {
 	return out
 }
 
-// loadVolumes finds out to which groups volume numbers belong. A volume has several when it reappeared.
-func (c *compactor) loadVolumes() error {
-	c.volumes = map[uint32]volumeOf{}
-	same := map[volumeOf][]uint32{}
-	add := func(g ident.GroupID, v index.Volume) {
-		if _, known := c.volumes[v.Number]; !known {
-			of := volumeOf{g, v.ID}
-			c.volumes[v.Number] = of
-			same[of] = append(same[of], v.Number)
-		}
-	}
-	err := c.s.index.Volumes(add)
-	if c.s.shared != nil {
-		// All blocks go to the bucket. Without one, frames under numbers that no point has stay where they are: to make the index anew
-		// takes the records beside them.
-		err = errors.Join(err, c.s.index.Names(add))
-	}
-	c.numbers = map[ident.GroupID]map[uint32][]uint32{}
-	for of, numbers := range same {
-		if c.numbers[of.group] == nil {
-			c.numbers[of.group] = map[uint32][]uint32{}
-		}
-		for _, n := range numbers {
-			c.numbers[of.group][n] = numbers
-		}
-	}
-	return err
-}
-
-// placedFrame is a frame of the pack being emptied.
-type placedFrame struct {
-	ref  storepack.Ref
-	head storepack.Head
-}
-
-// survey reads the heads of a pack's frames. Frames of volumes that no point has are not needed. What does not check is left
-// out, and the first of it goes to bad: if anything refers to it, the pack stays.
-func (c *compactor) survey(no uint32) (frames map[ident.GroupID][]placedFrame, bad, err error) {
-	frames = map[ident.GroupID][]placedFrame{}
-	err = c.s.store.Survey(no, func(ref storepack.Ref, typ uint8, payload []byte) error {
-		if typ == storepack.TypePoint {
-			return nil
-		}
-		h, err := storepack.ParseHead(payload)
-		if err != nil {
-			return err
-		}
-		if of, ok := c.volumes[h.Volume]; ok {
-			frames[of.group] = append(frames[of.group], placedFrame{ref, h})
-		}
-		return nil
-	}, func(_ storepack.Ref, err error) { bad = cmp.Or(bad, err) })
-	if errors.Is(err, storepack.ErrNotFound) {
-		return nil, nil, nil // its last block has died meanwhile
-	}
-	if errors.Is(err, storepack.ErrDamaged) {
-		bad, err = cmp.Or(bad, err), nil
-	}
-	return frames, bad, err
-}
-
 // empty moves what is live in a pack to another one.
-func (c *compactor) empty(ctx context.Context, no uint32) error {
-	frames, bad, err := c.survey(no)
+func (c *compactor) empty(ctx context.Context, o *owners, no uint32) error {
+	frames, bad, err := o.survey(no)
 	if err != nil {
 		return err
 	}
@@ -192,18 +121,18 @@ func (c *compactor) empty(ctx context.Context, no uint32) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		g, err := c.s.group(id)
+		g, err := c.groups.get(id)
 		if err != nil {
 			return err
 		}
-		if err := c.emptyGroup(g, list); err != nil {
+		if err := c.emptyGroup(g, o.numbers[id], list); err != nil {
 			return fmt.Errorf("store pack %d, group %s: %w", no, id, err)
 		}
 	}
 	return nil
 }
 
-func (c *compactor) emptyGroup(g *group, frames []placedFrame) error {
+func (c *compactor) emptyGroup(g *group, numbers map[uint32][]uint32, frames []frameAt) error {
 	g.work.Lock()
 	defer g.work.Unlock()
 	sealer, err := c.s.opt.Keys.Sealer(c.s.ctx, g.id)
@@ -214,7 +143,7 @@ func (c *compactor) emptyGroup(g *group, frames []placedFrame) error {
 	if err != nil {
 		return err
 	}
-	e := &emptying{s: c.s, m: m, numbers: c.numbers[g.id]}
+	e := &emptying{s: c.s, m: m, numbers: numbers}
 	e.builder.Sealer, e.builder.Frees = sealer, true
 	for i := range frames {
 		if err = e.frame(&frames[i]); err != nil {
@@ -229,7 +158,7 @@ func (c *compactor) emptyGroup(g *group, frames []placedFrame) error {
 
 // emptying moves the live blocks of one group out of a pack.
 type emptying struct {
-	s       *Set
+	s       *stores
 	m       *index.Mover
 	numbers map[uint32][]uint32
 	builder storepack.Builder
@@ -240,13 +169,13 @@ type emptying struct {
 	slot   uint64
 }
 
-// slotMove is a slot of a frame whose live blocks wait for their new place.
+// slotMove is a slot of a frame whose live blocks wait for their new location.
 type slotMove struct {
-	volume uint32
-	slot   uint64
-	from   storepack.Ref
-	blocks []uint8 // in the old frame
-	placed storepack.Placed
+	volume   uint32
+	slot     uint64
+	from     storepack.Ref
+	blocks   []uint8 // in the old frame
+	position storepack.Position
 }
 
 // needed is what of a slot in a frame some point still needs.
@@ -256,7 +185,7 @@ type needed struct {
 }
 
 // frame adds what is live of a frame to the builder.
-func (e *emptying) frame(f *placedFrame) error {
+func (e *emptying) frame(f *frameAt) error {
 	need := make([]needed, len(f.head.Slots))
 	live := false
 	first := uint8(0)
@@ -291,7 +220,7 @@ func (e *emptying) frame(f *placedFrame) error {
 }
 
 // needed looks through the histories of the slot under all numbers of its volume.
-func (e *emptying) needed(f *placedFrame, c storepack.SlotChange, first uint8) (needed, error) {
+func (e *emptying) needed(f *frameAt, c storepack.SlotChange, first uint8) (needed, error) {
 	var n needed
 	for _, volume := range e.numbers[f.head.Volume] {
 		entries, err := e.m.Entries(volume, c.Slot)
@@ -328,7 +257,7 @@ func shown(entries []index.Entry, number uint64) uint16 {
 }
 
 // add puts what is needed of a slot into the builder.
-func (e *emptying) add(f *placedFrame, c storepack.SlotChange, first uint8, n needed, content *storepack.Frame) {
+func (e *emptying) add(f *frameAt, c storepack.SlotChange, first uint8, n needed, content *storepack.Frame) {
 	if n.data|n.zero == 0 {
 		return
 	}
@@ -349,7 +278,7 @@ func (e *emptying) add(f *placedFrame, c storepack.SlotChange, first uint8, n ne
 			at++
 		}
 	}
-	move.placed = e.builder.Add(c.Slot, blocks)
+	move.position = e.builder.Add(c.Slot, blocks)
 	e.slot = c.Slot
 	e.moves = append(e.moves, move)
 }
@@ -363,23 +292,23 @@ func (e *emptying) flush() error {
 	if err != nil {
 		return err
 	}
-	defer batch.Settle()
+	defer batch.Release()
 	if err := batch.Sync(); err != nil {
 		return err
 	}
 	to := map[index.Loc]index.Loc{}
-	type place struct {
+	type volumeSlot struct {
 		volume uint32
 		slot   uint64
 	}
-	slots := map[place]bool{}
+	slots := map[volumeSlot]bool{}
 	for _, mv := range e.moves {
 		for i, b := range mv.blocks {
-			to[index.Loc{Ref: mv.from, Block: b}] = index.Loc{Ref: refs[mv.placed.Frame], Block: mv.placed.First + uint8(i)}
+			to[index.Loc{Ref: mv.from, Block: b}] = index.Loc{Ref: refs[mv.position.Frame], Block: mv.position.First + uint8(i)}
 		}
 		if len(mv.blocks) > 0 {
 			for _, volume := range e.numbers[mv.volume] {
-				slots[place{volume, mv.slot}] = true
+				slots[volumeSlot{volume, mv.slot}] = true
 			}
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
@@ -24,7 +25,7 @@ import (
 // seal closes the active store pack, so that packs stay small and can be emptied.
 func (n *node) seal() {
 	n.tb.Helper()
-	if err := n.store.Seal(); err != nil {
+	if err := n.stores.store.FinishPack(); err != nil {
 		n.tb.Fatal(err)
 	}
 }
@@ -32,7 +33,7 @@ func (n *node) seal() {
 // compact does what the node's compactor may be doing at the same time, now.
 func (n *node) compact() {
 	n.tb.Helper()
-	if err := newCompactor(n.Set).round(context.Background()); err != nil {
+	if err := newCompactor(n.stores, n.groups, n.deleter).round(context.Background()); err != nil {
 		n.tb.Fatal(err)
 	}
 }
@@ -48,8 +49,8 @@ func (n *node) checkCounts(volumes uint32) {
 // countsDiffer says which count is wrong. While packs are emptied in the background any may be.
 func (n *node) countsDiffer(volumes uint32) string {
 	n.tb.Helper()
-	n.settle()
-	m, err := n.index.NewMover()
+	n.awaitIdle()
+	m, err := n.stores.index.NewMover()
 	if err != nil {
 		n.tb.Fatal(err)
 	}
@@ -72,7 +73,7 @@ func (n *node) countsDiffer(volumes uint32) string {
 			}
 		}
 	}
-	for no, u := range n.index.Usage() {
+	for no, u := range n.stores.index.Packs.All() {
 		if u.Live != want[no] {
 			return fmt.Sprintf("pack %d has %d live blocks, %d are referred to", no, u.Live, want[no])
 		}
@@ -89,7 +90,7 @@ func TestCompactRandom(t *testing.T) {
 			src := newSource(t, 100+seed)
 			src.addVolume(600<<10 + 512)
 			n := newNode(t, vfs.NewMem(), src, func(o *Options) {
-				o.LandingBytes, o.CompactBytesPerSec = []int64{1, 40 << 10, 8 << 20}[seed%3], 1<<40
+				o.assemblyBytes, o.CompactBytesPerSec = []int64{1, 40 << 10, 8 << 20}[seed%3], 1<<40
 				if seed > 1 {
 					o.Keys = keystest.Ring(t, o.FS, "node/keys")
 				}
@@ -103,7 +104,7 @@ func TestCompactRandom(t *testing.T) {
 				n.seal()
 				keep = src.forget(append(keep, p), p)
 				n.Reconcile(src.group, kept(keep))
-				n.settle()
+				n.awaitIdle()
 				n.compact()
 				if src.rng.IntN(6) == 0 {
 					n.close()
@@ -115,8 +116,8 @@ func TestCompactRandom(t *testing.T) {
 			}
 			n.compact()
 			n.checkCounts(64 * 16)
-			for no, u := range n.index.Usage() {
-				if u.Live > 0 && u.Live*compactShare <= u.Total && n.store.Closed(no) {
+			for no, u := range n.stores.index.Packs.All() {
+				if u.Live > 0 && u.Live*compactShare <= u.Total && n.stores.store.Closed(no) {
 					t.Errorf("pack %d has %d live blocks of %d", no, u.Live, u.Total)
 				}
 			}
@@ -138,7 +139,7 @@ func TestCompactFreesSpace(t *testing.T) {
 		n.wait(last, false)
 		n.seal()
 		n.Reconcile(src.group, kept([]*sourcePoint{last}))
-		n.settle()
+		n.awaitIdle()
 		n.compact()
 	}
 	u := n.Usage()
@@ -148,12 +149,12 @@ func TestCompactFreesSpace(t *testing.T) {
 	n.check(last)
 }
 
-// TestCompactUnderReaders reads points while the packs that hold them are emptied.
+// TestCompactUnderReaders reads points while the packs that have them are emptied.
 func TestCompactUnderReaders(t *testing.T) {
 	src := newSource(t, 22)
 	v := src.addVolume(1 << 20)
 	n := newNode(t, vfs.NewMem(), src, func(o *Options) {
-		o.CompactBytesPerSec, o.FrameCacheBytes = 1<<40, 1
+		o.CompactBytesPerSec, o.frameCacheBytes = 1<<40, 1
 	})
 	v.write(0, src.random(1<<20))
 	first := src.seal()
@@ -180,15 +181,16 @@ func TestCompactUnderReaders(t *testing.T) {
 	}
 	// Whatever is in a closed pack moves, mostly dead or not.
 	for range 8 {
-		for no := range n.index.Usage() {
-			c := newCompactor(n.Set)
-			if !n.store.Closed(no) {
+		for no := range n.stores.index.Packs.All() {
+			c := newCompactor(n.stores, n.groups, n.deleter)
+			if !n.stores.store.Closed(no) {
 				continue
 			}
-			if err := errors.Join(c.loadVolumes(), c.empty(context.Background(), no), n.sweep()); err != nil {
+			o, err := n.stores.owners()
+			if err := errors.Join(err, c.empty(context.Background(), o, no), n.deleter.deleteDead()); err != nil {
 				t.Error(err)
 			}
-			if u := n.index.PackUsage(no); u.Live != 0 {
+			if u := n.stores.index.Packs.Usage(no); u.Live != 0 {
 				t.Errorf("%d blocks stay in pack %d", u.Live, no)
 			}
 		}
@@ -226,7 +228,7 @@ func TestCompactCrash(t *testing.T) {
 		must = []*sourcePoint{p}
 		mu.Unlock()
 		n.Reconcile(src.group, kept(must))
-		n.settle()
+		n.awaitIdle()
 		n.compact()
 	}
 	crashes := rec.Stop()
@@ -246,7 +248,7 @@ func TestCompactCrash(t *testing.T) {
 func TestCompactDamaged(t *testing.T) {
 	src := newSource(t, 24)
 	v := src.addVolume(512 << 10)
-	n := newNode(t, vfs.NewMem(), src, func(o *Options) { o.FrameCacheBytes = 1 })
+	n := newNode(t, vfs.NewMem(), src, func(o *Options) { o.frameCacheBytes = 1 })
 	v.write(0, src.random(512<<10))
 	p := src.seal()
 	n.Advance(p.entry)
@@ -260,11 +262,12 @@ func TestCompactDamaged(t *testing.T) {
 	if _, err := f.WriteAt([]byte("spoiled"), 100<<10); err != nil {
 		t.Fatal(err)
 	}
-	c := newCompactor(n.Set)
-	if err := errors.Join(c.loadVolumes(), c.empty(context.Background(), 1), n.sweep()); err != nil && !errors.Is(err, storepack.ErrDamaged) {
+	c := newCompactor(n.stores, n.groups, n.deleter)
+	o, err := n.stores.owners()
+	if err := errors.Join(err, c.empty(context.Background(), o, 1), n.deleter.deleteDead()); err != nil && !errors.Is(err, storepack.ErrDamaged) {
 		t.Fatal(err)
 	}
-	if n.index.PackUsage(1).Live == 0 {
+	if n.stores.index.Packs.Usage(1).Live == 0 {
 		t.Error("nothing refers to the damaged pack any more")
 	}
 	if _, err := n.fs.Stat(name); errors.Is(err, fs.ErrNotExist) {

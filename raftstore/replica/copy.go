@@ -22,46 +22,42 @@ const (
 )
 
 // copyPoint takes in a point by comparing it, at a peer, with the newest point of this node: only blocks whose leaves
-// differ are read. The points in between are never held here.
-func (s *Set) copyPoint(ctx context.Context, t *turn, e Entry, p ident.Point, newest *held) (*held, error) {
-	g, err := s.group(p.Group)
-	if err != nil {
-		return nil, err
-	}
-	book, err := s.bookOf(ctx, g, newest)
+// differ are read. The points in between are never stored here.
+func (in *ingester) copyPoint(ctx context.Context, g *group, t *turn, e Entry, p ident.Point, newest *stored) (*stored, error) {
+	book, err := in.bookOf(ctx, g, newest)
 	if err != nil {
 		return nil, err
 	}
 	defer book.release()
-	l, err := s.newLanding(e, p, newest, newest)
+	a, err := in.newAssembly(e, p, newest, newest)
 	if err != nil {
 		return nil, err
 	}
-	l.book = book
-	for _, v := range l.order {
-		if err = l.copyVolume(ctx, v); err != nil {
+	a.book = book
+	for _, v := range a.order {
+		if err = a.copyVolume(ctx, v); err != nil {
 			err = fmt.Errorf("copy volume %s of point %v: %w", v.id, p, err)
 			break
 		}
 	}
 	if err == nil {
-		err = l.write()
+		err = a.write()
 	}
 	if err == nil {
-		err = l.verify()
+		err = a.verify()
 	}
 	if err != nil {
-		return nil, errors.Join(err, l.abort())
+		return nil, errors.Join(err, a.abort())
 	}
-	return l.commit(t)
+	return a.commit(t)
 }
 
-func (l *landing) copyVolume(ctx context.Context, v *landVolume) error {
+func (a *assembly) copyVolume(ctx context.Context, v *newVolume) error {
 	for off, step := int64(0), int64(copyRange); off < v.size; {
 		end := min(off+step, v.size)
-		extents, err := l.s.opt.Peer.Extents(ctx, l.point, v.id, off, end-off)
+		extents, err := a.s.opt.Peer.Extents(ctx, a.point, v.id, off, end-off)
 		if err == nil {
-			err = l.copyRange(ctx, v, off, end, extents)
+			err = a.copyRange(ctx, v, off, end, extents)
 		}
 		if err != nil {
 			return err
@@ -73,16 +69,16 @@ func (l *landing) copyVolume(ctx context.Context, v *landVolume) error {
 	return nil
 }
 
-func (l *landing) copyRange(ctx context.Context, v *landVolume, off, end int64, extents []target.Extent) (err error) {
+func (a *assembly) copyRange(ctx context.Context, v *newVolume, off, end int64, extents []target.Extent) (err error) {
 	for _, x := range extents {
 		if x.Off != off || x.Len <= 0 || x.Len > end-off {
 			return fmt.Errorf("%w: extent %d+%d, expected from %d up to %d", target.ErrOutOfRange, x.Off, x.Len, off, end)
 		}
 		off += x.Len
 		if x.Kind != target.Data {
-			err = l.emit(codec.Chunk{Volume: v.id, Off: x.Off, Len: x.Len, Zero: true})
+			err = a.emit(codec.Chunk{Volume: v.id, Off: x.Off, Len: x.Len, Zero: true})
 		} else {
-			err = l.copyExtent(ctx, v, x)
+			err = a.copyExtent(ctx, v, x)
 		}
 		if err != nil {
 			return err
@@ -95,18 +91,18 @@ func (l *landing) copyRange(ctx context.Context, v *landVolume, off, end int64, 
 }
 
 // copyExtent compares the blocks that an extent touches.
-func (l *landing) copyExtent(ctx context.Context, v *landVolume, x target.Extent) error {
+func (a *assembly) copyExtent(ctx context.Context, v *newVolume, x target.Extent) error {
 	first, last := uint64(x.Off/leaf.BlockSize), blockCount(x.Off+x.Len)
 	for first < last {
 		n := int(min(last-first, copyLeaves))
-		theirs, err := l.s.opt.Peer.Leaves(ctx, l.point, v.id, first, n)
+		theirs, err := a.s.opt.Peer.Leaves(ctx, a.point, v.id, first, n)
 		if err != nil {
 			return err
 		}
 		if len(theirs) != n {
 			return fmt.Errorf("%w: %d leaves, asked for %d", target.ErrOutOfRange, len(theirs), n)
 		}
-		if err := l.copyDiffering(ctx, v, first, theirs); err != nil {
+		if err := a.copyDiffering(ctx, v, first, theirs); err != nil {
 			return err
 		}
 		first += uint64(n)
@@ -115,12 +111,12 @@ func (l *landing) copyExtent(ctx context.Context, v *landVolume, x target.Extent
 }
 
 // copyDiffering reads the runs of blocks whose leaves are not the ones that this node has.
-func (l *landing) copyDiffering(ctx context.Context, v *landVolume, first uint64, theirs []leaf.Leaf) error {
-	mine, err := l.mine(v, first, len(theirs))
+func (a *assembly) copyDiffering(ctx context.Context, v *newVolume, first uint64, theirs []leaf.Leaf) error {
+	mine, err := a.mine(v, first, len(theirs))
 	if err != nil {
 		return err
 	}
-	there, err := l.refer(v, first, theirs, mine)
+	there, err := a.refer(v, first, theirs, mine)
 	if err != nil {
 		return err
 	}
@@ -134,7 +130,7 @@ func (l *landing) copyDiffering(ctx context.Context, v *landVolume, first uint64
 		for i+n < len(theirs) && !same(i+n) && n < copyBytes/leaf.BlockSize {
 			n++
 		}
-		if err := l.copyRun(ctx, v, first+uint64(i), theirs[i:i+n]); err != nil {
+		if err := a.copyRun(ctx, v, first+uint64(i), theirs[i:i+n]); err != nil {
 			return err
 		}
 		i += n
@@ -143,7 +139,7 @@ func (l *landing) copyDiffering(ctx context.Context, v *landVolume, first uint64
 }
 
 // mine returns this node's leaves, as if the volume had its new size.
-func (l *landing) mine(v *landVolume, first uint64, n int) ([]leaf.Leaf, error) {
+func (a *assembly) mine(v *newVolume, first uint64, n int) ([]leaf.Leaf, error) {
 	out := make([]leaf.Leaf, n)
 	if v.old == nil {
 		return out, nil
@@ -164,10 +160,10 @@ func (l *landing) mine(v *landVolume, first uint64, n int) ([]leaf.Leaf, error) 
 }
 
 // copyRun reads a run of blocks and takes it in if it has the leaves that the peer told.
-func (l *landing) copyRun(ctx context.Context, v *landVolume, first uint64, theirs []leaf.Leaf) error {
+func (a *assembly) copyRun(ctx context.Context, v *newVolume, first uint64, theirs []leaf.Leaf) error {
 	off := int64(first) * leaf.BlockSize
 	n := min(int64(len(theirs))*leaf.BlockSize, v.size-off)
-	b, err := l.s.opt.Peer.ReadPoint(ctx, l.point, v.id, off, int(n))
+	b, err := a.s.opt.Peer.ReadPoint(ctx, a.point, v.id, off, int(n))
 	if err != nil {
 		return err
 	}
@@ -180,5 +176,5 @@ func (l *landing) copyRun(ctx context.Context, v *landVolume, first uint64, thei
 			return medium(off+int64(at), leaf.BlockSize, fmt.Errorf("peer sent leaf %016x, told %016x", uint64(got), uint64(want)))
 		}
 	}
-	return l.emit(codec.Chunk{Volume: v.id, Off: off, Len: n, Class: classify.LargeData, Data: b})
+	return a.emit(codec.Chunk{Volume: v.id, Off: off, Len: n, Class: classify.LargeData, Data: b})
 }

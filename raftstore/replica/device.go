@@ -9,7 +9,7 @@ import (
 
 var _ target.Device = (*device)(nil)
 
-// device is one volume of a point for a door. Its content never changes; every mutating call is refused.
+// device is one volume of a point for a frontend. Its content never changes; every mutating call is refused.
 type device struct {
 	p         *Point
 	volume    ident.VolumeID

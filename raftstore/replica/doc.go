@@ -1,8 +1,35 @@
-// Package replica is what one node of the provider holds of the groups that are placed on it: it takes in committed
+// Package replica is what one node of the provider has of the groups that are placed on it: it takes in committed
 // epochs, serves every kept point, and brings the node's disks to the newest one.
 //
 // A commit arrives by Advance. A worker of its group fetches the wire packs, decodes them against the previous point,
 // writes the changed blocks into store packs and their locations into the snapshot index, and compares the state hash
-// of every volume, computed from the bytes that this node holds, with the one in the commit. Only then is the point
+// of every volume, computed from the bytes that this node stores, with the one in the commit. Only then is the point
 // ingested, verified and offered. A crash anywhere leaves the previous point; the commit is taken in again.
+//
+// # Parts
+//
+// A Set owns these; each calls only parts above it.
+//
+//	stores     snapshot index and store packs; reads blocks
+//	scheduler  which group is worked on next
+//	groups     for each group its queue, its newest point and what is kept
+//	shared     the objects of the bucket
+//	disks      the standby disks, with a follower for each
+//	deleter    deletes store packs
+//	compactor  empties store packs
+//	counter    finds out how much a group stores
+//	workers    take points in, by the ingester, and forget them, by the forgetter
+//	lifter     puts blocks into the bucket; its historian writes down there which points there are
+//	indexer    has entries refer to blocks in the bucket
+//
+// # How old content goes
+//
+// The cluster decides which points are kept (package meta). Each node then does three things, and has one verb for each:
+//
+//   - It forgets a point: removes it from the index, unless a disk needs it (forget.go). A block that no other point has is dead
+//     then (index.DB.Forget).
+//   - It compacts a store pack that is mostly dead: writes the live blocks to another (compact.go).
+//   - It deletes a store pack without a live block, after the index was synced (delete.go).
+//
+// Wire packs and objects of the bucket are deleted on the cluster's word, by package raftstore.
 package replica

@@ -36,15 +36,15 @@ type Explanation struct {
 	Totals  [classify.NumClasses]ChangeTotal // by class, of Changes and of what was omitted
 	Omitted uint64                           // changes beyond the limit
 	Since   ident.Point                      // what the point was compared with; zero: with zeroes
-	End     int64                            // bytes; what lies behind it was not looked at
+	End     int64                            // bytes; what lies after it was not looked at
 
 	// Complete says that the changes are those of the point's own epoch. Without it, the point that the epoch was built
-	// on is not held any more, and what lies between Since and the point is listed, all epochs together.
+	// on is not stored any more, and what lies between Since and the point is listed, all epochs together.
 	Complete bool
 }
 
 // Explain lists what the point changed in [off, off+n) of the volume, 0 for n being to the end, at most limit runs. A
-// block that was written with what it held before has not changed. Where more than 64 GiB have changed, it looks at
+// block that was written with what it had before has not changed. Where more than 64 GiB have changed, it looks at
 // the first of them.
 func (p *Point) Explain(ctx context.Context, v ident.VolumeID, off, n int64, limit int) (Explanation, error) {
 	to, err := p.view(v)
@@ -70,7 +70,7 @@ func (p *Point) Explain(ctx context.Context, v ident.VolumeID, off, n int64, lim
 }
 
 // ExplainSince lists like Explain what differs between an older point of the group and this one, whatever lies between them.
-// ErrNotIngested when the older one is not held any more.
+// ErrNotIngested when the older one is not stored any more.
 func (p *Point) ExplainSince(ctx context.Context, v ident.VolumeID, since ident.Point, off, n int64, limit int) (Explanation, error) {
 	to, err := p.view(v)
 	if err != nil {
@@ -82,7 +82,7 @@ func (p *Point) ExplainSince(ctx context.Context, v ident.VolumeID, since ident.
 	if err := target.CheckRange(off, n, to.size); err != nil {
 		return Explanation{}, err
 	}
-	q, err := p.g.s.Point(since)
+	q, err := p.groups.point(since)
 	if err != nil {
 		return Explanation{}, err
 	}
@@ -146,24 +146,24 @@ func (p *Point) explain(ctx context.Context, v ident.VolumeID, to *view, off, en
 }
 
 // before returns the point that p is to be compared with: the one that p's epoch was built on, or, complete being false,
-// the nearest that is held. It is nil for the first point, and when nothing before p is held.
+// the nearest that is stored. It is nil for the first point, and when nothing before p is stored.
 func (p *Point) before() (since *Point, complete bool, err error) {
 	previous := p.h.commit.Previous
 	if previous.IsZero() {
 		return nil, true, nil
 	}
-	since, err = p.g.s.Point(previous)
+	since, err = p.groups.point(previous)
 	if !errors.Is(err, ErrNotIngested) {
 		return since, true, err
 	}
-	rec, err := p.g.s.index.Before(p.h.Group, p.h.Number)
+	rec, err := p.groups.s.index.Points.Before(p.h.Group, p.h.Number)
 	if isNoPoint(err) {
 		return nil, false, nil
 	}
 	if err != nil {
 		return nil, false, err
 	}
-	since, err = p.g.s.Point(rec.Point)
+	since, err = p.groups.point(rec.Point)
 	return since, false, err
 }
 

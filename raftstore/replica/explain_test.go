@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -95,7 +96,7 @@ func TestExplain(t *testing.T) {
 				if src.rng.IntN(3) == 0 {
 					keep = src.forget(keep, p)
 					n.Reconcile(src.group, kept(keep))
-					n.settle()
+					n.awaitIdle()
 				}
 				for _, p := range keep {
 					for v, content := range p.content {

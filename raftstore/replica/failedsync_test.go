@@ -17,14 +17,14 @@ type failedSync struct {
 	there int // points that could be read
 }
 
-// TestPowerLossAfterFailedSync fails syncs of a node's index, store packs, landing log and descriptions, and ends the process. The next
+// TestPowerLossAfterFailedSync fails syncs of a node's index, store packs, assembly log and descriptions, and ends the process. The next
 // one takes further points in, and then the power goes: every point that either had taken in is there, whole.
 func TestPowerLossAfterFailedSync(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	src := newSource(t, seed)
 	src.addVolume(300 << 10)
-	points := src.seals(8)
+	points := src.encrypts(8)
 	d := &durabletest.Disk{Mem: disk.NewMem(seed)}
 	var mu sync.Mutex
 	var ends []failedSync

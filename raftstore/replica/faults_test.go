@@ -57,7 +57,7 @@ func (n *node) failing(src *source, want error) error {
 	n.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
-	g, err := n.group(src.group)
+	g, err := n.groups.get(src.group)
 	if err != nil {
 		n.tb.Fatal(err)
 	}
@@ -76,8 +76,8 @@ func (n *node) failing(src *source, want error) error {
 	}
 }
 
-// seals makes k points of random changes.
-func (s *source) seals(k int) []*sourcePoint {
+// encrypts makes k points of random changes.
+func (s *source) encrypts(k int) []*sourcePoint {
 	var out []*sourcePoint
 	for range k {
 		s.mutate(6)
@@ -91,8 +91,8 @@ func TestCatchUp(t *testing.T) {
 	src := newSource(t, 31)
 	v := src.addVolume(3<<20 + 512)
 	a := newNode(t, vfs.NewMem(), src, nil)
-	b := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = &peer{a}; o.LandingBytes = 100 << 10 })
-	for _, p := range src.seals(3) {
+	b := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = &peer{a}; o.assemblyBytes = 100 << 10 })
+	for _, p := range src.encrypts(3) {
 		a.Advance(p.entry)
 		b.Advance(p.entry)
 	}
@@ -100,7 +100,7 @@ func TestCatchUp(t *testing.T) {
 	v.grow(4<<20 + 1024)
 	src.addVolume(100 << 10)
 	v.zero(1<<20, 1<<20)
-	for _, p := range src.seals(4) {
+	for _, p := range src.encrypts(4) {
 		a.Advance(p.entry)
 	}
 	last := src.points[6]
@@ -124,7 +124,7 @@ func TestGoneWithoutPeer(t *testing.T) {
 	src.addVolume(1 << 20)
 	other := &peer{}
 	n := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = other })
-	p := src.seals(1)[0]
+	p := src.encrypts(1)[0]
 	saved := src.packs.all()
 	src.packs.forget()
 	n.Advance(p.entry)
@@ -151,12 +151,12 @@ func TestGoneWithoutPeer(t *testing.T) {
 // TestMismatch alters what the decoder hands out: the point is not offered, the error names the volume and where, and
 // nothing of the attempt is left.
 func TestMismatch(t *testing.T) {
-	for _, landing := range []int64{1, 1 << 20} {
+	for _, assembly := range []int64{1, 1 << 20} {
 		src := newSource(t, 33)
 		v := src.addVolume(1 << 20)
 		lie := false
 		n := newNode(t, vfs.NewMem(), src, func(o *Options) {
-			o.LandingBytes, o.Workers = landing, 1
+			o.assemblyBytes, o.Workers = assembly, 1
 			o.Decode = func(ctx context.Context, read func(int) ([]byte, error), to codec.Target) error {
 				emit := to.Emit
 				to.Emit = func(c codec.Chunk) error {
@@ -168,7 +168,7 @@ func TestMismatch(t *testing.T) {
 				return codec.Decode(ctx, read, to)
 			}
 		})
-		first := src.seals(1)[0]
+		first := src.encrypts(1)[0]
 		n.Advance(first.entry)
 		n.wait(first, false)
 		before := n.Usage()
@@ -185,9 +185,9 @@ func TestMismatch(t *testing.T) {
 		}
 		n.gone(p)
 		n.check(first)
-		n.settle()
+		n.awaitIdle()
 		if u := n.Usage(); u.BlocksLive != before.BlocksLive {
-			t.Errorf("landing of %d: %d live blocks, before %d", landing, u.BlocksLive, before.BlocksLive)
+			t.Errorf("assembly of %d: %d live blocks, before %d", assembly, u.BlocksLive, before.BlocksLive)
 		}
 		n.close()
 		lie = false
@@ -202,10 +202,10 @@ func TestShrunkVolume(t *testing.T) {
 	src := newSource(t, 34)
 	src.addVolume(1 << 20)
 	n := newNode(t, vfs.NewMem(), src, nil)
-	p := src.seals(1)[0]
+	p := src.encrypts(1)[0]
 	n.Advance(p.entry)
 	n.wait(p, false)
-	q := src.seals(1)[0]
+	q := src.encrypts(1)[0]
 	c := *q.entry.Commit
 	c.Volumes = append([]chain.VolumeState(nil), c.Volumes...)
 	c.Volumes[0].Size = 512
@@ -219,7 +219,7 @@ func TestDamageIsNamed(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 35)
 	v := src.addVolume(1 << 20)
-	n := newNode(t, mem, src, func(o *Options) { o.FrameCacheBytes = 1 })
+	n := newNode(t, mem, src, func(o *Options) { o.frameCacheBytes = 1 })
 	v.write(0, src.random(64<<10))
 	v.write(512<<10, src.random(64<<10))
 	p := src.seal()
@@ -257,7 +257,7 @@ func TestRefusals(t *testing.T) {
 	src := newSource(t, 36)
 	src.addVolume(1 << 20)
 	n := newNode(t, vfs.NewMem(), src, nil)
-	p := src.seals(1)[0]
+	p := src.encrypts(1)[0]
 	n.Advance(p.entry)
 	n.wait(p, false)
 	q, err := n.Point(p.point)

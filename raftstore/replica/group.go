@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,22 +22,22 @@ const (
 	roomWait = 2 * time.Second // at most, when the disk is full
 )
 
-// held is a point of this node with its commit.
-type held struct {
+// stored is a point of this node with its commit.
+type stored struct {
 	*index.Point
 	commit *chain.Commit
 }
 
-func newHeld(p *index.Point) (*held, error) {
+func newStored(p *index.Point) (*stored, error) {
 	c, err := chain.DecodeCommit(p.Commit)
 	if err != nil {
 		return nil, fmt.Errorf("%w: commit of point %d: %w", index.ErrDamaged, p.Number, err)
 	}
-	return &held{Point: p, commit: c}, nil
+	return &stored{Point: p, commit: c}, nil
 }
 
 // state returns the volume's entry in the commit, nil if it is not part of the point.
-func (h *held) state(v ident.VolumeID) *chain.VolumeState {
+func (h *stored) state(v ident.VolumeID) *chain.VolumeState {
 	for i := range h.commit.Volumes {
 		if h.commit.Volumes[i].Volume == v {
 			return &h.commit.Volumes[i]
@@ -46,26 +47,28 @@ func (h *held) state(v ident.VolumeID) *chain.VolumeState {
 }
 
 // complete reports whether the volume is part of the point, and its first sync was through.
-func (h *held) complete(v ident.VolumeID) bool {
+func (h *stored) complete(v ident.VolumeID) bool {
 	st := h.state(v)
 	return st != nil && !st.Partial && h.Find(v) != nil
 }
 
-// group is the state of one group on this node.
+// group is the state of one group on this node: what waits to be taken in, its newest point, and what may be forgotten. It does no
+// work; it tells the scheduler when there is some.
 type group struct {
-	s  *Set
-	id ident.GroupID
+	sched *scheduler
+	log   *slog.Logger
+	id    ident.GroupID
 
 	forgets atomic.Uint64 // points hidden so far; see Point.check
 
-	// work is held by whoever writes entries of the group's volumes: one worker at a time, or the compactor. It is taken
+	// work is locked by whoever writes entries of the group's volumes: one worker at a time, or the compactor. It is taken
 	// before mu.
 	work sync.Mutex
-	book *bucketBook // of points that are copied from a peer; used with work held
+	book *bucketBook // of points that are copied from a peer; used with work locked
 
 	mu      sync.Mutex
 	queue   []Entry                 // not taken in, in order of number
-	newest  *held                   // nil: nothing taken in yet
+	newest  *stored                 // nil: nothing taken in yet
 	err     error                   // what keeps queue[0] from being taken in
 	wait    time.Duration           // until the next try, while err is set
 	timer   *time.Timer             // nil: no try is due
@@ -74,12 +77,12 @@ type group struct {
 	told    uint64                  // the last point that the last Reconcile knew of
 	recheck bool                    // numbers that are not kept may be in the index
 	left    bool                    // the last Reconcile kept nothing: the group is none of this node's
-	drop    []uint64                // numbers to forget as soon as nothing needs them
+	unkept  []uint64                // numbers to forget as soon as nothing needs them
 	pins    map[ident.UUID][]uint64 // numbers of the points that a disk needs, by disk
 }
 
-func newGroup(s *Set, id ident.GroupID) *group {
-	return &group{s: s, id: id, news: make(chan struct{}), pins: map[ident.UUID][]uint64{}}
+func newGroup(id ident.GroupID, sched *scheduler, log *slog.Logger) *group {
+	return &group{sched: sched, log: log, id: id, news: make(chan struct{}), pins: map[ident.UUID][]uint64{}}
 }
 
 // tell wakes all who wait for news.
@@ -113,7 +116,7 @@ func (g *group) advance(e Entry) {
 		g.kept[e.Number] = true // the last Reconcile may not have known of it
 	}
 	g.mu.Unlock()
-	g.s.queue.add(g)
+	g.schedule()
 }
 
 func (g *group) retry() {
@@ -121,7 +124,7 @@ func (g *group) retry() {
 	g.wait = 0
 	g.stopTimerLocked()
 	g.mu.Unlock()
-	g.s.queue.add(g)
+	g.schedule()
 }
 
 func (g *group) stopTimer() {
@@ -137,49 +140,13 @@ func (g *group) stopTimerLocked() {
 	}
 }
 
-// step does one piece of work, for which it has the turn t, and reports whether there is more. One worker at a time is
-// in it.
-func (g *group) step(t *turn) (more bool) {
-	g.work.Lock()
-	defer g.work.Unlock()
-	if g.s.ctx.Err() != nil {
-		return false
-	}
-	if err := g.forgetStep(); err != nil {
-		g.s.opt.Logger.Error("replica: forget points", "group", g.id, "err", err)
-	}
-	g.mu.Lock()
-	if len(g.queue) == 0 || g.timer != nil {
-		idle := len(g.queue) == 0
-		g.mu.Unlock()
-		if idle {
-			g.closeBook()
-		}
-		return false
-	}
-	e, base := g.queue[0], g.newest
-	g.mu.Unlock()
-	p, err := g.s.ingest(g.s.ctx, t, e, base)
-	if err == nil {
-		if more = g.ingested(e, p); !more {
-			g.closeBook()
-		}
-		return more
-	}
-	g.leaveLostBook()
-	if g.s.ctx.Err() == nil {
-		g.failed(e, err)
-	}
-	return false
-}
-
 // ingested makes p the newest point; nil says that it was there already.
-func (g *group) ingested(e Entry, p *held) (more bool) {
+func (g *group) ingested(e Entry, p *stored) (more bool) {
 	g.mu.Lock()
 	if p != nil {
 		g.newest = p
-		if g.goneLocked(e.Number) { // what builds on it is taken in now, or the node holds the group no more
-			g.drop = append(g.drop, e.Number)
+		if g.goneLocked(e.Number) { // what builds on it is taken in now, or the node stores the group no more
+			g.unkept = append(g.unkept, e.Number)
 		}
 	}
 	if len(g.queue) > 0 && g.queue[0].Number == e.Number {
@@ -190,12 +157,8 @@ func (g *group) ingested(e Entry, p *held) (more bool) {
 	}
 	g.err, g.wait = nil, 0
 	g.tellLocked()
-	more = len(g.queue) > 0 || len(g.drop) > 0
+	more = len(g.queue) > 0 || len(g.unkept) > 0
 	g.mu.Unlock()
-	if p != nil {
-		g.s.noteIndexUsed()
-		g.s.wakeDisks(g.id)
-	}
 	return more
 }
 
@@ -212,10 +175,10 @@ func (g *group) failed(e Entry, err error) {
 		g.mu.Lock()
 		g.timer = nil
 		g.mu.Unlock()
-		g.s.queue.add(g)
+		g.schedule()
 	})
 	g.tellLocked()
-	g.s.opt.Logger.Error("replica: point not taken in", "group", g.id, "number", e.Number, "again_in", g.wait, "err", err)
+	g.log.Error("replica: point not taken in", "group", g.id, "number", e.Number, "again_in", g.wait, "err", err)
 }
 
 // mapped turns the index's way of saying that a point is not there into this package's.
@@ -224,4 +187,20 @@ func mapped(err error) error {
 		return fmt.Errorf("%w: %w", ErrNotIngested, err)
 	}
 	return err
+}
+
+// schedule has a worker look at the group soon.
+func (g *group) schedule() { g.sched.add(g) }
+
+// pin keeps the points that a disk needs.
+func (g *group) pin(id ident.UUID, needs []uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.pins[id] = needs
+}
+
+func (g *group) unpin(id ident.UUID) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.pins, id)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/past"
@@ -26,10 +27,12 @@ var pastPin = ident.UUID{'p', 'a', 's', 't'}
 // are lost. It picks the newest point of a group, keeps it until its blocks are in the bucket, and writes down that point and
 // all that are kept before it. Objects that the past names stay until the next one is there.
 type historian struct {
-	h      *shared
-	told   map[ident.GroupID]*telling
-	others map[ident.GroupID]bool   // groups of which another node tells
-	before map[ident.GroupID]string // the past that was there when another node began to tell
+	h       *shared
+	groups  *groups
+	deleter *deleter
+	told    map[ident.GroupID]*telling
+	others  map[ident.GroupID]bool   // groups of which another node tells
+	before  map[ident.GroupID]string // the past that was there when another node began to tell
 }
 
 // telling is what a historian knows of a group.
@@ -42,14 +45,15 @@ type telling struct {
 	wait   time.Time         // until then nothing is done
 }
 
-func newHistorian(h *shared) *historian {
-	return &historian{h: h, told: map[ident.GroupID]*telling{}, others: map[ident.GroupID]bool{}, before: map[ident.GroupID]string{}}
+func newHistorian(h *shared, groups *groups, deleter *deleter) *historian {
+	return &historian{h: h, groups: groups, deleter: deleter,
+		told: map[ident.GroupID]*telling{}, others: map[ident.GroupID]bool{}, before: map[ident.GroupID]string{}}
 }
 
 // round tells what can be told now.
 func (t *historian) round(ctx context.Context, now time.Time) error {
 	var errs []error
-	groups := t.h.s.allGroups()
+	groups := t.groups.all()
 	for _, g := range groups {
 		turn := t.h.via.Turn(g.id)
 		if t.others[g.id] = turn > 0; turn > 0 {
@@ -74,7 +78,7 @@ func (t *historian) round(ctx context.Context, now time.Time) error {
 			break
 		}
 	}
-	t.h.wakeResting(t.upTo(groups, now))
+	t.deleter.wakeResting(t.upTo(groups, now))
 	return errors.Join(errs...)
 }
 
@@ -83,7 +87,7 @@ func (t *historian) round(ctx context.Context, now time.Time) error {
 func (t *historian) handOver(ctx context.Context, g *group) error {
 	if k := t.told[g.id]; k != nil && k.next != 0 {
 		g.unpin(pastPin)
-		t.h.s.queue.add(g)
+		g.schedule()
 	}
 	delete(t.told, g.id)
 	if !t.h.keepsPast(g.id) {
@@ -94,7 +98,7 @@ func (t *historian) handOver(ctx context.Context, g *group) error {
 		return err
 	}
 	delete(t.before, g.id)
-	return t.h.dropPast(g.id)
+	return t.h.forgetPast(g.id)
 }
 
 // tellsStill reports whether one of the pasts of a group may be this node's, all that the bucket has. Who has written one of an earlier build
@@ -136,16 +140,6 @@ func (t *historian) upTo(groups []*group, now time.Time) time.Time {
 	return now
 }
 
-func (s *Set) allGroups() []*group {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	out := make([]*group, 0, len(s.groups))
-	for _, g := range s.groups {
-		out = append(out, g)
-	}
-	return out
-}
-
 // pick keeps the newest point of the group if there is something new to tell.
 func (t *historian) pick(g *group, k *telling, now time.Time) bool {
 	k.wait = now.Add(t.h.s.opt.LiftAfter)
@@ -178,7 +172,7 @@ func (t *historian) tell(ctx context.Context, g *group, k *telling, now time.Tim
 	t.h.noteTold(g.id, k.number)
 	k.wait = later(k.wait, now.Add(pastShare*took))
 	g.unpin(pastPin)
-	t.h.s.queue.add(g)
+	g.schedule()
 	return nil
 }
 
@@ -243,12 +237,12 @@ func (h *shared) keepPast(id ident.GroupID, objects *roaring64.Bitmap) error {
 	if gone {
 		return errCondemned
 	}
-	return h.s.index.PutPast(id, both)
+	return h.s.index.Objects.PutPast(id, both)
 }
 
 // setPast has the objects stay that the past of the group names now, and no others.
 func (h *shared) setPast(id ident.GroupID, objects *roaring64.Bitmap) error {
-	if err := h.s.index.PutPast(id, objects); err != nil {
+	if err := h.s.index.Objects.PutPast(id, objects); err != nil {
 		return err
 	}
 	h.mu.Lock()
@@ -263,8 +257,8 @@ func (h *shared) keepsPast(id ident.GroupID) bool {
 	return h.pasts[id] != nil
 }
 
-// dropPast has no object stay for the past of the group.
-func (h *shared) dropPast(id ident.GroupID) error {
+// forgetPast has no object stay for the past of the group.
+func (h *shared) forgetPast(id ident.GroupID) error {
 	h.mu.Lock()
 	_, told := h.pasts[id]
 	delete(h.pasts, id)
@@ -273,7 +267,7 @@ func (h *shared) dropPast(id ident.GroupID) error {
 	if !told {
 		return nil
 	}
-	return h.s.index.DropPast(id)
+	return h.s.index.Objects.ForgetPast(id)
 }
 
 func (h *shared) noteTold(id ident.GroupID, number uint64) {
@@ -297,7 +291,7 @@ func (s *Set) Untold() (groups int) {
 	if s.shared == nil {
 		return 0
 	}
-	for _, g := range s.allGroups() {
+	for _, g := range s.groups.all() {
 		g.mu.Lock()
 		newest := g.newest
 		g.mu.Unlock()
@@ -316,7 +310,7 @@ func (h *shared) pastHasDead(id ident.GroupID) bool {
 		return false
 	}
 	for it := h.pasts[id].Iterator(); it.HasNext(); {
-		if no := uint32(it.Next()); h.objects[no] != nil && h.s.index.PackUsage(no).Live == 0 {
+		if no := uint32(it.Next()); h.objects[no] != nil && h.s.index.Packs.Usage(no).Live == 0 {
 			return true
 		}
 	}

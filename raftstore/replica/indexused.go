@@ -12,7 +12,7 @@ import (
 const indexUsed = "index.used"
 
 // noteIndexUsed leaves the file, once.
-func (s *Set) noteIndexUsed() {
+func (s *stores) noteIndexUsed() {
 	s.used.Do(func() {
 		if _, err := s.opt.FS.Stat(s.path(indexUsed)); err == nil {
 			return
@@ -28,8 +28,8 @@ func (s *Set) noteIndexUsed() {
 }
 
 // checkIndex refuses an index that was lost: a node that went on with an empty one would delete what the lost one had found.
-func (s *Set) checkIndex() error {
-	if !s.index.Fresh() {
+func (s *stores) checkIndex() error {
+	if !s.index.Volumes.Fresh() {
 		s.noteIndexUsed()
 		return nil
 	}

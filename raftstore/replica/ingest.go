@@ -16,12 +16,19 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
+// ingester takes points in: from their wire packs, or else from a peer. The workers own it, and call it with the work of the group
+// locked. What belongs to one point is in its assembly.
+type ingester struct {
+	s      *stores
+	shared *shared // nil: there is no bucket
+}
+
 // errGone says that a point can not be decoded because what it builds on, or its wire packs, can not be had any more.
 var errGone = errors.New("can not be decoded here any more")
 
 // ingest takes in one point on top of newest, the group's newest point. It returns nil, nil when the point is there. The
 // turn t ends when the point is written and waits to be on stable storage.
-func (s *Set) ingest(ctx context.Context, t *turn, e Entry, newest *held) (*held, error) {
+func (in *ingester) ingest(ctx context.Context, g *group, t *turn, e Entry, newest *stored) (*stored, error) {
 	if newest != nil && e.Number <= newest.Number {
 		return nil, nil
 	}
@@ -32,18 +39,18 @@ func (s *Set) ingest(ctx context.Context, t *turn, e Entry, newest *held) (*held
 		}
 	}
 	p := e.Commit.Point()
-	base, err := s.baseOf(e.Commit, newest)
+	base, err := in.baseOf(e.Commit, newest)
 	if err == nil {
-		var h *held
-		if h, err = s.decode(ctx, t, e, p, base, newest); err == nil {
+		var h *stored
+		if h, err = in.decode(ctx, t, e, p, base, newest); err == nil {
 			return h, nil
 		}
 	}
-	if s.opt.Peer == nil || ctx.Err() != nil || !repairable(err) {
+	if in.s.opt.Peer == nil || ctx.Err() != nil || !repairable(err) {
 		return nil, err
 	}
-	s.opt.Logger.Info("replica: copying a point from a peer", "point", p, "because", err)
-	h, copyErr := s.copyPoint(ctx, t, e, p, newest)
+	in.s.opt.Logger.Info("replica: copying a point from a peer", "point", p, "because", err)
+	h, copyErr := in.copyPoint(ctx, g, t, e, p, newest)
 	if copyErr != nil {
 		return nil, errors.Join(err, copyErr)
 	}
@@ -60,26 +67,26 @@ func repairable(err error) bool {
 }
 
 // baseOf finds the point that the commit builds on; nil for the empty group.
-func (s *Set) baseOf(c *chain.Commit, newest *held) (*held, error) {
+func (in *ingester) baseOf(c *chain.Commit, newest *stored) (*stored, error) {
 	if c.Previous.IsZero() {
 		return nil, nil
 	}
 	if newest != nil && newest.Point.Point == c.Previous {
 		return newest, nil
 	}
-	p, err := s.index.Lookup(c.Previous)
+	p, err := in.s.index.Points.Lookup(c.Previous)
 	if errors.Is(err, index.ErrNoPoint) {
 		return nil, fmt.Errorf("point %v %w: it builds on %v, which is not here", c.Point(), errGone, c.Previous)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return newHeld(p)
+	return newStored(p)
 }
 
 // decode takes in a point from its wire packs.
-func (s *Set) decode(ctx context.Context, t *turn, e Entry, p ident.Point, base, newest *held) (*held, error) {
-	l, err := s.newLanding(e, p, base, newest)
+func (in *ingester) decode(ctx context.Context, t *turn, e Entry, p ident.Point, base, newest *stored) (*stored, error) {
+	a, err := in.newAssembly(e, p, base, newest)
 	if err != nil {
 		return nil, err
 	}
@@ -87,39 +94,39 @@ func (s *Set) decode(ctx context.Context, t *turn, e Entry, p ident.Point, base,
 		if i >= len(e.Commit.Packs) {
 			return nil, io.EOF
 		}
-		return s.wirePack(ctx, p.Group, e.Commit.Packs[i].ID)
+		return in.wirePack(ctx, p.Group, e.Commit.Packs[i].ID)
 	}
-	err = s.opt.Decode(ctx, read, codec.Target{Old: l.old, Size: l.size, Volumes: e.Commit.VolumeIDs(), Emit: l.emit})
+	err = in.s.opt.Decode(ctx, read, codec.Target{Old: a.old, Size: a.size, Volumes: e.Commit.VolumeIDs(), Emit: a.emit})
 	if err == nil {
-		err = l.write()
+		err = a.write()
 	}
 	if err == nil {
-		err = l.verify()
+		err = a.verify()
 	}
 	if err != nil {
-		return nil, errors.Join(err, l.abort())
+		return nil, errors.Join(err, a.abort())
 	}
-	return l.commit(t)
+	return a.commit(t)
 }
 
 // wirePack returns a wire pack from the node's store or, after fetching and keeping it, from elsewhere.
-func (s *Set) wirePack(ctx context.Context, g ident.GroupID, id pack.ID) ([]byte, error) {
-	b, err := s.opt.Packs.Get(id)
+func (in *ingester) wirePack(ctx context.Context, g ident.GroupID, id pack.ID) ([]byte, error) {
+	b, err := in.s.opt.Packs.Get(id)
 	if err == nil {
 		return b, nil
 	}
 	if !errors.Is(err, packs.ErrNotFound) && !errors.Is(err, packs.ErrDamaged) {
 		return nil, err
 	}
-	if s.opt.Fetch == nil {
+	if in.s.opt.Fetch == nil {
 		return nil, fmt.Errorf("wire pack %w: %w", errGone, err)
 	}
-	b, fetchErr := s.opt.Fetch(ctx, g, id)
+	b, fetchErr := in.s.opt.Fetch(ctx, g, id)
 	if errors.Is(fetchErr, packs.ErrNotFound) {
 		return nil, fmt.Errorf("wire pack %w: %w", errGone, fetchErr)
 	}
 	if fetchErr != nil {
 		return nil, fmt.Errorf("fetch wire pack %s: %w", id, fetchErr)
 	}
-	return b, s.opt.Packs.Put(g, id, b)
+	return b, in.s.opt.Packs.Put(g, id, b)
 }

@@ -23,13 +23,14 @@ const (
 	lookLearnCheck = 256         // slots between two looks at the clock
 )
 
-// Lender finds content that this node holds, of the groups of one domain: groups that may know of each other's content.
+// Lender finds content that this node stores, of the groups of one domain: groups that may know of each other's content.
 //
 // It keeps no index of all blocks. Of each volume it knows the leaves of a few blocks, the hooks, chosen by their content;
 // where a hook of a new volume is known, the leaves around it come from the snapshot index. What it knows is in memory
 // alone, bounded, and learned from the index when somebody asks. Safe for concurrent use.
 type Lender struct {
-	s *Set
+	s      *stores
+	groups *groups
 
 	mu    sync.Mutex
 	max   int
@@ -52,7 +53,7 @@ type progress struct {
 
 // NewLender returns a Lender that knows nothing yet.
 func (s *Set) NewLender() *Lender {
-	return &Lender{s: s, max: hooksMax, mask: hookMask, hooks: map[leaf.Leaf]hook{}, seen: map[uint32]*progress{}}
+	return &Lender{s: s.stores, groups: s.groups, max: hooksMax, mask: hookMask, hooks: map[leaf.Leaf]hook{}, seen: map[uint32]*progress{}}
 }
 
 // Share makes l one of n Lenders that share the memory of hooks.
@@ -65,29 +66,10 @@ func (l *Lender) Share(n int) {
 // Hook reports whether a gateway asks for a block with the leaf first of all.
 func Hook(l leaf.Leaf) bool { return l != 0 && l&hookMask == 0 }
 
-// newestOf is the newest point of each of the groups that this node holds.
-func (s *Set) newestOf(groups []ident.GroupID) []*held {
-	var out []*held
-	for _, id := range groups {
-		s.mu.Lock()
-		g := s.groups[id]
-		s.mu.Unlock()
-		if g == nil {
-			continue
-		}
-		g.mu.Lock()
-		if g.newest != nil && !g.left {
-			out = append(out, g.newest)
-		}
-		g.mu.Unlock()
-	}
-	return out
-}
-
-// Find returns for each leaf a place where a group of groups holds such a block, or the zero Place. What own, the group
+// Find returns for each leaf a place where a group of groups has such a block, or the zero Place. What own, the group
 // that asks, has at the same node's newest point of it is left out: its gateway has that too.
 func (l *Lender) Find(ctx context.Context, own ident.GroupID, groups []ident.GroupID, leaves []leaf.Leaf) ([]pack.Place, error) {
-	heads := l.s.newestOf(groups)
+	heads := l.groups.newestOf(groups)
 	l.mu.Lock()
 	err := l.learn(ctx, heads)
 	segments := l.segmentsLocked(heads, leaves)
@@ -111,7 +93,7 @@ func (l *Lender) Find(ctx context.Context, own ident.GroupID, groups []ident.Gro
 }
 
 // segmentsLocked returns the segments in which hooks of leaves are, each once.
-func (l *Lender) segmentsLocked(heads []*held, leaves []leaf.Leaf) []hook {
+func (l *Lender) segmentsLocked(heads []*stored, leaves []leaf.Leaf) []hook {
 	allowed := map[uint32]uint64{}
 	for _, h := range heads {
 		for _, v := range h.Volumes {
@@ -134,8 +116,8 @@ func (l *Lender) segmentsLocked(heads []*held, leaves []leaf.Leaf) []hook {
 	return out
 }
 
-// learn adds what heads hold and was not seen yet, for as long as a question may take.
-func (l *Lender) learn(ctx context.Context, heads []*held) error {
+// learn adds what heads have and was not seen yet, for as long as a question may take.
+func (l *Lender) learn(ctx context.Context, heads []*stored) error {
 	end := time.Now().Add(lookLearnMax)
 	for _, h := range heads {
 		for _, v := range h.Volumes {
@@ -151,7 +133,7 @@ func (l *Lender) learn(ctx context.Context, heads []*held) error {
 	return nil
 }
 
-// learnVolume adds what a volume holds up to a point; done is false when it has not come to the end by the time end.
+// learnVolume adds what a volume has up to a point; done is false when it has not come to the end by the time end.
 func (l *Lender) learnVolume(ctx context.Context, volume uint32, number uint64, end time.Time) (done bool, err error) {
 	p := l.seen[volume]
 	if p == nil {
@@ -184,7 +166,7 @@ func (l *Lender) learnVolume(ctx context.Context, volume uint32, number uint64, 
 }
 
 // eachChanged calls f with the slots of a volume that changed between two points, as they are at the later one.
-func (s *Set) eachChanged(volume uint32, from, to, next uint64, f func(slot, number uint64, s *index.Slot) bool) error {
+func (s *stores) eachChanged(volume uint32, from, to, next uint64, f func(slot, number uint64, s *index.Slot) bool) error {
 	changed, err := s.index.Changed(volume, from, to)
 	if err != nil {
 		return err

@@ -14,35 +14,40 @@ import (
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // Paces of a lifter.
 const (
 	liftLookMax  = 5 * time.Second // between two looks at what may be lifted
-	settleWait   = time.Minute     // for this node to settle what it has lifted
+	indexWait    = time.Minute     // for this node to index what it has lifted
 	turnPatience = 2               // LiftAfters that a replica waits for each one whose turn is before its own
 )
 
 // lifter puts blocks of this node's store packs into objects of the bucket, and has the cluster agree on them. An object
-// holds blocks of one group. What is in it stays where it is on this node until the object is settled; a crash in
-// between leaves an object in the bucket that nobody knows of, which is deleted in time.
+// has blocks of one group. What is in it stays where it is on this node until the object is indexed; a crash in
+// between leaves an object in the bucket that nobody knows of, which is deleted in time. The Set owns it and its goroutine, which
+// alone has its state and that of its historian.
 type lifter struct {
-	h     *shared
-	seen  map[uint32]time.Time              // when a pack was first seen
-	of    map[uint32]map[ident.GroupID]bool // whose blocks are in a closed pack
-	tried map[uint32]int64                  // live blocks of objects that could not be emptied
+	h       *shared
+	groups  *groups
+	deleter *deleter
+	seen    map[uint32]time.Time              // when a pack was first seen
+	of      map[uint32]map[ident.GroupID]bool // whose blocks are in a closed pack
+	tried   map[uint32]int64                  // live blocks of objects that could not be emptied
 }
 
-func newLifter(h *shared) *lifter {
-	return &lifter{h: h, seen: map[uint32]time.Time{}, of: map[uint32]map[ident.GroupID]bool{}, tried: map[uint32]int64{}}
+func newLifter(h *shared, groups *groups, deleter *deleter) *lifter {
+	return &lifter{h: h, groups: groups, deleter: deleter,
+		seen: map[uint32]time.Time{}, of: map[uint32]map[ident.GroupID]bool{}, tried: map[uint32]int64{}}
 }
 
 // run works until the set is closed.
 func (l *lifter) run() {
 	s := l.h.s
-	s.lowerPriority()
-	t := newHistorian(l.h)
-	for pause(s.ctx, int64(min(s.opt.LiftAfter/2, liftLookMax)), int64(time.Second)) {
+	s.opt.lowerPriority()
+	t := newHistorian(l.h, l.groups, l.deleter)
+	for backoff.Sleep(s.ctx, min(s.opt.LiftAfter/2, liftLookMax)) == nil {
 		err := errors.Join(l.round(s.ctx, time.Now()), l.refresh(s.ctx))
 		told := t.round(s.ctx, time.Now())
 		if s.ctx.Err() != nil {
@@ -66,13 +71,13 @@ func (l *lifter) round(ctx context.Context, now time.Time) error {
 			l.seen[no] = now
 		}
 		if !s.store.Closed(no) && now.Sub(l.seen[no]) >= s.opt.LiftAfter {
-			errs = append(errs, s.store.Seal())
+			errs = append(errs, s.store.FinishPack())
 		}
-		if s.store.Closed(no) && s.index.PackUsage(no).Live == 0 {
-			s.index.PutDead(no) // its blocks may have died while it was appended to
+		if s.store.Closed(no) && s.index.Packs.Usage(no).Live == 0 {
+			s.index.Packs.PutDead(no) // its blocks may have died while it was appended to
 		}
 	}
-	errs = append(errs, s.sweep())
+	errs = append(errs, l.deleter.deleteDead())
 	for no := range l.seen {
 		if _, ok := there[no]; !ok {
 			delete(l.seen, no)
@@ -93,21 +98,22 @@ func (l *lifter) round(ctx context.Context, now time.Time) error {
 }
 
 // due returns the frames of closed packs, by group, that it is this node's turn to lift.
-func (l *lifter) due(now time.Time) (map[ident.GroupID][]placedFrame, error) {
+func (l *lifter) due(now time.Time) (map[ident.GroupID][]frameAt, error) {
 	s := l.h.s
-	c := newCompactor(s)
-	out := map[ident.GroupID][]placedFrame{}
+	var o *owners
+	out := map[ident.GroupID][]frameAt{}
 	var errs []error
 	for no := range s.store.Packs() {
-		if !s.store.Closed(no) || s.index.PackUsage(no).Live == 0 || !l.anyDue(no, now) {
+		if !s.store.Closed(no) || s.index.Packs.Usage(no).Live == 0 || !l.anyDue(no, now) {
 			continue
 		}
-		if c.volumes == nil {
-			if err := c.loadVolumes(); err != nil {
+		if o == nil {
+			var err error
+			if o, err = s.owners(); err != nil {
 				return nil, err
 			}
 		}
-		frames, bad, err := c.survey(no)
+		frames, bad, err := o.survey(no)
 		errs = append(errs, bad)
 		if err != nil {
 			errs = append(errs, err)
@@ -129,7 +135,7 @@ func (l *lifter) isDue(id ident.GroupID, no uint32, now time.Time) bool {
 	return turn >= 0 && now.Sub(l.seen[no]) >= time.Duration(turn*turnPatience)*l.h.s.opt.LiftAfter
 }
 
-// anyDue reports whether a pack may hold frames that are due.
+// anyDue reports whether a pack may have frames that are due.
 func (l *lifter) anyDue(no uint32, now time.Time) bool {
 	groups, known := l.of[no]
 	for id := range groups {
@@ -142,8 +148,8 @@ func (l *lifter) anyDue(no uint32, now time.Time) bool {
 
 // lift puts what is needed of frames of a group into objects, one after the other. A frame that can not be read is passed
 // over, so that it does not keep others from being lifted, and told of in the end.
-func (l *lifter) lift(ctx context.Context, id ident.GroupID, frames []placedFrame) error {
-	slices.SortFunc(frames, func(a, b placedFrame) int {
+func (l *lifter) lift(ctx context.Context, id ident.GroupID, frames []frameAt) error {
+	slices.SortFunc(frames, func(a, b frameAt) int {
 		for _, d := range []int64{int64(a.head.Volume) - int64(b.head.Volume), int64(a.head.Point) - int64(b.head.Point),
 			int64(a.head.Slots[0].Slot) - int64(b.head.Slots[0].Slot)} {
 			if d != 0 {
@@ -152,7 +158,7 @@ func (l *lifter) lift(ctx context.Context, id ident.GroupID, frames []placedFram
 		}
 		return 0
 	})
-	g, err := l.h.s.group(id)
+	g, err := l.groups.get(id)
 	if err != nil {
 		return err
 	}
@@ -178,14 +184,14 @@ type made struct {
 	storepack.Object
 	content   []byte
 	catalogue *storepack.Catalogue
-	key       keys.ID // that it is sealed with
-	sealed    bool
+	key       keys.ID // that it is encrypted with
+	encrypted bool
 }
 
 // gather builds an object of what is needed of frames, as many as fit, and returns how many they were; nil if nothing of
 // them is. The first that is damaged goes to bad.
-func (l *lifter) gather(g *group, frames []placedFrame, bad *error) (*made, int, error) {
-	if !storepack.IsShared(frames[0].ref.Pack) { // else nothing moves them but this, and the bucket must not hold up new points
+func (l *lifter) gather(g *group, frames []frameAt, bad *error) (*made, int, error) {
+	if !storepack.IsShared(frames[0].ref.Pack) { // else nothing moves them but this, and the bucket must not delay new points
 		g.work.Lock()
 		defer g.work.Unlock()
 	}
@@ -201,7 +207,7 @@ func (l *lifter) gather(g *group, frames []placedFrame, bad *error) (*made, int,
 	if err != nil {
 		return nil, 0, err
 	}
-	b := gathering{bad: bad, emptying: emptying{s: l.h.s, m: m, numbers: map[uint32][]uint32{}}, volumes: volumes, places: map[ident.VolumeID]uint32{}}
+	b := gathering{bad: bad, emptying: emptying{s: l.h.s, m: m, numbers: map[uint32][]uint32{}}, volumes: volumes, positions: map[ident.VolumeID]uint32{}}
 	for n, id := range volumes {
 		b.numbers[n] = numbers[id]
 	}
@@ -220,7 +226,7 @@ func (l *lifter) gather(g *group, frames []placedFrame, bad *error) (*made, int,
 	}
 	out := &made{catalogue: &b.catalogue}
 	if sealer != nil {
-		out.key, out.sealed = sealer.Key(), true
+		out.key, out.encrypted = sealer.Key(), true
 	}
 	if out.content, out.Catalogue, err = b.builder.Object(&b.catalogue); err != nil {
 		return nil, 0, err
@@ -233,7 +239,7 @@ func (l *lifter) gather(g *group, frames []placedFrame, bad *error) (*made, int,
 type gathering struct {
 	emptying
 	volumes   map[uint32]ident.VolumeID
-	places    map[ident.VolumeID]uint32
+	positions map[ident.VolumeID]uint32
 	catalogue storepack.Catalogue
 	newest    uint64
 	began     bool
@@ -241,7 +247,7 @@ type gathering struct {
 }
 
 // frame adds what is needed of a frame.
-func (b *gathering) frame(f *placedFrame) error {
+func (b *gathering) frame(f *frameAt) error {
 	if _, known := b.volumes[f.head.Volume]; !known {
 		return nil
 	}
@@ -280,23 +286,23 @@ func (b *gathering) frame(f *placedFrame) error {
 }
 
 // start begins a volume and point unless f goes on with the last one.
-func (b *gathering) start(f *placedFrame) {
+func (b *gathering) start(f *frameAt) {
 	b.newest = max(b.newest, f.head.Point)
 	if b.began && b.volume == f.head.Volume && b.point == f.head.Point && f.head.Slots[0].Slot > b.slot {
 		return
 	}
 	id := b.volumes[f.head.Volume]
-	place, ok := b.places[id]
+	position, ok := b.positions[id]
 	if !ok {
-		place = uint32(len(b.catalogue.Volumes))
+		position = uint32(len(b.catalogue.Volumes))
 		b.catalogue.Volumes = append(b.catalogue.Volumes, id)
-		b.places[id] = place
+		b.positions[id] = position
 	}
 	b.began, b.volume, b.point = true, f.head.Volume, f.head.Point
-	b.builder.Start(place, f.head.Point)
+	b.builder.Start(position, f.head.Point)
 }
 
-func (b *gathering) put(f *placedFrame, c storepack.SlotChange, first uint8, n needed, content *storepack.Frame) {
+func (b *gathering) put(f *frameAt, c storepack.SlotChange, first uint8, n needed, content *storepack.Frame) {
 	if n.data|n.zero == 0 {
 		return
 	}
@@ -327,10 +333,10 @@ func (o *made) check(ring *keys.Ring) error {
 	return nil
 }
 
-// store puts an object into the bucket, has the cluster agree on it and waits until this node has settled it.
+// store puts an object into the bucket, has the cluster agree on it and waits until this node has indexed it.
 func (l *lifter) store(ctx context.Context, id ident.GroupID, o *made) (err error) {
 	h := l.h
-	if o.sealed {
+	if o.encrypted {
 		if err := h.publish(ctx, o.key); err != nil {
 			return err
 		}
@@ -352,45 +358,19 @@ func (l *lifter) store(ctx context.Context, id ident.GroupID, o *made) (err erro
 		h.mu.Unlock()
 		return err
 	}
-	h.s.lifted.Add(int64(o.Size))
 	return h.wait(ctx, no)
-}
-
-// wait returns when an object is settled here, or is gone, or that takes too long.
-func (h *shared) wait(ctx context.Context, no uint32) error {
-	timer := time.NewTimer(settleWait)
-	defer timer.Stop()
-	known := false
-	for {
-		h.mu.Lock()
-		o, news := h.objects[no], h.news
-		done := known && o == nil || o != nil && o.settled
-		known = known || o != nil
-		h.mu.Unlock()
-		if done {
-			return nil
-		}
-		select {
-		case <-news:
-		case <-time.After(100 * time.Millisecond): // the cluster's agreement is on its way here
-		case <-timer.C:
-			return fmt.Errorf("object %d of the bucket is not settled within %v", no&^storepack.Shared, settleWait)
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
 }
 
 // refresh puts what is live of objects that are mostly dead into new ones.
 func (l *lifter) refresh(ctx context.Context) error {
 	h := l.h
 	var bad error
-	usage := h.s.index.Usage()
+	usage := h.s.index.Packs.All()
 	h.mu.Lock()
 	var victims []SharedObject
 	for no, o := range h.objects {
 		u := usage[no]
-		if o.settled && !o.Condemned && u.Live > 0 && u.Live*compactShare <= u.Total && l.tried[no] != u.Live {
+		if o.indexed && !o.Condemned && u.Live > 0 && u.Live*compactShare <= u.Total && l.tried[no] != u.Live {
 			victims = append(victims, o.SharedObject)
 		}
 	}
@@ -399,14 +379,14 @@ func (l *lifter) refresh(ctx context.Context) error {
 		if h.via.Turn(o.Group) != 0 {
 			continue
 		}
-		if !h.hold(o.Pack) {
+		if !h.pin(o.Pack) {
 			continue
 		}
 		frames, err := l.framesOf(ctx, o)
 		if err == nil {
 			err = l.lift(ctx, o.Group, frames)
 		}
-		h.release(o.Pack)
+		h.unpin(o.Pack)
 		if err != nil {
 			err = fmt.Errorf("empty object %d of the bucket: %w", o.Pack&^storepack.Shared, err)
 		}
@@ -414,13 +394,13 @@ func (l *lifter) refresh(ctx context.Context) error {
 			return err
 		}
 		bad = cmp.Or(bad, err)
-		l.tried[o.Pack] = h.s.index.PackUsage(o.Pack).Live
+		l.tried[o.Pack] = h.s.index.Packs.Usage(o.Pack).Live
 	}
 	return bad
 }
 
 // framesOf lists the frames of an object with the volume numbers of this node's index.
-func (l *lifter) framesOf(ctx context.Context, o SharedObject) ([]placedFrame, error) {
+func (l *lifter) framesOf(ctx context.Context, o SharedObject) ([]frameAt, error) {
 	c, err := l.h.catalogue(ctx, o)
 	if err != nil {
 		return nil, err
@@ -429,7 +409,7 @@ func (l *lifter) framesOf(ctx context.Context, o SharedObject) ([]placedFrame, e
 	if err != nil {
 		return nil, err
 	}
-	var out []placedFrame
+	var out []frameAt
 	for _, f := range c.Frames {
 		same := numbers[c.Volumes[f.Volume]]
 		if len(same) == 0 {
@@ -437,7 +417,7 @@ func (l *lifter) framesOf(ctx context.Context, o SharedObject) ([]placedFrame, e
 		}
 		head := f.Head
 		head.Volume = same[0]
-		out = append(out, placedFrame{storepack.Ref{Pack: o.Pack, At: f.At, Len: f.Len}, head})
+		out = append(out, frameAt{storepack.Ref{Pack: o.Pack, At: f.At, Len: f.Len}, head})
 	}
 	return out, nil
 }

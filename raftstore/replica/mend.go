@@ -21,47 +21,47 @@ const MendBytesMax = 4 << 20
 // as it is. off is a multiple of leaf.BlockSize; a last block may be short. It returns how many bytes can be read again, durably,
 // and what of the range still can not. Mend may run beside everything else.
 func (s *Set) Mend(ctx context.Context, id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []Damage, error) {
-	n, k, err := s.mend(ctx, id, v, off, content)
+	k := &scrub{s: s.stores, groups: s.groups, ctx: ctx}
+	n, err := k.mend(id, v, off, content)
 	if err == nil {
 		err = k.name(false)
 	}
 	return n, k.report.Damages, err
 }
 
-func (s *Set) mend(ctx context.Context, id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, *scrub, error) {
-	k := &scrub{s: s, ctx: ctx}
+func (k *scrub) mend(id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, error) {
 	if off < 0 || off%leaf.BlockSize != 0 || len(content) > MendBytesMax {
-		return 0, k, fmt.Errorf("%w: %d bytes at %d", target.ErrOutOfRange, len(content), off)
+		return 0, fmt.Errorf("%w: %d bytes at %d", target.ErrOutOfRange, len(content), off)
 	}
-	g, err := s.group(id)
+	g, err := k.groups.get(id)
 	if err != nil {
-		return 0, k, err
+		return 0, err
 	}
-	c := newCompactor(s)
-	if err := c.loadVolumes(); err != nil {
-		return 0, k, err
+	o, err := k.s.owners()
+	if err != nil {
+		return 0, err
 	}
 	var numbers []uint32
-	for n, of := range c.volumes {
+	for n, of := range o.volumes {
 		if of == (volumeOf{id, v}) {
 			numbers = append(numbers, n)
 		}
 	}
 	if len(numbers) == 0 {
-		return 0, k, fmt.Errorf("%w: %s", ErrNoVolume, v)
+		return 0, fmt.Errorf("%w: %s", ErrNoVolume, v)
 	}
 	slices.Sort(numbers)
 	total := int64(0)
-	for at := off; len(content) > 0 && ctx.Err() == nil; {
+	for at := off; len(content) > 0 && k.ctx.Err() == nil; {
 		n := min(int64(len(content)), index.SlotBytes-at%index.SlotBytes)
-		mended, err := k.mend(g, numbers, at, content[:n])
+		mended, err := k.mendSlot(g, numbers, at, content[:n])
 		total += mended
 		if err != nil {
-			return total, k, err
+			return total, err
 		}
 		at, content = at+n, content[n:]
 	}
-	return total, k, ctx.Err()
+	return total, k.ctx.Err()
 }
 
 // fix is a block that can not be read where the index says, and its content.
@@ -72,9 +72,9 @@ type fix struct {
 	block  storepack.Block
 }
 
-// mend is Mend for a range within one slot. Blocks are read, from the bucket too, while new points are taken in: the group's work is held
+// mendSlot is Mend for a range within one slot. Blocks are read, from the bucket too, while new points are taken in: the group's work is locked
 // only to store what is mended.
-func (k *scrub) mend(g *group, numbers []uint32, off int64, content []byte) (int64, error) {
+func (k *scrub) mendSlot(g *group, numbers []uint32, off int64, content []byte) (int64, error) {
 	slot, first := uint64(off/index.SlotBytes), int(off%index.SlotBytes/leaf.BlockSize)
 	var fixes map[index.Loc]fix
 	err := k.with(func(m *index.Mover) (err error) {
@@ -174,21 +174,21 @@ func (k *scrub) storeFixes(m *index.Mover, g ident.GroupID, numbers []uint32, sl
 		return err
 	}
 	build := storepack.Builder{Sealer: sealer, Frees: true}
-	placed := map[index.Loc]storepack.Placed{}
+	position := map[index.Loc]storepack.Position{}
 	for _, f := range fixes {
 		build.Start(f.volume, f.number)
-		placed[f.at] = build.Add(slot, []storepack.Block{f.block})
+		position[f.at] = build.Add(slot, []storepack.Block{f.block})
 	}
 	refs, batch, err := k.s.store.Append(&build)
 	if err != nil {
 		return err
 	}
-	defer batch.Settle()
+	defer batch.Release()
 	if err := batch.Sync(); err != nil {
 		return err
 	}
 	to := map[index.Loc]index.Loc{}
-	for at, p := range placed {
+	for at, p := range position {
 		to[at] = index.Loc{Ref: refs[p.Frame], Block: p.First}
 	}
 	for _, volume := range numbers {

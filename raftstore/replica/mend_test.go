@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -16,7 +17,7 @@ func TestMend(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 91)
 	v := src.addVolume(1<<20 + 512)
-	n := newNode(t, mem, src, func(o *Options) { o.FrameCacheBytes = 1 })
+	n := newNode(t, mem, src, func(o *Options) { o.frameCacheBytes = 1 })
 	var points []*sourcePoint
 	v.write(0, src.random(1<<20+512))
 	for i := range 4 {

@@ -289,11 +289,11 @@ func (n *node) wait(p *sourcePoint, disks bool) {
 	defer cancel()
 	var ids []ident.UUID
 	if disks {
-		n.Set.mu.Lock()
-		for _, spec := range n.Set.specs {
+		n.Set.disks.mu.Lock()
+		for _, spec := range n.Set.disks.specs {
 			ids = append(ids, spec.ID)
 		}
-		n.Set.mu.Unlock()
+		n.Set.disks.mu.Unlock()
 	}
 	if err := n.WaitApplied(ctx, p.point, ids...); err != nil {
 		n.tb.Fatalf("point %d: %v", p.entry.Number, err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
@@ -61,7 +62,7 @@ func manyPoints(b *testing.B, kept int, s3 bool) (*node, *sourceVolume, ident.Po
 	n.wait(first, false)
 	if s3 {
 		n.mustLift()
-		p.settled(n)
+		p.indexed(n)
 	}
 	for i := 2; i <= kept; i++ {
 		addPoint(b, n, first, uint64(i))
@@ -72,7 +73,7 @@ func manyPoints(b *testing.B, kept int, s3 bool) (*node, *sourceVolume, ident.Po
 		b.Fatal(err)
 	}
 	n.fs, n.dir = vfs.Default, filepath.Join(dir, "node")
-	n.opt.FS, n.opt.Dir, n.opt.FrameCacheBytes = n.fs, filepath.Join(n.dir, "replica"), 1
+	n.opt.FS, n.opt.Dir, n.opt.frameCacheBytes = n.fs, filepath.Join(n.dir, "replica"), 1
 	n.open()
 	p.join(n)
 	return n, v, first.point
@@ -80,11 +81,11 @@ func manyPoints(b *testing.B, kept int, s3 bool) (*node, *sourceVolume, ident.Po
 
 // addPoint adds a point to the index in which one block of a slot is zero, or is there again.
 func addPoint(b *testing.B, n *node, first *sourcePoint, number uint64) {
-	rec, err := n.index.Newest(first.point.Group)
+	rec, err := n.stores.index.Points.Newest(first.point.Group)
 	if err != nil {
 		b.Fatal(err)
 	}
-	r, err := n.index.NewReader()
+	r, err := n.stores.index.NewReader()
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -105,7 +106,7 @@ func addPoint(b *testing.B, n *node, first *sourcePoint, number uint64) {
 	} else {
 		now[k+1] = index.Block{}
 	}
-	in, err := n.index.Begin(first.point.Group, number)
+	in, err := n.stores.index.Begin(first.point.Group, number)
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -1,12 +1,15 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"runtime"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sys/unix"
+
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs"
@@ -23,25 +26,27 @@ type Options struct {
 	Fetch FetchFunc    // nil: there is nobody to fetch from
 	Peer  Peer         // nil: there is nobody to copy from
 	Node  string       // name for logs
-	Keys  *keys.Ring   // seals frames, and opens those that are; nil: all are in the clear
+	Keys  *keys.Ring   // encrypts frames, and opens those that are; nil: all are in the clear
 
 	Shared    Shared        // where store packs end up; nil: they stay in Dir
 	LiftAfter time.Duration // how long blocks stay in store packs of this node; default 1 min
 
 	RestBytes int64 // of store packs that are not needed may stay until the bucket is told of their points; 0: none
 
-	Decode          DecodeFunc           // default codec.Decode
-	OpenBacking     disk.OpenBackingFunc // default disk.OpenBacking
-	FS              vfs.FS               // default: the operating system's
-	Logger          *slog.Logger         // default: discard
-	Workers         int                  // points decoded at once, over all groups; default GOMAXPROCS
-	Nice            int                  // above 0: workers and followers of disks run on threads of their own with this niceness
-	LandingBytes    int64                // changed blocks of one point kept in memory; default 32 MiB
-	FrameCacheBytes int64                // default 32 MiB
-	IndexCacheBytes int64                // default 32 MiB
+	Decode      DecodeFunc           // default codec.Decode
+	OpenBacking disk.OpenBackingFunc // default disk.OpenBacking
+	FS          vfs.FS               // default: the operating system's
+	Logger      *slog.Logger         // default: discard
+	Workers     int                  // points decoded at once, over all groups; default GOMAXPROCS
+	Nice        int                  // above 0: workers and followers of disks run on threads of their own with this niceness
+	MemoryBytes int64                // for caches, index and points that are being taken in; default 256 MiB, at least 64 MiB
 
 	ReserveBytes       int64 // space of the file system that new points leave free
 	CompactBytesPerSec int64 // pace at which store packs that are mostly dead are emptied; default 32 MiB/s
+
+	// Shares of MemoryBytes; tests make them small.
+	assemblyBytes   int64 // changed blocks of one point
+	frameCacheBytes int64
 }
 
 func (o *Options) fill() {
@@ -69,7 +74,19 @@ func (o *Options) fill() {
 	if o.CompactBytesPerSec <= 0 {
 		o.CompactBytesPerSec = 32 << 20
 	}
-	if o.LandingBytes <= 0 {
-		o.LandingBytes = 32 << 20
+	o.MemoryBytes = max(cmp.Or(o.MemoryBytes, 256<<20), 64<<20)
+	o.assemblyBytes = cmp.Or(o.assemblyBytes, o.MemoryBytes/4/int64(o.Workers))
+	o.frameCacheBytes = cmp.Or(o.frameCacheBytes, o.MemoryBytes/8)
+}
+
+// lowerPriority gives the goroutine a thread with the niceness of the options. The thread ends with the goroutine, so
+// nobody inherits it.
+func (o *Options) lowerPriority() {
+	if o.Nice <= 0 {
+		return
+	}
+	runtime.LockOSThread()
+	if err := unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), o.Nice); err != nil {
+		o.Logger.Warn("replica: lower the priority of a worker", "err", err)
 	}
 }

@@ -34,13 +34,18 @@ func (f *follower) part(letGo bool) {
 		f.s.opt.Logger.Error("replica: let go of a disk", "disk", f.d.Spec().ID, "place", f.d.Spec().Place, "err", err)
 	}
 	f.g.unpin(f.d.Spec().ID)
-	f.s.mu.Lock()
-	defer f.s.mu.Unlock()
-	delete(f.s.parting, f)
+	f.of.parted(f, err)
+}
+
+// parted takes note that a disk is closed, with the error of that.
+func (t *disks) parted(f *follower, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.parting, f)
 	if errors.Is(err, disk.ErrTorn) {
 		st := f.d.Status()
 		st.State, st.Err = disk.Detached, err
-		f.s.torn[st.Spec.ID] = st
+		t.torn[st.Spec.ID] = st
 	}
 }
 
@@ -71,19 +76,19 @@ func (f *follower) finish() {
 // letGoTick is between two looks whether a disk that is let go has come to its point.
 const letGoTick = 20 * time.Millisecond
 
-// closeDisks ends the following of all disks, for the end of the set.
-func (s *Set) closeDisks() error {
-	s.mu.Lock()
-	for _, f := range s.disks {
-		s.parting[f] = true
+// close ends the following of all disks, for the end of the set.
+func (t *disks) close() error {
+	t.mu.Lock()
+	for _, f := range t.byID {
+		t.parting[f] = true
 		go f.part(false)
 	}
-	clear(s.disks)
+	clear(t.byID)
 	var all []*follower
-	for f := range s.parting {
+	for f := range t.parting {
 		all = append(all, f)
 	}
-	s.mu.Unlock()
+	t.mu.Unlock()
 	enough := time.NewTimer(closeMax)
 	defer enough.Stop()
 	for _, f := range all {
@@ -97,7 +102,7 @@ func (s *Set) closeDisks() error {
 }
 
 // look has disks looked at side by side. One whose file system does not answer is left behind.
-func (s *Set) look(all []*follower) {
+func (t *disks) look(all []*follower) {
 	var wg sync.WaitGroup
 	for _, f := range all {
 		wg.Go(func() {

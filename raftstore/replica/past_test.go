@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
@@ -91,14 +92,14 @@ func TestPastOfNode(t *testing.T) {
 			src := newSource(t, 900+seed)
 			src.addVolume(600<<10 + 512)
 			n := p.node(src, 0, func(o *Options) {
-				o.LandingBytes, o.CompactBytesPerSec = []int64{1, 40 << 10, 8 << 20}[seed%3], 1<<40
+				o.assemblyBytes, o.CompactBytesPerSec = []int64{1, 40 << 10, 8 << 20}[seed%3], 1<<40
 				o.RestBytes = 1 << 40
 				if seed%2 == 1 {
 					o.Keys = keystest.Ring(t, o.FS, "node/keys")
 				}
 			})
 			var keep []*sourcePoint
-			historian := newHistorian(n.shared)
+			historian := newHistorian(n.shared, n.groups, n.deleter)
 			for i := range 16 {
 				src.step(len(keep) > 3, keep)
 				q := src.seal()
@@ -107,11 +108,11 @@ func TestPastOfNode(t *testing.T) {
 				n.seal()
 				keep = src.forget(append(keep, q), q)
 				n.Reconcile(src.group, kept(keep))
-				n.settle()
+				n.awaitIdle()
 				if i%4 == 1 {
 					eventually(t, "all blocks are in the bucket", func() bool { // packs may be emptied into others meanwhile
 						n.mustLift()
-						p.settled(n)
+						p.indexed(n)
 						return n.local() == 0
 					})
 					n.tell(historian)
@@ -126,7 +127,7 @@ func TestPastOfNode(t *testing.T) {
 				told := historian.told[src.group].number
 				all := i%8 == 6
 				out := p.remake(n, src, all)
-				historian = newHistorian(n.shared)
+				historian = newHistorian(n.shared, n.groups, n.deleter)
 				t.Logf("all lost: %v; told up to %d of %d; %d points, %d kept; left out: %v", all, told, q.entry.Number, out.Points, len(keep), out.Left)
 				var left []*sourcePoint
 				for _, k := range keep {
@@ -144,18 +145,18 @@ func TestPastOfNode(t *testing.T) {
 					keep = left
 				}
 				n.Reconcile(src.group, kept(keep))
-				n.settle()
+				n.awaitIdle()
 				for _, k := range keep {
 					n.check(k)
 				}
-				p.settled(n)
+				p.indexed(n)
 				eventually(t, "counts agree with entries", func() bool { return n.countsDiffer(64*16) == "" })
 			}
 		})
 	}
 }
 
-// pair returns two nodes that hold the first point of src, whose content is in the bucket.
+// pair returns two nodes that have the first point of src, whose content is in the bucket.
 func (p *pool) pair(src *source) (first, second *node) {
 	src.addVolume(200<<10).write(0, src.random(100<<10))
 	first, second = p.node(src, 0, nil), p.node(src, 1, nil)
@@ -166,8 +167,8 @@ func (p *pool) pair(src *source) (first, second *node) {
 		n.seal()
 	}
 	first.mustLift()
-	p.settled(first)
-	p.settled(second)
+	p.indexed(first)
+	p.indexed(second)
 	return first, second
 }
 
@@ -176,7 +177,7 @@ func TestPastIsHandedOver(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 72)
 	first, second := p.pair(src)
-	before, after := newHistorian(first.shared), newHistorian(second.shared)
+	before, after := newHistorian(first.shared, first.groups, first.deleter), newHistorian(second.shared, second.groups, second.deleter)
 	first.tell(before)
 	first.opt.Shared.(*member).turn, second.opt.Shared.(*member).turn = 1, 0
 	for range 2 {
@@ -198,10 +199,10 @@ func TestPastWasHandedOver(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 73)
 	first, second := p.pair(src)
-	first.tell(newHistorian(first.shared))
+	first.tell(newHistorian(first.shared, first.groups, first.deleter))
 	first.opt.Shared.(*member).turn, second.opt.Shared.(*member).turn = 1, 0
-	second.tell(newHistorian(second.shared))
-	again := newHistorian(first.shared)
+	second.tell(newHistorian(second.shared, second.groups, second.deleter))
+	again := newHistorian(first.shared, first.groups, first.deleter)
 	for range 3 {
 		first.tell(again)
 	}

@@ -14,15 +14,18 @@ import (
 // Point reads a recovery point. It needs no closing. A point that is forgotten while it is in use answers
 // ErrNotIngested from then on, never wrong content. Safe for concurrent use.
 type Point struct {
-	g *group
-	h *held
+	groups *groups
+	g      *group
+	h      *stored
 
 	forgets atomic.Uint64 // value of g.forgets at which the point was last seen in the index
 }
 
 // Point returns a reader of p, or ErrNotIngested.
-func (s *Set) Point(p ident.Point) (*Point, error) {
-	g, err := s.group(p.Group)
+func (s *Set) Point(p ident.Point) (*Point, error) { return s.groups.point(p) }
+
+func (t *groups) point(p ident.Point) (*Point, error) {
+	g, err := t.get(p.Group)
 	if err != nil {
 		return nil, err
 	}
@@ -31,15 +34,15 @@ func (s *Set) Point(p ident.Point) (*Point, error) {
 	newest := g.newest
 	g.mu.Unlock()
 	if newest == nil || newest.Point.Point != p {
-		rec, err := s.index.Lookup(p)
+		rec, err := t.s.index.Points.Lookup(p)
 		if err != nil {
 			return nil, mapped(err)
 		}
-		if newest, err = newHeld(rec); err != nil {
+		if newest, err = newStored(rec); err != nil {
 			return nil, err
 		}
 	}
-	q := &Point{g: g, h: newest}
+	q := &Point{groups: t, g: g, h: newest}
 	q.forgets.Store(forgets)
 	return q, q.check()
 }
@@ -52,7 +55,7 @@ func (p *Point) check() error {
 	if now == p.forgets.Load() {
 		return nil
 	}
-	if _, err := p.g.s.index.Point(p.h.Group, p.h.Number); err != nil {
+	if _, err := p.groups.s.index.Points.Point(p.h.Group, p.h.Number); err != nil {
 		return mapped(err)
 	}
 	p.forgets.Store(now)
@@ -76,7 +79,7 @@ func (p *Point) view(v ident.VolumeID) (*view, error) {
 	if rec == nil {
 		return nil, fmt.Errorf("%w: %s, point %v", ErrNoVolume, v, p.h.Point.Point)
 	}
-	return &view{s: p.g.s, group: p.h.Group, volume: rec.Number, number: p.h.Number, size: rec.Size}, nil
+	return &view{s: p.groups.s, group: p.h.Group, volume: rec.Number, number: p.h.Number, size: rec.Size}, nil
 }
 
 // in is view after checking that a range lies within the volume.

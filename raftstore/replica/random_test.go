@@ -9,12 +9,13 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"pgregory.net/rapid"
+
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/target"
-	"pgregory.net/rapid"
 )
 
 // kept returns the entries of the points that the test keeps.
@@ -26,12 +27,12 @@ func kept(points []*sourcePoint) []Entry {
 	return out
 }
 
-// settle waits until no worker has anything to do, which they can not say before they know the disks.
-func (n *node) settle() {
-	for !n.Set.disksKnown(nil) {
+// awaitIdle waits until no worker has anything to do, which they can not say before they know the disks.
+func (n *node) awaitIdle() {
+	for !n.Set.disks.knownOf(nil) {
 		runtime.Gosched()
 	}
-	q := &n.Set.queue
+	q := n.Set.sched
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for len(q.ready) > 0 || len(q.busy) > 0 {
@@ -39,7 +40,7 @@ func (n *node) settle() {
 	}
 }
 
-// TestRandomEpochs takes random epochs in, with a landing so small that most points are written in parts, forgets
+// TestRandomEpochs takes random epochs in, with an assembly so small that most points are written in parts, forgets
 // random points, goes back to earlier ones, reopens, and compares every kept point with the source's memory.
 func TestRandomEpochs(t *testing.T) {
 	for _, seed := range []uint64{1, 2, 3, 4, 5, 6} {
@@ -48,7 +49,7 @@ func TestRandomEpochs(t *testing.T) {
 			src := newSource(t, seed)
 			src.addVolume(600<<10 + 512)
 			n := newNode(t, vfs.NewMem(), src, func(o *Options) {
-				o.LandingBytes = []int64{1, 40 << 10, 8 << 20}[seed%3]
+				o.assemblyBytes = []int64{1, 40 << 10, 8 << 20}[seed%3]
 				if seed > 3 {
 					o.Keys = keystest.Ring(t, o.FS, "node/keys")
 				}
@@ -63,7 +64,7 @@ func TestRandomEpochs(t *testing.T) {
 				if src.rng.IntN(3) == 0 {
 					keep = src.forget(keep, p)
 					n.Reconcile(src.group, kept(keep))
-					n.settle()
+					n.awaitIdle()
 				}
 				if src.rng.IntN(6) == 0 {
 					n.close()
@@ -130,10 +131,10 @@ func TestKeptBeforeDisksAreKnown(t *testing.T) {
 	n.Reconcile(src.group, kept(points))
 	p := next()
 	n.SetDisks(nil)
-	n.settle()
+	n.awaitIdle()
 	next()
 	next()
-	n.settle()
+	n.awaitIdle()
 	n.check(p)
 }
 
@@ -143,24 +144,24 @@ func TestReconcileWithOldNews(t *testing.T) {
 	src := newSource(t, 12)
 	src.addVolume(1 << 20)
 	n := newNode(t, vfs.NewMem(), src, nil)
-	for _, p := range src.seals(6) {
+	for _, p := range src.encrypts(6) {
 		n.Advance(p.entry)
 		n.wait(p, false)
 	}
 	n.close()
 	n.open()
 	n.Reconcile(src.group, kept(src.points[1:3])) // the first was deleted
-	n.settle()
+	n.awaitIdle()
 	for _, p := range src.points[3:] {
 		n.Advance(p.entry)
 	}
-	n.settle()
+	n.awaitIdle()
 	n.gone(src.points[0])
 	for _, p := range src.points[1:] {
 		n.check(p)
 	}
 	n.Reconcile(src.group, kept(src.points[4:]))
-	n.settle()
+	n.awaitIdle()
 	n.gone(src.points[3])
 	n.check(src.points[4])
 }
@@ -177,14 +178,14 @@ func TestDeletedBeforeTakenIn(t *testing.T) {
 			return codec.Decode(ctx, read, to)
 		}
 	})
-	for _, p := range src.seals(5) {
+	for _, p := range src.encrypts(5) {
 		n.Advance(p.entry)
 	}
 	last := src.points[4]
 	n.Reconcile(src.group, kept([]*sourcePoint{src.points[1], last}))
 	close(told)
 	n.wait(last, false)
-	n.settle()
+	n.awaitIdle()
 	for i, p := range src.points {
 		if i == 1 || p == last {
 			n.check(p)
@@ -205,7 +206,7 @@ func TestSpaceComesBack(t *testing.T) {
 		n.Advance(p.entry)
 		n.wait(p, false)
 		n.Reconcile(src.group, kept([]*sourcePoint{p}))
-		n.settle()
+		n.awaitIdle()
 	}
 	if u := n.Usage(); u.BlocksLive != 256 || u.PackBytes > 10<<20 {
 		t.Fatalf("%+v for a volume of 1 MiB", u)
@@ -224,7 +225,7 @@ func TestLeftGroupIsDropped(t *testing.T) {
 		n.wait(p, false)
 	}
 	n.Reconcile(src.group, nil)
-	n.settle()
+	n.awaitIdle()
 	for _, p := range src.points {
 		n.gone(p)
 	}
@@ -256,7 +257,7 @@ func TestCrash(t *testing.T) {
 		defer mu.Unlock()
 		return now
 	}
-	n := newNode(t, rec, src, func(o *Options) { o.LandingBytes, o.Workers = 30<<10, 1 })
+	n := newNode(t, rec, src, func(o *Options) { o.assemblyBytes, o.Workers = 30<<10, 1 })
 	rec.Start()
 	var keep []*sourcePoint
 	for i := range 8 {
@@ -273,7 +274,7 @@ func TestCrash(t *testing.T) {
 		mu.Unlock()
 		if i%3 == 2 {
 			n.Reconcile(src.group, kept(keep))
-			n.settle()
+			n.awaitIdle()
 		}
 	}
 	crashes := rec.Stop()
@@ -304,18 +305,18 @@ func after(t *testing.T, src *source, c durabletest.Crash) {
 	n.wait(last, false)
 	n.check(last)
 	n.Reconcile(src.group, kept([]*sourcePoint{last}))
-	n.settle()
+	n.awaitIdle()
 	n.check(last)
 	n.close()
 }
 
-// TestLeavingCutOff stops a node while it drops the newest point of a group that it does not hold any more. What is left of the
+// TestLeavingCutOff stops a node while it drops the newest point of a group that it does not have any more. What is left of the
 // point is not offered, and is no part of what the node takes in when the group comes back.
 func TestLeavingCutOff(t *testing.T) {
 	src := newSource(t, 22)
 	src.addVolume(1 << 20)
 	n := newNode(t, vfs.NewMem(), src, nil)
-	first := src.seals(1)[0]
+	first := src.encrypts(1)[0]
 	n.Advance(first.entry)
 	n.wait(first, false)
 	n.close()
@@ -340,13 +341,13 @@ func TestLeavingCutOff(t *testing.T) {
 		last := src.points[len(src.points)-1]
 		n.Advance(last.entry)
 		n.wait(last, false)
-		n.settle()
+		n.awaitIdle()
 		n.check(last)
 		n.check(first)
-		src.seals(1)
+		src.encrypts(1)
 	}
 	n.Reconcile(src.group, nil)
-	n.settle()
+	n.awaitIdle()
 	if u := n.Usage(); u.BlocksLive != 0 {
 		t.Errorf("%+v when the group has left", u)
 	}

@@ -36,12 +36,12 @@ func uncache(b *testing.B, dir string) {
 // BenchmarkColdRead reads a point of 256 MiB, of content that does not compress and that does, and a raw file with the same content on
 // the same disk, with nothing of either cached: in order by 1 MiB, and 2,000 random 4 KiB. They take turns, part by part, and who begins
 // a part changes too, so that a disk that others use as well is slow for both. Reported is the time of the file by that of the point, and
-// the processor time of the point by that of the file. The cache of frames holds one.
+// the processor time of the point by that of the file. The cache of frames has one.
 func BenchmarkColdRead(b *testing.B) {
 	const size = 256 << 20
 	for _, compressible := range []bool{false, true} {
 		src, v, p := benchSource(b, size, compressible)
-		n := newNode(b, nil, src, func(o *Options) { o.FrameCacheBytes = 1 })
+		n := newNode(b, nil, src, func(o *Options) { o.frameCacheBytes = 1 })
 		n.Advance(p.entry)
 		n.wait(p, false)
 		raw := filepath.Join(n.dir, "raw")

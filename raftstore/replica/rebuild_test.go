@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 )
@@ -35,7 +36,7 @@ func TestRebuildIndex(t *testing.T) {
 			src := newSource(t, 700+seed)
 			src.addVolume(600<<10 + 512)
 			n := newNode(t, vfs.NewMem(), src, func(o *Options) {
-				o.LandingBytes, o.CompactBytesPerSec = []int64{1, 40 << 10, 8 << 20}[seed%3], 1<<40
+				o.assemblyBytes, o.CompactBytesPerSec = []int64{1, 40 << 10, 8 << 20}[seed%3], 1<<40
 				if seed%2 == 1 {
 					o.Keys = keystest.Ring(t, o.FS, "node/keys")
 				}
@@ -49,7 +50,7 @@ func TestRebuildIndex(t *testing.T) {
 				n.seal()
 				keep = src.forget(append(keep, p), p)
 				n.Reconcile(src.group, kept(keep))
-				n.settle()
+				n.awaitIdle()
 				n.compact()
 				if i%5 != 4 {
 					continue
@@ -64,7 +65,7 @@ func TestRebuildIndex(t *testing.T) {
 					n.check(p)
 				}
 				n.Reconcile(src.group, kept(keep))
-				n.settle()
+				n.awaitIdle()
 				n.compact()
 				for _, p := range keep {
 					n.check(p)

@@ -14,7 +14,7 @@ func TestRebuildKeepsWhatIsLeftOut(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 81)
 	v := src.addVolume(1 << 20)
-	n := newNode(t, mem, src, func(o *Options) { o.FrameCacheBytes = 1 })
+	n := newNode(t, mem, src, func(o *Options) { o.frameCacheBytes = 1 })
 	v.write(0, src.random(256<<10))
 	first := src.seal()
 	v.write(512<<10, src.random(64<<10))

@@ -46,7 +46,8 @@ func (k *scrub) repair(x suspect, v *scrubVolume, p *index.Point) error {
 
 // restore stores content, from off on, for the blocks of a suspect that can not be read and have its leaves.
 func (k *scrub) restore(x suspect, v *scrubVolume, off int64, content []byte) error {
-	if _, _, err := k.s.mend(k.ctx, v.group, v.id, off, content); err != nil {
+	apart := scrub{s: k.s, groups: k.groups, ctx: k.ctx} // what it finds, k has found already
+	if _, err := apart.mend(v.group, v.id, off, content); err != nil {
 		return err
 	}
 	if still, err := k.still(x); err != nil || !still {

@@ -8,7 +8,7 @@ import (
 )
 
 // resting are closed store packs without a live block that stay for a while where there is a bucket: what they say of points that the
-// bucket was not told of yet is nowhere else, should the index be lost. Guarded by shared.mu.
+// bucket was not told of yet is nowhere else, should the index be lost. Guarded by deleter.mu.
 type resting struct {
 	since map[uint32]time.Time
 	bytes map[uint32]int64
@@ -16,11 +16,11 @@ type resting struct {
 }
 
 // rest reports whether a pack that could be deleted stays until wakeResting.
-func (h *shared) rest(no uint32, bytes int64) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	r := &h.resting
-	if _, known := r.since[no]; known || h.s.opt.RestBytes <= 0 {
+func (d *deleter) rest(no uint32, bytes int64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	r := &d.resting
+	if _, known := r.since[no]; known || d.s.opt.RestBytes <= 0 {
 		return known
 	}
 	if r.since == nil {
@@ -32,13 +32,13 @@ func (h *shared) rest(no uint32, bytes int64) bool {
 }
 
 // wakeResting ends the rest of packs that came to it before told, and of the oldest while there are more than Options.RestBytes.
-func (h *shared) wakeResting(told time.Time) {
-	h.mu.Lock()
-	r := &h.resting
+func (d *deleter) wakeResting(told time.Time) {
+	d.mu.Lock()
+	r := &d.resting
 	order := slices.SortedFunc(maps.Keys(r.since), func(a, b uint32) int { return cmp.Or(r.since[a].Compare(r.since[b]), cmp.Compare(a, b)) })
 	var out []uint32
 	for _, no := range order {
-		if !r.since[no].Before(told) && r.sum <= h.s.opt.RestBytes {
+		if !r.since[no].Before(told) && r.sum <= d.s.opt.RestBytes {
 			break
 		}
 		r.sum -= r.bytes[no]
@@ -46,17 +46,17 @@ func (h *shared) wakeResting(told time.Time) {
 		delete(r.bytes, no)
 		out = append(out, no)
 	}
-	h.mu.Unlock()
+	d.mu.Unlock()
 	for _, no := range out {
-		if err := h.s.collect(no); err != nil {
-			h.s.opt.Logger.Warn("replica: a store pack that nothing needs is not deleted yet", "err", err)
+		if err := d.delete(no); err != nil {
+			d.s.opt.Logger.Warn("replica: a store pack that nothing needs is not deleted yet", "err", err)
 		}
 	}
 }
 
 // restingBytes is the size of the packs that rest.
-func (h *shared) restingBytes() int64 {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.resting.sum
+func (d *deleter) restingBytes() int64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.resting.sum
 }

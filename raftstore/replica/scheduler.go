@@ -1,10 +1,7 @@
 package replica
 
 import (
-	"runtime"
 	"sync"
-
-	"golang.org/x/sys/unix"
 )
 
 // scheduler hands groups that have work to workers, each to one at a time, in turn. wake is broadcast whenever one of
@@ -18,10 +15,10 @@ type scheduler struct {
 	closed bool
 }
 
-func (q *scheduler) init() {
+func newScheduler() *scheduler {
+	q := &scheduler{queued: map[*group]bool{}, busy: map[*group]bool{}}
 	q.wake.L = &q.mu
-	q.queued = map[*group]bool{}
-	q.busy = map[*group]bool{}
+	return q
 }
 
 // add has a worker look at g soon.
@@ -78,61 +75,4 @@ func (q *scheduler) close() {
 	defer q.mu.Unlock()
 	q.closed = true
 	q.wake.Broadcast()
-}
-
-func (s *Set) startWorkers() {
-	s.queue.init()
-	s.turns = make(chan struct{}, s.opt.Workers)
-	for range s.opt.Workers * waitersPerWorker {
-		s.wg.Go(s.work)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, g := range s.groups {
-		s.queue.add(g)
-	}
-}
-
-// work takes groups in turn until the set is closed.
-func (s *Set) work() {
-	s.lowerPriority()
-	for g := s.queue.next(); g != nil; g = s.queue.next() {
-		t := s.takeTurn()
-		more := g.step(t)
-		t.leave()
-		s.queue.done(g, more)
-	}
-}
-
-// lowerPriority gives the goroutine a thread with the niceness of the options. The thread ends with the goroutine, so
-// nobody inherits it.
-func (s *Set) lowerPriority() {
-	if s.opt.Nice <= 0 {
-		return
-	}
-	runtime.LockOSThread()
-	if err := unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), s.opt.Nice); err != nil {
-		s.opt.Logger.Warn("replica: lower the priority of a worker", "err", err)
-	}
-}
-
-// waitersPerWorker is how many groups, for each that is worked on, may wait until what was written for them is on
-// stable storage. Those that wait together share their fdatasyncs.
-const waitersPerWorker = 16
-
-// turn is the right to work on a group. Not safe for concurrent use.
-type turn struct{ turns chan struct{} }
-
-// takeTurn waits until fewer than Options.Workers work.
-func (s *Set) takeTurn() *turn {
-	s.turns <- struct{}{}
-	return &turn{s.turns}
-}
-
-// leave lets another one work, once.
-func (t *turn) leave() {
-	if t.turns != nil {
-		<-t.turns
-		t.turns = nil
-	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // damagesMax bounds the damages that one scrub lists.
@@ -37,7 +38,7 @@ type ScrubReport struct {
 	Omitted  int   // damages that are not listed
 	Repaired int64 // bytes of volumes that were damaged and are not any more
 
-	// Keys that are missing: what is sealed with them was not looked at. It is no damage, and not repaired: the key
+	// Keys that are missing: what is encrypted with them was not looked at. It is no damage, and not repaired: the key
 	// ring has to be restored.
 	Locked []error
 }
@@ -56,7 +57,8 @@ func (s *Set) ScrubLocal(ctx context.Context, bytesPerSecond int64) (ScrubReport
 }
 
 func (s *Set) scrub(ctx context.Context, bytesPerSecond int64, local bool) (ScrubReport, error) {
-	k := &scrub{s: s, ctx: ctx, local: local, pace: pace{rate: bytesPerSecond}, bad: map[uint32]bool{}, known: map[storepack.Ref]error{}}
+	k := &scrub{s: s.stores, groups: s.groups, shared: s.shared, ctx: ctx, local: local,
+		pace: pace{rate: bytesPerSecond}, bad: map[uint32]bool{}, known: map[storepack.Ref]error{}}
 	if err := k.readPacks(); err != nil {
 		return k.report, err
 	}
@@ -69,12 +71,15 @@ func (s *Set) scrub(ctx context.Context, bytesPerSecond int64, local bool) (Scru
 	return k.report, k.name(true)
 }
 
+// scrub is one Scrub or Mend under way.
 type scrub struct {
-	s      *Set
+	s      *stores
+	groups *groups
+	shared *shared // nil: there is no bucket
 	ctx    context.Context
 	local  bool // objects of the bucket are not read
 	pace   pace
-	bad    map[uint32]bool         // packs in which something is damaged, maybe behind what the index refers to
+	bad    map[uint32]bool         // packs in which something is damaged, maybe after what the index refers to
 	known  map[storepack.Ref]error // frames of such packs, once they were looked at
 	found  []suspect
 	report ScrubReport
@@ -107,12 +112,7 @@ func (p *pace) spend(ctx context.Context, n int64) error {
 	if wait <= 0 {
 		return ctx.Err()
 	}
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(wait):
-		return nil
-	}
+	return backoff.Sleep(ctx, wait)
 }
 
 // readPacks reads all packs from end to end.
@@ -168,7 +168,7 @@ func (k *scrub) readIndex() error {
 	return nil
 }
 
-// check looks at the block i of a slot, and at those behind it that fare the same. It returns how many they are.
+// check looks at the block i of a slot, and at those after it that fare the same. It returns how many they are.
 func (k *scrub) check(s *index.Slot, i int) (n int, err error) {
 	err = k.block(&s[i])
 	for n = 1; i+n < len(s); n++ {
@@ -295,22 +295,22 @@ func (k *scrub) still(x suspect) (bool, error) {
 type scrubVolume struct {
 	group  ident.GroupID
 	id     ident.VolumeID
-	points []*index.Point // that hold it, oldest first
+	points []*index.Point // that have it, oldest first
 }
 
-func (s *Set) scrubVolumes() (map[uint32]*scrubVolume, error) {
-	groups, err := s.index.Groups()
+func (s *stores) scrubVolumes() (map[uint32]*scrubVolume, error) {
+	groups, err := s.index.Points.Groups()
 	if err != nil {
 		return nil, err
 	}
 	out := map[uint32]*scrubVolume{}
 	for _, g := range groups {
 		var before []index.Volume
-		err := s.index.Numbers(g, func(number uint64, forgetting bool) error {
+		err := s.index.Points.Numbers(g, func(number uint64, forgetting bool) error {
 			if forgetting {
 				return nil
 			}
-			p, err := s.index.Point(g, number)
+			p, err := s.index.Points.Point(g, number)
 			if err != nil {
 				return ignoreNoPoint(err)
 			}

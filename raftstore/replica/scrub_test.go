@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
@@ -43,7 +44,7 @@ func TestScrubNamesPointsAndRanges(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 36)
 	v := src.addVolume(1 << 20)
-	n := newNode(t, mem, src, func(o *Options) { o.FrameCacheBytes = 1 })
+	n := newNode(t, mem, src, func(o *Options) { o.frameCacheBytes = 1 })
 	v.write(0, src.random(64<<10))
 	v.write(512<<10, src.random(64<<10))
 	first := src.seal()
@@ -127,7 +128,7 @@ func TestScrubRepairs(t *testing.T) {
 	src := newSource(t, 37)
 	v := src.addVolume(1<<20 + 512)
 	good := newNode(t, vfs.NewMem(), src, nil)
-	n := newNode(t, mem, src, func(o *Options) { o.FrameCacheBytes, o.Peer = 1, &peer{good} })
+	n := newNode(t, mem, src, func(o *Options) { o.frameCacheBytes, o.Peer = 1, &peer{good} })
 	points := []*sourcePoint{}
 	for range 4 {
 		v.write(0, src.random(100<<10))

@@ -15,7 +15,7 @@ import (
 // readObjects reads all objects of the bucket that entries of this node refer to, and compares them with their names. A scrub that
 // is local takes them as sound.
 func (k *scrub) readObjects() error {
-	h := k.s.shared
+	h := k.shared
 	if h == nil {
 		return nil
 	}
@@ -28,7 +28,7 @@ func (k *scrub) readObjects() error {
 			continue
 		}
 		o, err := h.find(no)
-		if err != nil || k.s.index.PackUsage(no).Live == 0 {
+		if err != nil || k.s.index.Packs.Usage(no).Live == 0 {
 			continue
 		}
 		if err := k.pace.spend(k.ctx, int64(o.Size)); err != nil {

@@ -7,8 +7,10 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/keys"
@@ -29,7 +31,7 @@ type Shared interface {
 	Keep(id pack.ID, off uint32, content []byte)
 	// Check reads an object whole and compares it with its name.
 	Check(ctx context.Context, id pack.ID, size uint32) error
-	// Keys, Key and PutKey are the wrapped data keys with which objects are sealed; fresh leaves a key that is there as it is.
+	// Keys, Key and PutKey are the wrapped data keys with which objects are encrypted; fresh leaves a key that is there as it is.
 	Keys(ctx context.Context) ([]keys.ID, error)
 	Key(ctx context.Context, id keys.ID) ([]byte, error)
 	PutKey(ctx context.Context, id keys.ID, wrapped []byte, fresh bool) error
@@ -53,12 +55,15 @@ type SharedObject struct {
 	Condemned bool // entries must not begin to refer to it
 }
 
-// shared is what a Set knows of the objects in the bucket.
+// shared is what a Set knows of the objects in the bucket, and reads them for the store. The Set owns it; lifter, indexer and
+// historian work by it. It calls the bucket and the stores, and guards the table of objects and the data keys.
 type shared struct {
-	s   *Set
+	s   *stores
 	via Shared
 
-	wake chan struct{} // holds one: an object may be settled
+	atOpen map[uint32]storepack.Nonce // objects that were indexed when the set was opened
+
+	wake chan struct{} // has one: an object may be indexed
 
 	keying    sync.Mutex       // guards the two below, over calls to the bucket
 	tended    bool             // all data keys of the bucket were taken over
@@ -66,30 +71,29 @@ type shared struct {
 
 	mu         sync.Mutex
 	objects    map[uint32]*object
-	unsettled  map[uint32]bool
-	catalogues map[pack.ID]*storepack.Catalogue // of objects that this node has put, until they are settled
-	news       chan struct{}                    // closed when an object was settled
+	unindexed  map[uint32]bool
+	catalogues map[pack.ID]*storepack.Catalogue // of objects that this node has put, until they are indexed
+	news       chan struct{}                    // closed when an object was indexed
 	err        map[string]error                 // what does not work now, by what it is
 
-	resting resting
-	told    map[ident.GroupID]uint64            // see Told
-	pasts   map[ident.GroupID]*roaring64.Bitmap // objects that the past of a group names, as this node has told it; replaced, never changed
+	told  map[ident.GroupID]uint64            // see Told
+	pasts map[ident.GroupID]*roaring64.Bitmap // objects that the past of a group names, as this node has told it; replaced, never changed
 }
 
 // object is one object, and this node's use of it.
 type object struct {
 	SharedObject
-	settled bool
+	indexed bool
 	synced  bool            // that nothing refers to it was seen on stable storage
-	holds   int             // entries that refer to it are being written
+	pins    int             // entries that refer to it are being written
 	touched uint64          // counts what may have ended synced
 	nonce   storepack.Nonce // once it is known, if frames are bound to it
 }
 
 var _ storepack.Remote = (*shared)(nil)
 
-func newShared(s *Set, via Shared) *shared {
-	return &shared{s: s, via: via, wake: make(chan struct{}, 1), objects: map[uint32]*object{}, unsettled: map[uint32]bool{},
+func newShared(s *stores, via Shared) *shared {
+	return &shared{s: s, via: via, wake: make(chan struct{}, 1), objects: map[uint32]*object{}, unindexed: map[uint32]bool{},
 		catalogues: map[pack.ID]*storepack.Catalogue{}, news: make(chan struct{}), err: map[string]error{}, published: map[keys.ID]bool{},
 		pasts: map[ident.GroupID]*roaring64.Bitmap{}, told: map[ident.GroupID]uint64{}}
 }
@@ -163,30 +167,35 @@ func named(o SharedObject, err error) error {
 
 // SetObjects tells which objects there are, all of them.
 func (s *Set) SetObjects(all []SharedObject) {
-	if s.shared == nil {
-		return
+	if s.shared != nil {
+		s.shared.set(all)
 	}
+}
+
+func (h *shared) set(all []SharedObject) {
 	there := make(map[uint32]bool, len(all))
 	for _, o := range all {
 		there[o.Pack] = true
 	}
-	s.shared.mu.Lock()
+	h.mu.Lock()
 	var gone []uint32
-	for no := range s.shared.objects {
+	for no := range h.objects {
 		if !there[no] {
 			gone = append(gone, no)
 		}
 	}
-	s.shared.mu.Unlock()
-	s.ChangeObjects(all, gone)
+	h.mu.Unlock()
+	h.change(all, gone)
 }
 
 // ChangeObjects tells of objects that are new or condemned or spared, and of such as are deleted.
 func (s *Set) ChangeObjects(changed []SharedObject, gone []uint32) {
-	h := s.shared
-	if h == nil {
-		return
+	if s.shared != nil {
+		s.shared.change(changed, gone)
 	}
+}
+
+func (h *shared) change(changed []SharedObject, gone []uint32) {
 	h.mu.Lock()
 	for _, c := range changed {
 		if o := h.objects[c.Pack]; o != nil {
@@ -195,51 +204,51 @@ func (s *Set) ChangeObjects(changed []SharedObject, gone []uint32) {
 			continue
 		}
 		o := &object{SharedObject: c}
-		o.nonce, o.settled = s.settled[c.Pack]
+		o.nonce, o.indexed = h.atOpen[c.Pack]
 		h.objects[c.Pack] = o
-		if !o.settled {
-			h.unsettled[c.Pack] = true
+		if !o.indexed {
+			h.unindexed[c.Pack] = true
 		}
 	}
 	for _, no := range gone {
 		delete(h.objects, no)
-		delete(h.unsettled, no)
+		delete(h.unindexed, no)
 	}
 	h.mu.Unlock()
 	for _, no := range gone {
-		s.store.Forget(no)
-		if err := s.index.DropShared(no); err != nil {
-			s.opt.Logger.Error("replica: forget an object of the bucket", "object", no&^storepack.Shared, "err", err)
+		h.s.store.Forget(no)
+		if err := h.s.index.ForgetObject(no); err != nil {
+			h.s.opt.Logger.Error("replica: forget an object of the bucket", "object", no&^storepack.Shared, "err", err)
 		}
 	}
 	h.signal()
 }
 
-// hold keeps an object from being deleted while entries that refer to it are written; false: it is condemned or gone.
-func (h *shared) hold(no uint32) bool {
+// pin keeps an object from being deleted while entries that refer to it are written; false: it is condemned or gone.
+func (h *shared) pin(no uint32) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	o := h.objects[no]
 	if o == nil || o.Condemned {
 		return false
 	}
-	o.holds++
+	o.pins++
 	o.synced = false
 	o.touched++
 	return true
 }
 
-func (h *shared) release(no uint32) {
+func (h *shared) unpin(no uint32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if o := h.objects[no]; o != nil {
-		o.holds--
+		o.pins--
 	}
 }
 
 // Objects says which objects nothing on this node refers to.
 type Objects struct {
-	Dead      []uint32 // settled and not condemned
+	Dead      []uint32 // indexed and not condemned
 	Confirmed []uint32 // condemned: nothing refers to them, on stable storage, and nothing will while they are
 	Needed    []uint32 // condemned, and yet something does
 	Past      int      // referred to by nothing but the past of their group, until there is a newer one
@@ -248,25 +257,28 @@ type Objects struct {
 // ObjectUse looks at the objects of the groups for which follows is true, at most limit of each kind. While the disk of the
 // index is full it confirms only what it has confirmed before.
 func (s *Set) ObjectUse(follows func(ident.GroupID) bool, limit int) (Objects, error) {
-	h := s.shared
-	if h == nil {
+	if s.shared == nil {
 		return Objects{}, nil
 	}
+	return s.shared.confirmedUse(follows, limit)
+}
+
+func (h *shared) confirmedUse(follows func(ident.GroupID) bool, limit int) (Objects, error) {
 	u, fresh := h.use(follows, limit)
 	if len(fresh) == 0 {
 		return u, nil
 	}
-	if s.index.Full() != nil {
+	if h.s.index.Full() != nil {
 		return u, nil
 	}
-	// Settled for good: not even a node that lives through the agreement again will begin to refer to them. No lock is held:
-	// a disk that runs full now must not hold up those who read.
+	// Indexed for good: not even a node that lives through the agreement again will begin to refer to them. No lock is taken:
+	// a disk that runs full now must not delay those who read.
 	for _, f := range fresh {
-		if err := s.index.PutSettled(f.no, f.nonce); err != nil {
+		if err := h.s.index.Objects.PutIndexed(f.no, f.nonce); err != nil {
 			return Objects{}, err
 		}
 	}
-	if err := s.index.Sync(); err != nil {
+	if err := h.s.index.Sync(); err != nil {
 		return Objects{}, err
 	}
 	u.Confirmed = append(u.Confirmed, h.confirm(fresh)...)
@@ -292,11 +304,11 @@ func (h *shared) use(follows func(ident.GroupID) bool, limit int) (u Objects, fr
 			continue
 		}
 		used := h.usedLocked(o)
-		if used && o.holds == 0 && h.s.index.PackUsage(no).Live == 0 {
+		if used && o.pins == 0 && h.s.index.Packs.Usage(no).Live == 0 {
 			u.Past++
 		}
 		switch {
-		case !o.Condemned && !used && o.settled && len(u.Dead) < limit:
+		case !o.Condemned && !used && o.indexed && len(u.Dead) < limit:
 			u.Dead = append(u.Dead, no)
 		case o.Condemned && used && len(u.Needed) < limit:
 			u.Needed = append(u.Needed, no)
@@ -313,10 +325,10 @@ func (h *shared) use(follows func(ident.GroupID) bool, limit int) (u Objects, fr
 
 func (h *shared) usedLocked(o *object) bool {
 	told := h.pasts[o.Group]
-	return o.holds > 0 || h.s.index.PackUsage(o.Pack).Live > 0 || told != nil && told.Contains(uint64(o.Pack))
+	return o.pins > 0 || h.s.index.Packs.Usage(o.Pack).Live > 0 || told != nil && told.Contains(uint64(o.Pack))
 }
 
-// confirm takes note that nothing refers to the objects, on stable storage, and returns those of which that holds: none that
+// confirm takes note that nothing refers to the objects, on stable storage, and returns those of which that is true: none that
 // was spared or referred to meanwhile.
 func (h *shared) confirm(fresh []unreferred) []uint32 {
 	h.mu.Lock()
@@ -327,8 +339,8 @@ func (h *shared) confirm(fresh []unreferred) []uint32 {
 		if o == nil || o.touched != f.touched || !o.Condemned || h.usedLocked(o) {
 			continue
 		}
-		o.settled, o.synced = true, true
-		delete(h.unsettled, f.no)
+		o.indexed, o.synced = true, true
+		delete(h.unindexed, f.no)
 		out = append(out, f.no)
 	}
 	return out
@@ -364,9 +376,80 @@ func (s *Set) SharedErr() error {
 
 // LocalBytes is the size of the store packs on this node that wait for the bucket, bytes.
 func (s *Set) LocalBytes() int64 {
-	_, n := s.store.Usage()
-	if s.shared != nil {
-		n -= s.shared.restingBytes()
+	_, n := s.stores.store.Usage()
+	return n - s.deleter.restingBytes()
+}
+
+// catalogue returns what is in an object.
+func (h *shared) catalogue(ctx context.Context, o SharedObject) (*storepack.Catalogue, error) {
+	h.mu.Lock()
+	c := h.catalogues[o.ID]
+	h.mu.Unlock()
+	if c != nil {
+		return c, nil
 	}
-	return n
+	b, err := h.via.Fetch(ctx, o.ID, o.Catalogue, o.Size-o.Catalogue)
+	if err == nil {
+		c, err = storepack.ParseCatalogue(b, o.Catalogue, h)
+	}
+	if err != nil {
+		return nil, named(o, err)
+	}
+	if c.Group != o.Group {
+		return nil, fmt.Errorf("%w: object %s is of group %s, agreed on is %s", storepack.ErrDamaged, o.ID, c.Group, o.Group)
+	}
+	return c, nil
+}
+
+// wait returns when an object is indexed here, or is gone, or that takes too long.
+func (h *shared) wait(ctx context.Context, no uint32) error {
+	timer := time.NewTimer(indexWait)
+	defer timer.Stop()
+	known := false
+	for {
+		h.mu.Lock()
+		o, news := h.objects[no], h.news
+		done := known && o == nil || o != nil && o.indexed
+		known = known || o != nil
+		h.mu.Unlock()
+		if done {
+			return nil
+		}
+		select {
+		case <-news:
+		case <-time.After(100 * time.Millisecond): // the cluster's agreement is on its way here
+		case <-timer.C:
+			return fmt.Errorf("object %d of the bucket is not indexed within %v", no&^storepack.Shared, indexWait)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// load reads what the index has noted of the bucket.
+func (h *shared) load() (err error) {
+	if h.atOpen, err = h.s.index.Objects.Indexed(); err == nil {
+		h.pasts, err = h.s.index.Objects.Pasts()
+	}
+	return err
+}
+
+// toIndex lists the objects that entries do not refer to yet.
+func (h *shared) toIndex() []uint32 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Sorted(maps.Keys(h.unindexed))
+}
+
+// noteIndexed takes note that entries refer to an object wherever they can.
+func (h *shared) noteIndexed(o SharedObject, nonce storepack.Nonce) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if known := h.objects[o.Pack]; known != nil {
+		known.indexed, known.nonce = true, nonce
+	}
+	delete(h.unindexed, o.Pack)
+	delete(h.catalogues, o.ID)
+	close(h.news)
+	h.news = make(chan struct{})
 }

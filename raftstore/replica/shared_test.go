@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/bucket"
@@ -108,12 +109,12 @@ func (p *pool) join(n *node) {
 	}
 }
 
-// lift has a node lift everything that it holds.
+// lift has a node lift everything that it has.
 func (n *node) lift() error {
 	n.tb.Helper()
 	n.seal()
-	n.settle()
-	return newLifter(n.shared).round(context.Background(), time.Now())
+	n.awaitIdle()
+	return newLifter(n.shared, n.groups, n.deleter).round(context.Background(), time.Now())
 }
 
 func (n *node) mustLift() {
@@ -123,13 +124,13 @@ func (n *node) mustLift() {
 	}
 }
 
-// settled waits until the node has settled all objects.
-func (p *pool) settled(n *node) {
+// indexed waits until the node has indexed all objects.
+func (p *pool) indexed(n *node) {
 	p.tb.Helper()
-	eventually(p.tb, "all objects are settled", func() bool {
+	eventually(p.tb, "all objects are indexed", func() bool {
 		n.shared.mu.Lock()
 		defer n.shared.mu.Unlock()
-		return len(n.shared.unsettled) == 0
+		return len(n.shared.unindexed) == 0
 	})
 }
 
@@ -144,7 +145,7 @@ func eventually(tb testing.TB, what string, ok func() bool) {
 
 // local returns how many blocks entries find in packs of the node itself.
 func (n *node) local() (blocks int64) {
-	for no, u := range n.index.Usage() {
+	for no, u := range n.stores.index.Packs.All() {
 		if !storepack.IsShared(no) {
 			blocks += u.Live
 		}
@@ -159,8 +160,8 @@ func TestLift(t *testing.T) {
 	src := newSource(t, 51)
 	src.addVolume(1900<<10 + 512)
 	src.addVolume(300 << 10)
-	a := p.node(src, 0, func(o *Options) { o.FrameCacheBytes = 1 })
-	b := p.node(src, 1, func(o *Options) { o.FrameCacheBytes = 1 })
+	a := p.node(src, 0, func(o *Options) { o.frameCacheBytes = 1 })
+	b := p.node(src, 1, func(o *Options) { o.frameCacheBytes = 1 })
 	for i := range 20 {
 		src.mutate(15)
 		q := src.seal()
@@ -175,7 +176,7 @@ func TestLift(t *testing.T) {
 	}
 	a.mustLift()
 	for _, n := range []*node{a, b} {
-		p.settled(n)
+		p.indexed(n)
 		if got := n.local(); got != 0 {
 			t.Errorf("%d blocks are still in packs of the node", got)
 		}
@@ -188,8 +189,8 @@ func TestLift(t *testing.T) {
 		}
 	}
 	eventually(t, "packs of the nodes are deleted", func() bool {
-		x, _ := a.store.Usage()
-		y, _ := b.store.Usage()
+		x, _ := a.stores.store.Usage()
+		y, _ := b.stores.store.Usage()
 		return x+y == 0
 	})
 	b.close()
@@ -198,8 +199,8 @@ func TestLift(t *testing.T) {
 	for _, q := range src.points {
 		b.check(q)
 	}
-	if len(b.shared.unsettled) != 0 {
-		t.Errorf("%d objects are not known to be settled after a restart", len(b.shared.unsettled))
+	if len(b.shared.unindexed) != 0 {
+		t.Errorf("%d objects are not known to be indexed after a restart", len(b.shared.unindexed))
 	}
 	if r := mustScrub(t, b); len(r.Damages) != 0 || r.Packs == 0 {
 		t.Errorf("scrub of a sound bucket: %+v", r)
@@ -250,7 +251,7 @@ func liftCrash(t *testing.T, change func(*Options)) {
 			n.check(q)
 		}
 		n.mustLift()
-		p.settled(n)
+		p.indexed(n)
 		for _, q := range src.points {
 			n.check(q)
 		}
@@ -292,19 +293,19 @@ func TestLiftBesideDamage(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 57)
 	v := src.addVolume(1 << 20)
-	n := p.node(src, 0, func(o *Options) { o.FrameCacheBytes = 1 })
+	n := p.node(src, 0, func(o *Options) { o.frameCacheBytes = 1 })
 	for i := range int64(4) {
 		v.write(i*256<<10, src.random(64<<10))
 	}
 	q := src.seal()
 	n.Advance(q.entry)
 	n.wait(q, false)
-	n.settle()
+	n.awaitIdle()
 	damage(t, n.fs, "node/replica/store/00000001.pack", 5000)
 	if err := n.lift(); !errors.Is(err, storepack.ErrDamaged) {
 		t.Fatalf("lift: %v", err)
 	}
-	p.settled(n)
+	p.indexed(n)
 	if got := n.local(); got != 16 {
 		t.Errorf("%d blocks are on the node, want the 16 of the damaged frame", got)
 	}
@@ -314,7 +315,7 @@ func TestLiftBesideDamage(t *testing.T) {
 		t.Fatalf("mended %d, left %v, %v", mended, left, err)
 	}
 	n.mustLift()
-	p.settled(n)
+	p.indexed(n)
 	if got := n.local(); got != 0 {
 		t.Errorf("%d blocks are on the node", got)
 	}
@@ -327,7 +328,7 @@ func lifted(t *testing.T, p *pool, seed uint64, change func(*Options)) (*source,
 	src := newSource(t, seed)
 	v := src.addVolume(1 << 20)
 	n := p.node(src, 0, func(o *Options) {
-		o.FrameCacheBytes = 1
+		o.frameCacheBytes = 1
 		if change != nil {
 			change(o)
 		}
@@ -338,7 +339,7 @@ func lifted(t *testing.T, p *pool, seed uint64, change func(*Options)) (*source,
 	n.Advance(q.entry)
 	n.wait(q, false)
 	n.mustLift()
-	p.settled(n)
+	p.indexed(n)
 	names := p.mem.Names("/packs/")
 	if len(names) != 1 {
 		t.Fatalf("objects %v, want one", names)
@@ -439,7 +440,7 @@ func TestRepairFromCache(t *testing.T) {
 		t.Fatalf("scrub: %+v", r)
 	}
 	n.mustLift()
-	p.settled(n)
+	p.indexed(n)
 	if r := mustScrub(t, n); len(r.Damages) != 0 || r.Repaired != 0 || n.local() != 0 {
 		t.Errorf("second scrub: %+v, %d blocks on the node", r, n.local())
 	}
@@ -480,7 +481,7 @@ func TestObjectUse(t *testing.T) {
 	if u := use(); !slices.Equal(u.Confirmed, []uint32{no}) {
 		t.Fatalf("a condemned object: %+v", u)
 	}
-	if n.shared.hold(no) {
+	if n.shared.pin(no) {
 		t.Error("a condemned object is referred to")
 	}
 	n.ChangeObjects(nil, []uint32{no})
@@ -501,12 +502,12 @@ func TestRefresh(t *testing.T) {
 	n.wait(q, false)
 	n.mustLift()
 	n.Reconcile(src.group, []Entry{q.entry})
-	eventually(t, "the point is forgotten", func() bool { return n.index.PackUsage(1|storepack.Shared).Live == 8 })
-	if err := newLifter(n.shared).refresh(t.Context()); err != nil {
+	eventually(t, "the point is forgotten", func() bool { return n.stores.index.Packs.Usage(1|storepack.Shared).Live == 8 })
+	if err := newLifter(n.shared, n.groups, n.deleter).refresh(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	p.settled(n)
-	if u := n.index.PackUsage(1 | storepack.Shared); u.Live != 0 {
+	p.indexed(n)
+	if u := n.stores.index.Packs.Usage(1 | storepack.Shared); u.Live != 0 {
 		t.Errorf("%d blocks are left in the old object", u.Live)
 	}
 	n.check(q)
@@ -535,7 +536,7 @@ func TestLiftOfReturnedVolume(t *testing.T) {
 	last := take()
 	n.Reconcile(src.group, kept([]*sourcePoint{last}))
 	n.mustLift()
-	p.settled(n)
+	p.indexed(n)
 	if left := n.local(); left != 0 {
 		t.Errorf("%d blocks stay on the node", left)
 	}

@@ -10,13 +10,13 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// errPlain says that a node without encryption must not put anything beside what others have sealed.
+// errPlain says that a node without encryption must not put anything beside what others have encrypted.
 var errPlain = fmt.Errorf("%w: what is in the bucket is encrypted, and no encryption is configured here: give this node the "+
 	"encryption settings of the others (with new_packs: off if new packs are to be in the clear)", keys.ErrKey)
 
 // tendKeys takes all data keys of the bucket into this node's ring, once after Open, and puts those back, wrapped anew, that the
-// wrapping key of today can not unwrap. Nothing is put into the bucket before that has been done: what a node seals must be
-// readable to the others, and what others have sealed to it.
+// wrapping key of today can not unwrap. Nothing is put into the bucket before that has been done: what a node encrypts must be
+// readable to the others, and what others have encrypted to it.
 func (h *shared) tendKeys(ctx context.Context) error {
 	h.keying.Lock()
 	defer h.keying.Unlock()
@@ -44,7 +44,7 @@ func (h *shared) take(ctx context.Context, id keys.ID) error {
 	ring := h.s.opt.Keys
 	b, err := h.via.Key(ctx, id)
 	if errors.Is(err, bucket.ErrNotFound) {
-		return fmt.Errorf("%w: key %s is not in the bucket any more, and what is sealed with it can not be read: bring CLUSTER/keys/%s back",
+		return fmt.Errorf("%w: key %s is not in the bucket any more, and what is encrypted with it can not be read: bring CLUSTER/keys/%s back",
 			keys.ErrKey, id, id)
 	}
 	if err != nil {
@@ -67,7 +67,7 @@ func (h *shared) take(ctx context.Context, id keys.ID) error {
 	return nil
 }
 
-// publish puts a data key of this node into the bucket, before anything that is sealed with it.
+// publish puts a data key of this node into the bucket, before anything that is encrypted with it.
 func (h *shared) publish(ctx context.Context, id keys.ID) error {
 	h.keying.Lock()
 	defer h.keying.Unlock()
@@ -86,10 +86,10 @@ func (h *shared) publish(ctx context.Context, id keys.ID) error {
 }
 
 // Open implements storepack.Remote: a key that the ring does not have yet is looked for in the bucket.
-func (h *shared) Open(sealed, with []byte) ([]byte, error) {
+func (h *shared) Open(encrypted, with []byte) ([]byte, error) {
 	ring := h.s.opt.Keys
-	if ring.Has(sealed) != nil {
-		_, id, err := keys.Owner(sealed)
+	if ring.Has(encrypted) != nil {
+		_, id, err := keys.Owner(encrypted)
 		if err == nil {
 			err = h.take(h.s.ctx, id)
 		}
@@ -97,10 +97,10 @@ func (h *shared) Open(sealed, with []byte) ([]byte, error) {
 			return nil, err
 		}
 	}
-	return ring.Open(sealed, with)
+	return ring.Open(encrypted, with)
 }
 
-// Nonce implements storepack.Remote. Of an object that was settled by a build that did not note it, the catalogue tells.
+// Nonce implements storepack.Remote. Of an object that was indexed by a build that did not note it, the catalogue tells.
 func (h *shared) Nonce(no uint32) (storepack.Nonce, error) {
 	h.mu.Lock()
 	var nonce storepack.Nonce

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -33,14 +34,14 @@ func wrapped(t *testing.T, fsys vfs.FS, dir string, digits ...string) *keys.Ring
 	return r
 }
 
-// TestSealedBucket has a node put sealed objects into the bucket, with data keys that are rotated in between: nothing of the content
+// TestEncryptedBucket has a node put encrypted objects into the bucket, with data keys that are rotated in between: nothing of the content
 // is readable there, another node reads them all, also one that comes later and has a newer wrapping key, after which the keys in
 // the bucket are wrapped by that. What was put there in the clear before stays readable.
-func TestSealedBucket(t *testing.T) {
+func TestEncryptedBucket(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 61)
 	v := src.addVolume(1 << 20)
-	first := func(o *Options) { o.FrameCacheBytes = 1 }
+	first := func(o *Options) { o.frameCacheBytes = 1 }
 	a := p.node(src, 0, first)
 	b := p.node(src, 1, func(o *Options) { first(o); o.Keys = wrapped(t, o.FS, "node/keys", "1") })
 	next := func() {
@@ -53,8 +54,8 @@ func TestSealedBucket(t *testing.T) {
 			n.wait(q, false)
 		}
 		a.mustLift()
-		p.settled(a)
-		p.settled(b)
+		p.indexed(a)
+		p.indexed(b)
 	}
 	next()
 	clear := p.mem.Names("/packs/")
@@ -71,17 +72,17 @@ func TestSealedBucket(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	sealed := 0
+	encrypted := 0
 	for _, name := range p.mem.Names("/packs/") {
 		if name == clear[0] {
 			continue
 		}
-		if sealed++; p.mem.Holds(name, secret) {
+		if encrypted++; p.mem.Holds(name, secret) {
 			t.Errorf("%s holds content in the clear", name)
 		}
 	}
-	if n := len(p.mem.Names("/keys/")); sealed < 3 || n < 3 {
-		t.Errorf("%d sealed objects, %d keys in the bucket", sealed, n)
+	if n := len(p.mem.Names("/keys/")); encrypted < 3 || n < 3 {
+		t.Errorf("%d sealed objects, %d keys in the bucket", encrypted, n)
 	}
 	for _, n := range []*node{a, b} {
 		for _, q := range src.points {
@@ -107,14 +108,14 @@ func TestSealedBucket(t *testing.T) {
 	}
 }
 
-// TestSealedBucketWithoutKey reads what others have sealed with no encryption configured, and with a foreign wrapping key: it says
+// TestEncryptedBucketWithoutKey reads what others have encrypted with no encryption configured, and with a foreign wrapping key: it says
 // which key is missing, calls nothing damage, and puts nothing into the bucket.
-func TestSealedBucketWithoutKey(t *testing.T) {
+func TestEncryptedBucketWithoutKey(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 62)
 	v := src.addVolume(1 << 20)
-	a := p.node(src, 0, func(o *Options) { o.FrameCacheBytes, o.Keys = 1, wrapped(t, o.FS, "node/keys", "1") })
-	b := p.node(src, 0, func(o *Options) { o.FrameCacheBytes, o.Keys = 1, wrapped(t, o.FS, "node/keys", "1") })
+	a := p.node(src, 0, func(o *Options) { o.frameCacheBytes, o.Keys = 1, wrapped(t, o.FS, "node/keys", "1") })
+	b := p.node(src, 0, func(o *Options) { o.frameCacheBytes, o.Keys = 1, wrapped(t, o.FS, "node/keys", "1") })
 	src.fill(v, 40)
 	q := src.seal()
 	for _, n := range []*node{a, b} {
@@ -122,7 +123,7 @@ func TestSealedBucketWithoutKey(t *testing.T) {
 		n.wait(q, false)
 	}
 	a.mustLift()
-	p.settled(b)
+	p.indexed(b)
 	key := strings.TrimPrefix(p.mem.Names("/keys/")[0], p.mem.Names("/keys/")[0][:len(p.mem.Names("/keys/")[0])-16])
 	before := len(p.mem.Names(""))
 	for _, ring := range []*keys.Ring{nil, wrapped(t, vfs.NewMem(), "foreign", "9")} {

@@ -14,7 +14,7 @@ import (
 )
 
 // BenchmarkStart opens a node with store packs of 1 TiB: files of 8 MiB without content, and an index with counts for
-// each and with one entry in eight of the 64 slots of 64 KiB that a pack would hold.
+// each and with one entry in eight of the 64 slots of 64 KiB that a pack would have.
 func BenchmarkStart(b *testing.B) {
 	const packCount, slotsPerPack = 1 << 17, 8
 	dir := b.TempDir()

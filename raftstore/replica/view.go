@@ -22,7 +22,7 @@ func medium(off, n int64, err error) error {
 }
 
 // blockData returns the content of a block that is not zero, leaf.BlockSize bytes, not to be changed.
-func (s *Set) blockData(k *index.Block) ([]byte, error) {
+func (s *stores) blockData(k *index.Block) ([]byte, error) {
 	f, err := s.store.Read(k.Loc.Ref)
 	if err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func frameBlock(f *storepack.Frame, k *index.Block) ([]byte, error) {
 
 // view is the content of one volume at one point. Safe for concurrent use.
 type view struct {
-	s      *Set
+	s      *stores
 	group  ident.GroupID
 	volume uint32
 	number uint64
@@ -106,7 +106,7 @@ func (w *view) read(p []byte, off int64) (done int, err error) {
 }
 
 // readSlot copies the bytes from at on of a slot into p. off is where that is in the volume, for errors.
-func (s *Set) readSlot(slot *index.Slot, p []byte, at int, off int64) error {
+func (s *stores) readSlot(slot *index.Slot, p []byte, at int, off int64) error {
 	var f *storepack.Frame
 	var ref storepack.Ref
 	for len(p) > 0 {
@@ -136,9 +136,9 @@ func (s *Set) readSlot(slot *index.Slot, p []byte, at int, off int64) error {
 	return nil
 }
 
-// readRun reads the whole blocks from at on that lie one behind the other in a frame straight into p, and returns how many bytes
+// readRun reads the whole blocks from at on that lie one after the other in a frame straight into p, and returns how many bytes
 // these are; 0 when the frame has to be read, or was.
-func (s *Set) readRun(slot *index.Slot, p []byte, at int, framed bool) int {
+func (s *stores) readRun(slot *index.Slot, p []byte, at int, framed bool) int {
 	if framed || at%leaf.BlockSize != 0 {
 		return 0
 	}
@@ -226,4 +226,23 @@ func (b *extentBuilder) put(end int64, kind target.ExtentKind) {
 func (b *extentBuilder) finish() []target.Extent {
 	b.put(b.end, target.Hole)
 	return b.list
+}
+
+// runs calls f with runs of blocks outside of which the volume is zero.
+func (w *view) runs(f func(first, count uint64) error) error {
+	r, err := w.s.index.NewReader()
+	if err != nil {
+		return err
+	}
+	var s index.Slot
+	slot, ok, err := r.Next(w.volume, 0, w.number, &s)
+	for ; ok && err == nil; slot, ok, err = r.Next(w.volume, slot+1, w.number, &s) {
+		if s.Mask() != 0 {
+			err = f(slot*index.SlotBlocks, index.SlotBlocks)
+		}
+		if err != nil {
+			break
+		}
+	}
+	return errors.Join(err, r.Close())
 }

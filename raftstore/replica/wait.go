@@ -13,7 +13,7 @@ import (
 // shows it or a later one. They are disks of the group; one that SetDisks has not named yet is waited for too. A disk in
 // conflict ends the wait with its error: it does not get there by waiting. So does the end of ctx.
 func (s *Set) WaitApplied(ctx context.Context, p ident.Point, disks ...ident.UUID) error {
-	g, err := s.group(p.Group)
+	g, err := s.groups.get(p.Group)
 	if err != nil {
 		return err
 	}
@@ -25,25 +25,25 @@ func (s *Set) WaitApplied(ctx context.Context, p ident.Point, disks ...ident.UUI
 		if done || err != nil {
 			return err
 		}
-		if err := s.hurry(ctx, disks, news); err != nil {
+		if err := s.disks.hurry(ctx, disks, news); err != nil {
 			return errors.Join(fmt.Errorf("wait for point %v: %w", p, err), latched)
 		}
 	}
 }
 
 // hurry returns when there is news of a group. Until then its disks go before others.
-func (s *Set) hurry(ctx context.Context, disks []ident.UUID, news <-chan struct{}) error {
-	s.mu.Lock()
+func (t *disks) hurry(ctx context.Context, disks []ident.UUID, news <-chan struct{}) error {
+	t.mu.Lock()
 	for _, id := range disks {
-		if f := s.disks[id]; f != nil {
+		if f := t.byID[id]; f != nil {
 			defer f.d.Hurry()()
 		}
 	}
-	s.mu.Unlock()
+	t.mu.Unlock()
 	select {
 	case <-news:
 		return nil
-	case <-s.ctx.Done():
+	case <-t.s.ctx.Done():
 		return ErrClosed
 	case <-ctx.Done():
 		return ctx.Err()
@@ -54,22 +54,22 @@ func (s *Set) applied(g *group, p ident.Point, disks []ident.UUID) (bool, error)
 	g.mu.Lock()
 	newest := g.newest
 	g.mu.Unlock()
-	number, err := s.reached(newest, p)
+	number, err := s.stores.reached(newest, p)
 	if err != nil || number == 0 {
 		return false, err
 	}
-	return s.disksReached(disks, number)
+	return s.disks.reached(disks, number)
 }
 
 // reached returns the number that a disk must show to show p or a later point of its timeline; 0 if p was not taken in.
-func (s *Set) reached(newest *held, p ident.Point) (uint64, error) {
+func (s *stores) reached(newest *stored, p ident.Point) (uint64, error) {
 	if newest == nil {
 		return 0, nil
 	}
 	if newest.Point.Point == p {
 		return newest.Number, nil
 	}
-	rec, err := s.index.Lookup(p)
+	rec, err := s.index.Points.Lookup(p)
 	if err == nil && rec.Number > newest.Number {
 		return 0, nil // it is in the index, and not yet what disks and readers go by
 	}

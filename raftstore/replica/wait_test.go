@@ -3,19 +3,19 @@ package replica
 import "testing"
 
 // TestPointBeingTakenIn: a point that the index has counts as reached only once it is the newest that disks go by. The one before may
-// hold a volume in part, which no disk follows, and whoever waits would be told that disks show what they do not.
+// have a volume in part, which no disk follows, and whoever waits would be told that disks show what they do not.
 func TestPointBeingTakenIn(t *testing.T) {
 	src := newSource(t, 3)
 	src.addVolume(1 << 20)
 	n := newNode(t, nil, src, nil)
-	var newest []*held
+	var newest []*stored
 	var points []*sourcePoint
 	for range 2 {
 		src.mutate(4)
 		p := src.seal()
 		n.Advance(p.entry)
 		n.wait(p, false)
-		g, err := n.Set.group(src.group)
+		g, err := n.Set.groups.get(src.group)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -25,11 +25,11 @@ func TestPointBeingTakenIn(t *testing.T) {
 		points = append(points, p)
 	}
 	for _, c := range []struct {
-		newest *held
+		newest *stored
 		point  *sourcePoint
 		want   uint64
 	}{{newest[0], points[0], 1}, {newest[0], points[1], 0}, {newest[1], points[0], 1}, {newest[1], points[1], 2}} {
-		if got, err := n.Set.reached(c.newest, c.point.point); err != nil || got != c.want {
+		if got, err := n.Set.stores.reached(c.newest, c.point.point); err != nil || got != c.want {
 			t.Errorf("point %d while %d is the newest: %d, %v, want %d", c.point.entry.Number, c.newest.Number, got, err, c.want)
 		}
 	}

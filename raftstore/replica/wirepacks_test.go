@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// wirePacks holds the wire packs that a source has sent. Safe for concurrent use: nodes fetch while the source seals.
+// wirePacks has the wire packs that a source has sent. Safe for concurrent use: nodes fetch while the source encrypts.
 type wirePacks struct {
 	mu    sync.Mutex
 	packs map[pack.ID][]byte

@@ -11,15 +11,15 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// placement is a slot that waits for its frame's place.
-type placement struct {
-	volume uint32
-	slot   uint64
-	older  index.Slot // at the point before
-	own    *index.Slot
-	now    index.Slot // to be written, its changed blocks without location
-	fresh  uint16     // the changed blocks that have content
-	placed storepack.Placed
+// pendingSlot is a slot that waits for its frame's location.
+type pendingSlot struct {
+	volume   uint32
+	slot     uint64
+	older    index.Slot // at the point before
+	own      *index.Slot
+	now      index.Slot // to be written, its changed blocks without location
+	fresh    uint16     // the changed blocks that have content
+	position storepack.Position
 }
 
 // Frames are appended to store packs in batches of about this many bytes, or for this many slots.
@@ -28,17 +28,17 @@ const (
 	batchSlots = 2048
 )
 
-// write moves all blocks of the landing to store packs and their entries to the intake.
-func (l *landing) write() error {
-	for _, v := range l.order {
-		if err := l.writeVolume(v); err != nil {
+// write moves all blocks of the assembly to store packs and their entries to the intake.
+func (a *assembly) write() error {
+	for _, v := range a.order {
+		if err := a.writeVolume(v); err != nil {
 			return err
 		}
 	}
-	return l.place()
+	return a.appendFrames()
 }
 
-func (l *landing) writeVolume(v *landVolume) error {
+func (a *assembly) writeVolume(v *newVolume) error {
 	if len(v.blocks) == 0 {
 		return nil
 	}
@@ -47,21 +47,21 @@ func (l *landing) writeVolume(v *landVolume) error {
 		order = append(order, i)
 	}
 	slices.Sort(order)
-	l.builder.Start(v.number, l.e.Number)
+	a.builder.Start(v.number, a.e.Number)
 	for len(order) > 0 {
 		slot, n := order[0]/index.SlotBlocks, 1
 		for n < len(order) && order[n]/index.SlotBlocks == slot {
 			n++
 		}
-		if err := l.writeSlot(v, slot, order[:n]); err != nil {
+		if err := a.writeSlot(v, slot, order[:n]); err != nil {
 			return err
 		}
 		order = order[n:]
-		if l.builder.Len() >= batchBytes || len(l.waiting) >= batchSlots {
-			if err := l.place(); err != nil {
+		if a.builder.Len() >= batchBytes || len(a.waiting) >= batchSlots {
+			if err := a.appendFrames(); err != nil {
 				return err
 			}
-			l.builder.Start(v.number, l.e.Number)
+			a.builder.Start(v.number, a.e.Number)
 		}
 	}
 	clear(v.blocks)
@@ -69,17 +69,17 @@ func (l *landing) writeVolume(v *landVolume) error {
 }
 
 // writeSlot adds the blocks of one slot that really differ to the builder.
-func (l *landing) writeSlot(v *landVolume, slot uint64, order []uint64) error {
-	w := placement{volume: v.number, slot: slot}
-	at, err := l.reader.Lookup(v.number, slot, l.e.Number, &w.now)
+func (a *assembly) writeSlot(v *newVolume, slot uint64, order []uint64) error {
+	w := pendingSlot{volume: v.number, slot: slot}
+	at, err := a.reader.Lookup(v.number, slot, a.e.Number, &w.now)
 	if err != nil {
 		return err
 	}
 	w.older = w.now
-	if at == l.e.Number {
+	if at == a.e.Number {
 		own := w.now
 		w.own = &own
-		if _, err := l.reader.Lookup(v.number, slot, l.e.Number-1, &w.older); err != nil {
+		if _, err := a.reader.Lookup(v.number, slot, a.e.Number-1, &w.older); err != nil {
 			return err
 		}
 	}
@@ -92,7 +92,7 @@ func (l *landing) writeSlot(v *landVolume, slot uint64, order []uint64) error {
 			*now, referred = *at, true
 			continue
 		}
-		k, differs, err := l.change(v, i, v.blocks[i], &w.now[i%index.SlotBlocks])
+		k, differs, err := a.change(v, i, v.blocks[i], &w.now[i%index.SlotBlocks])
 		if err != nil {
 			return err
 		}
@@ -102,7 +102,7 @@ func (l *landing) writeSlot(v *landVolume, slot uint64, order []uint64) error {
 		}
 	}
 	if n > 0 {
-		w.placed = l.builder.Add(slot, changed[:n])
+		w.position = a.builder.Add(slot, changed[:n])
 	}
 	if n > 0 || referred {
 		for _, k := range changed[:n] {
@@ -111,25 +111,25 @@ func (l *landing) writeSlot(v *landVolume, slot uint64, order []uint64) error {
 				w.fresh |= 1 << k.Index
 			}
 		}
-		l.waiting = append(l.waiting, w)
+		a.waiting = append(a.waiting, w)
 	}
 	for _, i := range order {
-		l.release(v.blocks[i])
+		a.release(v.blocks[i])
 	}
 	return nil
 }
 
-func (l *landing) release(b *landBlock) {
-	l.bytes -= blockCost
+func (a *assembly) release(b *newBlock) {
+	a.bytes -= blockCost
 	if b.data != nil {
 		blocks.Put(b.data)
 		b.data = nil
-		l.bytes -= leaf.BlockSize
+		a.bytes -= leaf.BlockSize
 	}
 }
 
 // change compares block i with what the index has, and counts a difference in the volume's state hash.
-func (l *landing) change(v *landVolume, i uint64, b *landBlock, now *index.Block) (storepack.Block, bool, error) {
+func (a *assembly) change(v *newVolume, i uint64, b *newBlock, now *index.Block) (storepack.Block, bool, error) {
 	k := storepack.Block{Index: uint8(i % index.SlotBlocks), Class: b.class}
 	if b.data != nil {
 		data := b.data[:min(leaf.BlockSize, v.size-int64(i)*leaf.BlockSize)]
@@ -141,7 +141,7 @@ func (l *landing) change(v *landVolume, i uint64, b *landBlock, now *index.Block
 		if k.Leaf == 0 {
 			return k, false, nil
 		}
-		same, err := l.sameContent(now, k.Data)
+		same, err := a.sameContent(now, k.Data)
 		if err != nil {
 			return k, false, medium(int64(i)*leaf.BlockSize, leaf.BlockSize, err)
 		}
@@ -156,50 +156,50 @@ func (l *landing) change(v *landVolume, i uint64, b *landBlock, now *index.Block
 	return k, true, nil
 }
 
-// place appends the frames that were built and puts the entries that waited for their places.
-func (l *landing) place() error {
-	if len(l.waiting) == 0 {
+// appendFrames appends the frames that were built and puts the entries that waited for their locations.
+func (a *assembly) appendFrames() error {
+	if len(a.waiting) == 0 {
 		return nil
 	}
 	var refs []storepack.Ref
-	if !l.builder.Empty() {
+	if !a.builder.Empty() {
 		var batch storepack.Batch
 		var err error
-		if refs, batch, err = l.s.store.Append(&l.builder); err != nil {
+		if refs, batch, err = a.s.store.Append(&a.builder); err != nil {
 			return err
 		}
-		l.batches = append(l.batches, batch)
+		a.batches = append(a.batches, batch)
 	}
 	bytes, blocks := int64(0), 0
 	for _, r := range refs {
 		bytes += int64(r.Len)
 	}
-	l.s.written.Add(bytes)
-	for i := range l.waiting {
-		w := &l.waiting[i]
-		next := w.placed.First
+	a.s.written.Add(bytes)
+	for i := range a.waiting {
+		w := &a.waiting[i]
+		next := w.position.First
 		blocks += bits.OnesCount16(w.fresh)
 		for j := range w.now {
 			if w.fresh&(1<<j) != 0 {
-				w.now[j].Loc = index.Loc{Ref: refs[w.placed.Frame], Block: next}
+				w.now[j].Loc = index.Loc{Ref: refs[w.position.Frame], Block: next}
 				next++
 			}
 		}
-		if err := l.intake.PutSlot(w.volume, w.slot, &w.older, w.own, &w.now); err != nil {
+		if err := a.intake.PutSlot(w.volume, w.slot, &w.older, w.own, &w.now); err != nil {
 			return err
 		}
 	}
-	l.waiting = l.waiting[:0]
-	l.intake.Wrote(int64(blocks), bytes)
+	a.waiting = a.waiting[:0]
+	a.intake.Wrote(int64(blocks), bytes)
 	return nil
 }
 
 // verify compares the state hash of every volume with the commit's.
-func (l *landing) verify() error {
+func (a *assembly) verify() error {
 	var errs []error
-	for _, v := range l.order {
+	for _, v := range a.order {
 		if v.state != v.want {
-			errs = append(errs, &MismatchError{Point: l.point, Volume: v.id, Got: v.state, Want: v.want,
+			errs = append(errs, &MismatchError{Point: a.point, Volume: v.id, Got: v.state, Want: v.want,
 				Ranges: v.touched.extents()})
 		}
 	}
@@ -207,29 +207,29 @@ func (l *landing) verify() error {
 }
 
 // commit makes the point durable and offers it. It ends the turn t before it waits.
-func (l *landing) commit(t *turn) (*held, error) {
-	p := &index.Point{Point: l.point, Number: l.e.Number, Commit: l.e.Commit.Encode()}
-	if l.base != nil {
-		p.Base = l.base.Number
+func (a *assembly) commit(t *turn) (*stored, error) {
+	p := &index.Point{Point: a.point, Number: a.e.Number, Commit: a.e.Commit.Encode()}
+	if a.base != nil {
+		p.Base = a.base.Number
 	}
-	for i := range l.e.Commit.Volumes {
-		v := l.volumes[l.e.Commit.Volumes[i].Volume]
+	for i := range a.e.Commit.Volumes {
+		v := a.volumes[a.e.Commit.Volumes[i].Volume]
 		p.Volumes = append(p.Volumes, index.Volume{ID: v.id, Number: v.number, Size: v.size})
 	}
-	l.builder.Record(index.EncodePoint(p))
-	_, batch, err := l.s.store.Append(&l.builder)
+	a.builder.Record(index.EncodePoint(p))
+	_, batch, err := a.s.store.Append(&a.builder)
 	if err == nil {
-		l.batches = append(l.batches, batch)
+		a.batches = append(a.batches, batch)
 		t.leave()
-		err = storepack.SyncAll(l.batches)
+		err = storepack.SyncAll(a.batches)
 	}
 	if err != nil {
-		return nil, errors.Join(err, l.abort())
+		return nil, errors.Join(err, a.abort())
 	}
-	err = l.intake.Commit(p)
-	l.settle()
-	if err = errors.Join(err, l.reader.Close()); err != nil {
-		return nil, fmt.Errorf("point %v: %w", l.point, err)
+	err = a.intake.Commit(p)
+	a.end()
+	if err = errors.Join(err, a.reader.Close()); err != nil {
+		return nil, fmt.Errorf("point %v: %w", a.point, err)
 	}
-	return &held{Point: p, commit: l.e.Commit}, nil
+	return &stored{Point: p, commit: a.e.Commit}, nil
 }

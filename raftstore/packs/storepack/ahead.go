@@ -26,7 +26,7 @@ type ahead struct {
 	wg      sync.WaitGroup
 }
 
-// stream is a place in an object that somebody reads on from.
+// stream is a location in an object that somebody reads on from.
 type stream struct {
 	no   uint32
 	next uint32 // where the last frame that was read has ended
@@ -104,7 +104,7 @@ func (s *stream) fits(ref Ref) bool {
 	return ref.At >= s.next && ref.At-s.next <= aheadGap
 }
 
-// extendLocked forgets what lies behind the frame, and has fetched what is ahead of it.
+// extendLocked forgets what lies after the frame, and has fetched what is ahead of it.
 func (a *ahead) extendLocked(s *stream, ref Ref) {
 	for len(s.have) > 2 && s.have[0].end <= ref.At {
 		s.have = s.have[1:]

@@ -91,7 +91,7 @@ func TestReadAhead(t *testing.T) {
 	content, at, c := longObject(t, rng)
 	remote := &slowRemote{memoryRemote: memoryRemote{content: content, end: at}}
 	s := openAhead(t, remote)
-	read := func(no uint32, f *Placement) {
+	read := func(no uint32, f *FrameAt) {
 		t.Helper()
 		got, err := s.Read(Ref{Pack: no | Shared, At: f.At, Len: f.Len})
 		if err != nil || !reflect.DeepEqual(got.Head, f.Head) {

@@ -6,11 +6,12 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// active is the pack being appended to. It stays open until the last append to it was settled or synced.
+// active is the pack being appended to. It stays open until the last append to it was released or synced.
 type active struct {
 	no uint32
 	f  vfs.File
@@ -30,7 +31,7 @@ func newActive(no uint32, f vfs.File) *active {
 	return a
 }
 
-func (a *active) hold() {
+func (a *active) use() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.refs++
@@ -77,7 +78,7 @@ type Batch struct {
 	a *active
 }
 
-// Pack is the number of the pack that holds the batch.
+// Pack is the number of the pack that has the batch.
 func (t Batch) Pack() uint32 { return t.a.no }
 
 // Sync returns when the batch is on stable storage, with its directory entry. After an error nothing of it may be
@@ -90,9 +91,9 @@ func (t Batch) Sync() error {
 	return err
 }
 
-// Settle ends the batch, exactly once: what refers to it is in the index now, or nothing ever will. Until then the pack
+// Release ends the batch, exactly once: what refers to it is in the index now, or nothing ever will. Until then the pack
 // is not deleted.
-func (t Batch) Settle() {
+func (t Batch) Release() {
 	t.s.mu.Lock()
 	t.s.packs[t.a.no].pending--
 	t.s.mu.Unlock()
@@ -118,7 +119,7 @@ func (s *Store) Append(b *Builder) ([]Ref, Batch, error) {
 	batch := Batch{s: s, a: a}
 	if _, err := a.f.WriteAt(b.out, at); err != nil {
 		s.abandon(a)
-		batch.Settle()
+		batch.Release()
 		return nil, Batch{}, fmt.Errorf("append %d bytes to store pack %d at %d: %w", len(b.out), a.no, at, full(err))
 	}
 	refs := make([]Ref, len(b.refs))
@@ -159,7 +160,7 @@ func (s *Store) reserve(n int) (*active, int64, error) {
 		return nil, 0, ErrClosed
 	}
 	if s.active != nil && s.packs[s.active.no].bytes+int64(n) > int64(s.opt.BytesMax) {
-		if err := s.sealLocked(); err != nil {
+		if err := s.finishLocked(); err != nil {
 			return nil, 0, err
 		}
 	}
@@ -172,7 +173,7 @@ func (s *Store) reserve(n int) (*active, int64, error) {
 	at := i.bytes
 	i.bytes += int64(n)
 	i.pending++
-	s.active.hold()
+	s.active.use()
 	return s.active, at, nil
 }
 
@@ -202,7 +203,7 @@ func (s *Store) abandon(a *active) {
 	if s.active != a {
 		return
 	}
-	if err := s.sealLocked(); err != nil {
+	if err := s.finishLocked(); err != nil {
 		s.opt.Logger.Error("store packs: close", "pack", a.no, "err", err)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// TypeBound is a frame of an object, sealed and bound to its place: it can be opened at its offset in its object and nowhere else.
+// TypeBound is a frame of an object, encrypted and bound to its location: it can be opened at its offset in its object and nowhere else.
 const TypeBound = 6
 
 // FrameTypeBytes is how much of a frame IsBound looks at.
@@ -20,15 +20,15 @@ func IsBound(head []byte) bool {
 	return len(head) >= FrameTypeBytes && head[FrameTypeBytes-1] == TypeBound
 }
 
-// Nonce tells objects apart: frames of an object that is sealed are bound to it. All zero: none is known.
+// Nonce tells objects apart: frames of an object that is encrypted are bound to it. All zero: none is known.
 type Nonce [16]byte
 
-// Opener opens what package keys has sealed. Errors are those of keys.Ring.
+// Opener opens what package keys has encrypted. Errors are those of keys.Ring.
 type Opener interface {
-	Open(sealed, with []byte) ([]byte, error)
+	Open(encrypted, with []byte) ([]byte, error)
 }
 
-// boundWith is what is bound to a sealed frame of an object. A catalogue, which brings the nonce, is bound to none.
+// boundWith is what is bound to an encrypted frame of an object. A catalogue, which brings the nonce, is bound to none.
 func boundWith(typ uint8, nonce Nonce, at uint32) []byte {
 	if typ == TypeCatalogue {
 		nonce = Nonce{}
@@ -38,20 +38,20 @@ func boundWith(typ uint8, nonce Nonce, at uint32) []byte {
 	return binary.LittleEndian.AppendUint32(b, at)
 }
 
-// sealBound appends a frame of an object to b, of which from is where the object begins; below 0: as much before it.
-func sealBound(s *keys.Sealer, b []byte, from int, typ uint8, nonce Nonce, payload, scratch []byte) []byte {
+// encryptBound appends a frame of an object to b, of which from is where the object begins; below 0: as much before it.
+func encryptBound(s *keys.Sealer, b []byte, from int, typ uint8, nonce Nonce, payload, scratch []byte) []byte {
 	at := uint32(len(b) - from)
-	sealed := s.Seal(append(scratch[:0], typ), payload, boundWith(typ, nonce, at))
-	return pack.AppendFrame(b, TypeBound, sealed)
+	encrypted := s.Seal(append(scratch[:0], typ), payload, boundWith(typ, nonce, at))
+	return pack.AppendFrame(b, TypeBound, encrypted)
 }
 
-// openBound returns type and payload of a frame of an object, opened if it is sealed. nonce is asked for only if it is.
+// openBound returns type and payload of a frame of an object, opened if it is encrypted. nonce is asked for only if it is.
 func openBound(o Opener, fr pack.Frame, at uint32, nonce func() (Nonce, error)) (uint8, []byte, error) {
 	if fr.Type != TypeBound {
 		return fr.Type, fr.Payload, nil
 	}
-	if len(fr.Payload) < sealedHead {
-		return 0, nil, fmt.Errorf("%w: sealed frame of %d bytes", ErrFrame, len(fr.Payload))
+	if len(fr.Payload) < encryptedHead {
+		return 0, nil, fmt.Errorf("%w: encrypted frame of %d bytes", ErrFrame, len(fr.Payload))
 	}
 	typ := fr.Payload[0]
 	var bound Nonce
@@ -64,7 +64,7 @@ func openBound(o Opener, fr pack.Frame, at uint32, nonce func() (Nonce, error)) 
 	if o == nil {
 		o = (*keys.Ring)(nil)
 	}
-	plain, err := o.Open(fr.Payload[sealedHead:], boundWith(typ, bound, at))
+	plain, err := o.Open(fr.Payload[encryptedHead:], boundWith(typ, bound, at))
 	return typ, plain, err
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/keys"
@@ -15,8 +16,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// sealedObject builds the same object as object, sealed, and opens a store that reads it.
-func sealedObject(t *testing.T, ring *keys.Ring, nonce Nonce) ([]byte, uint32, *Catalogue) {
+// encryptedObject builds the same object as object, encrypted, and opens a store that reads it.
+func encryptedObject(t *testing.T, ring *keys.Ring, nonce Nonce) ([]byte, uint32, *Catalogue) {
 	t.Helper()
 	s, err := ring.Sealer(t.Context(), ident.GroupID{UUID: ident.UUID{1}})
 	if err != nil {
@@ -25,12 +26,12 @@ func sealedObject(t *testing.T, ring *keys.Ring, nonce Nonce) ([]byte, uint32, *
 	return objectOf(t, &Builder{Sealer: s, Bound: &nonce}, nonce, rand.New(rand.NewPCG(1, 2)))
 }
 
-// TestSealedObject reads a sealed object by its catalogue. None of its content is in it, each byte that changes is noticed, and a
+// TestEncryptedObject reads an encrypted object by its catalogue. None of its content is in it, each byte that changes is noticed, and a
 // frame is refused at another offset, and in another object.
-func TestSealedObject(t *testing.T) {
+func TestEncryptedObject(t *testing.T) {
 	ring := keystest.Ring(t, vfs.NewMem(), "keys")
-	content, at, want := sealedObject(t, ring, Nonce{9})
-	other, _, _ := sealedObject(t, ring, Nonce{8})
+	content, at, want := encryptedObject(t, ring, Nonce{9})
+	other, _, _ := encryptedObject(t, ring, Nonce{8})
 	got, err := ParseCatalogue(content[at:], at, ring)
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("catalogue %+v, %v; want %+v", got, err, want)

@@ -22,8 +22,8 @@ type Block struct {
 	Data  []byte // at most leaf.BlockSize bytes; fewer are filled up with zeroes. Nil: the block became zero
 }
 
-// Placed says where the data blocks of a slot went: to frame number Frame of the batch, from block First on, in order.
-type Placed struct {
+// Position says where the data blocks of a slot went: to frame number Frame of the batch, from block First on, in order.
+type Position struct {
 	Frame int
 	First uint8
 }
@@ -31,20 +31,20 @@ type Placed struct {
 // Builder encodes the changed blocks of one volume at one point as frames, for Store.Append. The blocks of a slot stay
 // together, and as many neighbouring slots share a frame as fit. Not safe for concurrent use.
 type Builder struct {
-	// Sealer seals the frames that are completed while it is set; nil leaves them in the clear.
+	// Sealer encrypts the frames that are completed while it is set; nil leaves them in the clear.
 	Sealer *keys.Sealer
-	// Bound is the nonce of the object that the frames are for, to which those that are sealed are bound; nil for packs of a node.
+	// Bound is the nonce of the object that the frames are for, to which those that are encrypted are bound; nil for packs of a node.
 	Bound *Nonce
 	// Frees says that the frames take the place of others, so that a pack can be deleted.
 	Frees bool
 
-	head   Head
-	data   []byte   // content of the frame being filled
-	buf    []byte   // payload being encoded
-	sealed []byte   // the same, sealed
-	out    []byte   // encoded frames
-	frames []*Frame // decoded frames, for the cache
-	refs   []Ref    // where in out they are; Pack is unset
+	head      Head
+	data      []byte   // content of the frame being filled
+	buf       []byte   // payload being encoded
+	encrypted []byte   // the same, encrypted
+	out       []byte   // encoded frames
+	frames    []*Frame // decoded frames, for the cache
+	refs      []Ref    // where in out they are; Pack is unset
 }
 
 // Start begins a volume at a point. What was built before must have been taken by Reset or appended.
@@ -54,7 +54,7 @@ func (b *Builder) Start(volume uint32, point uint64) {
 }
 
 // Add adds the changed blocks of a slot, in order of Index. Slots are added in ascending order. The data is copied.
-func (b *Builder) Add(slot uint64, blocks []Block) Placed {
+func (b *Builder) Add(slot uint64, blocks []Block) Position {
 	n := 0
 	for i := range blocks {
 		if blocks[i].Data != nil {
@@ -65,7 +65,7 @@ func (b *Builder) Add(slot uint64, blocks []Block) Placed {
 		b.cut()
 	}
 	c := SlotChange{Slot: slot}
-	p := Placed{Frame: len(b.frames), First: uint8(len(b.head.Blocks))}
+	p := Position{Frame: len(b.frames), First: uint8(len(b.head.Blocks))}
 	for _, k := range blocks {
 		if k.Data == nil {
 			c.Zero |= 1 << k.Index
@@ -93,7 +93,7 @@ func (b *Builder) Len() int { return len(b.out) }
 func (b *Builder) Empty() bool { return len(b.out) == 0 && len(b.head.Slots) == 0 }
 
 // FrameBytesMax is a bound on the size of one frame of blocks.
-const FrameBytesMax = pack.FrameHeadBytes + sealedHead + keys.Overhead + frameFixed + 3 + FrameSlotsMax*(10+4) + FrameBlocksMax*(blockHead+leaf.BlockSize)
+const FrameBytesMax = pack.FrameHeadBytes + encryptedHead + keys.Overhead + frameFixed + 3 + FrameSlotsMax*(10+4) + FrameBlocksMax*(blockHead+leaf.BlockSize)
 
 // cut completes the frame being filled.
 func (b *Builder) cut() {
@@ -119,13 +119,13 @@ func (b *Builder) cut() {
 func (b *Builder) append(typ uint8, payload []byte) {
 	at := len(b.out)
 	if b.Sealer != nil && b.Bound != nil {
-		b.out = sealBound(b.Sealer, b.out, -pack.HeaderBytes, typ, *b.Bound, payload, b.sealed)
+		b.out = encryptBound(b.Sealer, b.out, -pack.HeaderBytes, typ, *b.Bound, payload, b.encrypted)
 		b.refs = append(b.refs, Ref{At: uint32(at), Len: uint32(len(b.out) - at)})
 		return
 	}
 	if b.Sealer != nil {
-		b.sealed = b.Sealer.Seal(append(b.sealed[:0], typ), payload, sealedWith(typ))
-		typ, payload = TypeSealed, b.sealed
+		b.encrypted = b.Sealer.Seal(append(b.encrypted[:0], typ), payload, encryptedWith(typ))
+		typ, payload = TypeEncrypted, b.encrypted
 	}
 	b.out = pack.AppendFrame(b.out, typ, payload)
 	b.refs = append(b.refs, Ref{At: uint32(at), Len: uint32(len(b.out) - at)})

@@ -30,7 +30,7 @@ type Object struct {
 	ID        pack.ID
 	Size      uint32 // bytes
 	Catalogue uint32 // offset of the frame with the Catalogue
-	Newest    uint64 // number of the newest point whose changes it holds
+	Newest    uint64 // number of the newest point whose changes it has
 }
 
 // Shared is set in the number of a pack that is an object in the bucket, and not in that of a pack of the node.
@@ -40,16 +40,16 @@ const Shared = 1 << 31
 func IsShared(no uint32) bool { return no&Shared != 0 }
 
 // Catalogue says what is in an object, so that nodes can find its blocks without reading them. Frames of an object have
-// instead of a volume's number in some node's index its place in Volumes.
+// instead of a volume's number in some node's index its position in Volumes.
 type Catalogue struct {
 	Group   ident.GroupID
 	Nonce   Nonce // random: objects with the same content have different names
 	Volumes []ident.VolumeID
-	Frames  []Placement // in order of At
+	Frames  []FrameAt // in order of At
 }
 
-// Placement is one frame of an object: its head, and where it is.
-type Placement struct {
+// FrameAt is one frame of an object: its head, and where it is.
+type FrameAt struct {
 	At, Len uint32
 	Head
 }
@@ -60,23 +60,23 @@ func (b *Builder) Full() bool {
 }
 
 // Object returns what was added as an object, with the offset of its catalogue, and forgets it. The volumes that Start
-// named are places in c.Volumes; c.Frames is filled in. With a Sealer the catalogue is sealed as the frames are; Bound must have
+// named are positions in c.Volumes; c.Frames is filled in. With a Sealer the catalogue is encrypted as the frames are; Bound must have
 // been c.Nonce since the first frame then.
 func (b *Builder) Object(c *Catalogue) (content []byte, catalogue uint32, err error) {
 	b.cut()
 	content = append(pack.AppendHeader(nil, pack.Store), b.out...)
-	c.Frames = make([]Placement, len(b.refs))
+	c.Frames = make([]FrameAt, len(b.refs))
 	for i, r := range b.refs {
-		c.Frames[i] = Placement{At: pack.HeaderBytes + r.At, Len: r.Len, Head: b.frames[i].Head}
+		c.Frames[i] = FrameAt{At: pack.HeaderBytes + r.At, Len: r.Len, Head: b.frames[i].Head}
 	}
 	b.Reset()
 	catalogue = uint32(len(content))
 	payload := c.append(nil)
-	if len(content)+pack.FrameHeadBytes+sealedHead+keys.Overhead+len(payload) > pack.MaxBytes {
+	if len(content)+pack.FrameHeadBytes+encryptedHead+keys.Overhead+len(payload) > pack.MaxBytes {
 		return nil, 0, fmt.Errorf("object of %d bytes with a catalogue of %d: %w", len(content), len(payload), pack.ErrFull)
 	}
 	if b.Sealer != nil {
-		return sealBound(b.Sealer, content, 0, TypeCatalogue, Nonce{}, payload, nil), catalogue, nil
+		return encryptBound(b.Sealer, content, 0, TypeCatalogue, Nonce{}, payload, nil), catalogue, nil
 	}
 	return pack.AppendFrame(content, TypeCatalogue, payload), catalogue, nil
 }
@@ -102,7 +102,7 @@ func (c *Catalogue) append(b []byte) []byte {
 }
 
 // ParseCatalogue reads the catalogue of an object from the bytes from its offset at to the object's end. o, which may be nil, opens
-// one that is sealed. Errors: ErrDamaged, or those of o when the key can not be had.
+// one that is encrypted. Errors: ErrDamaged, or those of o when the key can not be had.
 func ParseCatalogue(b []byte, at uint32, o Opener) (*Catalogue, error) {
 	fr, err := pack.ParseFrame(b, at)
 	if err != nil {
@@ -146,7 +146,7 @@ func decodeCatalogue(b []byte, end uint32) (*Catalogue, error) {
 	b = b[k:]
 	at := uint32(pack.HeaderBytes)
 	for i := range n {
-		var f Placement
+		var f FrameAt
 		var err error
 		if b, err = f.parse(b, at, end); err != nil {
 			return nil, fmt.Errorf("frame %d of a catalogue: %w", i, err)
@@ -158,13 +158,13 @@ func decodeCatalogue(b []byte, end uint32) (*Catalogue, error) {
 		c.Frames = append(c.Frames, f)
 	}
 	if len(b) > 0 {
-		return nil, fmt.Errorf("%w: %d bytes behind a catalogue", ErrFrame, len(b))
+		return nil, fmt.Errorf("%w: %d bytes after a catalogue", ErrFrame, len(b))
 	}
 	return c, nil
 }
 
-// parse reads one frame's place and head off b; it must lie between at and end.
-func (p *Placement) parse(b []byte, at, end uint32) ([]byte, error) {
+// parse reads one frame's location and head off b; it must lie between at and end.
+func (p *FrameAt) parse(b []byte, at, end uint32) ([]byte, error) {
 	gap, k := binary.Uvarint(b)
 	if k <= 0 {
 		return nil, fmt.Errorf("%w: place is cut off", ErrFrame)

@@ -63,9 +63,11 @@ func (m *memoryRemote) Fetch(_ uint32, off, n uint32) ([]byte, error) {
 	m.fetches++
 	return bytes.Clone(m.content[off : off+n]), nil
 }
-func (m *memoryRemote) End(uint32) uint32                        { return m.end }
-func (m *memoryRemote) Nonce(no uint32) (Nonce, error)           { return m.nonces[no], nil }
-func (m *memoryRemote) Open(sealed, with []byte) ([]byte, error) { return m.ring.Open(sealed, with) }
+func (m *memoryRemote) End(uint32) uint32              { return m.end }
+func (m *memoryRemote) Nonce(no uint32) (Nonce, error) { return m.nonces[no], nil }
+func (m *memoryRemote) Open(encrypted, with []byte) ([]byte, error) {
+	return m.ring.Open(encrypted, with)
+}
 func (m *memoryRemote) Keep(_ uint32, off uint32, b []byte) {
 	if m.cache[off] = b; b == nil {
 		delete(m.cache, off)

@@ -2,13 +2,13 @@ package storepack
 
 import "github.com/weirstor/weir/intercept/leaf"
 
-// directBlocksMin is from how many blocks on the length of a frame alone tells that it holds them as they are: compressed,
+// directBlocksMin is from how many blocks on the length of a frame alone tells that it has them as they are: compressed,
 // FrameBlocksMax blocks take at most seven eighths of their size and the frame's head.
 const directBlocksMin = FrameBlocksMax - 1
 
-// ReadBlocks fills p with len(leaves) whole blocks, from block first on, of a frame that holds them as they are: nothing but
-// these blocks is read, straight into p, and each is compared with its leaf. It reports whether p is filled. If not, p may hold
-// anything, and Read is what tells why: the frame may be in memory, compressed, sealed, in the bucket, damaged or gone.
+// ReadBlocks fills p with len(leaves) whole blocks, from block first on, of a frame that has them as they are: nothing but
+// these blocks is read, straight into p, and each is compared with its leaf. It reports whether p is filled. If not, p may have
+// anything, and Read is what tells why: the frame may be in memory, compressed, encrypted, in the bucket, damaged or gone.
 func (s *Store) ReadBlocks(ref Ref, first int, leaves []leaf.Leaf, p []byte) bool {
 	count := min(int(ref.Len/leaf.BlockSize), FrameBlocksMax)
 	if count < directBlocksMin || first+len(leaves) > count || s.opt.Keys != nil || IsShared(ref.Pack) || s.cache.has(ref) {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
@@ -25,7 +26,7 @@ func frameOf(t *testing.T, s *Store, count int, seed uint64) (Ref, []leaf.Leaf, 
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer batch.Settle()
+	defer batch.Release()
 	if err := batch.Sync(); err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,7 @@
 // Package storepack keeps a node's own copy of volume content: frames of up to 16 neighbouring changed blocks of one
 // volume at one point, appended to store packs. docs/format-store.md specifies the bytes.
 //
-// A frame can be read alone, whatever the history: it holds whole blocks, compressed together if that pays, and says
+// A frame can be read alone, whatever the history: it has whole blocks, compressed together if that pays, and says
 // itself which blocks of which volume at which point they are, with leaf and classification. So the snapshot index,
 // which finds blocks in frames, can be made again from the packs.
 //

@@ -20,15 +20,15 @@ const (
 	frameVersion   = 1
 	frameFixed     = 13 // version, volume, point
 	blockHead      = 9  // class, leaf
-	sealedHead     = 1  // type of what is sealed
+	encryptedHead  = 1  // type of what is encrypted
 )
 
 // Types of frames.
 const (
-	TypeRaw    = 1 // blocks as they are
-	TypeZstd   = 2 // blocks compressed together
-	TypePoint  = 3 // record of a point whose blocks are all durable; index.Point
-	TypeSealed = 4 // one of the above, sealed by package keys
+	TypeRaw       = 1 // blocks as they are
+	TypeZstd      = 2 // blocks compressed together
+	TypePoint     = 3 // record of a point whose blocks are all durable; index.Point
+	TypeEncrypted = 4 // one of the above, encrypted by package keys
 )
 
 // What can be wrong with a frame.
@@ -37,19 +37,19 @@ var (
 	ErrVersion = errors.New("store frame is of an unsupported version")
 )
 
-// sealedWith is what is bound to a sealed frame.
-func sealedWith(typ uint8) []byte { return append([]byte("store frame "), typ) }
+// encryptedWith is what is bound to an encrypted frame.
+func encryptedWith(typ uint8) []byte { return append([]byte("store frame "), typ) }
 
-// unseal returns type and payload of a frame, opened if it is sealed. A key that can not be had is keys.ErrKey.
-func unseal(ring *keys.Ring, typ uint8, payload []byte) (uint8, []byte, error) {
-	if typ != TypeSealed {
+// decrypt returns type and payload of a frame, opened if it is encrypted. A key that can not be had is keys.ErrKey.
+func decrypt(ring *keys.Ring, typ uint8, payload []byte) (uint8, []byte, error) {
+	if typ != TypeEncrypted {
 		return typ, payload, nil
 	}
-	if len(payload) < sealedHead {
-		return 0, nil, fmt.Errorf("%w: sealed frame of %d bytes", ErrFrame, len(payload))
+	if len(payload) < encryptedHead {
+		return 0, nil, fmt.Errorf("%w: encrypted frame of %d bytes", ErrFrame, len(payload))
 	}
 	typ = payload[0]
-	plain, err := ring.Open(payload[sealedHead:], sealedWith(typ))
+	plain, err := ring.Open(payload[encryptedHead:], encryptedWith(typ))
 	return typ, plain, err
 }
 

@@ -6,11 +6,12 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"go.uber.org/goleak"
+	"pgregory.net/rapid"
+
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/pack"
-	"go.uber.org/goleak"
-	"pgregory.net/rapid"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -60,13 +61,13 @@ func TestFramesReadBack(t *testing.T) {
 		slots := drawSlots(t)
 		var b Builder
 		b.Start(7, 9)
-		var placed []Placed
+		var position []Position
 		for _, s := range slots {
-			placed = append(placed, b.Add(s.slot, s.blocks))
+			position = append(position, b.Add(s.slot, s.blocks))
 		}
 		b.cut()
 		for i, s := range slots {
-			r := b.refs[placed[i].Frame]
+			r := b.refs[position[i].Frame]
 			fr, err := pack.ParseFrame(b.out[r.At:r.At+r.Len], r.At)
 			if err != nil {
 				t.Fatal(err)
@@ -81,10 +82,10 @@ func TestFramesReadBack(t *testing.T) {
 			if f.Volume != 7 || f.Point != 9 {
 				t.Fatalf("head %+v", f.Head)
 			}
-			if !bytes.Equal(f.Data, b.frames[placed[i].Frame].Data) {
+			if !bytes.Equal(f.Data, b.frames[position[i].Frame].Data) {
 				t.Fatal("the frame given to the cache is not the one that was written")
 			}
-			checkSlot(t, f, s, int(placed[i].First))
+			checkSlot(t, f, s, int(position[i].First))
 		}
 	})
 }

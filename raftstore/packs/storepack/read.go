@@ -6,12 +6,13 @@ import (
 	"io/fs"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/replicate/pack"
 )
 
 // Read returns the frame at ref, checked. It may be shared with others and must not be changed. Errors: ErrNotFound
-// when the pack is gone, ErrDamaged with what is wrong, keys.ErrKey when it is sealed and its key can not be had,
+// when the pack is gone, ErrDamaged with what is wrong, keys.ErrKey when it is encrypted and its key can not be had,
 // ErrUnreachable when it is in the bucket and that does not answer.
 func (s *Store) Read(ref Ref) (*Frame, error) {
 	if f := s.cache.get(ref); f != nil {
@@ -32,7 +33,7 @@ func (s *Store) read(ref Ref) (*Frame, error) {
 	return s.ReadAnew(ref)
 }
 
-// ReadRaw returns type and payload of the frame at ref, its checksum checked, opened if it is sealed. The caller owns the
+// ReadRaw returns type and payload of the frame at ref, its checksum checked, opened if it is encrypted. The caller owns the
 // payload. Errors as for Read.
 func (s *Store) ReadRaw(ref Ref) (uint8, []byte, error) {
 	if ref.Len < pack.FrameHeadBytes || ref.Len > pack.MaxBytes {
@@ -54,7 +55,7 @@ func (s *Store) ReadRaw(ref Ref) (uint8, []byte, error) {
 	if got := pack.FrameHeadBytes + len(fr.Payload); got != len(b) {
 		return 0, nil, fmt.Errorf("%w: pack %d at %d: frame of %d bytes, want %d", ErrDamaged, ref.Pack, ref.At, got, ref.Len)
 	}
-	typ, payload, err := unseal(s.opt.Keys, fr.Type, fr.Payload)
+	typ, payload, err := decrypt(s.opt.Keys, fr.Type, fr.Payload)
 	if err != nil {
 		return 0, nil, s.locked(Ref{Pack: ref.Pack, At: ref.At}, err)
 	}
@@ -106,7 +107,7 @@ func (s *Store) Scan(no uint32, f func(ref Ref, typ uint8, payload []byte) error
 		}
 		n := int64(pack.FrameHeadBytes + len(fr.Payload))
 		ref := Ref{Pack: no, At: uint32(at), Len: uint32(n)}
-		typ, payload, err := unseal(s.opt.Keys, fr.Type, fr.Payload)
+		typ, payload, err := decrypt(s.opt.Keys, fr.Type, fr.Payload)
 		if err != nil {
 			return s.locked(ref, err)
 		}

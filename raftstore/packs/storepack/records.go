@@ -25,7 +25,7 @@ func (s *Store) Records(no uint32, f func(payload []byte) error) error {
 
 // Survey calls f with what every frame of pack no says of itself, in order, or with the payload of a frame of type
 // TypePoint. A frame that does not check is told to damaged, and the next one is looked for where its length says. One whose
-// length can not be is told with a Ref of the length 0: nothing behind it can be found.
+// length can not be is told with a Ref of the length 0: nothing after it can be found.
 func (s *Store) Survey(no uint32, f func(ref Ref, typ uint8, payload []byte) error, damaged func(ref Ref, err error)) error {
 	err := s.walk(no, func(ref Ref, _ uint8) error {
 		typ, payload, err := s.ReadRaw(ref)
@@ -59,7 +59,7 @@ func (e *endError) Error() string {
 
 func (e *endError) Unwrap() error { return ErrDamaged }
 
-// walk goes from the head of a frame to the next. Types are those of what is sealed. At a head that can not be it ends with
+// walk goes from the head of a frame to the next. Types are those of what is encrypted. At a head that can not be it ends with
 // an endError: whether that is the torn end that a crash leaves, or damage, is not known here.
 func (s *Store) walk(no uint32, f func(ref Ref, typ uint8) error) error {
 	h, err := s.files.get(no)
@@ -72,7 +72,7 @@ func (s *Store) walk(no uint32, f func(ref Ref, typ uint8) error) error {
 		return fmt.Errorf("store pack %d: %w", no, err)
 	}
 	size := min(stat.Size(), pack.MaxBytes)
-	var head [pack.FrameHeadBytes + sealedHead]byte
+	var head [pack.FrameHeadBytes + encryptedHead]byte
 	for at := int64(pack.HeaderBytes); at < size; {
 		if at+pack.FrameHeadBytes > size {
 			return &endError{Ref{Pack: no, At: uint32(at)}, pack.FrameHeadBytes, size - at}
@@ -87,7 +87,7 @@ func (s *Store) walk(no uint32, f func(ref Ref, typ uint8) error) error {
 		}
 		ref := Ref{Pack: no, At: uint32(at), Len: uint32(length)}
 		typ := head[4]
-		if typ == TypeSealed {
+		if typ == TypeEncrypted {
 			typ = head[pack.FrameHeadBytes]
 		}
 		if err := f(ref, typ); err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A frame whose length can not be hides those behind it: that is told, not taken for the end of the pack.
+// A frame whose length can not be hides those after it: that is told, not taken for the end of the pack.
 func TestSurveyTellsOfABadLength(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs, Options{})

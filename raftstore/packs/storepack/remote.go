@@ -18,10 +18,10 @@ type Remote interface {
 	Keep(no uint32, off uint32, content []byte)
 	// End returns where the frames of an object end; 0: it is not known.
 	End(no uint32) uint32
-	// Nonce returns to what sealed frames of the object are bound. Errors as for Fetch.
+	// Nonce returns to what encrypted frames of the object are bound. Errors as for Fetch.
 	Nonce(no uint32) (Nonce, error)
-	// Open opens what is sealed, with keys that other nodes have made too. Errors are those of keys.Ring.
-	Open(sealed, with []byte) ([]byte, error)
+	// Open opens what is encrypted, with keys that other nodes have made too. Errors are those of keys.Ring.
+	Open(encrypted, with []byte) ([]byte, error)
 }
 
 // readShared returns the frame at ref of an object, decoded, its content compared with its leaves. What a cache has and

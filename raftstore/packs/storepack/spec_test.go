@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestSpecification holds the constants of docs/format-store.md against the code.
+// TestSpecification has the constants of docs/format-store.md against the code.
 func TestSpecification(t *testing.T) {
 	text, err := os.ReadFile("../../../docs/format-store.md")
 	if err != nil {
@@ -31,8 +31,8 @@ func TestSpecification(t *testing.T) {
 		"TypeRaw":        TypeRaw,
 		"TypeZstd":       TypeZstd,
 		"TypePoint":      TypePoint,
-		"TypeSealed":     TypeSealed,
-		"sealedHead":     sealedHead,
+		"TypeEncrypted":  TypeEncrypted,
+		"encryptedHead":  encryptedHead,
 
 		"TypeCatalogue":    TypeCatalogue,
 		"TypeBound":        TypeBound,

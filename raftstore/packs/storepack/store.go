@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/replicate/pack"
@@ -35,7 +36,7 @@ type Options struct {
 	BytesMax   int        // size at which a pack is closed; default and maximum pack.MaxBytes
 	CacheBytes int64      // decoded frames kept in memory; default 32 MiB
 	FilesMax   int        // packs kept open for reading; default 256
-	Keys       *keys.Ring // opens frames that are sealed
+	Keys       *keys.Ring // opens frames that are encrypted
 	Remote     Remote     // the bucket; nil: there is none
 	Logger     *slog.Logger
 
@@ -79,9 +80,9 @@ type Store struct {
 
 // info is what is known of one pack.
 type info struct {
-	bytes   int64 // size, as far as written
-	pending int   // appends whose index entries are not settled
-	sealed  bool
+	bytes    int64 // size, as far as written
+	pending  int   // appends whose index entries are not written yet
+	finished bool
 }
 
 // Open opens the store in dir, which it creates durably if absent. Packs of earlier runs are never appended to.
@@ -109,13 +110,13 @@ func Open(dir string, opt Options) (*Store, error) {
 		if err != nil {
 			return nil, fmt.Errorf("store packs: %w", err)
 		}
-		s.packs[no] = &info{bytes: stat.Size(), sealed: true}
+		s.packs[no] = &info{bytes: stat.Size(), finished: true}
 		s.next = max(s.next, no+1)
 	}
 	return s, nil
 }
 
-// FileName returns the name of the file that holds pack no.
+// FileName returns the name of the file that has pack no.
 func FileName(no uint32) string { return fmt.Sprintf("%08x%s", no, suffix) }
 
 func parseName(name string) (uint32, error) {
@@ -167,20 +168,20 @@ func (s *Store) Usage() (count int, bytes int64) {
 	return len(s.packs), bytes
 }
 
-// Closed reports whether a pack is there, is not appended to any more, and no Append to it awaits Settle.
+// Closed reports whether a pack is there, is not appended to any more, and no Append to it awaits Release.
 func (s *Store) Closed(no uint32) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	i := s.packs[no]
-	return i != nil && i.sealed && i.pending == 0
+	return i != nil && i.finished && i.pending == 0
 }
 
-// Delete removes a pack if it is closed and no Append to it awaits Settle; it reports whether the pack is gone. Nothing
+// Delete removes a pack if it is closed and no Append to it awaits Release; it reports whether the pack is gone. Nothing
 // may refer to the pack any more. Durable on return: a pack that came back would be one that the index has lost.
 func (s *Store) Delete(no uint32) (bool, error) {
 	s.mu.Lock()
 	i := s.packs[no]
-	if i != nil && (!i.sealed || i.pending > 0) {
+	if i != nil && (!i.finished || i.pending > 0) {
 		s.mu.Unlock()
 		return false, nil
 	}
@@ -204,20 +205,20 @@ func (s *Store) Delete(no uint32) (bool, error) {
 	return true, nil
 }
 
-// Seal closes the active pack, so that it can be collected. The next Append begins another.
-func (s *Store) Seal() error {
+// FinishPack closes the active pack, so that it can be deleted. The next Append begins another.
+func (s *Store) FinishPack() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.sealLocked()
+	return s.finishLocked()
 }
 
-func (s *Store) sealLocked() error {
+func (s *Store) finishLocked() error {
 	a := s.active
 	if a == nil {
 		return nil
 	}
 	s.active = nil
-	s.packs[a.no].sealed = true
+	s.packs[a.no].finished = true
 	return a.release()
 }
 
@@ -225,7 +226,7 @@ func (s *Store) sealLocked() error {
 func (s *Store) Close() error {
 	s.mu.Lock()
 	s.closed = true
-	err := s.sealLocked()
+	err := s.finishLocked()
 	s.mu.Unlock()
 	if s.ahead != nil {
 		s.ahead.close()

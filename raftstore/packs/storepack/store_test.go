@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/replicate/pack"
@@ -41,7 +42,7 @@ func put(s *Store, k Block) (Ref, error) {
 	if err != nil {
 		return Ref{}, err
 	}
-	defer batch.Settle()
+	defer batch.Release()
 	return refs[0], batch.Sync()
 }
 
@@ -113,8 +114,8 @@ func TestDeleteWaits(t *testing.T) {
 		want bool
 	}{
 		{"active", func() {}, false},
-		{"closed, not settled", func() { _ = s.Seal() }, false},
-		{"settled", batch.Settle, true},
+		{"closed, not released", func() { _ = s.FinishPack() }, false},
+		{"released", batch.Release, true},
 		{"deleted", func() {}, true},
 	} {
 		step.do()
@@ -299,7 +300,7 @@ func TestReserve(t *testing.T) {
 				if err := batch.Sync(); err != nil {
 					t.Error(err)
 				}
-				batch.Settle()
+				batch.Release()
 			} else if b.Empty() {
 				t.Error("what could not be appended is gone from the builder")
 			}

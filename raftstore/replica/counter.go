@@ -13,26 +13,29 @@ import (
 // bucket too, which other replicas count as well. ok is false while that is being found out, once after Open and for each group
 // that is asked for. It never blocks.
 //
-// What is live counts, not what waits to be compacted; see index.Held for how exact that is.
+// What is live counts, not what waits to be compacted; see index.Size for how exact that is.
 func (s *Set) Held(id ident.GroupID) (bytes int64, ok bool) {
-	if h, ok := s.index.Held(id); ok {
+	if h, ok := s.stores.index.Sizes.Of(id); ok {
 		return h.Bytes, true
 	}
 	s.counter.ask(id)
 	return 0, false
 }
 
-// counter counts what groups hold, one after the other.
+// counter counts what groups store, one after the other. The Set owns it and its goroutine. It only reads, and guards which
+// groups were asked for.
 type counter struct {
-	s    *Set
-	wake chan struct{} // holds one
+	s      *stores
+	groups *groups
+	shared *shared       // nil: there is no bucket
+	wake   chan struct{} // has one
 
 	mu    sync.Mutex
 	asked map[ident.GroupID]bool
 }
 
-func newCounter(s *Set) *counter {
-	return &counter{s: s, wake: make(chan struct{}, 1), asked: map[ident.GroupID]bool{}}
+func newCounter(s *stores, groups *groups, shared *shared) *counter {
+	return &counter{s: s, groups: groups, shared: shared, wake: make(chan struct{}, 1), asked: map[ident.GroupID]bool{}}
 }
 
 func (c *counter) ask(id ident.GroupID) {
@@ -56,7 +59,7 @@ func (c *counter) take() map[ident.GroupID]bool {
 
 // run works until the set is closed.
 func (c *counter) run() {
-	c.s.lowerPriority()
+	c.s.opt.lowerPriority()
 	for {
 		select {
 		case <-c.s.ctx.Done():
@@ -64,7 +67,7 @@ func (c *counter) run() {
 		case <-c.wake:
 		}
 		for id := range c.take() {
-			if _, known := c.s.index.Held(id); known || c.s.ctx.Err() != nil {
+			if _, known := c.s.index.Sizes.Of(id); known || c.s.ctx.Err() != nil {
 				continue
 			}
 			if err := c.count(id); err != nil && c.s.ctx.Err() == nil && !errors.Is(err, ErrClosed) {
@@ -75,7 +78,7 @@ func (c *counter) run() {
 }
 
 func (c *counter) count(id ident.GroupID) error {
-	g, err := c.s.group(id)
+	g, err := c.groups.get(id)
 	if err != nil {
 		return err
 	}
@@ -98,10 +101,10 @@ func (c *counter) shares() func(pack uint32) float64 {
 		if ok {
 			return share
 		}
-		total := c.s.index.PackUsage(pack).Total
+		total := c.s.index.Packs.Usage(pack).Total
 		size := c.s.store.Size(pack)
-		if storepack.IsShared(pack) && c.s.shared != nil {
-			if o, err := c.s.shared.find(pack); err == nil {
+		if storepack.IsShared(pack) && c.shared != nil {
+			if o, err := c.shared.find(pack); err == nil {
 				size = int64(o.Size)
 			}
 		}

@@ -14,50 +14,58 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// settleRetry is the wait until an object that could not be settled is tried again.
-const settleRetry = 2 * time.Second
+// indexRetry is the wait until an object that could not be indexed is tried again.
+const indexRetry = 2 * time.Second
 
-// settleBatch is how many slots are changed in the index at a time.
-const settleBatch = 1024
+// indexBatch is how many slots are changed in the index at a time.
+const indexBatch = 1024
 
-// run settles objects until the set is closed.
-func (h *shared) run() {
-	h.s.lowerPriority()
-	timer := time.NewTimer(settleRetry)
+// indexer has entries refer to the objects that the cluster has agreed on, in place of store packs of this node, which it then has
+// compacted and deleted. The Set owns it and its goroutine; it writes entries with the work of their group locked.
+type indexer struct {
+	s         *stores
+	h         *shared
+	groups    *groups
+	compactor *compactor
+	deleter   *deleter
+}
+
+// run indexes objects until the set is closed.
+func (x *indexer) run() {
+	x.s.opt.lowerPriority()
+	timer := time.NewTimer(indexRetry)
 	defer timer.Stop()
 	for {
 		select {
-		case <-h.s.ctx.Done():
+		case <-x.s.ctx.Done():
 			return
-		case <-h.wake:
+		case <-x.h.wake:
 		case <-timer.C:
 		}
-		err := h.round(h.s.ctx)
-		if h.s.ctx.Err() != nil {
+		err := x.round(x.s.ctx)
+		if x.s.ctx.Err() != nil {
 			return
 		}
-		h.fail("reading catalogues of the bucket", err)
-		timer.Reset(settleRetry)
+		x.h.fail("reading catalogues of the bucket", err)
+		timer.Reset(indexRetry)
 	}
 }
 
-// round settles what can be settled. An object whose catalogue is damaged does not keep others from it.
-func (h *shared) round(ctx context.Context) error {
-	h.mu.Lock()
-	todo := slices.Sorted(maps.Keys(h.unsettled))
-	h.mu.Unlock()
+// round indexes what can be indexed. An object whose catalogue is damaged does not keep others from it.
+func (x *indexer) round(ctx context.Context) error {
+	todo := x.h.toIndex()
 	did := false
 	var failed error
 	for _, no := range todo {
-		o, err := h.find(no)
+		o, err := x.h.find(no)
 		if err != nil || o.Condemned {
 			continue
 		}
-		g, ready := h.s.holds(o.Group, o.Newest)
+		g, ready := x.groups.upTo(o.Group, o.Newest)
 		if !ready {
 			continue
 		}
-		if err := h.settle(ctx, g, o); err != nil {
+		if err := x.index(ctx, g, o); err != nil {
 			if failed = err; errors.Is(err, storepack.ErrUnreachable) {
 				break
 			}
@@ -68,42 +76,8 @@ func (h *shared) round(ctx context.Context) error {
 	if !did {
 		return failed
 	}
-	h.s.compactor.signal()
-	return errors.Join(failed, h.s.sweep())
-}
-
-// holds returns a group if the node has taken it in up to a point.
-func (s *Set) holds(id ident.GroupID, number uint64) (*group, bool) {
-	s.mu.Lock()
-	g := s.groups[id]
-	s.mu.Unlock()
-	if g == nil {
-		return nil, false
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g, !g.left && g.newest != nil && g.newest.Number >= number
-}
-
-// catalogue returns what is in an object.
-func (h *shared) catalogue(ctx context.Context, o SharedObject) (*storepack.Catalogue, error) {
-	h.mu.Lock()
-	c := h.catalogues[o.ID]
-	h.mu.Unlock()
-	if c != nil {
-		return c, nil
-	}
-	b, err := h.via.Fetch(ctx, o.ID, o.Catalogue, o.Size-o.Catalogue)
-	if err == nil {
-		c, err = storepack.ParseCatalogue(b, o.Catalogue, h)
-	}
-	if err != nil {
-		return nil, named(o, err)
-	}
-	if c.Group != o.Group {
-		return nil, fmt.Errorf("%w: object %s is of group %s, agreed on is %s", storepack.ErrDamaged, o.ID, c.Group, o.Group)
-	}
-	return c, nil
+	x.compactor.signal()
+	return errors.Join(failed, x.deleter.deleteDead())
 }
 
 // offer is a block that an object has.
@@ -113,7 +87,7 @@ type offer struct {
 	loc   index.Loc
 }
 
-// offers are the blocks that an object has for a slot, by their place in it, newest first.
+// offers are the blocks that an object has for a slot, by their position in it, newest first.
 type offers [index.SlotBlocks][]offer
 
 type slotOf struct {
@@ -147,43 +121,35 @@ func offersOf(o SharedObject, c *storepack.Catalogue) map[slotOf]*offers {
 	return out
 }
 
-// settle has the entries of a group refer to the blocks of an object where they have the same.
-func (h *shared) settle(ctx context.Context, g *group, o SharedObject) error {
-	c, err := h.catalogue(ctx, o)
+// index has the entries of a group refer to the blocks of an object where they have the same.
+func (x *indexer) index(ctx context.Context, g *group, o SharedObject) error {
+	c, err := x.h.catalogue(ctx, o)
 	if err != nil {
 		return err
 	}
-	if !h.hold(o.Pack) {
+	if !x.h.pin(o.Pack) {
 		return nil // condemned meanwhile
 	}
-	defer h.release(o.Pack)
-	if err := h.move(ctx, g, offersOf(o, c)); err != nil {
+	defer x.h.unpin(o.Pack)
+	if err := x.move(ctx, g, offersOf(o, c)); err != nil {
 		return fmt.Errorf("object %d of the bucket: %w", o.Pack&^storepack.Shared, err)
 	}
-	if err := h.s.index.PutSettled(o.Pack, c.Nonce); err != nil {
+	if err := x.s.index.Objects.PutIndexed(o.Pack, c.Nonce); err != nil {
 		return err
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if known := h.objects[o.Pack]; known != nil {
-		known.settled, known.nonce = true, c.Nonce
-	}
-	delete(h.unsettled, o.Pack)
-	delete(h.catalogues, o.ID)
-	close(h.news)
-	h.news = make(chan struct{})
+	x.h.noteIndexed(o, c.Nonce)
 	return nil
 }
 
 // move changes the entries, a batch of slots at a time, while nobody else writes entries of the group.
-func (h *shared) move(ctx context.Context, g *group, all map[slotOf]*offers) error {
+func (x *indexer) move(ctx context.Context, g *group, all map[slotOf]*offers) error {
 	slots := slices.Collect(maps.Keys(all))
 	for len(slots) > 0 {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		n := min(len(slots), settleBatch)
-		if err := h.moveSome(g, slots[:n], all); err != nil {
+		n := min(len(slots), indexBatch)
+		if err := x.moveSome(g, slots[:n], all); err != nil {
 			return err
 		}
 		slots = slots[n:]
@@ -191,14 +157,14 @@ func (h *shared) move(ctx context.Context, g *group, all map[slotOf]*offers) err
 	return nil
 }
 
-func (h *shared) moveSome(g *group, slots []slotOf, all map[slotOf]*offers) error {
+func (x *indexer) moveSome(g *group, slots []slotOf, all map[slotOf]*offers) error {
 	g.work.Lock()
 	defer g.work.Unlock()
-	_, numbers, err := h.s.volumesOf(g.id)
+	_, numbers, err := x.s.volumesOf(g.id)
 	if err != nil {
 		return err
 	}
-	m, err := h.s.index.NewMover()
+	m, err := x.s.index.NewMover()
 	if err != nil {
 		return err
 	}
@@ -250,16 +216,4 @@ func better(b *index.Block, number uint64, have []offer) (index.Loc, bool) {
 		any = o.loc
 	}
 	return any, any != (index.Loc{}) && !storepack.IsShared(b.Loc.Pack)
-}
-
-// volumesOf returns the volumes of a group by their numbers in the index, and all numbers of each.
-func (s *Set) volumesOf(g ident.GroupID) (map[uint32]ident.VolumeID, map[ident.VolumeID][]uint32, error) {
-	volumes, numbers := map[uint32]ident.VolumeID{}, map[ident.VolumeID][]uint32{}
-	err := s.index.VolumesOf(g, func(v index.Volume) {
-		if _, known := volumes[v.Number]; !known {
-			volumes[v.Number] = v.ID
-			numbers[v.ID] = append(numbers[v.ID], v.Number)
-		}
-	})
-	return volumes, numbers, err
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/weirstor/weir/intercept/ident"
 )
 
 // Entry is a slot as it is at the point with the number, and at newer ones up to the next Entry.
@@ -49,14 +48,14 @@ func (m *Mover) Entries(volume uint32, slot uint64) ([]Entry, error) {
 	return m.entries, m.r.failed()
 }
 
-// Move has the entries of the slot say that blocks are where to maps their places. The new places are durable already.
+// Move has the entries of the slot say that blocks are where to maps their locations. The new locations are durable already.
 // Call it once for a slot.
 func (m *Mover) Move(volume uint32, slot uint64, to map[Loc]Loc) error {
 	entries, err := m.Entries(volume, slot)
 	if err != nil {
 		return err
 	}
-	var newer, newerNow Slot // the entry behind, as it was and as it is now
+	var newer, newerNow Slot // the entry after, as it was and as it is now
 	for k := range entries {
 		e := &entries[k]
 		was, changed := e.Slot, false
@@ -77,8 +76,8 @@ func (m *Mover) Move(volume uint32, slot uint64, to map[Loc]Loc) error {
 	return nil
 }
 
-// recount counts a block of an entry that was at one place and is at another now. Only the newest entry of a stretch that has it at the
-// same place counts: two stretches become one when both are moved to the same place.
+// recount counts a block of an entry that was at one location and is at another now. Only the newest entry of a stretch that has it at the
+// same location counts: two stretches become one when both are moved to the same location.
 func (m *Mover) recount(was, newerWas, now, newerNow Loc) {
 	before, after := was != (Loc{}) && was != newerWas, now != (Loc{}) && now != newerNow
 	if before && after && was == now {
@@ -101,7 +100,7 @@ func (m *Mover) Commit() error {
 	if err = errors.Join(err, m.Close()); err != nil {
 		return fmt.Errorf("snapshot index: move: %w", err)
 	}
-	m.d.applyUsage(m.usage)
+	m.d.Packs.apply(m.usage)
 	clear(m.usage)
 	if m.r, err = m.d.NewReader(); err == nil {
 		m.batch = m.d.db.NewBatch()
@@ -120,9 +119,4 @@ func (m *Mover) Close() error {
 	}
 	m.batch, m.r = nil, nil
 	return err
-}
-
-// Volumes calls f with every volume of every point, those being forgotten included; a volume comes once for each of its points.
-func (d *DB) Volumes(f func(g ident.GroupID, v Volume)) error {
-	return d.volumesAt([]byte{keyPoint}, f)
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/replicate/pack"
@@ -16,14 +17,14 @@ import (
 
 const secret = "what nobody may read on this disk"
 
-// secretPacks are a small and a large pack that both hold secret.
+// secretPacks are a small and a large pack that both have secret.
 func secretPacks(t *testing.T) []pack.Pack {
 	return []pack.Pack{makePack(t, secret), makePack(t, secret+strings.Repeat("x", 2*landedBytesMax))}
 }
 
-// TestSealed puts packs into a store that seals: nothing of them is on the disk, and they read as they were, now and
+// TestEncrypted puts packs into a store that encrypts: nothing of them is on the disk, and they read as they were, now and
 // after a restart, alone and by frame. Packs in the clear, from before, are read beside them.
-func TestSealed(t *testing.T) {
+func TestEncrypted(t *testing.T) {
 	fs := vfs.NewMem()
 	before := makePack(t, "from before")
 	put(t, open(t, fs, Options{}), before)
@@ -62,9 +63,9 @@ func TestSealed(t *testing.T) {
 	}
 }
 
-// TestSealedWithoutKey tells the group and key of packs that can not be opened, and does not take them for damaged: with
+// TestEncryptedWithoutKey tells the group and key of packs that can not be opened, and does not take them for damaged: with
 // the key they are all there.
-func TestSealedWithoutKey(t *testing.T) {
+func TestEncryptedWithoutKey(t *testing.T) {
 	fs := vfs.NewMem()
 	ring := keystest.Ring(t, fs, "keys")
 	packs := secretPacks(t)
@@ -97,8 +98,8 @@ func TestSealedWithoutKey(t *testing.T) {
 	}
 }
 
-// TestSealedDamage flips a bit of what is sealed: that is damage, and a good copy replaces it.
-func TestSealedDamage(t *testing.T) {
+// TestEncryptedDamage flips a bit of what is encrypted: that is damage, and a good copy replaces it.
+func TestEncryptedDamage(t *testing.T) {
 	fs := vfs.NewMem()
 	ring := keystest.Ring(t, fs, "keys")
 	s := open(t, fs, Options{Keys: ring})
@@ -116,8 +117,8 @@ func TestSealedDamage(t *testing.T) {
 	keystest.Grep(t, fs, "packs", secret)
 }
 
-// TestSealedMoves empties segments of the log: what is moved stays sealed and readable, and is not sealed anew.
-func TestSealedMoves(t *testing.T) {
+// TestEncryptedMoves empties segments of the log: what is moved stays encrypted and readable, and is not encrypted anew.
+func TestEncryptedMoves(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs, Options{Keys: keystest.Ring(t, fs, "keys"), segmentBytes: 4096})
 	rng := rand.New(rand.NewPCG(1, 2))

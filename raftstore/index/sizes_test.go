@@ -6,29 +6,30 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/weirstor/weir/intercept/ident"
 	"pgregory.net/rapid"
+
+	"github.com/weirstor/weir/intercept/ident"
 )
 
-// count counts what the group holds while points come and go.
+// count counts what the group stores while points come and go.
 func (m *model) count() {
 	c, err := m.db.BeginCount(m.group)
 	m.must(err)
-	if _, ok := m.db.Held(m.group); ok {
+	if _, ok := m.db.Sizes.Of(m.group); ok {
 		m.t.Fatal("the group is known while it is counted")
 	}
 	m.intake(rapid.Bool().Draw(m.t, "commit"))
 	m.forget()
 	m.must(c.Run(m.t.Context(), func(uint32) float64 { return 100 }))
-	if _, ok := m.db.Held(m.group); !ok {
+	if _, ok := m.db.Sizes.Of(m.group); !ok {
 		m.t.Fatal("a group that was counted is not known")
 	}
 }
 
-// checkHeld compares what the group is known to hold with the counts of packs, which all are the group's.
+// checkHeld compares what the group is known to have with the counts of packs, which all are the group's.
 func (m *model) checkHeld() {
-	got, ok := m.db.Held(m.group)
-	if want := m.db.Sum().Live; ok && got.Blocks != want {
+	got, ok := m.db.Sizes.Of(m.group)
+	if want := m.db.Packs.Sum().Live; ok && got.Blocks != want {
 		m.t.Fatalf("the group holds %d blocks, packs have %d", got.Blocks, want)
 	}
 }
@@ -55,18 +56,18 @@ func TestHeldWhileCounting(t *testing.T) {
 }
 
 func TestHeldBytes(t *testing.T) {
-	var h Held
+	var h Size
 	for _, step := range []struct {
 		name string
-		heldDelta
-		want Held
+		sizeDelta
+		want Size
 	}{
-		{"written", heldDelta{born: 10, fresh: 10, bytes: 1000}, Held{10, 1000}},
-		{"half of it forgotten", heldDelta{dead: 5}, Held{5, 500}},
-		{"taken up again", heldDelta{born: 5}, Held{10, 1000}},
-		{"rewritten", heldDelta{born: 10, fresh: 10, bytes: 3000, dead: 10}, Held{10, 2000}},
-		{"all forgotten", heldDelta{dead: 10}, Held{}},
-		{"more than there is", heldDelta{dead: 3}, Held{}},
+		{"written", sizeDelta{born: 10, fresh: 10, bytes: 1000}, Size{10, 1000}},
+		{"half of it forgotten", sizeDelta{dead: 5}, Size{5, 500}},
+		{"taken up again", sizeDelta{born: 5}, Size{10, 1000}},
+		{"rewritten", sizeDelta{born: 10, fresh: 10, bytes: 3000, dead: 10}, Size{10, 2000}},
+		{"all forgotten", sizeDelta{dead: 10}, Size{}},
+		{"more than there is", sizeDelta{dead: 3}, Size{}},
 	} {
 		if step.apply(&h); h != step.want {
 			t.Fatalf("%s: %+v, want %+v", step.name, h, step.want)
@@ -101,7 +102,7 @@ func TestCountIsCutOff(t *testing.T) {
 	if err := c.Run(ctx, func(uint32) float64 { return 1 }); !errors.Is(err, context.Canceled) {
 		t.Errorf("count of a set that closes: %v", err)
 	}
-	if _, ok := db.Held(g); ok {
+	if _, ok := db.Sizes.Of(g); ok {
 		t.Error("a group is known that was not counted to the end")
 	}
 }

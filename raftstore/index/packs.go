@@ -4,10 +4,28 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 )
+
+// Packs counts the live blocks of each store pack and object. Whoever commits entries tells it what that changed. It guards the counts
+// in memory, and calls nothing but the database.
+type Packs struct {
+	kv *kv
+
+	mu    sync.Mutex
+	usage map[uint32]Usage
+	dead  map[uint32]bool // packs whose last live block is gone
+}
+
+// Usage counts the blocks of a store pack.
+type Usage struct {
+	Live  int64 // blocks that an entry refers to
+	Total int64 // blocks ever referred to
+}
 
 // usageMerger adds up the changes of a pack's counts, so that points of different groups can be written at once.
 var usageMerger = &pebble.Merger{
@@ -75,40 +93,88 @@ func (d usageDelta) write(b *pebble.Batch) error {
 	return nil
 }
 
-// applyUsage adds the changes of a committed batch to the counts in memory.
-func (d *DB) applyUsage(delta usageDelta) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+// apply adds the changes of a committed batch to the counts in memory.
+func (p *Packs) apply(delta usageDelta) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	for no, u := range delta {
-		sum := d.usage[no]
+		sum := p.usage[no]
 		sum.Live += u.Live
 		sum.Total += u.Total
-		d.usage[no] = sum
+		p.usage[no] = sum
 		if sum.Live == 0 {
-			d.dead[no] = true
+			p.dead[no] = true
 		}
 	}
 }
 
 // TakeDead returns the packs that have had no live block since they were last taken, in order. Whoever can not delete one now
 // gives it back with PutDead.
-func (d *DB) TakeDead() []uint32 {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (p *Packs) TakeDead() []uint32 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	var packs []uint32
-	for no := range d.dead {
-		if d.usage[no].Live == 0 {
+	for no := range p.dead {
+		if p.usage[no].Live == 0 {
 			packs = append(packs, no)
 		}
 	}
-	clear(d.dead)
+	clear(p.dead)
 	slices.Sort(packs)
 	return packs
 }
 
 // PutDead has TakeDead return the pack again.
-func (d *DB) PutDead(no uint32) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.dead[no] = true
+func (p *Packs) PutDead(no uint32) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.dead[no] = true
+}
+
+// All returns the counts of every store pack that has any.
+func (p *Packs) All() map[uint32]Usage {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return maps.Clone(p.usage)
+}
+
+// Sum returns the counts of all store packs together.
+func (p *Packs) Sum() Usage {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var sum Usage
+	for _, u := range p.usage {
+		sum.Live += u.Live
+		sum.Total += u.Total
+	}
+	return sum
+}
+
+// Usage returns the counts of one store pack.
+func (p *Packs) Usage(no uint32) Usage {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.usage[no]
+}
+
+// Forget removes the counts of a pack that is deleted.
+func (p *Packs) Forget(no uint32) error {
+	p.mu.Lock()
+	delete(p.usage, no)
+	p.mu.Unlock()
+	if err := p.kv.db.Delete(packKey(no), pebble.NoSync); err != nil {
+		return fmt.Errorf("snapshot index: %w", err)
+	}
+	return nil
+}
+
+func (p *Packs) load() error {
+	return p.kv.scan([]byte{keyPack}, func(k, v []byte) error {
+		if len(k) != 5 {
+			return fmt.Errorf("%w: %x is not the key of a pack", ErrDamaged, k)
+		}
+		u, err := decodeUsage(v)
+		p.usage[binary.BigEndian.Uint32(k[1:])] = u
+		return err
+	})
 }

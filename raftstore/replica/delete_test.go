@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/packs"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -67,7 +68,7 @@ func TestSweepBesideAnIntake(t *testing.T) {
 	last := overwrite()
 	n.Reconcile(a.group, kept([]*sourcePoint{last}))
 	n.wait(late, false)
-	n.settle()
+	n.awaitIdle()
 	n.check(late)
 	n.check(last)
 }
@@ -98,11 +99,11 @@ func TestSweepAfterAnError(t *testing.T) {
 	failing.Store(true)
 	last := overwrite()
 	n.Reconcile(src.group, kept([]*sourcePoint{last}))
-	n.settle()
+	n.awaitIdle()
 	failing.Store(false)
 	last = overwrite()
 	n.Reconcile(src.group, kept([]*sourcePoint{last}))
-	n.settle()
+	n.awaitIdle()
 	n.check(last)
 	if u := n.Usage(); u.Packs > 1 {
 		t.Errorf("%d store packs are left for one point", u.Packs)

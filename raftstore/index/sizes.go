@@ -4,92 +4,122 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Held is what the points of a group hold in store packs: blocks of content that an entry refers to, and about how many bytes
+// Size is what the points of a group have in store packs: blocks of content that an entry refers to, and about how many bytes
 // of packs they take. A block that is written is counted with its share of its frame. One that is forgotten takes the mean of
 // the group's blocks with it, since nothing tells how well that one was compressed.
-type Held struct {
+type Size struct {
 	Blocks, Bytes int64
 }
 
 // born counts blocks, fresh of which were written with so many bytes; what a history takes up again counts as the mean.
-func (h *Held) born(blocks, fresh, bytes int64) {
+func (h *Size) born(blocks, fresh, bytes int64) {
 	h.Bytes += bytes + h.share(blocks-fresh)
 	h.Blocks += blocks
 }
 
-func (h *Held) dead(blocks int64) {
+func (h *Size) dead(blocks int64) {
 	h.Bytes -= h.share(blocks)
 	h.Blocks -= blocks
 	if h.Blocks <= 0 {
-		*h = Held{}
+		*h = Size{}
 	}
 }
 
 // share is what so many blocks of the mean take.
-func (h *Held) share(blocks int64) int64 {
+func (h *Size) share(blocks int64) int64 {
 	if h.Blocks <= 0 {
 		return 0
 	}
 	return int64(float64(h.Bytes) * float64(blocks) / float64(h.Blocks))
 }
 
-// heldDelta collects changes of what a group holds, for one batch.
-type heldDelta struct{ born, fresh, bytes, dead int64 }
+// sizeDelta collects changes of what a group stores, for one batch.
+type sizeDelta struct{ born, fresh, bytes, dead int64 }
 
 // apply adds the changes of a committed batch.
-func (d *heldDelta) apply(h *Held) {
+func (d *sizeDelta) apply(h *Size) {
 	h.born(d.born, d.fresh, d.bytes)
 	h.dead(d.dead)
 }
 
+// Sizes knows what each group stores, once a Count has found it out; whoever commits entries tells it what that changed. It is in
+// memory alone and calls nothing.
+type Sizes struct {
+	mu     sync.Mutex
+	groups map[ident.GroupID]*counted
+}
+
+// begin collects the changes of a group until its Count ends.
+func (s *Sizes) begin(g ident.GroupID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.groups[g] = &counted{}
+}
+
+// end takes what a Count has found; without ok the group is not known.
+func (s *Sizes) end(g ident.GroupID, found Size, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !ok {
+		delete(s.groups, g)
+		return
+	}
+	for _, delta := range s.groups[g].since {
+		delta.apply(&found)
+	}
+	s.groups[g] = &counted{Size: found, done: true}
+}
+
 // counted is a group whose blocks are counted, or were.
 type counted struct {
-	Held
+	Size
 	done  bool
-	since []heldDelta // committed since the Count began, while it is not done
+	since []sizeDelta // committed since the Count began, while it is not done
 }
 
-// Held returns what a group holds; ok is false while it has not been counted since Open.
-func (d *DB) Held(g ident.GroupID) (held Held, ok bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	c := d.held[g]
+// Of returns what a group stores; ok is false while it has not been counted since Open.
+func (s *Sizes) Of(g ident.GroupID) (size Size, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.groups[g]
 	if c == nil || !c.done {
-		return Held{}, false
+		return Size{}, false
 	}
-	return c.Held, true
+	return c.Size, true
 }
 
-// applyHeld adds changes that were committed to what the group holds, if that is known or being counted.
-func (d *DB) applyHeld(g ident.GroupID, delta heldDelta) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	switch c := d.held[g]; {
-	case c == nil || delta == (heldDelta{}):
+// apply adds changes that were committed to what the group stores, if that is known or being counted.
+func (s *Sizes) apply(g ident.GroupID, delta sizeDelta) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch c := s.groups[g]; {
+	case c == nil || delta == (sizeDelta{}):
 	case c.done:
-		delta.apply(&c.Held)
+		delta.apply(&c.Size)
 	default:
 		c.since = append(c.since, delta)
 	}
 }
 
-// Count finds out what a group holds. Not safe for concurrent use.
+// Count finds out what a group stores. Not safe for concurrent use.
 type Count struct {
-	d       *DB
+	sizes   *Sizes
 	group   ident.GroupID
 	volumes map[uint32]bool
 	r       *Reader
 }
 
-// BeginCount begins to count what a group holds. Nobody may write entries of the group during the call; during Run they may.
+// BeginCount begins to count what a group stores. Nobody may write entries of the group during the call; during Run they may.
 func (d *DB) BeginCount(g ident.GroupID) (*Count, error) {
-	c := &Count{d: d, group: g, volumes: map[uint32]bool{}}
-	if err := d.VolumesOf(g, func(v Volume) { c.volumes[v.Number] = true }); err != nil {
+	c := &Count{sizes: d.Sizes, group: g, volumes: map[uint32]bool{}}
+	if err := d.Volumes.OfGroup(g, func(v Volume) { c.volumes[v.Number] = true }); err != nil {
 		return nil, err
 	}
 	v, err := d.get(intakeKey(g)) // what an intake that failed has left goes by the next one
@@ -106,13 +136,11 @@ func (d *DB) BeginCount(g ident.GroupID) (*Count, error) {
 	if c.r, err = d.NewReader(); err != nil {
 		return nil, err
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.held[g] = &counted{}
+	d.Sizes.begin(g)
 	return c, nil
 }
 
-// Run reads all entries of the group; share returns how many bytes a block of a pack takes. Held knows the group from then on. It
+// Run reads all entries of the group; share returns how many bytes a block of a pack takes. Sizes knows the group from then on. It
 // ends the Count; when it fails, the group is not known.
 func (c *Count) Run(ctx context.Context, share func(pack uint32) float64) error {
 	blocks, bytes := int64(0), 0.0
@@ -126,18 +154,10 @@ func (c *Count) Run(ctx context.Context, share func(pack uint32) float64) error 
 		}
 	}
 	err = errors.Join(err, c.r.Close())
-	c.d.mu.Lock()
-	defer c.d.mu.Unlock()
+	c.sizes.end(c.group, Size{Blocks: blocks, Bytes: int64(bytes)}, err == nil)
 	if err != nil {
-		delete(c.d.held, c.group)
 		return fmt.Errorf("count what group %s holds: %w", c.group, err)
 	}
-	h := c.d.held[c.group]
-	h.Held = Held{Blocks: blocks, Bytes: int64(bytes)}
-	for i := range h.since {
-		h.since[i].apply(&h.Held)
-	}
-	h.since, h.done = nil, true
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -15,7 +16,7 @@ import (
 
 const secret = "what nobody may read on this disk"
 
-// fill writes blocks that hold secret among random bytes, so that no compression hides it.
+// fill writes blocks that have secret among random bytes, so that no compression hides it.
 func (s *source) fill(v *sourceVolume, blocks int) {
 	for i := range blocks {
 		b := s.random(4096)
@@ -24,13 +25,13 @@ func (s *source) fill(v *sourceVolume, blocks int) {
 	}
 }
 
-// TestSealedStore takes points in while the node encrypts: the content is nowhere in its folder, wire packs and store
+// TestEncryptedStore takes points in while the node encrypts: the content is nowhere in its folder, wire packs and store
 // packs alike, points read right over a restart, and what was stored in the clear before still does.
-func TestSealedStore(t *testing.T) {
+func TestEncryptedStore(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 50)
 	v := src.addVolume(1 << 20)
-	n := newNode(t, mem, src, func(o *Options) { o.FrameCacheBytes = 1 })
+	n := newNode(t, mem, src, func(o *Options) { o.frameCacheBytes = 1 })
 	src.fill(v, 20)
 	clear := src.seal()
 	n.Advance(clear.entry)
@@ -65,15 +66,15 @@ func TestSealedStore(t *testing.T) {
 	}
 }
 
-// TestSealedRepair damages encrypted packs: scrub repairs them from a peer, which has other keys, and what is repaired is
+// TestEncryptedRepair damages encrypted packs: scrub repairs them from a peer, which has other keys, and what is repaired is
 // encrypted again. A new data key takes over in between.
-func TestSealedRepair(t *testing.T) {
+func TestEncryptedRepair(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 51)
 	v := src.addVolume(1 << 20)
 	good := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Keys = keystest.Ring(t, o.FS, "node/keys") })
 	n := newNode(t, mem, src, func(o *Options) {
-		o.FrameCacheBytes, o.Peer, o.Keys = 1, &peer{good}, keystest.Ring(t, o.FS, "node/keys")
+		o.frameCacheBytes, o.Peer, o.Keys = 1, &peer{good}, keystest.Ring(t, o.FS, "node/keys")
 	})
 	var points []*sourcePoint
 	for range 3 {
@@ -100,15 +101,15 @@ func TestSealedRepair(t *testing.T) {
 	keystest.Grep(t, mem, "node", secret)
 }
 
-// TestSealedWithoutKey opens a node whose ring was lost: reads and scrub name group and key, and neither call it damage
+// TestEncryptedWithoutKey opens a node whose ring was lost: reads and scrub name group and key, and neither call it damage
 // nor replace anything; with the ring again all is there.
-func TestSealedWithoutKey(t *testing.T) {
+func TestEncryptedWithoutKey(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 52)
 	v := src.addVolume(1 << 20)
 	good := newNode(t, vfs.NewMem(), src, nil)
 	n := newNode(t, mem, src, func(o *Options) {
-		o.FrameCacheBytes, o.Peer, o.Keys = 1, &peer{good}, keystest.Ring(t, o.FS, "node/keys")
+		o.frameCacheBytes, o.Peer, o.Keys = 1, &peer{good}, keystest.Ring(t, o.FS, "node/keys")
 	})
 	src.fill(v, 30)
 	p := src.seal()

@@ -1,14 +1,21 @@
 package disk
 
 import (
-	"errors"
 	"fmt"
-	"os"
 	"time"
 
-	"github.com/weirstor/weir/intercept/ident"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/intercept/ident"
 )
+
+// watch notices, without reading a disk, that somebody else may have written to it. It belongs to a Disk, which uses it with its work
+// locked and begins another whenever the disk is opened.
+type watch struct {
+	backing Backing
+	seen    stamp // that the disk keeps while nobody else writes to it
+	whole   bool  // nobody else can have written to it since all of it was known to have its point
+}
 
 // stamp is what a file system tells of a file that changes whenever somebody writes to it. The zero stamp is not known.
 type stamp struct {
@@ -39,7 +46,7 @@ func (b *file) stamp(fresh bool) stamp {
 	return stamp{File: st.Ino, Size: st.Size, Changed: st.Mtim.Nano()}
 }
 
-// inSidecar puts the stamp where a clean disk has no point to go to; whole says that all of the disk is known to hold its point.
+// inSidecar puts the stamp where a clean disk has no point to go to; whole says that all of the disk is known to have its point.
 func (s stamp) inSidecar(g ident.GroupID, whole bool) mark {
 	if s == (stamp{}) {
 		return mark{}
@@ -60,46 +67,23 @@ func (s *sidecar) seen() (st stamp, whole bool) {
 }
 
 // fresh gives the disk a new stamp, which it keeps as long as nobody else writes to it.
-func (d *Disk) fresh() {
-	d.seen = stamp{}
-	if b, ok := d.backing.b.(stamped); ok {
-		d.seen = b.stamp(true)
+func (w *watch) fresh() {
+	w.seen = stamp{}
+	if b, ok := w.backing.(stamped); ok {
+		w.seen = b.stamp(true)
 	}
 }
 
 // touched reports whether somebody has written to the disk since it got its stamp.
-func (d *Disk) touched() bool {
-	b, ok := d.backing.b.(stamped)
-	return ok && d.seen != (stamp{}) && b.stamp(false) != d.seen
+func (w *watch) touched() bool {
+	b, ok := w.backing.(stamped)
+	return ok && w.seen != (stamp{}) && b.stamp(false) != w.seen
 }
 
-// watched says that the disk can only be called whole while nobody else has it open: what he writes beside a change that is under way
+// checkAlone says that the disk can only be called whole while nobody else has it open: what he writes beside a change that is under way
 // leaves no trace of its own.
-func (d *Disk) watched() {
-	if b, ok := d.backing.b.(shared); !ok || b.shared() {
-		d.whole = false
+func (w *watch) checkAlone() {
+	if b, ok := w.backing.(shared); !ok || b.shared() {
+		w.whole = false
 	}
-}
-
-// doubted says that the disk may not hold what it showed.
-func (d *Disk) doubted() { d.set(func(s *Status) { s.State, s.Doubted = Checking, true }) }
-
-// Look finds out, without reading the disk, whether it may have become another one since it was called clean: its file was taken away
-// or replaced, or somebody has written to it. It is not called clean any more then, and Follow finds out what it holds. So it does when a
-// file that was gone is back. A disk that is being worked at is not looked at.
-func (d *Disk) Look() (changed bool) {
-	if !d.work.TryLock() {
-		return false
-	}
-	defer d.work.Unlock()
-	st := d.Status()
-	if errors.Is(st.Err, ErrNoFile) {
-		_, err := os.Stat(d.spec.Place)
-		return err == nil
-	}
-	if d.closed || d.backing == nil || st.State != Clean || !d.backing.moved() && !d.touched() {
-		return false
-	}
-	d.doubted()
-	return true
 }

@@ -1,0 +1,343 @@
+package disk
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+)
+
+// follow is the state machine of a disk. The state is what its sidecar says:
+//
+//	none      adopt: all zero → clean; else a difference
+//	clean     recheck, when in doubt; apply: the blocks that will change are as they should be → applying; else a difference
+//	applying  finish, after a crash redo: the listed blocks are written and synced → clean
+//	conflict  stays, until the policy is another or Repair is called
+//
+// A difference leads to conflict under policy Refuse, and by resync to applying under the others.
+func (d *Disk) follow(ctx context.Context, v Volume) error {
+	newest, err := v.Newest(d.needs()...)
+	if err != nil {
+		return err
+	}
+	if newest == nil {
+		return nil
+	}
+	if d.side == nil {
+		return d.adopt(ctx, v, newest)
+	}
+	switch d.side.Phase {
+	case phaseApplying:
+		if err := d.redo(ctx, v, newest); err != nil {
+			return err
+		}
+	case phaseConflict:
+		if d.spec.Policy == Refuse {
+			return d.conflict(d.side.From, d.side.Blocks, "found earlier")
+		}
+		return d.resync(ctx, v, newest)
+	}
+	if d.doubt {
+		if differs, err := d.recheck(ctx, v); err != nil {
+			return err
+		} else if differs {
+			return d.resync(ctx, v, newest)
+		}
+	}
+	if d.side.From.Point == newest.Point() {
+		d.clean()
+		return nil
+	}
+	return d.apply(ctx, v, newest)
+}
+
+// adopt begins with a disk that has no sidecar. One that is all zero is as good as a new one.
+func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
+	d.board.set(func(s *Status) { s.State = Checking })
+	d.watch.fresh()
+	var blocks runs
+	if !d.created {
+		var err error
+		if blocks, err = d.copier.content(ctx); err != nil {
+			return err
+		}
+	}
+	size, err := d.backing.Size()
+	if err != nil {
+		return err
+	}
+	switch {
+	case len(blocks) == 0:
+		d.doubt, d.watch.whole = false, true
+		d.side = d.newSidecar(phaseClean, mark{Known: true, Size: size}, mark{})
+		return d.apply(ctx, v, newest)
+	case d.spec.Policy == Refuse:
+		return d.conflict(mark{}, blocks, "not empty")
+	}
+	return d.resync(ctx, v, newest)
+}
+
+// apply brings a clean disk to a point.
+func (d *Disk) apply(ctx context.Context, v Volume, to Content) error {
+	from, err := d.shown(v)
+	if errors.Is(err, ErrGone) {
+		if d.spec.Policy == Refuse {
+			return fmt.Errorf("%w: point %v, which it shows, is not held any more, so its content can not be checked; "+
+				"policy resync or overwrite brings it on", ErrConflict, d.side.From.Point)
+		}
+		return d.resync(ctx, v, to)
+	}
+	if err != nil {
+		return err
+	}
+	d.board.set(func(s *Status) { s.State, s.Target = Checking, to.Point() })
+	p, err := d.copier.difference(ctx, v, from, to)
+	if err != nil {
+		return err
+	}
+	if len(p.foreign) > 0 {
+		if d.spec.Policy == Refuse {
+			return d.conflict(d.side.From, p.foreign, "checked before an apply")
+		}
+		return d.resync(ctx, v, to)
+	}
+	return d.change(ctx, d.side.From, to, p)
+}
+
+// shown returns the content of the point that the disk shows; nil for nothing but zeroes.
+func (d *Disk) shown(v Volume) (Content, error) {
+	if d.side.From.Point.IsZero() {
+		return nil, nil
+	}
+	return v.At(d.side.From.Point)
+}
+
+// change makes the planned changes: list durable, blocks, new point durable.
+func (d *Disk) change(ctx context.Context, from mark, to Content, p *plan) error {
+	if d.watch.touched() {
+		return d.written()
+	}
+	d.watch.checkAlone()
+	d.board.set(func(s *Status) { s.State, s.Target = Applying, to.Point() })
+	if err := cmp.Or(ctx.Err(), d.staying.Err()); err != nil { // the last moment for it: what has begun is finished, so that a disk that is let go shows a point
+		return err
+	}
+	side := d.newSidecar(phaseApplying, from, markOf(to))
+	side.Blocks = p.written()
+	if err := d.records.store(side); err != nil {
+		return err
+	}
+	d.side = side
+	return d.finish(to, p)
+}
+
+// finish writes the blocks of an applying sidecar, the important ones of the plan first, and makes the disk clean. Without a plan
+// all of them come from the store.
+func (d *Disk) finish(to Content, p *plan) error {
+	if err := d.grow(to.Size()); err != nil {
+		return err
+	}
+	d.board.set(func(s *Status) {
+		s.ChangeBytes, s.ChangedBytes = int64(p.important.blocks()+d.side.Blocks.blocks())*leaf.BlockSize, 0
+	})
+	if err := d.copier.writeAll(to, p.important, nil, small); err != nil {
+		return err
+	}
+	if err := d.copier.writeAll(to, d.side.Blocks, p.bridges, urgencyOf(d.side.Blocks.blocks())); err != nil {
+		return err
+	}
+	if err := d.backing.Sync(); err != nil {
+		return err
+	}
+	d.watch.checkAlone()
+	d.watch.fresh()
+	if err := d.records.noteShown(); err != nil {
+		return err
+	}
+	side := d.newSidecar(phaseClean, d.side.To, mark{})
+	if err := d.records.store(side); err != nil {
+		return err
+	}
+	d.side = side
+	d.board.set(func(s *Status) { s.ChangeBytes, s.ChangedBytes, s.LastChange = 0, 0, time.Since(d.began) })
+	d.clean()
+	return nil
+}
+
+// grow makes the disk as large as the volume. What lies after the old size is not known and made zero.
+func (d *Disk) grow(size int64) error {
+	if err := d.backing.Grow(size); err != nil {
+		return err
+	}
+	if old := d.side.From.Size; d.side.From.Known && old < size {
+		return d.backing.Zero(old, size-old)
+	}
+	return nil
+}
+
+// redo completes a change that a crash has cut off, by writing the listed blocks again whatever the disk has there. If
+// the point that it was going to is gone, the blocks are written as newest has them, with those that newest has changed.
+func (d *Disk) redo(ctx context.Context, v Volume, newest Content) error {
+	d.board.set(func(s *Status) { s.State, s.Target = Applying, d.side.To.Point })
+	d.watch.seen, d.watch.whole = stamp{}, false // who else has written to it since can not be told
+	to, err := v.At(d.side.To.Point)
+	if err == nil {
+		return d.finish(to, &plan{})
+	}
+	if !errors.Is(err, ErrGone) {
+		return err
+	}
+	from, err := d.shown(v)
+	if errors.Is(err, ErrGone) || !d.side.From.Known {
+		if d.spec.Policy == Refuse {
+			return fmt.Errorf("%w: it was left between points %v and %v, which are not held any more; policy resync or "+
+				"overwrite brings it on", ErrConflict, d.side.From.Point, d.side.To.Point)
+		}
+		return d.resync(ctx, v, newest)
+	}
+	if err != nil {
+		return err
+	}
+	p := &plan{blocks: d.side.Blocks}
+	var further runs
+	err = v.Changed(from, newest, func(first, count uint64) error {
+		further = append(further, leaf.Run{First: first, Count: count})
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	p.blocks = p.blocks.union(further)
+	return d.change(ctx, d.side.From, newest, p)
+}
+
+// resync compares the whole disk with a point and rewrites the blocks that differ, after saving what they have if the
+// policy says so.
+func (d *Disk) resync(ctx context.Context, v Volume, to Content) error {
+	d.board.set(func(s *Status) { s.State, s.Target = Checking, to.Point() })
+	p := &plan{}
+	d.watch.fresh()
+	err := d.copier.walk(ctx, v, to, func(block uint64, want BlockInfo, got leaf.Leaf) {
+		if want.Leaf != got {
+			p.add(block, want.Class)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if d.spec.Policy == Overwrite {
+		if _, err := d.records.save(ctx, d.backing, p.blocks); err != nil {
+			return err
+		}
+	}
+	d.doubt, d.left, d.watch.whole = false, ident.UUID{}, true
+	from := mark{}
+	if d.side != nil && d.side.Phase != phaseApplying {
+		from.Number, from.Point = d.side.From.Number, d.side.From.Point
+	}
+	if from.Size, err = d.backing.Size(); err != nil {
+		return err
+	}
+	return d.change(ctx, from, to, p)
+}
+
+// recheck compares all of a disk that others may have written to with the point that it shows. It reports whether the disk differs, and is to be
+// resynced by its policy.
+func (d *Disk) recheck(ctx context.Context, v Volume) (differs bool, err error) {
+	d.board.doubted()
+	d.watch.fresh()
+	_, _, p, err := d.compareAll(ctx, v)
+	if errors.Is(err, ErrGone) {
+		d.doubt, d.left = false, ident.UUID{}
+		return false, nil // what is done then is decided where it is brought on
+	}
+	if err != nil {
+		return false, err
+	}
+	switch {
+	case len(p.blocks) == 0:
+		return false, d.compared()
+	case d.spec.Policy == Refuse:
+		d.doubt, d.left = false, ident.UUID{}
+		return false, d.conflict(d.side.From, p.blocks, "somebody else has written to it")
+	}
+	return true, nil
+}
+
+// compared notes that all of the disk was found to have its point.
+func (d *Disk) compared() error {
+	if d.watch.touched() {
+		return d.written()
+	}
+	d.doubt, d.left, d.watch.whole = false, ident.UUID{}, true
+	d.watch.checkAlone()
+	side := d.newSidecar(phaseClean, d.side.From, mark{})
+	if err := d.records.store(side); err != nil {
+		return err
+	}
+	d.side = side
+	d.board.set(func(s *Status) { s.Compared = time.Now() })
+	d.clean()
+	return nil
+}
+
+// written has all of the disk compared, since somebody wrote to it just now.
+func (d *Disk) written() error {
+	if d.doubt = !d.side.From.Point.IsZero(); !d.doubt {
+		d.side = nil // it has not shown a point yet: whatever it has now is looked at as if it was new
+	}
+	return fmt.Errorf("%w: it was written to while it was being compared", ErrBusy)
+}
+
+// clean says that the disk shows what its sidecar says.
+func (d *Disk) clean() {
+	d.board.set(func(s *Status) {
+		s.State, s.Err, s.Conflicts, s.Target, s.Doubted = Clean, nil, nil, ident.Point{}, false
+		s.Point, s.Number = d.side.From.Point, d.side.From.Number
+	})
+}
+
+// conflict records that blocks of the disk are not what they should be, and returns the error that says so.
+func (d *Disk) conflict(shows mark, blocks runs, how string) error {
+	size, err := d.backing.Size()
+	if err != nil {
+		return err
+	}
+	side := d.newSidecar(phaseConflict, shows, mark{})
+	side.Blocks = blocks
+	if d.side == nil || d.side.Phase != phaseConflict {
+		if err := d.records.store(side); err != nil {
+			return err
+		}
+	}
+	d.side = side
+	list := blocks.extents(size)
+	d.board.set(func(s *Status) { s.Conflicts, s.Doubted = list, false })
+	err = fmt.Errorf("%w: %d blocks are not what point %v has (%s)", ErrConflict, blocks.blocks(), shows.Point, how)
+	if !shows.Known {
+		err = fmt.Errorf("%w: it has content and no sidecar; policy resync or overwrite adopts it", ErrConflict)
+	}
+	if len(list) > 0 {
+		err = fmt.Errorf("%w, the first at %d+%d", err, list[0].Off, list[0].Len)
+	}
+	return err
+}
+
+func (d *Disk) newSidecar(p phase, from, to mark) *sidecar {
+	id := d.spec.ID
+	if !d.left.IsZero() {
+		id = d.left
+	}
+	if p == phaseClean {
+		to = d.watch.seen.inSidecar(d.spec.Group, d.watch.whole)
+	}
+	return &sidecar{Phase: p, LetGo: id != d.spec.ID, Disk: id, Group: d.spec.Group, Volume: d.spec.Volume, From: from, To: to}
+}
+
+func markOf(c Content) mark {
+	return mark{Known: true, Number: c.Number(), Point: c.Point(), Size: c.Size()}
+}

@@ -1,0 +1,54 @@
+package index
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/weirstor/weir/raftstore/room"
+)
+
+// kv is the database under all parts of the index, on a file system whose writes wait for room. It knows no keys.
+type kv struct {
+	db *pebble.DB
+	fs *room.FS
+}
+
+func (d *kv) get(key []byte) ([]byte, error) {
+	v, closer, err := d.db.Get(key)
+	if err != nil {
+		return nil, err
+	}
+	v = append([]byte(nil), v...)
+	return v, closer.Close()
+}
+
+// scan calls f with all keys that begin with prefix, in order, and their values, valid during the call.
+func (d *kv) scan(prefix []byte, f func(k, v []byte) error) error {
+	it, err := d.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: after(prefix)})
+	if err != nil {
+		return fmt.Errorf("snapshot index: %w", err)
+	}
+	for ok := it.First(); ok; ok = it.Next() {
+		v, err := it.ValueAndErr()
+		if err == nil {
+			err = f(it.Key(), v)
+		}
+		if err != nil {
+			return errors.Join(err, it.Close())
+		}
+	}
+	if err := errors.Join(it.Error(), it.Close()); err != nil {
+		return fmt.Errorf("snapshot index: %w", err)
+	}
+	return nil
+}
+
+// lost returns ErrFull when what was written may not be on the disk: the index was left while that was full.
+func (d *kv) lost() error {
+	if d.fs.Frozen() {
+		return fmt.Errorf("snapshot index: %w: it was closed before that was written", ErrFull)
+	}
+	return nil
+}

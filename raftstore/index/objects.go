@@ -1,0 +1,92 @@
+package index
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+)
+
+// Objects notes what the node knows of objects in the bucket: which are indexed, and which the past of a group names. Its state is in
+// the database alone.
+type Objects struct{ kv *kv }
+
+func sharedKey(no uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyShared}, no) }
+
+// Indexed lists the packs in the bucket whose blocks the entries refer to, as far as they have them, each with its nonce if that
+// is known.
+func (o *Objects) Indexed() (map[uint32]storepack.Nonce, error) {
+	out := map[uint32]storepack.Nonce{}
+	err := o.kv.scan([]byte{keyShared}, func(k, v []byte) error {
+		var nonce storepack.Nonce
+		if len(k) != 5 || len(v) != 0 && len(v) != len(nonce) {
+			return fmt.Errorf("%w: %x with %d bytes is not the key of a indexed pack", ErrDamaged, k, len(v))
+		}
+		copy(nonce[:], v)
+		out[binary.BigEndian.Uint32(k[1:])] = nonce
+		return nil
+	})
+	return out, err
+}
+
+// PutIndexed notes that Indexed has the pack, with its nonce unless that is zero. It is durable as soon as everything that was committed before it is.
+func (o *Objects) PutIndexed(no uint32, nonce storepack.Nonce) error {
+	var value []byte
+	if nonce != (storepack.Nonce{}) {
+		value = nonce[:]
+	}
+	if err := o.kv.db.Set(sharedKey(no), value, pebble.NoSync); err != nil {
+		return fmt.Errorf("snapshot index: %w", err)
+	}
+	return nil
+}
+
+// ForgetObject removes what is known of a pack in the bucket that is deleted.
+func (d *DB) ForgetObject(no uint32) error {
+	if err := d.db.Delete(sharedKey(no), pebble.NoSync); err != nil {
+		return fmt.Errorf("snapshot index: %w", err)
+	}
+	return d.Packs.Forget(no)
+}
+
+// PutPast notes which objects the past names that the bucket tells of a group, instead of those noted before. It is durable on return.
+func (o *Objects) PutPast(g ident.GroupID, objects *roaring64.Bitmap) error {
+	b, err := objects.ToBytes()
+	if err == nil {
+		err = o.kv.db.Set(pastKey(g), b, pebble.Sync)
+	}
+	if err != nil {
+		return fmt.Errorf("snapshot index: %w", err)
+	}
+	return o.kv.lost()
+}
+
+// ForgetPast forgets what PutPast has noted of a group.
+func (o *Objects) ForgetPast(g ident.GroupID) error {
+	if err := o.kv.db.Delete(pastKey(g), pebble.NoSync); err != nil {
+		return fmt.Errorf("snapshot index: %w", err)
+	}
+	return nil
+}
+
+// Pasts returns what PutPast has noted.
+func (o *Objects) Pasts() (map[ident.GroupID]*roaring64.Bitmap, error) {
+	out := map[ident.GroupID]*roaring64.Bitmap{}
+	err := o.kv.scan([]byte{keyPast}, func(k, v []byte) error {
+		objects := roaring64.New()
+		if err := objects.UnmarshalBinary(slices.Clone(v)); err != nil || len(k) != 17 {
+			return fmt.Errorf("%w: objects of a past under %x: %w", ErrDamaged, k, errors.Join(err))
+		}
+		out[ident.GroupID{UUID: ident.UUID(k[1:])}] = objects
+		return nil
+	})
+	return out, err
+}
+
+func pastKey(g ident.GroupID) []byte { return append([]byte{keyPast}, g.UUID[:]...) }

@@ -1,0 +1,71 @@
+package replica
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+)
+
+// deleter deletes the store packs that have no live block. The Set owns it; whoever has made blocks die or move calls it. It calls
+// nothing but the stores, and guards the packs that rest.
+type deleter struct {
+	s *stores
+
+	mu      sync.Mutex
+	resting resting
+}
+
+// deleteDead deletes store packs without a live block. What the packs were deleted for is made durable before. After an error the next
+// call tries those again that are left.
+func (d *deleter) deleteDead() error {
+	dead := slices.DeleteFunc(d.s.index.Packs.TakeDead(), storepack.IsShared) // those are the cluster's to delete
+	if len(dead) == 0 {
+		return nil
+	}
+	err := d.s.index.Sync()
+	for _, no := range dead {
+		if err != nil {
+			d.s.index.Packs.PutDead(no)
+			continue
+		}
+		err = d.deleteIfDead(no)
+	}
+	return err
+}
+
+// deleteIfDead deletes a store pack if it has no live block and is not written to any more.
+func (d *deleter) deleteIfDead(no uint32) error {
+	if d.s.store.Size(no) > 0 && !d.s.store.Closed(no) {
+		d.s.index.Packs.PutDead(no)
+		return nil
+	}
+	if d.s.index.Packs.Usage(no).Live > 0 { // what was appended to it last has come into the index since it was taken for dead
+		return nil
+	}
+	if d.s.opt.Shared != nil {
+		if d.s.store.Closed(no) && d.rest(no, d.s.store.Size(no)) {
+			return nil
+		}
+	} else if d.s.store.Closed(no) {
+		if err := d.s.saveNotes(no); err != nil {
+			d.s.opt.Logger.Warn("replica: notes of a store pack are not kept; the index can not be made anew for all points", "pack", no, "err", err)
+		}
+	}
+	return d.delete(no)
+}
+
+// delete deletes a store pack without a live block, or has that tried again.
+func (d *deleter) delete(no uint32) error {
+	gone, err := d.s.store.Delete(no)
+	if err == nil && gone {
+		err = d.s.index.Packs.Forget(no)
+	} else {
+		d.s.index.Packs.PutDead(no)
+	}
+	if err != nil {
+		return fmt.Errorf("replica: delete store pack %d: %w", no, err)
+	}
+	return nil
+}

@@ -1,0 +1,117 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// follower runs one disk of this node: one goroutine that brings it on whenever its group has a newer point.
+type follower struct {
+	s      *stores
+	of     *disks
+	d      *disk.Disk
+	g      *group
+	wake   chan struct{}   // has one
+	ctx    context.Context // ends when the disk is let go
+	cancel context.CancelFunc
+
+	after   []*follower   // of the same disk or place, to be gone before this one begins
+	leaving chan struct{} // closed when no other change is to begin
+	done    chan struct{} // closed when run has ended
+	gone    chan struct{} // closed when the disk is closed
+	pinned  atomic.Bool   // the points that the disk needs are kept
+}
+
+// lookEvery is between two looks whether a disk is still what it was.
+const lookEvery = 2 * time.Second
+
+// run follows until it is cancelled.
+func (f *follower) run(ctx context.Context) {
+	defer close(f.done)
+	f.s.opt.lowerPriority()
+	if !f.begin(ctx) {
+		return
+	}
+	wait := retryMin
+	var again <-chan time.Time
+	look := time.NewTicker(lookEvery)
+	defer look.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-f.leaving:
+			return
+		case <-f.wake:
+		case <-again:
+		case <-look.C:
+			if !f.d.Look() {
+				continue
+			}
+		}
+		err := f.d.Follow(ctx, &volume{f: f})
+		f.g.pin(f.d.Spec().ID, f.d.Needs())
+		f.g.tell()
+		f.g.schedule() // points that the disk needed may be forgotten now
+		again = nil
+		switch {
+		case ctx.Err() != nil:
+			return
+		case err == nil || errors.Is(err, disk.ErrConflict):
+			wait = retryMin
+		default:
+			f.s.opt.Logger.Error("replica: disk does not follow", "again_in", wait, "err", err)
+			again = time.After(wait)
+			wait = backoff.Policy{First: retryMin, Max: retryMax}.Next(wait)
+		}
+	}
+}
+
+// begin waits for those that had the disk before, and has the points kept that it needs: its sidecar tells them before the disk has
+// answered.
+func (f *follower) begin(ctx context.Context) bool {
+	for _, o := range f.after {
+		select {
+		case <-o.gone:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	f.after = nil
+	f.g.pin(f.d.Spec().ID, f.d.Remember())
+	f.pinned.Store(true)
+	f.g.schedule()
+	return true
+}
+
+// nudge has the follower look for a newer point; it never blocks.
+func (f *follower) nudge() {
+	select {
+	case f.wake <- struct{}{}:
+	default:
+	}
+}
+
+// within returns a context that ends with ctx, and as soon as the disk is let go: whoever is told that it follows no more
+// may start a guest on it.
+func (f *follower) within(ctx context.Context) (context.Context, context.CancelFunc) {
+	both, cancel := context.WithCancel(f.ctx)
+	stop := context.AfterFunc(ctx, cancel)
+	return both, func() {
+		stop()
+		cancel()
+	}
+}
+
+// follows reports whether the disk's volume is part of the group's newest point, and all of it. One that is not stays as
+// it is.
+func (f *follower) follows() bool {
+	f.g.mu.Lock()
+	defer f.g.mu.Unlock()
+	return f.g.newest != nil && f.g.newest.complete(f.d.Spec().Volume)
+}

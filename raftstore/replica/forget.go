@@ -1,0 +1,85 @@
+package replica
+
+import "slices"
+
+// forgetter removes the points that are not kept from the index. The workers own it, and call it with the work of the group locked,
+// which has all of its state. Blocks die by that, so it calls the compactor and the deleter.
+type forgetter struct {
+	s          *stores
+	disksKnown func(*group) bool // until then a disk may need any point
+	compactor  *compactor
+	deleter    *deleter
+}
+
+// step forgets what Reconcile and Forget have asked for, as far as it is not needed.
+func (f *forgetter) step(g *group) error {
+	if !f.disksKnown(g) {
+		return nil
+	}
+	g.mu.Lock()
+	todo, recheck := g.unkept, g.recheck && g.kept != nil
+	g.unkept, g.recheck = nil, g.recheck && !recheck
+	g.mu.Unlock()
+	if recheck {
+		err := f.s.index.Points.Numbers(g.id, func(n uint64, forgetting bool) error {
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			if g.goneLocked(n) || forgetting && g.newest != nil && n <= g.newest.Number { // one above is removed before the next point
+				todo = append(todo, n)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return f.forget(g, todo)
+}
+
+// forgetsMax is how many points are forgotten in one step. A shorter retention rule may drop very many, and new points must not
+// wait for all of them.
+const forgetsMax = 64
+
+func (f *forgetter) forget(g *group, numbers []uint64) error {
+	var later []uint64
+	forgot := 0
+	var err error
+	for ; len(numbers) > 0 && forgot < forgetsMax && err == nil && f.s.ctx.Err() == nil; numbers = numbers[1:] {
+		n := numbers[0]
+		if g.needed(n) {
+			later = append(later, n)
+			continue
+		}
+		if err = f.forgetOne(g, n); err != nil {
+			later = append(later, n)
+		}
+		forgot++
+	}
+	g.mu.Lock()
+	g.unkept = slices.Concat(later, numbers, g.unkept)
+	g.mu.Unlock()
+	if forgot == 0 || err != nil {
+		return err
+	}
+	if len(numbers) > 0 {
+		g.schedule()
+	}
+	f.compactor.signal()
+	return f.deleter.deleteDead()
+}
+
+func (f *forgetter) forgetOne(g *group, number uint64) error {
+	g.mu.Lock()
+	forget := f.s.index.Forget
+	if g.newest == nil || g.newest.Number <= number {
+		forget = f.s.index.ForgetLast
+	}
+	if g.newest != nil && g.newest.Number == number {
+		g.newest = nil
+	}
+	g.mu.Unlock()
+	if err := forget(g.id, number, func() { g.forgets.Add(1) }); err != nil && !isNoPoint(err) {
+		return err
+	}
+	return nil
+}

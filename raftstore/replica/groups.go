@@ -1,0 +1,95 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/index"
+)
+
+// groups is the table of the groups that a node has heard of. The Set owns it. It guards the table alone, reads the index, and hands a
+// group with work to the scheduler.
+type groups struct {
+	s     *stores
+	sched *scheduler
+
+	mu     sync.Mutex
+	byID   map[ident.GroupID]*group
+	closed bool
+}
+
+// get returns the state of a group, which it loads when it is asked for the first time.
+func (t *groups) get(id ident.GroupID) (*group, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.closed {
+		return nil, ErrClosed
+	}
+	if g := t.byID[id]; g != nil {
+		return g, nil
+	}
+	g := newGroup(id, t.sched, t.s.opt.Logger)
+	p, err := t.s.index.Points.Before(id, math.MaxUint64) // a later one was being forgotten, when the node held the group no more
+	if err == nil {
+		g.newest, err = newStored(p)
+	}
+	if err != nil && !errors.Is(err, index.ErrNoPoint) {
+		return nil, fmt.Errorf("group %s: %w", id, err)
+	}
+	t.byID[id] = g
+	return g, nil
+}
+
+func (t *groups) all() []*group {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	out := make([]*group, 0, len(t.byID))
+	for _, g := range t.byID {
+		out = append(out, g)
+	}
+	return out
+}
+
+// newestOf is the newest point of each of the groups that this node stores.
+func (t *groups) newestOf(groups []ident.GroupID) []*stored {
+	var out []*stored
+	for _, id := range groups {
+		t.mu.Lock()
+		g := t.byID[id]
+		t.mu.Unlock()
+		if g == nil {
+			continue
+		}
+		g.mu.Lock()
+		if g.newest != nil && !g.left {
+			out = append(out, g.newest)
+		}
+		g.mu.Unlock()
+	}
+	return out
+}
+
+// upTo returns a group if the node has taken it in up to a point.
+func (t *groups) upTo(id ident.GroupID, number uint64) (*group, bool) {
+	t.mu.Lock()
+	g := t.byID[id]
+	t.mu.Unlock()
+	if g == nil {
+		return nil, false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g, !g.left && g.newest != nil && g.newest.Number >= number
+}
+
+// close refuses all groups from now on, and reports whether it is the first to do so.
+func (t *groups) close() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	was := t.closed
+	t.closed = true
+	return !was
+}
