@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"sync"
@@ -18,6 +19,9 @@ type Traffic struct {
 	Received atomic.Uint64 // bytes
 	Limit    Limit         // of what is sent
 
+	// Common, if not nil, bounds what is sent instead of Limit, together with what others send that have the same.
+	Common atomic.Pointer[Limit]
+
 	open sync.Map // of *countedConn, to nothing
 }
 
@@ -34,6 +38,11 @@ func (t *Traffic) Queued() int64 {
 
 // Carried returns the bytes that have arrived at the other end in all.
 func (t *Traffic) Carried() int64 { return int64(t.Sent.Load()) - t.Queued() }
+
+// Limited reports whether Limit, and not the link or the Common one, bounds what is sent.
+func (t *Traffic) Limited() bool { return t.Common.Load() == nil && t.Limit.limited() }
+
+func (t *Traffic) limit() *Limit { return cmp.Or(t.Common.Load(), &t.Limit) }
 
 // counted is transport credentials whose connections count into traffic.
 type counted struct {
@@ -94,9 +103,9 @@ func (c *countedConn) Read(p []byte) (int, error) {
 
 func (c *countedConn) Write(p []byte) (int, error) {
 	all := 0
-	for c.traffic.Limit.limited() && len(p) > 0 {
+	for c.traffic.limit().limited() && len(p) > 0 {
 		part := p[:min(len(p), limitSlice)]
-		if !c.traffic.Limit.wait(len(part), c.ended) {
+		if !c.traffic.limit().wait(len(part), c.ended) {
 			return all, net.ErrClosed
 		}
 		n, err := c.Conn.Write(part)
