@@ -18,6 +18,7 @@
 //	iscsi-door  the iSCSI door alone, against tgtd
 //	start       how long a group takes to open with a full log, nothing of it cached, and what the disk itself gives
 //	extents     the memory of ten million dirty extents on a volume of 1 TiB
+//	first-sync  an image of -image-mib through gateway and node to a standby disk, beside zstd and a plain copy
 //	wire        the wire workload on an ext4 file system: bytes of the provider connection, one epoch for each step
 //
 // With -out the tables replace those of earlier runs in FILE, between the marks that name them.

@@ -21,6 +21,9 @@ type options struct {
 	binary  string
 
 	logBytes int64 // of log that job start fills
+
+	imageMiB int64  // of job first-sync
+	images   string // folder that keeps them
 }
 
 func main() {
@@ -30,6 +33,8 @@ func main() {
 	flag.StringVar(&o.cells, "cell", "", "run only the cells whose name contains this")
 	flag.StringVar(&o.out, "out", "", "write the tables into this file too")
 	flag.Int64Var(&o.logBytes, "log-bytes", 4<<30, "bytes of log that a group is opened with")
+	flag.Int64Var(&o.imageMiB, "image-mib", 2048, "size of the images of first-sync")
+	flag.StringVar(&o.images, "images", "", "folder that keeps those images for the next run")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -45,7 +50,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, paused, sustained, cpu, admin, latency, cutover, nbd-door, iscsi-door, start, extents, wire, continuous, codec, packaging, truth")
+		return errors.New("say what to measure: cells, paused, sustained, cpu, admin, latency, cutover, nbd-door, iscsi-door, start, extents, first-sync, wire, continuous, codec, packaging, truth")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -75,6 +80,8 @@ func run(ctx context.Context, o options, jobs []string) error {
 			table, err = measureStart(ctx, o)
 		case "extents":
 			table, err = measureExtents(ctx, o)
+		case "first-sync":
+			table, err = measureFirstSync(ctx, o)
 		case "wire":
 			table, err = measureWire(ctx, o)
 		case "codec":

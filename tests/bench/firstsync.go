@@ -1,0 +1,214 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/tests/harness"
+)
+
+// transfer is what it took to bring an image to the other side.
+type transfer struct {
+	took   time.Duration
+	sent   int64    // bytes
+	cpu    []string // seconds, of each process
+	memory []string // MiB at most, of each process
+}
+
+// carrier is one way to do that; dir is an empty folder.
+type carrier struct {
+	name  string
+	cores int // 0: all
+	run   func(ctx context.Context, dir, image string) (transfer, error)
+}
+
+func carriers(o options) []carrier {
+	return []carrier{
+		{"Weir, all cores", 0, firstSync{o, nil, false}.run},
+		{"Weir, one core", 1, firstSync{o, nil, false}.run},
+		{"Weir, adopted", 0, firstSync{o, nil, true}.run},
+		{"Weir, `fast`", 0, firstSync{o, []string{"--sensitivity", "fast"}, false}.run},
+		{"`zstd -1 -T0`", 0, zstdAt("-1")},
+		{"`zstd -3 -T0`", 0, zstdAt("-3")},
+		{"1 Gbit/s: Weir", 0, firstSync{o, []string{"--limit", "1000Mbit"}, false}.run},
+		{"1 Gbit/s: `nbdcopy` to nbdkit", 0, plainCopy},
+	}
+}
+
+func measureFirstSync(ctx context.Context, o options) (table string, err error) {
+	dir, err := os.MkdirTemp("", "weir-bench-")
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	var b strings.Builder
+	fmt.Fprintf(&b, "`go run ./tests/bench -image-mib %d first-sync`, %s\n\n", o.imageMiB, machine())
+	row(&b, []string{"content", "by", "MB/s", "MB sent", "processor s, gateway + node", "MiB at most"})
+	b.WriteString("|---|---|---:|---:|---:|---:|\n")
+	for _, kind := range imageKinds {
+		for _, c := range carriers(o) {
+			if !strings.Contains(kind.name+" "+c.name, o.cells) {
+				continue
+			}
+			image, err := kind.in(ctx, o, dir)
+			if err != nil {
+				return "", err
+			}
+			t, err := c.measure(ctx, filepath.Join(dir, "run"), image)
+			if err != nil {
+				return "", fmt.Errorf("%s, %s: %w", kind.name, c.name, err)
+			}
+			cells := []string{kind.name, c.name, fmt.Sprintf("%.0f", float64(o.imageMiB<<20)/1e6/t.took.Seconds()),
+				fmt.Sprintf("%.1f", float64(t.sent)/1e6), strings.Join(t.cpu, " + "), strings.Join(t.memory, " + ")}
+			row(&b, cells)
+			fmt.Println(strings.Join(cells, " | "))
+		}
+	}
+	return b.String(), nil
+}
+
+// measure runs c on its cores, which processes inherit from the thread that starts them.
+func (c carrier) measure(ctx context.Context, dir, image string) (t transfer, err error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	var all, some unix.CPUSet
+	if err := errors.Join(unix.SchedGetaffinity(0, &all), os.Mkdir(dir, 0o700)); err != nil {
+		return t, err
+	}
+	defer func() { err = errors.Join(err, unix.SchedSetaffinity(0, &all), os.RemoveAll(dir)) }()
+	for i := 0; some != all && (c.cores == 0 || some.Count() < c.cores); i++ {
+		if all.IsSet(i) {
+			some.Set(i)
+		}
+	}
+	if err := unix.SchedSetaffinity(0, &some); err != nil {
+		return t, err
+	}
+	return c.run(ctx, dir, image)
+}
+
+// firstSync brings an image through a gateway and a node to a standby disk, and compares that.
+type firstSync struct {
+	options
+	flags []string // of the gateway
+	adopt bool     // the image becomes the volume where it lies; otherwise it is written over NBD
+}
+
+func (f firstSync) run(ctx context.Context, dir, image string) (t transfer, err error) {
+	certs, disk := filepath.Join(dir, "certs"), filepath.Join(dir, "standby.raw")
+	if _, err := harness.Run(ctx, f.binary, "cluster", "init", "--out", certs, "--nodes", "node", "--gateways", "gateway"); err != nil {
+		return t, err
+	}
+	addr, err := harness.FreeAddress()
+	if err != nil {
+		return t, err
+	}
+	start := func(name string, args ...string) (*harness.Daemon, error) {
+		return harness.Spec{Binary: f.binary, Data: filepath.Join(dir, name), Log: filepath.Join(dir, name+".log"),
+			Args: append(args, "--certs", filepath.Join(certs, name), "--admin", "127.0.0.1:0")}.Start(ctx)
+	}
+	node, err := start("node", "provider", "--listen", addr, "--bootstrap")
+	if err != nil {
+		return t, err
+	}
+	defer func() { err = errors.Join(err, node.Kill()) }()
+	gateway, err := start("gateway", append([]string{"gateway", "--providers", addr, "--nbd", "127.0.0.1:0", "--iscsi", "off", "--writes", "cached", "--volume", "first:1M"}, f.flags...)...)
+	if err != nil {
+		return t, err
+	}
+	defer func() { err = errors.Join(err, gateway.Kill()) }()
+	if t.took, err = f.send(ctx, gateway, image, disk); err != nil {
+		return t, err
+	}
+	status, err := gateway.Client.Status(ctx)
+	if err := errors.Join(err, t.note(gateway.PID()), t.note(node.PID())); err != nil {
+		return t, err
+	}
+	t.sent = int64(status.Groups[0].Wire.SentBytes)
+	_, err = harness.Run(ctx, "cmp", image, disk)
+	return t, err
+}
+
+// send returns the time from the first write, or the adoption, until the disk shows all.
+func (f firstSync) send(ctx context.Context, gateway *harness.Daemon, image, disk string) (time.Duration, error) {
+	weir := func(args ...string) []string {
+		return append(append([]string{f.binary}, args...), "--data", gateway.Data)
+	}
+	follow, wait := weir("disk", "add", "v", "raw", disk), weir("wait", "v", "--timeout", "1h")
+	before := [][]string{weir("volume", "create", "v", fmt.Sprint(f.imageMiB<<20)), wait, follow, wait}
+	timed := [][]string{{"nbdcopy", "--connections=1", "--flush", image, uriOf(gateway)}, wait}
+	if own := disk + ".source"; f.adopt {
+		before = [][]string{{"cp", image, own}, {"sync", own}, weir("wait", "first")}
+		timed = [][]string{weir("volume", "create", "v", "--adopt", own), follow, wait}
+	}
+	var began time.Time
+	for _, commands := range [][][]string{before, timed} {
+		began = time.Now()
+		for _, c := range commands {
+			if _, err := harness.Run(ctx, c...); err != nil {
+				return 0, err
+			}
+		}
+	}
+	return time.Since(began), nil
+}
+
+// note adds what a process has used so far.
+func (t *transfer) note(pid int) error {
+	cpu, err := (&process{pid: pid}).cpu()
+	status, readErr := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, peak, _ := strings.Cut(string(status), "VmHWM:")
+	var kib int64
+	_, scanErr := fmt.Sscan(peak, &kib)
+	t.cpu, t.memory = append(t.cpu, fmt.Sprintf("%.1f", cpu.Seconds())), append(t.memory, fmt.Sprint(kib>>10))
+	return errors.Join(err, readErr, scanErr)
+}
+
+// Write counts what is sent.
+func (t *transfer) Write(p []byte) (int, error) {
+	t.sent += int64(len(p))
+	return len(p), nil
+}
+
+// zstdAt only compresses: nothing is sent, expanded or stored.
+func zstdAt(level string) func(context.Context, string, string) (transfer, error) {
+	return func(ctx context.Context, _, image string) (t transfer, err error) {
+		cmd, began := exec.CommandContext(ctx, "zstd", level, "-T0", "--stdout", image), time.Now()
+		cmd.Stdout = &t
+		if err := cmd.Run(); err != nil {
+			return t, err
+		}
+		t.took, t.cpu = time.Since(began), []string{fmt.Sprintf("%.1f", (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds())}
+		return t, nil
+	}
+}
+
+// plainCopy writes what is no hole to a file, at 1 Gbit/s.
+func plainCopy(ctx context.Context, dir, image string) (t transfer, err error) {
+	var st unix.Stat_t
+	disk := filepath.Join(dir, "copy.raw")
+	if err := unix.Stat(image, &st); err != nil {
+		return t, err
+	}
+	if err := errors.Join(os.WriteFile(disk, nil, 0o600), os.Truncate(disk, st.Size)); err != nil {
+		return t, err
+	}
+	s, err := startForeign(ctx, "nbdkit", func(port string) []string {
+		return nbdkit(port, "--filter=rate", "file", disk, "rate=1000000000", "burstiness=0.1")
+	})
+	if err != nil {
+		return t, err
+	}
+	began := time.Now()
+	_, err = harness.Run(ctx, "nbdcopy", "--connections=1", "--flush", image, s.uri)
+	return transfer{took: time.Since(began), sent: st.Blocks * 512}, errors.Join(err, s.stop())
+}
