@@ -23,6 +23,7 @@ type Reader struct {
 	page     string
 	bin      string // folder that has the program under its name
 	left     []command
+	taken    command           // by Take
 	machines map[string]string // data folders by prompt
 	replaced []string          // pairs, the latest first
 }
@@ -93,8 +94,27 @@ func (r *Reader) Await(words string, code int) string {
 // Take returns the words of the next command, without its comment, for a test that has to run it itself: a daemon.
 func (r *Reader) Take(words string) []string {
 	r.t.Helper()
-	text, _, _ := strings.Cut(r.next(words).text, " #")
+	r.taken = r.next(words)
+	text, _, _ := strings.Cut(r.taken.text, " #")
 	return strings.Fields(strings.ReplaceAll(text, "\\\n", " "))
+}
+
+// Logged waits until the file log has, among other lines, what the page shows for the daemon that was taken last.
+func (r *Reader) Logged(log string) {
+	r.t.Helper()
+	shown := "…\n" + strings.ReplaceAll(r.taken.shown, "\n", "\n…\n")
+	for {
+		out, err := os.ReadFile(log)
+		switch {
+		case err != nil:
+			r.t.Fatal(err)
+		case matches(shown, string(out)):
+			return
+		case r.ctx.Err() != nil:
+			r.t.Fatalf("%s:%d: %s\nprints:\n%s\nthe page shows:\n%s", r.page, r.taken.line, r.taken.text, out, r.taken.shown)
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
 }
 
 func (r *Reader) next(words string) command {

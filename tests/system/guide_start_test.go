@@ -1,0 +1,49 @@
+package system
+
+import (
+	"context"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/tests/guide"
+)
+
+// upAsShown starts the weir up that is the page's next command, with free ports and the data folder data.
+func upAsShown(t *testing.T, ctx context.Context, page *guide.Reader, data string) {
+	t.Helper()
+	spec := upSpec(t, page.Take("weir up")[2:]...)
+	spec.Data = filepath.Join(page.Dir, data)
+	d := start(t, ctx, spec)
+	page.Logged(spec.Log)
+	page.On("", d.Data)
+	page.Replace("nbd://127.0.0.1/web", nbdURI(d, "web"))
+}
+
+// TestGuideFirstMigration follows README.md: the disk has what the host wrote.
+func TestGuideFirstMigration(t *testing.T) {
+	need(t, "qemu-io")
+	ctx := testContext(t, 2*time.Minute)
+	page := guide.Follow(t, ctx, weirBinary, "../../README.md")
+	page.Replace("bin/weir", "weir")
+	page.Replace("~", page.Dir)
+	page.Replace("$HOME", page.Dir)
+	page.Run("mkdir")
+	upAsShown(t, ctx, page, "weir/data")
+	page.Run("qemu-io")
+	page.Run("migrate start")
+	page.Run("migrate cutover")
+	run(t, ctx, "qemu-io", "-f", "raw", "-c", "read -P 7 0 16M", filepath.Join(page.Dir, "weir/web.img"))
+}
+
+// TestGuideQuickstart follows quickstart.md: the standby disk ends as the image that was imported.
+func TestGuideQuickstart(t *testing.T) {
+	need(t, "mkfs.ext4", "qemu-io")
+	ctx := testContext(t, 2*time.Minute)
+	page := guide.Follow(t, ctx, weirBinary, "quickstart.md")
+	upAsShown(t, ctx, page, "data")
+	for _, words := range []string{"mkdir", "mkfs", "volume import", "disk add", "wait", "snapshot create", "qemu-io", "snapshot get", "revert", "verify"} {
+		page.Run(words)
+	}
+	run(t, ctx, "cmp", filepath.Join(page.Dir, "old.img"), filepath.Join(page.Dir, "standby.img"))
+}
