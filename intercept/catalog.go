@@ -93,6 +93,11 @@ func (c *catalog) create(spec VolumeSpec) (*Volume, error) {
 	if err := spec.check(); err != nil {
 		return nil, err
 	}
+	return c.make(spec)
+}
+
+// make takes hidden names too.
+func (c *catalog) make(spec VolumeSpec) (*Volume, error) {
 	c.changing.Lock()
 	defer c.changing.Unlock()
 	if _, err := c.find(spec.Name); err == nil {
@@ -118,21 +123,34 @@ func (c *catalog) create(spec VolumeSpec) (*Volume, error) {
 	return c.add(&info), nil
 }
 
-// add lists a volume whose base is open.
+// add lists a volume whose base is open, unless it is hidden.
 func (c *catalog) add(info *checkpoint.Volume) *Volume {
 	v := c.newVolume(info, c.bases.get(info.Number))
+	if move, _ := splitName(info.Name); move == "" {
+		c.enlist(v)
+	}
+	return v
+}
+
+func (c *catalog) enlist(v *Volume) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.list = append(c.list, v)
-	return v
+	slices.SortFunc(c.list, func(a, b *Volume) int { return cmp.Compare(a.number, b.number) })
+}
+
+func (c *catalog) unlist(v *Volume) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.list = slices.DeleteFunc(c.list, func(o *Volume) bool { return o == v })
 }
 
 // forget closes and removes the files of a volume that nothing needs any more.
 func (c *catalog) forget(b *base) {
-	c.bases.drop(b)
 	b.close()
 	b.remove(c.folder.fs, c.folder.path)
 	c.firstSyncs.forget(b)
+	c.bases.drop(b) // last: from here on a volume that moves back makes files of the same names
 }
 
 // change logs a change of the volume table, durably.
@@ -161,6 +179,9 @@ func (c *catalog) delete(name string) error {
 	c.changing.Lock()
 	defer c.changing.Unlock()
 	v, err := c.find(name)
+	if err == nil {
+		err = v.staying()
+	}
 	if err != nil {
 		return err
 	}
@@ -176,9 +197,7 @@ func (c *catalog) delete(name string) error {
 		v.gone.Store(c.log.Err() != nil) // it is still there when the change did not reach the log
 		return fmt.Errorf("volume %q: %w", name, err)
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.list = slices.DeleteFunc(c.list, func(o *Volume) bool { return o == v })
+	c.unlist(v)
 	return nil
 }
 
@@ -189,7 +208,7 @@ func (v *Volume) Resize(size int64) error { return v.group.catalog.resize(v, siz
 func (c *catalog) resize(v *Volume, size int64) error {
 	c.changing.Lock()
 	defer c.changing.Unlock()
-	if err := v.check(0, 0); err != nil {
+	if err := cmp.Or(v.check(0, 0), v.staying()); err != nil {
 		return err
 	}
 	if size < v.Size() || size%int64(v.blockSize) != 0 {

@@ -125,8 +125,9 @@ func (o *outbox) epochLocked(run []*layer) (*Epoch, error) {
 func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, error) {
 	b := o.bases.get(info.Number)
 	v := EpochVolume{
-		ID: info.ID, Name: info.Name, Size: info.Size, BlockSize: info.BlockSize,
+		ID: info.ID, Name: nameInPoints(info.Name), Size: info.Size, BlockSize: info.BlockSize,
 		Created: e.before.find(info.Number) == nil,
+		Partial: ident.Arriving(info.Name),
 		Old:     &view{pin: e.old, base: b, size: e.before.size(info.Number)},
 		New:     &view{pin: e.new, base: b, size: info.Size},
 	}

@@ -51,17 +51,25 @@ func (s *sealer) seal(ctx context.Context, name string) (ident.Seq, error) {
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
-	if err := s.log.Err(); err != nil {
-		return 0, deviceError(err)
-	}
-	if name != "" && s.currentSpan().Open() {
-		return 0, fmt.Errorf("point %q inside a span: %w", name, ErrBusy)
+	if err := s.readyLocked(name); err != nil {
+		return 0, err
 	}
 	since, _ := s.log.Since()
 	if since.Records == 0 && name == "" {
 		return s.end, nil
 	}
 	return s.sealLocked(name)
+}
+
+// readyLocked says why no epoch can end with that name now.
+func (s *sealer) readyLocked(name string) error {
+	if err := s.log.Err(); err != nil {
+		return deviceError(err)
+	}
+	if name != "" && s.currentSpan().Open() {
+		return fmt.Errorf("point %q inside a span: %w", name, ErrBusy)
+	}
+	return nil
 }
 
 // sealEmpty ends the current epoch even if nothing was written in it.
@@ -77,7 +85,11 @@ func (s *sealer) sealEmpty(ctx context.Context) error {
 
 // sealLocked ends the current epoch.
 func (s *sealer) sealLocked(name string) (ident.Seq, error) {
-	ended, err := s.logSeal(name)
+	return s.finishLocked(s.logSeal(name, s.now()))
+}
+
+// finishLocked takes what logSeal returned, and lets the epoch be handed out.
+func (s *sealer) finishLocked(ended *layer, err error) (ident.Seq, error) {
 	if err != nil {
 		return 0, fmt.Errorf("seal: %w", deviceError(err))
 	}
@@ -90,9 +102,8 @@ func (s *sealer) sealLocked(name string) (ident.Seq, error) {
 }
 
 // logSeal logs the end of the current epoch. On return every write of the interval is complete.
-func (s *sealer) logSeal(name string) (*layer, error) {
+func (s *sealer) logSeal(name string, now time.Time) (*layer, error) {
 	b := &s.batch
-	now := s.now()
 	b.Control = true
 	b.Records = append(b.Records[:0], wal.Record{Kind: wal.KindSeal, Aux: uint64(now.UnixNano()), Payload: []byte(name)})
 	var ended *layer

@@ -19,6 +19,7 @@ const (
 	tableCreate byte = 1
 	tableResize byte = 2
 	tableDelete byte = 3
+	tableRename byte = 4
 )
 
 // tableChange is one change of the table.
@@ -32,7 +33,7 @@ func (c *tableChange) record() wal.Record {
 }
 
 func decodeTableChange(b []byte) (tableChange, error) {
-	if len(b) == 0 || b[0] < tableCreate || b[0] > tableDelete {
+	if len(b) == 0 || b[0] < tableCreate || b[0] > tableRename {
 		return tableChange{}, fmt.Errorf("%w: unknown change of the volume table", checkpoint.ErrCorrupt)
 	}
 	v, err := checkpoint.DecodeVolume(b[1:])
@@ -49,6 +50,8 @@ func (t *table) with(c tableChange) *table {
 		n.next = max(n.next, c.volume.Number+1)
 	case c.op == tableResize && i >= 0:
 		n.volumes[i].Size = c.volume.Size
+	case c.op == tableRename && i >= 0:
+		n.volumes[i].Name = c.volume.Name
 	case c.op == tableDelete && i >= 0:
 		n.volumes = slices.Delete(n.volumes, i, i+1)
 	}

@@ -28,7 +28,7 @@ func (v *Volume) Turn(hungUp func() bool) target.Turn {
 func (v *Volume) Waiting() bool { return v.group.log.Waiting() }
 
 // Intakes implements target.Queuer.
-func (v *Volume) Intakes() *target.Intakes { return &v.intakes }
+func (v *Volume) Intakes() *target.Intakes { return v.handle.Intakes() }
 
 // Take implements target.Turn.
 func (p *turn) Take() { p.group.log.Take(&p.queued) }

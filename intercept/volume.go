@@ -27,7 +27,7 @@ type Volume struct {
 	size      atomic.Int64
 	base      *base
 	tagger    *classify.Tagger
-	intakes   target.Intakes
+	handle    *Handle
 	stats     stats
 	latency   latency
 	gone      atomic.Bool // deleted
@@ -162,7 +162,8 @@ func (v *Volume) Image() string { return v.base.path }
 
 func (g *Group) newVolume(info *checkpoint.Volume, b *base) *Volume {
 	v := &Volume{group: g, number: info.Number, id: info.ID, name: info.Name, blockSize: info.BlockSize, base: b,
-		tagger: classify.NewTagger()}
+		tagger: classify.NewTagger(), handle: new(Handle)}
+	v.handle.volume.Store(v)
 	v.size.Store(info.Size)
 	v.cached.Store(g.opt.Cached != nil && g.opt.Cached(v.id))
 	return v

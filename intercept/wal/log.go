@@ -78,6 +78,8 @@ type Log struct {
 		queue      []*Turn   // writers that wait, first come, first served; see Turn
 		noSpace    bool      // making another file failed for want of space; tried again at each need
 		held       bool      // only control batches are reserved
+		byHold     bool      // held, by Hold
+		byPause    bool      // held, by Pause
 		reason     error     // why no file could be made; nil since one was
 		full       time.Time // since when batches find no room; zero: the last one did
 	}

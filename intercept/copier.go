@@ -1,0 +1,153 @@
+package intercept
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
+)
+
+const (
+	copyStepBytes  = 2 << 20
+	copyEpochBytes = 16 << 20 // two of them at most wait for their commit, ahead of what the group's own hosts write
+	copyLookBytes  = 1 << 30  // of one question for extents
+)
+
+// copier makes the hidden copy of a volume equal to it, by writes to the log of the copy's group. One goroutine uses it.
+type copier struct {
+	from, to *Volume
+	todo     *uncopied
+	buf      []byte
+	copied   int64 // bytes
+}
+
+// survey notes all that is not zero.
+func (c *copier) survey(ctx context.Context) error {
+	size := c.from.Size()
+	for off := c.from.DataFrom(0, size); off < size && ctx.Err() == nil; {
+		n := min(copyLookBytes, size-off)
+		list, err := c.from.Extents(off, n)
+		if err != nil {
+			return err
+		}
+		for _, e := range list {
+			if e.Kind == target.Data {
+				c.todo.add(e.Off, e.Len)
+			}
+		}
+		off = c.from.DataFrom(off+n, size)
+	}
+	return ctx.Err()
+}
+
+// roomForCopy refuses n more bytes that would take the room of hosts' writes.
+func roomForCopy(g *Group, n int64) error {
+	spare := importSpare + g.opt.LeaveBytes
+	if free, ok := g.folder.fs.Free(g.folder.path); ok && free < n+spare {
+		return fmt.Errorf("%w: %d bytes for a copy and %d to spare are wanted, %d are free", target.ErrNoSpace, n, spare, free)
+	}
+	return nil
+}
+
+// round goes once through the volume. If paced, it is no faster than commits, and all of it is committed on return.
+func (c *copier) round(ctx context.Context, paced bool, report func(copied, left int64)) error {
+	g := c.to.group
+	var sealed ident.Seq
+	for off, next := int64(0), c.copied+copyEpochBytes; off < c.todo.size; {
+		report(c.copied, c.todo.bytes())
+		err := cmp.Or(ctx.Err(), c.from.checkWrite(0, 0), roomForCopy(g, 0))
+		if err == nil {
+			off, err = c.step(off)
+		}
+		if err == nil { // so that no flush of a neighbour finds a pile
+			err = g.log.Sync(g.log.Watermark())
+		}
+		if err == nil && paced && c.copied >= next {
+			if err = g.awaitCommitted(ctx, sealed); err == nil {
+				sealed, err = g.Seal(ctx, "")
+			}
+			next = c.copied + copyEpochBytes
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if paced {
+		return g.Commit(ctx)
+	}
+	return nil
+}
+
+// rest copies until nothing is left, or stop is closed.
+func (c *copier) rest(stop <-chan struct{}) (err error) {
+	for err == nil && c.todo.bytes() > 0 {
+		select {
+		case <-stop:
+			return nil
+		default:
+			_, err = c.step(0)
+		}
+	}
+	return err
+}
+
+// step copies some of what is to do from off on, and returns how far it came.
+func (c *copier) step(off int64) (end int64, err error) {
+	ranges := c.todo.take(off, copyStepBytes)
+	if len(ranges) == 0 {
+		return c.todo.size, nil
+	}
+	if c.buf == nil {
+		c.buf = make([]byte, min(copyStepBytes, c.todo.size))
+	}
+	ops, used := make([]target.WriteOp, len(ranges)), int64(0)
+	for i, r := range ranges {
+		ops[i] = target.WriteOp{Off: r.Off, Data: c.buf[used : used+r.Len]}
+		if err := c.from.Inspect(ops[i].Data, r.Off); err != nil {
+			return 0, err
+		}
+		used, end = used+r.Len, r.Off+r.Len
+	}
+	turn := c.to.Turn(nil) // nobody is answered, so nothing is awaited
+	turn.WriteBatch(ops)
+	turn.Leave()
+	for i := range ops {
+		if ops[i].Err != nil {
+			return 0, ops[i].Err
+		}
+	}
+	c.copied += used
+	if used == copyStepBytes && leaf.IsZero(c.buf) {
+		return c.skipHole(end)
+	}
+	return end, nil
+}
+
+// skipHole copies the hole at off with one record, and returns its end: a host discards terabytes faster than they are read.
+func (c *copier) skipHole(off int64) (end int64, err error) {
+	n, err := c.holeAt(off, min(copyLookBytes, c.todo.size-off))
+	if n == 0 {
+		return off, err
+	}
+	c.todo.remove(off, n)
+	still, err := c.holeAt(off, n) // only a look after the blocks were taken out counts
+	if err != nil {
+		return 0, err
+	}
+	c.todo.add(off+still, n-still)
+	turn := c.to.Turn(nil)
+	defer turn.Leave()
+	return off + still, turn.Trim(off, still, false)
+}
+
+// holeAt returns how many of n bytes at off are whole blocks of a hole that begins there.
+func (c *copier) holeAt(off, n int64) (int64, error) {
+	list, err := c.from.Extents(off, n)
+	if len(list) == 0 || list[0].Kind == target.Data {
+		return 0, err
+	}
+	return list[0].Len / leaf.BlockSize * leaf.BlockSize, nil
+}

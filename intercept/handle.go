@@ -1,0 +1,263 @@
+package intercept
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/weirstor/weir/intercept/wal"
+	"github.com/weirstor/weir/target"
+)
+
+var (
+	_ target.Device      = (*Handle)(nil)
+	_ target.BatchWriter = (*Handle)(nil)
+	_ target.Queuer      = (*Handle)(nil)
+)
+
+// Handle is a volume as hosts have it: the same device in whichever group the volume is. While the volume moves, all writes to it must
+// come through its Handle, which notes where they go and holds them at the end.
+type Handle struct {
+	volume  atomic.Pointer[Volume]   // changes only while nobody is inside the gate
+	moving  atomic.Pointer[uncopied] // nil: no move is under way
+	gate    gate
+	intakes target.Intakes
+}
+
+// Handle returns the device to give to frontends.
+func (v *Volume) Handle() *Handle { return v.handle }
+
+// Volume returns the volume in its present group.
+func (h *Handle) Volume() *Volume { return h.volume.Load() }
+
+// Size implements target.Device.
+func (h *Handle) Size() int64 { return h.Volume().Size() }
+
+// BlockSize implements target.Device.
+func (h *Handle) BlockSize() int { return h.Volume().BlockSize() }
+
+// ReadOnly implements target.Device.
+func (h *Handle) ReadOnly() bool { return false }
+
+// Waiting implements target.Queuer.
+func (h *Handle) Waiting() bool { return h.gate.busy.Load() || h.Volume().Waiting() }
+
+// Intakes implements target.Queuer.
+func (h *Handle) Intakes() *target.Intakes { return &h.intakes }
+
+// follow makes a call that is not held, and makes it again if the volume has left its group meanwhile.
+func (h *Handle) follow(call func(*Volume) error) error {
+	for {
+		v := h.Volume()
+		if err := call(v); h.Volume() == v {
+			return err
+		}
+	}
+}
+
+// ReadAt implements target.Device.
+func (h *Handle) ReadAt(p []byte, off int64) error {
+	return h.follow(func(v *Volume) error { return v.ReadAt(p, off) })
+}
+
+// Extents implements target.Device.
+func (h *Handle) Extents(off, n int64) (list []target.Extent, err error) {
+	err = h.follow(func(v *Volume) (err error) {
+		list, err = v.Extents(off, n)
+		return err
+	})
+	return list, err
+}
+
+// Flush implements target.Device.
+func (h *Handle) Flush() error { return h.follow((*Volume).Flush) }
+
+// wrote is called after a write, also one that failed, and before its writer leaves the gate. A move that begins later finds the write
+// in the volume.
+func (h *Handle) wrote(off, n int64) {
+	if u := h.moving.Load(); u != nil {
+		u.add(off, n)
+	}
+}
+
+func (h *Handle) wroteAll(ops []target.WriteOp) {
+	for i := range ops {
+		h.wrote(ops[i].Off, int64(len(ops[i].Data)))
+	}
+}
+
+// enter begins a write without a turn. With nil the caller is inside the gate, and writes to the volume. During a move it gets a turn to
+// write to and to finish, so that it waits for stable storage outside.
+func (h *Handle) enter() *handleTurn {
+	t := h.gate.enter()
+	if t == nil && h.moving.Load() == nil {
+		return nil
+	}
+	return &handleTurn{Handle: h, taken: true, ticket: t}
+}
+
+// write makes one call that writes to [off, off+n).
+func (h *Handle) write(off, n int64, fua bool, call func(target.Device) error) error {
+	if t := h.enter(); t != nil {
+		return t.finish(call(t), fua)
+	}
+	defer h.gate.leave(nil)
+	defer h.wrote(off, n)
+	return call(h.Volume())
+}
+
+// WriteAt implements target.Device.
+func (h *Handle) WriteAt(p []byte, off int64, fua bool) error {
+	return h.write(off, int64(len(p)), fua, func(d target.Device) error { return d.WriteAt(p, off, fua) })
+}
+
+// WriteZeroes implements target.Device.
+func (h *Handle) WriteZeroes(off, n int64, flags target.ZeroFlags) error {
+	return h.write(off, n, flags&target.ZeroFUA != 0, func(d target.Device) error { return d.WriteZeroes(off, n, flags) })
+}
+
+// Trim implements target.Device.
+func (h *Handle) Trim(off, n int64, fua bool) error {
+	return h.write(off, n, fua, func(d target.Device) error { return d.Trim(off, n, fua) })
+}
+
+// WriteBatch implements target.BatchWriter.
+func (h *Handle) WriteBatch(ops []target.WriteOp) {
+	t := h.enter()
+	if t == nil {
+		h.Volume().WriteBatch(ops)
+		h.wroteAll(ops)
+		h.gate.leave(nil)
+		return
+	}
+	t.WriteBatch(ops)
+	err := t.finish(nil, slices.ContainsFunc(ops, func(op target.WriteOp) bool { return op.FUA }))
+	for i := range ops {
+		if ops[i].Err == nil {
+			ops[i].Err = err
+		}
+	}
+}
+
+// handleTurn is a turn at the gate, and after that one in the log of the volume's present group.
+type handleTurn struct {
+	*Handle
+	hungUp func() bool
+
+	taken  bool    // it has entered the gate
+	ticket *ticket // as that returned
+	joined bool    // inner is taken
+
+	at    *Volume // whose turn inner is
+	inner target.Turn
+}
+
+// Turn implements target.Queuer.
+func (h *Handle) Turn(hungUp func() bool) target.Turn { return &handleTurn{Handle: h, hungUp: hungUp} }
+
+// Take implements target.Turn.
+func (t *handleTurn) Take() {
+	if !t.taken {
+		t.taken, t.ticket = true, t.gate.enter()
+	}
+	if t.ticket == nil {
+		t.join()
+	}
+}
+
+// join takes the turn in the log, from inside the gate.
+func (t *handleTurn) join() {
+	if v := t.Volume(); v != t.at {
+		t.at, t.inner = v, v.Turn(t.hungUp)
+	}
+	t.inner.Take()
+	t.joined = true
+}
+
+// admit returns when inner may be written to.
+func (t *handleTurn) admit() error {
+	if !t.taken {
+		t.Take()
+	}
+	if t.joined {
+		return nil
+	}
+	if t.ticket != nil {
+		<-t.ticket.let
+		if t.hungUp != nil && t.hungUp() {
+			return deviceError(wal.ErrHungUp)
+		}
+	}
+	t.join()
+	return nil
+}
+
+// Leave implements target.Turn.
+func (t *handleTurn) Leave() {
+	if t.joined {
+		t.inner.Leave()
+	}
+	if t.taken {
+		t.gate.leave(t.ticket)
+	}
+	t.taken, t.ticket, t.joined = false, nil, false
+}
+
+// Await implements target.Turn. What went to a group that the volume has left since is on stable storage in the new one.
+func (t *handleTurn) Await(fua bool) error {
+	if t.inner == nil {
+		return nil
+	}
+	if t.Volume() == t.at {
+		if err := t.inner.Await(fua); t.Volume() == t.at {
+			return err
+		}
+	}
+	return t.Flush()
+}
+
+func (t *handleTurn) finish(err error, fua bool) error {
+	t.Leave()
+	if err != nil {
+		return err
+	}
+	return t.Await(fua)
+}
+
+// WriteAt implements target.Device.
+func (t *handleTurn) WriteAt(p []byte, off int64, fua bool) error {
+	if err := t.admit(); err != nil {
+		return err
+	}
+	defer t.wrote(off, int64(len(p)))
+	return t.inner.WriteAt(p, off, fua)
+}
+
+// WriteZeroes implements target.Device.
+func (t *handleTurn) WriteZeroes(off, n int64, flags target.ZeroFlags) error {
+	if err := t.admit(); err != nil {
+		return err
+	}
+	defer t.wrote(off, n)
+	return t.inner.WriteZeroes(off, n, flags)
+}
+
+// Trim implements target.Device.
+func (t *handleTurn) Trim(off, n int64, fua bool) error {
+	if err := t.admit(); err != nil {
+		return err
+	}
+	defer t.wrote(off, n)
+	return t.inner.Trim(off, n, fua)
+}
+
+// WriteBatch implements target.BatchWriter.
+func (t *handleTurn) WriteBatch(ops []target.WriteOp) {
+	if err := t.admit(); err != nil {
+		for i := range ops {
+			ops[i].Err = err
+		}
+		return
+	}
+	t.inner.WriteBatch(ops)
+	t.wroteAll(ops)
+}

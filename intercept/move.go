@@ -1,0 +1,267 @@
+package intercept
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/intercept/ident"
+)
+
+const (
+	moveRestBytes = 1 << 20                // so little is copied while writes are held
+	moveHoldMax   = 250 * time.Millisecond // of one hold, but for the two records that end the last one
+	movePause     = 50 * time.Millisecond  // between two holds
+)
+
+// MoveOptions are what MoveTo needs of who keeps the groups.
+type MoveOptions struct {
+	Lists  sync.Locker              // locked while the volume passes from one group's list to the other's
+	Report func(copied, left int64) // bytes; never called while writes are held
+}
+
+// Moved is what a move took.
+type Moved struct {
+	Copied int64         // bytes
+	Held   time.Duration // the longest that writes waited
+}
+
+// move is one run of MoveTo.
+type move struct {
+	opt    MoveOptions
+	id     string
+	from   *Volume
+	to     *Group
+	entry  checkpoint.Volume // of the copy
+	copier *copier
+	held   time.Duration
+	doubt  bool // a log that has failed may say that the volume has left
+}
+
+// MoveTo makes v a volume of another group, with its ID and its Handle, through which hosts go on meanwhile. Both groups' epochs must be
+// committed by somebody. Its content is written to a hidden copy there, as fast as that group commits; its writes are held for the rest.
+// When MoveTo returns nil the move is durable, calls on v fail, and its last content is a Hidden of its former group. After an error it is
+// where it was, unless a log has failed: then RecoverMoves decides. ErrBusy, ErrExists, ErrArgument, target.ErrNoSpace.
+func (v *Volume) MoveTo(ctx context.Context, to *Group, opt MoveOptions) (Moved, error) {
+	todo, err := v.group.catalog.beginMove(v, to)
+	if err != nil {
+		return Moved{}, err
+	}
+	defer v.handle.moving.Store(nil)
+	m := &move{opt: opt, id: ident.NewUUID().String(), from: v, to: to, copier: &copier{from: v, todo: todo}}
+	if err := m.prepare(ctx); err != nil {
+		return Moved{}, err
+	}
+	err = m.run(ctx)
+	if err != nil && !m.doubt && to.Err() == nil {
+		err = errors.Join(err, to.catalog.hidden(m.entry).Drop())
+	}
+	return Moved{Copied: m.copier.copied, Held: m.held}, err
+}
+
+// beginMove has the writes of v noted, and keeps its size and its existence from changing.
+func (c *catalog) beginMove(v *Volume, to *Group) (*uncopied, error) {
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	if err := errors.Join(v.checkWrite(0, 0), v.staying()); err != nil {
+		return nil, err
+	}
+	if _, partial := v.FirstSync(); partial {
+		return nil, fmt.Errorf("first sync of volume %q: %w", v.name, ErrBusy)
+	}
+	if slices.ContainsFunc(to.stacks.table.Load().volumes, func(o checkpoint.Volume) bool { return o.ID == v.id }) {
+		return nil, fmt.Errorf("volume %q in the group that it is to move to: %w", v.name, ErrExists)
+	}
+	todo := &uncopied{size: v.Size()}
+	v.handle.moving.Store(todo)
+	return todo, nil
+}
+
+// staying refuses a volume that moves.
+func (v *Volume) staying() error {
+	if v.handle.moving.Load() != nil {
+		return fmt.Errorf("volume %q moves to another group: %w", v.name, ErrBusy)
+	}
+	return nil
+}
+
+// prepare makes the hidden copy, of zeroes.
+func (m *move) prepare(ctx context.Context) error {
+	v := m.from
+	spec := VolumeSpec{ID: v.id, Name: hiddenName(ident.ArrivingPrefix, m.id, v.name), Size: v.Size(), BlockSize: v.blockSize}
+	if len(spec.Name) > checkpoint.NameBytesMax {
+		return fmt.Errorf("the name of volume %q is too long for a move: %w", v.name, ErrArgument)
+	}
+	if err := m.copier.survey(ctx); err != nil {
+		return err
+	}
+	if err := m.awaitForgotten(ctx); err != nil {
+		return err
+	}
+	if err := roomForCopy(m.to, m.copier.todo.bytes()); err != nil {
+		return err
+	}
+	to, err := m.to.catalog.make(spec)
+	if err != nil {
+		return err
+	}
+	m.entry, m.copier.to = *m.to.stacks.table.Load().find(to.number), to
+	return nil
+}
+
+// awaitForgotten returns when nothing of an earlier stay of the volume is left in the group: files are named by its ID, and the provider builds
+// on what the point before has under it. A restored group does not know what that point has, so one is committed in any case.
+func (m *move) awaitForgotten(ctx context.Context) error {
+	for pause := time.Millisecond; ; pause = min(2*pause, time.Second) {
+		if err := m.to.sealer.sealEmpty(ctx); err != nil {
+			return err
+		}
+		if err := m.to.Commit(ctx); err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(m.to.bases.all(), func(b *base) bool { return b.id == m.from.id }) {
+			return nil
+		}
+		time.Sleep(pause)
+	}
+}
+
+// Commit seals, and returns when all that was acknowledged before the call is committed.
+func (g *Group) Commit(ctx context.Context) error {
+	end, err := g.Seal(ctx, "")
+	if err != nil {
+		return err
+	}
+	return g.awaitCommitted(ctx, end)
+}
+
+func (g *Group) awaitCommitted(ctx context.Context, end ident.Seq) error {
+	failed := time.NewTicker(time.Second) // a log that fails wakes nobody here
+	defer failed.Stop()
+	for {
+		changed := g.stacks.next()
+		if g.Ledger().Committed.End >= end {
+			return nil
+		}
+		if err := g.Err(); err != nil {
+			return deviceError(err)
+		}
+		select {
+		case <-changed:
+		case <-failed.C:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// run copies in rounds while that leaves less each time: first at the pace of commits, then, for a host that is faster than the link, at that
+// of the disk. A host that is faster still is slowed down by the holds.
+func (m *move) run(ctx context.Context) error {
+	c := m.copier
+	for _, paced := range []bool{true, false} {
+		for before := c.todo.bytes(); ; {
+			if err := c.round(ctx, paced, m.opt.Report); err != nil {
+				return err
+			}
+			left := c.todo.bytes()
+			if left <= moveRestBytes || left > before/4*3 {
+				break
+			}
+			before = left
+		}
+	}
+	for {
+		if done, err := m.tryToEnd(ctx); done || err != nil {
+			return err
+		}
+		m.opt.Report(c.copied, c.todo.bytes())
+		time.Sleep(movePause)
+	}
+}
+
+// tryToEnd holds the volume's writes, and ends the move if the rest is copied in time. A timer ends the hold, since the copy may get stuck at
+// the other group's log.
+func (m *move) tryToEnd(ctx context.Context) (done bool, err error) {
+	defer lockCatalogs(m.from.group, m.to)()
+	gate, began := &m.from.handle.gate, time.Now()
+	empty, released := gate.hold(), make(chan struct{})
+	release := func() {
+		gate.release()
+		m.held = max(m.held, time.Since(began))
+		close(released)
+	}
+	timer := time.AfterFunc(moveHoldMax, release)
+	select {
+	case <-empty:
+		err = m.copier.rest(released)
+	case <-released:
+	}
+	err = errors.Join(err, ctx.Err())
+	if !timer.Stop() {
+		<-released
+		return false, err
+	}
+	defer release()
+	if err != nil {
+		return false, err
+	}
+	return true, m.pass()
+}
+
+// lockCatalogs keeps the tables of two groups as they are. Moves in opposite directions lock in the same order.
+func lockCatalogs(a, b *Group) (unlock func()) {
+	if byID(a, b) > 0 {
+		a, b = b, a
+	}
+	a.catalog.changing.Lock()
+	b.catalog.changing.Lock()
+	return func() {
+		b.catalog.changing.Unlock()
+		a.catalog.changing.Unlock()
+	}
+}
+
+func byID(a, b *Group) int { return slices.Compare(a.id.UUID[:], b.id.UUID[:]) }
+
+// pass hides the volume in its group and shows the copy, which is equal, in the other. Each step is durable before the next.
+func (m *move) pass() error {
+	v, from := m.from, m.from.group
+	if _, err := m.to.Volume(v.name); err == nil {
+		return fmt.Errorf("volume %q: %w", v.name, ErrExists)
+	}
+	if err := errors.Join(from.Err(), m.to.Err(), m.to.log.Sync(m.to.log.Watermark())); err != nil {
+		return deviceError(err)
+	}
+	defer func() { m.doubt = from.Err() != nil }()
+	left, arrived := *from.stacks.table.Load().find(v.number), m.entry
+	if err := from.catalog.rename(&left, hiddenName(leftPrefix, m.id, v.name)); err != nil {
+		return err
+	}
+	err := m.to.catalog.rename(&arrived, v.name)
+	if err != nil && m.to.Err() == nil { // it did not reach the log
+		if back := from.catalog.rename(&left, v.name); back != nil {
+			from.log.Fail(back) // what hosts wrote from here on would not move with it
+		}
+		return err
+	}
+	m.relist(&arrived) // also into a log that has failed: the next start finds it there
+	return err
+}
+
+// relist gives the volume's handle to its entry in the new group.
+func (m *move) relist(entry *checkpoint.Volume) {
+	m.opt.Lists.Lock()
+	defer m.opt.Lists.Unlock()
+	old, v := m.from, m.to.catalog.newVolume(entry, m.copier.to.base)
+	v.handle, v.tagger = old.handle, old.tagger
+	v.cached.Store(old.Cached())
+	m.to.catalog.enlist(v)
+	v.handle.volume.Store(v)
+	old.group.catalog.unlist(old)
+	old.gone.Store(true)
+}

@@ -1,0 +1,61 @@
+package intercept
+
+import (
+	"sync"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
+)
+
+// uncopied is the blocks in which a volume that moves may differ from its copy. Writers add a block after they wrote it, the move takes it out
+// before it reads it: so none is missed. Safe for concurrent use.
+type uncopied struct {
+	size int64 // of the volume
+
+	mu     sync.Mutex
+	blocks roaring64.Bitmap
+}
+
+// add ignores a range that the volume has refused.
+func (u *uncopied) add(off, n int64) {
+	if n == 0 || target.CheckRange(off, n, u.size) != nil {
+		return
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.blocks.AddRange(uint64(off/leaf.BlockSize), uint64(alignUp(off+n)/leaf.BlockSize))
+}
+
+// remove takes out a range of whole blocks.
+func (u *uncopied) remove(off, n int64) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.blocks.RemoveRange(uint64(off/leaf.BlockSize), uint64(alignUp(off+n)/leaf.BlockSize))
+}
+
+func (u *uncopied) bytes() int64 {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return int64(u.blocks.GetCardinality()) * leaf.BlockSize
+}
+
+// take takes out the first blocks from off on, at most limit bytes of them.
+func (u *uncopied) take(off, limit int64) (list []target.Range) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	first := uint64(alignUp(off) / leaf.BlockSize)
+	end, it := first, u.blocks.Iterator()
+	for it.AdvanceIfNeeded(first); it.HasNext() && limit > 0; limit -= leaf.BlockSize {
+		block := it.Next()
+		at := int64(block) * leaf.BlockSize
+		if len(list) == 0 || block != end {
+			list = append(list, target.Range{Off: at})
+		}
+		list[len(list)-1].Len += min(leaf.BlockSize, u.size-at)
+		end = block + 1
+	}
+	u.blocks.RemoveRange(first, end)
+	return list
+}
