@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 
 	"github.com/weirstor/weir/tests/truth"
 )
@@ -17,15 +16,14 @@ func measureTruth(ctx context.Context) (table string, err error) {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	var b strings.Builder
-	fmt.Fprintf(&b, "`go run ./tests/bench truth`, %s\n", machine())
+	var results []*truth.Result
 	for _, kind := range []string{"ext4", "xfs", "ntfs"} {
 		r, err := truth.Measure(ctx, kind, dir, 1)
 		if err != nil {
 			return "", err
 		}
-		fmt.Fprintf(&b, "\n%s", r.Table())
+		results = append(results, r)
 		fmt.Print(r.Table())
 	}
-	return b.String(), nil
+	return fmt.Sprintf("`go run ./tests/bench truth`, %s\n\n%s", machine(), truth.Summary(results)), nil
 }

@@ -79,3 +79,19 @@ func (r *Result) Table() string {
 	fmt.Fprintf(&b, "| **all** |  |%s **%.1f %%** |\n", strings.Repeat(" |", int(classify.NumClasses)), 100*m.Right())
 	return b.String()
 }
+
+// Summary is a table with a row for each result: the share of changed bytes that got the right class, and the work with the least.
+func Summary(results []*Result) string {
+	var b strings.Builder
+	b.WriteString("| file system | changed bytes in the right class | worst kind of work |\n|---|---:|---|\n")
+	for _, r := range results {
+		m, worst := r.Matrix(), &r.Rows[0]
+		for i := range r.Rows {
+			if r.Rows[i].Right() < worst.Right() {
+				worst = &r.Rows[i]
+			}
+		}
+		fmt.Fprintf(&b, "| %s | %.1f %% | %s, %.1f %% |\n", r.Kind, 100*m.Right(), worst.Name, 100*worst.Right())
+	}
+	return b.String()
+}
