@@ -47,3 +47,19 @@ func TestGuideQuickstart(t *testing.T) {
 	}
 	run(t, ctx, "cmp", filepath.Join(page.Dir, "old.img"), filepath.Join(page.Dir, "standby.img"))
 }
+
+// TestGuideCluster follows cluster.md: the gateway that has joined commits.
+func TestGuideCluster(t *testing.T) {
+	m := newMachinePark(t, testContext(t, 2*time.Minute), "cluster.md")
+	m.at("p1").Run("cluster init")
+	for _, name := range []string{"p1", "p2", "gw"} {
+		if name != "p1" {
+			m.Replace("TOKEN", lastWordOf(m.Await("cluster token", 0)))
+		}
+		m.Replace(" --nbd gw.example:10809 --iscsi gw.example:3260", " --volume web:4M")
+		m.bootAsShown(name, "--data")
+		m.Logged(m.daemons[name].Log)
+	}
+	m.prints("gw", "is committed", "wait", "web")
+	m.Run("--out certs")
+}
