@@ -77,7 +77,7 @@ func (s *Shipper) prepareOver(ctx context.Context, term uint64) error {
 	}
 	volumes := append([]intercept.EpochVolume(nil), e.Volumes()...)
 	for i := range volumes {
-		if volumes[i].Partial {
+		if volumes[i].Partial && !ident.Arriving(volumes[i].Name) {
 			return fmt.Errorf("%w: volume %s: delete it here and add it anew, or restore", ErrPartial, volumes[i].Name)
 		}
 		if err := s.compare(ctx, &volumes[i], was[volumes[i].ID]); err != nil {

@@ -116,6 +116,9 @@ func originOf(group ident.GroupID, head ident.Point, volumes []VolumeState) (int
 		return origin, fmt.Errorf("%w: %s", ErrEmpty, group)
 	}
 	for _, v := range volumes {
+		if ident.Arriving(v.Name) {
+			continue // the group that it comes from has the volume
+		}
 		if v.Partial {
 			return origin, fmt.Errorf("%w: volume %s at %s", ErrPartial, v.Name, head)
 		}

@@ -17,6 +17,7 @@ import (
 //	clean     recheck, when in doubt; apply: the blocks that will change are as they should be → applying; else a difference
 //	applying  finish, after a crash redo: the listed blocks are written and synced → clean
 //	conflict  stays, until the policy is another or Repair is called
+//	any, of the group that the volume has left: regroup → applying; or a difference
 //
 // A difference leads to conflict under policy Refuse, and by resync to applying under the others.
 func (d *Disk) follow(ctx context.Context, v Volume) error {
@@ -29,6 +30,9 @@ func (d *Disk) follow(ctx context.Context, v Volume) error {
 	}
 	if d.side == nil {
 		return d.adopt(ctx, v, newest)
+	}
+	if d.regrouped() {
+		return d.regroup(ctx, v, newest)
 	}
 	switch d.side.Phase {
 	case phaseApplying:
@@ -186,6 +190,7 @@ func (d *Disk) redo(ctx context.Context, v Volume, newest Content) error {
 	d.watch.seen, d.watch.whole = stamp{}, false // who else has written to it since can not be told
 	to, err := v.At(d.side.To.Point)
 	if err == nil {
+		d.side.To.State = to.State()
 		return d.finish(to, &plan{})
 	}
 	if !errors.Is(err, ErrGone) {
@@ -309,7 +314,7 @@ func (d *Disk) conflict(shows mark, blocks runs, how string) error {
 	}
 	side := d.newSidecar(phaseConflict, shows, mark{})
 	side.Blocks = blocks
-	if d.side == nil || d.side.Phase != phaseConflict {
+	if d.side == nil || d.side.Phase != phaseConflict || d.regrouped() {
 		if err := d.records.store(side); err != nil {
 			return err
 		}
@@ -339,5 +344,5 @@ func (d *Disk) newSidecar(p phase, from, to mark) *sidecar {
 }
 
 func markOf(c Content) mark {
-	return mark{Known: true, Number: c.Number(), Point: c.Point(), Size: c.Size()}
+	return mark{Known: true, Number: c.Number(), Point: c.Point(), Size: c.Size(), State: c.State()}
 }

@@ -39,6 +39,7 @@ type mark struct {
 	Number uint64
 	Point  ident.Point // zero with Known: nothing but zeroes
 	Size   int64       // bytes
+	State  leaf.State  // of the volume there; stored for a clean disk alone, and not by earlier versions
 }
 
 // sidecar is the identity and state of a disk.
@@ -93,7 +94,11 @@ func (s *sidecar) encode() []byte {
 	b = append(b, s.Disk[:]...)
 	b = append(b, s.Group.UUID[:]...)
 	b = append(b, s.Volume.UUID[:]...)
-	b = s.To.append(s.From.append(b))
+	to := s.To
+	if s.Phase == phaseClean {
+		to.Point.Timeline.UUID = s.From.State.Bytes()
+	}
+	b = to.append(s.From.append(b))
 	b = binary.AppendUvarint(b, uint64(len(s.Blocks)))
 	last := uint64(0)
 	for _, r := range s.Blocks {
@@ -134,6 +139,12 @@ func decodeSidecar(b []byte) (*sidecar, error) {
 	}
 	if err := s.To.parse(b[60+markBytes:], s.Group); err != nil {
 		return nil, err
+	}
+	if s.Phase == phaseClean {
+		s.From.State, s.To.Point.Timeline = leaf.StateOf(s.To.Point.Timeline.UUID), ident.Timeline{}
+		if s.To.Point == (ident.Point{Group: s.Group}) { // there is no stamp
+			s.To.Point = ident.Point{}
+		}
 	}
 	return s, s.parseBlocks(body[sidecarFixed:])
 }

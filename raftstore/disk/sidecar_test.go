@@ -42,6 +42,9 @@ func TestSidecarReadsBack(t *testing.T) {
 		g := ident.GroupID{UUID: ident.UUID{2}}
 		s := &sidecar{Phase: phase(rapid.Uint8Range(1, 3).Draw(t, "phase")), LetGo: rapid.Bool().Draw(t, "let go"), Disk: ident.UUID{1}, Group: g,
 			Volume: ident.VolumeID{UUID: ident.UUID{3}}, From: drawMark(t, g), To: drawMark(t, g), Blocks: drawRuns(t)}
+		if s.Phase == phaseClean { // To is a stamp, which has no timeline
+			s.From.State, s.To.Point.Timeline = leaf.StateOf([16]byte{rapid.Byte().Draw(t, "state hash")}), ident.Timeline{}
+		}
 		b := s.encode()
 		got, err := decodeSidecar(b)
 		if err != nil {

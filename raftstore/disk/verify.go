@@ -31,7 +31,7 @@ func (d *Disk) VerifyUnlessKnown(ctx context.Context, v Volume) (r Report, known
 		return Report{}, false, d.failed(err)
 	}
 	d.watch.checkAlone()
-	if d.side != nil && d.side.Phase == phaseClean && d.watch.whole && !d.doubt && d.watch.seen != (stamp{}) && !d.watch.touched() {
+	if d.side != nil && !d.regrouped() && d.side.Phase == phaseClean && d.watch.whole && !d.doubt && d.watch.seen != (stamp{}) && !d.watch.touched() {
 		return Report{Point: d.side.From.Point}, true, nil
 	}
 	if r, err = d.verify(ctx, v); err != nil {
@@ -61,6 +61,9 @@ func (d *Disk) verify(ctx context.Context, v Volume) (Report, error) {
 func (d *Disk) compareAll(ctx context.Context, v Volume) (Content, Report, *plan, error) {
 	if d.side == nil || d.side.Phase == phaseApplying || d.side.From.Point.IsZero() {
 		return nil, Report{}, nil, fmt.Errorf("%w: policy resync or overwrite brings it to the newest point", ErrNoPoint)
+	}
+	if d.regrouped() {
+		return nil, Report{}, nil, fmt.Errorf("%w of the group that its volume has moved to yet", ErrNoPoint)
 	}
 	c, err := v.At(d.side.From.Point)
 	if err != nil {

@@ -113,7 +113,12 @@ func (t *disks) letGo(wanted map[ident.UUID]DiskSpec) {
 		}
 		delete(t.byID, id)
 		t.parting[f] = true
-		go f.part(!follows)
+		go func() {
+			if follows && spec.Group != f.d.Spec().Group { // the new group has neither of the points that the disk may be between
+				f.stayAtPoint()
+			}
+			f.part(!follows)
+		}()
 	}
 }
 

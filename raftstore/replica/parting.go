@@ -19,9 +19,7 @@ const (
 func (f *follower) part(letGo bool) {
 	defer close(f.gone)
 	if letGo {
-		f.d.Leave()
-		close(f.leaving)
-		f.finish()
+		f.stayAtPoint()
 	}
 	f.cancel()
 	<-f.done
@@ -35,6 +33,13 @@ func (f *follower) part(letGo bool) {
 	}
 	f.g.unpin(f.d.Spec().ID)
 	f.of.parted(f, err)
+}
+
+// stayAtPoint lets the change that has begun end, and no other begin.
+func (f *follower) stayAtPoint() {
+	f.d.Leave()
+	close(f.leaving)
+	f.finish()
 }
 
 // parted takes note that a disk is closed, with the error of that.

@@ -34,7 +34,23 @@ func AnyPrefix() Demand { return Demand{} }
 // Check reports whether s is the state after a prefix, as the package describes, of the round's writes, with
 // everything in it that d demands. The error says what contradicts this.
 func (h *History) Check(s State, d Demand) error {
-	c := &checker{round: h.round(), state: s}
+	return (&checker{round: h.round(), state: s}).check(d)
+}
+
+// CheckVolumes is Check for some of the history's volumes, such as those of one group: what was done to others, and what s has of them, does
+// not count. Flushes do, whichever volume they went to, so d must not be one of power loss.
+func (h *History) CheckVolumes(s State, d Demand, volumes ...uint32) error {
+	c := &checker{round: h.round(), state: s.Of(volumes...)}
+	c.initial = State(c.initial).Of(volumes...)
+	for _, op := range c.ops {
+		if !slices.Contains(volumes, op.Place.Volume) {
+			op.Blocks, op.Answered = 0, never
+		}
+	}
+	return c.check(d)
+}
+
+func (c *checker) check(d Demand) error {
 	c.index()
 	if err := c.attribute(); err != nil {
 		return err

@@ -267,3 +267,17 @@ func contains(ops []*Op, op *Op) bool {
 	}
 	return false
 }
+
+func TestCheckVolumes(t *testing.T) {
+	h := NewHistory(1)
+	for volume := range uint32(3) {
+		h.Answer(h.Submit(Place{Volume: volume}, 1, false, false))
+	}
+	s := State{{Volume: 0}: 1, {Volume: 2}: 3}
+	if err := h.CheckVolumes(s, ProcessDeath(), 0, 2); err != nil {
+		t.Errorf("a write to another volume is demanded: %v", err)
+	}
+	if err := h.CheckVolumes(s, AnyPrefix(), 1, 2); !errors.Is(err, ErrViolation) {
+		t.Errorf("a later write without an earlier one: %v", err)
+	}
+}

@@ -1,9 +1,23 @@
 package stamp
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // State is what was found: the write that each block shows. Blocks of zeroes are absent.
 type State map[Place]ID
+
+// Of returns what s has of some volumes.
+func (s State) Of(volumes ...uint32) State {
+	part := State{}
+	for p, id := range s {
+		if slices.Contains(volumes, p.Volume) {
+			part[p] = id
+		}
+	}
+	return part
+}
 
 // Reader reads a volume.
 type Reader interface {

@@ -1,0 +1,46 @@
+package disk
+
+import (
+	"context"
+
+	"github.com/weirstor/weir/intercept/leaf"
+)
+
+// regrouped reports whether the disk's volume has moved to another group since the sidecar was written.
+func (d *Disk) regrouped() bool { return d.side != nil && d.side.Group != d.spec.Group }
+
+// regroup brings such a disk to a point of the new group. This node may not have the old group any more, so the state hash in the sidecar
+// tells whether somebody else has written to the disk. Where there is none, what is replaced is saved.
+func (d *Disk) regroup(ctx context.Context, v Volume, to Content) error {
+	d.board.set(func(s *Status) { s.State, s.Target = Checking, to.Point() })
+	was, p := d.side.From, &plan{}
+	var state leaf.State
+	d.watch.fresh()
+	err := d.copier.walk(ctx, v, to, func(block uint64, want BlockInfo, got leaf.Leaf) {
+		if int64(block)*leaf.BlockSize < was.Size {
+			state = state.Replace(d.spec.Volume, block, 0, got)
+		}
+		if want.Leaf != got {
+			p.add(block, want.Class)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	intact := d.side.Phase == phaseClean && state == was.State
+	foreign := !intact && (d.doubt || d.side.Phase == phaseConflict || was.State != leaf.State{})
+	if foreign && d.spec.Policy == Refuse && len(p.blocks) > 0 {
+		return d.conflict(markOf(to), p.blocks, "somebody else wrote to it before its volume moved to this group")
+	}
+	if !intact && d.spec.Policy != Resync {
+		if _, err := d.records.save(ctx, d.backing, p.blocks); err != nil {
+			return err
+		}
+	}
+	from := mark{Point: was.Point}
+	if from.Size, err = d.backing.Size(); err != nil {
+		return err
+	}
+	d.doubt, d.watch.whole = false, true
+	return d.change(ctx, from, to, p)
+}
