@@ -2,10 +2,10 @@ package admin
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/auth"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 // Alerter watches the system and tells people.
@@ -19,22 +19,19 @@ type Alerter interface {
 	EndSilence(ctx context.Context, id string) error
 }
 
-func (s *Server) alertRoutes() []route {
-	return []route{
-		{Method: http.MethodGet, Path: "/alerts", ID: "listAlerts", Summary: "What is wrong, what is watched and who is told",
-			Response: api.Alerts{}, Status: http.StatusOK,
-			serve: func(context.Context, *request) (any, error) { return s.backend.Alerts(), nil }},
-		{Method: http.MethodPost, Path: "/alerts/test", ID: "testAlerts", Summary: "Send a test message to each receiver of alerts",
-			Response: api.AlertTest{}, Status: http.StatusOK,
-			serve: func(ctx context.Context, _ *request) (any, error) { return s.backend.TestAlerts(ctx) }},
-		{Method: http.MethodPost, Path: "/alerts/silences", ID: "silenceAlerts", Summary: "Tell nobody of some alerts for a while",
-			Request: api.SilenceCreate{}, Response: api.Silence{}, Status: http.StatusCreated,
-			serve: taking(func(ctx context.Context, _ *request, c api.SilenceCreate) (any, error) {
-				return s.backend.SilenceAlerts(ctx, c, auth.From(ctx).Name)
-			})},
-		{Method: http.MethodDelete, Path: "/alerts/silences/{silence}", ID: "endSilence", Summary: "Tell of alerts again", Status: http.StatusNoContent,
-			serve: func(ctx context.Context, r *request) (any, error) {
-				return nil, s.backend.EndSilence(ctx, r.segment("silence"))
-			}},
+func alertRoutes(b Alerter) []*route {
+	return []*route{
+		answering(calls.ListAlerts, func(_ context.Context, _ calls.None) (api.Alerts, error) {
+			return b.Alerts(), nil
+		}),
+		answering(calls.TestAlerts, func(ctx context.Context, _ calls.None) (api.AlertTest, error) {
+			return b.TestAlerts(ctx)
+		}),
+		answering(calls.SilenceAlerts, func(ctx context.Context, in calls.With[api.SilenceCreate]) (api.Silence, error) {
+			return b.SilenceAlerts(ctx, in.Body, auth.From(ctx).Name)
+		}),
+		doing(calls.EndSilence, func(ctx context.Context, in calls.OfSilence) error {
+			return b.EndSilence(ctx, in.Silence)
+		}),
 	}
 }

@@ -128,7 +128,7 @@ func TestSlowBodies(t *testing.T) {
 // TestTokenGuesses: what is nearly a token is none, and says no more than what is not.
 func TestTokenGuesses(t *testing.T) {
 	s, h := start(t, newFake(), true)
-	tok, err := s.gate.AddToken("test", api.TokenCreate{Name: "ci", Role: "admin"})
+	tok, err := s.guard.gate.AddToken("test", api.TokenCreate{Name: "ci", Role: "admin"})
 	if err != nil {
 		t.Fatal(err)
 	}

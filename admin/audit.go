@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"strconv"
 	"time"
@@ -10,75 +11,102 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/audit"
 	"github.com/weirstor/weir/admin/auth"
+	"github.com/weirstor/weir/admin/calls"
 )
 
-// Audit returns the audit log, for changes that come by other ways. It is open until Close.
-func (s *Server) Audit() *audit.Log { return s.audit }
-
-func (s *Server) auditRoutes() []route {
-	return []route{
-		{Method: http.MethodGet, Path: "/audit", ID: "listAudit", Role: auth.Admin,
-			Summary: "Who changed what, from where, with what before and after; the newest first",
-			Query: []query{{"who", "string", "only of this user or token"}, {"action", "string", "only this operation"},
-				{"target", "string", "only where the path contains this"}, {"since", "string", "RFC 3339 time; not before it"},
-				{"until", "string", "RFC 3339 time; before it"}, {"failed", "boolean", "only what was refused, failed, or has no outcome"},
-				limitQuery, cursorQuery},
-			Response: api.AuditList{}, Status: http.StatusOK, serve: s.listAudit},
-	}
+// auditor writes changes and logins to the audit log, bounds how much of it one caller fills, and tells the journal what is missing
+// there. The Server owns it; safe for concurrent use.
+type auditor struct {
+	*audit.Log
+	flood   flood
+	journal *Journal
+	log     *slog.Logger
 }
 
-func (s *Server) listAudit(_ context.Context, r *request) (any, error) {
-	q := r.http.URL.Query()
-	f := audit.Filter{Who: q.Get("who"), Action: q.Get("action"), Target: q.Get("target")}
-	limit, cursor, err := r.page()
-	if err == nil {
-		f.Failed, err = r.boolean("failed")
-	}
-	if err == nil && cursor != "" {
-		f.Before, err = strconv.ParseUint(cursor, 10, 64)
-		if err != nil || f.Before == 0 {
-			err = fmt.Errorf("%w: cursor %q", api.ErrInvalid, cursor)
-		}
-	}
-	for name, to := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
-		if v := q.Get(name); v != "" && err == nil {
-			if *to, err = time.Parse(time.RFC3339, v); err != nil {
-				err = fmt.Errorf("%w: %s: %q is no time such as 2026-11-23T00:00:00Z", api.ErrInvalid, name, v)
-			}
-		}
-	}
+func openAuditor(dir string, journal *Journal, log *slog.Logger) (*auditor, error) {
+	l, err := audit.Open(dir, time.Now)
 	if err != nil {
 		return nil, err
 	}
-	items, more, damaged, err := s.audit.Query(f, limit)
-	out := api.AuditList{Items: list(items), Damaged: damaged}
+	l.OnDrop(func(first, last uint64) {
+		journal.Publish(api.Event{Level: "warning", Kind: "audit.dropped",
+			Text: fmt.Sprintf("entries %d to %d of the audit log were removed to make room for newer ones", first, last)})
+	})
+	return &auditor{l, newFlood(time.Now), journal, log}, nil
+}
+
+func (a *auditor) routes() []*route {
+	return []*route{
+		answering(calls.ListAudit, func(_ context.Context, in calls.ListAuditIn) (api.AuditList, error) {
+			before, err := numberAt(in.Cursor)
+			if err != nil {
+				return api.AuditList{}, err
+			}
+			return a.page(audit.Filter{Who: in.Who, Action: in.Action, Target: in.Target, Since: in.Since, Until: in.Until, Failed: in.Failed, Before: before}, in.Limit)
+		}),
+	}
+}
+
+func (a *auditor) page(f audit.Filter, limit int) (api.AuditList, error) {
+	items, more, damaged, err := a.Query(f, limit)
+	out := api.AuditList{Items: items, Damaged: damaged}
 	if more {
 		out.Next = strconv.FormatUint(items[len(items)-1].Seq, 10)
 	}
 	return out, err
 }
 
+// noted writes the beginning of a change to the audit log, and returns what writes its end.
+func (a *auditor) noted(ctx context.Context, action string, req *request, before any) func(status int, err error, after any) {
+	who := auth.From(ctx)
+	seq, err := a.Begin(api.AuditEntry{Who: who.Name, Role: string(who.Role), Via: who.Via, From: who.Address, Action: action,
+		Target: clipped(req.http.URL.RequestURI()), Request: a.detail(who, audit.Redact(req.Body)), Before: a.detail(who, audit.RedactValue(before))})
+	if err != nil {
+		a.failed(action, who, err)
+		return func(int, error, any) {}
+	}
+	return func(status int, err error, after any) {
+		problem := ""
+		if err != nil {
+			p := api.ProblemOf(err)
+			status, problem = p.Status, p.Error()
+		} else if req.again {
+			problem = "answered again, for the same idempotency key"
+		}
+		if err := a.End(seq, status, clipped(problem), a.detail(who, audit.RedactValue(after))); err != nil {
+			a.failed(action, who, err)
+		}
+	}
+}
+
+// failed says where people look that the audit log lacks something.
+func (a *auditor) failed(action string, who auth.Caller, err error) {
+	a.log.Error("the audit log could not be written", "action", action, "who", who.Name, "from", who.Address, "error", err)
+	a.journal.Publish(api.Event{Level: "error", Kind: "audit.failed",
+		Text: fmt.Sprintf("%s by %s from %s is not in the audit log: %v", action, who.Name, who.Address, err)})
+}
+
 // noteLogin keeps who has got in or out, or with failed who has not got in. Strangers can fail as often as they like: what
 // is more than a few times a minute is counted only, and the next one that is kept says how many there were.
-func (s *Server) noteLogin(r *http.Request, action, who string, failed error) {
+func (a *auditor) noteLogin(r *http.Request, action, who string, failed error) {
 	caller := auth.Caller{Name: clipped(who), Via: "login", Address: auth.Address(r)}
 	status, problem := http.StatusSeeOther, ""
 	if failed != nil {
-		if s.flood.failed.Take("", 1) > 0 {
-			s.flood.unseen.Add(1)
+		if a.flood.failed.Take("", 1) > 0 {
+			a.flood.unseen.Add(1)
 			return
 		}
 		p := api.ProblemOf(failed)
 		status, problem = p.Status, p.Error()
-		if n := s.flood.unseen.Swap(0); n > 0 {
+		if n := a.flood.unseen.Swap(0); n > 0 {
 			problem += fmt.Sprintf(" (%d more before it, by anybody, are not in this log)", n)
 		}
 	}
-	seq, err := s.audit.Begin(api.AuditEntry{Who: caller.Name, Via: caller.Via, From: caller.Address, Action: action, Target: r.URL.Path})
+	seq, err := a.Begin(api.AuditEntry{Who: caller.Name, Via: caller.Via, From: caller.Address, Action: action, Target: r.URL.Path})
 	if err == nil {
-		err = s.audit.End(seq, status, problem, nil)
+		err = a.End(seq, status, problem, nil)
 	}
 	if err != nil {
-		s.auditFailed(action, caller, err)
+		a.failed(action, caller, err)
 	}
 }

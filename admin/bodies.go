@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/auth"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 // Bytes that the body of a request may have.
@@ -21,14 +22,14 @@ const (
 // after the other.
 type bodies struct {
 	lists *http.ServeMux // matches the calls that take lists
-	turns *locks         // by caller
+	turns *turns         // by caller
 }
 
-func newBodies(routes []route) bodies {
-	b := bodies{lists: http.NewServeMux(), turns: newLocks()}
-	for _, r := range routes {
-		if r.Request != nil && hasList(reflect.TypeOf(r.Request)) {
-			b.lists.Handle(r.Method+" "+apiRoot+r.Path, http.NotFoundHandler())
+func newBodies(all []*calls.Spec) bodies {
+	b := bodies{lists: http.NewServeMux(), turns: new(turns)}
+	for _, r := range all {
+		if r.Body != nil && hasList(r.Body) {
+			b.lists.Handle(r.Method+" "+calls.Root+r.Path, http.NotFoundHandler())
 		}
 	}
 	return b
@@ -58,7 +59,7 @@ func (b bodies) limit(r *http.Request, caller auth.Caller) int64 {
 func (b bodies) take(w http.ResponseWriter, r *http.Request, caller auth.Caller) (done func(), err error) {
 	most, done := b.limit(r, caller), func() {}
 	if most > plainBytesMax && (r.ContentLength < 0 || r.ContentLength > plainBytesMax) {
-		if done, err = b.turns.lock(r.Context(), caller.Via+" "+caller.Name); err != nil {
+		if done, err = b.turns.take(r.Context(), caller.Via+" "+caller.Name); err != nil {
 			return nil, err
 		}
 	}

@@ -14,12 +14,13 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 // call makes a request with the token of the machine; headers come in pairs.
 func call(t *testing.T, h *httptest.Server, method, path, body string, headers ...string) (*http.Response, string) {
 	t.Helper()
-	r := asking(t, method, h.URL+apiRoot+path, strings.NewReader(body))
+	r := asking(t, method, h.URL+calls.Root+path, strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/json")
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
@@ -167,30 +168,20 @@ func TestAuditOfChanges(t *testing.T) {
 
 // TestAuditThatCanNotBeWritten: an operator can still act, and everybody is told.
 func TestAuditThatCanNotBeWritten(t *testing.T) {
-	s, h := start(t, newFake(), true)
+	dir := t.TempDir()
+	s, h := startIn(t, dir, newFake(), true)
 	if err := s.audit.Close(); err != nil {
 		t.Fatal(err)
 	}
-	for _, d := range auditFolders(t, s) {
-		if err := os.RemoveAll(d); err != nil {
-			t.Fatal(err)
-		}
+	if err := os.RemoveAll(filepath.Join(dir, "audit")); err != nil {
+		t.Fatal(err)
 	}
 	if resp, text := call(t, h, "POST", "/volumes", `{"name":"v","size":1048576}`); resp.StatusCode != 201 {
 		t.Errorf("%d %s", resp.StatusCode, text)
 	}
-	if e := s.journal.Since(0); len(e) == 0 || e[len(e)-1].Kind != "audit.failed" {
+	if e := s.audit.journal.Since(0); len(e) == 0 || e[len(e)-1].Kind != "audit.failed" {
 		t.Errorf("events %+v", e)
 	}
-}
-
-func auditFolders(t *testing.T, s *Server) []string {
-	t.Helper()
-	list, err := filepath.Glob(filepath.Join(s.dir, "audit"))
-	if err != nil || len(list) != 1 {
-		t.Fatalf("%v, %v", list, err)
-	}
-	return list
 }
 
 func TestPages(t *testing.T) {

@@ -2,9 +2,9 @@ package admin
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 // Clones serves points.
@@ -18,35 +18,20 @@ type Clones interface {
 	FillClone(ctx context.Context, name string, report func(api.Progress)) (api.Clone, error)
 }
 
-func (s *Server) cloneRoutes() []route {
-	return []route{
-		{Method: http.MethodGet, Path: "/clones", ID: "listClones", Summary: "Points that are served, with what each clone holds itself",
-			Response: api.CloneList{}, Status: http.StatusOK,
-			serve: func(ctx context.Context, _ *request) (any, error) {
-				items, err := s.backend.Clones(ctx)
-				return api.CloneList{Items: list(items)}, err
-			}},
-		{Method: http.MethodPost, Path: "/clones", ID: "createClone",
-			Summary: "Serve a point, read-only or as a writable clone, over NBD and iSCSI; nothing is copied",
-			Request: api.CloneCreate{}, Response: api.Clone{}, Status: http.StatusCreated,
-			serve: taking(func(ctx context.Context, _ *request, c api.CloneCreate) (any, error) {
-				if err := namesOfMachines(ctx, len(c.Places) > 0); err != nil {
-					return nil, err
-				}
-				return s.backend.CreateClone(ctx, c)
-			})},
-		{Method: http.MethodDelete, Path: "/clones/{clone}", ID: "deleteClone",
-			Summary: "Stop serving a point; what was written to the clone is gone",
-			Query:   []query{{"force", "boolean", "also while it is attached"}},
-			Status:  http.StatusNoContent,
-			serve: func(ctx context.Context, r *request) (any, error) {
-				return nil, s.backend.DeleteClone(ctx, r.segment("clone"), r.http.URL.Query().Get("force") == "true")
-			}},
-		{Method: http.MethodPost, Path: "/clones/{clone}/fill", ID: "fillClone", Long: true,
-			Summary:  "Copy the point into the clone while it is in use, so that it becomes a plain disk",
-			Response: api.Clone{}, Status: http.StatusOK,
-			serve: func(ctx context.Context, r *request) (any, error) {
-				return s.backend.FillClone(ctx, r.segment("clone"), r.report)
-			}},
+func cloneRoutes(b Clones) []*route {
+	return []*route{
+		answering(calls.ListClones, func(ctx context.Context, _ calls.None) (api.CloneList, error) {
+			items, err := b.Clones(ctx)
+			return api.CloneList{Items: items}, err
+		}),
+		answering(calls.CreateClone, func(ctx context.Context, in calls.With[api.CloneCreate]) (api.Clone, error) {
+			return b.CreateClone(ctx, in.Body)
+		}),
+		doing(calls.DeleteClone, func(ctx context.Context, in calls.DeleteCloneIn) error {
+			return b.DeleteClone(ctx, in.Clone, in.Force)
+		}),
+		reporting(calls.FillClone, func(ctx context.Context, in calls.OfClone, report func(api.Progress)) (api.Clone, error) {
+			return b.FillClone(ctx, in.Clone, report)
+		}),
 	}
 }

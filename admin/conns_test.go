@@ -147,14 +147,14 @@ func (a *addressed) Close() error         { a.closed = true; return nil }
 // TestTooManyCalls: a user who has as many requests as one may is told so.
 func TestTooManyCalls(t *testing.T) {
 	s, h := start(t, newFake(), true)
-	tok, err := s.gate.AddToken("test", api.TokenCreate{Name: "ci", Role: "viewer"})
+	tok, err := s.guard.gate.AddToken("test", api.TokenCreate{Name: "ci", Role: "viewer"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	caller := s.gate.Bearer(tok.Secret)
+	caller := s.guard.gate.Bearer(tok.Secret)
 	var done []func()
 	for {
-		_, d, err := s.gate.Hold(t.Context(), caller)
+		_, d, err := s.guard.gate.Hold(t.Context(), caller)
 		if err != nil {
 			break
 		}

@@ -1,13 +1,17 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
+	"mime"
 	"net/http"
+	"path"
 	"strconv"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/auth"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 // PointReader reads volumes at points.
@@ -25,6 +29,69 @@ type Content interface {
 	DataRanges(off, n int64) ([]api.Range, error)
 }
 
+// PointFiles reads the files of points.
+type PointFiles interface {
+	// PointFiles lists a directory of a volume at a point, given by name or end; at most limit entries.
+	PointFiles(ctx context.Context, group, point, volume, path string, limit int) (api.PointFiles, error)
+	// PointFile opens a file. What can not be told from the blocks alone, because it is encrypted or damaged, is
+	// api.ErrUnsupported. Reading ends with ctx.
+	PointFile(ctx context.Context, group, point, volume, path string) (FileContent, error)
+}
+
+// FileContent is the bytes of a file of a point. It is for one goroutine.
+type FileContent interface {
+	Size() int64
+	ReadAt(p []byte, off int64) error
+}
+
+// Places finds files on volumes.
+type Places interface {
+	// FilePlace says where a file lies on a volume, or on VOLUME@POINT.
+	FilePlace(ctx context.Context, volume, path string) (api.FilePlace, error)
+}
+
+// Differ compares points.
+type Differ interface {
+	// Diff says what happened to a volume between two of its points, given by name or end; to may be empty for the volume
+	// as it is now. At most limit files are listed.
+	Diff(ctx context.Context, volume, from, to string, limit int, report func(api.Progress)) (api.SnapshotDiff, error)
+}
+
+func contentRoutes(b Backend, log *slog.Logger) []*route {
+	return []*route{
+		answering(calls.ListPointRanges, func(ctx context.Context, in calls.ListPointRangesIn) (api.PointRanges, error) {
+			c, err := b.PointContent(ctx, in.Group, in.Point, in.Volume)
+			if err != nil {
+				return api.PointRanges{}, err
+			}
+			return dataRanges(c, in.Part)
+		}),
+		writing(calls.ReadPoint, func(ctx context.Context, in calls.ReadPointIn, w http.ResponseWriter) error {
+			c, err := b.PointContent(ctx, in.Group, in.Point, in.Volume)
+			if err != nil {
+				return err
+			}
+			return sendContent(ctx, w, c, in.Part, "", log)
+		}),
+		answering(calls.ListPointFiles, func(ctx context.Context, in calls.ListPointFilesIn) (api.PointFiles, error) {
+			return b.PointFiles(ctx, in.Group, in.Point, in.Volume, in.Path, in.Limit)
+		}),
+		writing(calls.ReadPointFile, func(ctx context.Context, in calls.ReadPointFileIn, w http.ResponseWriter) error {
+			c, err := b.PointFile(ctx, in.Group, in.Point, in.Volume, in.Path)
+			if err != nil {
+				return err
+			}
+			return sendContent(ctx, w, c, in.Part, in.Path, log)
+		}),
+		answering(calls.PlaceFile, func(ctx context.Context, in calls.PlaceFileIn) (api.FilePlace, error) {
+			return b.FilePlace(ctx, in.Volume, in.Path)
+		}),
+		reporting(calls.DiffVolume, func(ctx context.Context, in calls.DiffVolumeIn, report func(api.Progress)) (api.SnapshotDiff, error) {
+			return b.Diff(ctx, in.Volume, in.From, in.To, in.Limit, report)
+		}),
+	}
+}
+
 // contentStep is how much of a volume is read at a time.
 const contentStep = 1 << 20
 
@@ -34,31 +101,31 @@ const (
 	rangesSpan = 64 << 30
 )
 
-func (s *Server) contentRoutes() []route {
-	const path = "/groups/{group}/snapshots/{point}/volumes/{volume}"
-	part := []query{{"off", "integer", "first byte; 0 when absent"}, {"len", "integer", "bytes; to the end when absent or 0"}}
-	return []route{
-		{Method: http.MethodGet, Path: path + "/ranges", ID: "listPointRanges", Summary: "Which parts of a volume are not zero at a point",
-			Query: part, Response: api.PointRanges{}, Status: http.StatusOK, serve: s.contentRanges},
-		{Method: http.MethodGet, Path: path + "/content", ID: "readPoint", Role: auth.Operator, Summary: "Bytes of a volume at a point; for operators",
-			Query: part, Status: http.StatusOK, write: s.content},
+// partOf returns the range that is asked for, of something of size bytes: to the end when no length is given.
+func partOf(p calls.Part, size int64) (off, n int64, err error) {
+	if p.Off > size || p.Len > size-p.Off {
+		return 0, 0, fmt.Errorf("%w: %d bytes at %d of %d", api.ErrInvalid, p.Len, p.Off, size)
 	}
+	return p.Off, cmp.Or(p.Len, size-p.Off), nil
 }
 
-// content streams bytes of a volume at a point. It is for operators: viewers see how things are, not what is stored.
-func (s *Server) content(w http.ResponseWriter, r *http.Request, req *request) error {
-	c, off, n, err := s.contentRange(r.Context(), req)
+// sendContent streams a part of a volume or of a file. A file comes as one to be saved: no browser is to show what is in it.
+func sendContent(ctx context.Context, w http.ResponseWriter, c FileContent, part calls.Part, file string, log *slog.Logger) error {
+	off, n, err := partOf(part, c.Size())
 	if err != nil {
 		return err
+	}
+	if file != "" {
+		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": path.Base(file)}))
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Length", strconv.FormatInt(n, 10))
 	w.WriteHeader(http.StatusOK)
 	buf := make([]byte, min(n, contentStep))
-	for end := off + n; off < end && r.Context().Err() == nil; {
+	for end := off + n; off < end && ctx.Err() == nil; {
 		p := buf[:min(end-off, contentStep)]
 		if err := c.ReadAt(p, off); err != nil {
-			s.log.Warn("content of a point", "offset", off, "err", err)
+			log.Warn("content of a point", "file", file, "offset", off, "err", err)
 			panic(http.ErrAbortHandler) // the answer has begun: cutting it off is what the caller notices
 		}
 		if _, err := w.Write(p); err != nil {
@@ -69,39 +136,16 @@ func (s *Server) content(w http.ResponseWriter, r *http.Request, req *request) e
 	return nil
 }
 
-// contentRange returns the volume that is asked for, and the range: to the end when no length is given.
-func (s *Server) contentRange(ctx context.Context, r *request) (c Content, off, n int64, err error) {
-	if c, err = s.backend.PointContent(ctx, r.segment("group"), r.segment("point"), r.segment("volume")); err != nil {
-		return nil, 0, 0, err
-	}
-	if off, err = r.integer("off"); err == nil {
-		n, err = r.integer("len")
-	}
-	if err == nil && (off > c.Size() || n > c.Size()-off) {
-		err = fmt.Errorf("%w: %d bytes at %d of a volume of %d", api.ErrInvalid, n, off, c.Size())
-	}
-	if n == 0 {
-		n = c.Size() - off
-	}
-	return c, off, n, err
-}
-
-// contentRanges answers which parts of a volume are not zero at a point.
-func (s *Server) contentRanges(ctx context.Context, r *request) (any, error) {
-	c, off, n, err := s.contentRange(ctx, r)
+// dataRanges says which parts of a volume are not zero.
+func dataRanges(c Content, part calls.Part) (api.PointRanges, error) {
+	off, n, err := partOf(part, c.Size())
 	if err != nil {
-		return nil, err
+		return api.PointRanges{}, err
 	}
 	n = min(n, rangesSpan)
 	list, err := c.DataRanges(off, n)
-	if err != nil {
-		return nil, err
-	}
-	out := api.PointRanges{Items: []api.Range{}, Next: off + n}
 	if len(list) > rangesMax {
-		out.Next = list[rangesMax].Off
-		list = list[:rangesMax]
+		return api.PointRanges{Items: list[:rangesMax], Next: list[rangesMax].Off}, err
 	}
-	out.Items = append(out.Items, list...)
-	return out, nil
+	return api.PointRanges{Items: list, Next: off + n}, err
 }

@@ -1,55 +1,44 @@
 package admin
 
 import (
-	"context"
 	_ "embed"
 	"errors"
 	"net/http"
-	"reflect"
+	"net/url"
+	"regexp"
 	"strings"
 
 	"github.com/labstack/echo/v4"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/auth"
-	"github.com/weirstor/weir/admin/login"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/metrics"
+	"github.com/weirstor/weir/admin/web"
 )
 
 // All that touches the web framework is in this file.
-
-const apiRoot = "/api/v1"
 
 //go:embed openapi.json
 var openapiDocument []byte
 
 // handler binds the routes to the framework.
-func (s *Server) handler() (http.Handler, error) {
-	site, err := s.newSite()
-	if err != nil {
-		return nil, err
-	}
-	s.site = site
+func (s *Server) handler(logins http.Handler) http.Handler {
 	e := echo.New()
 	e.HideBanner, e.HidePort = true, true
 	e.HTTPErrorHandler = s.fail
-	for _, r := range s.routes() {
-		e.Add(r.Method, apiRoot+echoPath(r.Path), s.adapt(r))
+	for _, r := range s.dispatcher.routes {
+		e.Add(r.Method, calls.Root+echoPath(r.Path), adapt(s.dispatcher, r))
 	}
-	e.GET(apiRoot+"/events", s.plain(http.HandlerFunc(s.events)))
-	e.GET(apiRoot+"/openapi.json", func(c echo.Context) error {
+	e.GET(calls.Root+"/openapi.json", func(c echo.Context) error {
 		return c.Blob(http.StatusOK, "application/json", openapiDocument)
 	})
-	e.GET("/healthz", s.plain(http.HandlerFunc(s.healthz)))
-	e.GET("/metrics", s.plain(metricsOf(s.status.get)))
-	pages, err := login.New(s.gate, s.sso, s.noteLogin)
-	if err != nil {
-		return nil, err
-	}
+	e.GET("/healthz", echo.WrapHandler(http.HandlerFunc(s.guard.healthz)))
+	e.GET("/metrics", echo.WrapHandler(metrics.Handler(s.status.get)))
 	for _, p := range []string{"/login", "/login/*", "/setup", "/logout"} {
-		e.Any(p, s.plain(pages.Handler()))
+		e.Any(p, echo.WrapHandler(logins))
 	}
-	addPages(e, site)
-	return s.guard(e), nil
+	addPages(e, s.site)
+	return s.guard.before(e)
 }
 
 // echoPath turns {name} into :name.
@@ -57,67 +46,52 @@ func echoPath(p string) string {
 	return strings.NewReplacer("{", ":", "}", "").Replace(p)
 }
 
-func (s *Server) plain(h http.Handler) echo.HandlerFunc {
+// adapt turns a route into a framework handler.
+func adapt(d *dispatcher, r *route) echo.HandlerFunc {
 	return func(c echo.Context) error {
-		h.ServeHTTP(c.Response(), c.Request())
+		req := &request{http: c.Request(), Request: calls.Request{Path: map[string]string{}, Query: c.QueryParams(), Header: c.Request().Header}}
+		for _, name := range r.PathParams() {
+			req.Path[name] = unescaped(c.Param(name))
+		}
+		return d.serve(c.Response(), r, req)
+	}
+}
+
+func unescaped(s string) string {
+	if u, err := url.PathUnescape(s); err == nil {
+		return u
+	}
+	return s
+}
+
+var wildcard = regexp.MustCompile(`\{([a-z]+)(\.\.\.)?\}`)
+
+// addPages binds the pages to the framework.
+func addPages(e *echo.Echo, site *web.Site) {
+	for _, r := range site.Routes() {
+		var names []string
+		path := wildcard.ReplaceAllStringFunc(strings.TrimSuffix(r.Path, "{$}"), func(w string) string {
+			m := wildcard.FindStringSubmatch(w)
+			names = append(names, m[1])
+			if m[2] != "" {
+				return "*"
+			}
+			return ":" + m[1]
+		})
+		e.GET(path, servePage(r.Handler, names))
+	}
+}
+
+// servePage gives a page its path parameters, unescaped.
+func servePage(h http.Handler, names []string) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		r := c.Request()
+		for i, name := range names {
+			r.SetPathValue(name, unescaped(c.ParamValues()[i]))
+		}
+		h.ServeHTTP(c.Response(), r)
 		return nil
 	}
-}
-
-// adapt turns a route into a framework handler: JSON, or a stream of progress when the caller asked for one.
-func (s *Server) adapt(r route) echo.HandlerFunc {
-	return func(c echo.Context) error {
-		if who := auth.From(c.Request().Context()); !who.Role.May(r.need()) {
-			return forbidden(who, r.need())
-		}
-		req := &request{http: c.Request(), path: c.Param, report: func(api.Progress) {}}
-		if r.changes() {
-			return s.change(c, r, req)
-		}
-		return s.answer(c, r, req)
-	}
-}
-
-// answer serves a call and answers it in the form that was asked for.
-func (s *Server) answer(c echo.Context, r route, req *request) error {
-	if r.follow != nil && req.wantsStream() {
-		return r.follow(c.Response(), c.Request(), req)
-	}
-	if r.Long && req.prefersAsync() {
-		return s.async(c, r, req)
-	}
-	if r.Long && req.wantsStream() {
-		return s.long(c, r, req)
-	}
-	if r.write != nil {
-		return r.write(c.Response(), c.Request(), req)
-	}
-	v, err := s.call(c.Request().Context(), r, req)
-	if err != nil {
-		return err
-	}
-	req.result = v
-	if state := s.states[r.Path]; state != nil && r.Method != http.MethodDelete {
-		if req.after = settings(c.Request().Context(), state, req); req.after != nil {
-			c.Response().Header().Set("ETag", etag(req.after))
-		}
-	}
-	if r.Status == http.StatusNoContent {
-		return c.NoContent(r.Status)
-	}
-	return c.JSON(r.Status, v)
-}
-
-// call serves r and makes its answer ready to encode.
-func (s *Server) call(ctx context.Context, r route, req *request) (any, error) {
-	v, err := r.serve(ctx, req)
-	if err != nil || v == nil {
-		return nil, err
-	}
-	if err := checkLists(reflect.ValueOf(v)); err != nil {
-		return nil, err
-	}
-	return api.Filled(v), nil
 }
 
 // fail answers with problem details.
@@ -144,7 +118,7 @@ func frameworkProblem(he *echo.HTTPError) *api.Problem {
 	p := &api.Problem{Type: "about:blank", Title: http.StatusText(he.Code), Status: he.Code}
 	if he.Code == http.StatusNotFound {
 		p = api.ProblemOf(api.ErrNotFound)
-		p.Detail, p.Action = "there is no such path", "see "+apiRoot+"/openapi.json"
+		p.Detail, p.Action = "there is no such path", "see "+calls.Root+"/openapi.json"
 	}
 	return p
 }

@@ -12,6 +12,8 @@ import (
 
 // fake is a Backend in memory.
 type fake struct {
+	Backend // nil: for what no test here calls
+
 	tokens    []api.JoinToken
 	autopilot api.Autopilot
 	mu        sync.Mutex

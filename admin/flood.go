@@ -51,20 +51,20 @@ func (e *tooManyChanges) Unwrap() error { return api.ErrTooMany }
 
 // mayNote refuses a change of a caller who makes too many. Whoever has the token of the data folder can do with the log
 // what they like, so they are not bounded.
-func (s *Server) mayNote(ctx context.Context) error {
+func (a *auditor) mayNote(ctx context.Context) error {
 	who := auth.From(ctx)
 	if who.Via == auth.ViaLocal {
 		return nil
 	}
-	if wait := s.flood.changes.Take(who.Via+" "+who.Name, 1); wait > 0 {
+	if wait := a.flood.changes.Take(who.Via+" "+who.Name, 1); wait > 0 {
 		return &tooManyChanges{wait}
 	}
 	return nil
 }
 
 // detail is what the audit log keeps of a value: all of it, unless the caller has had as much kept as one may.
-func (s *Server) detail(who auth.Caller, v json.RawMessage) json.RawMessage {
-	if who.Via == auth.ViaLocal || len(v) == 0 || s.flood.detail.Take(who.Via+" "+who.Name, float64(len(v))) == 0 {
+func (a *auditor) detail(who auth.Caller, v json.RawMessage) json.RawMessage {
+	if who.Via == auth.ViaLocal || len(v) == 0 || a.flood.detail.Take(who.Via+" "+who.Name, float64(len(v))) == 0 {
 		return v
 	}
 	return json.RawMessage(`"(not kept: this caller has changed too much)"`)

@@ -2,10 +2,9 @@ package admin
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/auth"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 // Groups steers groups, and decides about those whose history and the cluster's have parted.
@@ -19,24 +18,31 @@ type Groups interface {
 	ChangeGroup(ctx context.Context, group string, change api.GroupChange) (api.Group, error)
 }
 
-func (s *Server) groupRoutes() []route {
-	return []route{
-		{Method: http.MethodPatch, Path: "/groups/{group}", ID: "changeGroup", Summary: "Change how a group works; it holds over restarts",
-			Request: api.GroupChange{}, Response: api.Group{}, Status: http.StatusOK,
-			serve: taking(func(ctx context.Context, r *request, change api.GroupChange) (any, error) {
-				return s.backend.ChangeGroup(ctx, r.segment("group"), change)
-			})},
-		{Method: http.MethodPost, Path: "/groups/{group}/act", ID: "decideGroup", Role: auth.Admin,
-			Summary: "Decide about a group that is read-only: restore, takeover or overwrite; the gateway starts anew with it",
-			Request: api.GroupAct{}, Response: api.GroupDecision{}, Status: http.StatusAccepted,
-			serve: taking(func(ctx context.Context, r *request, a api.GroupAct) (any, error) {
-				return s.backend.DecideGroup(ctx, r.segment("group"), a)
-			})},
-		{Method: http.MethodPut, Path: "/groups/{group}/mode", ID: "setGroupMode",
-			Summary: "Say whether a flush waits for its commit, and for how long",
-			Request: api.GroupMode{}, Response: api.GroupMode{}, Status: http.StatusOK,
-			serve: taking(func(ctx context.Context, r *request, m api.GroupMode) (any, error) {
-				return s.backend.SetGroupMode(ctx, r.segment("group"), m)
-			})},
+// LagExplainer says why groups are behind.
+type LagExplainer interface {
+	// ExplainLag takes no lock of the write path and asks no other machine. A group is given by name or UUID.
+	ExplainLag(ctx context.Context, group string) (api.Lag, error)
+}
+
+func groupRoutes(b Backend) []*route {
+	return []*route{
+		answering(calls.ListGroups, func(_ context.Context, _ calls.None) (api.GroupList, error) {
+			return api.GroupList{Items: b.Status().Groups}, nil
+		}),
+		answering(calls.GetGroup, func(_ context.Context, in calls.OfGroup) (api.Group, error) {
+			return b.Status().Group(in.Group)
+		}),
+		answering(calls.ChangeGroup, func(ctx context.Context, in calls.ToGroup[api.GroupChange]) (api.Group, error) {
+			return b.ChangeGroup(ctx, in.Group, in.Body)
+		}),
+		answering(calls.DecideGroup, func(ctx context.Context, in calls.ToGroup[api.GroupAct]) (api.GroupDecision, error) {
+			return b.DecideGroup(ctx, in.Group, in.Body)
+		}),
+		answering(calls.SetGroupMode, func(ctx context.Context, in calls.ToGroup[api.GroupMode]) (api.GroupMode, error) {
+			return b.SetGroupMode(ctx, in.Group, in.Body)
+		}),
+		answering(calls.ExplainLag, func(ctx context.Context, in calls.OfGroup) (api.Lag, error) {
+			return b.ExplainLag(ctx, in.Group)
+		}),
 	}
 }

@@ -9,58 +9,72 @@ import (
 	"net/http"
 	"net/netip"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/auth"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/login"
 )
 
 // csrfHeader carries the CSRF token of changing requests that a browser makes in its session.
 const csrfHeader = "X-CSRF-Token"
 
-// guard checks Host and origin, finds out who calls, and lets through whom the path is for. The routes of the API look
+// guard stands before everything. It asks the gate who calls, and keeps count of what each caller takes of connections and memory.
+// The Server owns it.
+type guard struct {
+	gate     *auth.Gate
+	sso      bool // people can log in without being users here
+	loopback bool
+	proxies  proxies
+	hosts    []string
+	conns    *conns
+	health   func() api.Health
+}
+
+// before checks Host and origin, finds out who calls, and lets through whom the path is for. The routes of the API look
 // at the role; everything else that is not open is for viewers.
-func (s *Server) guard(next http.Handler) http.Handler {
-	origin, bodies := http.NewCrossOriginProtection(), newBodies(s.routes())
+func (g *guard) before(next http.Handler) http.Handler {
+	origin, bodies := http.NewCrossOriginProtection(), newBodies(calls.All())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r = s.proxies.original(r)
+		r = g.proxies.original(r)
 		secureHeaders(w.Header(), r.TLS != nil)
 		w = &patient{ResponseWriter: w, control: http.NewResponseController(w)}
-		if err := s.checkSource(r, origin); err != nil {
-			s.refuse(w, err)
+		if err := g.checkSource(r, origin); err != nil {
+			refuse(w, err)
 			return
 		}
-		caller := s.gate.Identify(r, login.CookieName(r))
-		if err := s.admit(r, caller); err != nil {
-			s.turnAway(w, r, err)
+		caller := g.gate.Identify(r, login.CookieName(r))
+		if err := g.admit(r, caller); err != nil {
+			g.turnAway(w, r, err)
 			return
 		}
-		ctx, done, err := s.gate.Hold(r.Context(), caller)
+		ctx, done, err := g.gate.Hold(r.Context(), caller)
 		if err != nil {
-			s.refuse(w, err)
+			refuse(w, err)
 			return
 		}
 		defer done()
 		r = r.WithContext(ctx)
 		answered, err := bodies.take(w, r, caller)
 		if err != nil {
-			s.refuse(w, err)
+			refuse(w, err)
 			return
 		}
 		defer answered()
 		if caller.Known() {
-			defer s.conns.serving(ctx)()
+			defer g.conns.serving(ctx)()
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
 // checkSource refuses requests that a hostile page could have a browser make.
-func (s *Server) checkSource(r *http.Request, origin *http.CrossOriginProtection) error {
-	if !s.hostAllowed(r.Host) {
+func (g *guard) checkSource(r *http.Request, origin *http.CrossOriginProtection) error {
+	if !g.hostAllowed(r.Host) {
 		return api.Advise(fmt.Errorf("%w: Host %q is not a name of this system", api.ErrInvalid, r.Host),
 			"use its address, or name it in the setting hosts")
 	}
@@ -74,8 +88,8 @@ func (s *Server) checkSource(r *http.Request, origin *http.CrossOriginProtection
 }
 
 // admit says whether caller may ask for a path at all.
-func (s *Server) admit(r *http.Request, caller auth.Caller) error {
-	if s.open(r) {
+func (g *guard) admit(r *http.Request, caller auth.Caller) error {
+	if g.open(r) {
 		return nil
 	}
 	if !caller.Known() && r.Header.Get("Authorization") != "" {
@@ -89,20 +103,20 @@ func (s *Server) admit(r *http.Request, caller auth.Caller) error {
 	if readsOnly(r) {
 		return nil
 	}
-	if !strings.HasPrefix(r.URL.Path, apiRoot+"/") && !caller.Role.May(auth.Operator) {
+	if !strings.HasPrefix(r.URL.Path, calls.Root+"/") && !caller.Role.May(auth.Operator) {
 		return forbidden(caller, auth.Operator)
 	}
 	return caller.CheckCSRF(r.Header.Get(csrfHeader))
 }
 
 // open reports whether a path is for everybody. /logout checks its caller itself, since its form has no header.
-func (s *Server) open(r *http.Request) bool {
+func (g *guard) open(r *http.Request) bool {
 	path := r.URL.Path
 	switch path {
 	case "/healthz", "/login", "/setup", "/logout":
 		return true
 	case "/metrics":
-		return s.local(r)
+		return g.local(r)
 	}
 	return strings.HasPrefix(path, "/login/") || strings.HasPrefix(path, "/assets/")
 }
@@ -119,13 +133,13 @@ func forbidden(c auth.Caller, need auth.Role) error {
 }
 
 // turnAway sends a browser that wants a page to where it can log in, and tells others what is wrong.
-func (s *Server) turnAway(w http.ResponseWriter, r *http.Request, err error) {
+func (g *guard) turnAway(w http.ResponseWriter, r *http.Request, err error) {
 	if !errors.Is(err, api.ErrUnauthorized) {
-		s.refuse(w, err)
+		refuse(w, err)
 		return
 	}
 	to := login.To(r.URL.RequestURI())
-	if !s.gate.HasUsers() && s.sso == nil {
+	if !g.gate.HasUsers() && !g.sso {
 		to = "/setup"
 	}
 	if r.Header.Get("HX-Request") == "true" {
@@ -135,14 +149,14 @@ func (s *Server) turnAway(w http.ResponseWriter, r *http.Request, err error) {
 		return
 	}
 	w.Header().Set("WWW-Authenticate", `Bearer realm="weir"`)
-	s.refuse(w, err)
+	refuse(w, err)
 }
 
-func (s *Server) refuse(w http.ResponseWriter, err error) { writeProblem(w, api.ProblemOf(err), err) }
+func refuse(w http.ResponseWriter, err error) { writeProblem(w, api.ProblemOf(err), err) }
 
 // wantsPage reports whether a browser asks for something to show.
 func wantsPage(r *http.Request) bool {
-	return readsOnly(r) && strings.Contains(r.Header.Get("Accept"), "text/html") && !strings.HasPrefix(r.URL.Path, apiRoot+"/")
+	return readsOnly(r) && strings.Contains(r.Header.Get("Accept"), "text/html") && !strings.HasPrefix(r.URL.Path, calls.Root+"/")
 }
 
 // readsOnly reports whether a call changes nothing.
@@ -151,7 +165,7 @@ func readsOnly(r *http.Request) bool {
 }
 
 // hostAllowed accepts addresses, which no rebinding of a name can produce, and known names.
-func (s *Server) hostAllowed(host string) bool {
+func (g *guard) hostAllowed(host string) bool {
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h
 	}
@@ -159,7 +173,7 @@ func (s *Server) hostAllowed(host string) bool {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return true
 	}
-	return s.hosts[strings.ToLower(host)]
+	return slices.Contains(g.hosts, strings.ToLower(host))
 }
 
 // secureHeaders are for every answer. The referrer goes to this system alone: without any, browsers would send the
@@ -177,10 +191,16 @@ func secureHeaders(h http.Header, overTLS bool) {
 	}
 }
 
-func writeJSON(w http.ResponseWriter, status int, v any) {
+// writeJSON writes nothing if v can not be encoded.
+func writeJSON(w http.ResponseWriter, status int, v any) error {
+	b, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(v) // the reader may be gone
+	_, _ = w.Write(append(b, '\n')) // the reader may be gone
+	return nil
 }
 
 // writeProblem answers with problem details. err is what they are of; it may ask for a header.
@@ -196,14 +216,14 @@ func writeProblem(w http.ResponseWriter, p *api.Problem, err error) {
 
 // healthz is 200 while the doors of the role are open and 503 otherwise. From other machines strangers learn the state
 // alone: the reason may name volumes and places.
-func (s *Server) healthz(w http.ResponseWriter, r *http.Request) {
-	h := s.backend.Health()
-	if !s.local(r) && !auth.From(r.Context()).Known() {
+func (g *guard) healthz(w http.ResponseWriter, r *http.Request) {
+	h := g.health()
+	if !g.local(r) && !auth.From(r.Context()).Known() {
 		h = api.Health{State: h.State}
 	}
 	status := http.StatusServiceUnavailable
 	if h.State == api.HealthOK || h.State == api.HealthDegraded {
 		status = http.StatusOK
 	}
-	writeJSON(w, status, h)
+	_ = writeJSON(w, status, h) // texts and integers
 }

@@ -18,11 +18,12 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/auth"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 func bearerOf(t *testing.T, s *Server, role auth.Role) string {
 	t.Helper()
-	tok, err := s.gate.AddToken("test", api.TokenCreate{Name: string(role), Role: string(role)})
+	tok, err := s.guard.gate.AddToken("test", api.TokenCreate{Name: string(role), Role: string(role)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,20 +37,18 @@ func (withFiles) Explain(context.Context, string, int64, int64) (api.Explanation
 }
 
 func TestViewersSeeNoFileNames(t *testing.T) {
-	f := newFake()
-	s, h := start(t, f, true)
-	s.backend = withFiles{f}
+	s, h := start(t, withFiles{newFake()}, true)
 	for _, role := range auth.Roles {
 		resp, text := call(t, h, "GET", "/volumes/v/explain", "", "Authorization", bearerOf(t, s, role))
 		if resp.StatusCode != 200 || strings.Contains(text, "alice") != role.May(auth.Operator) {
 			t.Errorf("%s: %d %s", role, resp.StatusCode, text)
 		}
 	}
-	for _, r := range s.routes() {
-		if r.need() != auth.Viewer || r.Response == nil || r.ID == "explainVolume" {
+	for _, r := range calls.All() {
+		if auth.Role(r.Role) != auth.Viewer || r.Out == nil || r.ID == "explainVolume" {
 			continue
 		}
-		if found := pathsIn(reflect.TypeOf(r.Response)); len(found) > 0 {
+		if found := pathsIn(r.Out); len(found) > 0 {
 			t.Errorf("%s gives viewers %v", r.ID, found)
 		}
 	}
@@ -92,13 +91,13 @@ func TestOnlyAdminsTakeAGroup(t *testing.T) {
 func TestEachBodyHasALimit(t *testing.T) {
 	s, _ := start(t, newFake(), true)
 	var large []string
-	for _, r := range s.routes() {
-		if r.Request == nil {
+	for _, r := range calls.All() {
+		if r.Body == nil {
 			continue
 		}
 		refused := func(size int) bool {
 			w := httptest.NewRecorder()
-			s.Handler().ServeHTTP(w, asking(t, r.Method, "http://localhost"+apiRoot+wildcard.ReplaceAllString(r.Path, "x"), strings.NewReader(strings.Repeat("x", size))))
+			s.Handler().ServeHTTP(w, asking(t, r.Method, "http://localhost"+calls.Root+wildcard.ReplaceAllString(r.Path, "x"), strings.NewReader(strings.Repeat("x", size))))
 			return w.Code == http.StatusRequestEntityTooLarge
 		}
 		if refused(plainBytesMax) || !refused(bodyBytesMax+1) {
@@ -109,7 +108,7 @@ func TestEachBodyHasALimit(t *testing.T) {
 		}
 	}
 	w := httptest.NewRecorder()
-	s.Handler().ServeHTTP(w, asking(t, "PUT", "http://localhost"+apiRoot+"/volumes/v/access", strings.NewReader(`{"hosts":[{}`+strings.Repeat(",{}", entriesMax)+"]}")))
+	s.Handler().ServeHTTP(w, asking(t, "PUT", "http://localhost"+calls.Root+"/volumes/v/access", strings.NewReader(`{"hosts":[{}`+strings.Repeat(",{}", entriesMax)+"]}")))
 	if w.Code != http.StatusRequestEntityTooLarge {
 		t.Errorf("a long list: %d", w.Code)
 	}
@@ -132,11 +131,11 @@ func FuzzEntries(f *testing.F) {
 
 func TestLargeBodiesTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBodies([]route{{Method: "PUT", Path: "/rules", Request: api.Access{}}})
+		b := newBodies(calls.All())
 		take := func(size int) (func(), error) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			r := httptest.NewRequestWithContext(ctx, "PUT", apiRoot+"/rules", strings.NewReader(strings.Repeat(" ", size)))
+			r := httptest.NewRequestWithContext(ctx, "PUT", calls.Root+"/volumes/v/access", strings.NewReader(strings.Repeat(" ", size)))
 			return b.take(httptest.NewRecorder(), r, auth.Caller{Name: "a", Role: auth.Operator})
 		}
 		if _, err := take(bodyBytesMax + 1); !errors.Is(err, api.ErrTooLarge) {
@@ -165,10 +164,10 @@ func TestBehindAProxy(t *testing.T) {
 	for _, named := range []bool{false, true} {
 		s, h := start(t, newFake(), true)
 		if named {
-			s.proxies = localProxy
+			s.guard.proxies = localProxy
 		}
 		const password = "a long enough one"
-		if _, err := s.gate.SetUp(t.Context(), s.gate.SetupToken(), "adam", password, "192.0.2.1"); err != nil {
+		if _, err := s.guard.gate.SetUp(t.Context(), s.guard.gate.SetupToken(), "adam", password, "192.0.2.1"); err != nil {
 			t.Fatal(err)
 		}
 		proxy := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {

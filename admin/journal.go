@@ -48,7 +48,8 @@ func (j *Journal) Publish(e api.Event) {
 	}
 }
 
-func offer(c chan api.Event, e api.Event) {
+// offer puts e into c without waiting: when c is full, the oldest value gives way.
+func offer[T any](c chan T, e T) {
 	for {
 		select {
 		case c <- e:

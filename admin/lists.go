@@ -5,6 +5,7 @@ import (
 	"reflect"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 // listMax is the most items that a list in an answer has, unless listLimits names its items. It is as many groups, standby disks or pins as a
@@ -13,14 +14,14 @@ const listMax = 1 << 16
 
 // listLimits has the lists that come in pages or have a limit in their query, and those that may be longer than listMax.
 var listLimits = map[reflect.Type]int{
-	reflect.TypeFor[api.Snapshot]():   pageMax,
-	reflect.TypeFor[api.Session]():    pageMax,
-	reflect.TypeFor[api.Job]():        pageMax,
-	reflect.TypeFor[api.AuditEntry](): pageMax,
-	reflect.TypeFor[api.Decision]():   decisionsMax,
-	reflect.TypeFor[api.TopFile]():    topFilesMax,
-	reflect.TypeFor[api.PointFile]():  pointFilesMax,
-	reflect.TypeFor[api.FileChange](): diffFilesMax,
+	reflect.TypeFor[api.Snapshot]():   calls.ListSnapshots.Limit(),
+	reflect.TypeFor[api.Session]():    calls.ListSessions.Limit(),
+	reflect.TypeFor[api.Job]():        calls.ListJobs.Limit(),
+	reflect.TypeFor[api.AuditEntry](): calls.ListAudit.Limit(),
+	reflect.TypeFor[api.Decision]():   calls.ListDecisions.Limit(),
+	reflect.TypeFor[api.TopFile]():    calls.ListTopFiles.Limit(),
+	reflect.TypeFor[api.PointFile]():  calls.ListPointFiles.Limit(),
+	reflect.TypeFor[api.FileChange](): calls.DiffVolume.Limit(),
 	reflect.TypeFor[api.FileRun]():    1 << 21, // what is read of one file, in pieces of a volume manager
 	reflect.TypeFor[api.Volume]():     1 << 18, // of all groups, at a cluster node
 }

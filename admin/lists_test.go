@@ -4,6 +4,9 @@ import (
 	"context"
 	"reflect"
 	"testing"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 // eachList calls visit for every list that v may hold, with the way to it filled in meanwhile.
@@ -30,15 +33,16 @@ func eachList(v reflect.Value, path string, visit func(list reflect.Value, path 
 
 // Every list of every route's answer is made one item too long: the server does not send it.
 func TestEveryListHasALimit(t *testing.T) {
-	s, lists, long := &Server{}, 0, map[reflect.Type]reflect.Value{}
-	for _, r := range s.routes() {
-		if r.Response == nil {
+	s, lists, long := &dispatcher{status: new(statusCache)}, 0, map[reflect.Type]reflect.Value{}
+	for _, c := range calls.All() {
+		r := &route{Spec: c}
+		if r.Out == nil {
 			continue
 		}
-		answer := reflect.New(reflect.TypeOf(r.Response)).Elem()
-		r.serve = func(context.Context, *request) (any, error) { return answer.Interface(), nil }
+		answer := reflect.New(r.Out).Elem()
+		r.serve = func(context.Context, any, func(api.Progress)) (any, error) { return answer.Interface(), nil }
 		eachList(answer, r.ID, func(list reflect.Value, path string) {
-			if _, err := s.call(t.Context(), r, nil); err != nil {
+			if _, err := s.call(t.Context(), r, nil, nil); err != nil {
 				t.Errorf("%s, with short lists: %v", path, err)
 			}
 			n := listLimit(list.Type().Elem()) + 1
@@ -46,7 +50,7 @@ func TestEveryListHasALimit(t *testing.T) {
 				long[list.Type()] = reflect.MakeSlice(list.Type(), n, n)
 			}
 			list.Set(long[list.Type()])
-			if _, err := s.call(t.Context(), r, nil); err == nil {
+			if _, err := s.call(t.Context(), r, nil, nil); err == nil {
 				t.Errorf("%s is sent with %d items", path, n)
 			}
 			lists++

@@ -9,7 +9,7 @@ import (
 
 func TestNoAdminTokenShortensALock(t *testing.T) {
 	s, h := start(t, newFake(), true)
-	token, err := s.gate.AddToken("test", api.TokenCreate{Name: "boss", Role: "admin"})
+	token, err := s.guard.gate.AddToken("test", api.TokenCreate{Name: "boss", Role: "admin"})
 	if err != nil {
 		t.Fatal(err)
 	}

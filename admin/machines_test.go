@@ -12,7 +12,7 @@ import (
 // TestOperatorsNameNoFilesOfMachines: whoever has all volumes in hand still does not get at the rest of the machine.
 func TestOperatorsNameNoFilesOfMachines(t *testing.T) {
 	s, h := start(t, newFake(), true)
-	tok, err := s.gate.AddToken("test", api.TokenCreate{Name: "op", Role: "operator"})
+	tok, err := s.guard.gate.AddToken("test", api.TokenCreate{Name: "op", Role: "operator"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestResultsOfJobsAreForOperators(t *testing.T) {
 		t.Fatalf("%+v, %v", j, err)
 	}
 	for _, role := range auth.Roles {
-		tok, err := s.gate.AddToken("test", api.TokenCreate{Name: string(role), Role: string(role)})
+		tok, err := s.guard.gate.AddToken("test", api.TokenCreate{Name: string(role), Role: string(role)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"reflect"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 var update = flag.Bool("update", false, "write openapi.json from the routes and the types of admin/api")
@@ -25,7 +25,7 @@ func TestOpenAPIDocument(t *testing.T) {
 	enc := json.NewEncoder(&b)
 	enc.SetIndent("", "  ")
 	enc.SetEscapeHTML(false)
-	if err := enc.Encode(document((&Server{}).routes())); err != nil {
+	if err := enc.Encode(document(calls.All())); err != nil {
 		t.Fatal(err)
 	}
 	if *update {
@@ -47,7 +47,7 @@ func TestOpenAPIDocument(t *testing.T) {
 type object = map[string]any
 
 // document describes routes as OpenAPI 3.1.
-func document(routes []route) object {
+func document(routes []*calls.Spec) object {
 	s := &schemas{byName: object{}}
 	paths := object{}
 	for _, r := range routes {
@@ -58,18 +58,11 @@ func document(routes []route) object {
 		}
 		item[strings.ToLower(r.Method)] = operation(s, r)
 	}
-	paths["/events"] = object{"get": object{
-		"operationId": "listEvents",
-		"summary": "The kept events; as server-sent events (Accept: text/event-stream) also all later ones, from " +
-			"Last-Event-ID on, and with ?status the status, at once and every so many seconds",
-		"parameters": []object{parameter("status", "query", object{"type": "number"}, "seconds between two states; 1 when empty")},
-		"responses":  responses(s, 200, api.EventList{}, true),
-	}}
 	s.of(reflect.TypeFor[api.Progress]())
 	return object{
 		"openapi":    "3.1.0",
 		"info":       object{"title": "Weir", "version": "1", "description": "Storage-appliance gateway and its provider cluster."},
-		"servers":    []object{{"url": apiRoot}},
+		"servers":    []object{{"url": calls.Root}},
 		"security":   []object{{"token": []string{}}, {"session": []string{}}},
 		"paths":      paths,
 		"components": object{"schemas": s.byName, "securitySchemes": securitySchemes()},
@@ -86,24 +79,21 @@ func securitySchemes() object {
 	}
 }
 
-func operation(s *schemas, r route) object {
-	op := object{"operationId": r.ID, "summary": r.Summary, "x-weir-role": r.need(), "responses": responses(s, r.Status, r.Response, r.Long || r.follow != nil)}
+func operation(s *schemas, r *calls.Spec) object {
+	op := object{"operationId": r.ID, "summary": r.Summary, "x-weir-role": r.Role, "responses": responses(s, r.Status, r.Out, r.Long || r.Follows)}
 	if r.Long {
 		op["responses"].(object)["202"] = object{"description": "begun as a job, with Prefer: respond-async",
 			"headers": object{"Location": object{"description": "the job", "schema": object{"type": "string"}}},
 			"content": jsonBody(s.of(reflect.TypeFor[api.Job]()))}
 	}
-	if r.write != nil {
+	if r.Bytes {
 		op["responses"].(object)[fmt.Sprint(r.Status)].(object)["content"] = object{"application/octet-stream": object{}}
 	}
 	var params []object
-	for _, m := range regexp.MustCompile(`\{(\w+)\}`).FindAllStringSubmatch(r.Path, -1) {
-		params = append(params, parameter(m[1], "path", object{"type": "string"}, ""))
+	for _, p := range r.Params {
+		params = append(params, parameter(p.Name, p.In, object{"type": p.Kind}, p.Doc))
 	}
-	for _, q := range r.Query {
-		params = append(params, parameter(q.name, "query", object{"type": q.kind}, q.doc))
-	}
-	if r.changes() && (&Server{}).allStates()[r.Path] != nil {
+	if r.State != nil {
 		params = append(params, parameter("If-Match", "header", object{"type": "string"}, "ETag of what is to be changed; 412 when it is not so any more"))
 	}
 	if r.Method == "POST" {
@@ -116,8 +106,8 @@ func operation(s *schemas, r route) object {
 	if params != nil {
 		op["parameters"] = params
 	}
-	if r.Request != nil {
-		op["requestBody"] = object{"required": true, "content": jsonBody(s.of(reflect.TypeOf(r.Request)))}
+	if r.Body != nil {
+		op["requestBody"] = object{"required": true, "content": jsonBody(s.of(r.Body))}
 	}
 	return op
 }
@@ -133,10 +123,10 @@ func parameter(name, in string, schema object, doc string) object {
 	return p
 }
 
-func responses(s *schemas, status int, body any, stream bool) object {
+func responses(s *schemas, status int, body reflect.Type, stream bool) object {
 	ok := object{"description": "done"}
 	if body != nil {
-		content := jsonBody(s.of(reflect.TypeOf(body)))
+		content := jsonBody(s.of(body))
 		if stream {
 			content["text/event-stream"] = object{"schema": object{"type": "string",
 				"description": "long calls: progress events (Progress), then one result or problem; others: what the summary says"}}

@@ -1,12 +1,15 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"net/http"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/auth"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 // Packaging is how changes are packaged.
@@ -20,74 +23,55 @@ type Packaging interface {
 	RecordTrace(ctx context.Context, limit time.Duration, bytes int64, report func(api.Progress)) (api.TraceRecorded, error)
 }
 
+// TopFiler knows what replication costs by file.
+type TopFiler interface {
+	// TopFiles lists the files of a volume that cost the most bytes on the wire since the gateway's start, at most limit.
+	TopFiles(ctx context.Context, volume string, limit int) (api.TopFiles, error)
+}
+
+func packagingRoutes(b Backend) []*route {
+	return []*route{
+		answering(calls.ExplainVolume, func(ctx context.Context, in calls.ExplainVolumeIn) (api.Explanation, error) {
+			e, err := b.Explain(ctx, in.Volume, in.Off, in.Len)
+			return explanationFor(ctx, e), err
+		}),
+		answering(calls.ListTopFiles, func(ctx context.Context, in calls.ListTopFilesIn) (api.TopFiles, error) {
+			return b.TopFiles(ctx, in.Volume, in.Limit)
+		}),
+		answering(calls.GetPackaging, func(ctx context.Context, in calls.OfVolume) (api.Packaging, error) {
+			return b.Packaging(ctx, in.Volume)
+		}),
+		answering(calls.SetPackaging, func(ctx context.Context, in calls.ToVolume[api.Packaging]) (api.Packaging, error) {
+			return b.SetPackaging(ctx, in.Volume, in.Body)
+		}),
+		answering(calls.ListDecisions, func(ctx context.Context, in calls.ListDecisionsIn) (api.DecisionList, error) {
+			items, err := b.Decisions(ctx, in.Volume, in.Off, in.Len, in.Limit)
+			return api.DecisionList{Items: items}, err
+		}),
+		reporting(calls.RecordTrace, func(ctx context.Context, in calls.RecordTraceIn, report func(api.Progress)) (api.TraceRecorded, error) {
+			limit, size := cmp.Or(in.Seconds, time.Minute), cmp.Or(in.Bytes, 16<<20)
+			if size < 4096 || size > traceBytesMax || limit > traceTimeMax {
+				return api.TraceRecorded{}, fmt.Errorf("%w: want 4096 to %d bytes and at most %v", api.ErrInvalid, traceBytesMax, traceTimeMax)
+			}
+			return b.RecordTrace(ctx, limit, size, report)
+		}),
+	}
+}
+
 const (
-	decisionsListed = 100
-	decisionsMax    = 4096
-	traceSecondsMax = 24 * time.Hour
-	traceBytesMax   = 1 << 30 // it is written into the data folder
+	traceTimeMax  = 24 * time.Hour
+	traceBytesMax = 1 << 30 // it is written into the data folder
 )
 
-func (s *Server) packagingRoutes() []route {
-	return []route{
-		{Method: http.MethodGet, Path: "/volumes/{volume}/packaging", ID: "getPackaging", Summary: "How changes of a volume are packaged",
-			Response: api.Packaging{}, Status: http.StatusOK,
-			serve: func(ctx context.Context, r *request) (any, error) {
-				return s.backend.Packaging(ctx, r.segment("volume"))
-			}},
-		{Method: http.MethodPut, Path: "/volumes/{volume}/packaging", ID: "setPackaging",
-			Summary: "Set how hard packaging looks for fewer bytes, from the next epoch on",
-			Request: api.Packaging{}, Response: api.Packaging{}, Status: http.StatusOK,
-			serve: taking(func(ctx context.Context, r *request, p api.Packaging) (any, error) {
-				return s.backend.SetPackaging(ctx, r.segment("volume"), p)
-			})},
-		{Method: http.MethodGet, Path: "/volumes/{volume}/decisions", ID: "listDecisions",
-			Summary: "What packaging decided last for chunks of a volume, and why",
-			Query: []query{{"off", "integer", "first byte; 0 when absent"}, {"len", "integer", "bytes; to the end when absent or 0"},
-				{"limit", "integer", fmt.Sprintf("decisions to list; %d when absent", decisionsListed)}},
-			Response: api.DecisionList{}, Status: http.StatusOK, serve: s.decisions},
-		{Method: http.MethodPost, Path: "/trace", ID: "recordTrace", Long: true,
-			Summary: "Record the decisions of packaging into a file on the gateway: numbers only, no content",
-			Query: []query{{"seconds", "number", "how long; 60 when absent"},
-				{"bytes", "integer", "largest size of the file; 16 MiB when absent"}},
-			Response: api.TraceRecorded{}, Status: http.StatusOK, serve: s.recordTrace},
+// explanationFor leaves out the files of a volume for viewers: their names are content.
+func explanationFor(ctx context.Context, e api.Explanation) api.Explanation {
+	if auth.From(ctx).Role.May(auth.Operator) || !slices.ContainsFunc(e.Parts, func(p api.ExplainPart) bool { return p.Path != "" }) {
+		return e
 	}
-}
-
-func (s *Server) decisions(ctx context.Context, r *request) (any, error) {
-	var v [3]int64
-	for i, name := range []string{"off", "len", "limit"} {
-		var err error
-		if v[i], err = r.integer(name); err != nil {
-			return nil, err
-		}
+	e.Parts = slices.Clone(e.Parts)
+	for i := range e.Parts {
+		e.Parts[i].Path = ""
 	}
-	if v[2] == 0 {
-		v[2] = decisionsListed
-	}
-	if v[0] < 0 || v[1] < 0 || v[2] < 0 || v[2] > decisionsMax {
-		return nil, fmt.Errorf("%w: off and len are not negative, limit is 1 to %d", api.ErrInvalid, decisionsMax)
-	}
-	items, err := s.backend.Decisions(ctx, r.segment("volume"), v[0], v[1], int(v[2]))
-	return api.DecisionList{Items: list(items)}, err
-}
-
-func (s *Server) recordTrace(ctx context.Context, r *request) (any, error) {
-	limit, err := r.seconds("seconds")
-	if err != nil {
-		return nil, err
-	}
-	if limit == 0 {
-		limit = time.Minute
-	}
-	bytes, err := r.integer("bytes")
-	if err != nil {
-		return nil, err
-	}
-	if bytes == 0 {
-		bytes = 16 << 20
-	}
-	if bytes < 4096 || bytes > traceBytesMax || limit > traceSecondsMax {
-		return nil, fmt.Errorf("%w: want 4096 to %d bytes and at most %v", api.ErrInvalid, traceBytesMax, traceSecondsMax)
-	}
-	return s.backend.RecordTrace(ctx, limit, bytes, r.report)
+	e.Notes = append(slices.Clone(e.Notes), "names of files are shown to operators and admins")
+	return e
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 func TestPointFiles(t *testing.T) {
@@ -20,7 +21,7 @@ func TestPointFiles(t *testing.T) {
 	if _, err := c.PointFiles(ctx, "main", "before", "v", "/gone", 0); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("a directory that is not there: %v", err)
 	}
-	if _, err := c.PointFiles(ctx, "main", "before", "v", "/", pointFilesMax+1); !errors.Is(err, api.ErrInvalid) {
+	if _, err := c.PointFiles(ctx, "main", "before", "v", "/", calls.ListPointFiles.Limit()+1); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("too many: %v", err)
 	}
 	r, size, err := c.PointFile(ctx, "main", "before", "v", "/home/a b&c")

@@ -52,6 +52,6 @@ func parseHop(s string) (netip.Addr, bool) {
 var proxyHeaders = []string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-Ip"}
 
 // local reports whether a request was made on this machine. Where there is a proxy, loopback does not show that.
-func (s *Server) local(r *http.Request) bool {
-	return s.loopback && len(s.proxies) == 0 && !slices.ContainsFunc(proxyHeaders, func(h string) bool { return r.Header.Get(h) != "" })
+func (g *guard) local(r *http.Request) bool {
+	return g.loopback && len(g.proxies) == 0 && !slices.ContainsFunc(proxyHeaders, func(h string) bool { return r.Header.Get(h) != "" })
 }

@@ -2,9 +2,11 @@ package admin
 
 import (
 	"context"
-	"net/http"
+	"fmt"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/auth"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 // Retention decides which unnamed points stay.
@@ -14,18 +16,58 @@ type Retention interface {
 	SetRetention(ctx context.Context, group string, r api.RetentionSet) (api.RetentionPlan, error)
 }
 
-func (s *Server) retentionRoutes() []route {
-	return []route{
-		{Method: http.MethodGet, Path: "/groups/{group}/retention", ID: "getRetention",
-			Summary: "The retention rule of a group", Response: api.RetentionPlan{}, Status: http.StatusOK,
-			serve: func(ctx context.Context, r *request) (any, error) {
-				return s.backend.Retention(ctx, r.segment("group"))
-			}},
-		{Method: http.MethodPut, Path: "/groups/{group}/retention", ID: "setRetention",
-			Summary: "Replace the retention rule of a group, or tell what a rule would drop",
-			Request: api.RetentionSet{}, Response: api.RetentionPlan{}, Status: http.StatusOK,
-			serve: taking(func(ctx context.Context, r *request, in api.RetentionSet) (any, error) {
-				return s.backend.SetRetention(ctx, r.segment("group"), in)
-			})},
+// Quotas bounds what the points of a group may hold at the provider.
+type Quotas interface {
+	Quota(ctx context.Context, group string) (api.Quota, error)
+	// SetQuota replaces the quota of a group. Nothing is deleted when it holds more already.
+	SetQuota(ctx context.Context, group string, q api.QuotaSet) (api.Quota, error)
+}
+
+// Locks keeps points that nobody at the source can delete.
+type Locks interface {
+	Lock(ctx context.Context, group string) (api.Lock, error)
+	// SetLock replaces the lock of a group, or only tells what room it needs. api.ErrForbidden at a gateway.
+	SetLock(ctx context.Context, group string, l api.LockSet) (api.Lock, error)
+}
+
+// Pins lists what keeps points from being deleted, and releases what nobody needs any more.
+type Pins interface {
+	Pins(ctx context.Context) ([]api.Pin, error)
+	// ReleasePin answers api.ErrConflict for what this daemon itself needs.
+	ReleasePin(ctx context.Context, id string) error
+}
+
+func retentionRoutes(b Backend) []*route {
+	return []*route{
+		answering(calls.GetRetention, func(ctx context.Context, in calls.OfGroup) (api.RetentionPlan, error) {
+			return b.Retention(ctx, in.Group)
+		}),
+		answering(calls.SetRetention, func(ctx context.Context, in calls.ToGroup[api.RetentionSet]) (api.RetentionPlan, error) {
+			return b.SetRetention(ctx, in.Group, in.Body)
+		}),
+		answering(calls.GetQuota, func(ctx context.Context, in calls.OfGroup) (api.Quota, error) {
+			return b.Quota(ctx, in.Group)
+		}),
+		answering(calls.SetQuota, func(ctx context.Context, in calls.ToGroup[api.QuotaSet]) (api.Quota, error) {
+			return b.SetQuota(ctx, in.Group, in.Body)
+		}),
+		answering(calls.GetLock, func(ctx context.Context, in calls.OfGroup) (api.Lock, error) {
+			return b.Lock(ctx, in.Group)
+		}),
+		answering(calls.SetLock, func(ctx context.Context, in calls.ToGroup[api.LockSet]) (api.Lock, error) {
+			// Who has broken in at the source may have found the passwords of the other site there.
+			if in.Body.Shorten && auth.From(ctx).Via != auth.ViaLocal {
+				return api.Lock{}, api.Advise(fmt.Errorf("%w: no login and no API token shortens a lock", api.ErrForbidden),
+					"run the command as root on the machine of a provider node")
+			}
+			return b.SetLock(ctx, in.Group, in.Body)
+		}),
+		answering(calls.ListPins, func(ctx context.Context, _ calls.None) (api.PinList, error) {
+			items, err := b.Pins(ctx)
+			return api.PinList{Items: items}, err
+		}),
+		doing(calls.ReleasePin, func(ctx context.Context, in calls.OfPin) error {
+			return b.ReleasePin(ctx, in.Pin)
+		}),
 	}
 }

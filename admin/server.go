@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/audit"
 	"github.com/weirstor/weir/admin/auth"
 	"github.com/weirstor/weir/admin/jobs"
@@ -40,31 +39,18 @@ type Options struct {
 	Hosts []string
 }
 
-// Server is the HTTP side of admin. It holds no state of the system, only the latest status for some hundred
-// milliseconds, so that many readers cost as much as one.
+// Server owns the listeners and the parts that the package comment lists. It has no state of the system.
 type Server struct {
-	backend  Backend
-	journal  *Journal
-	log      *slog.Logger
-	gate     *auth.Gate
-	sso      login.SSO
-	loopback bool
-	proxies  proxies
-	hosts    map[string]bool
-	jobs     *jobs.Manager
-	dir      string
-	audit    *audit.Log
-	flood    flood
-	once     *once.Store
-	locks    *locks
-	states   map[string]func(context.Context, *request) (any, error) // by path; see allStates
+	guard      *guard
+	dispatcher *dispatcher
+	audit      *auditor
+	jobs       *jobs.Manager
+	status     *statusCache
+	site       *web.Site
+	log        *slog.Logger
 
-	http   *http.Server
-	ctx    context.Context // ends all streams
-	cancel context.CancelFunc
-	status statusCache
-	site   *web.Site
-
+	http    *http.Server
+	cancel  context.CancelFunc // ends all streams
 	serving sync.WaitGroup
 	conns   conns
 }
@@ -74,28 +60,27 @@ func New(opt Options) (*Server, error) {
 	if opt.Backend == nil || opt.Journal == nil || opt.Logger == nil || opt.Gate == nil || opt.Dir == "" {
 		return nil, errors.New("admin: Backend, Journal, Logger, Gate and Dir are required")
 	}
-	s := &Server{
-		backend: opt.Backend, journal: opt.Journal, log: opt.Logger,
-		gate: opt.Gate, sso: opt.SSO, loopback: opt.Loopback, proxies: opt.Proxies, hosts: map[string]bool{"localhost": true},
-	}
-	for _, h := range opt.Hosts {
-		s.hosts[h] = true
-	}
-	s.status.read = opt.Backend.Status
-	s.ctx, s.cancel = context.WithCancel(context.Background())
-	if err := s.openStores(opt); err != nil {
+	s := &Server{log: opt.Logger, status: &statusCache{read: opt.Backend.Status}}
+	var err error
+	if s.audit, err = openAuditor(filepath.Join(opt.Dir, "audit"), opt.Journal, opt.Logger); err != nil {
 		return nil, err
 	}
-	handler, err := s.handler()
-	if err != nil {
+	if s.jobs, err = jobs.Open(jobs.Options{Dir: filepath.Join(opt.Dir, "jobs"), Logger: opt.Logger, Event: opt.Journal.Publish}); err != nil {
 		return nil, errors.Join(err, s.audit.Close())
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	s.cancel = cancel
+	handler, err := s.assemble(ctx, opt)
+	if err != nil {
+		cancel()
+		return nil, errors.Join(err, s.jobs.Close(), s.audit.Close())
 	}
 	s.http = &http.Server{
 		Handler:           handler,
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    64 << 10,
-		BaseContext:       func(net.Listener) context.Context { return s.ctx },
+		BaseContext:       func(net.Listener) context.Context { return ctx },
 		ConnContext:       s.conns.name,
 		ConnState:         s.conns.track,
 		ErrorLog:          slog.NewLogLogger(opt.Logger.Handler(), slog.LevelDebug),
@@ -103,24 +88,34 @@ func New(opt Options) (*Server, error) {
 	return s, nil
 }
 
-// openStores opens what is kept, and what remembers for it.
-func (s *Server) openStores(opt Options) (err error) {
-	s.dir = opt.Dir
-	s.once, s.locks, s.states = once.New(time.Now), newLocks(), s.allStates()
-	if s.audit, err = audit.Open(filepath.Join(opt.Dir, "audit"), time.Now); err != nil {
-		return err
-	}
-	s.flood = newFlood(time.Now)
-	s.audit.OnDrop(func(first, last uint64) {
-		s.journal.Publish(api.Event{Level: "warning", Kind: "audit.dropped",
-			Text: fmt.Sprintf("entries %d to %d of the audit log were removed to make room for newer ones", first, last)})
-	})
-	s.jobs, err = jobs.Open(jobs.Options{Dir: filepath.Join(opt.Dir, "jobs"), Logger: opt.Logger, Event: opt.Journal.Publish})
+// assemble makes the parts that store nothing.
+func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error) {
+	b, board := opt.Backend, jobBoard{s.jobs, s.status}
+	routes, err := newRouteTable(overviewRoutes(b), volumeRoutes(b), groupRoutes(b), pointRoutes(b), retentionRoutes(b), contentRoutes(b, s.log),
+		packagingRoutes(b), cloneRoutes(b), diskRoutes(b), checkRoutes(b), clusterRoutes(b), migrationRoutes(b), alertRoutes(b),
+		archiveRoutes(b, opt.Journal, s.status), userRoutes(opt.Gate), board.routes(), feed{opt.Journal, s.status}.routes(), s.audit.routes())
 	if err != nil {
-		err = errors.Join(err, s.audit.Close())
+		return nil, err
 	}
-	return err
+	s.dispatcher = &dispatcher{routes: routes, audit: s.audit, jobs: s.jobs, status: s.status, once: once.New(time.Now)}
+	s.guard = &guard{gate: opt.Gate, sso: opt.SSO != nil, loopback: opt.Loopback, proxies: opt.Proxies,
+		hosts: append([]string{"localhost"}, opt.Hosts...), conns: &s.conns, health: b.Health}
+	logins, err := login.New(opt.Gate, opt.SSO, s.audit.noteLogin)
+	if err != nil {
+		return nil, err
+	}
+	s.site, err = web.New(ctx, web.Options{
+		Source: pageSource{b, s.status, opt.Journal, board, opt.Gate, s.audit}, Viewer: viewerOf,
+		Fail: func(r *http.Request, err error) { s.log.Warn("page", "path", r.URL.Path, "error", err) },
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s.handler(logins.Handler()), nil
 }
+
+// Audit returns the audit log, for changes that come by other ways. It is open until Close.
+func (s *Server) Audit() *audit.Log { return s.audit.Log }
 
 // Handler returns the server as an http.Handler, for tests and for serving it elsewhere.
 func (s *Server) Handler() http.Handler { return s.http.Handler }

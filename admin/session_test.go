@@ -85,7 +85,7 @@ var csrfField = regexp.MustCompile(`name="csrf" (?:value|content)="([0-9a-f]{64}
 func TestFirstVisit(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	b := newBrowser(t, h)
-	token := s.gate.SetupToken()
+	token := s.guard.gate.SetupToken()
 	resp, _ := b.do("GET", "/", "")
 	b.wants("first visit", resp, 303, "/setup")
 	resp, text := b.do("GET", "/setup?token="+token, "")
@@ -155,7 +155,7 @@ func checkChanges(t *testing.T, b *browser, csrf string) {
 // TestForgedCookies: nothing but what a login gave is a session.
 func TestForgedCookies(t *testing.T) {
 	s, h := start(t, newFake(), true)
-	if _, err := s.gate.AddUser(t.Context(), api.UserCreate{Name: "admin", Role: "admin", Password: goodPassword}); err != nil {
+	if _, err := s.guard.gate.AddUser(t.Context(), api.UserCreate{Name: "admin", Role: "admin", Password: goodPassword}); err != nil {
 		t.Fatal(err)
 	}
 	b := newBrowser(t, h)
@@ -181,7 +181,7 @@ func TestStreamEndsWithItsSession(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	for name, role := range map[string]string{"adam": "admin", "eve": "viewer"} {
-		if _, err := s.gate.AddUser(ctx, api.UserCreate{Name: name, Role: role, Password: goodPassword}); err != nil {
+		if _, err := s.guard.gate.AddUser(ctx, api.UserCreate{Name: name, Role: role, Password: goodPassword}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -197,7 +197,7 @@ func TestStreamEndsWithItsSession(t *testing.T) {
 		t.Fatalf("%v %v", resp, err)
 	}
 	defer resp.Body.Close()
-	if err := s.gate.DeleteUser("eve"); err != nil {
+	if err := s.guard.gate.DeleteUser("eve"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.ReadAll(resp.Body); err != nil {
@@ -219,7 +219,7 @@ func TestCallerOfAPage(t *testing.T) {
 // TestManySetUpAtOnce: of many with the setup token one is in, whatever the others fail at, and the others are not.
 func TestManySetUpAtOnce(t *testing.T) {
 	s, h := start(t, newFake(), true)
-	token := s.gate.SetupToken()
+	token := s.guard.gate.SetupToken()
 	in := make(chan string, 16)
 	var all sync.WaitGroup
 	for i := range cap(in) {
@@ -235,7 +235,7 @@ func TestManySetUpAtOnce(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if users := s.gate.Users(); len(users) != 1 || len(in) != 1 || users[0].Name != <-in {
+	if users := s.guard.gate.Users(); len(users) != 1 || len(in) != 1 || users[0].Name != <-in {
 		t.Errorf("%+v are users, %d more are in", users, len(in))
 	}
 }

@@ -170,8 +170,8 @@ func TestLoginByOpenIDConnect(t *testing.T) {
 			t.Errorf("a change without CSRF token: %d", resp.StatusCode)
 		}
 	}
-	if len(s.gate.Users()) != 0 {
-		t.Errorf("users %+v", s.gate.Users())
+	if len(s.guard.gate.Users()) != 0 {
+		t.Errorf("users %+v", s.guard.gate.Users())
 	}
 }
 

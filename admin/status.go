@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"sync"
 	"time"
 
@@ -38,12 +37,4 @@ func (c *statusCache) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.at = time.Time{}
-}
-
-// shown is serve for a call that changes something: whoever has its answer sees the change on every page.
-func (c *statusCache) shown(serve func(context.Context, *request) (any, error)) func(context.Context, *request) (any, error) {
-	return func(ctx context.Context, r *request) (any, error) {
-		defer c.forget()
-		return serve(ctx, r)
-	}
 }

@@ -14,7 +14,7 @@ import (
 func TestEvents(t *testing.T) {
 	s, h := start(t, newFake(), true)
 	c := connect(t, h, testToken)
-	s.journal.Publish(api.Event{Level: "info", Kind: "volume.created", Text: "early"})
+	s.audit.journal.Publish(api.Event{Level: "info", Kind: "volume.created", Text: "early"})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var texts []string
@@ -22,7 +22,7 @@ func TestEvents(t *testing.T) {
 	err := c.Events(ctx, func(e api.Event) {
 		texts = append(texts, e.Text)
 		if e.Text == "early" {
-			s.journal.Publish(api.Event{Level: "info", Kind: "volume.created", Text: "late"})
+			s.audit.journal.Publish(api.Event{Level: "info", Kind: "volume.created", Text: "late"})
 		}
 		if len(texts) == 2 && states > 0 {
 			cancel()

@@ -26,7 +26,7 @@ func TestTopFiles(t *testing.T) {
 	if _, err := c.CreateVolume(ctx, api.VolumeCreate{Name: "v", Size: 1 << 20}); err != nil {
 		t.Fatal(err)
 	}
-	for limit, want := range map[int]int64{0: topFilesListed, 3: 3} {
+	for limit, want := range map[int]int64{0: 20, 3: 3} {
 		if v, err := c.TopFiles(ctx, "v", limit); err != nil || v.Volume != "v" || len(v.Files) != 1 || v.Files[0].Wire != want {
 			t.Errorf("limit %d: %+v, %v", limit, v, err)
 		}

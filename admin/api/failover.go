@@ -28,11 +28,11 @@ type FailoverList struct {
 
 // FailoverRequest asks for a failover.
 type FailoverRequest struct {
-	Group       string            // GATEWAY/GROUP, or its UUID
-	Disks       map[string]string // by volume: the place of one of its standby disks, or of a new one at this node
-	Without     []string          // volumes that get no disk
-	Force       bool              // although the gateway is not known to be gone
-	SkipCompare bool              // do not read disks that others may have written to
+	Group       string            `query:"group" required:"true" doc:"GATEWAY/GROUP, or its UUID"`
+	Disks       map[string]string `query:"disk" doc:"VOLUME=PATH of one of its standby disks, or of a new one at this node; may be repeated"`
+	Without     []string          `query:"without" doc:"a volume that gets no disk; may be repeated"`
+	Force       bool              `query:"force" doc:"although the gateway is not known to be gone"`
+	SkipCompare bool              `query:"skip_compare" doc:"do not read block devices and NBD exports as a whole first"`
 }
 
 // Destination describes the disks as those of a move: from here on the two are the same.

@@ -2,13 +2,13 @@ package api
 
 import "time"
 
-// RevertRequest asks for volumes of a group to be what they were at a point.
+// RevertRequest asks for volumes of a group to be what they were at a point; without Volume, for all that the point has.
 type RevertRequest struct {
-	Volume string    // "": all volumes of the point
-	Point  string    // name or end sequence
-	Time   time.Time // unless there is such a Point: the newest one that is not after it
-	DryRun bool
-	Yes    bool // in mode sync, although hosts of other volumes wait meanwhile
+	Volume string    `query:"volume" doc:"the volume to revert"`
+	Point  string    `query:"point" doc:"name or end sequence"`
+	Time   time.Time `query:"time" doc:"RFC 3339; without point, or if there is no such point: the newest one that is not after it"`
+	DryRun bool      `query:"dry_run" doc:"change nothing, and say what would be done"`
+	Yes    bool      `query:"yes" doc:"in mode sync, although hosts of other volumes wait meanwhile"`
 }
 
 // Revert is what a revert has done, or would do.

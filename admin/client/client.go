@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -21,6 +22,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/admin/shell"
 )
@@ -189,16 +191,6 @@ func (c *Client) Address() string { return c.base }
 // Close drops idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// call sends in, when not nil, and decodes the answer into out, when not nil.
-func (c *Client) call(ctx context.Context, method, path string, in, out any) error {
-	resp, err := c.send(ctx, method, path, "application/json", in)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	return decodeAnswer(resp, out)
-}
-
 func decodeAnswer(resp *http.Response, out any) error {
 	body := io.LimitReader(resp.Body, answerBytesMax)
 	if resp.StatusCode >= http.StatusMultipleChoices {
@@ -214,38 +206,19 @@ func decodeAnswer(resp *http.Response, out any) error {
 }
 
 // send makes the request; the caller closes the body.
-func (c *Client) send(ctx context.Context, method, path, accept string, in any) (*http.Response, error) {
-	req, err := c.request(ctx, method, path, accept, in)
+func (c *Client) send(ctx context.Context, method, path string, r calls.Request) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, method, c.base+path, bytes.NewReader(r.Body))
 	if err != nil {
 		return nil, err
 	}
-	return c.do(ctx, req)
-}
-
-func (c *Client) request(ctx context.Context, method, path, accept string, in any) (*http.Request, error) {
-	var body io.Reader
-	if in != nil {
-		b, err := json.Marshal(in)
-		if err != nil {
-			return nil, err
-		}
-		body = bytes.NewReader(b)
-	}
-	req, err := http.NewRequestWithContext(ctx, method, c.base+path, body)
-	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("Accept", accept)
-	if in != nil {
+	req.Header.Set("Accept", "application/json")
+	maps.Copy(req.Header, r.Header)
+	if r.Body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
-	return req, nil
-}
-
-func (c *Client) do(ctx context.Context, req *http.Request) (*http.Response, error) {
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return nil, c.unreachable(ctx, err)

@@ -2,37 +2,29 @@ package client
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 // Clones lists the points that the daemon serves.
 func (c *Client) Clones(ctx context.Context) ([]api.Clone, error) {
-	var v api.CloneList
-	err := c.call(ctx, http.MethodGet, root+"/clones", nil, &v)
+	v, err := Do(ctx, c, calls.ListClones, calls.None{})
 	return v.Items, err
 }
 
 // CreateClone serves a point.
 func (c *Client) CreateClone(ctx context.Context, in api.CloneCreate) (api.Clone, error) {
-	var v api.Clone
-	err := c.call(ctx, http.MethodPost, root+"/clones", in, &v)
-	return v, err
+	return Do(ctx, c, calls.CreateClone, calls.With[api.CloneCreate]{Body: in})
 }
 
 // DeleteClone stops serving a point and removes what was written to the clone.
 func (c *Client) DeleteClone(ctx context.Context, name string, force bool) error {
-	path := root + "/clones/" + segment(name)
-	if force {
-		path += "?force=true"
-	}
-	return c.call(ctx, http.MethodDelete, path, nil, nil)
+	_, err := Do(ctx, c, calls.DeleteClone, calls.DeleteCloneIn{Clone: name, Force: force})
+	return err
 }
 
 // FillClone copies the point into the clone. report may be nil.
 func (c *Client) FillClone(ctx context.Context, name string, report func(api.Progress)) (api.Clone, error) {
-	var v api.Clone
-	err := c.long(ctx, root+"/clones/"+segment(name)+"/fill", report, &v)
-	return v, err
+	return Follow(ctx, c, calls.FillClone, calls.OfClone{Clone: name}, report)
 }

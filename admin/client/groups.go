@@ -2,22 +2,28 @@ package client
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 )
+
+// ChangeGroup changes how a group works; it lasts over restarts.
+func (c *Client) ChangeGroup(ctx context.Context, group string, change api.GroupChange) (api.Group, error) {
+	return Do(ctx, c, calls.ChangeGroup, calls.ToGroup[api.GroupChange]{Group: group, Body: change})
+}
 
 // DecideGroup decides about a group that is read-only. The gateway starts anew with the decision: the next calls may
 // fail until it is back.
 func (c *Client) DecideGroup(ctx context.Context, group string, act api.GroupAct) (api.GroupDecision, error) {
-	var v api.GroupDecision
-	err := c.call(ctx, http.MethodPost, root+"/groups/"+segment(group)+"/act", act, &v)
-	return v, err
+	return Do(ctx, c, calls.DecideGroup, calls.ToGroup[api.GroupAct]{Group: group, Body: act})
 }
 
 // SetGroupMode says whether a flush waits for its commit, and for how long.
 func (c *Client) SetGroupMode(ctx context.Context, group string, mode api.GroupMode) (api.GroupMode, error) {
-	var v api.GroupMode
-	err := c.call(ctx, http.MethodPut, root+"/groups/"+segment(group)+"/mode", mode, &v)
-	return v, err
+	return Do(ctx, c, calls.SetGroupMode, calls.ToGroup[api.GroupMode]{Group: group, Body: mode})
+}
+
+// Lag says why a group is behind.
+func (c *Client) Lag(ctx context.Context, group string) (api.Lag, error) {
+	return Do(ctx, c, calls.ExplainLag, calls.OfGroup{Group: group})
 }

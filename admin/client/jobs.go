@@ -8,43 +8,28 @@ import (
 	"net/url"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 // Jobs lists long work, the newest first.
 func (c *Client) Jobs(ctx context.Context) ([]api.Job, error) {
-	return pages(func(cursor string) ([]api.Job, string, error) {
-		var v api.JobList
-		err := c.call(ctx, http.MethodGet, withCursor(root+"/jobs", cursor), nil, &v)
-		return v.Items, v.Next, err
-	})
+	return all[api.Job](ctx, c, calls.ListJobs, calls.Page{})
 }
 
 // Job returns one job with log and result.
 func (c *Client) Job(ctx context.Context, id string) (api.Job, error) {
-	var v api.Job
-	err := c.call(ctx, http.MethodGet, root+"/jobs/"+segment(id), nil, &v)
-	return v, err
+	return Do(ctx, c, calls.GetJob, calls.OfJob{Job: id})
 }
 
 // CancelJob asks a job to end.
 func (c *Client) CancelJob(ctx context.Context, id string) (api.Job, error) {
-	var v api.Job
-	err := c.call(ctx, http.MethodDelete, root+"/jobs/"+segment(id), nil, &v)
-	return v, err
+	return Do(ctx, c, calls.CancelJob, calls.OfJob{Job: id})
 }
 
 // WaitJob calls report with each state of a job, until it has ended. report may be nil.
 func (c *Client) WaitJob(ctx context.Context, id string, report func(api.Job)) (api.Job, error) {
 	var j api.Job
-	resp, err := c.send(ctx, http.MethodGet, root+"/jobs/"+segment(id), "text/event-stream", nil)
-	if err != nil {
-		return j, err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return j, decodeAnswer(resp, nil)
-	}
-	err = readStream(resp.Body, func(kind string, data []byte) (bool, error) {
+	err := c.stream(ctx, calls.GetJob.Spec, calls.OfJob{Job: id}, func(kind string, data []byte) (bool, error) {
 		if kind != "job" {
 			return false, nil
 		}
@@ -58,39 +43,22 @@ func (c *Client) WaitJob(ctx context.Context, id string, report func(api.Job)) (
 		return j.Over(), nil
 	})
 	if err == nil && !j.Over() {
-		err = fmt.Errorf("%w: %w", api.ErrUnavailable, errEnded)
+		err = errEnded
 	}
-	return j, c.streamError(ctx, err)
+	return j, err
 }
 
 // Background begins one of the long calls as a job: "verify", "scrub", "fill", "diff", "cutover", "import" or "verify-disk" of
 // something, with the call's query.
 func (c *Client) Background(ctx context.Context, what, of string, query url.Values) (api.Job, error) {
-	paths := map[string]string{"verify": "/verify", "scrub": "/scrub", "fill": "/clones/" + segment(of) + "/fill",
-		"diff": "/volumes/" + segment(of) + "/diff", "cutover": "/groups/" + segment(of) + "/migration/cutover",
-		"verify-disk": "/disks/" + segment(of) + "/verify", "import": "/volumes/" + segment(of) + "/import"}
-	var j api.Job
-	path, ok := paths[what]
-	if !ok {
-		return j, fmt.Errorf("%w: %q is no long work", api.ErrInvalid, what)
+	call := map[string]*calls.Spec{"verify": calls.Verify.Spec, "scrub": calls.Scrub.Spec, "fill": calls.FillClone.Spec, "diff": calls.DiffVolume.Spec,
+		"cutover": calls.Cutover.Spec, "verify-disk": calls.VerifyDisk.Spec, "import": calls.ImportVolume.Spec}[what]
+	if call == nil {
+		return api.Job{}, fmt.Errorf("%w: %q is no long work", api.ErrInvalid, what)
 	}
-	if len(query) > 0 {
-		path += "?" + query.Encode()
+	r := calls.Request{Path: map[string]string{}, Query: query, Header: http.Header{"Prefer": {"respond-async"}}}
+	for _, name := range call.PathParams() {
+		r.Path[name] = of
 	}
-	err := c.prefer(ctx, root+path, &j)
-	return j, err
-}
-
-func (c *Client) prefer(ctx context.Context, path string, out any) error {
-	req, err := c.request(ctx, http.MethodPost, path, "application/json", nil)
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Prefer", "respond-async")
-	resp, err := c.do(ctx, req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	return decodeAnswer(resp, out)
+	return answer[api.Job](c.send(ctx, call.Method, call.URL(r), r))
 }

@@ -2,41 +2,41 @@ package client
 
 import (
 	"context"
-	"net/http"
-	"net/url"
-	"strconv"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 )
+
+// Explain describes how [off, off+n) of a volume is classified, and what its newest point changed there; VOLUME@POINT
+// asks for another point. n = 0 means to the end.
+func (c *Client) Explain(ctx context.Context, name string, off, n int64) (api.Explanation, error) {
+	return Do(ctx, c, calls.ExplainVolume, calls.ExplainVolumeIn{Volume: name, Part: calls.Part{Off: off, Len: n}})
+}
+
+// TopFiles lists the files of a volume that cost the most bytes on the wire, at most limit, 0 for the daemon's default.
+func (c *Client) TopFiles(ctx context.Context, volume string, limit int) (api.TopFiles, error) {
+	return Do(ctx, c, calls.ListTopFiles, calls.ListTopFilesIn{Volume: volume, Limit: limit})
+}
 
 // Packaging returns how changes of a volume are packaged.
 func (c *Client) Packaging(ctx context.Context, volume string) (api.Packaging, error) {
-	var v api.Packaging
-	err := c.call(ctx, http.MethodGet, root+"/volumes/"+segment(volume)+"/packaging", nil, &v)
-	return v, err
+	return Do(ctx, c, calls.GetPackaging, calls.OfVolume{Volume: volume})
 }
 
 // SetPackaging sets how changes of a volume are packaged, from the next epoch on.
 func (c *Client) SetPackaging(ctx context.Context, volume string, p api.Packaging) (api.Packaging, error) {
-	var v api.Packaging
-	err := c.call(ctx, http.MethodPut, root+"/volumes/"+segment(volume)+"/packaging", p, &v)
-	return v, err
+	return Do(ctx, c, calls.SetPackaging, calls.ToVolume[api.Packaging]{Volume: volume, Body: p})
 }
 
 // Decisions lists what packaging decided last for [off, off+n) of a volume; n = 0 means to the end.
 func (c *Client) Decisions(ctx context.Context, volume string, off, n int64, limit int) ([]api.Decision, error) {
-	q := url.Values{"off": {strconv.FormatInt(off, 10)}, "len": {strconv.FormatInt(n, 10)}, "limit": {strconv.Itoa(limit)}}
-	var v api.DecisionList
-	err := c.call(ctx, http.MethodGet, root+"/volumes/"+segment(volume)+"/decisions?"+q.Encode(), nil, &v)
+	v, err := Do(ctx, c, calls.ListDecisions, calls.ListDecisionsIn{Volume: volume, Limit: limit, Part: calls.Part{Off: off, Len: n}})
 	return v.Items, err
 }
 
 // RecordTrace records the decisions of packaging for a time, into a file of at most so many bytes on the gateway. report
 // may be nil.
 func (c *Client) RecordTrace(ctx context.Context, limit time.Duration, bytes int64, report func(api.Progress)) (api.TraceRecorded, error) {
-	q := url.Values{"seconds": {strconv.FormatFloat(limit.Seconds(), 'f', -1, 64)}, "bytes": {strconv.FormatInt(bytes, 10)}}
-	var v api.TraceRecorded
-	err := c.long(ctx, root+"/trace?"+q.Encode(), report, &v)
-	return v, err
+	return Follow(ctx, c, calls.RecordTrace, calls.RecordTraceIn{Seconds: limit, Bytes: bytes}, report)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/appliance/config"
 )
@@ -56,14 +57,8 @@ func accessCommand(r *remote) *cobra.Command {
 	p.Var(&f.readOnly, "read-only", "on: nobody may write")
 	p.Var(&f.sharing, "sharing", "on: several clients may write at a time")
 	c.AddCommand(set,
-		&cobra.Command{Use: "show VOLUME", Short: "Show who may attach a volume", Args: cobra.ExactArgs(1),
-			RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Access, error) {
-				return d.Access(c.Context(), args[0])
-			}, showAccess)},
-		&cobra.Command{Use: "clear VOLUME", Short: "Let everybody attach a volume", Args: cobra.ExactArgs(1),
-			RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Access, error) {
-				return d.SetAccess(c.Context(), args[0], api.Access{})
-			}, showAccess)})
+		fromCall(r, calls.GetAccess, nil, showAccess, &cobra.Command{Use: "show", Short: "Show who may attach a volume"}),
+		fromCall(r, calls.SetAccess, nil, showAccess, &cobra.Command{Use: "clear", Short: "Let everybody attach a volume"}))
 	return c
 }
 

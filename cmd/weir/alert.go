@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 // errNotTold says that a test message did not reach everybody.
@@ -42,10 +42,9 @@ func alertCommand() *cobra.Command {
 			}
 			return nil
 		}}
-	list := func(c *cobra.Command, d *client.Client, _ []string) (api.Alerts, error) { return d.Alerts(c.Context()) }
 	c.AddCommand(
-		&cobra.Command{Use: "list", Short: "What is wrong, then what was", Args: cobra.NoArgs, RunE: calling(r, list, showAlerts)},
-		&cobra.Command{Use: "rules", Short: "What is watched", Args: cobra.NoArgs, RunE: calling(r, list, showRules)},
+		fromCall(r, calls.ListAlerts, nil, showAlerts, &cobra.Command{Use: "list", Short: "What is wrong, then what was"}),
+		fromCall(r, calls.ListAlerts, nil, showRules, &cobra.Command{Use: "rules", Short: "What is watched"}),
 		test, silenceCommand(r), unsilenceCommand(r),
 	)
 	return c

@@ -34,6 +34,7 @@ func auditCommand() *cobra.Command {
 			return d.Audit(c.Context(), q, limit)
 		}, showAudit)}
 	r.flags(c)
+	watched(c)
 	p := c.Flags()
 	p.StringVar(&who, "who", "", "only of this user or token")
 	p.StringVar(&action, "action", "", "only this operation, for example createVolume")

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 )
 
@@ -24,14 +25,13 @@ func serveCommand(r *remote) *cobra.Command {
 			"kept meanwhile. With --writable, what is written stays with the clone; the point does not change.\n" +
 			"With --all-volumes, all volumes of the group are served as they were together.\n\n" + sameUUIDs,
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Clone, error) {
-			group, point, err := pointOf(c.Context(), d, args[0])
+			at, err := pointToRead(c.Context(), d, args[0])
 			if err != nil {
 				return api.Clone{}, err
 			}
-			in.Group, in.Point = group, point
+			in.Group, in.Point = at.group, at.point
 			if !all {
-				volume, _, _ := strings.Cut(args[0], "@")
-				in.Volumes = []string{volume}
+				in.Volumes = []string{at.volume}
 			}
 			if in.Places, err = parsePlaces(places); err != nil {
 				return api.Clone{}, err
@@ -69,23 +69,15 @@ func cloneCommand() *cobra.Command {
 		Long: "A clone is a point that weir snapshot serve has put behind the doors, read-only or for writing.",
 	}
 	r.flags(c)
-	var force bool
-	del := &cobra.Command{Use: "delete NAME", Short: "Stop serving; what was written to the clone is gone", Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			return r.do(func(d *client.Client) error { return d.DeleteClone(c.Context(), args[0], force) })
-		}}
-	del.Flags().BoolVar(&force, "force", false, "also while somebody is attached to it")
+	var in calls.DeleteCloneIn
+	del := fromCall(r, calls.DeleteClone, &in, nil, &cobra.Command{Use: "delete", Short: "Stop serving; what was written to the clone is gone"})
+	del.Flags().BoolVar(&in.Force, "force", false, "also while somebody is attached to it")
 	c.AddCommand(
 		&cobra.Command{Use: "list", Short: "List clones with what each holds itself", Args: cobra.NoArgs,
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Clone, error) {
 				return d.Clones(c.Context())
 			}, showClones)},
-		&cobra.Command{Use: "fill NAME", Short: "Copy the point into the clone while it is in use; a plain disk in the end", Args: cobra.ExactArgs(1),
-			RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Clone, error) {
-				b := newBar(c.ErrOrStderr(), r.json)
-				defer b.close()
-				return d.FillClone(c.Context(), args[0], b.report)
-			}, func(p *printer, x api.Clone) { showClones(p, []api.Clone{x}) })},
+		fromCall(r, calls.FillClone, nil, func(p *printer, x api.Clone) { showClones(p, []api.Clone{x}) }, &cobra.Command{Use: "fill", Short: "Copy the point into the clone while it is in use; a plain disk in the end"}),
 		del,
 	)
 	return c

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/shell"
 	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/certs"
@@ -19,31 +19,19 @@ func clusterCommand() *cobra.Command {
 	r := &remote{}
 	c := &cobra.Command{Use: "cluster", Short: "The provider cluster: init, join, status, remove"}
 	c.AddCommand(clusterInit(), clusterToken(), clusterJoin(), clusterTransfer(), clusterReplace(), clusterPlacement(), clusterAutopilot(), bucketCommand(&remote{}),
-		remoteCommand(r, &cobra.Command{Use: "status", Short: "Show the cluster and its nodes", Args: cobra.NoArgs,
-			RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Cluster, error) {
-				return d.Cluster(c.Context())
-			}, showCluster)}),
+		remoteCommand(r, fromCall(r, calls.GetCluster, nil, showCluster, &cobra.Command{Use: "status", Short: "Show the cluster and its nodes"})),
 		clusterRemove(r), clusterRevoke(), clusterCertificates(),
 	)
 	return c
 }
 
 func clusterRemove(r *remote) *cobra.Command {
-	var force bool
-	c := remoteCommand(r, &cobra.Command{Use: "remove NAME", Short: "Remove a provider from the cluster", Args: cobra.ExactArgs(1),
+	var in calls.RemoveNodeIn
+	c := remoteCommand(r, fromCall(r, calls.RemoveNode, &in, showCluster, &cobra.Command{Use: "remove", Short: "Remove a provider from the cluster",
 		Long: "Removes a provider from the cluster. It is refused until enough of the other nodes have taken in what was committed:\n" +
 			"with --force, points that they lack may be lost with the next node that fails. Its certificate ends, except that the\n" +
-			"node may join again with it for an hour; weir cluster revoke ends that too.",
-		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Cluster, error) {
-			return d.RemoveNode(c.Context(), args[0], force)
-		}, showCluster)})
-	c.Flags().BoolVar(&force, "force", false, "even though too few other nodes have what it holds")
-	return c
-}
-
-// remoteCommand gives c the flags of a command that calls a daemon.
-func remoteCommand(r *remote, c *cobra.Command) *cobra.Command {
-	r.flags(c)
+			"node may join again with it for an hour; weir cluster revoke ends that too."}))
+	c.Flags().BoolVar(&in.Force, "force", false, "even though too few other nodes have what it holds")
 	return c
 }
 
@@ -167,11 +155,4 @@ func showNodes(p *printer, c api.Cluster) {
 		}
 		p.row(n.Name, n.Address, part, answers, fmt.Sprintf("%d (%s)", n.Packs, usize(n.PackBytes)))
 	}
-}
-
-func orDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
 }

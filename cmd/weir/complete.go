@@ -3,12 +3,12 @@ package main
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
@@ -25,7 +25,7 @@ type offer struct {
 	ask   asking
 }
 
-// asking asks the daemon for names, "NAME\tDESCRIPTION" each, and says whether more is typed behind them without a space.
+// asking asks the daemon for names, "NAME\tDESCRIPTION" each, and says whether more is typed after them without a space.
 type asking func(ctx context.Context, d *client.Client, typed string) (names []string, more bool, err error)
 
 func words(list ...string) offer { return offer{fixed: list} }
@@ -65,7 +65,7 @@ var (
 	volumeNames = listed(inStatus(func(s api.Status) []api.Volume { return s.Volumes }),
 		func(v api.Volume) (string, string) { return v.Name, size(v.Size) })
 	groupNames = listed(inStatus(func(s api.Status) []api.Group { return s.Groups }),
-		func(g api.Group) (string, string) { return g.Name, "replication " + g.Replication })
+		func(g api.Group) (string, string) { return g.FullName(), "replication " + g.Replication })
 	diskNames = listed(method((*client.Client).Disks),
 		func(d api.Disk) (string, string) { return d.ID, d.Volume + " on " + d.Place })
 	nodeNames = listed(inStatus(nodesOf),
@@ -90,7 +90,6 @@ var (
 		func(t api.JoinToken) (string, string) { return t.ID, t.Role + " " + t.Name })
 	pinNames = listed(method((*client.Client).Pins),
 		func(p api.Pin) (string, string) { return p.ID, p.Owner + ", " + p.Note })
-	roleNames = words("viewer", "operator", "admin")
 )
 
 func nodesOf(s api.Status) []api.Node {
@@ -107,7 +106,7 @@ var (
 	volumeOrPoint = offer{ask: askVolumeOrPoint}
 )
 
-// askNewPoint offers VOLUME@, behind which a new name is typed.
+// askNewPoint offers VOLUME@, after which a new name is typed.
 func askNewPoint(ctx context.Context, d *client.Client, _ string) ([]string, bool, error) {
 	s, err := d.Status(ctx)
 	var out []string
@@ -117,17 +116,17 @@ func askNewPoint(ctx context.Context, d *client.Client, _ string) ([]string, boo
 	return out, true, err
 }
 
-// askPoints offers VOLUME@, and behind the @ the points of the volume, by name, or by end when they have none.
+// askPoints offers VOLUME@, and after the @ the points of the volume, by name, or by end when they have none.
 func askPoints(ctx context.Context, d *client.Client, typed string) ([]string, bool, error) {
-	volume, _, behind := strings.Cut(typed, "@")
-	if !behind {
+	volume, _, hasPoint := strings.Cut(typed, "@")
+	if !hasPoint {
 		return askNewPoint(ctx, d, typed)
 	}
-	v, err := d.Volume(ctx, volume)
+	group, err := groupOfVolume(ctx, d, volume, "")
 	if err != nil {
 		return nil, false, err
 	}
-	points, _, err := pointList{budget: completedMax}.of(ctx, d, v.Group)
+	points, _, err := pointList{budget: completedMax}.of(ctx, d, group)
 	var out []string
 	for _, p := range points {
 		name := p.Name
@@ -139,7 +138,7 @@ func askPoints(ctx context.Context, d *client.Client, typed string) ([]string, b
 	return out, false, err
 }
 
-// askVolumeOrPoint offers volumes, and behind an @ points.
+// askVolumeOrPoint offers volumes, and after an @ points.
 func askVolumeOrPoint(ctx context.Context, d *client.Client, typed string) ([]string, bool, error) {
 	if strings.Contains(typed, "@") {
 		return askPoints(ctx, d, typed)
@@ -147,74 +146,69 @@ func askVolumeOrPoint(ctx context.Context, d *client.Client, typed string) ([]st
 	return volumeNames.ask(ctx, d, typed)
 }
 
-// completed says what the arguments of each command are, in their order; files may be repeated.
-var completed = map[string][]offer{
-	"volume create": {free}, "volume import": {free, files}, "volume show": {volumeNames}, "volume resize": {volumeNames, free}, "volume delete": {volumeNames}, "volume revert": {pointNames},
-	"volume access show": {volumeNames}, "volume access set": {volumeNames}, "volume access clear": {volumeNames},
-	"volume sensitivity": {volumeNames, words("fast", "balanced", "thorough")}, "volume writes": {volumeNames, words("stable", "cached")}, "volume attach": {volumeOrPoint}, "volume detach": {files},
-	"snapshot create": {newPoint}, "snapshot list": {volumeNames}, "snapshot retention": {volumeNames}, "snapshot serve": {pointNames},
-	"snapshot export": {pointNames, files}, "snapshot delete": {pointNames}, "snapshot ls": {pointNames, free}, "snapshot get": {pointNames, free},
-	"snapshot diff": {pointNames, volumeOrPoint},
-	"clone fill":    {cloneNames}, "clone delete": {cloneNames},
-	"disk add": {volumeNames, words("raw", "block", "nbd"), files}, "disk verify": {diskNames}, "disk repair": {diskNames}, "disk detach": {diskNames},
-	"disk conflict show": {diskNames}, "disk conflict resolve": {diskNames},
-	"group show": {groupNames}, "group mode": {words("async", "sync"), groupNames}, "group throttle": {words("on", "off")}, "group limit": {words("unlimited", "default")}, "group objective": {words("off")}, "group lag": {groupNames}, "group lock": {groupNames, words("none")}, "group quota": {groupNames, words("none")},
-	"group restore": {groupNames}, "group takeover": {groupNames}, "group overwrite": {groupNames}, "migrate failback": {groupNames},
-	"cluster remove": {nodeNames}, "cluster replace": {nodeNames}, "cluster transfer": {nodeNames}, "cluster token revoke": {joinTokenNames}, "cluster join": {free},
-	"cluster revoke": {certificateNames}, "group grant": {free}, "cert renew": {files},
-	"job start": {words("verify", "scrub", "verify-disk", "fill", "diff", "import", "cutover"), free},
-	"job show":  {jobNames}, "job wait": {runningJobs}, "job cancel": {runningJobs}, "session drop": {sessionNames},
-	"user add": {free}, "user passwd": {userNames}, "user role": {userNames, roleNames}, "user delete": {userNames},
-	"token create": {free}, "token revoke": {tokenNames},
-	"alert silence": {ruleNames, free}, "alert unsilence": {silenceNames}, "wait": {volumeNames}, "verify": {volumeNames}, "explain": {volumeOrPoint}, "dump epoch": {pointNames},
-	"dump log": {files}, "dump pack": {files}, "backup config": {files}, "backup fetch": {files}, "backup restore": {files}, "cert show": {files},
-	"failover": {failoverNames}, "pin release": {pinNames}, "appliance update": {files}, "appliance key": {files}, "appliance sign": {files},
-	"context use": {contextNames}, "context add": {free}, "context remove": {contextNames},
-	"train": {files}, "trace replay": {files}, "bench wire": {files},
+// placeholders says what the capital words of usage lines, and of the help of flags, stand for.
+var placeholders = map[string]offer{
+	"VOLUME": volumeNames, "VOLUME@POINT": pointNames, "VOLUME@NAME": newPoint, "VOLUME[@POINT]": volumeOrPoint, "VOLUME|VOLUME@POINT": volumeOrPoint,
+	"GROUP": groupNames, "GATEWAY/GROUP": failoverNames, "DISK": diskNames, "CLONE": cloneNames, "PIN": pinNames, "SESSION": sessionNames, "JOB": jobNames,
+	"NODE": nodeNames, "MACHINE": certificateNames, "JOIN-TOKEN": joinTokenNames, "USER": userNames, "TOKEN": tokenNames, "CONTEXT": contextNames,
+	"RULE": ruleNames, "SILENCE": silenceNames, "KIND": words("raw", "block", "nbd"), "SCHEDULE": words("unlimited", "default"),
+	"FILE": files, "DIR": files, "FILE|DIR": files, "PATH": files, "PLACE": files, "SOURCE": files, "TRACE": files, "/dev/nbdN": files,
+	"NAME": free, "SIZE": free, "SUBJECT": free, "OF": free, "WEIGHT": free,
 }
 
-// completedFlags are flags whose values can be offered, by command and flag.
-var completedFlags = map[string]offer{
-	"user add --role": roleNames, "token create --role": roleNames, "cluster token --role": words("node", "gateway", "operator"),
-	"disk add --node": nodeNames, "disk add --policy": words("refuse", "resync", "overwrite"), "migrate start --node": nodeNames,
-	"migrate --group": groupNames, "migrate domain --failover": failoverNames, "snapshot export --format": words("raw", "qcow2"),
+// offerOf returns what a word of a usage line can be: a placeholder, or alternatives of which those in small letters are offered.
+func offerOf(word string) (o offer, known bool) {
+	if o, known = placeholders[word]; known {
+		return o, true
+	}
+	word = strings.Trim(word, "[].")
+	if o, known = placeholders[word]; known || !strings.Contains(word, "|") {
+		return o, known
+	}
+	return words(slices.DeleteFunc(strings.Split(word, "|"), func(w string) bool { return w != strings.ToLower(w) })...), true
 }
 
-// complete gives the commands below root their completions.
-func complete(root *cobra.Command) {
-	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
-	for path, offers := range completed {
-		if c := below(root, path); c != nil {
-			c.ValidArgsFunction = completing(offers)
+// argumentsOf returns the words for the arguments in the first form of a usage line.
+func argumentsOf(c *cobra.Command) (out []string) {
+	for _, w := range strings.Fields(c.Use)[1:] {
+		if w == "|" || w == "[flags]" || strings.HasPrefix(strings.TrimPrefix(w, "["), "-") {
+			break
+		}
+		out = append(out, w)
+	}
+	return out
+}
+
+// complete gives a command the completions that its usage line and the help of its flags call for.
+func complete(c *cobra.Command) {
+	var offers []offer
+	for _, w := range argumentsOf(c) {
+		o, _ := offerOf(w) // a test knows that all are known
+		offers = append(offers, o)
+	}
+	if c.ValidArgsFunction == nil && len(offers) > 0 {
+		c.ValidArgsFunction = completing(offers...)
+	}
+	flag := func(f *pflag.Flag) {
+		name, _ := pflag.UnquoteUsage(f)
+		if o, known := offerOf(name); known {
+			_ = c.RegisterFlagCompletionFunc(f.Name, completingFlag(o)) // one that it inherits has it already
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(completedFlags)) {
-		path, flag, _ := strings.Cut(key, " --")
-		if c := below(root, path); c != nil {
-			_ = c.RegisterFlagCompletionFunc(flag, completingFlag(completedFlags[key])) // a test knows that they exist
-		}
-	}
-}
-
-// below returns the command at path, or nil.
-func below(root *cobra.Command, path string) *cobra.Command {
-	c, rest, err := root.Find(strings.Fields(path))
-	if err != nil || len(rest) > 0 {
-		return nil
-	}
-	return c
+	c.Flags().VisitAll(flag)
+	c.PersistentFlags().VisitAll(flag)
 }
 
 // completingFlag is completing for a flag's value.
 func completingFlag(o offer) cobra.CompletionFunc {
-	value := completing([]offer{o})
+	value := completing(o)
 	return func(c *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 		return value(c, nil, typed)
 	}
 }
 
 // completing makes cobra's completion function of what each argument can be.
-func completing(offers []offer) cobra.CompletionFunc {
+func completing(offers ...offer) cobra.CompletionFunc {
 	return func(c *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 		o := offers[min(len(args), len(offers)-1)]
 		switch {

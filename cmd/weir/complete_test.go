@@ -1,18 +1,18 @@
 package main
 
 import (
-	"bytes"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
-)
 
-// takesArgument reports whether the usage line begins with an argument.
-func takesArgument(c *cobra.Command) bool {
-	words := strings.Fields(c.Use)
-	return len(words) > 1 && !strings.HasPrefix(words[1], "-") && !strings.HasPrefix(words[1], "[-")
-}
+	"github.com/weirstor/weir/admin/calls"
+)
 
 func leaves(c *cobra.Command) (out []*cobra.Command) {
 	for _, sub := range c.Commands() {
@@ -24,40 +24,45 @@ func leaves(c *cobra.Command) (out []*cobra.Command) {
 	return out
 }
 
-// Every command that takes an argument says what it is, and no completion or --watch belongs to a command that is gone.
+// Every argument is completed: its word in the usage line is a known one.
 func TestCompletionsAreWhole(t *testing.T) {
-	root := newRoot(new(bytes.Buffer), new(bytes.Buffer))
-	for _, c := range leaves(root) {
-		path := strings.TrimPrefix(c.CommandPath(), "weir ")
-		if _, ok := completed[path]; takesArgument(c) && !ok {
-			t.Errorf("weir %s (%s) has no completion", path, c.Use)
+	for _, c := range leaves(newRoot(io.Discard, io.Discard)) {
+		for _, w := range argumentsOf(c) {
+			if _, known := offerOf(w); !known {
+				t.Errorf("%s: %s is not among the placeholders", c.CommandPath(), w)
+			}
+		}
+		if c.Args != nil && c.Args(c, []string{"x"}) == nil && c.ValidArgsFunction == nil {
+			t.Errorf("%s takes an argument that its usage line does not name", c.CommandPath())
 		}
 	}
-	for path := range completed {
-		if c := below(root, path); c == nil || c.ValidArgsFunction == nil {
-			t.Errorf("completion of %q, which is no command", path)
+}
+
+// withoutCommand are the calls that only pages and programs make.
+var withoutCommand = []string{"getMe", "changePassword", "getUser", "nameSnapshot", "listDecisions", "listGroups"}
+
+// Every call is made by a command, itself or through a method of the client.
+func TestEveryCallHasACommand(t *testing.T) {
+	source := func(pattern string) (text string) {
+		names, _ := filepath.Glob(pattern)
+		for _, name := range names {
+			if b, err := os.ReadFile(name); err == nil && !strings.HasSuffix(name, "_test.go") {
+				text += string(b)
+			}
+		}
+		return text
+	}
+	commands := source("*.go")
+	used := commands
+	for _, m := range regexp.MustCompile(`(?s)func \(c \*Client\) (\w+).*?\n}\n`).FindAllStringSubmatch(source("../../admin/client/*.go"), -1) {
+		if strings.Contains(commands, "."+m[1]+"(") {
+			used += m[0]
 		}
 	}
-	for key := range completedFlags {
-		path, flag, _ := strings.Cut(key, " --")
-		c := below(root, path)
-		if c == nil || c.Flag(flag) == nil {
-			t.Errorf("completion of %q, which is no flag", key)
-			continue
-		}
-		if _, ok := c.GetFlagCompletionFunc(flag); !ok {
-			t.Errorf("%q has no completion", key)
-		}
-	}
-	for _, path := range watched {
-		if c := below(root, path); c == nil || c.Flags().Lookup("watch") == nil {
-			t.Errorf("weir %s is no command with --watch", path)
-		}
-	}
-	for _, c := range leaves(root) {
-		path := strings.TrimPrefix(c.CommandPath(), "weir ")
-		if lists := c.Name() == "list" && c.Flag("admin") != nil; lists && c.Flags().Lookup("watch") == nil {
-			t.Errorf("weir %s has no --watch", path)
+	for _, c := range calls.All() {
+		name := "calls." + strings.ToUpper(c.ID[:1]) + c.ID[1:]
+		if made := strings.Contains(used, name+",") || strings.Contains(used, name+"."); made == slices.Contains(withoutCommand, c.ID) {
+			t.Errorf("%s: a command makes it: %v; it is in withoutCommand: %[2]v", name, made)
 		}
 	}
 }

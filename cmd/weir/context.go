@@ -131,7 +131,7 @@ func showContexts(p *printer, list []listedContext) {
 
 func contextUse() *cobra.Command {
 	var none bool
-	c := &cobra.Command{Use: "use NAME", Short: "Make a context the current one", Args: cobra.MaximumNArgs(1),
+	c := &cobra.Command{Use: "use CONTEXT", Short: "Make a context the current one", Args: cobra.MaximumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			name := ""
 			if len(args) > 0 {
@@ -189,7 +189,7 @@ func contextAdd() *cobra.Command {
 }
 
 func contextRemove() *cobra.Command {
-	return &cobra.Command{Use: "remove NAME", Short: "Forget a context; its token file stays", Args: cobra.ExactArgs(1),
+	return &cobra.Command{Use: "remove CONTEXT", Short: "Forget a context; its token file stays", Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return withContexts(true, func(s *contexts.Set) error { return s.Remove(args[0]) })
 		}}

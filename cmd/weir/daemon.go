@@ -255,3 +255,11 @@ func providerCommand() *cobra.Command {
 	c.AddCommand(keysCommand(), indexCommand(), recoverCommand())
 	return c
 }
+
+func (f *daemonFlags) lendingFlag(c *cobra.Command) {
+	c.Flags().StringVar(&f.flags.Lending, "lending", f.flags.Lending, "whose content, when the provider holds it already, is named instead of sent: that of the whole `cluster`, of the same gateway, or off")
+}
+
+func (f *daemonFlags) scrubFlag(c *cobra.Command) {
+	c.Flags().Var(&f.flags.ScrubEvery, "scrub-every", "how long after a scrub the node reads all that is on its disk by itself, slowly; 0 never")
+}

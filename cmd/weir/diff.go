@@ -23,6 +23,10 @@ func diffCommand(r *remote) *cobra.Command {
 			if volume == "" || from == "" || other != volume {
 				return api.SnapshotDiff{}, fmt.Errorf("%w: want VOLUME@POINT and the same VOLUME, with or without @POINT", errUsage)
 			}
+			volume, err := volumeID(c.Context(), d, volume)
+			if err != nil {
+				return api.SnapshotDiff{}, err
+			}
 			b := newBar(c.ErrOrStderr(), r.json)
 			defer b.close()
 			return d.Diff(c.Context(), volume, from, to, limit, b.report)

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 )
 
@@ -18,21 +19,24 @@ func diskCommand() *cobra.Command {
 	add := &cobra.Command{
 		Use: "add VOLUME KIND PLACE", Short: "Let a disk follow a volume; kinds raw, block, nbd", Args: cobra.ExactArgs(3),
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Disk, error) {
-			in.Volume, in.Kind, in.Place = args[0], args[1], args[2]
+			volume, err := volumeID(c.Context(), d, args[0])
+			if err != nil {
+				return api.Disk{}, err
+			}
+			in.Volume, in.Kind, in.Place = volume, args[1], args[2]
 			return d.AddDisk(c.Context(), in)
 		}, func(p *printer, d api.Disk) { showDisks(p, []api.Disk{d}) }),
 	}
-	add.Flags().StringVar(&in.Node, "node", "", "provider node that writes the disk (default: the one that answers)")
-	add.Flags().StringVar(&in.Policy, "policy", "", "for a disk that does not hold what it should: refuse (default), resync, overwrite")
+	add.Flags().StringVar(&in.Node, "node", "", "provider `NODE` that writes the disk (default: the one that answers)")
+	add.Flags().StringVar(&in.Policy, "policy", "", "for a disk that does not hold what it should: `refuse|resync|overwrite` (default: refuse)")
 	c.AddCommand(add,
 		&cobra.Command{Use: "list", Short: "List disks", Args: cobra.NoArgs,
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Disk, error) {
 				return d.Disks(c.Context())
 			}, showDisks)},
-		&cobra.Command{Use: "verify ID", Short: "Read a whole disk and compare it with the point that it shows", Args: cobra.ExactArgs(1),
+		&cobra.Command{Use: "verify DISK", Short: "Read a whole disk and compare it with the point that it shows", Args: cobra.ExactArgs(1),
 			RunE: func(c *cobra.Command, args []string) error { return verifyDisk(c, r, args[0]) }},
-		&cobra.Command{Use: "repair ID", Short: "Write what differs from the point that a disk shows; what it held there is saved", Args: cobra.ExactArgs(1),
-			RunE: func(c *cobra.Command, args []string) error { return repairDisk(c, r, args[0]) }},
+		fromCall(r, calls.RepairDisk, nil, func(p *printer, x api.DiskRepair) { showRepairs(p, []api.DiskRepair{x}) }, &cobra.Command{Use: "repair", Short: "Write what differs from the point that a disk shows; what it held there is saved"}),
 		detachDiskCommand(r),
 		conflictCommand(r),
 	)
@@ -40,17 +44,9 @@ func diskCommand() *cobra.Command {
 }
 
 func detachDiskCommand(r *remote) *cobra.Command {
-	var force bool
-	c := &cobra.Command{Use: "detach ID", Short: "Stop following; the disk keeps the point that it shows", Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			return r.do(func(d *client.Client) error {
-				if force {
-					return d.ForceDetachDisk(c.Context(), args[0])
-				}
-				return d.DetachDisk(c.Context(), args[0])
-			})
-		}}
-	c.Flags().BoolVar(&force, "force", false, "even though others may have changed what the disk holds")
+	var in calls.DetachDiskIn
+	c := fromCall(r, calls.DetachDisk, &in, nil, &cobra.Command{Use: "detach", Short: "Stop following; the disk keeps the point that it shows"})
+	c.Flags().BoolVar(&in.Force, "force", false, "even though others may have changed what the disk holds")
 	return c
 }
 

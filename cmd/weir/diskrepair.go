@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 
-	"github.com/spf13/cobra"
-
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 )
@@ -42,20 +40,6 @@ func repaired(r api.DiskRepair) bool {
 		return r.After.Equal
 	}
 	return r.Found.Equal
-}
-
-func repairDisk(c *cobra.Command, r *remote, id string) error {
-	b := newBar(c.ErrOrStderr(), r.json)
-	var rep api.DiskRepair
-	err := r.do(func(d *client.Client) (err error) {
-		defer b.close()
-		rep, err = d.RepairDisk(c.Context(), id, b.report)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	return r.print(c, rep, func(p *printer) { showRepairs(p, []api.DiskRepair{rep}) })
 }
 
 func showRepairs(p *printer, list []api.DiskRepair) {

@@ -26,14 +26,14 @@ func conflictCommand(r *remote) *cobra.Command {
 	}
 	var keep string
 	resolve := &cobra.Command{
-		Use: "resolve ID --keep ours|theirs", Short: "Decide whose content of a disk in conflict stays", Args: cobra.ExactArgs(1),
+		Use: "resolve DISK --keep ours|theirs", Short: "Decide whose content of a disk in conflict stays", Args: cobra.ExactArgs(1),
 		Long: "--keep ours reads the whole disk, saves what differs from the point that it shows beside its sidecar, writes the point\n" +
 			"there again, and the disk follows on. --keep theirs leaves the disk as it is; it follows no more.",
 		RunE: func(c *cobra.Command, args []string) error { return resolveConflict(c, r, args[0], keep) },
 	}
 	resolve.Flags().StringVar(&keep, "keep", "", "ours: the point that the disk should show; theirs: what the disk holds now")
 	c.AddCommand(
-		&cobra.Command{Use: "show [ID]", Short: "List disks in conflict, with the ranges that were changed", Args: cobra.MaximumNArgs(1),
+		&cobra.Command{Use: "show [DISK]", Short: "List disks in conflict, with the ranges that were changed", Args: cobra.MaximumNArgs(1),
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) ([]api.Disk, error) {
 				return conflicts(c.Context(), d, strings.Join(args, ""))
 			}, showConflicts)},

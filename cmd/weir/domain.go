@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -31,16 +30,16 @@ type domainOptions struct {
 	overlay  string // folder of qcow2 files that take what the machine writes; "": the disks do
 }
 
-func domainCommand(r *remote, group *string) *cobra.Command {
+func domainCommand(r *remote) *cobra.Command {
 	o := domainOptions{name: "weir", memory: 2 << 30, cpus: 2}
-	c := &cobra.Command{Use: "domain", Short: "Print the destination as libvirt domain XML, or as a command line of QEMU", Args: cobra.NoArgs,
+	c := &cobra.Command{Use: "domain [GROUP]", Short: "Print the destination as libvirt domain XML, or as a command line of QEMU", Args: cobra.MaximumNArgs(1),
 		Long: "The machine has the disks of the migration, in the order of its volumes; of an instant cutover the volumes that are\n" +
 			"served, or the disks once they are complete; with --clone those of a clone that this daemon serves, such as for the test of\n" +
 			"a failover. Disks at other nodes are named by their paths there. With --overlay the\n" +
 			"commands that make the qcow2 files are printed to the standard error: run them first, on the machine of the disks.",
-		RunE: func(c *cobra.Command, _ []string) error {
+		RunE: func(c *cobra.Command, args []string) error {
 			return r.do(func(d *client.Client) error {
-				m, err := o.find(c.Context(), d, *group)
+				m, err := o.find(c, d, args)
 				if err != nil {
 					return err
 				}
@@ -60,7 +59,7 @@ func domainCommand(r *remote, group *string) *cobra.Command {
 	f.Var(&o.memory, "memory", "its memory")
 	f.IntVar(&o.cpus, "cpus", o.cpus, "its processors")
 	f.BoolVar(&o.qemu, "qemu", false, "a command line instead of XML")
-	f.StringVar(&o.clone, "clone", "", "the machine runs on clone `NAME`, not on the disks of a migration")
+	f.StringVar(&o.clone, "clone", "", "the machine runs on this `CLONE`, not on the disks of a migration")
 	f.StringVar(&o.failover, "failover", "", "at a provider: the machine runs on the disks of `GATEWAY/GROUP`, which was failed over")
 	c.MarkFlagsMutuallyExclusive("clone", "failover")
 	f.StringVar(&o.overlay, "overlay", "", "let the machine write to qcow2 files in `DIR`, over the disks, which stay as they were cut over")
@@ -68,11 +67,16 @@ func domainCommand(r *remote, group *string) *cobra.Command {
 }
 
 // find returns what the machine runs on.
-func (o *domainOptions) find(ctx context.Context, d *client.Client, group string) (m api.Migration, err error) {
+func (o *domainOptions) find(c *cobra.Command, d *client.Client, args []string) (m api.Migration, err error) {
+	ctx := c.Context()
 	if o.failover != "" {
 		return failoverDestination(ctx, d, o.failover)
 	}
 	if o.clone == "" {
+		group, err := chosenGroup(c, d, args)
+		if err != nil {
+			return m, err
+		}
 		return d.Migration(ctx, group)
 	}
 	list, err := d.Clones(ctx)

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -45,19 +44,18 @@ func exportCommand(r *remote) *cobra.Command {
 			return errors.Join(exportPoint(c.Context(), d, args[0], sink, b), sink.Close())
 		},
 	}
-	c.Flags().StringVar(&format, "format", "raw", "raw or qcow2")
+	c.Flags().StringVar(&format, "format", "raw", "`raw|qcow2`")
 	c.Flags().BoolVar(&job, "job", false, "let the daemon write FILE at its machine, as a job; for admins")
 	return c
 }
 
 // exportJob lets the daemon export.
 func (r *remote) exportJob(c *cobra.Command, d *client.Client, args []string, format string) error {
-	group, point, err := pointOf(c.Context(), d, args[0])
+	at, err := pointToRead(c.Context(), d, args[0])
 	if err != nil {
 		return err
 	}
-	volume, _, _ := strings.Cut(args[0], "@")
-	j, err := d.ExportJob(c.Context(), group, point, api.Export{Volume: volume, File: args[1], Format: format})
+	j, err := d.ExportJob(c.Context(), at.group, at.point, api.Export{Volume: at.volume, File: args[1], Format: format})
 	if err != nil {
 		return err
 	}
@@ -98,15 +96,15 @@ func taken(err error) error {
 
 // exportPoint reads a volume at a point, which the daemon keeps meanwhile.
 func exportPoint(ctx context.Context, d *client.Client, what string, to export.Sink, b *bar) error {
-	group, point, err := pointOf(ctx, d, what)
+	at, err := pointToRead(ctx, d, what)
 	if err != nil {
 		return err
 	}
+	group, name, point := at.group, at.volume, at.point
 	p, err := d.Snapshot(ctx, group, point)
 	if err != nil {
 		return err
 	}
-	name, _, _ := strings.Cut(what, "@")
 	i := slices.IndexFunc(p.Volumes, func(v api.SnapshotVolume) bool { return v.Name == name })
 	if i < 0 {
 		return fmt.Errorf("%w: volume %s in the point %s", api.ErrNotFound, name, point)

@@ -38,7 +38,11 @@ func failbackCommand(r *remote) *cobra.Command {
 			"writes. What this gateway held stays as a branch. The hook DATA/hooks/returned runs in the end.\n\n" +
 			"Interrupted, the gateway goes on, also after a restart; the same command looks at it again. --stop ends it.",
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (failbackDone, error) {
-			return in.run(c, r, d, groupArg(args))
+			group, err := chosenGroup(c, d, args)
+			if err != nil {
+				return failbackDone{}, err
+			}
+			return in.run(c, r, d, group)
 		}, showFailback),
 	}
 	f := c.Flags()

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 )
 
@@ -20,11 +21,8 @@ func jobCommand() *cobra.Command {
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Job, error) {
 				return d.Jobs(c.Context())
 			}, showJobs)},
-		&cobra.Command{Use: "show JOB", Short: "Show a job with its log", Args: cobra.ExactArgs(1),
-			RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Job, error) {
-				return d.Job(c.Context(), args[0])
-			}, showJob)},
-		&cobra.Command{Use: "cancel JOB", Short: "Ask a job to end", Args: cobra.ExactArgs(1),
+		fromCall(r, calls.GetJob, nil, showJob, &cobra.Command{Use: "show", Short: "Show a job with its log"}),
+		&cobra.Command{Use: "cancel JOB", ValidArgsFunction: completing(runningJobs), Short: "Ask a job to end", Args: cobra.ExactArgs(1),
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Job, error) {
 				return d.CancelJob(c.Context(), args[0])
 			}, func(p *printer, j api.Job) { p.line("job %s is asked to end", j.ID) })})
@@ -62,7 +60,7 @@ func jobStart(r *remote) *cobra.Command {
 }
 
 func jobWait(r *remote) *cobra.Command {
-	return &cobra.Command{Use: "wait JOB", Short: "Wait for a job; the exit code says how it ended", Args: cobra.ExactArgs(1),
+	return &cobra.Command{Use: "wait JOB", ValidArgsFunction: completing(runningJobs), Short: "Wait for a job; the exit code says how it ended", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			b := newBar(c.ErrOrStderr(), r.json)
 			var j api.Job

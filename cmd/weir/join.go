@@ -37,7 +37,7 @@ func clusterToken() *cobra.Command {
 	}
 	r.flags(c)
 	f := c.Flags()
-	f.StringVar(&role, "role", "node", "what the machine will be: node, gateway or operator")
+	f.StringVar(&role, "role", "node", "what the machine will be: `node|gateway|operator`")
 	f.StringVar(&name, "name", "", "name that the machine must have (default: any)")
 	f.DurationVar(&life, "ttl", time.Hour, "how long the token is good")
 	c.AddCommand(
@@ -45,7 +45,7 @@ func clusterToken() *cobra.Command {
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.JoinToken, error) {
 				return d.JoinTokens(c.Context())
 			}, func(p *printer, list []api.JoinToken) { showTokens(p, list, time.Now()) })},
-		&cobra.Command{Use: "revoke ID", Short: "Revoke a token", Args: cobra.ExactArgs(1),
+		&cobra.Command{Use: "revoke JOIN-TOKEN", Short: "Revoke a token", Args: cobra.ExactArgs(1),
 			RunE: func(c *cobra.Command, args []string) error {
 				return r.do(func(d *client.Client) error { return d.RevokeJoinToken(c.Context(), args[0]) })
 			}})
@@ -81,7 +81,7 @@ func clusterJoin() *cobra.Command {
 	var data, dir, name string
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "join TOKEN --data DIR", Short: "Enter a cluster with a token: get this machine's certificate", Args: cobra.ExactArgs(1),
+		Use: "join TOKEN --data DIR", ValidArgsFunction: completing(free), Short: "Enter a cluster with a token: get this machine's certificate", Args: cobra.ExactArgs(1),
 		Long: "Makes a key for this machine, shows the token to the cluster that it names, and keeps the certificate that the cluster\n" +
 			"issues in DIR/certs. TOKEN may be - to read it from standard input, which keeps it out of the list of processes.",
 		RunE: func(c *cobra.Command, args []string) error {

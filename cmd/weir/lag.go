@@ -8,21 +8,18 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/calls"
 )
 
 // groupLag says why a group is behind.
 func groupLag(r *remote) *cobra.Command {
-	return &cobra.Command{
-		Use: "lag [GROUP]", Short: "Say how far a group is behind, what holds it up, and what to do", Args: cobra.MaximumNArgs(1),
+	return fromCall(r, calls.ExplainLag, nil, showLag, &cobra.Command{
+		Use: "lag", Short: "Say how far a group is behind, what holds it up, and what to do",
 		Long: "Says where the time of replication went in the last minute. A group that is behind is held up by the stage with\n" +
 			"the largest share: packaging (this machine), gateway_disk, link, provider_disk or quorum. source says that nothing\n" +
 			"holds it up: hosts write no more than what all stages can carry. CAPACITY is what of the bytes that hosts write a\n" +
 			"stage could carry if it never waited for another.",
-		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Lag, error) {
-			return d.Lag(c.Context(), groupArg(args))
-		}, showLag),
-	}
+	})
 }
 
 func showLag(p *printer, l api.Lag) {

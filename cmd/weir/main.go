@@ -138,14 +138,27 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 	add("files", planCommand())
 	root.SetCompletionCommandGroupID("files")
 	root.InitDefaultCompletionCmd()
-	watchable(root)
-	complete(root)
-	usageArgs(root)
+	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
+	for _, c := range tree(root) {
+		groupFlag(c)
+		watchStates(c)
+		complete(c)
+		usageArgs(c)
+	}
 	sameDurations(root)
 	return root
 }
 
-// usageArgs makes wrong arguments usage errors, for every command below c.
+// tree returns c and all commands below it.
+func tree(c *cobra.Command) []*cobra.Command {
+	all := []*cobra.Command{c}
+	for _, sub := range c.Commands() {
+		all = append(all, tree(sub)...)
+	}
+	return all
+}
+
+// usageArgs makes wrong arguments usage errors.
 func usageArgs(c *cobra.Command) {
 	if check := c.Args; check != nil {
 		c.Args = func(c *cobra.Command, args []string) error {
@@ -157,9 +170,6 @@ func usageArgs(c *cobra.Command) {
 	}
 	if c.HasSubCommands() && c.RunE == nil {
 		c.Args, c.RunE = cobra.ArbitraryArgs, unknownCommand
-	}
-	for _, sub := range c.Commands() {
-		usageArgs(sub)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 )
 
@@ -73,10 +74,7 @@ func awaitPlacement(c *cobra.Command, d *client.Client, quiet bool) (api.Placeme
 
 func clusterPlacement() *cobra.Command {
 	r := &remote{}
-	return remoteCommand(r, &cobra.Command{Use: "placement", Short: "Show the groups that are not yet on the nodes on which they should be", Args: cobra.NoArgs,
-		RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Placement, error) {
-			return d.Placement(c.Context())
-		}, showPlacement)})
+	return remoteCommand(r, fromCall(r, calls.GetPlacement, nil, showPlacement, &cobra.Command{Use: "placement", Short: "Show the groups that are not yet on the nodes on which they should be"}))
 }
 
 func showPlacement(p *printer, v api.Placement) {

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 )
 
@@ -30,40 +31,32 @@ func migrateCommand() *cobra.Command {
 			"fails or is interrupted is undone, and the source goes on; from there on it is only finished, by the same command.",
 	}
 	r.flags(c)
-	group := "main"
-	c.PersistentFlags().StringVar(&group, "group", group, "`NAME` of the group")
-	simple := func(use, short string, f func(*client.Client, context.Context, string) (api.Migration, error)) *cobra.Command {
-		return &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs,
-			RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Migration, error) {
-				return f(d, c.Context(), group)
-			}, showMigration)}
-	}
+	c.PersistentFlags().String("group", "", groupHelp)
 	c.AddCommand(
-		startMigrationCommand(r, &group),
-		simple("status", "Where the migration stands", (*client.Client).Migration),
-		simple("abort", "End the migration before its point of no return", (*client.Client).AbortMigration),
-		&cobra.Command{Use: "cutover", Short: "Take the group from the source and leave its disks to the destination", Args: cobra.NoArgs,
-			RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Migration, error) {
-				b := newBar(c.ErrOrStderr(), r.json)
-				defer b.close()
-				return d.Cutover(c.Context(), group, b.report)
-			}, showMigration)},
+		startMigrationCommand(r),
+		fromCall(r, calls.GetMigration, nil, showMigration, &cobra.Command{Use: "status", Short: "Where the migration stands"}),
+		fromCall(r, calls.AbortMigration, nil, showMigration, &cobra.Command{Use: "abort"}),
+		fromCall(r, calls.Cutover, nil, showMigration, &cobra.Command{Use: "cutover", Short: "Take the group from the source and leave its disks to the destination"}),
 		failbackCommand(r),
-		domainCommand(r, &group),
+		domainCommand(r),
 	)
 	return c
 }
 
-func startMigrationCommand(r *remote, group *string) *cobra.Command {
+func startMigrationCommand(r *remote) *cobra.Command {
 	var in api.MigrationStart
 	var places []string
 	var wait bool
-	c := &cobra.Command{Use: "start", Short: "Check both sides and begin", Args: cobra.NoArgs,
-		RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) (m api.Migration, err error) {
+	c := &cobra.Command{Use: "start [GROUP]", Short: "Check both sides and begin", Args: cobra.MaximumNArgs(1),
+		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (m api.Migration, err error) {
 			if in.Places, err = parsePlaces(places); err != nil {
 				return m, err
 			}
-			if m, err = d.StartMigration(c.Context(), *group, in); err != nil || !wait {
+			group, err := chosenGroup(c, d, args)
+			if err != nil {
+				return m, err
+			}
+			if m, err = d.StartMigration(c.Context(), group, in); err != nil || !wait {
 				return m, err
 			}
 			b := newBar(c.ErrOrStderr(), r.json)
@@ -74,7 +67,7 @@ func startMigrationCommand(r *remote, group *string) *cobra.Command {
 	f.BoolVar(&wait, "wait", false, "return when the destination follows, so that a cutover takes as long as it says; interrupted, the migration goes on")
 	f.BoolVar(&in.Instant, "instant", false, "let the destination start at once, on volumes that a node serves while it fills their disks")
 	f.BoolVar(&in.Handover, "handover", false, "leave the group to another gateway, which goes on with: weir migrate failback, or weir group restore --from")
-	f.StringVar(&in.Node, "node", "", "`NAME` of that node (default: one that answers)")
+	f.StringVar(&in.Node, "node", "", "that `NODE` (default: one that answers)")
 	f.StringArrayVar(&places, "place", nil, "`VOLUME=PATH`, at that node, of the block device or new file that becomes the volume's disk")
 	return c
 }

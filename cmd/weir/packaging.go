@@ -35,7 +35,7 @@ func (f *daemonFlags) packagingSettings(cfg *config.Config, given func(string) b
 // sensitivityCommand shows or sets how hard packaging looks at a volume.
 func sensitivityCommand(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "sensitivity NAME [fast|balanced|thorough]", Short: "Show or set how hard packaging looks for fewer bytes", Args: cobra.RangeArgs(1, 2),
+		Use: "sensitivity VOLUME [fast|balanced|thorough]", Short: "Show or set how hard packaging looks for fewer bytes", Args: cobra.RangeArgs(1, 2),
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Packaging, error) {
 			if len(args) == 1 {
 				return d.Packaging(c.Context(), args[0])
@@ -133,7 +133,7 @@ func benchCommand() *cobra.Command {
 	var asJSON bool
 	var images, model string
 	wire := &cobra.Command{
-		Use: "wire --images OLD NEW", Short: "Price the difference between two images of a volume, by several ways to send it", Args: cobra.ExactArgs(1),
+		Use: "wire --images OLD NEW", ValidArgsFunction: completing(files), Short: "Price the difference between two images of a volume, by several ways to send it", Args: cobra.ExactArgs(1),
 		Long: "Says what it costs to send what differs between two images, files or devices: as whole blocks of 4 KiB, 64 KiB and\n" +
 			"1 MiB, with and without zstd, by Weir's packaging at each sensitivity, and by zstd --patch-from, which needs the old\n" +
 			"image in memory, if zstd is installed. Only reads.",

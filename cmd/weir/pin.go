@@ -21,7 +21,7 @@ func pinCommand() *cobra.Command {
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Pin, error) {
 				return d.Pins(c.Context())
 			}, showPins)},
-		&cobra.Command{Use: "release ID...", Short: "Release pins; retention may delete their points", Args: cobra.MinimumNArgs(1),
+		&cobra.Command{Use: "release PIN...", Short: "Release pins; retention may delete their points", Args: cobra.MinimumNArgs(1),
 			RunE: func(c *cobra.Command, args []string) error {
 				return r.do(func(d *client.Client) error {
 					for _, id := range args {

@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"path"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -17,21 +16,20 @@ import (
 func listFilesCommand(r *remote) *cobra.Command {
 	var limit int
 	c := &cobra.Command{
-		Use: "ls VOLUME@POINT [PATH]", Short: "List a directory of a volume as it was at a point",
+		Use: "ls VOLUME@POINT [PATH]", ValidArgsFunction: completing(pointNames, free), Short: "List a directory of a volume as it was at a point",
 		Long: "Reads ext4, XFS and NTFS without mounting them. Paths are those of the machine itself: of several file systems\n" +
 			"the one is / whose table of mounts says so, and has the others in it. What that does not name begins with its place: \"partition 2:/etc\".",
 		Args: cobra.RangeArgs(1, 2),
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.PointFiles, error) {
-			group, point, err := pointOf(c.Context(), d, args[0])
+			at, err := pointToRead(c.Context(), d, args[0])
 			if err != nil {
 				return api.PointFiles{}, err
 			}
-			volume, _, _ := strings.Cut(args[0], "@")
 			dir := "/"
 			if len(args) == 2 {
 				dir = args[1]
 			}
-			return d.PointFiles(c.Context(), group, point, volume, dir, limit)
+			return d.PointFiles(c.Context(), at.group, at.point, at.volume, dir, limit)
 		}, showPointFiles),
 	}
 	c.Flags().IntVar(&limit, "limit", 1000, "entries to list")
@@ -60,18 +58,17 @@ func showPointFiles(p *printer, d api.PointFiles) {
 func getFileCommand(r *remote) *cobra.Command {
 	out := ""
 	c := &cobra.Command{
-		Use: "get VOLUME@POINT PATH", Short: "Copy a file out of a point",
+		Use: "get VOLUME@POINT PATH", ValidArgsFunction: completing(pointNames, free), Short: "Copy a file out of a point",
 		Long: "Writes the file as it was at the point to --out, which must not be there yet; to the standard output with --out -.\n" +
 			"A file that is encrypted, compressed or damaged is refused: mount a clone of the point to reach it.",
 		Args: cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
 			return r.do(func(d *client.Client) error {
-				group, point, err := pointOf(c.Context(), d, args[0])
+				at, err := pointToRead(c.Context(), d, args[0])
 				if err != nil {
 					return err
 				}
-				volume, _, _ := strings.Cut(args[0], "@")
-				content, size, err := d.PointFile(c.Context(), group, point, volume, args[1])
+				content, size, err := d.PointFile(c.Context(), at.group, at.point, at.volume, args[1])
 				if err != nil {
 					return err
 				}

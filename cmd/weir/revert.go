@@ -35,7 +35,13 @@ func revertCommand(r *remote) *cobra.Command {
 			}
 			now = st.Now.Local()
 			in.Time, _ = revert.ParseTime(in.Point, now)
-			if all {
+			group := api.DefaultGroup
+			if len(st.Groups) > 1 || strings.Contains(in.Volume, "/") {
+				if group, err = groupOfVolume(c.Context(), d, in.Volume, ""); err != nil {
+					return api.Revert{}, err
+				}
+			}
+			if _, in.Volume = splitVolume(in.Volume); all {
 				if _, err := d.Volume(c.Context(), in.Volume); err != nil { // it may be the wrong gateway
 					return api.Revert{}, api.Advise(err, "with --all-volumes name a volume that the group has now")
 				}
@@ -43,7 +49,7 @@ func revertCommand(r *remote) *cobra.Command {
 			}
 			b := newBar(c.ErrOrStderr(), r.json)
 			defer b.close()
-			out, err := d.Revert(c.Context(), groupArg(nil), in, b.report)
+			out, err := d.Revert(c.Context(), group, in, b.report)
 			if err != nil && c.Context().Err() != nil {
 				err = api.Advise(err, "a revert that has begun to write is finished all the same: weir events says so")
 			}

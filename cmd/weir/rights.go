@@ -43,7 +43,7 @@ func showClosed(p *printer, l api.CertificateList) {
 func clusterRevoke() *cobra.Command {
 	r := &remote{}
 	var in api.Revocation
-	c := remoteCommand(r, &cobra.Command{Use: "revoke NAME", Short: "End the certificates of a machine for good", Args: cobra.ExactArgs(1),
+	c := remoteCommand(r, &cobra.Command{Use: "revoke MACHINE", Short: "End the certificates of a machine for good", Args: cobra.ExactArgs(1),
 		Long: "Ends all certificates that were issued for a name so far, also on connections that are open. Run it at a provider.\n" +
 			"A gateway's points stay, and it goes on serving its hosts. A node is removed first, as by weir cluster remove.\n" +
 			"The name can enter again with a new key: by a token, or by weir cert issue.",

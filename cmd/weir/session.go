@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 )
 
@@ -18,10 +19,7 @@ func sessionCommand() *cobra.Command {
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Session, error) {
 				return d.Sessions(c.Context())
 			}, func(p *printer, list []api.Session) { showSessions(p, list, time.Now()) })},
-		&cobra.Command{Use: "drop SESSION", Short: "End a session; a client that still may will come again", Args: cobra.ExactArgs(1),
-			RunE: func(c *cobra.Command, args []string) error {
-				return r.do(func(d *client.Client) error { return d.DropSession(c.Context(), args[0]) })
-			}})
+		fromCall(r, calls.DropSession, nil, nil, &cobra.Command{Use: "drop", Short: "End a session; a client that still may will come again"}))
 	return c
 }
 

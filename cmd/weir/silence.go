@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 )
 
@@ -50,10 +51,7 @@ func silenceCommand(r *remote) *cobra.Command {
 }
 
 func unsilenceCommand(r *remote) *cobra.Command {
-	return &cobra.Command{Use: "unsilence ID", Short: "End a silence before its time", Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			return r.do(func(d *client.Client) error { return d.EndSilence(c.Context(), args[0]) })
-		}}
+	return fromCall(r, calls.EndSilence, nil, nil, &cobra.Command{Use: "unsilence", Short: "End a silence before its time"})
 }
 
 func showSilences(p *printer, list []api.Silence) {

@@ -1,9 +1,6 @@
 package main
 
 import (
-	"cmp"
-	"context"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,7 +14,8 @@ func snapshotCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "snapshot", Short: "Points of a volume's group: create, list, serve, export, delete, retention",
 		Long: "A snapshot is a named point of the whole consistency group that the volume belongs to. It is served,\n" +
-			"read-only, as the NBD export and iSCSI target VOLUME@NAME; unnamed points as VOLUME@END.",
+			"read-only, as the NBD export and iSCSI target VOLUME@NAME; unnamed points as VOLUME@END.\n\n" +
+			"Where several gateways have a volume of one name, write GATEWAY/VOLUME; for a point of a group that the volume has left, GROUP/VOLUME.",
 	}
 	r.flags(c)
 	c.AddCommand(diffCommand(r), listFilesCommand(r), getFileCommand(r),
@@ -29,11 +27,11 @@ func snapshotCommand() *cobra.Command {
 		&cobra.Command{Use: "delete VOLUME@POINT", Short: "Drop a point, by name or end", Args: cobra.ExactArgs(1),
 			RunE: func(c *cobra.Command, args []string) error {
 				return r.do(func(d *client.Client) error {
-					group, name, err := pointOf(c.Context(), d, args[0])
+					at, err := pointOf(c.Context(), d, args[0])
 					if err != nil {
 						return err
 					}
-					return d.DeleteSnapshot(c.Context(), group, name)
+					return d.DeleteSnapshot(c.Context(), at.group, at.point)
 				})
 			}},
 	)
@@ -46,30 +44,20 @@ func createSnapshotCommand(r *remote) *cobra.Command {
 		Long: "With --consistent the programs DATA/hooks/freeze and DATA/hooks/thaw of the gateway run before and after, which bring\n" +
 			"the applications of the source to rest for the moment that it takes.",
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Snapshot, error) {
-			group, name, err := pointOf(c.Context(), d, args[0])
+			at, err := pointOf(c.Context(), d, args[0])
 			if err != nil {
 				return api.Snapshot{}, err
 			}
 			b := newBar(c.ErrOrStderr(), r.json)
 			defer b.close()
-			defer b.untilCommitted(c.Context(), d, group)()
+			defer b.untilCommitted(c.Context(), d, at.group)()
 			if consistent {
-				return d.ConsistentSnapshot(c.Context(), group, name)
+				return d.ConsistentSnapshot(c.Context(), at.group, at.point)
 			}
-			return d.CreateSnapshot(c.Context(), group, name)
+			return d.CreateSnapshot(c.Context(), at.group, at.point)
 		}, func(p *printer, s api.Snapshot) { showSnapshots(p, []api.Snapshot{s}) })}
 	c.Flags().BoolVar(&consistent, "consistent", false, "let the hooks freeze and thaw bring the source's applications to rest meanwhile")
 	return c
-}
-
-// pointOf splits VOLUME@POINT and finds the volume's group.
-func pointOf(ctx context.Context, d *client.Client, s string) (group, point string, err error) {
-	volume, point, ok := strings.Cut(s, "@")
-	if !ok || volume == "" || point == "" {
-		return "", "", fmt.Errorf("%w: %q is not VOLUME@POINT, such as %s@before-upgrade", errUsage, s, cmp.Or(volume, "web"))
-	}
-	group, err = groupOfVolume(ctx, d, volume, point)
-	return group, point, err
 }
 
 func showSnapshots(p *printer, list []api.Snapshot) {

@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
@@ -207,49 +205,4 @@ func waitingText(g api.Group) string {
 		return "more than " + size(g.Pending.Bytes)
 	}
 	return size(g.Pending.Bytes)
-}
-
-func lag(seconds float64) string {
-	if seconds <= 0 {
-		return "none"
-	}
-	return time.Duration(seconds * float64(time.Second)).Round(100 * time.Millisecond).String()
-}
-
-func size(n int64) string   { return humanize.IBytes(uint64(max(n, 0))) }
-func usize(n uint64) string { return humanize.IBytes(n) }
-
-func when(t time.Time) string {
-	if t.IsZero() {
-		return "-"
-	}
-	return t.Local().Format(time.DateTime)
-}
-
-func eventsCommand() *cobra.Command {
-	r := &remote{}
-	c := &cobra.Command{
-		Use:   "events",
-		Short: "Follow what happens, until interrupted",
-		Args:  cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			d, err := r.connect()
-			if err != nil {
-				return err
-			}
-			defer d.Close()
-			var printErr error
-			err = d.Events(c.Context(), func(e api.Event) {
-				printErr = printEither(c, r.json, e, func(p *printer) {
-					p.line("%s %s %s: %s", when(e.Time), strings.ToUpper(e.Level), e.Kind, e.Text)
-				})
-			}, nil)
-			if c.Context().Err() != nil {
-				return printErr
-			}
-			return err
-		},
-	}
-	r.flags(c)
-	return c
 }

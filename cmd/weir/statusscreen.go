@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -167,9 +168,9 @@ func groupPart(all []api.Group) part {
 	return table(len(all), "weir group show", func(p *printer) {
 		p.row("GROUP", "REPLICATION", "LAG", "WAITING", "POINT", "OLDEST", "PROBLEM")
 		for _, g := range sortedBy(all, ill) {
-			problem := cmpOr(g.Error, g.BottleneckText)
+			problem := cmp.Or(g.Error, g.BottleneckText)
 			if g.Awaited() && g.Gateway.State != api.GatewayHeard {
-				problem = cmpOr(problem, g.Gateway.Text())
+				problem = cmp.Or(problem, g.Gateway.Text())
 			}
 			p.row(g.FullName(), g.Replication, groupLagText(g), waitingText(g), g.Committed.End, oldest(g.Kept), orDash(problem))
 		}
@@ -192,7 +193,7 @@ func listDisks(p *printer, all []api.Disk) {
 		if d.Behind {
 			state += ", behind"
 		}
-		p.row(d.Kind, d.Volume, cmpOr(strings.TrimSuffix(state+": "+d.Error, ": "), "-"), d.Point.End, d.Node+":"+d.Place)
+		p.row(d.Kind, d.Volume, cmp.Or(strings.TrimSuffix(state+": "+d.Error, ": "), "-"), d.Point.End, d.Node+":"+d.Place)
 	}
 }
 
@@ -235,13 +236,6 @@ func whatNext(s api.Status) string {
 		return next
 	}
 	return "nothing needs you; weir status --watch follows it"
-}
-
-func cmpOr(a, b string) string {
-	if a != "" {
-		return a
-	}
-	return b
 }
 
 // wrapped breaks text between words into lines of so many columns; it is cut off behind the last line.

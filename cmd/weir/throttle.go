@@ -12,7 +12,7 @@ import (
 // groupThrottle switches the slowing down of hosts.
 func groupThrottle(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "throttle on|off", Short: "Slow hosts down, or not, while the group is behind", Args: cobra.ExactArgs(1),
+		Use: "throttle on|off [GROUP]", Short: "Slow hosts down, or not, while the group is behind", Args: cobra.RangeArgs(1, 2),
 		Long: "A group that is behind catches up while hosts write less than can be committed: weir status shows both rates. With\n" +
 			"throttle on, hosts are slowed down to 0.8 of what can be committed, at least 1 MiB/s, while half of the log is used or it\n" +
 			"has overflowed. It stays as it is set, over restarts too.",
@@ -21,7 +21,7 @@ func groupThrottle(r *remote) *cobra.Command {
 			if !on && args[0] != "off" {
 				return api.Group{}, fmt.Errorf("%w: %q, want on or off", errUsage, args[0])
 			}
-			return d.ChangeGroup(c.Context(), "main", api.GroupChange{Throttle: &on})
+			return changeGroup(c, d, args[1:], api.GroupChange{Throttle: &on})
 		}, showGroup),
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 )
 
@@ -14,10 +15,7 @@ func tokenCommand() *cobra.Command {
 	c := &cobra.Command{Use: "token", Short: "API tokens of programs: list, create, revoke"}
 	r.flags(c)
 	c.AddCommand(tokenList(r), tokenCreate(r),
-		&cobra.Command{Use: "revoke TOKEN", Short: "End a token, by ID or name, at once", Args: cobra.ExactArgs(1),
-			RunE: func(c *cobra.Command, args []string) error {
-				return r.do(func(d *client.Client) error { return d.DeleteToken(c.Context(), args[0]) })
-			}})
+		fromCall(r, calls.DeleteToken, nil, nil, &cobra.Command{Use: "revoke", Short: "End a token, by ID or name, at once"}))
 	return c
 }
 
@@ -52,7 +50,7 @@ func tokenCreate(r *remote) *cobra.Command {
 			in.Name = args[0]
 			return d.CreateToken(c.Context(), in)
 		}, func(p *printer, t api.TokenCreated) { p.line("%s", t.Secret) })}
-	c.Flags().StringVar(&in.Role, "role", "viewer", "viewer, operator or admin")
+	c.Flags().StringVar(&in.Role, "role", "viewer", "`viewer|operator|admin`")
 	c.Flags().IntVar(&in.Days, "days", 0, "how long it is good; 0: until it is revoked")
 	return c
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 )
 
@@ -21,10 +22,7 @@ func userCommand() *cobra.Command {
 	c := &cobra.Command{Use: "user", Short: "Who may log in: list, add, passwd, role, delete"}
 	r.flags(c)
 	c.AddCommand(userList(r), userAdd(r), userPasswd(r), userRole(r),
-		&cobra.Command{Use: "delete NAME", Short: "Remove a user; their sessions end", Args: cobra.ExactArgs(1),
-			RunE: func(c *cobra.Command, args []string) error {
-				return r.do(func(d *client.Client) error { return d.DeleteUser(c.Context(), args[0]) })
-			}})
+		fromCall(r, calls.DeleteUser, nil, nil, &cobra.Command{Use: "delete", Short: "Remove a user; their sessions end"}))
 	return c
 }
 
@@ -55,12 +53,12 @@ func userAdd(r *remote) *cobra.Command {
 			}
 			return d.CreateUser(c.Context(), api.UserCreate{Name: args[0], Role: role, Password: password})
 		}, showUser)}
-	c.Flags().StringVar(&role, "role", "viewer", "viewer, operator or admin")
+	c.Flags().StringVar(&role, "role", "viewer", "`viewer|operator|admin`")
 	return c
 }
 
 func userPasswd(r *remote) *cobra.Command {
-	return &cobra.Command{Use: "passwd NAME", Short: "Replace a user's password; their sessions end", Args: cobra.ExactArgs(1),
+	return &cobra.Command{Use: "passwd USER", Short: "Replace a user's password; their sessions end", Args: cobra.ExactArgs(1),
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.User, error) {
 			password, err := askPassword(c, "new password of "+args[0])
 			if err != nil {
@@ -71,7 +69,7 @@ func userPasswd(r *remote) *cobra.Command {
 }
 
 func userRole(r *remote) *cobra.Command {
-	return &cobra.Command{Use: "role NAME viewer|operator|admin", Short: "Change what a user may do, at once", Args: cobra.ExactArgs(2),
+	return &cobra.Command{Use: "role USER viewer|operator|admin", Short: "Change what a user may do, at once", Args: cobra.ExactArgs(2),
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.User, error) {
 			return d.ChangeUser(c.Context(), args[0], api.UserChange{Role: args[1]})
 		}, showUser)}

@@ -54,7 +54,7 @@ func volumeCommand() *cobra.Command {
 	create.Flags().IntVar(&blockSize, "block-size", 0, blockSizeHelp)
 	var force, drop bool
 	remove := &cobra.Command{
-		Use: "delete NAME", Short: "Remove a volume with its content on the gateway; points that hold it stay", Args: cobra.ExactArgs(1),
+		Use: "delete VOLUME", Short: "Remove a volume with its content on the gateway; points that hold it stay", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !force {
 				return api.Advise(fmt.Errorf("%w: the content of volume %s on this gateway will be gone", errUsage, args[0]), "add --yes if that is meant")
@@ -69,11 +69,15 @@ func volumeCommand() *cobra.Command {
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Volume, error) {
 				return d.Volumes(c.Context())
 			}, showVolumes)},
-		&cobra.Command{Use: "show NAME", Short: "Show one volume and how to attach it", Args: cobra.ExactArgs(1),
+		&cobra.Command{Use: "show VOLUME", Short: "Show one volume and how to attach it", Args: cobra.ExactArgs(1),
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Volume, error) {
-				return d.Volume(c.Context(), args[0])
+				volume, err := volumeID(c.Context(), d, args[0])
+				if err != nil {
+					return api.Volume{}, err
+				}
+				return d.Volume(c.Context(), volume)
 			}, showVolume)},
-		&cobra.Command{Use: "resize NAME SIZE | resize NAME +MORE", Short: "Grow a volume, to a size or by one", Args: cobra.ExactArgs(2),
+		&cobra.Command{Use: "resize VOLUME SIZE | resize VOLUME +MORE", Short: "Grow a volume, to a size or by one", Args: cobra.ExactArgs(2),
 			RunE: calling(r, resizeVolume, showVolume)},
 	)
 	return c
@@ -94,16 +98,6 @@ func resizeVolume(c *cobra.Command, d *client.Client, args []string) (api.Volume
 		n += v.Size
 	}
 	return d.ResizeVolume(c.Context(), args[0], n)
-}
-
-// do calls the daemon for something that answers nothing.
-func (r *remote) do(call func(*client.Client) error) error {
-	d, err := r.connect()
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return call(d)
 }
 
 // volumeCreate is what the arguments of volume create ask for.

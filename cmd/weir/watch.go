@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,26 +25,20 @@ const (
 	watchLookTime = 30 * time.Second // one look may take so long at most
 )
 
-// watched are the commands with --watch: those that show how something is now.
-var watched = []string{
-	"status", "volume list", "volume show", "snapshot list", "clone list", "pin list", "disk list", "session list", "job list", "job show",
-	"group show", "group lag", "migrate status", "cluster status", "cluster placement", "cluster token list", "alert list", "user list",
-	"token list", "audit",
+// watchStates gives --watch to a command whose name says that it shows how something at a daemon is now.
+func watchStates(c *cobra.Command) {
+	if slices.Contains([]string{"list", "show", "status"}, c.Name()) && c.Flag("admin") != nil && c.Flag("watch") == nil {
+		watched(c)
+	}
 }
 
-// watchable gives the commands below root that are watched their flag.
-func watchable(root *cobra.Command) {
-	for _, path := range watched {
-		c := below(root, path)
-		if c == nil {
-			continue // a test knows that there is none
-		}
-		w := &watch{look: c.RunE, every: watchDefault}
-		c.Flags().DurationVarP(&w.every, "watch", "w", watchDefault, "show it again and again, after this `TIME` (default 2s), until interrupted; with --json one line each")
-		f := c.Flags().Lookup("watch")
-		f.NoOptDefVal, f.DefValue = watchDefault.String(), "0s"
-		c.RunE = w.run
-	}
+// watched gives a command the flag --watch.
+func watched(c *cobra.Command) {
+	w := &watch{look: c.RunE, every: watchDefault}
+	c.Flags().DurationVarP(&w.every, "watch", "w", watchDefault, "show it again and again, after this `TIME` (default 2s), until interrupted; with --json one line each")
+	f := c.Flags().Lookup("watch")
+	f.NoOptDefVal, f.DefValue = watchDefault.String(), "0s"
+	c.RunE = w.run
 }
 
 // watch runs a command again and again.

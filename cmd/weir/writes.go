@@ -10,7 +10,7 @@ import (
 // writesCommand shows or chooses when writes are answered.
 func writesCommand(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "writes NAME [stable|cached]", Short: "Show or choose when a write is answered: safe or fast", Args: cobra.RangeArgs(1, 2),
+		Use: "writes VOLUME [stable|cached]", Short: "Show or choose when a write is answered: safe or fast", Args: cobra.RangeArgs(1, 2),
 		Long: "stable: a write is on the gateway's stable storage before it is answered, so that hosts which go on while the gateway\n" +
 			"loses its power miss nothing. cached: it is answered from memory, which is faster; a loss of power takes what no flush\n" +
 			"has covered, and a host that went on does not notice. Never choose cached for ESXi, which does not flush.\n" +

@@ -1,0 +1,49 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/metrics"
+)
+
+// Keeper hands out what makes another machine this one.
+type Keeper interface {
+	// Backup writes the configuration as weir backup reads it, private keys among it.
+	Backup(w io.Writer) error
+}
+
+// Supporter gathers what somebody needs who helps from afar.
+type Supporter interface {
+	// SupportBundle writes a tar archive, compressed with gzip, without secrets; metrics is a scrape, events what is kept
+	// of them as JSON.
+	SupportBundle(ctx context.Context, w io.Writer, metrics, events []byte) error
+}
+
+func archiveRoutes(b Backend, journal *Journal, status *statusCache) []*route {
+	return []*route{
+		writing(calls.TakeBackup, func(_ context.Context, _ calls.None, w http.ResponseWriter) error {
+			offerArchive(w, "application/octet-stream", "backup", "tar")
+			return b.Backup(w)
+		}),
+		writing(calls.GetSupportBundle, func(ctx context.Context, _ calls.None, w http.ResponseWriter) error {
+			events, err := json.MarshalIndent(api.Filled(journal.Since(0)), "", "  ")
+			if err != nil {
+				return err
+			}
+			offerArchive(w, "application/gzip", "support", "tar.gz")
+			return b.SupportBundle(ctx, w, metrics.Text(status.get()), events)
+		}),
+	}
+}
+
+func offerArchive(w http.ResponseWriter, mediaType, name, extension string) {
+	w.Header().Set("Content-Type", mediaType)
+	w.Header().Set("Content-Disposition", fmt.Sprintf(`attachment; filename="weir-%s-%s.%s"`, name, time.Now().UTC().Format("20060102T150405Z"), extension))
+}

@@ -1,0 +1,125 @@
+package calls
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// Root is what all paths begin with.
+const Root = "/api/v1"
+
+// The roles, as package auth calls them.
+const (
+	Viewer   = "viewer"
+	Operator = "operator"
+	Admin    = "admin"
+)
+
+// Spec is a call, whatever its types. Nobody changes it after the start.
+type Spec struct {
+	Summary string
+	Role    string // who may; unless it is declared, viewers read and operators change
+	Status  int    // of success; unless it is declared, 200, or 204 for None
+	State   *State // what it changes; PUT, PATCH and DELETE have to say
+	Long    bool   // it reports progress, and can run as a job
+	Follows bool   // it answers again and again when server-sent events are asked for
+	Passive bool   // it is no GET and yet changes nothing that stays
+
+	// The rest follows from the declaration.
+	ID, Method, Path string
+	Params           []Param
+	In               reflect.Type
+	Body, Out        reflect.Type // of the JSON bodies; nil for none
+	Bytes            bool         // it answers with Bytes
+
+	forAdmins func(in any) bool
+}
+
+// Call is a call that takes In and answers with Out.
+type Call[In, Out any] struct{ *Spec }
+
+// None stands for no input, or no answer.
+type None struct{}
+
+// Bytes stands for an answer that is not JSON.
+type Bytes struct{}
+
+var declared []*Spec
+
+// All returns every call.
+func All() []*Spec { return slices.Clone(declared) }
+
+// declare adds a call to the API. route is "METHOD /path/{parameter}".
+func declare[In, Out any](id, route string, s Spec) Call[In, Out] {
+	s.ID, s.In = id, reflect.TypeFor[In]()
+	s.Method, s.Path, _ = strings.Cut(route, " ")
+	s.Params = paramsOf(s.In)
+	if f, ok := s.In.FieldByName("Body"); ok {
+		s.Body = f.Type
+	}
+	switch out := reflect.TypeFor[Out](); out {
+	case reflect.TypeFor[None]():
+		s.Status = http.StatusNoContent
+	case reflect.TypeFor[Bytes]():
+		s.Bytes = true
+	default:
+		s.Out = out
+	}
+	if s.Method == http.MethodGet {
+		s.Role = cmp.Or(s.Role, Viewer)
+	}
+	s.Role, s.Status = cmp.Or(s.Role, Operator), cmp.Or(s.Status, http.StatusOK)
+	if err := s.check(); err != nil {
+		panic(fmt.Sprintf("calls: %s: %v", id, err))
+	}
+	if s.State == noState {
+		s.State = nil
+	}
+	declared = append(declared, &s)
+	return Call[In, Out]{&s}
+}
+
+func (s *Spec) check() error {
+	paged := slices.ContainsFunc(s.Params, func(p Param) bool { return p.Name == "cursor" })
+	hasNext := false
+	if s.Out != nil {
+		next, ok := s.Out.FieldByName("Next")
+		hasNext = ok && next.Type.Kind() == reflect.String
+	}
+	switch {
+	case slices.ContainsFunc(declared, func(o *Spec) bool { return o.ID == s.ID || o.Method == s.Method && o.Path == s.Path }):
+		return errors.New("it is declared twice")
+	case s.Summary == "":
+		return errors.New("it has no Summary")
+	case s.State == nil && s.Method != http.MethodGet && s.Method != http.MethodPost:
+		return errors.New("it does not say which State it changes")
+	case strings.Count(s.Path, "{") != len(s.PathParams()) || strings.Contains(s.PathWith(func(string) string { return "" }), "{"):
+		return fmt.Errorf("the path fields of %v are not those of %s", s.In, s.Path)
+	case paged != hasNext:
+		return errors.New("a list in pages takes a Page and answers with Next")
+	}
+	return nil
+}
+
+// adminIf keeps some inputs for admins. Those that name a file or device of a machine are among them: the daemon would read or
+// overwrite it with rights that the caller may not have there.
+func (c Call[In, Out]) adminIf(is func(In) bool) Call[In, Out] {
+	c.forAdmins = func(in any) bool { return is(in.(In)) }
+	return c
+}
+
+// RoleFor returns who may make the call with this input.
+func (s *Spec) RoleFor(in any) string {
+	if s.forAdmins != nil && s.forAdmins(in) {
+		return Admin
+	}
+	return s.Role
+}
+
+// Changes reports whether the audit log keeps the call.
+func (s *Spec) Changes() bool { return s.Method != http.MethodGet && !s.Passive }

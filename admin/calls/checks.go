@@ -1,0 +1,38 @@
+package calls
+
+import (
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// Whether the provider has what it should.
+var (
+	WaitVolume = declare[WaitVolumeIn, api.WaitResult]("waitVolume", "POST /volumes/{volume}/wait", Spec{
+		Summary: "Seal the current epoch and wait until what was written before is committed and on every disk", Long: true, Passive: true})
+
+	Verify = declare[VerifyIn, api.VerifyResult]("verify", "POST /verify", Spec{
+		Summary: "Compare volumes on both sides by state hash, and their disks", Long: true})
+
+	Scrub = declare[ScrubIn, api.ScrubResult]("scrub", "POST /scrub", Spec{
+		Summary: "Read everything that the provider nodes store, and name the points and ranges that are damaged", Long: true})
+
+	RebuildIndex = declare[None, None]("rebuildIndex", "POST /index/rebuild", Spec{
+		Summary: "Have this provider node start anew, with a snapshot index made from its packs", Role: Admin})
+)
+
+// WaitVolumeIn is the input of WaitVolume.
+type WaitVolumeIn struct {
+	Volume  string        `path:"volume"`
+	Timeout time.Duration `query:"timeout" doc:"seconds; without limit when absent or 0"`
+}
+
+// VerifyIn is the input of Verify.
+type VerifyIn struct {
+	Volume string `query:"volume" doc:"one volume; all when absent"`
+}
+
+// ScrubIn is the input of Scrub.
+type ScrubIn struct {
+	Rate int64 `query:"rate" doc:"bytes per second of each node; as fast as it can when absent or 0"`
+}

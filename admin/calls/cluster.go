@@ -1,0 +1,71 @@
+package calls
+
+import (
+	"net/http"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// The provider cluster, its members and their rights.
+var (
+	GetCluster = declare[None, api.Cluster]("getCluster", "GET /cluster", Spec{
+		Summary: "The provider cluster"})
+
+	RemoveNode = declare[RemoveNodeIn, api.Cluster]("removeNode", "DELETE /cluster/nodes/{node}", Spec{
+		Summary: "Remove a provider from the cluster", Role: Admin, State: noState})
+
+	ReplaceNode = declare[ReplaceNodeIn, api.Placement]("replaceNode", "POST /cluster/nodes/{node}/replace", Spec{
+		Summary: "Remove a node that does not answer; other nodes take in its groups", Role: Admin})
+
+	TransferLead = declare[TransferLeadIn, api.Cluster]("transferLead", "POST /cluster/transfer", Spec{
+		Summary: "Make another node the leader", Role: Admin})
+
+	GetPlacement = declare[None, api.Placement]("getPlacement", "GET /cluster/placement", Spec{
+		Summary: "Groups that are not yet on the nodes on which they should be"})
+
+	GetAutopilot = declare[None, api.Autopilot]("getAutopilot", "GET /cluster/autopilot", Spec{
+		Summary: "Whether nodes that do not answer are removed"})
+
+	SetAutopilot = declare[With[api.Autopilot], api.Autopilot]("setAutopilot", "PUT /cluster/autopilot", Spec{
+		Summary: "Set whether nodes that do not answer are removed", Role: Admin, State: whole(GetAutopilot)})
+
+	CreateJoinToken = declare[With[api.JoinTokenCreate], api.JoinToken]("createJoinToken", "POST /cluster/tokens", Spec{
+		Summary: "Make a token that admits one machine to the cluster, once", Role: Admin, Status: http.StatusCreated})
+
+	ListJoinTokens = declare[None, api.JoinTokenList]("listJoinTokens", "GET /cluster/tokens", Spec{
+		Summary: "Tokens that the cluster remembers, without their secrets", Role: Admin})
+
+	RevokeJoinToken = declare[OfToken, None]("revokeJoinToken", "DELETE /cluster/tokens/{token}", Spec{
+		Summary: "Revoke a token", Role: Admin, State: noState})
+
+	ListCertificates = declare[None, api.CertificateList]("listCertificates", "GET /cluster/certificates", Spec{
+		Summary: "Certificates that the cluster knows", Role: Admin})
+
+	RevokeCertificates = declare[With[api.Revocation], api.CertificateList]("revokeCertificates", "POST /cluster/revoke", Spec{
+		Summary: "End the certificates of a machine for good; a node is removed first", Role: Admin})
+
+	GrantGroup = declare[With[api.Grant], api.Granted]("grantGroup", "POST /cluster/grant", Spec{
+		Summary: "Let a gateway read and take the group of another one, or no longer", Role: Admin})
+)
+
+// RemoveNodeIn is the input of RemoveNode.
+type RemoveNodeIn struct {
+	Node  string `path:"node"`
+	Force bool   `query:"force" doc:"even though too few other nodes have what it holds"`
+}
+
+// ReplaceNodeIn is the input of ReplaceNode.
+type ReplaceNodeIn struct {
+	Node  string `path:"node"`
+	Force bool   `query:"force" doc:"even though it answers, or too few other nodes have what it holds"`
+}
+
+// TransferLeadIn is the input of TransferLead.
+type TransferLeadIn struct {
+	Node string `query:"node" doc:"name of the node; any voter that is up to date when absent"`
+}
+
+// OfToken names a token.
+type OfToken struct {
+	Token string `path:"token"`
+}

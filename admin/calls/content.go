@@ -1,0 +1,74 @@
+package calls
+
+import (
+	"github.com/weirstor/weir/admin/api"
+)
+
+// What volumes contain. Bytes and names of files are for operators: viewers see how things are, not what is stored.
+var (
+	ListPointRanges = declare[ListPointRangesIn, api.PointRanges]("listPointRanges", "GET /groups/{group}/snapshots/{point}/volumes/{volume}/ranges", Spec{
+		Summary: "Which parts of a volume are not zero at a point"})
+
+	ReadPoint = declare[ReadPointIn, Bytes]("readPoint", "GET /groups/{group}/snapshots/{point}/volumes/{volume}/content", Spec{
+		Summary: "Bytes of a volume at a point; for operators", Role: Operator})
+
+	ListPointFiles = declare[ListPointFilesIn, api.PointFiles]("listPointFiles", "GET /groups/{group}/snapshots/{point}/files", Spec{
+		Summary: "A directory of a volume at a point", Role: Operator})
+
+	ReadPointFile = declare[ReadPointFileIn, Bytes]("readPointFile", "GET /groups/{group}/snapshots/{point}/file", Spec{
+		Summary: "The content of a file at a point", Role: Operator})
+
+	PlaceFile = declare[PlaceFileIn, api.FilePlace]("placeFile", "GET /volumes/{volume}/file", Spec{
+		Summary: "Where a file lies on a volume, or on VOLUME@POINT", Role: Operator})
+
+	DiffVolume = declare[DiffVolumeIn, api.SnapshotDiff]("diffVolume", "POST /volumes/{volume}/diff", Spec{
+		Summary: "Which files of a volume were created, changed, renamed or deleted between two points", Long: true})
+)
+
+// ListPointRangesIn is the input of ListPointRanges.
+type ListPointRangesIn struct {
+	Group  string `path:"group"`
+	Point  string `path:"point"`
+	Volume string `path:"volume"`
+	Part
+}
+
+// ReadPointIn is the input of ReadPoint.
+type ReadPointIn struct {
+	Group  string `path:"group"`
+	Point  string `path:"point"`
+	Volume string `path:"volume"`
+	Part
+}
+
+// ListPointFilesIn is the input of ListPointFiles.
+type ListPointFilesIn struct {
+	Group  string `path:"group"`
+	Point  string `path:"point"`
+	Volume string `query:"volume" doc:"volume of the group; may be left out when there is one"`
+	Path   string `query:"path" doc:"from the root of its file system; the root when absent"`
+	Limit  int    `query:"limit" max:"100000" default:"1000" doc:"entries to list"`
+}
+
+// ReadPointFileIn is the input of ReadPointFile.
+type ReadPointFileIn struct {
+	Group  string `path:"group"`
+	Point  string `path:"point"`
+	Volume string `query:"volume" doc:"volume of the group; may be left out when there is one"`
+	Path   string `query:"path" doc:"from the root of its file system; the root when absent"`
+	Part
+}
+
+// PlaceFileIn is the input of PlaceFile.
+type PlaceFileIn struct {
+	Volume string `path:"volume"`
+	Path   string `query:"path" required:"true" doc:"from the root of its file system, behind the name of its partition if there are several"`
+}
+
+// DiffVolumeIn is the input of DiffVolume.
+type DiffVolumeIn struct {
+	Volume string `path:"volume"`
+	From   string `query:"from" required:"true" doc:"the earlier point, by name or end"`
+	To     string `query:"to" doc:"the later point; the volume as it is now when absent"`
+	Limit  int    `query:"limit" max:"1048576" default:"1000" doc:"files to list"`
+}

@@ -1,0 +1,21 @@
+package calls
+
+import (
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// What happens.
+var (
+	ListEvents = declare[ListEventsIn, api.EventList]("listEvents", "GET /events", Spec{
+		Summary: "The kept events; as server-sent events (Accept: text/event-stream) also all later ones, from Last-Event-ID on, and with ?status the status, at once and every so many seconds",
+		Follows: true})
+)
+
+// ListEventsIn is the input of ListEvents.
+type ListEventsIn struct {
+	Status time.Duration `query:"status" doc:"seconds between two states; 1 when empty"`
+	After  string        `header:"Last-Event-ID" doc:"number of the last event that the caller has"`
+	Page
+}

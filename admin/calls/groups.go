@@ -1,0 +1,45 @@
+package calls
+
+import (
+	"net/http"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// Consistency groups.
+var (
+	ListGroups = declare[None, api.GroupList]("listGroups", "GET /groups", Spec{
+		Summary: "Consistency groups"})
+
+	GetGroup = declare[OfGroup, api.Group]("getGroup", "GET /groups/{group}", Spec{
+		Summary: "One consistency group"})
+
+	ChangeGroup = declare[ToGroup[api.GroupChange], api.Group]("changeGroup", "PATCH /groups/{group}", Spec{
+		Summary: "Change how a group works; it holds over restarts", State: groupState})
+
+	DecideGroup = declare[ToGroup[api.GroupAct], api.GroupDecision]("decideGroup", "POST /groups/{group}/act", Spec{
+		Summary: "Decide about a group that is read-only: restore, takeover or overwrite; the gateway starts anew with it",
+		Role:    Admin, Status: http.StatusAccepted, State: historyState})
+
+	SetGroupMode = declare[ToGroup[api.GroupMode], api.GroupMode]("setGroupMode", "PUT /groups/{group}/mode", Spec{
+		Summary: "Say whether a flush waits for its commit, and for how long", State: modeState})
+
+	ExplainLag = declare[OfGroup, api.Lag]("explainLag", "GET /groups/{group}/lag", Spec{
+		Summary: "Why a group is behind: where the time of replication goes, and which stage holds the others up"})
+)
+
+var groupState = part(GetGroup, func(g api.Group) any {
+	limit := ""
+	if g.Limit != nil {
+		limit = g.Limit.Schedule + " " + g.Limit.Zone
+	}
+	return fields{"name": g.Name, "id": g.ID, "throttle": g.Rates.Throttle, "limit": limit, "objective": g.ObjectiveSeconds, "weight": g.Weight}
+})
+
+var modeState = part(GetGroup, func(g api.Group) any {
+	return fields{"mode": g.Mode.Mode, "degrade_after": g.Mode.DegradeAfter}
+})
+
+var historyState = part(GetGroup, func(g api.Group) any {
+	return fields{"id": g.ID, "timeline": g.Timeline, "replication": g.Replication, "choices": g.Choices, "deciding": g.Deciding}
+})

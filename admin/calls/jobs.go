@@ -1,0 +1,25 @@
+package calls
+
+import (
+	"net/http"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// Long work that goes on by itself.
+var (
+	ListJobs = declare[Page, api.JobList]("listJobs", "GET /jobs", Spec{
+		Summary: "Long work, the newest first; as server-sent events (jobs) again at each change", Follows: true})
+
+	GetJob = declare[OfJob, api.Job]("getJob", "GET /jobs/{job}", Spec{
+		Summary: "One job with log and, for operators, result; as server-sent events (job) again at each change, until it has ended",
+		Follows: true})
+
+	CancelJob = declare[OfJob, api.Job]("cancelJob", "DELETE /jobs/{job}", Spec{
+		Summary: "Ask a job to end; it has ended when its state says so", Status: http.StatusAccepted, State: noState})
+)
+
+// OfJob names a job.
+type OfJob struct {
+	Job string `path:"job"`
+}

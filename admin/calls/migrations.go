@@ -1,0 +1,45 @@
+package calls
+
+import (
+	"net/http"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// The ways of a group's servers between the sites: migration, failover, failback.
+var (
+	GetMigration = declare[OfGroup, api.Migration]("getMigration", "GET /groups/{group}/migration", Spec{
+		Summary: "The group's latest migration and what a cutover would wait for"})
+
+	StartMigration = declare[ToGroup[api.MigrationStart], api.Migration]("startMigration", "POST /groups/{group}/migration", Spec{
+		Summary: "Check both sides and begin to move the group", Status: http.StatusCreated, State: migrationState,
+	}).adminIf(func(in ToGroup[api.MigrationStart]) bool { return len(in.Body.Places) > 0 })
+
+	Cutover = declare[OfGroup, api.Migration]("cutover", "POST /groups/{group}/migration/cutover", Spec{
+		Summary: "Bring over the last writes, take the group from the source, and leave the disks to the destination", Long: true})
+
+	AbortMigration = declare[OfGroup, api.Migration]("abortMigration", "DELETE /groups/{group}/migration", Spec{
+		Summary: "End a migration before its point of no return", State: migrationState})
+
+	ListFailovers = declare[None, api.FailoverList]("listFailovers", "GET /failovers", Spec{
+		Summary: "What a failover of each group would start, or has; at a provider"})
+
+	Failover = declare[api.FailoverRequest, api.Failover]("failover", "POST /failovers", Spec{
+		Summary: "Fence a gateway that is gone, and make the standby disks of its group ready to start on; at a provider",
+		Role:    Admin, Long: true})
+
+	GetFailback = declare[OfGroup, api.Failback]("getFailback", "GET /groups/{group}/failback", Spec{
+		Summary: "How far the return of a group to this gateway is"})
+
+	StartFailback = declare[ToGroup[api.FailbackStart], api.Failback]("startFailback", "POST /groups/{group}/failback", Spec{
+		Summary: "Fill this gateway while another one goes on with the group, follow, and take the group when it is handed over",
+		Status:  http.StatusAccepted,
+	}).adminIf(func(in ToGroup[api.FailbackStart]) bool { return in.Body.Lost })
+
+	StopFailback = declare[OfGroup, None]("stopFailback", "DELETE /groups/{group}/failback", Spec{
+		Summary: "End the return of a group; the gateway stays as it was", State: noState})
+)
+
+var migrationState = part(GetMigration, func(m api.Migration) any {
+	return fields{"group": m.Group, "state": m.State}
+})

@@ -1,0 +1,40 @@
+package calls
+
+import (
+	"github.com/weirstor/weir/admin/api"
+)
+
+// What keeps points, and what bounds them.
+var (
+	GetRetention = declare[OfGroup, api.RetentionPlan]("getRetention", "GET /groups/{group}/retention", Spec{
+		Summary: "The retention rule of a group"})
+
+	SetRetention = declare[ToGroup[api.RetentionSet], api.RetentionPlan]("setRetention", "PUT /groups/{group}/retention", Spec{
+		Summary: "Replace the retention rule of a group, or tell what a rule would drop",
+		State:   part(GetRetention, func(p api.RetentionPlan) any { return p.Retention })})
+
+	GetQuota = declare[OfGroup, api.Quota]("getQuota", "GET /groups/{group}/quota", Spec{
+		Summary: "The quota of a group at the provider, and what its points hold"})
+
+	SetQuota = declare[ToGroup[api.QuotaSet], api.Quota]("setQuota", "PUT /groups/{group}/quota", Spec{
+		Summary: "Set how many bytes the points of a group may hold on each provider node that has them",
+		State:   part(GetQuota, func(q api.Quota) any { return api.QuotaSet{Bytes: q.Bytes} })})
+
+	GetLock = declare[OfGroup, api.Lock]("getLock", "GET /groups/{group}/lock", Spec{
+		Summary: "For how many days the provider locks points of a group"})
+
+	SetLock = declare[ToGroup[api.LockSet], api.Lock]("setLock", "PUT /groups/{group}/lock", Spec{
+		Summary: "At a provider node: set the lock of a group, or tell what room it needs",
+		State:   part(GetLock, func(l api.Lock) any { return fields{"days": l.Days, "quota_bytes": l.QuotaBytes} })})
+
+	ListPins = declare[None, api.PinList]("listPins", "GET /pins", Spec{
+		Summary: "What keeps points from being deleted by retention"})
+
+	ReleasePin = declare[OfPin, None]("releasePin", "DELETE /pins/{pin}", Spec{
+		Summary: "Release a pin whose clone or reader is lost; retention may delete its point then", Role: Admin, State: noState})
+)
+
+// OfPin names a pin.
+type OfPin struct {
+	Pin string `path:"pin"`
+}

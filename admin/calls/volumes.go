@@ -1,0 +1,67 @@
+package calls
+
+import (
+	"net/http"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// Volumes, and who may attach them.
+var (
+	ListVolumes = declare[None, api.VolumeList]("listVolumes", "GET /volumes", Spec{
+		Summary: "Volumes"})
+
+	CreateVolume = declare[With[api.VolumeCreate], api.Volume]("createVolume", "POST /volumes", Spec{
+		Summary: "Make a volume of zeroes", Status: http.StatusCreated,
+	}).adminIf(func(in With[api.VolumeCreate]) bool { return in.Body.Adopt != "" })
+
+	ImportVolume = declare[ImportVolumeIn, api.Volume]("importVolume", "POST /volumes/{volume}/import", Spec{
+		Summary: "Make a volume of what an NBD server exports, or of an image or block device of the gateway, by copying it",
+		Role:    Admin, Long: true})
+
+	GetVolume = declare[OfVolume, api.Volume]("getVolume", "GET /volumes/{volume}", Spec{
+		Summary: "One volume"})
+
+	ResizeVolume = declare[ToVolume[api.VolumeResize], api.Volume]("resizeVolume", "PATCH /volumes/{volume}", Spec{
+		Summary: "Grow a volume", State: volumeState})
+
+	DeleteVolume = declare[DeleteVolumeIn, None]("deleteVolume", "DELETE /volumes/{volume}", Spec{
+		Summary: "Remove a volume with its content on the gateway; points that hold it stay", State: volumeState})
+
+	GetAccess = declare[OfVolume, api.Access]("getAccess", "GET /volumes/{volume}/access", Spec{
+		Summary: "Who may attach a volume"})
+
+	SetAccess = declare[ToVolume[api.Access], api.Access]("setAccess", "PUT /volumes/{volume}/access", Spec{
+		Summary: "Replace the rules that say who may attach a volume; clients that they do not let be are cut off",
+		State:   whole(GetAccess)})
+
+	DropSession = declare[OfSession, None]("dropSession", "DELETE /sessions/{session}", Spec{
+		Summary: "End a session at a door", State: noState})
+
+	GetWrites = declare[OfVolume, api.Writes]("getWrites", "GET /volumes/{volume}/writes", Spec{
+		Summary: "When a plain write to a volume is answered"})
+
+	SetWrites = declare[ToVolume[api.Writes], api.Writes]("setWrites", "PUT /volumes/{volume}/writes", Spec{
+		Summary: "Choose between safety and speed of plain writes to a volume", State: whole(GetWrites)})
+)
+
+var volumeState = part(GetVolume, func(v api.Volume) any {
+	return fields{"name": v.Name, "id": v.ID, "group": v.Group, "size": v.Size, "block_size": v.BlockSize, "image": v.Image}
+})
+
+// ImportVolumeIn is the input of ImportVolume.
+type ImportVolumeIn struct {
+	Volume string `path:"volume"`
+	api.VolumeImport
+}
+
+// DeleteVolumeIn is the input of DeleteVolume.
+type DeleteVolumeIn struct {
+	Volume string `path:"volume"`
+	Drop   bool   `query:"drop" doc:"end the sessions of clients that are attached; without it they are a conflict"`
+}
+
+// OfSession names a session.
+type OfSession struct {
+	Session string `path:"session"`
+}

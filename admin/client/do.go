@@ -1,0 +1,107 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+)
+
+// Do makes a call and returns its answer.
+func Do[In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out], in In) (Out, error) {
+	return answer[Out](c.call(ctx, call.Spec, in, "Accept", "application/json"))
+}
+
+// Follow is Do, with the progress of a long call told to report, which may be nil.
+func Follow[In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out], in In, report func(api.Progress)) (out Out, err error) {
+	if !call.Long {
+		return Do(ctx, c, call, in)
+	}
+	finished := false
+	err = c.stream(ctx, call.Spec, in, func(kind string, data []byte) (bool, error) {
+		switch kind {
+		case "progress":
+			var p api.Progress
+			if err := json.Unmarshal(data, &p); err == nil && report != nil {
+				report(p)
+			}
+		case "problem":
+			return true, problem(http.StatusOK, bytes.NewReader(data))
+		case "result":
+			finished = true
+			return true, json.Unmarshal(data, &out)
+		}
+		return false, nil
+	})
+	if err == nil && !finished {
+		err = errEnded
+	}
+	return out, err
+}
+
+// Start begins a long call as a job, whose result is the call's answer.
+func Start[In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out], in In) (api.Job, error) {
+	if !call.Long {
+		return api.Job{}, fmt.Errorf("%w: %s is no long work", api.ErrInvalid, call.ID)
+	}
+	return answer[api.Job](c.call(ctx, call.Spec, in, "Prefer", "respond-async"))
+}
+
+// Open makes a call that answers with bytes; size is -1 when the daemon does not tell it. The caller closes the reader.
+func Open[In any](ctx context.Context, c *Client, call calls.Call[In, calls.Bytes], in In) (content io.ReadCloser, size int64, err error) {
+	resp, err := c.call(ctx, call.Spec, in, "Accept", "*/*")
+	if err != nil {
+		return nil, 0, err
+	}
+	if resp.StatusCode != http.StatusOK {
+		defer resp.Body.Close()
+		return nil, 0, problem(resp.StatusCode, io.LimitReader(resp.Body, answerBytesMax))
+	}
+	return resp.Body, resp.ContentLength, nil
+}
+
+// all returns the items of every page of a list.
+func all[T, In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out], in In) (items []T, err error) {
+	type page struct {
+		Items []T
+		Next  string
+	}
+	r, err := call.Encode(in)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		p, err := answer[page](c.send(ctx, call.Method, call.URL(r), r))
+		if err != nil {
+			return nil, err
+		}
+		if items = append(items, p.Items...); p.Next == "" {
+			return items, nil
+		}
+		r.Query.Set("cursor", p.Next)
+	}
+}
+
+// call sends the input of a call, with one more header. The caller closes the body.
+func (c *Client) call(ctx context.Context, call *calls.Spec, in any, header, value string) (*http.Response, error) {
+	r, err := call.Encode(in)
+	if err != nil {
+		return nil, err
+	}
+	r.Header.Set(header, value)
+	return c.send(ctx, call.Method, call.URL(r), r)
+}
+
+func answer[Out any](resp *http.Response, err error) (Out, error) {
+	var out Out
+	if err == nil {
+		defer resp.Body.Close()
+		err = decodeAnswer(resp, &out)
+	}
+	return out, err
+}

@@ -1,0 +1,55 @@
+package client
+
+import (
+	"context"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+)
+
+// Migration returns the group's latest migration.
+func (c *Client) Migration(ctx context.Context, group string) (api.Migration, error) {
+	return Do(ctx, c, calls.GetMigration, calls.OfGroup{Group: group})
+}
+
+// StartMigration begins to move the group.
+func (c *Client) StartMigration(ctx context.Context, group string, in api.MigrationStart) (api.Migration, error) {
+	return Do(ctx, c, calls.StartMigration, calls.ToGroup[api.MigrationStart]{Group: group, Body: in})
+}
+
+// Cutover takes the migration through its steps. report may be nil.
+func (c *Client) Cutover(ctx context.Context, group string, report func(api.Progress)) (api.Migration, error) {
+	return Follow(ctx, c, calls.Cutover, calls.OfGroup{Group: group}, report)
+}
+
+// AbortMigration ends a migration before its point of no return.
+func (c *Client) AbortMigration(ctx context.Context, group string) (api.Migration, error) {
+	return Do(ctx, c, calls.AbortMigration, calls.OfGroup{Group: group})
+}
+
+// Failovers says of each group what a failover would start, or has.
+func (c *Client) Failovers(ctx context.Context) ([]api.Failover, error) {
+	v, err := Do(ctx, c, calls.ListFailovers, calls.None{})
+	return v.Items, err
+}
+
+// Failover fences a group's gateway and makes its standby disks ready. report may be nil.
+func (c *Client) Failover(ctx context.Context, in api.FailoverRequest, report func(api.Progress)) (api.Failover, error) {
+	return Follow(ctx, c, calls.Failover, in, report)
+}
+
+// Failback returns how far the return of a group is.
+func (c *Client) Failback(ctx context.Context, group string) (api.Failback, error) {
+	return Do(ctx, c, calls.GetFailback, calls.OfGroup{Group: group})
+}
+
+// StartFailback begins the return of a group.
+func (c *Client) StartFailback(ctx context.Context, group string, in api.FailbackStart) (api.Failback, error) {
+	return Do(ctx, c, calls.StartFailback, calls.ToGroup[api.FailbackStart]{Group: group, Body: in})
+}
+
+// StopFailback ends the return of a group.
+func (c *Client) StopFailback(ctx context.Context, group string) error {
+	_, err := Do(ctx, c, calls.StopFailback, calls.OfGroup{Group: group})
+	return err
+}

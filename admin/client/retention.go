@@ -1,0 +1,50 @@
+package client
+
+import (
+	"context"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+)
+
+// Retention returns the retention rule of a group.
+func (c *Client) Retention(ctx context.Context, group string) (api.RetentionPlan, error) {
+	return Do(ctx, c, calls.GetRetention, calls.OfGroup{Group: group})
+}
+
+// SetRetention replaces the rule, or tells what it would drop.
+func (c *Client) SetRetention(ctx context.Context, group string, in api.RetentionSet) (api.RetentionPlan, error) {
+	return Do(ctx, c, calls.SetRetention, calls.ToGroup[api.RetentionSet]{Group: group, Body: in})
+}
+
+// Quota returns the quota of a group at the provider, and what the group holds.
+func (c *Client) Quota(ctx context.Context, group string) (api.Quota, error) {
+	return Do(ctx, c, calls.GetQuota, calls.OfGroup{Group: group})
+}
+
+// SetQuota replaces the quota of a group.
+func (c *Client) SetQuota(ctx context.Context, group string, in api.QuotaSet) (api.Quota, error) {
+	return Do(ctx, c, calls.SetQuota, calls.ToGroup[api.QuotaSet]{Group: group, Body: in})
+}
+
+// Lock returns the retention lock of a group.
+func (c *Client) Lock(ctx context.Context, group string) (api.Lock, error) {
+	return Do(ctx, c, calls.GetLock, calls.OfGroup{Group: group})
+}
+
+// SetLock replaces the lock of a group.
+func (c *Client) SetLock(ctx context.Context, group string, in api.LockSet) (api.Lock, error) {
+	return Do(ctx, c, calls.SetLock, calls.ToGroup[api.LockSet]{Group: group, Body: in})
+}
+
+// Pins lists what keeps points from being deleted by retention.
+func (c *Client) Pins(ctx context.Context) ([]api.Pin, error) {
+	v, err := Do(ctx, c, calls.ListPins, calls.None{})
+	return v.Items, err
+}
+
+// ReleasePin releases a pin whose clone or reader is lost.
+func (c *Client) ReleasePin(ctx context.Context, id string) error {
+	_, err := Do(ctx, c, calls.ReleasePin, calls.OfPin{Pin: id})
+	return err
+}

@@ -1,0 +1,168 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/auth"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/jobs"
+	"github.com/weirstor/weir/admin/once"
+)
+
+// dispatcher takes a request through what its call declares: the role, for a change the steps of change.go, the input, the route, and
+// the form of the answer. It reaches the system only through the routes. The Server owns it; safe for concurrent use.
+type dispatcher struct {
+	routes routeTable
+	audit  *auditor
+	jobs   *jobs.Manager
+	status *statusCache
+	once   *once.Store // answers by idempotency key
+	turns  turns       // by resource
+}
+
+func (d *dispatcher) serve(w http.ResponseWriter, r *route, req *request) error {
+	if err := allowed(req, r.Role); err != nil {
+		return err
+	}
+	var err error
+	if req.http.Body != nil {
+		if req.Body, err = io.ReadAll(req.http.Body); err != nil { // the guard has it in memory
+			return fmt.Errorf("%w: body: %w", api.ErrInvalid, err)
+		}
+	}
+	if r.Changes() {
+		return d.change(w, r, req)
+	}
+	return d.answer(w, r, req)
+}
+
+func allowed(req *request, role string) error {
+	if who := auth.From(req.http.Context()); !who.Role.May(auth.Role(role)) {
+		return forbidden(who, auth.Role(role))
+	}
+	return nil
+}
+
+// answer serves a call and answers it in the form that was asked for.
+func (d *dispatcher) answer(w http.ResponseWriter, r *route, req *request) (err error) {
+	if req.in, err = r.Decode(req.Request); err != nil {
+		return err
+	}
+	if err := allowed(req, r.RoleFor(req.in)); err != nil {
+		return err
+	}
+	req.status = r.Status
+	switch {
+	case r.Bytes, r.Follows && req.wantsStream():
+		return r.write(w, req.http, req.in)
+	case r.Long && req.prefersAsync():
+		return d.asJob(w, r, req)
+	case r.Long && req.wantsStream():
+		return d.asStream(w, r, req)
+	}
+	ctx := req.http.Context()
+	if req.result, err = d.call(ctx, r, req.in, noReport); err != nil {
+		return err
+	}
+	if r.Method != http.MethodDelete {
+		if req.after = d.routes.state(ctx, r.Path, req.Path); req.after != nil {
+			w.Header().Set("ETag", etag(req.after))
+		}
+	}
+	if r.Out == nil {
+		w.WriteHeader(r.Status)
+		return nil
+	}
+	return writeJSON(w, r.Status, req.result)
+}
+
+// call serves r and makes its answer ready to encode.
+func (d *dispatcher) call(ctx context.Context, r *route, in any, report func(api.Progress)) (any, error) {
+	if r.Changes() {
+		defer d.status.forget() // whoever has the answer sees the change on every page
+	}
+	v, err := r.serve(ctx, in, report)
+	if err != nil || v == nil {
+		return nil, err
+	}
+	if err := checkLists(reflect.ValueOf(v)); err != nil {
+		return nil, err
+	}
+	return api.Filled(v), nil
+}
+
+// asJob serves a long call as a job: the answer is the job, and where to ask for it.
+func (d *dispatcher) asJob(w http.ResponseWriter, r *route, req *request) error {
+	caller := auth.From(req.http.Context())
+	j, err := d.jobs.Start(r.ID, jobTitle(r, req), caller.Name, func(ctx context.Context, report func(api.Progress)) (any, error) {
+		return d.call(auth.With(ctx, caller), r, req.in, report)
+	})
+	if err != nil {
+		return err
+	}
+	short := j
+	short.Log = nil
+	req.status, req.result = http.StatusAccepted, short
+	w.Header().Set("Location", calls.GetJob.PathWith(func(string) string { return j.ID }))
+	w.Header().Set("Preference-Applied", "respond-async")
+	return writeJSON(w, req.status, j)
+}
+
+// jobTitle says what a job does: the call, what it is done to, and how.
+func jobTitle(r *route, req *request) string {
+	words := []string{r.ID}
+	for _, p := range r.Params {
+		if v := cmp.Or(req.Path[p.Name], req.Query.Get(p.Name)); v != "" {
+			words = append(words, p.Name+" "+v)
+		}
+	}
+	return strings.Join(words, ", ")
+}
+
+// asStream serves a long call as a stream: "progress" events, then one "result" or "problem". The call runs in a
+// goroutine that ends before it returns.
+func (d *dispatcher) asStream(w http.ResponseWriter, r *route, req *request) error {
+	type outcome struct {
+		v   any
+		err error
+	}
+	progress := make(chan api.Progress, 1)
+	done := make(chan outcome, 1)
+	go func() {
+		var o outcome
+		defer func() {
+			if p := recover(); p != nil { // no middleware stands around this goroutine
+				o.err = fmt.Errorf("the call failed: %v", p)
+			}
+			done <- o
+		}()
+		o.v, o.err = d.call(req.http.Context(), r, req.in, func(p api.Progress) { offer(progress, p) })
+	}()
+	out := openStream(w)
+	ping := time.NewTicker(streamPing)
+	defer ping.Stop()
+	for {
+		select {
+		case p := <-progress:
+			_ = out.send("progress", 0, p) // a reader that is gone ends the call through its context
+		case <-ping.C:
+			_ = out.ping()
+		case o := <-done:
+			req.result, req.failed = o.v, o.err
+			if o.err != nil {
+				_ = out.send("problem", 0, api.ProblemOf(o.err))
+				return nil
+			}
+			_ = out.send("result", 0, o.v)
+			return nil
+		}
+	}
+}

@@ -1,0 +1,74 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+)
+
+// feed sends the journal, and with it the status, to those who follow them. The Server owns it.
+type feed struct {
+	journal *Journal
+	status  *statusCache
+}
+
+func (f feed) routes() []*route {
+	return []*route{
+		following(calls.ListEvents, f.page, f.follow),
+	}
+}
+
+func (f feed) page(_ context.Context, in calls.ListEventsIn) (api.EventList, error) {
+	seq, _ := strconv.ParseUint(in.After, 10, 64) // without one, from the beginning
+	items, next, err := cutByNumber(in.Page, f.journal.Since(seq), func(e api.Event) uint64 { return e.Seq })
+	return api.EventList{Items: items, Next: next}, err
+}
+
+func (f feed) follow(w http.ResponseWriter, r *http.Request, in calls.ListEventsIn) error {
+	seq, _ := strconv.ParseUint(in.After, 10, 64)
+	past, next, stop := f.journal.Follow(seq)
+	defer stop()
+	out := openStream(w)
+	for _, e := range past {
+		if out.send("event", e.Seq, e) != nil {
+			return nil // the reader is gone
+		}
+	}
+	var tick <-chan time.Time
+	if r.URL.Query().Has("status") { // it needs no value
+		t := time.NewTicker(max(cmp.Or(in.Status, statusDefault), statusKept))
+		defer t.Stop()
+		if tick = t.C; out.send("status", 0, f.status.get()) != nil {
+			return nil
+		}
+	}
+	f.pump(r, out, next, tick)
+	return nil
+}
+
+// pump copies events and states to out until the reader or the server ends.
+func (f feed) pump(r *http.Request, out *stream, next <-chan api.Event, tick <-chan time.Time) {
+	ping := time.NewTicker(streamPing)
+	defer ping.Stop()
+	for {
+		var err error
+		select {
+		case <-r.Context().Done():
+			return
+		case e := <-next:
+			err = out.send("event", e.Seq, e)
+		case <-tick:
+			err = out.send("status", 0, f.status.get())
+		case <-ping.C:
+			err = out.ping()
+		}
+		if err != nil {
+			return
+		}
+	}
+}

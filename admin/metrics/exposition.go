@@ -1,0 +1,146 @@
+package metrics
+
+import (
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+)
+
+// metric is one metric with the names of its labels.
+type metric struct {
+	name, help string
+	kind       string // gauge, counter or histogram
+	labels     []string
+	order      []int  // of the labels, by name: so a sample's text does not depend on how it was declared
+	head       string // lines before the samples
+	bucket     string // how a bucket of a histogram begins
+}
+
+func gauge(name, help string, labels ...string) *metric {
+	return newMetric(name, help, "gauge", labels)
+}
+
+func counter(name, help string, labels ...string) *metric {
+	return newMetric(name, help, "counter", labels)
+}
+
+func newMetric(name, help, kind string, labels []string) *metric {
+	m := &metric{name: "weir_" + name, help: help, kind: kind, labels: labels}
+	m.head = "# HELP " + m.name + " " + help + "\n# TYPE " + m.name + " " + kind + "\n"
+	m.bucket = m.name + "_bucket{le=\""
+	for i := range labels {
+		m.order = append(m.order, i)
+	}
+	slices.SortFunc(m.order, func(a, b int) int { return strings.Compare(labels[a], labels[b]) })
+	return m
+}
+
+// exposition gathers the samples of one scrape, by metric, in the text format 0.0.4 of Prometheus. It is written by hand
+// because of its size: a thousand volumes have some 100,000 samples, and the general way of the library takes ten times
+// the processor time (BenchmarkMetrics). It belongs to one goroutine; reset makes it ready for the next scrape, which
+// then needs no memory.
+type exposition struct {
+	lines map[*metric][]byte
+	rest  []byte // of the last histogram
+
+	bounds    []float64 // of the last histogram
+	boundText []string
+}
+
+func newExposition() *exposition { return &exposition{lines: make(map[*metric][]byte)} }
+
+// add writes one sample; values are those of the metric's labels, in their order.
+func (e *exposition) add(m *metric, v float64, values ...string) {
+	b := append(e.lines[m], m.name...)
+	if len(values) > 0 {
+		b = append(b, '{')
+		b = m.appendLabels(b, values)
+		b = append(b, '}')
+	}
+	b = append(b, ' ')
+	b = strconv.AppendFloat(b, v, 'g', -1, 64)
+	e.lines[m] = append(b, '\n')
+}
+
+// appendLabels writes labels with their values, without the braces.
+func (m *metric) appendLabels(b []byte, values []string) []byte {
+	for k, i := range m.order {
+		if k > 0 {
+			b = append(b, ',')
+		}
+		b = append(b, m.labels[i]...)
+		b = append(b, '=', '"')
+		b = appendEscaped(b, values[i])
+		b = append(b, '"')
+	}
+	return b
+}
+
+// appendEscaped escapes what the format wants escaped in the value of a label.
+func appendEscaped(b []byte, s string) []byte {
+	if strings.IndexByte(s, '\\') < 0 && strings.IndexByte(s, '"') < 0 && strings.IndexByte(s, '\n') < 0 {
+		return append(b, s...)
+	}
+	for i := range len(s) {
+		switch c := s[i]; c {
+		case '\\', '"':
+			b = append(b, '\\', c)
+		case '\n':
+			b = append(b, '\\', 'n')
+		default:
+			b = append(b, c)
+		}
+	}
+	return b
+}
+
+// writeTo writes the metrics of list that have samples, in its order.
+func (e *exposition) writeTo(w io.Writer, list []*metric) error {
+	for _, m := range list {
+		b := e.lines[m]
+		if len(b) == 0 {
+			continue
+		}
+		if _, err := io.WriteString(w, m.head); err != nil {
+			return err
+		}
+		if _, err := w.Write(b); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// reset forgets the samples.
+func (e *exposition) reset() {
+	for m, b := range e.lines {
+		e.lines[m] = b[:0]
+	}
+}
+
+// spare keeps the memory of the latest scrape for the next one. Safe for concurrent use.
+type spare struct {
+	mu   sync.Mutex
+	last *exposition
+}
+
+// take returns an exposition without samples.
+func (s *spare) take() *exposition {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.last
+	if s.last = nil; e == nil {
+		return newExposition()
+	}
+	e.reset()
+	return e
+}
+
+// put takes back what nobody uses any more.
+func (s *spare) put(e *exposition) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.last = e
+}

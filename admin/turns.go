@@ -1,0 +1,48 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// turns lets one at a time have a name. The zero value is ready; safe for concurrent use.
+type turns struct {
+	mu     sync.Mutex
+	byName map[string]*turn // those that somebody has or waits for
+}
+
+type turn struct {
+	taken chan struct{}
+	users int
+}
+
+func (t *turns) take(ctx context.Context, name string) (done func(), err error) {
+	one := t.count(name, 1)
+	select {
+	case one.taken <- struct{}{}:
+		return func() { <-one.taken; t.count(name, -1) }, nil
+	case <-ctx.Done():
+		t.count(name, -1)
+		return nil, fmt.Errorf("%w: another change of it: %w", api.ErrUnavailable, ctx.Err())
+	}
+}
+
+func (t *turns) count(name string, users int) *turn {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byName == nil {
+		t.byName = map[string]*turn{}
+	}
+	one := t.byName[name]
+	if one == nil {
+		one = &turn{taken: make(chan struct{}, 1)}
+		t.byName[name] = one
+	}
+	if one.users += users; one.users == 0 {
+		delete(t.byName, name)
+	}
+	return one
+}

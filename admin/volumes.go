@@ -1,0 +1,116 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+)
+
+// Volumes makes and changes volumes. What a method has done is on stable storage when it returns.
+type Volumes interface {
+	// CreateVolume answers api.ErrConflict when the name is taken.
+	CreateVolume(ctx context.Context, v api.VolumeCreate) (api.Volume, error)
+	// ResizeVolume grows a volume; a smaller size is api.ErrInvalid.
+	ResizeVolume(ctx context.Context, name string, size int64) (api.Volume, error)
+	// DeleteVolume removes a volume with its content on the gateway. Points that hold it stay. Clients that are
+	// attached are api.ErrConflict, unless drop is set: then their sessions end.
+	DeleteVolume(ctx context.Context, name string, drop bool) error
+	// Explain describes [off, off+n) of a volume, or of VOLUME@POINT; n = 0 means to the end.
+	Explain(ctx context.Context, name string, off, n int64) (api.Explanation, error)
+}
+
+// Importer makes volumes of content that lies elsewhere.
+type Importer interface {
+	// ImportVolume copies the content and makes the volume when all of it is there; until then, and when that fails or ends
+	// with ctx, there is no volume and nothing is left. api.ErrConflict when the name is taken or the source in use.
+	ImportVolume(ctx context.Context, name string, in api.VolumeImport, report func(api.Progress)) (api.Volume, error)
+}
+
+// Access is who may attach volumes, and who is attached.
+type Access interface {
+	// Access returns the rules of a volume, without secrets.
+	Access(ctx context.Context, volume string) (api.Access, error)
+	// SetAccess replaces the rules. They are on stable storage, and clients that they do not let be are gone, when it
+	// returns.
+	SetAccess(ctx context.Context, volume string, a api.Access) (api.Access, error)
+	// DropSession ends a session and returns when it is gone.
+	DropSession(ctx context.Context, id string) error
+}
+
+// Answers is when writes of hosts are answered.
+type Answers interface {
+	Writes(ctx context.Context, volume string) (api.Writes, error)
+	// SetWrites returns when the choice is kept, and all that was answered before a choice of api.WritesStable is on stable
+	// storage.
+	SetWrites(ctx context.Context, volume string, w api.Writes) (api.Writes, error)
+}
+
+func volumeRoutes(b Backend) []*route {
+	return []*route{
+		answering(calls.ListVolumes, func(_ context.Context, _ calls.None) (api.VolumeList, error) {
+			return api.VolumeList{Items: b.Status().Volumes}, nil
+		}),
+		answering(calls.CreateVolume, func(ctx context.Context, in calls.With[api.VolumeCreate]) (api.Volume, error) {
+			return createVolume(ctx, b, in.Body)
+		}),
+		reporting(calls.ImportVolume, func(ctx context.Context, in calls.ImportVolumeIn, report func(api.Progress)) (api.Volume, error) {
+			return b.ImportVolume(ctx, in.Volume, in.VolumeImport, report)
+		}),
+		answering(calls.GetVolume, func(ctx context.Context, in calls.OfVolume) (api.Volume, error) {
+			return findVolume(ctx, b, in.Volume)
+		}),
+		answering(calls.ResizeVolume, func(ctx context.Context, in calls.ToVolume[api.VolumeResize]) (api.Volume, error) {
+			return b.ResizeVolume(ctx, in.Volume, in.Body.Size)
+		}),
+		doing(calls.DeleteVolume, func(ctx context.Context, in calls.DeleteVolumeIn) error {
+			return b.DeleteVolume(ctx, in.Volume, in.Drop)
+		}),
+		answering(calls.GetAccess, func(ctx context.Context, in calls.OfVolume) (api.Access, error) {
+			return b.Access(ctx, in.Volume)
+		}),
+		answering(calls.SetAccess, func(ctx context.Context, in calls.ToVolume[api.Access]) (api.Access, error) {
+			return b.SetAccess(ctx, in.Volume, in.Body)
+		}),
+		doing(calls.DropSession, func(ctx context.Context, in calls.OfSession) error {
+			return b.DropSession(ctx, in.Session)
+		}),
+		answering(calls.GetWrites, func(ctx context.Context, in calls.OfVolume) (api.Writes, error) {
+			return b.Writes(ctx, in.Volume)
+		}),
+		answering(calls.SetWrites, func(ctx context.Context, in calls.ToVolume[api.Writes]) (api.Writes, error) {
+			return b.SetWrites(ctx, in.Volume, in.Body)
+		}),
+	}
+}
+
+func createVolume(ctx context.Context, b Volumes, v api.VolumeCreate) (api.Volume, error) {
+	if v.BlockSize == 0 && v.Adopt == "" {
+		v.BlockSize = 512
+	}
+	if v.Adopt == "" && (v.Size <= 0 || v.Size%int64(v.BlockSize) != 0) {
+		err := fmt.Errorf("%w: a volume of %d bytes: want a multiple of its block of %d bytes, above 0", api.ErrInvalid, v.Size, v.BlockSize)
+		return api.Volume{}, api.At("size", api.Advise(err, "write the size with its unit, such as 10G"))
+	}
+	return b.CreateVolume(ctx, v)
+}
+
+func findVolume(ctx context.Context, b Backend, name string) (api.Volume, error) {
+	named := func(v api.Volume) bool { return v.Name == name || v.ID == name }
+	st := b.Status()
+	if st.Role == api.RoleProvider && !slices.ContainsFunc(st.Volumes, named) { // it may be newer than the node's latest look
+		if _, err := b.Cluster(ctx); err != nil {
+			return api.Volume{}, err
+		}
+		st = b.Status()
+	}
+	if i := slices.IndexFunc(st.Volumes, named); i >= 0 {
+		if slices.ContainsFunc(st.Volumes, func(v api.Volume) bool { return named(v) && v.ID != st.Volumes[i].ID }) {
+			return api.Volume{}, api.Advise(fmt.Errorf("%w: several groups have a volume %q", api.ErrConflict, name), "give its UUID; commands also take GATEWAY/%s", name)
+		}
+		return st.Volumes[i], nil
+	}
+	return api.Volume{}, fmt.Errorf("%w: volume %q", api.ErrNotFound, name)
+}

@@ -1,0 +1,71 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+)
+
+// chosenGroup returns the group that a command is for: the one in args, which is empty or has one, or in --group; else the only one.
+// Among several none is guessed, not even main: a script from the time of one group would stop or overwrite the wrong servers.
+func chosenGroup(c *cobra.Command, d *client.Client, args []string) (string, error) {
+	if name, err := namedGroup(c, args); err != nil || name != "" {
+		return name, err
+	}
+	st, err := d.Status(c.Context())
+	switch {
+	case err != nil:
+		return "", err
+	case len(st.Groups) == 1:
+		return cmp.Or(st.Groups[0].Name, st.Groups[0].ID), nil
+	case len(st.Groups) == 0 && st.Health.State == api.HealthStarting:
+		return "", fmt.Errorf("%w: the daemon is starting", api.ErrUnavailable)
+	case len(st.Groups) == 0:
+		return "", fmt.Errorf("%w: there is no group", api.ErrNotFound)
+	}
+	var names []string
+	for _, g := range st.Groups {
+		names = append(names, g.FullName())
+	}
+	return "", api.Advise(fmt.Errorf("%w: there are %d groups: %s", errUsage, len(names), some(names, 8)), "say which one, with --group GROUP")
+}
+
+// namedGroup returns the group that the command line names; "" for none.
+func namedGroup(c *cobra.Command, args []string) (string, error) {
+	if f := c.Flag("group"); f != nil && f.Changed {
+		args = append(slices.Clip(args), f.Value.String())
+	}
+	switch {
+	case len(args) == 0:
+		return "", nil
+	case slices.Contains(args, ""): // a variable of a script that is not set
+		return "", fmt.Errorf("%w: the name of the group is empty", errUsage)
+	case args[0] != args[len(args)-1]:
+		return "", fmt.Errorf("%w: two groups are named, %q and %q", errUsage, args[0], args[1])
+	}
+	return args[0], nil
+}
+
+// groupFlag lets a command whose group may be left out take it as --group too.
+func groupFlag(c *cobra.Command) {
+	if strings.Contains(c.Use, "[GROUP]") && c.Flag("group") == nil {
+		c.Flags().String("group", "", groupHelp)
+	}
+}
+
+const groupHelp = "the `GROUP`, instead of the argument"
+
+// changeGroup changes the chosen group.
+func changeGroup(c *cobra.Command, d *client.Client, args []string, change api.GroupChange) (api.Group, error) {
+	group, err := chosenGroup(c, d, args)
+	if err != nil {
+		return api.Group{}, err
+	}
+	return d.ChangeGroup(c.Context(), group, change)
+}

@@ -1,0 +1,113 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/client"
+)
+
+// environment reads a variable; tests set them.
+func environment(name string) string { return os.Getenv(name) }
+
+// remote is how a command reaches the daemon and how it prints.
+type remote struct {
+	context, admin, data, token, ca, fingerprint string
+	json                                         bool
+}
+
+// flags adds the flags that every steering command has.
+func (r *remote) flags(c *cobra.Command) {
+	p := c.PersistentFlags()
+	p.StringVar(&r.context, "context", "", "the daemon, as a `CONTEXT` among those of weir context (WEIR_CONTEXT)")
+	p.StringVar(&r.admin, "admin", "", "`ADDRESS` of the daemon (WEIR_ADMIN; default "+client.DefaultAddress+")")
+	p.StringVar(&r.data, "data", "", "data `DIR` of the daemon, which knows its address (WEIR_DATA)")
+	p.StringVar(&r.token, "token-file", "", "`FILE` with the daemon's token (or WEIR_TOKEN; found by itself for daemons of the same user)")
+	p.StringVar(&r.ca, "ca", "", "`FILE` with the certificate of the daemon, or of an authority, to trust for https addresses")
+	p.StringVar(&r.fingerprint, "fingerprint", "", "`SHA256` of the daemon's certificate, as it prints it at its start (WEIR_FINGERPRINT); instead of --ca")
+	p.BoolVar(&r.json, "json", false, "print JSON")
+}
+
+// connect finds the daemon: by flags, else by the environment, else by the current context, else at the default address.
+func (r *remote) connect() (*client.Client, error) {
+	known, err := r.named()
+	if err != nil {
+		return nil, err
+	}
+	opt := client.Options{Address: r.admin, Data: r.data, Fingerprint: r.fingerprint}
+	if known.Name != "" {
+		opt.Address = known.Admin
+	} else if opt.Address == "" && opt.Data == "" {
+		opt.Address, opt.Data = environment("WEIR_ADMIN"), environment("WEIR_DATA")
+	}
+	if opt.Token, err = r.readToken(known.TokenFile); err != nil {
+		return nil, err
+	}
+	if opt.Fingerprint == "" && r.ca == "" {
+		opt.Fingerprint = known.Fingerprint
+	}
+	if file := cmp.Or(r.ca, known.CAFile); file != "" && opt.Fingerprint == "" {
+		if opt.Certificate, err = os.ReadFile(file); err != nil {
+			return nil, fmt.Errorf("%w: certificate: %w", errUsage, err)
+		}
+	}
+	if opt.Fingerprint == "" && len(opt.Certificate) == 0 && known.Name == "" {
+		opt.Fingerprint = environment("WEIR_FINGERPRINT")
+	}
+	return client.New(opt)
+}
+
+// readToken returns the token of --token-file, of a context's file, or of the environment; "" when none is given. The
+// token of the environment is not sent to a context that has its own.
+func (r *remote) readToken(ofContext string) (string, error) {
+	file := cmp.Or(r.token, ofContext)
+	if file == "" {
+		return environment("WEIR_TOKEN"), nil
+	}
+	b, err := os.ReadFile(file)
+	if err != nil {
+		return "", fmt.Errorf("%w: token: %w", errUsage, err)
+	}
+	return strings.TrimSpace(string(b)), nil
+}
+
+// calling makes a command's body that calls the daemon and prints what it answers: as JSON, or by show; without show, nothing.
+func calling[T any](r *remote, call func(c *cobra.Command, d *client.Client, args []string) (T, error), show func(p *printer, v T)) func(*cobra.Command, []string) error {
+	return func(c *cobra.Command, args []string) error {
+		d, err := r.connect()
+		if err != nil {
+			return err
+		}
+		defer d.Close()
+		v, err := call(c, d, args)
+		if err != nil || show == nil {
+			return err
+		}
+		return r.print(c, v, func(p *printer) { show(p, v) })
+	}
+}
+
+// print writes v as JSON when asked to, else what show writes.
+func (r *remote) print(c *cobra.Command, v any, show func(*printer)) error {
+	return printEither(c, r.json, v, show)
+}
+
+// do calls the daemon for something that answers nothing.
+func (r *remote) do(call func(*client.Client) error) error {
+	d, err := r.connect()
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	return call(d)
+}
+
+// remoteCommand gives c the flags of a command that calls a daemon.
+func remoteCommand(r *remote, c *cobra.Command) *cobra.Command {
+	r.flags(c)
+	return c
+}

@@ -1,0 +1,63 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+)
+
+func verifyCommand() *cobra.Command {
+	r := &remote{}
+	var repair bool
+	c := &cobra.Command{
+		Use: "verify [VOLUME]", Short: "Compare volumes on both sides, and their disks, byte for byte by hash", Args: cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			b := newBar(c.ErrOrStderr(), r.json)
+			var v verified
+			err := r.do(func(d *client.Client) (err error) {
+				defer b.close()
+				v.VerifyResult, err = d.Verify(c.Context(), strings.Join(args, ""), b.report)
+				if err == nil && repair {
+					err = v.repair(c.Context(), d, b.report)
+				}
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			err = r.print(c, v, func(p *printer) { showVerify(p, v.VerifyResult); showRepairs(p, v.Repairs) })
+			if !v.Equal {
+				err = errors.Join(err, fmt.Errorf("%w: see above", api.ErrDiffers))
+			}
+			return err
+		},
+	}
+	r.flags(c)
+	c.Flags().BoolVar(&repair, "repair", false, "write what differs on a disk from its point again; what the disk held there is saved")
+	return c
+}
+
+func showVerify(p *printer, r api.VerifyResult) {
+	for _, v := range r.Volumes {
+		verdict := "equal on both sides"
+		if !v.Equal {
+			verdict = "DIFFERS"
+		}
+		p.row("volume "+v.Volume, "point", v.Point.End, verdict, v.Gateway)
+		if v.Error != "" {
+			p.line("  %s", v.Error)
+		}
+		if !v.Equal {
+			p.line("  provider: %s", strings.Join(v.Provider, ", "))
+		}
+		showRanges(p, v.Differ)
+	}
+	for _, d := range r.Disks {
+		showDiskReport(p, d)
+	}
+}

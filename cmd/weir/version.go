@@ -1,0 +1,29 @@
+package main
+
+import (
+	"runtime"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/appliance"
+)
+
+func versionCommand() *cobra.Command {
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "version", Short: "Print the version", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			v := struct {
+				Version string `json:"version"`
+				Go      string `json:"go"`
+				OS      string `json:"os"`
+				Arch    string `json:"arch"`
+			}{appliance.Version(), runtime.Version(), runtime.GOOS, runtime.GOARCH}
+			return printEither(c, asJSON, v, func(p *printer) {
+				p.line("weir %s (%s, %s/%s)", v.Version, v.Go, v.OS, v.Arch)
+			})
+		},
+	}
+	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return c
+}
