@@ -55,7 +55,7 @@ func (b bodies) limit(r *http.Request, caller auth.Caller) int64 {
 	return bodyBytesMax
 }
 
-// take reads the body of a request when it is its turn; unless it fails, done is to be called behind the answer.
+// take reads the body of a request when it is its turn; unless it fails, done is to be called after the answer.
 func (b bodies) take(w http.ResponseWriter, r *http.Request, caller auth.Caller) (done func(), err error) {
 	most, done := b.limit(r, caller), func() {}
 	if most > plainBytesMax && (r.ContentLength < 0 || r.ContentLength > plainBytesMax) {

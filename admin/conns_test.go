@@ -154,7 +154,7 @@ func TestTooManyCalls(t *testing.T) {
 	caller := s.guard.gate.Bearer(tok.Secret)
 	var done []func()
 	for {
-		_, d, err := s.guard.gate.Hold(t.Context(), caller)
+		_, d, err := s.guard.gate.Enter(t.Context(), caller)
 		if err != nil {
 			break
 		}

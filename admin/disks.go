@@ -13,13 +13,13 @@ type Disks interface {
 	AddDisk(ctx context.Context, d api.DiskAdd) (api.Disk, error)
 	// VerifyDisk reads the whole disk.
 	VerifyDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskReport, error)
-	// DetachDisk stops following; the disk keeps the point that it shows. api.ErrConflict when it may not hold it, unless forced.
+	// DetachDisk stops following; the disk keeps the point that it shows. api.ErrConflict when it may not have it, unless forced.
 	DetachDisk(ctx context.Context, id string, force bool) error
 }
 
 // DiskRepairer makes disks equal to their points.
 type DiskRepairer interface {
-	// RepairDisk reads the whole disk and writes the blocks that differ from the point that it shows; what they held is
+	// RepairDisk reads the whole disk and writes the blocks that differ from the point that it shows; what they had is
 	// saved.
 	RepairDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskRepair, error)
 }

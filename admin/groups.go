@@ -10,7 +10,7 @@ import (
 // Groups steers groups, and decides about those whose history and the cluster's have parted.
 type Groups interface {
 	// DecideGroup makes an operator's decision durable; the gateway then starts anew and carries it out. Connections at
-	// all doors end. api.ErrConflict when there is nothing to decide.
+	// all frontends end. api.ErrConflict when there is nothing to decide.
 	DecideGroup(ctx context.Context, group string, act api.GroupAct) (api.GroupDecision, error)
 	// SetGroupMode changes when a flush is answered, for requests that wait already too; kept over restarts.
 	SetGroupMode(ctx context.Context, group string, mode api.GroupMode) (api.GroupMode, error)
@@ -18,7 +18,7 @@ type Groups interface {
 	ChangeGroup(ctx context.Context, group string, change api.GroupChange) (api.Group, error)
 }
 
-// LagExplainer says why groups are behind.
+// LagExplainer says why groups lag.
 type LagExplainer interface {
 	// ExplainLag takes no lock of the write path and asks no other machine. A group is given by name or UUID.
 	ExplainLag(ctx context.Context, group string) (api.Lag, error)

@@ -52,7 +52,7 @@ func (g *guard) before(next http.Handler) http.Handler {
 			g.turnAway(w, r, err)
 			return
 		}
-		ctx, done, err := g.gate.Hold(r.Context(), caller)
+		ctx, done, err := g.gate.Enter(r.Context(), caller)
 		if err != nil {
 			refuse(w, err)
 			return
@@ -214,7 +214,7 @@ func writeProblem(w http.ResponseWriter, p *api.Problem, err error) {
 	_ = json.NewEncoder(w).Encode(p) // the reader may be gone
 }
 
-// healthz is 200 while the doors of the role are open and 503 otherwise. From other machines strangers learn the state
+// healthz is 200 while the frontends of the role are open and 503 otherwise. From other machines strangers learn the state
 // alone: the reason may name volumes and places.
 func (g *guard) healthz(w http.ResponseWriter, r *http.Request) {
 	h := g.health()

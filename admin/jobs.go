@@ -66,7 +66,7 @@ func (b jobBoard) cancel(_ context.Context, in calls.OfJob) (api.Job, error) {
 	return api.Job{}, fmt.Errorf("%w: a first sync ends with its volume or its group's replication", api.ErrConflict)
 }
 
-// jobFor is a job as the caller may see it: results hold what the calls that make them are for operators for, such as the
+// jobFor is a job as the caller may see it: results have what the calls that make them are for operators for, such as the
 // names of the files that differ.
 func jobFor(ctx context.Context, j api.Job) api.Job {
 	if !auth.From(ctx).Role.May(auth.Operator) {

@@ -9,7 +9,7 @@ import (
 
 const (
 	journalKept    = 512 // events kept for late readers
-	subscriberRoom = 128 // events a reader may be behind before it loses the oldest
+	subscriberRoom = 128 // events a reader may lag before it loses the oldest
 )
 
 // Journal keeps the latest events and hands new ones to readers. Safe for concurrent use; Publish never waits.

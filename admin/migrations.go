@@ -30,7 +30,7 @@ type Failovers interface {
 
 // Failbacks brings a group back to the gateway that it was cut over from.
 type Failbacks interface {
-	// StartFailback begins, or shows the one that goes on; api.ErrConflict when the gateway holds the group.
+	// StartFailback begins, or shows the one that goes on; api.ErrConflict when the gateway has the group.
 	StartFailback(ctx context.Context, group string, in api.FailbackStart) (api.Failback, error)
 	// Failback is the one that goes on, or that has failed; api.ErrNotFound when there is none.
 	Failback(ctx context.Context, group string) (api.Failback, error)

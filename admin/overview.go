@@ -13,11 +13,11 @@ import (
 // Overview describes the system without waiting for anything: neither method takes a lock of the write path or asks
 // another machine.
 type Overview interface {
-	// Health is ok or degraded exactly while all doors of the role are open.
+	// Health is ok or degraded exactly while all frontends of the role are open.
 	Health() api.Health
 	// Status may be some hundred milliseconds old in what it says of other machines.
 	Status() api.Status
-	// Sessions lists the connections at the doors.
+	// Sessions lists the connections of hosts.
 	Sessions() []api.Session
 }
 

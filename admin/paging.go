@@ -9,7 +9,7 @@ import (
 )
 
 // cut returns the page of all that begins after the item whose key is the cursor, and the cursor of the next one. all is
-// ordered so that after(cursor, item) holds for everything after the item of the cursor, also when that is gone.
+// ordered so that after(cursor, item) is true for everything after the item of the cursor, also when that is gone.
 func cut[T any](p calls.Page, all []T, key func(T) string, after func(cursor string, item T) (bool, error)) (page []T, next string, err error) {
 	limit, cursor := p.Limit, p.Cursor
 	if cursor != "" {

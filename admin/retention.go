@@ -16,10 +16,10 @@ type Retention interface {
 	SetRetention(ctx context.Context, group string, r api.RetentionSet) (api.RetentionPlan, error)
 }
 
-// Quotas bounds what the points of a group may hold at the provider.
+// Quotas bounds what the points of a group may take at the provider.
 type Quotas interface {
 	Quota(ctx context.Context, group string) (api.Quota, error)
-	// SetQuota replaces the quota of a group. Nothing is deleted when it holds more already.
+	// SetQuota replaces the quota of a group. Nothing is deleted when it has more already.
 	SetQuota(ctx context.Context, group string, q api.QuotaSet) (api.Quota, error)
 }
 

@@ -32,7 +32,7 @@ func checkValue(name string, v any) error {
 	case string:
 		for _, r := range v {
 			if steers(r) {
-				return fmt.Errorf("%w: %s: %q holds the character %U, which is not shown as what it is", api.ErrInvalid, name, v, r)
+				return fmt.Errorf("%w: %s: %q has the character %U, which is not shown as what it is", api.ErrInvalid, name, v, r)
 			}
 		}
 	case []any:

@@ -15,7 +15,7 @@ type Volumes interface {
 	CreateVolume(ctx context.Context, v api.VolumeCreate) (api.Volume, error)
 	// ResizeVolume grows a volume; a smaller size is api.ErrInvalid.
 	ResizeVolume(ctx context.Context, name string, size int64) (api.Volume, error)
-	// DeleteVolume removes a volume with its content on the gateway. Points that hold it stay. Clients that are
+	// DeleteVolume removes a volume with its content on the gateway. Points that contain it stay. Clients that are
 	// attached are api.ErrConflict, unless drop is set: then their sessions end.
 	DeleteVolume(ctx context.Context, name string, drop bool) error
 	// Explain describes [off, off+n) of a volume, or of VOLUME@POINT; n = 0 means to the end.

@@ -3,9 +3,9 @@ package api
 import "time"
 
 // Access says who may attach a volume. Without any entry everybody may. Each kind of entry that is there has to be met
-// at every door where it can be checked; a door at which none can be checked is shut for the volume.
+// at every frontend where it can be checked; a frontend at which none can be checked is shut for the volume.
 type Access struct {
-	Hosts      []AccessEntry `json:"hosts" doc:"addresses and networks, and unix for the Unix sockets; both doors"`
+	Hosts      []AccessEntry `json:"hosts" doc:"addresses and networks, and unix for the Unix sockets; NBD and iSCSI"`
 	Initiators []AccessEntry `json:"initiators" doc:"iSCSI names; iSCSI"`
 	Users      []AccessUser  `json:"users" doc:"CHAP names; iSCSI"`
 	Mutual     *AccessUser   `json:"mutual,omitempty" doc:"what the target answers to an initiator that asks who it is"`
@@ -34,7 +34,7 @@ func (u AccessUser) String() string { return u.Name }
 // GoString hides the secret.
 func (u AccessUser) GoString() string { return u.Name }
 
-// Session is one client at a door: an NBD connection or an iSCSI session.
+// Session is one client of a volume: an NBD connection or an iSCSI session.
 type Session struct {
 	ID           string    `json:"id"`
 	Door         string    `json:"door" enum:"nbd,iscsi"`
@@ -48,5 +48,5 @@ type Session struct {
 	Commands     uint64    `json:"commands"`
 	ReadBytes    uint64    `json:"read_bytes"`
 	WrittenBytes uint64    `json:"written_bytes"`
-	InFlight     int       `json:"in_flight" doc:"commands being carried out; at the NBD door those that arrived together count as one"`
+	InFlight     int       `json:"in_flight" doc:"commands being carried out; at the NBD server those that arrived together count as one"`
 }

@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// Bucket is what a provider node does with the bucket that holds the cluster's store packs.
+// Bucket is what a provider node does with the bucket that has the cluster's store packs.
 type Bucket struct {
 	Address      string       `json:"address" doc:"URL of the bucket, without keys"`
 	Objects      uint64       `json:"objects" doc:"store packs that the cluster has there"`

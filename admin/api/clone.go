@@ -11,8 +11,8 @@ type Clone struct {
 	PointName string        `json:"point_name,omitempty" doc:"name that the point had when the clone was made"`
 	ReadOnly  bool          `json:"read_only"`
 	Created   time.Time     `json:"created,omitzero"`
-	OwnBytes  int64         `json:"own_bytes" doc:"how much of the volumes the clone holds itself: what was written to it, and what was filled"`
-	Filled    bool          `json:"filled" doc:"the clone holds everything itself and needs its point no more"`
+	OwnBytes  int64         `json:"own_bytes" doc:"how much of the volumes the clone has itself: what was written to it, and what was filled"`
+	Filled    bool          `json:"filled" doc:"the clone has everything itself and needs its point no more"`
 	Volumes   []CloneVolume `json:"volumes"`
 	Error     string        `json:"error,omitempty" doc:"why the clone is not served"`
 }
@@ -20,7 +20,7 @@ type Clone struct {
 // CloneVolume is a volume of a clone.
 type CloneVolume struct {
 	Volume    string `json:"volume"`
-	Export    string `json:"export" doc:"name at the NBD door; VOLUME@CLONE"`
+	Export    string `json:"export" doc:"name at the NBD server; VOLUME@CLONE"`
 	Size      int64  `json:"size"`
 	BlockSize int    `json:"block_size"`
 	OwnBytes  int64  `json:"own_bytes"`

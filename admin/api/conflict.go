@@ -14,8 +14,8 @@ func (d Disk) WayOut() string {
 	case d.State != DiskConflict:
 		return ""
 	case d.Point == Point{}:
-		return fmt.Sprintf("it held something before anything was written to it: leave it with weir disk detach %s; "+
-			"or write over it, saving what it holds, with that and %s", d.ID, d.AddAgain())
+		return fmt.Sprintf("it had something before anything was written to it: leave it with weir disk detach %s; "+
+			"or write over it, saving what it has, with that and %s", d.ID, d.AddAgain())
 	}
 	return fmt.Sprintf("weir disk conflict resolve %s --keep ours writes its point there again and saves what it replaces; "+
 		"--keep theirs leaves the disk as it is, and it follows no more", d.ID)

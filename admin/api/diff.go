@@ -23,7 +23,7 @@ type FileChange struct {
 	Inode   uint64       `json:"inode"`
 	Size    int64        `json:"size"`
 	OldSize int64        `json:"old_size"`
-	Bytes   int64        `json:"changed_bytes" doc:"of sectors that hold its content at the later moment"`
+	Bytes   int64        `json:"changed_bytes" doc:"of sectors that have its content at the later moment"`
 	Classes []ClassBytes `json:"classes,omitempty"`
 }
 

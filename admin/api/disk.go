@@ -20,7 +20,7 @@ type Disk struct {
 	Changed  uint64  `json:"changed_bytes,omitempty" doc:"of them, those that are written"`
 	Took     float64 `json:"last_change_seconds,omitempty" doc:"what bringing the disk to its latest point took"`
 	Error    string  `json:"error,omitempty"`
-	Conflict []Range `json:"conflict,omitempty" doc:"ranges that were changed behind our back"`
+	Conflict []Range `json:"conflict,omitempty" doc:"ranges that were changed by somebody else"`
 
 	Compared time.Time `json:"compared,omitzero" doc:"when all of it was last read and found equal to its point; absent: not since its node started"`
 }
@@ -37,7 +37,7 @@ type DiskAdd struct {
 	Kind   string `json:"kind" enum:"raw,block,nbd"`
 	Place  string `json:"place" doc:"absolute path at the provider node, or URI for nbd"`
 	Node   string `json:"node,omitempty" doc:"provider node; may be left out when there is one"`
-	Policy string `json:"policy,omitempty" doc:"what to do with a disk that does not hold what it should: refuse, resync or overwrite" enum:"refuse,resync,overwrite"`
+	Policy string `json:"policy,omitempty" doc:"what to do with a disk that does not have what it should: refuse, resync or overwrite" enum:"refuse,resync,overwrite"`
 }
 
 // DiskRepair is what was done to a disk that differed from its point.

@@ -1,4 +1,4 @@
-// Package api holds the JSON types of the REST API under /api/v1, shared by the server (admin), the Go client
+// Package api has the JSON types of the REST API under /api/v1, shared by the server (admin), the Go client
 // (admin/client) and the command line.
 //
 // Sizes and offsets are in bytes, durations in seconds (a float64 whose name ends in Seconds), times in RFC 3339.

@@ -5,14 +5,14 @@ import "time"
 // The states of a failback.
 const (
 	FailbackFilling   = "filling"   // the gateway is brought to a point of the group for the first time
-	FailbackFollowing = "following" // it holds one, and takes in those that follow
+	FailbackFollowing = "following" // it has one, and takes in those that follow
 	FailbackReturning = "returning" // the group is being taken; the gateway starts anew with it
 	FailbackFailed    = "failed"
 )
 
 // FailbackStart says how a group comes back.
 type FailbackStart struct {
-	Lost bool `json:"lost,omitempty" doc:"the gateway that holds the group is gone: take the group's newest point at once. What that gateway has not sent is not in it"`
+	Lost bool `json:"lost,omitempty" doc:"the gateway that has the group is gone: take the group's newest point at once. What that gateway has not sent is not in it"`
 }
 
 // Failback is the return of a group to the gateway that it came from, while another one goes on with it.
@@ -20,9 +20,9 @@ type Failback struct {
 	Group      string    `json:"group" doc:"UUID of the cluster's group"`
 	State      string    `json:"state" enum:"filling,following,returning,failed"`
 	Began      time.Time `json:"began" doc:"by this process"`
-	Holder     string    `json:"holder,omitempty" doc:"gateway that holds the group"`
+	Holder     string    `json:"holder,omitempty" doc:"gateway that has the group"`
 	HandedOver bool      `json:"handed_over" doc:"the holder has left it, and the newest point is all that it had"`
-	Held       Point     `json:"held" doc:"point that the gateway holds"`
+	Held       Point     `json:"held" doc:"point that the gateway has"`
 	Head       Point     `json:"head" doc:"newest point of the group"`
 	Done       int64     `json:"done_bytes" doc:"looked at in this round"`
 	Total      int64     `json:"total_bytes" doc:"to be looked at in this round"`

@@ -2,7 +2,7 @@ package api
 
 // The states of a Failover.
 const (
-	FailoverStandby = "standby" // its gateway holds the group
+	FailoverStandby = "standby" // its gateway has the group
 	FailoverMoved   = "moved"   // it was cut over: there is nothing to fail over
 	FailoverFenced  = "fenced"  // the gateway is fenced, and this node has not released the disks
 	FailoverDone    = "done"
@@ -15,7 +15,7 @@ type Failover struct {
 	Gateway string   `json:"gateway"`
 	Contact string   `json:"contact" doc:"with the gateway" enum:"unknown,heard,stopped,silent,moved,revoked"`
 	State   string   `json:"state" enum:"standby,moved,fenced,done" doc:"moved: it was cut over; fenced: failed over at another node, or not to the end"`
-	Point   Point    `json:"point" doc:"the newest, with its time; what was written behind it is not on the disks"`
+	Point   Point    `json:"point" doc:"the newest, with its time; what was written after it is not on the disks"`
 	Age     float64  `json:"age_seconds" doc:"of that point"`
 	Disks   []Disk   `json:"disks" doc:"that the servers start on, one for each volume"`
 	Lacking []string `json:"lacking,omitempty" doc:"volumes without a disk that can be used"`

@@ -9,7 +9,7 @@ type Group struct {
 	Timeline    string    `json:"timeline"`
 	Volumes     []string  `json:"volumes"`
 	Replication string    `json:"replication" doc:"on, off, or why it stands still" enum:"on,off,blocked,fenced,stopped"`
-	Committed   Point     `json:"committed" doc:"newest point that the provider holds"`
+	Committed   Point     `json:"committed" doc:"newest point that the provider has"`
 	Sealed      uint64    `json:"epochs_sealed"`
 	Pending     Pending   `json:"pending"`
 	LagSeconds  float64   `json:"lag_seconds" doc:"age of the oldest write that is not committed; with lag_unknown the most that it can be"`
@@ -20,7 +20,7 @@ type Group struct {
 	Mode        GroupMode `json:"mode" doc:"when a flush is answered"`
 	Limit       *Limit    `json:"limit,omitempty" doc:"limit of the link; absent: none is set"`
 	Kept        *Kept     `json:"kept,omitempty" doc:"how far its points reach back; absent while the provider does not tell"`
-	Quota       *Quota    `json:"quota,omitempty" doc:"what the group may hold at the provider, and holds; absent while the provider does not answer"`
+	Quota       *Quota    `json:"quota,omitempty" doc:"what the group may take at the provider, and takes; absent while the provider does not answer"`
 
 	Weight    int    `json:"weight,omitempty" doc:"its share of what busy groups compete for, 1 to 1000; only at a gateway"`
 	Health    Health `json:"health,omitzero" doc:"of this group alone; only at a gateway"`
@@ -30,10 +30,10 @@ type Group struct {
 	Gateway      *GatewayContact `json:"gateway,omitempty" doc:"only at a provider, which knows nothing of pending, log, rates and wire"`
 	LagUnknown   bool            `json:"lag_unknown,omitempty" doc:"at a provider: the gateway does not tell its lag now"`
 	CutOff       bool            `json:"cut_off,omitempty" doc:"at a gateway: the group is to be replicated, and no provider is reached"`
-	StalledDisks int             `json:"stalled_disks,omitempty" doc:"disks that have failed or are in conflict, and fall behind whatever the lag is"`
+	StalledDisks int             `json:"stalled_disks,omitempty" doc:"disks that have failed or are in conflict, and do not follow whatever the lag is"`
 
 	ObjectiveSeconds float64     `json:"objective_seconds,omitempty" doc:"the recovery point objective; absent: none is set"`
-	Bottleneck       string      `json:"bottleneck,omitempty" doc:"what holds the group up; only while it is behind. GET /groups/{group}/lag says more"`
+	Bottleneck       string      `json:"bottleneck,omitempty" doc:"what slows the group down; only while it lags. GET /groups/{group}/lag says more"`
 	BottleneckText   string      `json:"bottleneck_text,omitempty" doc:"the same in words, with figures"`
 	BottleneckAction string      `json:"bottleneck_action,omitempty" doc:"what to do about it"`
 	Stages           []StageTime `json:"stages" doc:"where the time of replication went since the start"`
@@ -81,7 +81,7 @@ const (
 
 // GroupAct is a decision about a group that is read-only.
 type GroupAct struct {
-	Act  string `json:"act" enum:"restore,takeover,overwrite" doc:"restore: fill the gateway from the cluster's newest point; takeover: take the group from the gateway that holds it, with the same history; overwrite: make the gateway's content the next point"`
+	Act  string `json:"act" enum:"restore,takeover,overwrite" doc:"restore: fill the gateway from the cluster's newest point; takeover: take the group from the gateway that has it, with the same history; overwrite: make the gateway's content the next point"`
 	From string `json:"from,omitempty" doc:"restore: group of the cluster to restore, by UUID or GATEWAY/NAME; absent: the one that belongs here"`
 
 	Disks map[string]string `json:"disks,omitempty" doc:"restore: by volume, absolute path of the disk that becomes the volume as it is, such as one that a migration promoted; how it differs from the newest point is sent. Absent: the volumes are filled from the cluster"`
@@ -96,7 +96,7 @@ type GroupDecision struct {
 // Point identifies a recovery point.
 type Point struct {
 	Timeline string    `json:"timeline"`
-	End      uint64    `json:"end" doc:"last sequence that the point holds"`
+	End      uint64    `json:"end" doc:"last sequence that the point has"`
 	Digest   string    `json:"digest"`
 	Time     time.Time `json:"time,omitzero"`
 }
@@ -109,19 +109,19 @@ type Pending struct {
 	OldestSealed time.Time `json:"oldest_sealed,omitzero"`
 }
 
-// Rates say whether a group that is behind catches up: it does while hosts write less than is committed.
+// Rates say whether a group that lags catches up: it does while hosts write less than is committed.
 type Rates struct {
 	DirtyingBytes float64 `json:"dirtying_bytes_per_second" doc:"that hosts write, of late"`
 	DrainingBytes float64 `json:"draining_bytes_per_second" doc:"of what hosts wrote, that were committed of late; 0 while nothing was"`
-	CatchUp       float64 `json:"catch_up_seconds,omitempty" doc:"until the lag is gone; absent when it is not behind or that is not known yet, -1 when it grows"`
+	CatchUp       float64 `json:"catch_up_seconds,omitempty" doc:"until the lag is gone; absent when it does not lag or that is not known yet, -1 when it grows"`
 	Overflow      bool    `json:"overflow" doc:"the log ran full: epochs are moved to the base before they are committed"`
-	Throttle      bool    `json:"throttle" doc:"hosts are slowed down while the group is behind"`
+	Throttle      bool    `json:"throttle" doc:"hosts are slowed down while the group lags"`
 }
 
-// GroupChange changes how a group works; what is not given stays as it is. It holds over restarts.
+// GroupChange changes how a group works; what is not given stays as it is. It lasts over restarts.
 type GroupChange struct {
-	Throttle  *bool        `json:"throttle,omitempty" doc:"slow hosts down while the group is behind"`
-	Limit     *LimitChange `json:"limit,omitempty" doc:"limit of the link, by a schedule; it holds at once"`
+	Throttle  *bool        `json:"throttle,omitempty" doc:"slow hosts down while the group lags"`
+	Limit     *LimitChange `json:"limit,omitempty" doc:"limit of the link, by a schedule; it applies at once"`
 	Objective *float64     `json:"objective_seconds,omitempty" doc:"recovery point objective that the lag is compared with; 0: none"`
 	Weight    *int         `json:"weight,omitempty" doc:"1 to 1000"`
 }

@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// Lag says how far a group is behind and what holds it up.
+// Lag says how far a group lags and what slows it down.
 type Lag struct {
 	Group      string    `json:"group"`
 	At         time.Time `json:"at"`
@@ -11,7 +11,7 @@ type Lag struct {
 	Bottleneck string    `json:"bottleneck" doc:"what bounds how fast the group can follow; source: nothing does, hosts write less than all stages can carry" enum:"off,source,packaging,gateway_disk,link,provider_disk,quorum,operator"`
 	Reason     string    `json:"reason" doc:"the bottleneck in words, with its figures"`
 	Action     string    `json:"action,omitempty" doc:"what to do about it"`
-	CatchUp    float64   `json:"catch_up_seconds,omitempty" doc:"until the lag is gone at present rates; absent when it is not behind or that is not known yet, -1 when it grows"`
+	CatchUp    float64   `json:"catch_up_seconds,omitempty" doc:"until the lag is gone at present rates; absent when it does not lag or that is not known yet, -1 when it grows"`
 
 	ObjectiveSeconds float64 `json:"objective_seconds,omitempty" doc:"the recovery point objective; absent: none is set"`
 	ObjectiveMet     bool    `json:"objective_met" doc:"the lag is within the objective, or none is set"`
@@ -28,7 +28,7 @@ type Lag struct {
 	Stage          string     `json:"stage" doc:"what replication is doing now"`
 	StageSeconds   float64    `json:"stage_seconds" doc:"since when"`
 	PackagingCPU   float64    `json:"packaging_cpu_seconds" doc:"processor time of packaging in the window"`
-	QueuedBytes    int64      `json:"queued_bytes" doc:"that the kernel holds for the link"`
+	QueuedBytes    int64      `json:"queued_bytes" doc:"that the kernel buffers for the link"`
 	NodesReachable int        `json:"nodes_reachable" doc:"provider nodes that answer"`
 	Nodes          int        `json:"nodes" doc:"provider nodes; 0 while they are not known"`
 }

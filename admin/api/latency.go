@@ -1,6 +1,6 @@
 package api
 
-// Latency is how long requests of hosts took, one kind of them, from when a door handed a request to the volume until it
+// Latency is how long requests of hosts took, one kind of them, from when a frontend handed a request to the volume until it
 // was answered there.
 type Latency struct {
 	Operation string  `json:"operation" enum:"read,write,flush"`

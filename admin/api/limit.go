@@ -4,7 +4,7 @@ import "time"
 
 // Limit is the limit of a group's link and the schedule that it comes from.
 type Limit struct {
-	Schedule      string    `json:"schedule" doc:"rules of time, days and rate; the first that fits holds"`
+	Schedule      string    `json:"schedule" doc:"rules of time, days and rate; the first that fits applies"`
 	Zone          string    `json:"zone" doc:"time zone of the schedule"`
 	BitsPerSecond int64     `json:"bits_per_second" doc:"in force now; 0: none"`
 	InForce       string    `json:"in_force" doc:"the same in words"`

@@ -10,7 +10,7 @@ type Kept struct {
 	Oldest       time.Time `json:"oldest,omitzero" doc:"time of the oldest point without a name; absent: there is no point yet"`
 	LockDays     uint32    `json:"lock_days" doc:"0: the group has no lock"`
 	LockedPoints uint32    `json:"locked_points"`
-	GrowthBytes  int64     `json:"growth_bytes,omitempty" doc:"of a locked group: by how much what it holds grows in a day, judged by the last one"`
+	GrowthBytes  int64     `json:"growth_bytes,omitempty" doc:"of a locked group: by how much what it stores grows in a day, judged by the last one"`
 	Note         string    `json:"note,omitempty" doc:"what an update has done to the retention rule, or has left to be done"`
 }
 

@@ -36,7 +36,7 @@ type Placement struct {
 type PlacementGroup struct {
 	ID       string   `json:"id"`
 	Name     string   `json:"name"`
-	Replicas []string `json:"replicas" doc:"nodes that hold it"`
+	Replicas []string `json:"replicas" doc:"nodes that have it"`
 	Joining  []string `json:"joining" doc:"nodes that take it in"`
 }
 

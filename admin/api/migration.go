@@ -7,7 +7,7 @@ type Migration struct {
 	ID       string          `json:"id"`
 	Group    string          `json:"group"`
 	Protect  string          `json:"protect,omitempty" doc:"while nothing protects the servers at the destination: the command that does, at a gateway that reaches the disks"`
-	State    string          `json:"state" enum:"following,cutover,fenced,done,aborted" doc:"fenced: behind the point of no return, and not all steps done: cut over again"`
+	State    string          `json:"state" enum:"following,cutover,fenced,done,aborted" doc:"fenced: beyond the point of no return, and not all steps done: cut over again"`
 	Started  time.Time       `json:"started"`
 	Ended    time.Time       `json:"ended,omitzero"`
 	Disks    []MigrationDisk `json:"disks"`
@@ -76,7 +76,7 @@ type MigrationStart struct {
 type MigrationClone struct {
 	Name    string                 `json:"name"`
 	Node    string                 `json:"node"`
-	Filled  bool                   `json:"filled" doc:"the places are plain disks that hold everything"`
+	Filled  bool                   `json:"filled" doc:"the places are plain disks that have everything"`
 	Done    int64                  `json:"done_bytes"`
 	Total   int64                  `json:"total_bytes"`
 	Volumes []MigrationCloneVolume `json:"volumes"`
@@ -111,7 +111,7 @@ type MigrationStep struct {
 	Error   string    `json:"error,omitempty"`
 }
 
-// MigrationLag is how far the destination is behind.
+// MigrationLag is how far the destination lags.
 type MigrationLag struct {
 	Seconds float64 `json:"lag_seconds"`
 	Bytes   int64   `json:"bytes" doc:"of the log that are not committed"`

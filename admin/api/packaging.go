@@ -26,9 +26,9 @@ type Decision struct {
 type DecisionShares struct {
 	Same    int64 `json:"same" doc:"old content of the same address"`
 	Zero    int64 `json:"zero"`
-	Copy    int64 `json:"copy" doc:"earlier content of other places"`
+	Copy    int64 `json:"copy" doc:"earlier content of other offsets"`
 	Repeat  int64 `json:"repeat" doc:"what the epoch made before"`
-	Stream  int64 `json:"stream" doc:"deflate streams, as what they hold"`
+	Stream  int64 `json:"stream" doc:"deflate streams, as what they have"`
 	Literal int64 `json:"literal"`
 }
 

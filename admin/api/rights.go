@@ -28,7 +28,7 @@ type Revocation struct {
 type Grant struct {
 	Group    string `json:"group" doc:"GATEWAY/NAME or UUID"`
 	Gateway  string `json:"gateway"`
-	Withdraw bool   `json:"withdraw,omitempty" doc:"take that right away, also from a gateway that has held the group"`
+	Withdraw bool   `json:"withdraw,omitempty" doc:"take that right away, also from a gateway that has had the group"`
 }
 
 // Granted says which gateways may read and take a group.

@@ -7,7 +7,7 @@ type Role string
 
 const (
 	RoleAll      Role = "all"      // gateway and one-node provider in one process
-	RoleGateway  Role = "gateway"  // doors and write path, provider elsewhere
+	RoleGateway  Role = "gateway"  // frontends and write path, provider elsewhere
 	RoleProvider Role = "provider" // a node of the provider cluster
 )
 
@@ -61,12 +61,12 @@ type Status struct {
 type Addresses struct {
 	Admin    string `json:"admin,omitempty" doc:"REST API, metrics and page, HOST:PORT"`
 	Page     string `json:"page,omitempty" doc:"URL of the page at the admin port"`
-	NBD      string `json:"nbd,omitempty" doc:"NBD door, HOST:PORT"`
-	NBDTLS   string `json:"nbd_tls,omitempty" doc:"TLS at the NBD door: off, allow or require"`
-	ISCSI    string `json:"iscsi,omitempty" doc:"iSCSI door, HOST:PORT"`
+	NBD      string `json:"nbd,omitempty" doc:"NBD server, HOST:PORT"`
+	NBDTLS   string `json:"nbd_tls,omitempty" doc:"TLS at the NBD server: off, allow or require"`
+	ISCSI    string `json:"iscsi,omitempty" doc:"iSCSI target, HOST:PORT"`
 	Provider string `json:"provider,omitempty" doc:"provider port (Raft and RPC), HOST:PORT"`
 
-	NBDListeners   string `json:"nbd_listeners,omitempty" doc:"all places of the NBD door, HOST:PORT and unix:/PATH, separated by commas"`
-	ISCSIListeners string `json:"iscsi_listeners,omitempty" doc:"all places of the iSCSI door, separated by commas"`
+	NBDListeners   string `json:"nbd_listeners,omitempty" doc:"all addresses of the NBD server, HOST:PORT and unix:/PATH, separated by commas"`
+	ISCSIListeners string `json:"iscsi_listeners,omitempty" doc:"all addresses of the iSCSI target, separated by commas"`
 	NBDCertified   bool   `json:"nbd_certified,omitempty" doc:"every NBD client has to show a certificate"`
 }

@@ -11,7 +11,7 @@ type Progress struct {
 // WaitResult says what a wait has waited for.
 type WaitResult struct {
 	Volume    string  `json:"volume"`
-	Point     Point   `json:"point" doc:"a committed point that holds all that was written before the call"`
+	Point     Point   `json:"point" doc:"a committed point that has all that was written before the call"`
 	Committed bool    `json:"committed"`
 	Disks     []Disk  `json:"disks" doc:"the volume's disks; each shows the point or a later one"`
 	Seconds   float64 `json:"seconds"`

@@ -27,7 +27,7 @@ func (f Filter) wants(e *api.AuditEntry) bool {
 		(!f.Failed || e.Status == 0 || e.Status >= 400) && (f.Before == 0 || e.Seq < f.Before)
 }
 
-// Query returns at most limit entries, the newest first; more says that there are others behind them, damaged how many
+// Query returns at most limit entries, the newest first; more says that there are others after them, damaged how many
 // lines were not understood on the way.
 func (l *Log) Query(f Filter, limit int) (out []api.AuditEntry, more bool, damaged int, err error) {
 	list, newest, size := l.extent()

@@ -8,9 +8,9 @@
 //
 // # What is kept
 //
-// DATA/admin/users.json holds users with argon2id hashes of their passwords and API tokens as SHA-256 (they are random,
+// DATA/admin/users.json has users with argon2id hashes of their passwords and API tokens as SHA-256 (they are random,
 // 130 bits); it is replaced as a whole and is on stable storage before a change is answered. Sessions are kept in memory
-// as SHA-256 of their cookie, and end with the process. Nothing here holds a secret that could be used as it is.
+// as SHA-256 of their cookie, and end with the process. Nothing here has a secret that could be used as it is.
 //
 // A session, a token or a user that ends also ends the streams that it has open.
 package auth

@@ -249,9 +249,9 @@ func (c Caller) CheckCSRF(given string) error {
 // callsMax is how many requests of one user or token run at a time. An open page is one.
 const callsMax = 100
 
-// Hold returns a context that ends when the caller's session, token or user does, by itself or by a change; done has to be
+// Enter returns a context that ends when the caller's session, token or user does, by itself or by a change; done has to be
 // called. api.ErrTooMany when the caller has callsMax requests already; the token of the data folder may have any number.
-func (g *Gate) Hold(ctx context.Context, c Caller) (held context.Context, done func(), err error) {
+func (g *Gate) Enter(ctx context.Context, c Caller) (bound context.Context, done func(), err error) {
 	keys, most := []string{c.key}, callsMax
 	if c.Via == ViaSession {
 		keys = append(keys, userKey(c.Name))
@@ -259,16 +259,16 @@ func (g *Gate) Hold(ctx context.Context, c Caller) (held context.Context, done f
 	if c.key == "" {
 		most = math.MaxInt
 	}
-	held, cancel := context.WithCancel(With(ctx, c))
+	bound, cancel := context.WithCancel(With(ctx, c))
 	if !c.until.IsZero() {
-		held, cancel = withEnd(held, cancel, c.until.Sub(g.now()))
+		bound, cancel = withEnd(bound, cancel, c.until.Sub(g.now()))
 	}
 	out, ok := g.streams.add(cancel, most, keys...)
 	if !ok {
 		cancel()
 		return nil, nil, api.Advise(fmt.Errorf("%w: %d requests of %s run already", api.ErrTooMany, most, c.Name), "close pages, or wait for an answer before asking more")
 	}
-	return held, func() { out(); cancel() }, nil
+	return bound, func() { out(); cancel() }, nil
 }
 
 // withEnd makes a context end after left, besides by cancel.

@@ -34,7 +34,7 @@ const (
 	passwordMax = 512
 )
 
-// hashing bounds how many passwords are hashed at a time, and with it memory and processors taken from the doors.
+// hashing bounds how many passwords are hashed at a time, and with it memory and processors taken from the frontends.
 var hashing = make(chan struct{}, 2)
 
 // checkPassword refuses what is too easy to guess, or not a text.

@@ -12,7 +12,7 @@ import (
 // hold begins a request that has to be let in.
 func hold(t *testing.T, g *Gate, c Caller) (held context.Context, done func()) {
 	t.Helper()
-	held, done, err := g.Hold(t.Context(), c)
+	held, done, err := g.Enter(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func TestRoomForCalls(t *testing.T) {
 		done = append(done, d)
 	}
 	for _, s := range sessions {
-		if _, _, err := g.Hold(t.Context(), g.Cookie(s)); !errors.Is(err, api.ErrTooMany) {
+		if _, _, err := g.Enter(t.Context(), g.Cookie(s)); !errors.Is(err, api.ErrTooMany) {
 			t.Errorf("one request more: %v", err)
 		}
 	}

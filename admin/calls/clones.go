@@ -9,7 +9,7 @@ import (
 // Points that are served.
 var (
 	ListClones = declare[None, api.CloneList]("listClones", "GET /clones", Spec{
-		Summary: "Points that are served, with what each clone holds itself"})
+		Summary: "Points that are served, with what each clone has itself"})
 
 	CreateClone = declare[With[api.CloneCreate], api.Clone]("createClone", "POST /clones", Spec{
 		Summary: "Serve a point, read-only or as a writable clone, over NBD and iSCSI; nothing is copied", Status: http.StatusCreated,

@@ -51,13 +51,13 @@ var (
 // RemoveNodeIn is the input of RemoveNode.
 type RemoveNodeIn struct {
 	Node  string `path:"node"`
-	Force bool   `query:"force" doc:"even though too few other nodes have what it holds"`
+	Force bool   `query:"force" doc:"even though too few other nodes have what it stores"`
 }
 
 // ReplaceNodeIn is the input of ReplaceNode.
 type ReplaceNodeIn struct {
 	Node  string `path:"node"`
-	Force bool   `query:"force" doc:"even though it answers, or too few other nodes have what it holds"`
+	Force bool   `query:"force" doc:"even though it answers, or too few other nodes have what it stores"`
 }
 
 // TransferLeadIn is the input of TransferLead.

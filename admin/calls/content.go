@@ -62,7 +62,7 @@ type ReadPointFileIn struct {
 // PlaceFileIn is the input of PlaceFile.
 type PlaceFileIn struct {
 	Volume string `path:"volume"`
-	Path   string `query:"path" required:"true" doc:"from the root of its file system, behind the name of its partition if there are several"`
+	Path   string `query:"path" required:"true" doc:"from the root of its file system, after the name of its partition if there are several"`
 }
 
 // DiffVolumeIn is the input of DiffVolume.

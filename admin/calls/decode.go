@@ -19,7 +19,7 @@ import (
 // secondsMax bounds a duration.
 const secondsMax = 1_000_000
 
-// Decode returns the input that a request holds, of the type In; api.ErrInvalid says what is wrong with it.
+// Decode returns the input that a request has, of the type In; api.ErrInvalid says what is wrong with it.
 func (s *Spec) Decode(r Request) (any, error) {
 	v := reflect.New(s.In).Elem()
 	for _, p := range s.Params {

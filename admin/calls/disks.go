@@ -18,7 +18,7 @@ var (
 		Summary: "Read a whole disk and compare it with the point that it shows", Long: true})
 
 	RepairDisk = declare[OfDisk, api.DiskRepair]("repairDisk", "POST /disks/{disk}/repair", Spec{
-		Summary: "Write the blocks of a disk that differ from the point that it shows, after saving what they hold", Long: true})
+		Summary: "Write the blocks of a disk that differ from the point that it shows, after saving what they have", Long: true})
 
 	DetachDisk = declare[DetachDiskIn, None]("detachDisk", "DELETE /disks/{disk}", Spec{
 		Summary: "Stop following; the disk keeps the point that it shows", State: diskState})
@@ -41,5 +41,5 @@ type OfDisk struct {
 // DetachDiskIn is the input of DetachDisk.
 type DetachDiskIn struct {
 	Disk  string `path:"disk"`
-	Force bool   `query:"force" doc:"even though others may have changed what it holds"`
+	Force bool   `query:"force" doc:"even though others may have changed what it has"`
 }

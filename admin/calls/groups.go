@@ -15,7 +15,7 @@ var (
 		Summary: "One consistency group"})
 
 	ChangeGroup = declare[ToGroup[api.GroupChange], api.Group]("changeGroup", "PATCH /groups/{group}", Spec{
-		Summary: "Change how a group works; it holds over restarts", State: groupState})
+		Summary: "Change how a group works; it lasts over restarts", State: groupState})
 
 	DecideGroup = declare[ToGroup[api.GroupAct], api.GroupDecision]("decideGroup", "POST /groups/{group}/act", Spec{
 		Summary: "Decide about a group that is read-only: restore, takeover or overwrite; the gateway starts anew with it",
@@ -25,7 +25,7 @@ var (
 		Summary: "Say whether a flush waits for its commit, and for how long", State: modeState})
 
 	ExplainLag = declare[OfGroup, api.Lag]("explainLag", "GET /groups/{group}/lag", Spec{
-		Summary: "Why a group is behind: where the time of replication goes, and which stage holds the others up"})
+		Summary: "Why a group lags: where the time of replication goes, and which stage slows the others down"})
 )
 
 var groupState = part(GetGroup, func(g api.Group) any {

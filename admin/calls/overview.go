@@ -10,5 +10,5 @@ var (
 		Summary: "The whole system on one screen"})
 
 	ListSessions = declare[Page, api.SessionList]("listSessions", "GET /sessions", Spec{
-		Summary: "Connections at the doors"})
+		Summary: "Connections of hosts"})
 )

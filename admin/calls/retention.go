@@ -14,10 +14,10 @@ var (
 		State:   part(GetRetention, func(p api.RetentionPlan) any { return p.Retention })})
 
 	GetQuota = declare[OfGroup, api.Quota]("getQuota", "GET /groups/{group}/quota", Spec{
-		Summary: "The quota of a group at the provider, and what its points hold"})
+		Summary: "The quota of a group at the provider, and what its points take"})
 
 	SetQuota = declare[ToGroup[api.QuotaSet], api.Quota]("setQuota", "PUT /groups/{group}/quota", Spec{
-		Summary: "Set how many bytes the points of a group may hold on each provider node that has them",
+		Summary: "Set how many bytes the points of a group may take on each provider node that has them",
 		State:   part(GetQuota, func(q api.Quota) any { return api.QuotaSet{Bytes: q.Bytes} })})
 
 	GetLock = declare[OfGroup, api.Lock]("getLock", "GET /groups/{group}/lock", Spec{

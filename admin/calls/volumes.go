@@ -26,7 +26,7 @@ var (
 		Summary: "Grow a volume", State: volumeState})
 
 	DeleteVolume = declare[DeleteVolumeIn, None]("deleteVolume", "DELETE /volumes/{volume}", Spec{
-		Summary: "Remove a volume with its content on the gateway; points that hold it stay", State: volumeState})
+		Summary: "Remove a volume with its content on the gateway; points that contain it stay", State: volumeState})
 
 	GetAccess = declare[OfVolume, api.Access]("getAccess", "GET /volumes/{volume}/access", Spec{
 		Summary: "Who may attach a volume"})
@@ -36,7 +36,7 @@ var (
 		State:   whole(GetAccess)})
 
 	DropSession = declare[OfSession, None]("dropSession", "DELETE /sessions/{session}", Spec{
-		Summary: "End a session at a door", State: noState})
+		Summary: "End a host's session", State: noState})
 
 	GetWrites = declare[OfVolume, api.Writes]("getWrites", "GET /volumes/{volume}/writes", Spec{
 		Summary: "When a plain write to a volume is answered"})

@@ -36,7 +36,7 @@ const answerBytesMax = 64 << 20
 // Options say how to reach a daemon. All are optional.
 type Options struct {
 	Address     string // HOST:PORT or a URL
-	Data        string // data folder of the daemon, which holds its address and token
+	Data        string // data folder of the daemon, which has its address and token
 	Token       string // bearer token
 	Fingerprint string // SHA-256 of the daemon's certificate, hexadecimal, colons allowed; instead of Certificate
 	Certificate []byte // PEM; of the daemon itself or of an authority to trust, for https addresses

@@ -12,7 +12,7 @@ func (c *Client) Cluster(ctx context.Context) (api.Cluster, error) {
 	return Do(ctx, c, calls.GetCluster, calls.None{})
 }
 
-// RemoveNode removes a provider from the cluster; forced, also when too few others have what it holds.
+// RemoveNode removes a provider from the cluster; forced, also when too few others have what it stores.
 func (c *Client) RemoveNode(ctx context.Context, name string, force bool) (api.Cluster, error) {
 	return Do(ctx, c, calls.RemoveNode, calls.RemoveNodeIn{Node: name, Force: force})
 }

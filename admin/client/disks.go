@@ -23,19 +23,19 @@ func (c *Client) VerifyDisk(ctx context.Context, id string, report func(api.Prog
 	return Follow(ctx, c, calls.VerifyDisk, calls.OfDisk{Disk: id}, report)
 }
 
-// RepairDisk writes the blocks of a disk that differ from the point that it shows, after saving what they hold. report
+// RepairDisk writes the blocks of a disk that differ from the point that it shows, after saving what they have. report
 // may be nil.
 func (c *Client) RepairDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskRepair, error) {
 	return Follow(ctx, c, calls.RepairDisk, calls.OfDisk{Disk: id}, report)
 }
 
-// DetachDisk stops following. api.ErrConflict when the disk may not hold the point that it shows.
+// DetachDisk stops following. api.ErrConflict when the disk may not have the point that it shows.
 func (c *Client) DetachDisk(ctx context.Context, id string) error {
 	_, err := Do(ctx, c, calls.DetachDisk, calls.DetachDiskIn{Disk: id})
 	return err
 }
 
-// ForceDetachDisk stops following, whatever the disk holds.
+// ForceDetachDisk stops following, whatever the disk has.
 func (c *Client) ForceDetachDisk(ctx context.Context, id string) error {
 	_, err := Do(ctx, c, calls.DetachDisk, calls.DetachDiskIn{Disk: id, Force: true})
 	return err

@@ -23,7 +23,7 @@ func (c *Client) SetGroupMode(ctx context.Context, group string, mode api.GroupM
 	return Do(ctx, c, calls.SetGroupMode, calls.ToGroup[api.GroupMode]{Group: group, Body: mode})
 }
 
-// Lag says why a group is behind.
+// Lag says why a group lags.
 func (c *Client) Lag(ctx context.Context, group string) (api.Lag, error) {
 	return Do(ctx, c, calls.ExplainLag, calls.OfGroup{Group: group})
 }

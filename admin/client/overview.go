@@ -16,7 +16,7 @@ func (c *Client) Status(ctx context.Context) (api.Status, error) {
 	return Do(ctx, c, calls.GetStatus, calls.None{})
 }
 
-// Sessions lists the connections at the doors.
+// Sessions lists the connections of hosts.
 func (c *Client) Sessions(ctx context.Context) ([]api.Session, error) {
 	return all[api.Session](ctx, c, calls.ListSessions, calls.Page{})
 }
@@ -42,7 +42,7 @@ func (c *Client) TestAlerts(ctx context.Context) (api.AlertTest, error) {
 	return Do(ctx, c, calls.TestAlerts, calls.None{})
 }
 
-// Audit returns at most limit entries of the audit log, the newest first. filter holds who, action, target, since, until,
+// Audit returns at most limit entries of the audit log, the newest first. filter has who, action, target, since, until,
 // failed.
 func (c *Client) Audit(ctx context.Context, filter url.Values, limit int) ([]api.AuditEntry, error) {
 	decoded, err := calls.ListAudit.Decode(calls.Request{Query: filter})
@@ -90,7 +90,7 @@ func (c *Client) Events(ctx context.Context, event func(api.Event), state func(a
 	})
 }
 
-// Health returns nil error exactly while the doors are open.
+// Health returns nil error exactly while the frontends are open.
 func (c *Client) Health(ctx context.Context) (api.Health, error) {
 	resp, err := c.send(ctx, http.MethodGet, "/healthz", calls.Request{})
 	if err != nil {

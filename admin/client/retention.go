@@ -17,7 +17,7 @@ func (c *Client) SetRetention(ctx context.Context, group string, in api.Retentio
 	return Do(ctx, c, calls.SetRetention, calls.ToGroup[api.RetentionSet]{Group: group, Body: in})
 }
 
-// Quota returns the quota of a group at the provider, and what the group holds.
+// Quota returns the quota of a group at the provider, and what the group has.
 func (c *Client) Quota(ctx context.Context, group string) (api.Quota, error) {
 	return Do(ctx, c, calls.GetQuota, calls.OfGroup{Group: group})
 }

@@ -44,7 +44,7 @@ func (c *Client) SetAccess(ctx context.Context, volume string, a api.Access) (ap
 	return Do(ctx, c, calls.SetAccess, calls.ToVolume[api.Access]{Volume: volume, Body: a})
 }
 
-// DropSession ends a session at a door.
+// DropSession ends a host's session.
 func (c *Client) DropSession(ctx context.Context, id string) error {
 	_, err := Do(ctx, c, calls.DropSession, calls.OfSession{Session: id})
 	return err

@@ -8,6 +8,6 @@
 //	    fingerprint: 5f:0c:…            # or ca_file
 //	    token_file: /home/ann/.config/weir/office.token
 //
-// The file holds no secret; its mode is checked because whoever can write it decides which daemon the token is sent to.
+// The file has no secret; its mode is checked because whoever can write it decides which daemon the token is sent to.
 // A key that is not known, a name twice, or a current context that is not there is an error with file and line.
 package contexts

@@ -27,7 +27,7 @@ func Path() (string, error) {
 	return filepath.Join(dir, "weir", "contexts.yaml"), nil
 }
 
-// Read reads the file; one that is not there holds nothing. ErrInvalid for content or mode that is refused.
+// Read reads the file; one that is not there has nothing. ErrInvalid for content or mode that is refused.
 func Read(path string) (*Set, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {

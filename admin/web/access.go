@@ -19,7 +19,7 @@ type accessView struct {
 	ReadOnly bool
 	Sharing  bool
 	Rules    []string
-	Shut     []string // doors that let nobody in
+	Shut     []string // frontends that let nobody in
 }
 
 func accessOf(ctx context.Context, v *visit, volume string) accessView {

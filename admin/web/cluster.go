@@ -44,7 +44,7 @@ type forecast struct {
 	Free  uint64
 	Size  uint64
 	Used  float64       // percent
-	Rate  float64       // bytes per second that what it holds has grown by
+	Rate  float64       // bytes per second that what it stores has grown by
 	Over  time.Duration // that the rate was measured over
 	Left  float64       // seconds at that rate; 0 when it does not grow
 }
@@ -102,7 +102,7 @@ func (h *history) forecastNode(n api.Node) forecast {
 	return forecastOf(n.DiskBytes, n.FreeBytes, r)
 }
 
-// noteStoresLocked adds what the disks of all nodes hold.
+// noteStoresLocked adds what the disks of all nodes have.
 func (h *history) noteStoresLocked(st api.Status) {
 	h.mu.stored = st.Now
 	if st.Cluster == nil {

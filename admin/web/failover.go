@@ -17,7 +17,7 @@ func (s *Site) failoverPage() *page {
 		}}
 }
 
-// failoverView is what can be done about a group. It holds no figures: a form in it is replaced only when there is something else to do.
+// failoverView is what can be done about a group. It has no figures: a form in it is replaced only when there is something else to do.
 type failoverView struct {
 	api.Failover
 	Gone    bool // its gateway

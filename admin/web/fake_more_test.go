@@ -86,7 +86,7 @@ func (f *fake) Jobs() []api.Job {
 
 func (f *fake) Alerts() api.Alerts {
 	return api.Alerts{Items: []api.Alert{{State: "firing", Level: "error", Text: "node p2 does not answer", Action: "start it"}, {State: "resolved", Text: "is over"}},
-		Rules: []api.AlertRule{{Name: "lag", Limit: 60, Unit: "s", About: "how far a group is behind"}}}
+		Rules: []api.AlertRule{{Name: "lag", Limit: 60, Unit: "s", About: "how far a group lags"}}}
 }
 
 func (f *fake) Tokens() []api.Token {

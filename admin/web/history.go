@@ -47,7 +47,7 @@ type wireSample struct {
 	Sent, Host uint64
 }
 
-// storeSample is what a node's disk held.
+// storeSample is what a node's disk had.
 type storeSample struct {
 	At    time.Time
 	Bytes uint64

@@ -73,7 +73,7 @@ func migrationParts(ctx context.Context, v *visit) ([]part, error) {
 	return []part{{"gone", "gone", v.http.PathValue("group")}}, nil
 }
 
-// act is what a person can do next. It holds no figures: a form in it is replaced only when there is something else to do.
+// act is what a person can do next. It has no figures: a form in it is replaced only when there is something else to do.
 type act struct {
 	Group     string
 	Lacking   []string // volumes that no disk follows

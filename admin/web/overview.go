@@ -26,10 +26,10 @@ type totals struct {
 	Saved        float64 // percent
 	Groups       int
 	Volumes      int
-	Hosts        int // sessions at the doors
+	Hosts        int // sessions of hosts
 	Role         api.Role
 	WorstLagName string
-	Overflow     bool // more is behind than is counted
+	Overflow     bool // more waits than is counted
 	CutOff       bool // what was not sent is not saved
 }
 
@@ -42,7 +42,7 @@ type groupView struct {
 	Writing float64  // bytes per second now
 	Saved   float64  // percent of what hosts wrote
 	LogFill float64  // percent
-	Lag     *api.Lag // why it is behind; nil when it is not, or on a provider
+	Lag     *api.Lag // why it lags; nil when it is not, or on a provider
 	Vols    []volumeRow
 	Disks   []api.Disk
 	Outage  bool   // nothing is known of disks

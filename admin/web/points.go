@@ -71,7 +71,7 @@ func pointsParts(ctx context.Context, v *visit) ([]part, error) {
 	}
 	view := pointsView{Group: g, Word: groupWord(g), Operator: v.viewer.MayOperate(), Outage: v.status.Outage}
 	points, err := remember(v, "points", pointsEvery, func() (p pointsView, err error) {
-		if o := view.Outage; o.Unreached() { // asking would hold the page up
+		if o := view.Outage; o.Unreached() { // asking would delay the page
 			return p, api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, o.Text()), api.OutageAction)
 		}
 		if p.Rows, p.Older, err = v.site.pageOf(ctx, g, 0); err != nil {

@@ -10,7 +10,7 @@ import (
 	"sync"
 )
 
-// Site is the pages of one process. It holds no state of the system but the rates of the last minutes.
+// Site is the pages of one process. It has no state of the system but the rates of the last minutes.
 type Site struct {
 	opt     Options
 	assets  *assets

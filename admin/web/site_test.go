@@ -50,7 +50,7 @@ func TestPages(t *testing.T) {
 		{"/groups/g0/migration", []string{"Begin the move"}},
 		{"/groups/g1/migration", []string{"Cut over", "Abort the move", "The destination follows", "In a cutover now writes wait", "0.2 to 0.5 s", "hook quiesce: not known yet"}},
 		{"/groups/g2/migration", []string{"Finish the cutover", "the hook failed"}},
-		{"/settings", []string{"2,718 KiB", "how far a group is behind", "eve", `name="retention.keep_daily"`, `name="quota_bytes"`}},
+		{"/settings", []string{"2,718 KiB", "how far a group lags", "eve", `name="retention.keep_daily"`, `name="quota_bytes"`}},
 		{"/audit", []string{"createVolume", "not allowed", "before=5"}},
 		{"/audit/older?before=5", []string{"/before/5"}},
 		{"/events", []string{"first", "warning"}},

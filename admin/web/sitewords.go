@@ -28,7 +28,7 @@ func standbyWord(g api.Group) word {
 	case g.LagUnknown:
 		return word{"busy", contact + ", and does not tell the lag of this group", ""}
 	case g.LagSeconds > inStep:
-		return word{"warn", spanText(g.LagSeconds) + " behind gateway " + c.Name, "The gateway's own page says why."}
+		return word{"warn", spanText(g.LagSeconds) + " of lag at gateway " + c.Name, "The gateway's own page says why."}
 	}
 	return followWord(g)
 }

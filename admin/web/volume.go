@@ -153,7 +153,7 @@ type attach struct {
 	PortHost  string
 	PortPort  string
 	IQN       string
-	Loopback  bool // the doors can not be reached from elsewhere
+	Loopback  bool // the frontends can not be reached from elsewhere
 	AdminAddr string
 }
 

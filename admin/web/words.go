@@ -35,7 +35,7 @@ func groupWord(g api.Group) word {
 	case len(g.Choices) > 0 || g.Replication == "blocked":
 		return word{"bad", "Waiting for you: this history and the cluster's have parted", "Compare both sides, then choose which is right with weir group restore or weir group overwrite."}
 	case g.Replication == "fenced":
-		return word{"bad", "Fenced: another gateway holds this group", "Let hosts write there. To take the group back, use weir group takeover."}
+		return word{"bad", "Fenced: another gateway has this group", "Let hosts write there. To take the group back, use weir group takeover."}
 	case g.Replication == "stopped":
 		return word{"bad", "Replication has stopped", "Look at the log of the gateway; a restart begins again from the last point."}
 	case g.Replication == "off":
@@ -58,20 +58,20 @@ func groupWord(g api.Group) word {
 
 // followWord says how a group that is replicated keeps up.
 func followWord(g api.Group) word {
-	switch behind := g.Pending.Bytes + g.Pending.ActiveBytes; {
-	case g.LagSeconds <= inStep && g.Committed.End == 0 && behind == 0:
+	switch waiting := g.Pending.Bytes + g.Pending.ActiveBytes; {
+	case g.LagSeconds <= inStep && g.Committed.End == 0 && waiting == 0:
 		return word{"ok", "Ready: nothing was written yet", ""}
-	case g.LagSeconds <= 0 && behind == 0:
-		return word{"ok", "In step: the providers hold every write", ""}
+	case g.LagSeconds <= 0 && waiting == 0:
+		return word{"ok", "In step: the providers have every write", ""}
 	case g.LagSeconds <= inStep:
 		return word{"ok", "Following closely", ""}
 	case g.Rates.CatchUp > 0:
 		return word{"busy", "Catching up, about " + spanText(g.Rates.CatchUp) + " left", ""}
 	case g.Rates.CatchUp < 0 && g.Rates.DirtyingBytes > 0:
-		return word{"warn", "Falling behind: hosts write " + rateText(g.Rates.DirtyingBytes) + ", more than gets through",
+		return word{"warn", "The lag grows: hosts write " + rateText(g.Rates.DirtyingBytes) + ", more than gets through",
 			"A lower bandwidth of writes, a faster link or a more thorough sensitivity helps."}
 	}
-	return word{"busy", "Sending what is behind; how long that takes is not known yet", ""}
+	return word{"busy", "Sending what waits; how long that takes is not known yet", ""}
 }
 
 // diskWord says how a disk is.

@@ -30,8 +30,8 @@ func accessCommand(r *remote) *cobra.Command {
 	set := &cobra.Command{
 		Use: "set VOLUME [flags]", Short: "Change who may attach a volume; clients that may not any more are cut off", Args: cobra.ExactArgs(1),
 		Long: "Each flag replaces the entries of its kind, and '' removes them; kinds that are not named stay as they are.\n" +
-			"An entry that ends with ,ro may only read. A client has to meet every kind that is set and can be checked at\n" +
-			"its door; a door at which none can be checked is shut for the volume. Without any entry everybody may attach.\n\n" +
+			"An entry that ends with ,ro may only read. A client has to meet every kind that is set and can be checked in\n" +
+			"its protocol; a protocol in which none can be checked is shut for the volume. Without any entry everybody may attach.\n\n" +
 			"Secrets are read from files, the file - being standard input; a user without file keeps its secret.",
 		Example: "  weir volume access set web --initiator iqn.1993-08.org.debian:01:web --user web=web.secret\n" +
 			"  weir volume access set web --tls web.example.org --host 10.1.0.0/16\n" +
@@ -52,7 +52,7 @@ func accessCommand(r *remote) *cobra.Command {
 	p.StringArrayVar(&f.hosts, "host", nil, "`ADDRESS[,ro]`, network, or unix for the Unix sockets; may be repeated")
 	p.StringArrayVar(&f.initiators, "initiator", nil, "iSCSI `NAME[,ro]` of an initiator; may be repeated")
 	p.StringArrayVar(&f.users, "user", nil, "CHAP user `NAME[,ro][=FILE]` with its secret in a file; may be repeated")
-	p.StringArrayVar(&f.tls, "tls", nil, "`NAME[,ro]` in a client certificate, at the NBD door; may be repeated")
+	p.StringArrayVar(&f.tls, "tls", nil, "`NAME[,ro]` in a client certificate, at the NBD server; may be repeated")
 	p.StringVar(&f.mutual, "mutual", "", "`NAME=FILE` that the target answers to an initiator that asks who it is")
 	p.Var(&f.readOnly, "read-only", "on: nobody may write")
 	p.Var(&f.sharing, "sharing", "on: several clients may write at a time")
@@ -122,7 +122,7 @@ func (f *accessFlags) secret(file string) (string, error) {
 	in := f.stdin
 	if file == "-" {
 		if f.stdin == nil {
-			return "", errors.New("standard input can hold one secret only")
+			return "", errors.New("standard input can have one secret only")
 		}
 		f.stdin = nil
 	} else {

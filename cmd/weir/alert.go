@@ -18,7 +18,7 @@ var errNotTold = errors.New("a test message did not get there")
 func alertCommand() *cobra.Command {
 	r := &remote{}
 	c := &cobra.Command{Use: "alert", Short: "What is wrong, and who is told: list, rules, silence, test",
-		Long: "Alerts are configured in the file of --config, below \"alerts\"; see the guide. Without configuration the rules hold\n" +
+		Long: "Alerts are configured in the file of --config, below \"alerts\"; see the guide. Without configuration the rules apply\n" +
 			"with their defaults, and alerts are seen here, in weir status, in events and in metrics only."}
 	r.flags(c)
 	test := &cobra.Command{Use: "test", Short: "Send a test message to each receiver", Args: cobra.NoArgs,

@@ -19,8 +19,8 @@ import (
 // attachFlags are those of weir volume attach.
 type attachFlags struct {
 	attach.Options
-	door string // of the NBD door; empty: ask the daemon
-	stay bool
+	address string // of the NBD server; empty: ask the daemon
+	stay    bool
 }
 
 func attachCommand(r *remote) *cobra.Command {
@@ -42,7 +42,7 @@ func attachCommand(r *remote) *cobra.Command {
 	}
 	p := c.Flags()
 	p.StringVar(&f.Device, "device", "", "`/dev/nbdN`, or auto for one that is free")
-	p.StringVar(&f.door, "nbd", "", "`ADDRESS` of the NBD door: HOST:PORT or unix:/PATH (default: what the daemon says)")
+	p.StringVar(&f.address, "nbd", "", "`ADDRESS` of the NBD server: HOST:PORT or unix:/PATH (default: what the daemon says)")
 	p.IntVar(&f.Connections, "connections", 4, "connections, 1 to 16")
 	p.DurationVar(&f.Timeout, "timeout", 30*time.Second, "for a request on one connection, whole seconds; then it is sent on another")
 	p.DurationVar(&f.Reconnect, "reconnect", 5*time.Minute, "that requests wait for a new connection when none is left, whole seconds; then they fail")
@@ -75,16 +75,16 @@ func (f *attachFlags) run(c *cobra.Command, r *remote, volume string) error {
 	return w.Keep(c.Context(), d, f.Options, log)
 }
 
-// locate finds the NBD door.
+// locate finds the NBD server.
 func (f *attachFlags) locate(c *cobra.Command, r *remote, volume string) (err error) {
-	if f.door == "" {
+	if f.address == "" {
 		err = r.do(func(d *client.Client) error {
 			s, err := d.Status(c.Context())
-			if f.door = s.Addresses.NBD; f.door == "" {
-				f.door, _, _ = strings.Cut(s.Addresses.NBDListeners, ",")
+			if f.address = s.Addresses.NBD; f.address == "" {
+				f.address, _, _ = strings.Cut(s.Addresses.NBDListeners, ",")
 			}
-			if err == nil && f.door == "" {
-				err = api.Advise(fmt.Errorf("%w: the NBD door is shut", api.ErrConflict), "start the gateway with --nbd")
+			if err == nil && f.address == "" {
+				err = api.Advise(fmt.Errorf("%w: the NBD server is shut", api.ErrConflict), "start the gateway with --nbd")
 			}
 			return err
 		})
@@ -92,7 +92,7 @@ func (f *attachFlags) locate(c *cobra.Command, r *remote, volume string) (err er
 			return err
 		}
 	}
-	if f.Network, f.Address, err = attach.Network(f.door); err != nil {
+	if f.Network, f.Address, err = attach.Network(f.address); err != nil {
 		return fmt.Errorf("%w: --nbd: %w", errUsage, err)
 	}
 	return nil

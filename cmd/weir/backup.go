@@ -15,7 +15,7 @@ import (
 
 func backupCommand() *cobra.Command {
 	c := &cobra.Command{Use: "backup", Short: "Save and restore the configuration of a data folder",
-		Long: "A backup holds who the gateway or node is, its certificates, users, access rules and hooks; no content of volumes.\n" +
+		Long: "A backup says who the gateway or node is, its certificates, users, access rules and hooks; no content of volumes.\n" +
 			"It has private keys and secrets in it: keep it like them."}
 	c.AddCommand(fetchBackupCommand())
 	var data string

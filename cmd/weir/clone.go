@@ -66,14 +66,14 @@ func cloneCommand() *cobra.Command {
 	r := &remote{}
 	c := &cobra.Command{
 		Use: "clone", Short: "Points that are served: list, fill, delete",
-		Long: "A clone is a point that weir snapshot serve has put behind the doors, read-only or for writing.",
+		Long: "A clone is a point that weir snapshot serve serves, read-only or for writing.",
 	}
 	r.flags(c)
 	var in calls.DeleteCloneIn
 	del := fromCall(r, calls.DeleteClone, &in, nil, &cobra.Command{Use: "delete", Short: "Stop serving; what was written to the clone is gone"})
 	del.Flags().BoolVar(&in.Force, "force", false, "also while somebody is attached to it")
 	c.AddCommand(
-		&cobra.Command{Use: "list", Short: "List clones with what each holds itself", Args: cobra.NoArgs,
+		&cobra.Command{Use: "list", Short: "List clones with what each has itself", Args: cobra.NoArgs,
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Clone, error) {
 				return d.Clones(c.Context())
 			}, showClones)},

@@ -31,7 +31,7 @@ func clusterRemove(r *remote) *cobra.Command {
 		Long: "Removes a provider from the cluster. It is refused until enough of the other nodes have taken in what was committed:\n" +
 			"with --force, points that they lack may be lost with the next node that fails. Its certificate ends, except that the\n" +
 			"node may join again with it for an hour; weir cluster revoke ends that too."}))
-	c.Flags().BoolVar(&in.Force, "force", false, "even though too few other nodes have what it holds")
+	c.Flags().BoolVar(&in.Force, "force", false, "even though too few other nodes have what it stores")
 	return c
 }
 
@@ -62,7 +62,7 @@ func clusterInit() *cobra.Command {
 			}
 			ca := filepath.Join(out, "ca")
 			if there, err := certs.OpenAuthority(ca); err == nil {
-				return api.Advise(fmt.Errorf("%w: %s holds the authority of cluster %s", api.ErrConflict, ca, there.Cluster),
+				return api.Advise(fmt.Errorf("%w: %s has the authority of cluster %s", api.ErrConflict, ca, there.Cluster),
 					"for one more machine of it: weir cert issue --ca %s --out %s --role node --name NAME; for another cluster give another --out",
 					shell.Word(ca), shell.Word(filepath.Join(out, "NAME")))
 			}

@@ -50,7 +50,7 @@ func (f *daemonFlags) gateway(c *cobra.Command) {
 	p.StringVar(&f.flags.Limit, "limit", "", "limit of the link by `SCHEDULE`, such as \"08:00-18:00 mon-fri 20Mbit; else unlimited\"; weir group limit overrides it")
 	p.StringVar(&f.flags.LimitZone, "limit-zone", "", "time `ZONE` of the schedule, such as Europe/Vienna (default: the machine's)")
 	f.packaging(c)
-	f.doors(c)
+	f.frontends(c)
 }
 
 func (f *daemonFlags) placesFlag(c *cobra.Command) {
@@ -112,7 +112,7 @@ func (f *daemonFlags) config(c *cobra.Command) (config.Config, error) {
 		}
 	}
 	c.Flags().Visit(func(flag *pflag.Flag) { cfg.SetByFlag(keyOf(flag.Name)) })
-	f.doorSettings(&cfg, given)
+	f.frontendSettings(&cfg, given)
 	f.packagingSettings(&cfg, given)
 	f.bucketSettings(&cfg, given)
 	if cfg.Data == "" {
@@ -204,7 +204,7 @@ func upCommand() *cobra.Command {
 	f.placesFlag(c)
 	c.Flags().StringVar(&f.flags.Listen, "listen", "", "`HOST:PORT` at which other machines join this one's provider node (default: none can)")
 	c.Flags().StringVar(&f.flags.Advertise, "advertise", "", "`HOST:PORT` at which they reach it (default: --listen)")
-	c.Flags().IntVar(&f.flags.Replicas, "replicas", 0, "nodes that hold each group once others have joined; 0 is the default, 3")
+	c.Flags().IntVar(&f.flags.Replicas, "replicas", 0, "nodes that have each group once others have joined; 0 is the default, 3")
 	c.Flags().IntVar(&f.flags.KeepLast, "keep-last", 0, "unnamed points that the provider keeps of a new group; 0 is its default, -1 all")
 	return c
 }
@@ -213,7 +213,7 @@ func gatewayCommand() *cobra.Command {
 	f := &daemonFlags{flags: config.Default()}
 	c := &cobra.Command{
 		Use:   "gateway --data DIR --providers HOST:PORT,...",
-		Short: "Doors and write path, replicating to a provider cluster",
+		Short: "NBD server, iSCSI target and write path, replicating to a provider cluster",
 		Args:  cobra.NoArgs,
 		RunE:  func(c *cobra.Command, _ []string) error { return f.run(c, api.RoleGateway) },
 	}
@@ -242,7 +242,7 @@ func providerCommand() *cobra.Command {
 	p.StringVar(&f.flags.Name, "name", "", "name of the node (default: that in its certificate)")
 	p.StringVar(&f.flags.Listen, "listen", f.flags.Listen, "`HOST:PORT` for gateways and other nodes")
 	p.StringVar(&f.flags.Advertise, "advertise", "", "`HOST:PORT` at which others reach this node (default: --listen)")
-	p.BoolVar(&f.flags.Bootstrap, "bootstrap", false, "begin a new cluster with this node when the folder holds none")
+	p.BoolVar(&f.flags.Bootstrap, "bootstrap", false, "begin a new cluster with this node when the folder has none")
 	p.StringVar(&f.flags.Join, "join", "", "`HOST:PORT` of a member to join; at the start of a member: where to look for the others, when all have moved")
 	p.IntVar(&f.flags.Replicas, "replicas", 0, "replication factor of a cluster that is begun here; 0 is the default, 3")
 	p.StringVar(&f.flags.ServeNBD, "serve-nbd", f.flags.ServeNBD, "`HOST:PORT` at which this node serves its clones over NBD (see weir snapshot serve)")
@@ -257,7 +257,7 @@ func providerCommand() *cobra.Command {
 }
 
 func (f *daemonFlags) lendingFlag(c *cobra.Command) {
-	c.Flags().StringVar(&f.flags.Lending, "lending", f.flags.Lending, "whose content, when the provider holds it already, is named instead of sent: that of the whole `cluster`, of the same gateway, or off")
+	c.Flags().StringVar(&f.flags.Lending, "lending", f.flags.Lending, "whose content, when the provider has it already, is named instead of sent: that of the whole `cluster`, of the same gateway, or off")
 }
 
 func (f *daemonFlags) scrubFlag(c *cobra.Command) {

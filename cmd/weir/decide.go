@@ -16,7 +16,7 @@ import (
 func groupRestore(r *remote) *cobra.Command {
 	var from string
 	var disks []string
-	c := decide(r, "restore [GROUP]", "Fill the gateway from the cluster's newest point; what it held stays as a branch", func() (api.GroupAct, error) {
+	c := decide(r, "restore [GROUP]", "Fill the gateway from the cluster's newest point; what it had stays as a branch", func() (api.GroupAct, error) {
 		places, err := parsePlaces(disks)
 		return api.GroupAct{Act: api.ActRestore, From: from, Disks: places}, err
 	})

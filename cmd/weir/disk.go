@@ -28,7 +28,7 @@ func diskCommand() *cobra.Command {
 		}, func(p *printer, d api.Disk) { showDisks(p, []api.Disk{d}) }),
 	}
 	add.Flags().StringVar(&in.Node, "node", "", "provider `NODE` that writes the disk (default: the one that answers)")
-	add.Flags().StringVar(&in.Policy, "policy", "", "for a disk that does not hold what it should: `refuse|resync|overwrite` (default: refuse)")
+	add.Flags().StringVar(&in.Policy, "policy", "", "for a disk that does not have what it should: `refuse|resync|overwrite` (default: refuse)")
 	c.AddCommand(add,
 		&cobra.Command{Use: "list", Short: "List disks", Args: cobra.NoArgs,
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Disk, error) {
@@ -36,7 +36,7 @@ func diskCommand() *cobra.Command {
 			}, showDisks)},
 		&cobra.Command{Use: "verify DISK", Short: "Read a whole disk and compare it with the point that it shows", Args: cobra.ExactArgs(1),
 			RunE: func(c *cobra.Command, args []string) error { return verifyDisk(c, r, args[0]) }},
-		fromCall(r, calls.RepairDisk, nil, func(p *printer, x api.DiskRepair) { showRepairs(p, []api.DiskRepair{x}) }, &cobra.Command{Use: "repair", Short: "Write what differs from the point that a disk shows; what it held there is saved"}),
+		fromCall(r, calls.RepairDisk, nil, func(p *printer, x api.DiskRepair) { showRepairs(p, []api.DiskRepair{x}) }, &cobra.Command{Use: "repair", Short: "Write what differs from the point that a disk shows; what it had there is saved"}),
 		detachDiskCommand(r),
 		conflictCommand(r),
 	)
@@ -46,7 +46,7 @@ func diskCommand() *cobra.Command {
 func detachDiskCommand(r *remote) *cobra.Command {
 	var in calls.DetachDiskIn
 	c := fromCall(r, calls.DetachDisk, &in, nil, &cobra.Command{Use: "detach", Short: "Stop following; the disk keeps the point that it shows"})
-	c.Flags().BoolVar(&in.Force, "force", false, "even though others may have changed what the disk holds")
+	c.Flags().BoolVar(&in.Force, "force", false, "even though others may have changed what the disk has")
 	return c
 }
 
@@ -63,7 +63,7 @@ func verifyDisk(c *cobra.Command, r *remote, id string) error {
 	}
 	err = r.print(c, rep, func(p *printer) { showDiskReport(p, rep) })
 	if !rep.Equal {
-		err = errors.Join(err, fmt.Errorf("%w: disk %s does not hold its point", api.ErrDiffers, rep.Disk.Place))
+		err = errors.Join(err, fmt.Errorf("%w: disk %s does not have its point", api.ErrDiffers, rep.Disk.Place))
 	}
 	return err
 }
@@ -77,7 +77,7 @@ func showDisks(p *printer, list []api.Disk) {
 	for _, d := range list {
 		state := d.State
 		if d.Behind {
-			state += ", behind"
+			state += ", lagging"
 		}
 		p.row(d.Kind, d.Volume, d.Node+":"+d.Place, state, d.Point.End, d.ID)
 		if d.Error != "" {

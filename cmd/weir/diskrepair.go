@@ -56,7 +56,7 @@ func showRepairs(p *printer, list []api.DiskRepair) {
 			showRanges(p, r.After.Differ)
 		}
 		if r.Saved != "" {
-			p.line("  what the disk held there is saved in %s on node %s", r.Saved, r.Found.Disk.Node)
+			p.line("  what the disk had there is saved in %s on node %s", r.Saved, r.Found.Disk.Node)
 		}
 	}
 }

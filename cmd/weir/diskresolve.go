@@ -31,7 +31,7 @@ func conflictCommand(r *remote) *cobra.Command {
 			"there again, and the disk follows on. --keep theirs leaves the disk as it is; it follows no more.",
 		RunE: func(c *cobra.Command, args []string) error { return resolveConflict(c, r, args[0], keep) },
 	}
-	resolve.Flags().StringVar(&keep, "keep", "", "ours: the point that the disk should show; theirs: what the disk holds now")
+	resolve.Flags().StringVar(&keep, "keep", "", "ours: the point that the disk should show; theirs: what the disk has now")
 	c.AddCommand(
 		&cobra.Command{Use: "show [DISK]", Short: "List disks in conflict, with the ranges that were changed", Args: cobra.MaximumNArgs(1),
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) ([]api.Disk, error) {

@@ -88,8 +88,8 @@ func TestCommandLineStarts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	door := exec.Command("qemu-nbd", "-f", "raw", "-x", "v@test", "-t", "-k", socket, "--fork", "--pid-file", socket+".pid", served)
-	if out, err := door.CombinedOutput(); err != nil {
+	frontend := exec.Command("qemu-nbd", "-f", "raw", "-x", "v@test", "-t", "-k", socket, "--fork", "--pid-file", socket+".pid", served)
+	if out, err := frontend.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	defer func() {

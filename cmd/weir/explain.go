@@ -109,7 +109,7 @@ func showChanges(p *printer, c *api.ExplainChanges) {
 	case !c.Complete && c.Since != nil:
 		p.line("  the point before is not kept: everything since the one that ends at %d is listed", c.Since.End)
 	case !c.Complete:
-		p.line("  no earlier point is kept: everything that the volume holds is listed")
+		p.line("  no earlier point is kept: everything that the volume has is listed")
 	}
 	if len(c.Totals) == 0 {
 		p.line("  nothing in the range")

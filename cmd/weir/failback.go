@@ -31,11 +31,11 @@ func failbackCommand(r *remote) *cobra.Command {
 	var in failbackFlags
 	c := &cobra.Command{
 		Use: "failback [GROUP]", Short: "Bring back a group that was cut over, with what was written at the destination", Args: cobra.MaximumNArgs(1),
-		Long: "Run at the gateway that the group came from. While the gateway that holds the group now goes on, this one is\n" +
-			"filled from the group's newest point: each block that it still holds is taken if it has the point's hash, and only\n" +
+		Long: "Run at the gateway that the group came from. While the gateway that has the group now goes on, this one is\n" +
+			"filled from the group's newest point: each block that it still has is taken if it has the point's hash, and only\n" +
 			"the others are fetched. Then it follows. When the group is handed over, by this command with --from, or there with\n" +
 			"weir migrate start --handover and weir migrate cutover, the last differences are fetched, and the volumes here take\n" +
-			"writes. What this gateway held stays as a branch. The hook DATA/hooks/returned runs in the end.\n\n" +
+			"writes. What this gateway had stays as a branch. The hook DATA/hooks/returned runs in the end.\n\n" +
 			"Interrupted, the gateway goes on, also after a restart; the same command looks at it again. --stop ends it.",
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (failbackDone, error) {
 			group, err := chosenGroup(c, d, args)
@@ -46,8 +46,8 @@ func failbackCommand(r *remote) *cobra.Command {
 		}, showFailback),
 	}
 	f := c.Flags()
-	f.StringVar(&in.from, "from", "", "`CONTEXT` or address of the gateway that holds the group: it hands the group over as soon as this one follows")
-	f.BoolVar(&in.lost, "lost", false, "the gateway that holds the group is gone: take its newest point; what it has not sent is not in it")
+	f.StringVar(&in.from, "from", "", "`CONTEXT` or address of the gateway that has the group: it hands the group over as soon as this one follows")
+	f.BoolVar(&in.lost, "lost", false, "the gateway that has the group is gone: take its newest point; what it has not sent is not in it")
 	f.BoolVar(&in.background, "background", false, "begin, and return")
 	f.BoolVar(&in.status, "status", false, "show how far it is")
 	f.BoolVar(&in.stop, "stop", false, "end it; this gateway stays what it was")
@@ -80,7 +80,7 @@ func (in failbackFlags) run(c *cobra.Command, r *remote, d *client.Client, group
 		return failbackDone{Failback: &f}, err
 	}
 	if from != nil {
-		if err := holds(ctx, from, f); err != nil {
+		if err := hasGroup(ctx, from, f); err != nil {
 			return failbackDone{Failback: &f}, err
 		}
 	}
@@ -114,9 +114,9 @@ func holder(ctx context.Context, r *remote, from string) (*client.Client, error)
 	return d, nil
 }
 
-// holds returns an error unless a gateway has the group that comes back: each has a group of the same name, and another one's
+// hasGroup returns an error unless a gateway has the group that comes back: each has a group of the same name, and another one's
 // would be taken from its hosts.
-func holds(ctx context.Context, there *client.Client, f api.Failback) error {
+func hasGroup(ctx context.Context, there *client.Client, f api.Failback) error {
 	st, err := there.Status(ctx)
 	if err != nil {
 		return err
@@ -249,7 +249,7 @@ func (w *returning) tell(what string) {
 func showFailback(p *printer, d failbackDone) {
 	if f := d.Failback; f != nil && d.Group == nil {
 		p.line("group %s: %s, since %s", f.Group, f.State, when(f.Began))
-		p.row("  holder", f.Holder, "newest point", f.Head.End, "held here", f.Held.End)
+		p.row("  holder", f.Holder, "newest point", f.Head.End, "here", f.Held.End)
 		p.row("  fetched", size(f.Fetched), "found here", size(f.Near))
 		if f.Rounds > 0 {
 			p.line("  the latest of %d rounds took %.1f s; a return would take about as long, beside the hooks", f.Rounds, f.Round)

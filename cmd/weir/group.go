@@ -17,11 +17,11 @@ func groupCommand() *cobra.Command {
 		Use: "group", Short: "Consistency groups: show, lag, mode, throttle, limit, objective, quota, lock, restore, takeover, overwrite",
 		Long: "A group becomes read-only when its history and the cluster's have parted: another gateway has taken it, the\n" +
 			"gateway's folder is new or from a backup, or the cluster is another one. Then an operator decides:\n\n" +
-			"  restore    the cluster is right: the gateway is filled from the cluster's newest point; what it held stays on\n" +
+			"  restore    the cluster is right: the gateway is filled from the cluster's newest point; what it had stays on\n" +
 			"             the gateway as a branch, which is never sent\n" +
-			"  takeover   both hold the same: the group is taken from the gateway that holds it now\n" +
+			"  takeover   both have the same: the group is taken from the gateway that has it now\n" +
 			"  overwrite  the gateway is right: its content becomes the next point; the point before stays, as a named one\n\n" +
-			"The gateway starts anew with the decision; connections at its doors end.",
+			"The gateway starts anew with the decision; connections of hosts end.",
 	}
 	r.flags(c)
 	c.AddCommand(
@@ -40,7 +40,7 @@ func groupCommand() *cobra.Command {
 		groupLock(r),
 		groupLag(r),
 		groupRestore(r),
-		groupAct(r, api.ActTakeover, "Take the group from the gateway that holds it; the histories must be the same"),
+		groupAct(r, api.ActTakeover, "Take the group from the gateway that has it; the histories must be the same"),
 		groupAct(r, api.ActOverwrite, "Make this gateway's content the cluster's next point"),
 	)
 	return c

@@ -24,7 +24,7 @@ func indexRebuild() *cobra.Command {
 	c := &cobra.Command{Use: "rebuild --data DIR", Short: "Make the snapshot index anew from the store packs", Args: cobra.NoArgs,
 		Long: "The index says where in a node's store packs the content of each point is. A node whose index is lost or damaged does not start,\n" +
 			"and says so. This reads all store packs once, or what the bucket tells of them if there is one, and makes the index anew; each\n" +
-			"point is held to the state hash of its commit. The rest of a cluster goes on meanwhile.\n\n" +
+			"point is compared with the state hash of its commit. The rest of a cluster goes on meanwhile.\n\n" +
 			"When a daemon runs on the folder, it starts anew and does the work first, and weir events tells how it went: a weir up serves no\n" +
 			"volumes until then. Otherwise it is done here. Cut off at any moment, the old index or the new one is there.\n\n" +
 			"In DIR/provider/replica it leaves index.before, the old index: remove it once the node has started. Points that do not come out\n" +

@@ -23,7 +23,7 @@ func clusterToken() *cobra.Command {
 	var life time.Duration
 	c := &cobra.Command{
 		Use: "token", Short: "Make a token that admits one machine to the cluster, once", Args: cobra.NoArgs,
-		Long: "Prints a token for weir cluster join, on a provider's own machine or with --admin of a provider. It holds where the\n" +
+		Long: "Prints a token for weir cluster join, on a provider's own machine or with --admin of a provider. It says where the\n" +
 			"cluster answers, the fingerprint of its authority and a secret: who has it can enter, once, until it ends.",
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) (api.JoinToken, error) {
 			t, err := d.CreateJoinToken(c.Context(), api.JoinTokenCreate{Role: role, Name: name, Seconds: int64(life / time.Second)})

@@ -11,13 +11,13 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// groupLag says why a group is behind.
+// groupLag says why a group lags.
 func groupLag(r *remote) *cobra.Command {
 	return fromCall(r, calls.ExplainLag, nil, showLag, &cobra.Command{
-		Use: "lag", Short: "Say how far a group is behind, what holds it up, and what to do",
-		Long: "Says where the time of replication went in the last minute. A group that is behind is held up by the stage with\n" +
+		Use: "lag", Short: "Say how far a group lags, what slows it down, and what to do",
+		Long: "Says where the time of replication went in the last minute. A group that lags is slowed down by the stage with\n" +
 			"the largest share: packaging (this machine), gateway_disk, link, provider_disk or quorum. source says that nothing\n" +
-			"holds it up: hosts write no more than what all stages can carry. CAPACITY is what of the bytes that hosts write a\n" +
+			"slows it down: hosts write no more than what all stages can carry. CAPACITY is what of the bytes that hosts write a\n" +
 			"stage could carry if it never waited for another.",
 	})
 }

@@ -16,9 +16,9 @@ func groupLimit(r *remote) *cobra.Command {
 	c := &cobra.Command{
 		Use: "limit [SCHEDULE] [GROUP]", Short: "Show or set the limit of the link, by a schedule", Args: cobra.MaximumNArgs(2),
 		Long: "A schedule is rules separated by semicolons, each of an optional time of day, optional days and a rate; the first that\n" +
-			"fits holds, and what none fits is unlimited:\n\n" +
+			"fits applies, and what none fits is unlimited:\n\n" +
 			"  weir group limit \"08:00-18:00 mon-fri 20Mbit; 22:00-06:00 unlimited; else 100Mbit\" --zone Europe/Vienna\n\n" +
-			"It holds at once and over restarts; \"default\" goes back to what the daemon is configured with. Bytes are counted as\n" +
+			"It applies at once and over restarts; \"default\" goes back to what the daemon is configured with. Bytes are counted as\n" +
 			"they are sent to the provider, before TLS. Without a schedule it is shown: weir group limit --group shop.",
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
 			if len(args) > 0 {

@@ -28,7 +28,7 @@ func clusterReplace() *cobra.Command {
 	r := &remote{}
 	var force, wait bool
 	c := &cobra.Command{
-		Use: "replace NODE", Short: "Remove a dead node and have other nodes take in what it held", Args: cobra.ExactArgs(1),
+		Use: "replace NODE", Short: "Remove a dead node and have other nodes take in what it had", Args: cobra.ExactArgs(1),
 		Long: "Removes a node that does not answer from the cluster. Its groups move to other nodes where there are enough; a machine\n" +
 			"that takes its place enters by weir cluster token and weir cluster join, under the same name or another.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -47,7 +47,7 @@ func clusterReplace() *cobra.Command {
 		},
 	}
 	r.flags(c)
-	c.Flags().BoolVar(&force, "force", false, "even though it answers, or too few other nodes have what it holds")
+	c.Flags().BoolVar(&force, "force", false, "even though it answers, or too few other nodes have what it stores")
 	c.Flags().BoolVar(&wait, "wait", false, "return when all groups are where they should be")
 	return c
 }

@@ -115,7 +115,7 @@ func showMigration(p *printer, m api.Migration) {
 	for _, d := range m.Disks {
 		state := d.State
 		if d.Behind {
-			state += ", behind"
+			state += ", lagging"
 		}
 		p.row("    "+d.Volume, d.Kind, d.Place, d.Node, state)
 	}
@@ -186,7 +186,7 @@ func showMigrationClone(p *printer, c *api.MigrationClone) {
 		p.row("    "+v.Volume, v.Place, v.Attach.NBD, v.Attach.ISCSI)
 	}
 	if c.Total == 0 {
-		p.line("  access rules hold at %s too: they have to let in the host that takes over (weir volume access show VOLUME)", c.Node)
+		p.line("  access rules apply at %s too: they have to let in the host that takes over (weir volume access show VOLUME)", c.Node)
 	}
 	if c.Filled {
 		p.line("  when the server runs on the disks themselves, at %s: weir clone delete %s", c.Node, c.Name)

@@ -28,7 +28,7 @@ func groupMode(r *remote) *cobra.Command {
 	c := &cobra.Command{
 		Use: "mode async|sync [GROUP]", Short: "Say whether a flush waits until it is committed", Args: cobra.RangeArgs(1, 2),
 		Long: "async: a flush is answered when it is on stable storage at the gateway. A slow or broken link delays no host.\n" +
-			"sync: it is answered when a committed point holds it too. While the link is broken hosts wait; with\n" +
+			"sync: it is answered when a committed point has it too. While the link is broken hosts wait; with\n" +
 			"--degrade-after they wait so long at most, then the group goes on as in async until commits keep up again.",
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.GroupMode, error) {
 			group, err := chosenGroup(c, d, args[1:])

@@ -14,8 +14,8 @@ import (
 // groupObjective sets the recovery point objective.
 func groupObjective(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "objective DURATION|off [GROUP]", Short: "Set the recovery point objective that the lag is held against", Args: cobra.RangeArgs(1, 2),
-		Long: "The alert \"lag\" fires when the oldest write that is not committed is older. It holds at once and over restarts, in\n" +
+		Use: "objective DURATION|off [GROUP]", Short: "Set the recovery point objective that the lag is compared with", Args: cobra.RangeArgs(1, 2),
+		Long: "The alert \"lag\" fires when the oldest write that is not committed is older. It applies at once and over restarts, in\n" +
 			"place of the setting rpo.",
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
 			seconds := 0.0

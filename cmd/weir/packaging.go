@@ -51,7 +51,7 @@ func traceCommand() *cobra.Command {
 	bytes := config.Size(16 << 20)
 	record := &cobra.Command{
 		Use: "record", Short: "Record the decisions of packaging into a file on the gateway", Args: cobra.NoArgs,
-		Long: "Records, for each changed run and each column, its features and what every answer would have cost. The file holds\n" +
+		Long: "Records, for each changed run and each column, its features and what every answer would have cost. The file has\n" +
 			"numbers only: no content, no names, no addresses. While it records, packaging takes several times its processor time.",
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) (api.TraceRecorded, error) {
 			b := newBar(c.ErrOrStderr(), r.json)
@@ -108,7 +108,7 @@ func replayCommand() *cobra.Command {
 func showReplayed(p *printer, r *lab.Replayed) {
 	p.line("%d epochs, %s changed", r.Epochs, size(r.Changed))
 	if !r.Complete {
-		p.line("a trace was cut off: what is behind is not here")
+		p.line("a trace was cut off: the rest is not here")
 	}
 	showPrices(p, "SENT AS", r.Rows)
 	p.line("\nwhere copies are looked for (literals and tokens, before they share a stream):")

@@ -7,7 +7,7 @@ import (
 )
 
 // plain makes text fit for a terminal: what would steer it (control characters) or turn the order of what is read (the
-// formatting characters of bidirectional text), as a name that a guest gave to a file may hold, is shown as an escape. The
+// formatting characters of bidirectional text), as a name that a host gave to a file may have, is shown as an escape. The
 // characters of keep stay.
 func plain(s, keep string) string {
 	if !strings.ContainsFunc(s, func(r rune) bool { return steers(r) }) {

@@ -22,8 +22,8 @@ func TestPlain(t *testing.T) {
 	}
 }
 
-// TestNamesOfGuestsSteerNothing: a guest's file is one line of a list, whatever it is called.
-func TestNamesOfGuestsSteerNothing(t *testing.T) {
+// TestNamesOfHostsSteerNothing: a host's file is one line of a list, whatever it is called.
+func TestNamesOfHostsSteerNothing(t *testing.T) {
 	var out bytes.Buffer
 	c := &cobra.Command{}
 	c.SetOut(&out)

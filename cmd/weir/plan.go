@@ -19,7 +19,7 @@ func planCommand() *cobra.Command {
 		Use: "plan --trace FILE --link SPEED,...", Short: "What recorded work would do over links of other speeds", Args: cobra.NoArgs,
 		Long: "Takes a trace (weir trace record) with the sizes that packaging really made of each epoch, and says for each link what\n" +
 			"the lag would have been: the age of the oldest write of an epoch at its commit. Epochs are not merged in this, as they are\n" +
-			"in a gateway that is behind, so a link that is too slow looks worse than it is. WHOLE BLOCKS is the longest lag if the\n" +
+			"in a gateway that lags, so a link that is too slow looks worse than it is. WHOLE BLOCKS is the longest lag if the\n" +
 			"blocks that hosts wrote were sent as they are.",
 		Example: "  weir plan --trace work.trace --link 10mbit,100mbit,1gbit --rpo 30s",
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -12,7 +12,7 @@ import (
 // groupQuota shows or sets the quota of a group at the provider.
 func groupQuota(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "quota GROUP [BYTES|none]", Short: "Show or set how many bytes a group's points may hold at the provider", Args: cobra.RangeArgs(1, 2),
+		Use: "quota GROUP [BYTES|none]", Short: "Show or set how many bytes a group's points may take at the provider", Args: cobra.RangeArgs(1, 2),
 		Long: "The bytes are those of each provider node that has the group, as they are stored: compressed, and only what a kept\n" +
 			"point needs. At the quota the nodes refuse what the gateway sends of this group: hosts go on while the gateway's\n" +
 			"log has room, and replication goes on by itself once the quota is raised or retention has freed space. No point is\n" +
@@ -37,17 +37,17 @@ func groupQuota(r *remote) *cobra.Command {
 	}
 }
 
-// quotaText says what a group holds of what it may.
+// quotaText says what a group has of what it may.
 func quotaText(q api.Quota) string {
-	held := "its points hold " + size(q.Held)
+	taken := "its points take " + size(q.Held)
 	if q.Held == 0 {
-		held = "what its points hold is not counted yet"
+		taken = "what its points take is not counted yet"
 	}
 	switch {
 	case q.Bytes == 0:
-		return held + " on each provider node, no quota"
+		return taken + " on each provider node, no quota"
 	case q.Full:
-		return fmt.Sprintf("AT ITS QUOTA: its points hold %s on a provider node, %s are allowed; nothing more is taken in", size(q.Held), size(q.Bytes))
+		return fmt.Sprintf("AT ITS QUOTA: its points take %s on a provider node, %s are allowed; nothing more is taken in", size(q.Held), size(q.Bytes))
 	}
-	return fmt.Sprintf("%s of %s allowed on each provider node", held, size(q.Bytes))
+	return fmt.Sprintf("%s of %s allowed on each provider node", taken, size(q.Bytes))
 }

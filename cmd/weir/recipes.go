@@ -99,7 +99,7 @@ const (
 	tlsOption = ",tls-creds=weir-tls"
 )
 
-// overNBD are the recipes for the NBD door.
+// overNBD are the recipes for the NBD server.
 func (w *way) overNBD(uri string) []recipe {
 	u, err := url.Parse(uri)
 	if err != nil {
@@ -107,22 +107,22 @@ func (w *way) overNBD(uri string) []recipe {
 	}
 	tls := u.Scheme == "nbds"
 	out := []recipe{w.qemu(uri, tls), w.libvirt(uri, tls)}
-	door := u.Host
+	frontend := u.Host
 	if path := u.Query().Get("socket"); path != "" {
-		door = "unix:" + path
+		frontend = "unix:" + path
 	}
 	if tls {
-		return append(out, recipe{"Linux over NBD: the kernel's client has no TLS, which this door requires; use iSCSI", nil})
+		return append(out, recipe{"Linux over NBD: the kernel's client has no TLS, which this server requires; use iSCSI", nil})
 	}
 	return append(out, recipe{"Linux over NBD, on this machine, as root; it runs until it is ended, and detaching is: weir volume detach /dev/nbdN",
-		[]string{"weir volume attach " + shell.Word(w.export) + " --device auto --stay --nbd " + shell.Word(door)}})
+		[]string{"weir volume attach " + shell.Word(w.export) + " --device auto --stay --nbd " + shell.Word(frontend)}})
 }
 
 // qemu gives the options of QEMU. Requests wait for a gateway that is restarted.
 func (w *way) qemu(uri string, tls bool) recipe {
 	r, object, creds := recipe{On: "QEMU, as options of its command line"}, "", ""
 	if tls {
-		r.On += "; ca-cert.pem, and client-cert.pem and client-key.pem if the door asks for them, are in ~/.pki/libnbd"
+		r.On += "; ca-cert.pem, and client-cert.pem and client-key.pem if the server asks for them, are in ~/.pki/libnbd"
 		object, creds = tlsObject+" ", tlsOption
 	}
 	blocks := ""
@@ -159,7 +159,7 @@ func (w *way) libvirt(uri string, tls bool) recipe {
 	return recipe{on, strings.Split(string(b), "\n")}
 }
 
-// overISCSI are the recipes for the iSCSI door.
+// overISCSI are the recipes for the iSCSI target.
 func (w *way) overISCSI(uri string) []recipe {
 	u, err := url.Parse(uri)
 	if err != nil {

@@ -16,7 +16,7 @@ func recoverCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{Use: "recover --data DIR", Short: "Make a cluster of one node of the packs and the bucket of a lost one", Args: cobra.NoArgs,
 		Long: "For a cluster whose agreement is lost: the majority of its nodes (--force, on a node that is left, which keeps its points and\n" +
-			"their names), Raft's folder of a node that stands alone, or all nodes. Each point is held to the state\n" +
+			"their names), Raft's folder of a node that stands alone, or all nodes. Each point is compared with the state\n" +
 			"hash of its commit. From a bucket the points come that it was told of, which is within minutes; packs in the folder bring later\n" +
 			"ones. No pack is deleted. No other node of the cluster may ever run again: make it empty, and let it join.\n\n" +
 			"A machine without anything of the old one also needs --cluster, the UUID below which the bucket keeps the packs, and --name.\n" +

@@ -12,7 +12,7 @@ import (
 
 func sessionCommand() *cobra.Command {
 	r := &remote{}
-	c := &cobra.Command{Use: "session", Short: "Clients at the doors: list, drop"}
+	c := &cobra.Command{Use: "session", Short: "Connections of hosts: list, drop"}
 	r.flags(c)
 	c.AddCommand(
 		&cobra.Command{Use: "list", Short: "List who is attached", Args: cobra.NoArgs,
@@ -28,11 +28,11 @@ func showSessions(p *printer, list []api.Session, now time.Time) {
 		p.line("nobody is attached")
 		return
 	}
-	p.row("SESSION", "VOLUME", "DOOR", "FROM", "WHO", "RIGHTS", "FOR", "READ", "WRITTEN", "COMMANDS", "IN FLIGHT")
+	p.row("SESSION", "VOLUME", "PROTOCOL", "FROM", "WHO", "RIGHTS", "FOR", "READ", "WRITTEN", "COMMANDS", "IN FLIGHT")
 	for _, s := range list {
-		door := s.Door
+		protocol := s.Door
 		if s.TLS {
-			door += "+tls"
+			protocol += "+tls"
 		}
 		who := orDash(s.Name)
 		if s.User != "" {
@@ -42,6 +42,6 @@ func showSessions(p *printer, list []api.Session, now time.Time) {
 		if s.ReadOnly {
 			right = "ro"
 		}
-		p.row(s.ID, s.Volume, door, s.Remote, who, right, now.Sub(s.Since).Round(time.Second), usize(s.ReadBytes), usize(s.WrittenBytes), s.Commands, s.InFlight)
+		p.row(s.ID, s.Volume, protocol, s.Remote, who, right, now.Sub(s.Since).Round(time.Second), usize(s.ReadBytes), usize(s.WrittenBytes), s.Commands, s.InFlight)
 	}
 }

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// diskWait is how long the start waits for a seed or a data disk, diskSettle how long no disk may come or go before one is
+	// diskWait is how long the start waits for a seed or a data disk, diskQuiet how long no disk may come or go before one is
 	// called the only empty one.
-	diskWait, diskSettle = 10 * time.Second, time.Second
+	diskWait, diskQuiet = 10 * time.Second, time.Second
 	// bootDir is where the boot partition is mounted.
 	bootDir = "/boot/weir"
 	// A version on trial has trialTime to have its services up at trialLooks looks in a row.
@@ -51,7 +51,7 @@ func saying(c *cobra.Command) func(format string, args ...any) {
 
 func thisMachine(c *cobra.Command) *firstboot.Machine {
 	return &firstboot.Machine{Root: "/", Dev: "/dev", Sys: "/sys", Run: firstboot.RunProgram, Own: ownedBy("weir"), Say: saying(c),
-		Memory: &slots.Boot{Dir: bootDir, Run: firstboot.RunProgram}, Wait: diskWait, Settle: diskSettle}
+		Memory: &slots.Boot{Dir: bootDir, Run: firstboot.RunProgram}, Wait: diskWait, Settle: diskQuiet}
 }
 
 func bootPartition() (*slots.Boot, error) {

@@ -127,7 +127,7 @@ func showGroup(p *printer, g api.Group) {
 	if g.CutOff {
 		p.line("  %s", g.ExposureText())
 	} else if g.Bottleneck != "" {
-		p.line("  behind because of %s: %s", g.Bottleneck, g.BottleneckText)
+		p.line("  lags because of %s: %s", g.Bottleneck, g.BottleneckText)
 		p.line("  do: %s", g.BottleneckAction)
 	}
 	if g.Wire.HostBytes > 0 && g.Wire.SentBytes > 0 && !g.CutOff {
@@ -139,12 +139,12 @@ func showGroup(p *printer, g api.Group) {
 	}
 }
 
-// catchingUp says how fast a group that is behind comes nearer; "" when there is nothing to tell.
+// catchingUp says how fast a group that lags comes nearer; "" when there is nothing to tell.
 func catchingUp(g api.Group) string {
 	r := g.Rates
 	var out []string
 	if r.Overflow {
-		out = append(out, "overflow: the log ran full, the next point holds everything since")
+		out = append(out, "overflow: the log ran full, the next point has everything since")
 	}
 	if r.DirtyingBytes >= 1 {
 		out = append(out, fmt.Sprintf("hosts write %s/s", size(int64(r.DirtyingBytes))))
@@ -153,7 +153,7 @@ func catchingUp(g api.Group) string {
 		out = append(out, fmt.Sprintf("up to %s/s can be committed", size(int64(r.DrainingBytes))))
 	}
 	if r.Throttle {
-		out = append(out, "hosts are slowed down while behind")
+		out = append(out, "hosts are slowed down while it lags")
 	}
 	if g.Log.NoSpace != "" {
 		out = append(out, "no room on the disk")

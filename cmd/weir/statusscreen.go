@@ -158,7 +158,7 @@ func groupPart(all []api.Group) part {
 	if len(all) == 1 {
 		lines := rendered(func(p *printer) { showGroup(p, all[0]) })
 		problem := func(l string) bool {
-			return strings.HasPrefix(l, "  error:") || strings.HasPrefix(l, "  behind") || strings.HasPrefix(l, "  do:")
+			return strings.HasPrefix(l, "  error:") || strings.HasPrefix(l, "  lags") || strings.HasPrefix(l, "  do:")
 		}
 		return part{lines: append(lines[:1:1], sortedBy(lines[1:], problem)...), head: 1, least: 1, rest: "weir group show"}
 	}
@@ -191,13 +191,13 @@ func listDisks(p *printer, all []api.Disk) {
 	for _, d := range sortedBy(all, func(d api.Disk) bool { return d.Error != "" || len(d.Conflict) > 0 }) {
 		state := d.State
 		if d.Behind {
-			state += ", behind"
+			state += ", lagging"
 		}
 		p.row(d.Kind, d.Volume, cmp.Or(strings.TrimSuffix(state+": "+d.Error, ": "), "-"), d.Point.End, d.Node+":"+d.Place)
 	}
 }
 
-// sortedBy returns list with those first for which first holds; the order stays otherwise.
+// sortedBy returns list with those first for which first is true; the order stays otherwise.
 func sortedBy[T any](list []T, first func(T) bool) []T {
 	out := slices.Clone(list)
 	slices.SortStableFunc(out, func(a, b T) int {
@@ -238,7 +238,7 @@ func whatNext(s api.Status) string {
 	return "nothing needs you; weir status --watch follows it"
 }
 
-// wrapped breaks text between words into lines of so many columns; it is cut off behind the last line.
+// wrapped breaks text between words into lines of so many columns; it is cut off after the last line.
 func wrapped(text string, width, lines int) []string {
 	indent := text[:len(text)-len(strings.TrimLeft(text, " "))]
 	out := []string{indent}

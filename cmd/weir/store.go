@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// showStore says in two lines what a provider node's data folder holds.
+// showStore says in two lines what a provider node's data folder has.
 func showStore(p *printer, s *api.Store) {
 	if s == nil {
 		return

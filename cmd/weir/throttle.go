@@ -12,8 +12,8 @@ import (
 // groupThrottle switches the slowing down of hosts.
 func groupThrottle(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "throttle on|off [GROUP]", Short: "Slow hosts down, or not, while the group is behind", Args: cobra.RangeArgs(1, 2),
-		Long: "A group that is behind catches up while hosts write less than can be committed: weir status shows both rates. With\n" +
+		Use: "throttle on|off [GROUP]", Short: "Slow hosts down, or not, while the group lags", Args: cobra.RangeArgs(1, 2),
+		Long: "A group that lags catches up while hosts write less than can be committed: weir status shows both rates. With\n" +
 			"throttle on, hosts are slowed down to 0.8 of what can be committed, at least 1 MiB/s, while half of the log is used or it\n" +
 			"has overflowed. It stays as it is set, over restarts too.",
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {

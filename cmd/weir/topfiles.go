@@ -40,7 +40,7 @@ func showTopFiles(p *printer, t api.TopFiles) {
 		p.row("", "", "", "", fmt.Sprintf("and %d files more", t.Omitted))
 	}
 	if t.Forgotten > 0 {
-		p.row(size(t.Forgotten), "", "", "-", "(cheap places that are no longer told apart)")
+		p.row(size(t.Forgotten), "", "", "-", "(cheap ranges that are no longer told apart)")
 	}
 }
 

@@ -38,7 +38,7 @@ func verifyCommand() *cobra.Command {
 		},
 	}
 	r.flags(c)
-	c.Flags().BoolVar(&repair, "repair", false, "write what differs on a disk from its point again; what the disk held there is saved")
+	c.Flags().BoolVar(&repair, "repair", false, "write what differs on a disk from its point again; what the disk had there is saved")
 	return c
 }
 

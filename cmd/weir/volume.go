@@ -54,7 +54,7 @@ func volumeCommand() *cobra.Command {
 	create.Flags().IntVar(&blockSize, "block-size", 0, blockSizeHelp)
 	var force, drop bool
 	remove := &cobra.Command{
-		Use: "delete VOLUME", Short: "Remove a volume with its content on the gateway; points that hold it stay", Args: cobra.ExactArgs(1),
+		Use: "delete VOLUME", Short: "Remove a volume with its content on the gateway; points that contain it stay", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !force {
 				return api.Advise(fmt.Errorf("%w: the content of volume %s on this gateway will be gone", errUsage, args[0]), "add --yes if that is meant")

@@ -14,7 +14,7 @@ func writesCommand(r *remote) *cobra.Command {
 		Long: "stable: a write is on the gateway's stable storage before it is answered, so that hosts which go on while the gateway\n" +
 			"loses its power miss nothing. cached: it is answered from memory, which is faster; a loss of power takes what no flush\n" +
 			"has covered, and a host that went on does not notice. Never choose cached for ESXi, which does not flush.\n" +
-			"The choice holds at once and over restarts; --writes of the daemon is what volumes without one have.",
+			"The choice applies at once and over restarts; --writes of the daemon is what volumes without one have.",
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Writes, error) {
 			if len(args) == 1 {
 				return d.Writes(c.Context(), args[0])

@@ -35,7 +35,7 @@ type Provider struct {
 }
 
 // discoveryPause is how long a provider that did not answer is not asked again: anybody can begin a login, and those who
-// wait for an answer do so one behind the other.
+// wait for an answer do so one after the other.
 const discoveryPause = 5 * time.Second
 
 // New returns a provider. It is asked for its metadata at the first login, so that Weir starts without it.

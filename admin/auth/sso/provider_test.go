@@ -21,7 +21,7 @@ func (n *refusing) RoundTrip(*http.Request) (*http.Response, error) {
 	return nil, errRefused
 }
 
-// TestDeadProviderIsAskedSeldom: logins that anybody can begin do not wait for it one behind the other.
+// TestDeadProviderIsAskedSeldom: logins that anybody can begin do not wait for it one after the other.
 func TestDeadProviderIsAskedSeldom(t *testing.T) {
 	asked, now := refusing(0), time.Unix(1_800_000_000, 0)
 	p, err := New(Options{Issuer: "https://id.example", ClientID: "weir", HTTP: &http.Client{Transport: &asked},

@@ -50,7 +50,7 @@ await scenario(async () => {
 
   await step("at first everybody may attach the volume", page, async () => {
     await page.goto("/volumes/vm1");
-    await sees(page, "#access", "Everybody who reaches a door");
+    await sees(page, "#access", "Everybody who reaches the gateway");
     if (!await overNBD() || !await overISCSI()) throw new Error("a volume without rules lets nobody in");
   });
 
@@ -70,11 +70,11 @@ await scenario(async () => {
     if (await overNBD() || await overISCSI()) throw new Error("a host that the rules do not name gets in");
   });
 
-  await step("only a CHAP user may attach it, so one door is shut", page, async () => {
+  await step("only a CHAP user may attach it, so NBD is shut", page, async () => {
     await change({ "Addresses and networks": "", "New user": "web", "Secret": "a-secret-of-web" });
     await set();
     await sees(page, "#access", "CHAP user web");
-    await sees(page, "#access", "The NBD door is shut");
+    await sees(page, "#access", "NBD is shut");
     if (await overNBD() || await overISCSI()) throw new Error("somebody gets in without the secret");
     if (!await overISCSI("web%a-secret-of-web@")) throw new Error("the user does not get in");
   });
@@ -86,7 +86,7 @@ await scenario(async () => {
     await other.getByText("Change who may attach it").click();
     await other.getByLabel("User", { exact: true }).fill("");
     await other.getByRole("button", { name: "Set who may attach it" }).click();
-    await sees(other, "#access", "Everybody who reaches a door");
+    await sees(other, "#access", "Everybody who reaches the gateway");
     await other.close();
     await set();
     await sees(page, "[role=alert]", "meanwhile");

@@ -39,7 +39,7 @@ await scenario(async () => {
     await page.waitForURL("**/volumes/vm1");
     await sees(page, "#state", "256 MiB");
     await sees(page, "#clients", "Nobody is attached");
-    await sees(page, "#access", "Everybody who reaches a door");
+    await sees(page, "#access", "Everybody who reaches the gateway");
     await accessible(page, "volume-new");
   });
 
