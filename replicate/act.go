@@ -86,9 +86,19 @@ func (s *Shipper) prepareOver(ctx context.Context, term uint64) error {
 	}
 	opt := s.opt.Codec
 	opt.IndexBytes = -1 // the old content is far away: only what differs is read of it
+	opt.Crew = distant{2}
 	p := *s.packager
 	p.encoder = codec.NewEncoder(opt)
 	return s.pack(ctx, &p, term, volumes, s.over.head, states)
+}
+
+// distant is the crew of an epoch whose old content is read from the provider. It waits for answers most of the time, so it takes no
+// turns from other groups.
+type distant struct{ codec.Goroutines }
+
+func (distant) Start(_ context.Context, _ int64, work func()) (func(), error) {
+	goBackground(work)
+	return func() {}, nil
 }
 
 // compare makes v the change from was, a volume at the replaced head, to what v is now. was is zero when the volume is

@@ -11,13 +11,11 @@ import (
 // beside busy goroutines a 4 KiB echo falls from 27k/s to 2k/s, beside niced threads it keeps its pace.
 const backgroundNice = 15
 
-// Workers is how many threads compress beside the one that searches. With more than four that one would not keep up.
-func Workers() int {
-	if runtime.NumCPU() == 1 {
-		return 0
-	}
-	return min(runtime.NumCPU(), 4)
-}
+// workers is read before a daemon raises GOMAXPROCS, and so follows the limits of its control group.
+var workers = min(runtime.GOMAXPROCS(0), runtime.NumCPU())
+
+// Workers is how many threads of a Pool package at a time.
+func Workers() int { return workers }
 
 // inBackground runs f on an operating-system thread of its own at backgroundNice and returns what f returns. The
 // thread ends with f, so its priority is never lent to another goroutine.
@@ -39,9 +37,9 @@ func goBackground(f func()) {
 
 // threadTime is the processor time of the calling thread, which may have run other goroutines before; 0 when it can not be told.
 func threadTime() time.Duration {
-	var u unix.Rusage
-	if unix.Getrusage(unix.RUSAGE_THREAD, &u) != nil {
+	var t unix.Timespec
+	if unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t) != nil {
 		return 0
 	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+	return time.Duration(t.Nano())
 }

@@ -4,17 +4,17 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sort"
+	"sync"
 	"time"
 
-	"github.com/weirstor/weir/intercept"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/stages"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 )
 
 // When the provider is asked what it contains, and for how much at a time.
@@ -63,141 +63,90 @@ func (b *borrowing) learn(l *loans) {
 	}
 }
 
-// borrow returns the questions of the current epoch, whose volumes are given; nil if there are none.
-func (s *Shipper) borrow(term uint64, volumes []intercept.EpochVolume) *loans {
-	var n int64
-	for i := range volumes {
-		for _, x := range volumes[i].Extents {
-			if !x.Zero {
-				n += x.Len
-			}
-		}
-	}
+// borrow returns the questions of an epoch in which n bytes were written; nil if there are none.
+func (s *Shipper) borrow(term uint64, n int64) *loans {
 	if !s.borrowing.worth(n) {
 		return nil
 	}
 	return &loans{lender: s.borrowing.lender, group: s.opt.Group.ID(), term: term, loan: Loan{Cluster: s.cluster()}, stages: s.stages}
 }
 
-// loans are the questions of one epoch. Used by the goroutine that encodes it.
+// loans are the questions of one epoch, which its pieces ask side by side.
 type loans struct {
 	lender Lender
 	group  ident.GroupID
 	term   uint64
-	loan   Loan
 	stages *stages.Meter
 
+	mu           sync.Mutex // guards what follows, while the epoch is encoded
+	loan         Loan
 	off          bool // the provider does not lend
-	failed       error
+	failed       bool
 	asked, found int // blocks
 }
 
-// of returns what finds content of one volume.
-func (l *loans) of(c *codec.VolumeChange) codec.Stored { return &borrower{loans: l, change: c} }
+// terms returns the conditions of the loan, and whether more may be asked.
+func (l *loans) terms() (on Loan, open bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.loan, !l.failed
+}
 
-// borrower answers codec.Stored for one volume, some megabytes ahead.
+// of returns what finds content of one volume.
+func (l *loans) of(c *codec.VolumeChange) codec.Stored { return borrower{l, c} }
+
+// borrower answers codec.Stored for one volume.
 type borrower struct {
 	*loans
-	change    *codec.VolumeChange
-	blocks    []int64 // written blocks that were asked for, ascending
-	locations []pack.Place
-	end       int64 // bytes; up to here all was asked for
-	buf       []byte
+	change *codec.VolumeChange
 }
 
-// Stored implements codec.Stored. When the provider can not be asked, nothing is stored.
-func (b *borrower) Stored(ctx context.Context, off int64, locations []pack.Place) error {
-	end := min(off+int64(len(locations))*leaf.BlockSize, b.change.Size) // the last block may be short
-	for b.end < end && !b.off && b.failed == nil {
-		if err := b.ask(ctx, off); err != nil {
-			return err
+// Stored implements codec.Stored. It asks for a few blocks, and for the others around those that are stored. When the provider can not be
+// asked, nothing is.
+func (b borrower) Stored(ctx context.Context, off, end int64) (map[int64]pack.Place, error) {
+	stored := make(map[int64]pack.Place)
+	for _, open := b.terms(); open && off < end && ctx.Err() == nil; _, open = b.terms() {
+		blocks, leaves, err := b.next(off, end)
+		if err != nil || len(blocks) == 0 {
+			return stored, err
 		}
-	}
-	i, _ := slices.BinarySearch(b.blocks, off/leaf.BlockSize)
-	for ; i < len(b.blocks) && b.blocks[i] < off/leaf.BlockSize+int64(len(locations)); i++ {
-		locations[b.blocks[i]-off/leaf.BlockSize] = b.locations[i]
-	}
-	return nil
-}
-
-// ask asks for the next written blocks after those that were asked for, and forgets those before off.
-func (b *borrower) ask(ctx context.Context, off int64) error {
-	blocks, leaves, err := b.next(max(off, b.end))
-	if err != nil {
-		return err
-	}
-	locations := make([]pack.Place, len(blocks))
-	if err := b.findAll(ctx, leaves, locations); err != nil {
-		return err
-	}
-	i, _ := slices.BinarySearch(b.blocks, off/leaf.BlockSize)
-	b.blocks = append(slices.Clone(b.blocks[i:]), blocks...)
-	b.locations = append(slices.Clone(b.locations[i:]), locations...)
-	return nil
-}
-
-// findAll asks for a few blocks, and for the others around those that are stored.
-func (b *borrower) findAll(ctx context.Context, leaves []leaf.Leaf, locations []pack.Place) error {
-	defer b.stages.Enter(b.stages.Enter(stages.Sending))
-	var first []int
-	for i, l := range leaves {
-		if l != 0 && l%hookShare == 0 {
-			first = append(first, i)
+		var hooks []int
+		for i, l := range leaves {
+			if l != 0 && l%hookShare == 0 {
+				hooks = append(hooks, i)
+			}
 		}
+		found := func(i int, at pack.Place) { stored[blocks[i]] = at }
+		b.find(ctx, leaves, near(b.find(ctx, leaves, hooks, found), leaves), found)
+		off = (blocks[len(blocks)-1] + 1) * leaf.BlockSize
 	}
-	hits, err := b.find(ctx, leaves, locations, first)
-	if err != nil || len(hits) == 0 {
-		return err
-	}
-	hits, err = b.find(ctx, leaves, locations, near(hits, leaves))
-	b.found += len(hits)
-	return err
+	return stored, ctx.Err()
 }
 
-// next returns the next written blocks from off on, and their leaves.
-func (b *borrower) next(off int64) (blocks []int64, leaves []leaf.Leaf, err error) {
-	c := b.change
-	b.end = c.Size
-	from := sort.Search(len(c.Extents), func(i int) bool { return c.Extents[i].Off+c.Extents[i].Len > off })
-	for _, x := range c.Extents[from:] {
+// hashBlocks is how many blocks are read at a time: they stay in the processor's cache.
+const hashBlocks = 64
+
+// next returns the first written blocks of [off, end), as many as one question is about, and their leaves.
+func (b borrower) next(off, end int64) (blocks []int64, leaves []leaf.Leaf, err error) {
+	var buf []byte
+	at := off / leaf.BlockSize
+	for _, x := range b.change.Within(off, end) {
 		if x.Zero {
 			continue
 		}
-		lo, hi := max(off, x.Off)/leaf.BlockSize, (x.Off+x.Len+leaf.BlockSize-1)/leaf.BlockSize
-		if n := len(blocks); n > 0 {
-			lo = max(lo, blocks[n-1]+1)
-		}
-		for at := lo; at < hi; {
-			n := min(hi-at, readBytesMax/leaf.BlockSize, int64(askBlocks-len(blocks)))
-			if n == 0 {
-				b.end = at * leaf.BlockSize
-				return blocks, leaves, nil
+		stop := blocksOf(min(x.Off+x.Len, end))
+		for at = max(at, x.Off/leaf.BlockSize); at < stop && len(blocks) < askBlocks; {
+			n := int(min(stop-at, hashBlocks, int64(askBlocks-len(blocks))))
+			buf = slices.Grow(buf[:0], n*leaf.BlockSize)[:n*leaf.BlockSize]
+			if err := b.change.New.ReadAt(buf, at*leaf.BlockSize); err != nil {
+				return nil, nil, fmt.Errorf("content at %d+%d: %w", at*leaf.BlockSize, len(buf), err)
 			}
-			if leaves, err = b.hash(leaves, at, n); err != nil {
-				return nil, nil, err
-			}
-			for ; n > 0; n-- {
-				blocks = append(blocks, at)
-				at++
+			for i := range n {
+				blocks, leaves, at = append(blocks, at), append(leaves, leaf.Of(blockOf(buf, i))), at+1
 			}
 		}
 	}
 	return blocks, leaves, nil
-}
-
-// hash appends the leaves of n new blocks.
-func (b *borrower) hash(leaves []leaf.Leaf, first, n int64) ([]leaf.Leaf, error) {
-	if b.buf == nil {
-		b.buf = make([]byte, readBytesMax)
-	}
-	buf := b.buf[:n*leaf.BlockSize]
-	if err := b.change.New.ReadAt(buf, first*leaf.BlockSize); err != nil {
-		return nil, fmt.Errorf("content of volume %s at %d+%d: %w", b.change.Volume, first*leaf.BlockSize, len(buf), err)
-	}
-	for ; len(buf) > 0; buf = buf[leaf.BlockSize:] {
-		leaves = append(leaves, leaf.Of(buf[:leaf.BlockSize]))
-	}
-	return leaves, nil
 }
 
 // near lists the blocks around hits that are not zero, hits among them.
@@ -214,39 +163,38 @@ func near(hits []int, leaves []leaf.Leaf) (out []int) {
 	return out
 }
 
-// find asks for the leaves that wanted lists, enters their locations and returns which have one. A provider that can not be
-// asked contains nothing, for the rest of the epoch.
-func (b *borrower) find(ctx context.Context, leaves []leaf.Leaf, locations []pack.Place, wanted []int) (hits []int, err error) {
+// find asks for the leaves that wanted lists, tells found of those that are stored, and returns them. A provider that can not be
+// asked stores nothing, for the rest of the epoch.
+func (l *loans) find(ctx context.Context, leaves []leaf.Leaf, wanted []int, found func(int, pack.Place)) (hits []int) {
 	if len(wanted) == 0 {
-		return nil, nil
+		return nil
 	}
+	defer l.stages.Await()()
 	q, got := make([]leaf.Leaf, len(wanted)), make([]pack.Place, len(wanted))
 	for i, w := range wanted {
 		q[i] = leaves[w]
 	}
 	var loan Loan
-	err = timed(ctx, b.stages, func(ctx context.Context) (err error) {
+	err := timed(ctx, l.stages, func(ctx context.Context) (err error) {
 		limited, cancel := context.WithTimeout(ctx, askTimeout)
 		defer cancel()
-		loan, err = b.lender.Find(limited, b.group, b.term, q, got)
+		loan, err = l.lender.Find(limited, l.group, l.term, q, got)
 		return err
 	})
-	b.asked += len(wanted)
-	if err != nil {
-		if ctx.Err() != nil {
-			return nil, ctx.Err()
-		}
-		b.failed, b.off = err, status.Code(err) == codes.Unimplemented
-		return nil, nil
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.asked += len(wanted)
+	if err != nil || loan.Challenge == nil {
+		l.failed, l.off = true, l.off || err == nil || status.Code(err) == codes.Unimplemented
+		return nil
 	}
-	if b.off = loan.Challenge == nil; b.off {
-		return nil, nil
-	}
-	b.loan.Challenge = loan.Challenge
+	l.loan.Challenge = loan.Challenge
 	for i, w := range wanted {
-		if locations[w] = got[i]; !got[i].IsZero() {
+		if !got[i].IsZero() {
 			hits = append(hits, w)
+			found(w, got[i])
 		}
 	}
-	return hits, nil
+	l.found += len(hits)
+	return hits
 }

@@ -17,6 +17,7 @@ import (
 type learner struct {
 	group   *intercept.Group
 	encoder *codec.Encoder
+	memory  *indexClaim
 	log     *slog.Logger
 	epoch   chan struct{} // has something when an epoch was committed
 
@@ -30,8 +31,10 @@ const learnRest = 9
 // learning is the turn to read.
 var learning = make(chan struct{}, 1)
 
-func newLearner(group *intercept.Group, encoder *codec.Encoder, log *slog.Logger) *learner {
-	return &learner{group: group, encoder: encoder, log: log, epoch: make(chan struct{}, 1)}
+func newLearner(group *intercept.Group, encoder *codec.Encoder, memory *indexClaim, log *slog.Logger) *learner {
+	limit, _ := memory.report(0)
+	encoder.LimitIndex(limit)
+	return &learner{group: group, encoder: encoder, memory: memory, log: log, epoch: make(chan struct{}, 1)}
 }
 
 // committed tells that there is a point whose content can be learned.
@@ -42,24 +45,34 @@ func (l *learner) committed() {
 	}
 }
 
-// run learns until ctx ends.
-func (l *learner) run(ctx context.Context) {
-	_ = inBackground(func() error { // the error is that of ctx
-		for {
-			select {
-			case <-ctx.Done():
-				return ctx.Err()
-			case <-l.epoch:
-			}
-			if err := l.learn(ctx); err != nil {
-				return err
-			}
-		}
-	})
+// unlock ends a use of the encoder, and keeps its index within the budget. It reports whether that was dropped.
+func (l *learner) unlock() bool {
+	defer l.using.Unlock()
+	limit, drop := l.memory.report(l.encoder.IndexMemory())
+	if l.encoder.LimitIndex(limit); drop {
+		l.encoder.DropIndex()
+		l.log.Debug("the index of earlier content makes room; it is learned again after the next epoch", "bytes_max", limit)
+	}
+	return drop
 }
 
-// learn makes all known that the encoder does not know of the volumes yet.
-func (l *learner) learn(ctx context.Context) error {
+// run learns until ctx ends. It has a thread only while it reads.
+func (l *learner) run(ctx context.Context) {
+	defer l.memory.report(0)
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case <-l.epoch:
+			l.learn(ctx)
+		case <-l.memory.drop:
+			l.using.Lock()
+			l.unlock()
+		}
+	}
+}
+
+// learn makes all known that the encoder does not know of the volumes yet, unless ctx ends or the index has to go.
+func (l *learner) learn(ctx context.Context) {
 	began, known := time.Now(), int64(0)
 	for {
 		l.using.Lock()
@@ -68,17 +81,17 @@ func (l *learner) learn(ctx context.Context) error {
 		if s == nil {
 			break
 		}
-		if err := l.read(ctx, s); err != nil {
-			return err
+		if inBackground(func() error { return l.read(ctx, s) }) != nil {
+			return
 		}
 		l.using.Lock()
-		known += l.encoder.Learn(s)
-		l.using.Unlock()
+		if known += l.encoder.Learn(s); l.unlock() {
+			return
+		}
 	}
 	if known > 0 {
 		l.log.Info("earlier content is known; copies of it are found", "group", l.group.ID(), "bytes", known, "took", time.Since(began))
 	}
-	return nil
 }
 
 // read reads s to its end.

@@ -3,10 +3,11 @@ package replicate
 import (
 	"context"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/stages"
-	"golang.org/x/sync/errgroup"
 )
 
 // outbox puts the packs of one epoch while it is still being encoded, a few at a time. A first pack that is small is
@@ -20,12 +21,12 @@ type outbox struct {
 	begun bool        // a pack has been put
 	again bool        // the provider may have packs of the epoch from an earlier session: each is asked for before it is sent
 
-	stages *stages.Meter
+	share *share
 }
 
 // newOutbox returns an outbox for one epoch. wait must be called, whatever happens.
-func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint64, loans *loans, m *stages.Meter) *outbox {
-	o := &outbox{stages: m, loans: loans}
+func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint64, loans *loans, s *share) *outbox {
+	o, m := &outbox{share: s, loans: loans}, s.stages
 	o.puts, o.ctx = errgroup.WithContext(ctx)
 	o.puts.SetLimit(putsInFlight)
 	o.send = func(ctx context.Context, p pack.Pack, on Loan) error {
@@ -60,15 +61,22 @@ func (o *outbox) put(p pack.Pack) error {
 		o.kept = append(o.kept, p)
 		return nil
 	}
-	o.begun = true
-	before := o.stages.Enter(stages.Sending) // until there is room to send more
-	defer o.stages.Enter(before)
+	before := o.share.stages.Enter(stages.Sending) // until there is room to send more
+	defer o.share.stages.Enter(before)
 	for _, k := range append(o.kept, p) {
 		var on Loan
 		if len(k.Lent) > 0 {
-			on = o.loans.loan
+			on, _ = o.loans.terms()
 		}
-		o.puts.Go(func() error { return o.send(o.ctx, k, on) })
+		end, err := o.share.send(o.ctx, int64(k.Size), !o.begun)
+		if err != nil {
+			return context.Cause(o.ctx)
+		}
+		o.begun = true
+		o.puts.Go(func() error {
+			defer end()
+			return o.send(o.ctx, k, on)
+		})
 	}
 	o.kept = nil
 	return nil

@@ -11,7 +11,6 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
-	"github.com/weirstor/weir/replicate/stages"
 )
 
 // packager turns a sealed epoch into packs and the commit that names them. It keeps what outlives an epoch: the
@@ -22,7 +21,6 @@ type packager struct {
 	ages    map[ident.VolumeID]int              // epochs since the map was read
 	learn   func(ident.VolumeID, *classify.Map) // tells the write path's tagger
 	steer   *steering
-	stages  *stages.Meter
 	loans   *loans // of the epoch; nil: nothing is borrowed
 
 	encodings map[ident.VolumeID]codec.EncodingCounts // of the epoch that was packaged last
@@ -47,13 +45,7 @@ func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []inter
 			changes[i].Sensitivity = &s
 		}
 	}
-	var sum codec.Summary
-	err := inBackground(func() (err error) {
-		before := threadTime()
-		defer func() { p.stages.Packaged(threadTime() - before) }()
-		sum, err = p.encode(ctx, changes, traced, put)
-		return err
-	})
+	sum, err := p.encode(ctx, changes, traced, put)
 	if err != nil {
 		return nil, fmt.Errorf("packaging the epoch that ends at %d: %w", e.End(), err)
 	}
@@ -85,7 +77,11 @@ func (p *packager) encode(ctx context.Context, changes []codec.VolumeChange, tra
 	if err != nil {
 		return sum, err
 	}
-	e, err := codec.PriceFixed(ctx, changes)
+	var e trace.Epoch
+	err = inBackground(func() (err error) {
+		e, err = codec.PriceFixed(ctx, changes)
+		return err
+	})
 	if err != nil {
 		return sum, fmt.Errorf("pricing for a trace: %w", err)
 	}

@@ -2,29 +2,49 @@ package replicate
 
 import (
 	"cmp"
+	"sync/atomic"
+	"time"
 
+	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/fair"
 )
 
 // PoolOptions size a Pool.
 type PoolOptions struct {
-	MemoryBytes int64 // for indexes and buffers; 0: an eighth of what the process may use
+	MemoryBytes int64 // for indexes and buffers, of which 192 MiB count at least; 0: an eighth of what the process may use
 }
 
-// Pool is what the shippers of one gateway share.
-type Pool struct{ link *fair.Queue }
+const (
+	poolBytesMin    = 4 * codec.PieceMemory
+	weightDefault   = 100
+	checksPerSecond = 10 // of idle sessions, by all groups together
+)
+
+// Pool is what the shippers of one gateway share, by turns and weight. Safe for concurrent use.
+type Pool struct {
+	buffers *fair.Queue // a turn is the memory of a piece
+	workers *fair.Queue // a processor
+	link    *fair.Queue // a pack in flight
+	width   int         // pieces of one group at a time
+	indexes *indexBudget
+	running atomic.Int64 // shippers
+}
 
 // NewPool returns a Pool. It needs no closing.
-func NewPool(PoolOptions) *Pool { return &Pool{link: fair.NewQueue(putsInFlight, putsInFlight)} }
-
-// share is one group's part of a Pool.
-type share struct{ link *fair.Share }
-
-func newShare(opt Options) *share {
-	s := &share{link: cmp.Or(opt.Pool, NewPool(PoolOptions{})).link.Share()}
-	s.link.SetWeight(cmp.Or(opt.Weight, 100))
-	return s
+func NewPool(opt PoolOptions) *Pool {
+	memory := max(cmp.Or(opt.MemoryBytes, codec.DefaultMemory()), poolBytesMin)
+	// One group can keep all workers busy while a piece of it waits for the link, and still leaves the memory of one to the others.
+	pieces := min(Workers()+2, int(memory/4*3/codec.PieceMemory))
+	return &Pool{
+		buffers: fair.NewQueue(pieces, 4*Workers()),
+		workers: fair.NewQueue(Workers(), 1),
+		link:    fair.NewQueue(putsInFlight, putsInFlight),
+		width:   pieces - 1,
+		indexes: newIndexBudget(memory-int64(pieces)*codec.PieceMemory, time.Now),
+	}
 }
 
-// SetWeight changes Options.Weight. Safe for concurrent use.
-func (s *Shipper) SetWeight(weight int) { s.share.link.SetWeight(cmp.Or(weight, 100)) }
+// checkEvery stretches the time between two checks of an idle session where there are many groups.
+func (p *Pool) checkEvery() time.Duration {
+	return max(checkEveryDefault, time.Duration(p.running.Load())*time.Second/checksPerSecond)
+}

@@ -37,7 +37,7 @@ type Options struct {
 	Holder      ident.UUID                        // the Act takes the group from this gateway only; zero: from whichever owns it
 	OnAct       func() error                      // makes durable that the act is done; nil: not kept
 	Content     Content                           // of the provider's points; needed by Overwrite
-	CheckEvery  time.Duration                     // how often an idle session is checked; 0: 5 s
+	CheckEvery  time.Duration                     // how often an idle session is checked; 0: 5 s, and less often where a Pool has many groups
 	SendAll     bool                              // borrow nothing that the provider stores already
 	Carried     func() int64                      // bytes that have arrived at the provider in all; nil: not known
 	Pool        *Pool                             // what the groups of the gateway share; nil: one of its own
@@ -57,6 +57,7 @@ type Shipper struct {
 	steering  *steering
 	stages    *stages.Meter
 	borrowing borrowing
+	pacer     pacer
 	learner   *learner
 	retry     chan struct{} // an operator has acted: try again from Blocked
 	began     time.Time
@@ -84,7 +85,7 @@ type shipment struct {
 	point  ident.Point
 	inline []pack.Pack // small enough to travel with the commit
 	sent   bool        // MarkSent has returned: the interval is frozen
-	hurry  bool        // for codec.Encoder; the same each time, so that packs made anew after a break are those that were sent
+	effort effort
 
 	encodings map[ident.VolumeID]codec.EncodingCounts
 	scrambled map[ident.VolumeID]uint64 // bytes
@@ -101,33 +102,27 @@ const (
 
 // NewShipper returns a Shipper; Run does the work.
 func NewShipper(opt Options) *Shipper {
-	if opt.CheckEvery == 0 {
-		opt.CheckEvery = checkEveryDefault
+	if opt.Pool == nil {
+		opt.Pool = NewPool(PoolOptions{})
 	}
 	if opt.Codec.WarmBytes == 0 {
 		opt.Codec.WarmBytes = -1 // the learner sees to it, and packaging never waits for it
 	}
 	s := &Shipper{opt: opt, steering: &steering{}, stages: stages.NewMeter(time.Now), act: opt.Act, term: opt.Term, retry: make(chan struct{}, 1), began: time.Now(), again: true}
-	s.share = newShare(opt)
+	s.share = newShare(opt, s.stages)
 	if !opt.SendAll {
 		s.borrowing.lender, _ = opt.Provider.(Lender)
 	}
-	s.opt.Codec.Workers, s.opt.Codec.Go = Workers(), func(work func()) {
-		goBackground(func() {
-			before := threadTime()
-			work()
-			s.stages.Packaged(threadTime() - before)
-		})
-	}
+	s.opt.Codec.Crew = s.share
 	s.packager = &packager{
 		encoder: codec.NewEncoder(s.opt.Codec),
 		maps:    make(map[ident.VolumeID]*classify.Map),
 		ages:    make(map[ident.VolumeID]int),
 		learn:   s.teach,
 		steer:   s.steering,
-		stages:  s.stages,
 	}
-	s.learner = newLearner(opt.Group, s.packager.encoder, opt.Logger)
+	s.learner = newLearner(opt.Group, s.packager.encoder, opt.Pool.indexes.claim(), opt.Logger)
+	s.SetWeight(opt.Weight)
 	s.mu.status = Status{State: Connecting, Cluster: opt.Cluster, Head: opt.Group.Ledger().Committed,
 		Volumes: make(map[ident.VolumeID]codec.ClassCounts), Encodings: make(map[ident.VolumeID]codec.EncodingCounts), Scrambled: make(map[ident.VolumeID]uint64)}
 	return s
@@ -175,6 +170,8 @@ func (s *Shipper) setState(state State, reason error) {
 // not committed then stay sealed in the write log. A group that somebody else has written to is fenced too: what would be written to it here
 // could never be committed. Where the cluster went back to an earlier state, nobody has, and hosts go on. An operator's Act, given to a new Shipper on the group opened anew, goes on.
 func (s *Shipper) Run(ctx context.Context) error {
+	s.opt.Pool.running.Add(1)
+	defer s.opt.Pool.running.Add(-1)
 	defer s.learn(ctx)()
 	defer s.drop()
 	delay := reconnectDelayMin
@@ -271,13 +268,16 @@ func (s *Shipper) learn(ctx context.Context) (end func()) {
 
 // begin makes e the epoch that is shipped, until release.
 func (s *Shipper) begin(e *intercept.Epoch) {
+	s.learner.memory.touch()
 	s.learner.using.Lock()
-	s.current = &shipment{epoch: e, hurry: s.stages.LimitedBy(stages.Packaging)}
+	n := dataBytes(e.Volumes())
+	s.current = &shipment{epoch: e, effort: s.pacer.choose(n, backlog(s.opt.Group, e, n), s.stages.LimitedBy(stages.Packaging))}
 }
 
 func (s *Shipper) release() {
 	s.current = nil
-	s.learner.using.Unlock()
+	s.learner.memory.touch()
+	s.learner.unlock()
 }
 
 // drop gives the current epoch back to the write path. Whether one is committed whose commit may have been sent is for the next
@@ -329,7 +329,7 @@ func (s *Shipper) session(ctx context.Context) error {
 // group was taken learns of it before it is written to.
 func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, error) {
 	for {
-		wait, cancel := context.WithTimeout(ctx, s.opt.CheckEvery)
+		wait, cancel := context.WithTimeout(ctx, cmp.Or(s.opt.CheckEvery, s.opt.Pool.checkEvery()))
 		e, err := s.opt.Group.Next(wait)
 		cancel()
 		if err == nil {
@@ -358,11 +358,11 @@ func (s *Shipper) prepare(ctx context.Context, term uint64) error {
 func (s *Shipper) pack(ctx context.Context, p *packager, term uint64, volumes []intercept.EpochVolume, previous ident.Point,
 	states map[ident.VolumeID]leaf.State) error {
 	group := s.opt.Group
-	p.encoder.Hurry(s.current.hurry)
+	p.encoder.SetPace(s.current.effort.pace, s.current.effort.beside)
 	s.stages.Enter(stages.Packaging)
 	p.encoder.WriteUpTo(s.format)
-	p.loans = s.borrow(term, volumes)
-	out := newOutbox(ctx, s.opt.Provider, group.ID(), term, p.loans, s.stages)
+	p.loans = s.borrow(term, dataBytes(volumes))
+	out := newOutbox(ctx, s.opt.Provider, group.ID(), term, p.loans, s.share)
 	out.again = s.again
 	s.stages.Begin(hostBytes(s.current.epoch), s.opt.Carried)
 	put := func(made pack.Pack) error {
@@ -428,7 +428,7 @@ func (s *Shipper) committed(number uint64) error {
 	if err := s.opt.Group.Committed(h.epoch, h.point, states); err != nil {
 		return fmt.Errorf("recording that %s is committed: %w", h.point, err)
 	}
-	s.stages.End(hostBytes(h.epoch), h.commit.PackBytes())
+	s.pacer.committed(h.effort, s.stages.End(hostBytes(h.epoch), h.commit.PackBytes()))
 	h.epoch.Release()
 	s.over, s.again, s.returned = nil, false, false
 	s.release()

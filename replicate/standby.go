@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"sync"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"golang.org/x/sync/errgroup"
 )
 
 // readsInFlight is how many pieces are asked for at once, so that a long link is filled.

@@ -70,12 +70,7 @@ func (s *Status) add(c *Commit, number uint64) {
 	s.PackBytes += uint64(c.PackBytes())
 	for _, v := range c.Volumes {
 		sum := s.Volumes[v.Volume]
-		for i, n := range v.Counts {
-			sum[i].Chunks += n.Chunks
-			sum[i].HostBytes += n.HostBytes
-			sum[i].WireBytes += n.WireBytes
-			sum[i].ShareBytes += n.ShareBytes
-		}
+		sum.Add(&v.Counts)
 		s.Volumes[v.Volume] = sum
 	}
 }

@@ -126,7 +126,9 @@ func benchEncode(b *testing.B, opt Options, hurry bool, make func(*rand.Rand, []
 		n += x.Len
 	}
 	e := NewEncoder(opt)
-	e.Hurry(hurry)
+	if hurry {
+		e.SetPace(Hurried, 0)
+	}
 	ch := []VolumeChange{{Volume: volumeID(1), Size: benchBytes, Extents: xs, Old: memView(old), New: memView(new)}}
 	benchEpochs(b, e, ch, n)
 }

@@ -2,34 +2,27 @@ package codec
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// volume encodes what belongs to one pass of one volume.
-func (j *job) volume(ctx context.Context, i, pass int) error {
-	c := &j.changes[i]
-	if pass == passMeta && c.Map == nil {
-		return nil
-	}
-	if s := j.sensitivityOf(c); s != j.sensitivity && len(c.Extents) > 0 {
+// volume encodes one stretch of a volume.
+func (j *job) volume(ctx context.Context, in stretch) error {
+	i, pass, c := in.change, in.pass, &j.changes[in.change]
+	if s := j.sensitivityOf(c); s != j.sensitivity {
 		if err := j.closeFrame(); err != nil {
 			return err
 		}
 		j.sensitivity = s
 		j.thoroughly()
 	}
-	for k := 0; k < len(c.Extents); {
-		lo, hi, n, err := j.joined(c, k)
-		if err != nil {
+	for xs := c.Within(in.off, in.end); len(xs) > 0; {
+		lo, hi, n := joined(xs)
+		if err := j.blockRun(ctx, i, pass, max(lo, in.off), min(hi, in.end)); err != nil {
 			return err
 		}
-		if err := j.blockRun(ctx, i, pass, lo, hi); err != nil {
-			return err
-		}
-		k += n
+		xs = xs[n:]
 	}
 	return j.closeZeroes(i, pass)
 }
@@ -48,21 +41,13 @@ func (j *job) sensitivityOf(c *VolumeChange) Sensitivity {
 	return j.enc.opt.Sensitivity
 }
 
-// joined joins n extents from extent k on whose leaf blocks follow each other, and returns these.
-func (j *job) joined(c *VolumeChange, k int) (lo, hi int64, n int, err error) {
-	for ; k+n < len(c.Extents); n++ {
-		x := c.Extents[k+n]
-		if x.Off < 0 || x.Len <= 0 || x.Len > c.Size-x.Off || k+n > 0 && x.Off < c.Extents[k+n-1].Off+c.Extents[k+n-1].Len {
-			return 0, 0, 0, fmt.Errorf("extent of %d bytes at %d is out of order, or beyond the %d bytes of the volume", x.Len, x.Off, c.Size)
-		}
-		if n == 0 {
-			lo = blockFloor(x.Off)
-		} else if blockFloor(x.Off) > hi {
-			break
-		}
-		hi = blockCeil(x.Off + x.Len)
+// joined joins the first n extents, whose leaf blocks follow each other, and returns these.
+func joined(xs []Extent) (lo, hi int64, n int) {
+	lo = blockFloor(xs[0].Off)
+	for hi = lo; n < len(xs) && blockFloor(xs[n].Off) <= hi; n++ {
+		hi = blockCeil(xs[n].Off + xs[n].Len)
 	}
-	return lo, hi, n, nil
+	return lo, hi, n
 }
 
 // blockRun encodes what belongs to one pass of the leaf blocks [at, end).
@@ -86,10 +71,10 @@ func (j *job) blockRun(ctx context.Context, i, pass int, at, end int64) error {
 		for next < end && next-at < int64(j.reach) && next < to {
 			next += blockSize
 		}
-		if err := ctx.Err(); err != nil {
+		if err := j.turn(ctx, next-at); err != nil {
 			return err
 		}
-		n, err := j.window(ctx, i, pass, at, int(next-at), next < end && next < to)
+		n, err := j.window(i, pass, at, int(next-at), next < end && next < to)
 		if err != nil {
 			return err
 		}
@@ -99,7 +84,7 @@ func (j *job) blockRun(ctx context.Context, i, pass int, at, end int64) error {
 }
 
 // window encodes n bytes of leaf blocks at off, or fewer when more of the same pass follow, and returns how many.
-func (j *job) window(ctx context.Context, i, pass int, off int64, n int, more bool) (int, error) {
+func (j *job) window(i, pass int, off int64, n int, more bool) (int, error) {
 	c := &j.changes[i]
 	w := &window{volume: j.frame.number(c.Volume), off: off, old: j.old[:n]}
 	j.allot(w, n)
@@ -111,9 +96,7 @@ func (j *job) window(ctx context.Context, i, pass int, off int64, n int, more bo
 		joinRuns(j.blocks)
 	}
 	w.blocks = j.blocks
-	if err := j.lookLent(ctx, i, pass, w); err != nil {
-		return 0, err
-	}
+	j.lookLent(i, w)
 	from := 0
 	for from < len(w.blocks) {
 		to := from + 1
@@ -261,7 +244,7 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 		matches = j.extInodes(i, w, a, b, j.logItems(i, w, a, b, matches))
 	}
 	j.noteLog(i, w, from, to)
-	j.enc.pastOf(j.changes[i].Volume)[pass].remember(level, b-a, matches)
+	j.pastOf(j.changes[i].Volume)[pass].remember(level, b-a, matches)
 	raw := j.dataChunk(i, pass, w, from, to, a, b, matches)
 	if j.reach = windowBytes; raw && !whole {
 		j.reach = rawWindow
@@ -273,7 +256,7 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 // level decides where copies for the chunk [a, b) of w are looked for, and tells the matcher.
 func (j *job) level(i, pass int, w *window, from, to, a, b int, more bool) engine.Search {
 	opt, x := &j.enc.opt, j.features(i, pass, w, from, to, a, b)
-	level := opt.Model.Search(j.sensitivity, &x)
+	level := j.pace().search(opt.Model.Search(j.sensitivity, &x))
 	if opt.Recorder != nil || opt.TryAll {
 		out := j.try(w, a, b, pass == passData, more)
 		if opt.Recorder != nil {
@@ -318,13 +301,13 @@ func (j *job) dataChunk(i, pass int, w *window, from, to, a, b int, matches []ma
 	encoding, got := j.frame.dataChunk(w.off+int64(a), class, w.new[a:b], a, matches)
 	j.frame.stable = false
 	every := 1
-	if j.sensitivity == Fast {
+	if j.sensitivity == Fast || j.pace() == rushed {
 		every = fastLearned
 	}
 	if raw = encoding == EncodedRaw && got[colRaw] > (b-a)/2; raw {
 		every = rawLearned
 	}
-	j.enc.learn(c.Volume, w.off+int64(from*blockSize), w.new[from*blockSize:to*blockSize], every)
+	j.learn(c.Volume, w.off+int64(from*blockSize), w.new[from*blockSize:to*blockSize], every)
 	s := &j.summary.Volumes[i]
 	s.Counts[class].Chunks++
 	if encoding == EncodedRaw {

@@ -84,22 +84,29 @@ func (s *Shares) of(m *match) *int64 {
 	return &s.Copy
 }
 
-// keepDecisions shares the compressed columns of the frame, of which column i takes size[i], among its chunks, and keeps what
-// was decided.
-func (j *job) keepDecisions(b *bill, size [numColumns]int) {
-	k := &j.enc.decisions
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for i := range b.decisions {
-		d := &b.decisions[i]
+// priceDecisions shares the compressed columns of the open frame, of which column i takes size[i], among its chunks.
+func (j *job) priceDecisions(size [numColumns]int) {
+	plain := j.frame.sizes()
+	for i := range j.decisions {
+		d := &j.decisions[i]
 		out := 0.0
 		for col, got := range d.got {
-			if all := b.plain[col]; all > 0 {
+			if all := plain[col]; all > 0 {
 				out += float64(got) / float64(all) * float64(size[col])
 			}
 		}
 		d.out = int64(out + 0.5)
-		j.enc.spending = append(j.enc.spending, spending{spentKey{d.volume, d.off, int64(d.n), d.class}, spentSum{d.changed, d.out}})
+		j.lesson.spending = append(j.lesson.spending, spending{spentKey{d.volume, d.off, int64(d.n), d.class}, spentSum{d.changed, d.out}})
+	}
+	j.priced, j.decisions = append(j.priced, j.decisions...), j.decisions[:0]
+}
+
+// keep remembers list instead of the oldest.
+func (k *decisions) keep(list []pendingDecision) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for i := range list {
+		d := &list[i]
 		if len(k.ring) < keptDecisions {
 			k.ring = append(k.ring, *d)
 			continue

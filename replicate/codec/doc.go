@@ -6,6 +6,9 @@
 // again and compared before it counts. Decode is the other side: from the packs and the previous point to the changed
 // ranges. docs/format-pack.md specifies the bytes.
 //
+// An epoch is cut into pieces (pieces.go). A job encodes one, on a Crew and beside others; the collector (epoch.go) takes their packs and
+// lessons in order. Only it and Accept change the Encoder.
+//
 // What becomes of a changed block is decided in job.blocksOf (choose.go), from the class that look (granularity.go) gives it.
 //
 // A new encoding is an op in format.go, a search that yields matches for it (matcher.go, lookup.go and unpack.go are the

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
 
 	"github.com/weirstor/weir/classify"
@@ -21,33 +22,34 @@ type Summary struct {
 // Encoder turns the epochs of one group into packs. It keeps an index of the group's earlier content from epoch to
 // epoch. Not safe for concurrent use.
 type Encoder struct {
-	opt     Options
-	log     *slog.Logger
-	index   *index
-	pending []addition // of the epoch that was encoded last
-	past    map[ident.VolumeID]*[numPass]past
-
-	frameType uint8   // that is written
-	hurry     bool    // less effort for long columns
-	packaged  float64 // see Packaged
-
+	opt       Options
+	log       *slog.Logger
+	index     *index
+	indexMax  int64 // see LimitIndex; 0: no limit but that of the options
+	past      map[ident.VolumeID]*[numPass]past
 	inodeLogs inodeLogs
-	logged    []loggedItem // of the epoch that was encoded last
+	pending   lesson // of the epoch that was encoded last
+
+	frameType uint8 // that is written
+	pieceSize int64
+	pace      Pace
+	beside    int64   // see SetPace
+	packaged  float64 // see Packaged
 
 	decisions decisions
 	spent     *account
-	spending  []spending // of the epoch that was encoded last
 }
 
 // NewEncoder returns an Encoder that knows no earlier content yet; it learns it from the epochs that it encodes and,
 // a part with each epoch, from the old content that it is shown.
 func NewEncoder(opt Options) *Encoder {
 	opt.setDefaults()
-	return &Encoder{opt: opt, log: opt.Logger, frameType: FrameType, inodeLogs: inodeLogs{of: make(map[ident.VolumeID]*inodeLog)}, past: make(map[ident.VolumeID]*[numPass]past), spent: newAccount()}
+	return &Encoder{opt: opt, log: opt.Logger, frameType: FrameType, pieceSize: pieceSize,
+		inodeLogs: inodeLogs{of: make(map[ident.VolumeID]*inodeLog)}, past: make(map[ident.VolumeID]*[numPass]past), spent: newAccount()}
 }
 
 // Encode encodes what changes tell, which must name every volume of the group once: volumes without extents only lend
-// their old content. Packs are handed to put as they fill, in order; each has been decoded again and its result
+// their old content. Packs are handed to put in order, by the calling goroutine; each has been decoded again and its result
 // compared before. put owns the pack. When Encode fails, packs that put has got are of no use.
 //
 // What Encode learned for later epochs counts after Accept; a call of Encode without one forgets it.
@@ -57,12 +59,15 @@ func (e *Encoder) Encode(ctx context.Context, changes []VolumeChange, put func(p
 	if err := e.prepare(ctx, changes); err != nil {
 		return Summary{}, err
 	}
-	j := newJob(e, changes, put)
-	defer j.release()
-	if err := j.run(ctx); err != nil {
+	ep, err := newEpoch(e, changes)
+	if err != nil {
 		return Summary{}, err
 	}
-	return j.summary, nil
+	c := collector{epoch: ep, put: put}
+	if err := c.run(ctx); err != nil {
+		return Summary{}, err
+	}
+	return c.summary, nil
 }
 
 // WriteUpTo has the next epochs written in the newest format that is not above formatMax, the highest that whoever decodes them
@@ -71,10 +76,6 @@ func (e *Encoder) WriteUpTo(formatMax uint32) {
 	e.frameType = uint8(min(max(formatMax, oldestFrameType), FrameType))
 }
 
-// Hurry has long columns of the next epochs compressed with less effort at Balanced: for when the link waits for packaging, not
-// packaging for the link.
-func (e *Encoder) Hurry(on bool) { e.hurry = on }
-
 // Packaged is about the share of the epoch that the packs contain which put has got. It is for put to call.
 func (e *Encoder) Packaged() float64 { return e.packaged }
 
@@ -82,51 +83,38 @@ func (e *Encoder) Packaged() float64 { return e.packaged }
 func (e *Encoder) Accept() {
 	e.insertPending()
 	e.learnLog()
-	e.spent.add(e.spending)
+	e.spent.add(e.pending.spending)
+	maps.Copy(e.past, e.pending.past)
 	e.Forget()
 }
 
 // Forget drops what the last Encode would have added to what the Encoder knows.
-func (e *Encoder) Forget() {
-	e.pending, e.spending, e.logged = e.pending[:0], e.spending[:0], e.logged[:0]
-}
+func (e *Encoder) Forget() { e.pending = lesson{} }
 
 func (e *Encoder) insertPending() {
-	if len(e.pending) > 0 {
-		e.index.insertAll(e.pending)
+	if e.index != nil {
+		e.index.learn(e.pending.peaks...)
 	}
-	e.pending = e.pending[:0]
+	e.pending.peaks = nil
 }
 
-// pendingMax bounds the additions that wait for Accept; what goes beyond is added at once, and is a miss until then.
-const pendingMax = 1 << 20
-
-// Of what content one sub-block in so many is learned: what nothing compresses is seldom copied in pieces, and Fast does not
-// look for small ones.
-const (
-	rawLearned  = 16
-	fastLearned = 4
-)
-
-// learn notes one in every sub-blocks of the new content of leaf blocks for Accept.
-func (e *Encoder) learn(v ident.VolumeID, off int64, content []byte, every int) {
-	if e.index == nil {
-		return
+// IndexMemory is about what the knowledge of earlier content takes now, bytes.
+func (e *Encoder) IndexMemory() int64 {
+	n := int64(e.inodeLogs.known) * inodeLogEntryBytes
+	if e.index != nil {
+		room, _ := e.index.table.size()
+		n += int64(room)*entryBytes + int64(len(e.index.slots))*slotMemory
 	}
-	e.pending = e.index.hash(e.pending, v, off, content, every)
-	if len(e.pending) > pendingMax {
-		e.insertPending()
-	}
+	return n
 }
 
-// pastOf is what searches brought to a volume lately. A volume that is new may go either way.
-func (e *Encoder) pastOf(v ident.VolumeID) *[numPass]past {
-	p := e.past[v]
-	if p == nil {
-		p = &[numPass]past{{0.5, 0.5, 0.5}, {0.5, 0.5, 0.5}}
-		e.past[v] = p
-	}
-	return p
+// LimitIndex keeps the index from growing beyond so many bytes, also where the options allow more. A lower limit than before counts from DropIndex on.
+func (e *Encoder) LimitIndex(bytes int64) { e.indexMax = bytes }
+
+// DropIndex gives up the knowledge of earlier content, and its memory. Scan begins anew.
+func (e *Encoder) DropIndex() {
+	e.index, e.pending.peaks = nil, nil
+	e.inodeLogs.keep(nil)
 }
 
 // Record makes r get a sample of each decision of the next epochs; nil ends that. As Options.Recorder.
@@ -148,6 +136,9 @@ func (e *Encoder) makeIndex(volumes []VolumeChange) {
 		total += volumes[i].Size
 	}
 	limit, room := e.opt.indexBytes(total), total+total/4
+	if e.indexMax > 0 {
+		limit = min(limit, e.indexMax)
+	}
 	if e.index == nil || !e.index.fits(limit, total) {
 		e.index = newIndex(limit, room)
 		e.log.Debug("index of earlier content", "volume_bytes", total, "bytes_max", bytesOf(e.index.table.most),

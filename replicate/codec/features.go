@@ -36,7 +36,7 @@ func (j *job) features(i, pass int, w *window, from, to, a, b int) (x engine.Run
 		}
 	}
 	region, _ := j.changes[i].Map.RegionAt(w.off + int64(a))
-	blocks, h := float32(to-from), &j.enc.pastOf(j.changes[i].Volume)[pass]
+	blocks, h := float32(to-from), &j.pastOf(j.changes[i].Volume)[pass]
 	x[engine.RunClass] = float32(j.blocks[from].class)
 	x[engine.RunRegion] = float32(region)
 	x[engine.RunLength] = coarse(log2(b-a), 2)

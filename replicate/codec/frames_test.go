@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
-	"sync/atomic"
 	"testing"
 
 	"github.com/weirstor/weir/classify/engine"
@@ -28,14 +27,14 @@ func newContent(n int, mixed bool) []VolumeChange {
 // Packs that are made anew after a break have to be those that were sent, also by a machine with other cores.
 func TestWorkersChangeNothing(t *testing.T) {
 	changes := newContent(20<<20, true)
-	var started atomic.Int32
 	encode := func(workers int, refusal error) (Summary, []float64, error) {
-		e := NewEncoder(Options{Sensitivity: Fast, Workers: workers, Go: func(work func()) { started.Add(1); go work() }})
+		e := NewEncoder(Options{Sensitivity: Fast, Crew: Goroutines(workers)})
+		e.pieceSize = 10 << 20
 		var parts []float64
 		sum, err := e.Encode(t.Context(), changes, func(pack.Pack) error { parts = append(parts, e.Packaged()); return refusal })
 		return sum, parts, err
 	}
-	want, parts, err := encode(0, nil)
+	want, parts, err := encode(1, nil)
 	if err != nil || len(parts) != 2 || parts[0] < 0.4 || parts[0] > 0.9 || parts[1] != 1 {
 		t.Fatalf("packs that end at %v of the epoch, %v", parts, err)
 	}
@@ -43,21 +42,21 @@ func TestWorkersChangeNothing(t *testing.T) {
 	if _, _, err := encode(3, refusal); !errors.Is(err, refusal) {
 		t.Errorf("a pack that is refused: %v", err)
 	}
-	started.Store(0)
-	if got, _, err := encode(3, nil); err != nil || !reflect.DeepEqual(got, want) || started.Load() < 3 {
-		t.Errorf("by %d workers: %+v, %v\nwant %+v", started.Load(), got, err, want)
+	if got, _, err := encode(3, nil); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("side by side: %+v, %v\nwant %+v", got, err, want)
 	}
 }
 
 func TestCompressedFrameIsCompared(t *testing.T) {
-	var f closedFrame
-	f.cols[colData], f.how[colData] = make([]byte, 1000), engine.SqueezeS2
-	payload, _, _ := f.appendTo(nil, nil, FrameType, f.how)
-	if err := f.readsAs(payload, FrameType); err != nil {
+	var f frameContent
+	var check frameCheck
+	f.cols[colData] = make([]byte, 1000)
+	payload, _, _ := f.appendTo(nil, nil, FrameType, [numColumns]engine.Squeeze{colData: engine.SqueezeS2})
+	if err := check.readsAs(payload, FrameType, &f); err != nil {
 		t.Fatal(err)
 	}
 	f.cols[colData][500] = 1
-	if f.readsAs(payload, FrameType) == nil {
+	if check.readsAs(payload, FrameType, &f) == nil {
 		t.Error("a frame that expands to other content passes")
 	}
 }
@@ -65,7 +64,9 @@ func TestCompressedFrameIsCompared(t *testing.T) {
 // BenchmarkWorkers packages 64 MiB of new text.
 func BenchmarkWorkers(b *testing.B) {
 	changes := newContent(64<<20, false)
-	for _, workers := range []int{0, 2, 4} {
-		b.Run(fmt.Sprint(workers), func(b *testing.B) { benchEpochs(b, NewEncoder(Options{Workers: workers}), changes, changes[0].Size) })
+	for _, workers := range []int{1, 2, 4} {
+		b.Run(fmt.Sprint(workers), func(b *testing.B) {
+			benchEpochs(b, NewEncoder(Options{Crew: Goroutines(workers)}), changes, changes[0].Size)
+		})
 	}
 }

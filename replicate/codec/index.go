@@ -72,17 +72,13 @@ func (x *index) location(v ident.VolumeID, off int64) uint32 {
 // insertGroup is how many entries are inserted at a time.
 const insertGroup = 64
 
-// insertAll inserts list. The processor waits for the buckets of a group at once, not for one after the other.
-func (x *index) insertAll(list []addition) {
-	for len(list) > 0 {
-		group := list[:min(len(list), insertGroup)]
-		for _, a := range group {
-			x.met ^= x.table.first(a.h)
-		}
-		for _, a := range group {
-			x.table.insert(a.h, a.loc)
-		}
-		list = list[len(group):]
+// insertAll inserts a group. The processor waits for its buckets at once, not for one after the other.
+func (x *index) insertAll(group []addition) {
+	for _, a := range group {
+		x.met ^= x.table.first(a.h)
+	}
+	for _, a := range group {
+		x.table.insert(a.h, a.loc)
 	}
 }
 
@@ -94,23 +90,28 @@ func (x *index) meet(list []anchor) (any uint32) {
 	return any
 }
 
-// addition is an entry that becomes valid when its epoch is committed.
+// addition is an entry that is about to be inserted.
 type addition struct {
 	h   uint64
 	loc uint32
 }
 
-// hash appends the entries of content, whole sub-blocks at off of volume v, to dst: of one in every sub-blocks.
-func (x *index) hash(dst []addition, v ident.VolumeID, off int64, content []byte, every int) []addition {
-	step := x.sub * every
-	for ; len(content) >= x.sub; content, off = content[min(step, len(content)):], off+int64(step) {
-		h, _ := peak(content[:x.sub])
-		if h == 0 {
-			continue
+// learn makes sub-blocks known.
+func (x *index) learn(list ...peaks) {
+	var room [insertGroup]addition
+	group := room[:0]
+	for _, p := range list {
+		for i, h := range p.of {
+			if h == 0 {
+				continue
+			}
+			if group = append(group, addition{h, x.location(p.volume, p.off+int64(i)*p.step)}); len(group) == insertGroup {
+				x.insertAll(group)
+				group = group[:0]
+			}
 		}
-		dst = append(dst, addition{h, x.location(v, off)})
 	}
-	return dst
+	x.insertAll(group)
 }
 
 // volumesOf sorts volumes by ID, so that work that is spread over calls goes on in the same order.

@@ -3,6 +3,7 @@ package codec
 import (
 	"encoding/binary"
 	"strings"
+	"sync"
 
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
@@ -12,18 +13,21 @@ import (
 const inodeLogRead = 256 << 20
 
 // How many inodes, and how many pieces of other metadata, are known to be in the log of a volume, and how many of both in those of all
-// volumes of a group; some 50 bytes each.
+// volumes of a group.
 const (
 	inodeLogMax  = 1 << 17
 	inodeLogsMax = 1 << 18
+
+	inodeLogEntryBytes = 50
 )
 
 // inodeLogs are those of the volumes of a group.
 //
 // Invariant: known is the number of inodes and pieces in all of them together, at most inodeLogsMax.
 type inodeLogs struct {
-	of    map[ident.VolumeID]*inodeLog
-	known int
+	reading sync.Mutex // of jobs: the first that needs a log reads it, and none changes it afterwards
+	of      map[ident.VolumeID]*inodeLog
+	known   int
 }
 
 // keep drops the logs of volumes that are not among changes: they have left the group.
@@ -90,7 +94,7 @@ type loggedItem struct {
 
 // learnLog makes what the accepted epoch has written to logs known.
 func (e *Encoder) learnLog() {
-	for _, x := range e.logged {
+	for _, x := range e.pending.logged {
 		l := e.inodeLogs.of[x.volume]
 		switch {
 		case l == nil:
@@ -124,6 +128,8 @@ func (j *job) hasInodes(i int, w *window, from, to int) bool {
 // when the epoch is accepted.
 func (j *job) inodeLogOf(i int) *inodeLog {
 	c := &j.changes[i]
+	j.enc.inodeLogs.reading.Lock()
+	defer j.enc.inodeLogs.reading.Unlock()
 	l := j.enc.inodeLogs.of[c.Volume]
 	if l == nil {
 		l = &inodeLog{at: map[uint64]logItem{}, pieces: map[uint64]int64{}, base: -1}
@@ -180,13 +186,13 @@ func (j *job) noteLog(i int, w *window, from, to int) {
 	}
 	lo := max(0, from*blockSize-blockSize)
 	eachItem(w.new[lo:to*blockSize], w.off+int64(lo), func(x logItem) {
-		if len(j.enc.logged) < inodeLogMax {
-			j.enc.logged = append(j.enc.logged, loggedItem{volume: c.Volume, logItem: x})
+		if len(j.lesson.logged) < inodeLogMax {
+			j.lesson.logged = append(j.lesson.logged, loggedItem{volume: c.Volume, logItem: x})
 		}
 	})
 	eachRun(w.new[lo:to*blockSize], w.off+int64(lo), func(x logRun) {
-		if len(j.enc.logged) < inodeLogMax {
-			j.enc.logged = append(j.enc.logged, loggedItem{volume: c.Volume, logRun: x})
+		if len(j.lesson.logged) < inodeLogMax {
+			j.lesson.logged = append(j.lesson.logged, loggedItem{volume: c.Volume, logRun: x})
 		}
 	})
 }

@@ -7,9 +7,10 @@ import (
 	"slices"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
-	"pgregory.net/rapid"
 )
 
 // Where things are on the volume of these tests, bytes.

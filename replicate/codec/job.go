@@ -38,27 +38,33 @@ type workspace struct {
 	matcher  *matcher
 	unpacker *unpacker
 	verify   *decoder
-	namer    *pack.Namer
+	check    frameCheck
 	scratch  []byte
 	literals []byte // of a trial
 	packed   []byte // of a trial: literals that are compressed
 }
 
 var workspaces = newKept(func() *workspace {
-	s := &workspace{verify: &decoder{}, namer: pack.NewNamer(), old: make([]byte, windowBytes), new: make([]byte, windowBytes)}
+	s := &workspace{verify: &decoder{}, old: make([]byte, windowBytes), new: make([]byte, windowBytes)}
 	s.made.ahead = MaxRepeat
 	s.matcher, s.unpacker = newMatcher(&s.made), newUnpacker(&s.made)
 	return s
 })
 
-// job encodes one epoch.
+// job encodes one piece of an epoch. What it makes depends on nothing that an earlier job has left in the workspace.
 type job struct {
-	*workspace
-	enc     *Encoder
-	changes []VolumeChange
-	byID    map[ident.VolumeID]int // index into changes
-	put     func(pack.Pack) error
-	summary Summary
+	*epoch
+	*workspace // while it runs
+	piece      piece
+
+	packs   []pack.Pack
+	summary Summary // of the piece alone: states are what it adds to them
+	lesson  lesson
+	priced  []pendingDecision
+	largest share // of the last frame; it pays for the header of the pack
+
+	endTurn   func() // nil: it has no processor
+	turnBytes int64  // that were looked at in this turn
 
 	sensitivity engine.Sensitivity // of the open frame
 
@@ -66,18 +72,14 @@ type job struct {
 	answer    engine.Search
 	decisions []pendingDecision // of the open frame
 
-	closed []*closedFrame // not in a pack yet, in order
-
 	lent     lending
 	mixed    bool  // of the window before, not every block became a part of the stream of results
-	written  int64 // by hosts, of all changes, bytes
 	reach    int   // how much of what comes next is compared at a time, bytes
 	touched  int64 // by the open frame
 	before   int64 // of the stream of results: where the open frame begins
 	deflated int64 // bytes that went through the compressor
 	seen     int64 // host bytes of the windows that are done
 	gone     int64 // host bytes that are done
-	finished bool  // nothing comes after the open frame
 	zeroes   zeroRun
 	hole     hole
 	notices  []notice // by index of changes
@@ -86,49 +88,40 @@ type job struct {
 // notice counts unchanged blocks of a volume.
 type notice struct{ off, end, blocks int64 }
 
-func newJob(e *Encoder, changes []VolumeChange, put func(pack.Pack) error) *job {
-	j := &job{workspace: workspaces.get(), enc: e, changes: changes, put: put}
-	j.byID = make(map[ident.VolumeID]int, len(changes))
-	j.summary.Volumes = make([]VolumeSummary, len(changes))
-	j.notices = make([]notice, len(changes))
+// begin takes a workspace, until release.
+func (j *job) begin() {
+	e := j.enc
+	j.workspace = workspaces.get()
+	j.summary.Volumes = make([]VolumeSummary, len(j.changes))
+	j.notices = make([]notice, len(j.changes))
+	j.lesson.past = make(map[ident.VolumeID]*[numPass]past)
 	j.sensitivity, j.reach = e.opt.Sensitivity, windowBytes
-	e.packaged = 1 // of a short pack, which has no frame that is closed
 	j.frame.startEpoch()
-	for i := range changes {
-		c := &changes[i]
-		j.byID[c.Volume] = i
-		j.summary.Volumes[i] = VolumeSummary{Volume: c.Volume, State: c.State}
-		if len(c.Extents) > 0 {
-			j.frame.number(c.Volume)
-		}
-		for _, x := range c.Extents {
-			j.written += x.Len
-		}
+	for _, v := range j.named {
+		j.frame.number(v)
 	}
 	j.open = j.open[:0] // an epoch that failed leaves something
 	j.made.reset()
 	j.matcher.start(e.index, j)
 	j.unpacker.start(e.index, j)
 	j.thoroughly()
-	volumes := make([]ident.VolumeID, len(changes))
-	for i := range changes {
-		volumes[i] = changes[i].Volume
-	}
-	j.verify.start(Target{Old: j.oldView, Volumes: volumes, Emit: func(Chunk) error { return nil }})
+	j.verify.start(Target{Old: j.oldView, Volumes: j.volumes, Emit: func(Chunk) error { return nil }})
 	j.verify.made.from = &j.made
-	return j
+	if j.piece.from != (position{}) { // the first piece names them
+		j.verify.table, j.frame.fresh = append(j.verify.table, j.named...), j.frame.fresh[:0]
+	}
 }
 
-// release gives the memory back.
+// release gives the memory and the processor back.
 func (j *job) release() {
-	for _, f := range j.closed { // an epoch that failed leaves some
-		f.wait()
-	}
 	j.matcher.start(nil, nil)
 	j.unpacker.start(nil, nil)
 	j.verify.start(Target{})
 	workspaces.put(j.workspace)
 	j.workspace = nil
+	if j.endTurn != nil {
+		j.endTurn()
+	}
 }
 
 func (j *job) oldView(v ident.VolumeID) View {
@@ -147,15 +140,38 @@ func (j *job) source(v ident.VolumeID) (number int, old View, ok bool) {
 	return j.frame.number(v), j.changes[i].Old, true
 }
 
+// turnMax is after how much content others get the processor, bytes. A piece that discards data can be of any length.
+const turnMax = 32 << 20
+
+// turn sees to a processor for n more bytes.
+func (j *job) turn(ctx context.Context, n int64) (err error) {
+	if j.turnBytes += n; j.endTurn != nil {
+		if j.turnBytes < turnMax {
+			return ctx.Err()
+		}
+		j.endTurn()
+	}
+	j.turnBytes = 0
+	j.endTurn, err = j.enc.opt.Crew.Turn(ctx, j.piece.bytes+j.piece.zeroes)
+	return err
+}
+
+// run encodes the piece. While it waits for the provider it has neither processor nor workspace.
 func (j *job) run(ctx context.Context) error {
-	for pass := range numPass {
-		for i := range j.changes {
-			if err := j.volume(ctx, i, pass); err != nil {
-				return fmt.Errorf("encoding volume %s: %w", j.changes[i].Volume, err)
-			}
+	stretches := j.piece.stretches(j.changes)
+	if err := j.lent.ask(ctx, j.changes, stretches); err != nil {
+		return err
+	}
+	if err := j.turn(ctx, 0); err != nil {
+		return err
+	}
+	j.begin()
+	defer j.release()
+	for _, s := range stretches {
+		if err := j.volume(ctx, s); err != nil {
+			return fmt.Errorf("encoding volume %s: %w", j.changes[s.change].Volume, err)
 		}
 	}
-	j.finished = true
 	for i, n := range j.notices {
 		if n.blocks > 0 {
 			j.frame.notice(j.changes[i].Volume, n.off, n.end-n.off, n.blocks)
@@ -168,10 +184,8 @@ func (j *job) run(ctx context.Context) error {
 	if err := j.closeFrame(); err != nil {
 		return err
 	}
-	if err := j.finishFrames(0); err != nil {
-		return err
-	}
-	return j.closePack()
+	j.closePack(j.open)
+	return nil
 }
 
 // grown closes the frame when it is large enough.

@@ -11,9 +11,8 @@ import (
 // Stored tells which blocks of a volume's new content the provider stores already, of another volume or an older point. What
 // it tells is a hint: the pack has the content in any case, and says beside it where the provider has the same.
 type Stored interface {
-	// Stored sets locations[i] to where the block of 4 KiB at off+i*4096 is stored, or to the zero Place. Encode asks in ascending
-	// order of offsets.
-	Stored(ctx context.Context, off int64, locations []pack.Place) error
+	// Stored returns where the written blocks of 4 KiB in [off, end) are stored, by their numbers. Safe for concurrent use.
+	Stored(ctx context.Context, off, end int64) (map[int64]pack.Place, error)
 }
 
 // lentFrame is how much content a frame has at most when some of it is lent, bytes: together with a last chunk and the
@@ -22,10 +21,10 @@ const lentFrame = 5 << 20
 
 // lending notes what of the open frame and pack the provider stores.
 type lending struct {
-	locations []pack.Place // of the window that is being encoded, by block
-	frame     []lentRun    // of the open frame
-	bytes     int          // that these stand for
-	pack      []pack.Lent  // of the open pack
+	stored map[int]map[int64]pack.Place // of the piece, by change and block
+	frame  []lentRun                    // of the open frame
+	bytes  int                          // that these stand for
+	pack   []pack.Lent                  // of the open pack
 }
 
 // lentRun is content of the column of raw literals.
@@ -34,26 +33,27 @@ type lentRun struct {
 	locations []pack.Place
 }
 
-// lookLent finds out which new blocks of w the provider stores: those that would travel as a whole.
-func (j *job) lookLent(ctx context.Context, i, pass int, w *window) error {
-	c := &j.changes[i]
-	if c.Stored == nil || pass == passMeta {
-		return nil
-	}
-	if cap(j.lent.locations) < len(w.blocks) {
-		j.lent.locations = make([]pack.Place, windowBytes/blockSize)
-	}
-	locations := j.lent.locations[:len(w.blocks)]
-	clear(locations)
-	if err := c.Stored.Stored(ctx, w.off, locations); err != nil {
-		return fmt.Errorf("asking what the provider stores: %w", err)
-	}
-	for k := range w.blocks {
-		b := &w.blocks[k]
-		whole := w.off+int64((k+1)*blockSize) <= c.Size
-		b.lent = whole && !locations[k].IsZero() && b.class == classify.LargeData && !b.unchanged
+// ask finds out what the provider stores of the data of a piece.
+func (l *lending) ask(ctx context.Context, changes []VolumeChange, stretches []stretch) (err error) {
+	l.stored = make(map[int]map[int64]pack.Place)
+	for _, s := range stretches {
+		if c := &changes[s.change]; c.Stored != nil && s.pass == passData {
+			if l.stored[s.change], err = c.Stored.Stored(ctx, s.off, s.end); err != nil {
+				return fmt.Errorf("asking what the provider stores of volume %s: %w", c.Volume, err)
+			}
+		}
 	}
 	return nil
+}
+
+// lookLent marks the new blocks of w that the provider stores and that would travel as a whole.
+func (j *job) lookLent(i int, w *window) {
+	stored := j.lent.stored[i]
+	for k := range w.blocks {
+		b := &w.blocks[k]
+		whole := w.off+int64((k+1)*blockSize) <= j.changes[i].Size
+		b.lent = whole && !stored[w.off/blockSize+int64(k)].IsZero() && b.class == classify.LargeData && !b.unchanged
+	}
 }
 
 // borrow writes the blocks [from, to) of w as literals that are not compressed, and notes where the provider has them.
@@ -67,13 +67,16 @@ func (j *job) borrow(i int, w *window, from, to int) {
 	j.matcher.end(w, a, b)
 	before, off := f.sizes(), w.off+int64(a)
 	f.cols.uvarint(colGaps, uint64(off-f.end))
-	run := lentRun{at: len(f.cols[colRaw]), locations: append([]pack.Place(nil), j.lent.locations[from:to]...)}
+	run := lentRun{at: len(f.cols[colRaw])}
+	for k := from; k < to; k++ {
+		run.locations = append(run.locations, j.lent.stored[i][w.off/blockSize+int64(k)])
+	}
 	f.token(opNone, uint8(classify.LargeData), w.new[a:b], true, 0)
 	f.end = off + int64(b-a)
 	f.account(classify.LargeData, EncodedLent, before)
 	f.shares[share{f.volume, classify.LargeData, EncodedLent}][colRaw] -= b - a
 	j.lent.frame, j.lent.bytes = append(j.lent.frame, run), j.lent.bytes+b-a
-	j.enc.learn(c.Volume, off, w.new[a:b], 1)
+	j.learn(c.Volume, off, w.new[a:b], 1)
 	s := &j.summary.Volumes[i]
 	s.Counts[classify.LargeData].Chunks++
 	n := &s.Encodings[classify.LargeData][EncodedLent]
@@ -95,6 +98,14 @@ func (j *job) unlent() int {
 		return frameLiterals
 	}
 	return all - j.lent.bytes
+}
+
+// closeFrame notes that the raw literals of the frame begin at byte raw of the open pack.
+func (l *lending) closeFrame(raw int) {
+	for _, r := range l.frame {
+		l.pack = pack.AppendLent(l.pack, raw+r.at, r.locations)
+	}
+	l.frame, l.bytes = nil, 0
 }
 
 // closePack returns what the pack borrows.

@@ -7,25 +7,25 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/pack"
-	"pgregory.net/rapid"
 )
 
 // storedBlocks is a Stored by block number.
 type storedBlocks map[int64]pack.Place
 
-func (h storedBlocks) Stored(_ context.Context, off int64, locations []pack.Place) error {
-	for i := range locations {
-		locations[i] = h[off/blockSize+int64(i)]
-	}
-	return nil
+func (h storedBlocks) Stored(context.Context, int64, int64) (map[int64]pack.Place, error) {
+	return h, nil
 }
 
 type storedFails struct{ err error }
 
-func (h storedFails) Stored(context.Context, int64, []pack.Place) error { return h.err }
+func (h storedFails) Stored(context.Context, int64, int64) (map[int64]pack.Place, error) {
+	return nil, h.err
+}
 
 // TestStoredIsNamed encodes content of which the provider is said to store parts: packs decode as ever, and what they say they
 // borrow is that content, at the locations that were told.

@@ -24,7 +24,10 @@ type locations struct {
 // slot is slotBytes of a volume: the volume's number, and in the lower half offset / slotBytes.
 type slot uint64
 
-const slotBytes = 1 << 20
+const (
+	slotBytes  = 1 << 20
+	slotMemory = 32 // that it takes to know one, bytes
+)
 
 // newLocations returns locations for sub-blocks of so many bytes.
 func newLocations(sub int) *locations {

@@ -7,9 +7,10 @@ import (
 	"slices"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
-	"pgregory.net/rapid"
 )
 
 // pieces is an item of the log: runs of pieces of the sectors from a sector on, out of content, each after the header of an

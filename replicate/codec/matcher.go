@@ -70,11 +70,11 @@ func newMatcher(made *results) *matcher {
 	return m
 }
 
-// start forgets what another epoch left.
+// start forgets what another job left.
 func (m *matcher) start(x *index, volumes sources) {
 	m.index, m.volumes = x, volumes
 	m.repeats.reset()
-	m.last = lastChunk{}
+	m.last, m.tatters.enough = lastChunk{}, 0
 	for _, c := range m.recents {
 		c.aim(origin{}, nil, 0)
 	}

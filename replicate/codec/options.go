@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
+
 	"github.com/weirstor/weir/classify/engine"
 )
 
@@ -34,10 +35,8 @@ type Options struct {
 	// WarmBytes is how much old content the index learns with each epoch until it has seen all. 0: 32 MiB; negative:
 	// none.
 	WarmBytes int64
-	// Workers is how many frames are compressed beside the search for the next, for some 15 MiB each; 0: Encode does all by itself.
-	Workers int
-	Go      func(work func()) // starts a worker; nil: as a goroutine
-	Logger  *slog.Logger      // nil: none
+	Crew      Crew         // encodes the pieces of an epoch; nil: one after the other
+	Logger    *slog.Logger // nil: none
 }
 
 const (
@@ -63,8 +62,8 @@ func (o *Options) setDefaults() {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	if o.Go == nil {
-		o.Go = func(work func()) { go work() }
+	if o.Crew == nil {
+		o.Crew = Goroutines(1)
 	}
 	if o.Model == nil {
 		o.Model = engine.Shipped()
@@ -79,5 +78,8 @@ func (o *Options) indexBytes(volumeBytes int64) int64 {
 	if o.IndexBytes > 0 {
 		return o.IndexBytes
 	}
-	return min(volumeBytes/defaultIndexShare+defaultIndexBytes, machineBytes()/machineShare)
+	return min(volumeBytes/defaultIndexShare+defaultIndexBytes, DefaultMemory())
 }
+
+// DefaultMemory is what packaging may take unless it is told otherwise, bytes.
+func DefaultMemory() int64 { return machineBytes() / machineShare }

@@ -1,25 +1,10 @@
 package codec
 
-// bill says who put what into a frame.
-type bill struct {
-	plain     [numColumns]int // bytes of the columns before compression
-	lent      int             // bytes of raw literals that the provider has
-	shares    map[share]*[numColumns]int
-	decisions []pendingDecision
-}
-
-// takeBill returns that of the open frame, which is about to be closed.
-func (j *job) takeBill() bill {
-	b := bill{j.frame.sizes(), j.lent.bytes, j.frame.shares, j.decisions}
-	j.decisions = nil
-	return b
-}
-
-// book counts what a frame has cost: total bytes of its pack, of which column i takes size[i].
-func (j *job) book(b *bill, size [numColumns]int, total int) {
-	j.keepDecisions(b, size)
-	size[colRaw] -= b.lent
-	j.price(b.shares, size, total-b.lent)
+// book counts what the open frame has cost: total bytes of its pack, of which column i takes size[i].
+func (j *job) book(size [numColumns]int, total int) {
+	j.priceDecisions(size)
+	size[colRaw] -= j.lent.bytes
+	j.price(j.frame.shares, size, total-j.lent.bytes)
 }
 
 // price shares the total bytes of a frame, of which column i takes size[i], among the volumes, classes and encodings that caused
@@ -54,28 +39,19 @@ func (j *job) charge(paid map[share]float64, all float64, total int) {
 	for k, p := range paid {
 		n := int(p / all * float64(total))
 		left -= n
-		j.pay(k, uint64(n))
+		j.pay(&j.summary, k, uint64(n))
 		if best := paid[largest]; p > best || p == best && (k.volume < largest.volume || k.volume == largest.volume &&
 			(k.class < largest.class || k.class == largest.class && k.encoding < largest.encoding)) {
 			largest = k
 		}
 	}
-	j.pay(largest, uint64(left))
+	j.pay(&j.summary, largest, uint64(left))
+	j.largest = largest
 }
 
 // pay adds n bytes to what a share costs.
-func (j *job) pay(k share, n uint64) {
-	v := j.summaryOf(k.volume)
+func (ep *epoch) pay(s *Summary, k share, n uint64) {
+	v := &s.Volumes[ep.byID[ep.named[k.volume]]]
 	v.Counts[k.class].WireBytes += n
 	v.Encodings[k.class][k.encoding].Wire += n
-}
-
-// summaryOf is that of a volume number.
-func (j *job) summaryOf(number int) *VolumeSummary {
-	for v, n := range j.frame.numbers {
-		if n == number {
-			return &j.summary.Volumes[j.byID[v]]
-		}
-	}
-	panic("codec: share of a volume without number")
 }

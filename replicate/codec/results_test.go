@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// TestLongStream makes more in one epoch than the encoder contains of the stream of results, with copies of what is just within
+// TestLongStream makes more in one epoch than the encoder keeps of the stream of results, with copies of what is just within
 // reach and just beyond it, over frames of all kinds.
 func TestLongStream(t *testing.T) {
 	const size = 2*MaxRepeat + 6<<20
@@ -32,7 +32,9 @@ func TestLongStream(t *testing.T) {
 	}
 	v := volumeID(1)
 	ch := []VolumeChange{{Volume: v, Size: size, Extents: []Extent{{Len: size}}, Old: memView(nil), New: memView(now)}}
-	_, packs := encodeAll(t, NewEncoder(Options{IndexBytes: -1}), ch)
+	e := NewEncoder(Options{IndexBytes: -1})
+	e.pieceSize *= metaTimes // as long as one of metadata
+	_, packs := encodeAll(t, e, ch)
 	wire := 0
 	for _, p := range packs {
 		wire += len(p)
@@ -61,8 +63,13 @@ func TestWrongLeaf(t *testing.T) {
 	} {
 		e := NewEncoder(Options{IndexBytes: -1})
 		ch := []VolumeChange{{Volume: volumeID(1), Size: int64(len(now)), Extents: []Extent{{Len: int64(len(now))}}, Old: memView(old), New: memView(now)}}
-		j := newJob(e, ch, nil)
-		if err := j.volume(t.Context(), 0, passData); err != nil {
+		ep, err := newEpoch(e, ch)
+		if err != nil {
+			t.Fatal(err)
+		}
+		j := &job{epoch: ep, piece: ep.pieces[0]}
+		j.begin()
+		if err := j.volume(t.Context(), j.piece.stretches(ch)[0]); err != nil {
 			t.Fatal(err)
 		}
 		c.spoil(&j.frame)

@@ -9,11 +9,12 @@ import (
 	"slices"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"github.com/weirstor/weir/classify/engine"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/pack"
-	"pgregory.net/rapid"
 )
 
 // memView is content in memory; beyond it there are zeroes.
@@ -171,19 +172,21 @@ func TestRoundTrip(t *testing.T) {
 			opt.Model = engine.Fixed(engine.Search(rapid.IntRange(0, int(engine.NumSearch)-1).Draw(r, "search")),
 				engine.Squeeze(rapid.IntRange(0, int(engine.NumSqueeze)-1).Draw(r, "squeeze")))
 		}
+		opt.Crew = Goroutines(2)
 		enc := NewEncoder(opt)
+		enc.pieceSize = rapid.SampledFrom([]int64{pieceSize, pieceSize, 5 * blockSize, 16 * blockSize}).Draw(r, "piece")
 		content := map[ident.VolumeID][]byte{}
 		ids := []ident.VolumeID{volumeID(1), volumeID(2), volumeID(3)}
 		for _, v := range ids {
 			content[v] = make([]byte, 512*rapid.IntRange(1, 600).Draw(r, "sectors"))
 		}
 		for range rapid.IntRange(1, 4).Draw(r, "epochs") {
-			epoch(t, r, enc, ids, content)
+			roundTrip(t, r, enc, ids, content)
 		}
 	})
 }
 
-func epoch(t *testing.T, r *rapid.T, enc *Encoder, ids []ident.VolumeID, content map[ident.VolumeID][]byte) {
+func roundTrip(t *testing.T, r *rapid.T, enc *Encoder, ids []ident.VolumeID, content map[ident.VolumeID][]byte) {
 	next, size := map[ident.VolumeID][]byte{}, map[ident.VolumeID]int64{}
 	var changes []VolumeChange
 	for _, v := range ids {

@@ -98,19 +98,7 @@ func (e *Encoder) Learn(s *Scan) int64 {
 	if s.index != e.index {
 		return 0 // there is a larger one, which begins anew
 	}
-	var room [insertGroup]addition
-	group := room[:0]
-	for i, h := range s.peaks {
-		if h == 0 {
-			continue
-		}
-		group = append(group, addition{h, s.index.location(s.volume, s.from+int64(i*s.index.sub))})
-		if len(group) == insertGroup {
-			s.index.insertAll(group)
-			group = group[:0]
-		}
-	}
-	s.index.insertAll(group)
+	s.index.learn(peaks{s.volume, s.from, int64(s.index.sub), s.peaks})
 	if s.failed != nil {
 		e.log.Warn("not all earlier content is known: copies of the rest travel as new", "reason", s.failed)
 	}

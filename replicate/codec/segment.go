@@ -5,9 +5,10 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/zeebo/xxh3"
 )
 
 // segment decodes one segment and emits its chunks. last is the volume and pass of the segment before it in the frame.

@@ -139,7 +139,7 @@ func (r *frameReader) readShort(t *tight.Reader, volumes, table []ident.VolumeID
 
 // closeShort ends the epoch with a short pack, if what is open fits into one.
 func (j *job) closeShort() (done bool, err error) {
-	if j.enc.frameType < shortFrameType || j.frame.empty() || len(j.open) > 0 || len(j.closed) > 0 || j.lent.bytes > 0 {
+	if j.enc.frameType < shortFrameType || j.frame.empty() || len(j.open) > 0 || len(j.pieces) > 1 || j.lent.bytes > 0 {
 		return false, nil
 	}
 	b, size, ok := j.frame.appendShort(pack.AppendShort(j.open, j.enc.frameType), j.verify.volumes)
@@ -151,11 +151,7 @@ func (j *job) closeShort() (done bool, err error) {
 	if err := j.verify.shortFrame(context.Background(), b[pack.ShortHeadBytes:]); err != nil {
 		return false, fmt.Errorf("what was encoded does not decode to what was read: %w", err)
 	}
-	j.namer.Reset()
-	j.namer.Add(b)
-	bill := j.takeBill()
-	j.book(&bill, size, len(b))
-	j.frame.startFrame()
-	j.touched, j.before = 0, j.made.total
-	return true, j.closePack()
+	j.book(size, len(b))
+	j.packs = []pack.Pack{{Ref: refOf(b), Bytes: bytes.Clone(b)}}
+	return true, nil
 }

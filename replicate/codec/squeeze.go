@@ -35,9 +35,6 @@ func sampleRatio(b, scratch []byte) (ratio float32, kept []byte) {
 	return min(1, float32(out)/float32(n)), scratch
 }
 
-// hurryMin is the length from which on a column is compressed with less effort when packaging is what limits replication, bytes.
-const hurryMin = 64 << 10
-
 // squeezes decides how the columns of the open frame are compressed.
 func (j *job) squeezes() (e [numColumns]engine.Squeeze) {
 	for i, col := range j.frame.cols {
@@ -56,15 +53,13 @@ func (j *job) squeezes() (e [numColumns]engine.Squeeze) {
 				e[i] = engine.Squeeze(fewest(out[:]))
 			}
 		}
-		if j.enc.hurry && j.sensitivity == Balanced && len(col) >= hurryMin {
-			e[i] = min(e[i], engine.SqueezeSplit)
-		}
+		e[i] = j.pace().squeeze(e[i], len(col))
 		j.deflated += int64(len(col))
 	}
 	return e
 }
 
-// expected is how many bytes the epoch will have compressed, with n that are to be now, if it goes on as it began.
+// expected is how many bytes the epoch will have compressed, with n that are to be now, if all of it is like the piece so far.
 func (j *job) expected(n int) int64 {
 	so := float64(j.deflated + int64(n))
 	return int64(so * max(1, float64(j.written)/float64(max(j.gone, 1))))

@@ -15,9 +15,9 @@ func TestHurry(t *testing.T) {
 	v := volumeID(1)
 	for s, want := range map[Sensitivity]bool{Fast: false, Balanced: true, Thorough: false} {
 		var sizes [2]int
-		for i, hurry := range []bool{false, true} {
+		for i, pace := range []Pace{Even, Hurried} {
 			e := NewEncoder(Options{Sensitivity: s})
-			e.Hurry(hurry)
+			e.SetPace(pace, 0)
 			_, packs := encodeAll(t, e, []VolumeChange{{Volume: v, Size: int64(len(content)), Extents: []Extent{{Len: int64(len(content))}}, New: memView(content)}})
 			if got := apply(t, packs, nil, map[ident.VolumeID]int64{v: int64(len(content))}); !bytes.Equal(got[v], content) {
 				t.Errorf("%v: differs at %d", s, matchForward(got[v], content))

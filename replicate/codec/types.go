@@ -1,6 +1,8 @@
 package codec
 
 import (
+	"sort"
+
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -33,6 +35,12 @@ type VolumeChange struct {
 	Stored      Stored       // what of New the provider stores; nil: nothing is known
 }
 
+// Within returns the extents that touch [off, end).
+func (c *VolumeChange) Within(off, end int64) []Extent {
+	xs := c.Extents[sort.Search(len(c.Extents), func(i int) bool { return c.Extents[i].Off+c.Extents[i].Len > off }):]
+	return xs[:sort.Search(len(xs), func(i int) bool { return xs[i].Off >= end })]
+}
+
 // ClassCount is what one class did to one volume in one epoch.
 type ClassCount struct {
 	Chunks     uint64 `json:"chunks"`
@@ -46,6 +54,16 @@ const numClasses = classify.NumClasses
 // ClassCounts is a ClassCount for each class.
 type ClassCounts [classify.NumClasses]ClassCount
 
+// Add adds o.
+func (c *ClassCounts) Add(o *ClassCounts) {
+	for i, n := range o {
+		c[i].Chunks += n.Chunks
+		c[i].HostBytes += n.HostBytes
+		c[i].WireBytes += n.WireBytes
+		c[i].ShareBytes += n.ShareBytes
+	}
+}
+
 // VolumeSummary is what became of a VolumeChange.
 type VolumeSummary struct {
 	Volume ident.VolumeID
@@ -57,6 +75,14 @@ type VolumeSummary struct {
 	// Scrambled is an estimate of the bytes that could be compressed before and were overwritten by what nothing
 	// compresses.
 	Scrambled uint64
+}
+
+// add adds what a piece did.
+func (s *VolumeSummary) add(o *VolumeSummary) {
+	s.State = s.State.Plus(o.State)
+	s.Counts.Add(&o.Counts)
+	s.Encodings.Add(&o.Encodings)
+	s.Scrambled += o.Scrambled
 }
 
 // Chunk is one packaged change, decoded. No two chunks of an epoch touch the same leaf block (4 KiB).

@@ -3,11 +3,12 @@ package codec
 import (
 	"encoding/binary"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/classify/engine"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/zeebo/xxh3"
 )
 
 // match says that n bytes at at, an offset in the window that is being encoded, need no literal.

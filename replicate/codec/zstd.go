@@ -48,7 +48,7 @@ func appendZstd(dst, src []byte, e engine.Squeeze) []byte {
 }
 
 var decompressor = sync.OnceValue(func() *zstd.Decoder {
-	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(4), zstd.WithDecoderMaxMemory(MaxColumnBytes),
+	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(MaxColumnBytes),
 		zstd.WithDecodeAllCapLimit(true))
 	if err != nil {
 		panic(fmt.Sprintf("codec: zstd options: %v", err)) // the options are constants

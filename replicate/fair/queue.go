@@ -37,6 +37,13 @@ func NewQueue(turns, spare int) *Queue { return &Queue{turns: turns, spare: spar
 // Share returns a claim of weight 1.
 func (q *Queue) Share() *Share { return &Share{queue: q, weight: 1} }
 
+// Crowded reports whether somebody waits for a turn.
+func (q *Queue) Crowded() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.waiting) > 0
+}
+
 // SetWeight sets the weight, which is above 0, of the turns to come.
 func (s *Share) SetWeight(weight int) {
 	s.queue.mu.Lock()

@@ -25,6 +25,8 @@ type Meter struct {
 		counted  Totals
 		answered Spent // since the last Divide
 		progress progress
+
+		working, awaiting int // pieces
 	}
 }
 
@@ -57,18 +59,45 @@ func (m *Meter) Enter(s Stage) Stage {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	before := m.mu.stage
-	m.passLocked()
+	m.passLocked(m.stageLocked())
 	m.mu.stage = s
 	return before
 }
 
-// passLocked enters the time of the present stage up to now.
-func (m *Meter) passLocked() {
+// passLocked gives the time up to now to s.
+func (m *Meter) passLocked(s Stage) {
 	now := m.now()
 	if d := now.Sub(m.mu.since); d > 0 {
-		m.mu.open.Times[m.mu.stage] += d
+		m.mu.open.Times[s] += d
 	}
 	m.mu.since = now
+}
+
+// stageLocked is the present stage. Packaging of which some pieces wait for the provider, and none is worked on, is Sending.
+func (m *Meter) stageLocked() Stage {
+	if m.mu.stage == Packaging && m.mu.working == 0 && m.mu.awaiting > 0 {
+		return Sending
+	}
+	return m.mu.stage
+}
+
+// Work notes that a piece has a processor or waits for one, until end is called.
+func (m *Meter) Work() (end func()) { return m.during(&m.mu.working) }
+
+// Await notes that a piece waits for the provider, until end is called.
+func (m *Meter) Await() (end func()) { return m.during(&m.mu.awaiting) }
+
+func (m *Meter) during(pieces *int) (end func()) {
+	add := func(n int) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		before := m.stageLocked()
+		if *pieces += n; m.stageLocked() != before {
+			m.passLocked(before)
+		}
+	}
+	add(1)
+	return func() { add(-1) }
 }
 
 // Answered notes one answer of the provider.
@@ -84,7 +113,7 @@ func (m *Meter) Answered(s Spent) {
 func (m *Meter) Divide(s Stage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.passLocked()
+	m.passLocked(m.stageLocked())
 	m.mu.open.Times.divide(m.mu.answered)
 	m.mu.answered = Spent{}
 	m.mu.stage = s
@@ -97,11 +126,11 @@ func (m *Meter) Packaged(cpu time.Duration) {
 	m.mu.open.CPU += cpu
 }
 
-// End closes the epoch under way, which is committed, and begins Idle.
-func (m *Meter) End(hostBytes, packBytes int64) {
+// End closes the epoch under way, which is committed, begins Idle, and returns what the epoch took.
+func (m *Meter) End(hostBytes, packBytes int64) Times {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.passLocked()
+	m.passLocked(m.stageLocked())
 	e := m.mu.open
 	e.Times.divide(m.mu.answered)
 	e.Ended, e.HostBytes, e.PackBytes = m.mu.since, hostBytes, packBytes
@@ -115,6 +144,7 @@ func (m *Meter) End(hostBytes, packBytes int64) {
 		m.mu.recent = append(m.mu.recent[:0], m.mu.recent[1:]...)
 	}
 	m.mu.recent = append(m.mu.recent, e)
+	return e.Times
 }
 
 // Snapshot is what a Meter knows at one moment.
@@ -136,8 +166,8 @@ func (m *Meter) Snapshot() Snapshot {
 	defer m.mu.Unlock()
 	now := m.now()
 	open := m.mu.open
-	s := Snapshot{Stage: m.mu.stage, For: max(now.Sub(m.mu.since), 0), UnderWay: m.mu.progress.at(now)}
-	open.Times[m.mu.stage] += s.For
+	s := Snapshot{Stage: m.stageLocked(), For: max(now.Sub(m.mu.since), 0), UnderWay: m.mu.progress.at(now)}
+	open.Times[m.stageLocked()] += s.For
 	s.Totals = m.mu.counted
 	s.Totals.Times = m.mu.total
 	s.Totals.Times.Add(&open.Times)
