@@ -45,7 +45,7 @@ func rule(t *testing.T, s *System, a api.Access) {
 	}
 }
 
-// A writer at one door keeps writers at the other out; what the second is told names the first; an operator ends it.
+// A writer at one frontend keeps writers at the other out; what the second is told names the first; an operator ends it.
 func TestSecondWriter(t *testing.T) {
 	s := doorSystem(t)
 	n := dial(t, s, "v")
@@ -125,7 +125,7 @@ func TestAccessRules(t *testing.T) {
 		t.Error("one shall write, two shall only read")
 	}
 	if c, err := client.Dial(s.Addresses().NBD, "v"); err == nil {
-		t.Error("the NBD door lets in where only iSCSI has rules", c.Close())
+		t.Error("the NBD server lets in where only iSCSI has rules", c.Close())
 	}
 	rule(t, s, api.Access{Initiators: []api.AccessEntry{{Name: hostTwo}}})
 	if one.WriteAt(block, 0, false) == nil || two.ReadAt(block, 0) == nil {
@@ -153,7 +153,7 @@ func TestRulesOfPoints(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
-	if _, err := s.CreateSnapshot(t.Context(), groupName, "one"); err != nil {
+	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "one"); err != nil {
 		t.Fatal(err)
 	}
 	rule(t, s, api.Access{Initiators: []api.AccessEntry{{Name: hostOne}}})
@@ -214,7 +214,7 @@ func TestListeners(t *testing.T) {
 	defer stop(t, s)
 	a := s.Addresses()
 	if !strings.HasSuffix(a.NBDListeners, ",unix:"+socket) || !strings.HasPrefix(a.NBDListeners, a.NBD+",") {
-		t.Errorf("NBD door at %q, first %q", a.NBDListeners, a.NBD)
+		t.Errorf("NBD server at %q, first %q", a.NBDListeners, a.NBD)
 	}
 	portals := strings.Split(a.ISCSIListeners, ",")
 	for _, p := range portals {
@@ -238,7 +238,7 @@ func TestListeners(t *testing.T) {
 	}
 }
 
-// Discovery tells the portals that are set instead of where the door listens.
+// Discovery tells the portals that are set instead of where the frontend listens.
 func TestAdvertisedPortals(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}

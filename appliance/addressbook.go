@@ -7,13 +7,19 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 )
 
+// addressBook keeps over restarts where the nodes of the cluster answer.
+type addressBook struct {
+	*process
+	node *clusterNode
+}
+
 // providers are the addresses to begin with: the configured ones, and those that a gateway has learnt before. Nodes can have
 // moved since the configuration was written; a name in it is looked up anew at each attempt to connect.
-func (s *System) providers() []string {
+func (s *addressBook) providers() []string {
 	list := slices.Clone(s.cfg.Providers)
-	if s.provider != nil {
-		list = []string{s.provider.Address()}
-		if s.role == api.RoleProvider || s.provider.Alone() {
+	if s.node.raft != nil {
+		list = []string{s.node.raft.Address()}
+		if s.role == api.RoleProvider || s.node.raft.Alone() {
 			return list
 		}
 	}
@@ -31,7 +37,7 @@ func (s *System) providers() []string {
 
 // remember keeps where the members answer, of a gateway in its folder, and beside certificates that were got by joining:
 // after all of them have moved the next start finds them.
-func (s *System) remember(addresses []string) {
+func (s *addressBook) remember(addresses []string) {
 	if len(addresses) == 0 {
 		return
 	}
@@ -43,7 +49,7 @@ func (s *System) remember(addresses []string) {
 	}
 }
 
-func (s *System) keepMembers(dir string, addresses []string) {
+func (s *addressBook) keepMembers(dir string, addresses []string) {
 	known, err := certs.Members(dir)
 	addresses = slices.Sorted(slices.Values(addresses))
 	slices.Sort(known)

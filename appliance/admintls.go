@@ -1,6 +1,7 @@
 package appliance
 
 import (
+	"context"
 	"crypto/tls"
 	"net"
 	"path/filepath"
@@ -14,7 +15,7 @@ import (
 const adminLook = 10 * time.Second
 
 // adminTLS makes l speak TLS where it is to: outside loopback, unless it is switched off, and where it is switched on.
-func (s *System) adminTLS(l net.Listener) (net.Listener, error) {
+func (s *adminPort) adminTLS(l net.Listener) (net.Listener, error) {
 	local := isLoopback(l.Addr())
 	if s.cfg.AdminTLS == config.Off || s.cfg.AdminTLS == "auto" && local && s.cfg.AdminTLSCert == "" {
 		if !local {
@@ -22,15 +23,13 @@ func (s *System) adminTLS(l net.Listener) (net.Listener, error) {
 		}
 		return l, nil
 	}
-	d := &doorTLS{what: "admin port", cert: s.cfg.AdminTLSCert, key: s.cfg.AdminTLSKey}
+	d := &serverTLS{what: "admin port", cert: s.cfg.AdminTLSCert, key: s.cfg.AdminTLSKey}
 	d.failed = func(err error) {
 		s.event("warning", "admin.tls", "the admin port goes on with the certificate that it has: "+err.Error())
 	}
 	d.changed = func(pem []byte) {
 		s.log.Info("the admin port has a certificate", "certificate sha256", certs.Fingerprint(pem))
-		s.mu.Lock()
-		run := s.mu.run
-		s.mu.Unlock()
+		run := s.run.Load()
 		if run == nil {
 			return
 		}
@@ -55,24 +54,8 @@ func (s *System) adminTLS(l net.Listener) (net.Listener, error) {
 
 // watchAdminTLS looks at the files from time to time, so that commands on this machine, which compare with the run file,
 // know a new certificate before they meet it.
-func (s *System) watchAdminTLS(d *doorTLS) {
-	stop, done := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(done)
-		tick := time.NewTicker(adminLook)
-		defer tick.Stop()
-		for {
-			select {
-			case <-stop:
-				return
-			case <-tick.C:
-				_, _ = d.current(nil) // an error has been told of
-			}
-		}
-	}()
-	s.closing.add("certificate of the admin port", func() error {
-		close(stop)
-		<-done
-		return nil
+func (s *adminPort) watchAdminTLS(d *serverTLS) {
+	s.closing.every("certificate of the admin port", adminLook, func(context.Context) {
+		_, _ = d.current(nil) // an error has been told of
 	})
 }

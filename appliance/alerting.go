@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,9 +20,13 @@ const (
 	filesEvery  = 10 * time.Minute // between two looks at certificates
 )
 
-// alerting watches the system in a goroutine of its own.
+// alerting watches the system in a goroutine of its own, and tells receivers what is wrong. It guards alerts and silences.
 type alerting struct {
-	system *System
+	*process
+	groups   *groupSet
+	overview *overview
+	twins    func(time.Time) map[string]string
+
 	rules  []alerts.Rule
 	sender *alerts.Sender
 
@@ -33,75 +38,47 @@ type alerting struct {
 	mu     struct {
 		sync.Mutex
 		engine   *alerts.Engine
+		groupOf  func(*alerts.Alert) string // as of the latest look
 		mismatch map[string]string
 	}
 }
 
-// startAlerts begins to watch.
-func (s *System) startAlerts() error {
-	rules, err := alerts.Rules(s.cfg.Alerts, s.objective())
+// start begins to watch.
+func (a *alerting) start() error {
+	rules, err := alerts.Rules(a.cfg.Alerts, time.Duration(a.cfg.RPO))
 	if err != nil {
 		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
-	a := &alerting{system: s, rules: rules, histories: make(map[string]*alerts.History)}
-	a.sender = alerts.NewSender(alerts.Receivers(s.cfg.Alerts), a.save, s.log.With("room", "alerts"))
-	a.mu.engine = alerts.NewEngine(rules)
+	a.rules, a.histories = rules, make(map[string]*alerts.History)
+	a.sender = alerts.NewSender(alerts.Receivers(a.cfg.Alerts), a.save, a.log.With("room", "alerts"))
+	a.mu.engine, a.mu.groupOf = alerts.NewEngine(rules), alerts.GroupsOf(&api.Status{})
 	if err := a.restore(); err != nil {
 		a.sender.Close()
 		return err
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	joined := make(chan struct{})
-	go func() {
-		defer close(joined)
-		a.watch(ctx)
-	}()
-	s.alerts = a
-	s.closing.add("alerts", func() error {
-		cancel()
-		<-joined
+	a.closing.add("sending of alerts", func() error {
 		a.sender.Close()
 		return nil
+	})
+	a.closing.every("alerts", alertsEvery, func(context.Context) {
+		if a.phase() == api.HealthOK {
+			a.look(time.Now())
+		}
 	})
 	return nil
 }
 
-// holdTo holds the lag against another recovery point objective from now on.
-func (a *alerting) holdTo(objective time.Duration) error {
-	rules, err := alerts.Rules(a.system.cfg.Alerts, objective)
-	if err != nil {
-		return err
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.rules = rules
-	a.mu.engine.SetRules(rules)
-	return nil
-}
-
-func (a *alerting) watch(ctx context.Context) {
-	tick := time.NewTicker(alertsEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		if a.system.phase() == api.HealthOK {
-			a.look(ctx, time.Now())
-		}
-	}
-}
-
 // look observes everything once, and tells what changed.
-func (a *alerting) look(ctx context.Context, now time.Time) {
-	seen := alerts.Look(a.facts(ctx, now))
+func (a *alerting) look(now time.Time) {
+	f := a.facts(now)
+	seen, groupOf := alerts.Look(f), alerts.GroupsOf(&f.Status)
 	a.mu.Lock()
+	a.mu.groupOf = groupOf
+	a.mu.engine.SetOwnRules(a.lagRules())
 	changes := a.mu.engine.Step(now, seen)
 	told := a.mu.engine.Tell(now, changes)
-	for _, c := range told { // with mu held, so that what is saved has each either to be told or waiting
-		a.sender.Send(alerts.MessageOf(a.system.shownName(), now, c))
+	for _, c := range told { // with mu locked, so that what is saved has each either to be told or waiting
+		a.sender.Send(alerts.MessageOf(a.shownName(), now, c))
 	}
 	a.mu.Unlock()
 	if len(changes)+len(told) > 0 {
@@ -112,25 +89,47 @@ func (a *alerting) look(ctx context.Context, now time.Time) {
 		if c.Status == alerts.StatusFiring {
 			level, kind = c.Alert.Rule.Level, "alert.firing"
 		}
-		a.system.event(level, kind, c.Alert.Rule.Name+": "+c.Alert.Text)
+		a.publish(api.Event{Level: level, Kind: kind, Text: c.Alert.Rule.Name + ": " + c.Alert.Text, Group: groupOf(&c.Alert)})
 	}
 }
 
-func (a *alerting) facts(ctx context.Context, now time.Time) *alerts.Facts {
-	s := a.system
-	f := &alerts.Facts{Now: now, Status: s.Status(), Lag: make(map[string]api.Lag), Space: make(map[string]alerts.Space),
+// lagRule is the rule by which the lag of a group is judged: each has its own objective.
+func (a *alerting) lagRule(group string) (alerts.Rule, bool) {
+	slot := a.groups.named(group)
+	if slot == nil {
+		return alerts.Rule{}, false
+	}
+	rules, _ := alerts.Rules(a.cfg.Alerts, slot.objective()) // the start has checked them
+	i := slices.IndexFunc(rules, func(r alerts.Rule) bool { return r.Name == alerts.RuleLag })
+	if i < 0 {
+		return alerts.Rule{}, false
+	}
+	return rules[i], true
+}
+
+// lagRules returns those that are not the configured one, by group.
+func (a *alerting) lagRules() map[string]alerts.Rule {
+	out := make(map[string]alerts.Rule)
+	for _, slot := range a.groups.all() {
+		if slot.objective() != time.Duration(a.cfg.RPO) {
+			out[slot.name], _ = a.lagRule(slot.name)
+		}
+	}
+	return out
+}
+
+func (a *alerting) facts(now time.Time) *alerts.Facts {
+	f := &alerts.Facts{Now: now, Status: a.overview.Status(), Lag: make(map[string]api.Lag), Space: make(map[string]alerts.Space),
 		Mismatch: make(map[string]string), Scrambled: make(map[string]alerts.Rise)}
-	if s.gateway != nil {
-		for _, g := range f.Status.Groups {
-			if l, err := s.ExplainLag(ctx, g.Name); err == nil {
-				f.Lag[g.Name] = l
-			}
+	if a.hasGateway() {
+		for _, g := range a.groups.serving() {
+			f.Lag[g.name] = g.status().lag()
 		}
 		a.sample(f)
-		f.Twins = s.gateway.twins.now(s.gateway, now)
+		f.Twins = a.twins(now)
 	}
-	if space, err := spaceOf(s.cfg.Data); err == nil {
-		f.Space[s.cfg.Data] = space
+	if space, err := spaceOf(a.cfg.Data); err == nil {
+		f.Space[a.cfg.Data] = space
 	}
 	f.Certificates = a.certificates(now)
 	a.mu.Lock()
@@ -167,14 +166,13 @@ func (a *alerting) certificates(now time.Time) map[string]time.Time {
 		return a.ends
 	}
 	a.looked, a.ends = now, make(map[string]time.Time)
-	s := a.system
-	dir := s.cfg.Certs
+	dir := a.cfg.Certs
 	if dir == "" {
-		dir = filepath.Join(s.cfg.Data, "certs")
+		dir = filepath.Join(a.cfg.Data, "certs")
 	}
-	places := []string{dir, filepath.Join(dir, localGateway), filepath.Join(s.cfg.Data, "web"), filepath.Join(s.cfg.Data, "nbd-tls")}
-	if s.cfg.NBDTLSCert != "" {
-		places = append(places, s.cfg.NBDTLSCert)
+	places := []string{dir, filepath.Join(dir, localGateway), filepath.Join(a.cfg.Data, "web"), filepath.Join(a.cfg.Data, "nbd-tls")}
+	if a.cfg.NBDTLSCert != "" {
+		places = append(places, a.cfg.NBDTLSCert)
 	}
 	for _, p := range places {
 		list, _ := certs.Show(p) // not every role has all of them
@@ -196,9 +194,6 @@ func spaceOf(dir string) (alerts.Space, error) {
 
 // differs notes that both sides differ in content, or with "" that they do not any more.
 func (a *alerting) differs(what, text string) {
-	if a == nil {
-		return
-	}
 	if a.noteDifference(what, text) {
 		a.save()
 	}
@@ -228,13 +223,19 @@ func (a *alerting) verified(v api.VerifyVolume) {
 }
 
 // Alerts implements admin.Alerter.
-func (s *System) Alerts() api.Alerts {
-	var out api.Alerts
-	if s.phase() == api.HealthStarting || s.alerts == nil {
+func (a *alerting) Alerts() api.Alerts {
+	out := a.list()
+	if a.up() == nil {
+		out.Health = a.overview.Health()
+	}
+	return out
+}
+
+// list is Alerts without the health.
+func (a *alerting) list() (out api.Alerts) {
+	if a.up() != nil {
 		return out
 	}
-	out.Health = s.Health()
-	a := s.alerts
 	now := time.Now()
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -245,12 +246,15 @@ func (s *System) Alerts() api.Alerts {
 		}
 		out.Items = append(out.Items, api.Alert{Rule: x.Rule.Name, Level: x.Rule.Level, Subject: x.Subject, State: state, Since: x.Since,
 			Fired: x.Fired, Ended: x.Ended, Value: x.Value, Limit: x.Rule.Limit, Unit: x.Rule.Unit, Text: x.Text, Action: x.Action,
-			SilencedUntil: a.mu.engine.SilencedUntil(now, &x)})
+			Group: a.mu.groupOf(&x), SilencedUntil: a.mu.engine.SilencedUntil(now, &x)})
 	}
 	for _, x := range a.mu.engine.Silences(now) {
 		out.Silences = append(out.Silences, describeSilence(x))
 	}
-	for _, r := range a.rules { // holdTo replaces them with mu held, as it is here
+	for _, r := range a.rules {
+		if own, ok := a.lagRule(api.DefaultGroup); ok && r.Name == own.Name {
+			r = own
+		}
 		out.Rules = append(out.Rules, api.AlertRule{Name: r.Name, Level: r.Level, Limit: r.Limit, Unit: r.Unit, ForSeconds: r.For.Seconds(), About: r.About})
 	}
 	out.Receivers = describeOutcomes(a.sender.Outcomes())
@@ -258,22 +262,21 @@ func (s *System) Alerts() api.Alerts {
 }
 
 // firing lists what is wrong now, without what was.
-func (s *System) firing() (out []api.Alert) {
-	for _, a := range s.Alerts().Items {
-		if a.State == alerts.StatusFiring {
-			out = append(out, a)
+func (a *alerting) firing() (out []api.Alert) {
+	for _, x := range a.list().Items {
+		if x.State == alerts.StatusFiring {
+			out = append(out, x)
 		}
 	}
 	return out
 }
 
 // TestAlerts implements admin.Alerter.
-func (s *System) TestAlerts(ctx context.Context) (api.AlertTest, error) {
-	a, err := s.watching()
-	if err != nil {
+func (a *alerting) TestAlerts(ctx context.Context) (api.AlertTest, error) {
+	if err := a.up(); err != nil {
 		return api.AlertTest{}, err
 	}
-	return api.AlertTest{Receivers: describeOutcomes(a.sender.Test(ctx, alerts.TestMessage(s.shownName(), time.Now())))}, nil
+	return api.AlertTest{Receivers: describeOutcomes(a.sender.Test(ctx, alerts.TestMessage(a.shownName(), time.Now())))}, nil
 }
 
 func describeOutcomes(of []alerts.Outcome) (out []api.AlertReceiver) {

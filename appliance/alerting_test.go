@@ -32,17 +32,17 @@ func TestAlertsOfASystem(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
 	now := time.Now()
-	s.alerts.verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
-	s.alerts.look(t.Context(), now)
-	if m := <-got; m.Rule != alerts.RuleMismatch || m.Status != alerts.StatusFiring || m.System != s.name {
+	s.alerting.verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
+	s.alerting.look(now)
+	if m := <-got; m.Rule != alerts.RuleMismatch || m.Status != alerts.StatusFiring || m.System != s.certName {
 		t.Errorf("%+v", m)
 	}
 	if l := s.Alerts(); len(l.Items) != 1 || l.Items[0].State != "firing" || len(l.Rules) == 0 || len(l.Receivers) != 1 {
 		t.Errorf("%+v", l)
 	}
-	s.alerts.verified(api.VerifyVolume{Volume: "v", Equal: true})
-	s.alerts.look(t.Context(), now.Add(time.Second))
-	s.alerts.look(t.Context(), now.Add(2*alerts.ClearFor))
+	s.alerting.verified(api.VerifyVolume{Volume: "v", Equal: true})
+	s.alerting.look(now.Add(time.Second))
+	s.alerting.look(now.Add(2 * alerts.ClearFor))
 	if m := <-got; m.Status != alerts.StatusResolved {
 		t.Errorf("%+v", m)
 	}

@@ -25,7 +25,7 @@ func (a *alerting) restore() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mu.mismatch = make(map[string]string)
-	dir := filepath.Join(a.system.cfg.Data, adminFolder)
+	dir := filepath.Join(a.cfg.Data, adminFolder)
 	path := filepath.Join(dir, alertsFile)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("alerts: %w", err)
@@ -39,7 +39,7 @@ func (a *alerting) restore() error {
 		err = a.mu.engine.Restore(s)
 	}
 	if err != nil {
-		a.system.event("error", "alert.forgotten", fmt.Sprintf("which alerts fired before the start, and what is silenced, is not known (%v); the file is kept as %s",
+		a.event("error", "alert.forgotten", fmt.Sprintf("which alerts fired before the start, and what is silenced, is not known (%v); the file is kept as %s",
 			err, path+asideSuffix))
 		return durable.Rename(path, path+asideSuffix)
 	}
@@ -53,7 +53,7 @@ func (a *alerting) restore() error {
 // save keeps alerts, silences and messages that wait. A disk that does not take them is told of, and does not keep alerts from being sent.
 func (a *alerting) save() {
 	if err := a.keep(); err != nil {
-		a.system.log.Error("alerts can not be kept over a restart", "room", "alerts", "error", err)
+		a.log.Error("alerts can not be kept over a restart", "room", "alerts", "error", err)
 	}
 }
 
@@ -66,13 +66,12 @@ func (a *alerting) keep() error {
 	s.Mismatch = maps.Clone(a.mu.mismatch)
 	s.Waiting = a.sender.Waiting()
 	a.mu.Unlock()
-	return durable.ReplaceJSON(filepath.Join(a.system.cfg.Data, adminFolder, alertsFile), s)
+	return durable.ReplaceJSON(filepath.Join(a.cfg.Data, adminFolder, alertsFile), s)
 }
 
 // SilenceAlerts implements admin.Alerter.
-func (s *System) SilenceAlerts(_ context.Context, c api.SilenceCreate, by string) (api.Silence, error) {
-	a, err := s.watching()
-	if err != nil {
+func (a *alerting) SilenceAlerts(_ context.Context, c api.SilenceCreate, by string) (api.Silence, error) {
+	if err := a.up(); err != nil {
 		return api.Silence{}, err
 	}
 	seconds := c.ForSeconds
@@ -94,9 +93,8 @@ func (s *System) SilenceAlerts(_ context.Context, c api.SilenceCreate, by string
 }
 
 // EndSilence implements admin.Alerter.
-func (s *System) EndSilence(_ context.Context, id string) error {
-	a, err := s.watching()
-	if err != nil {
+func (a *alerting) EndSilence(_ context.Context, id string) error {
+	if err := a.up(); err != nil {
 		return err
 	}
 	if err := a.endSilence(id); err != nil {
@@ -109,14 +107,6 @@ func (a *alerting) endSilence(id string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.mu.engine.EndSilence(id)
-}
-
-// watching returns what watches, once the system has started.
-func (s *System) watching() (*alerting, error) {
-	if s.phase() == api.HealthStarting || s.alerts == nil {
-		return nil, fmt.Errorf("%w: the system is starting", api.ErrUnavailable)
-	}
-	return s.alerts, nil
 }
 
 func describeSilence(s alerts.Silence) api.Silence {

@@ -40,14 +40,14 @@ func TestMessagesOverRestart(t *testing.T) {
 	c.Alerts.Rules = map[config.RuleName]config.AlertRule{alerts.RuleCapacity: {Limit: &full}}
 	away.Store(true)
 	s := start(t, api.RoleAll, c)
-	s.alerts.verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
-	s.alerts.look(t.Context(), time.Now())
+	s.alerting.verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
+	s.alerting.look(time.Now())
 	<-tried
 	stop(t, s)
 
 	away.Store(false)
 	s = start(t, api.RoleAll, c)
-	until(t, "a message after the restart", func() bool { return len(got) == 1 && len(s.alerts.sender.Waiting()) == 0 })
+	until(t, "a message after the restart", func() bool { return len(got) == 1 && len(s.alerting.sender.Waiting()) == 0 })
 	if m := <-got; m.Rule != alerts.RuleMismatch || m.Status != alerts.StatusFiring {
 		t.Errorf("told after the restart: %+v", m)
 	}
@@ -66,15 +66,15 @@ func TestAlertsOverRestart(t *testing.T) {
 	c.Alerts.Rules = map[config.RuleName]config.AlertRule{alerts.RuleCapacity: {Limit: &full}}
 	s := start(t, api.RoleAll, c)
 	now := time.Now()
-	s.alerts.verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
-	s.alerts.look(t.Context(), now)
+	s.alerting.verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
+	s.alerting.look(now)
 	if _, err := s.SilenceAlerts(t.Context(), api.SilenceCreate{Rule: alerts.RuleMismatch, ForSeconds: 3600, Reason: "known"}, "ann"); err != nil {
 		t.Fatal(err)
 	}
 	stop(t, s)
 
 	s = start(t, api.RoleAll, c)
-	s.alerts.look(t.Context(), now.Add(2*alerts.ClearFor))
+	s.alerting.look(now.Add(2 * alerts.ClearFor))
 	l := s.Alerts()
 	if len(l.Items) != 1 || l.Items[0].State != "firing" || !l.Items[0].Since.Equal(now) || l.Items[0].SilencedUntil.IsZero() ||
 		len(l.Silences) != 1 || l.Silences[0].By != "ann" {

@@ -11,7 +11,7 @@ const bootFile = "/proc/sys/kernel/random/boot_id"
 
 // noteBoot notes in which run of the machine the gateway works, until it has ended in order. lostMemory says that the one
 // before ended with its machine: what it had in memory alone is gone.
-func (g *gateway) noteBoot() (lostMemory bool, err error) {
+func (g *shared) noteBoot() (lostMemory bool, err error) {
 	b, err := os.ReadFile(bootFile)
 	if err != nil {
 		return false, fmt.Errorf("which run of the machine this is: %w", err)
@@ -20,22 +20,22 @@ func (g *gateway) noteBoot() (lostMemory bool, err error) {
 	if boot != last {
 		err = g.file.change(func(f *gatewayFile) { f.Boot = boot })
 	}
-	g.system.closing.add("note of the machine's run", func() error {
+	g.closing.add("note of the machine's run", func() error {
 		return g.file.change(func(f *gatewayFile) { f.Boot = "" })
 	})
 	return last != "" && last != boot, err
 }
 
 // tellLost names the volumes whose hosts may miss writes, if they went on while the machine did not.
-func (g *gateway) tellLost() {
+func (g *group) tellLost() {
 	var names []string
-	for _, v := range g.group.Volumes() {
+	for _, v := range g.path.Volumes() {
 		if v.Cached() {
 			names = append(names, v.Name())
 		}
 	}
 	if len(names) > 0 {
-		g.system.event("warning", "volume.lost", fmt.Sprintf("this machine went down under the gateway: of volumes with cached writes (%s) the last ones may be missing. "+
+		g.event("warning", "volume.lost", fmt.Sprintf("this machine went down under the gateway: of volumes with cached writes (%s) the last ones may be missing. "+
 			"Hosts that went on do not notice: restart them, so that they check their file systems", strings.Join(names, ", ")))
 	}
 }

@@ -34,8 +34,7 @@ func TestLostMemoryIsTold(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.Boot = "another run of the machine, which did not end in order"
-	if err := f.write(c.Data); err != nil {
+	if err := f.change(func(f *gatewayFile) { f.Boot = "another run of the machine, which did not end in order" }); err != nil {
 		t.Fatal(err)
 	}
 	s = start(t, api.RoleAll, c)

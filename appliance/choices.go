@@ -24,25 +24,28 @@ func without[V any](m map[ident.UUID]V, id ident.UUID) map[ident.UUID]V {
 }
 
 // forgetChoices drops what was chosen for a volume that is deleted.
-func (g *gateway) forgetChoices(id ident.UUID) error {
+func (g *shared) forgetChoices(id ident.UUID) error {
 	return g.file.change(func(f *gatewayFile) {
 		f.Sensitivity, f.Writes, f.Modes = without(f.Sensitivity, id), without(f.Writes, id), without(f.Modes, id)
 	})
 }
 
 // keptModes keeps in DATA/gateway.json what initiators have set on volumes, and nothing for points.
-type keptModes struct{ gateway *gateway }
+type keptModes struct {
+	file   *record[gatewayFile]
+	groups *groupSet
+}
 
 var _ scsi.Store = keptModes{}
 
 // Load implements scsi.Store.
-func (k keptModes) Load(id [16]byte) ([]byte, error) { return k.gateway.file.get().Modes[id], nil }
+func (k keptModes) Load(id [16]byte) ([]byte, error) { return k.file.get().Modes[id], nil }
 
 // Save implements scsi.Store.
 func (k keptModes) Save(id [16]byte, record []byte) error {
-	for _, v := range k.gateway.group.Volumes() {
+	for _, v := range k.groups.volumes() {
 		if v.ID().UUID == ident.UUID(id) {
-			return k.gateway.file.change(func(f *gatewayFile) { f.Modes = with(f.Modes, id, json.RawMessage(record)) })
+			return k.file.change(func(f *gatewayFile) { f.Modes = with(f.Modes, id, json.RawMessage(record)) })
 		}
 	}
 	return nil

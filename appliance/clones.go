@@ -17,86 +17,50 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// startClones opens the clones of this machine. They are served as soon as the doors open; the cluster may come later.
-func (s *System) startClones() error {
+// clones makes, fills and deletes the points that this machine serves as disks. It owns their set.
+type clones struct {
+	*process
+	cluster *cluster
+	groups  *groupSet
+	pins    *pins
+	hosts   interface {
+		attachedTo(export string) string
+		tellExposed()
+	}
+	set   *clone.Set
+	fills *fills
+}
+
+// start opens the clones of this machine. They are served as soon as the frontends open; the cluster may come later.
+func (s *clones) start() error {
 	set, err := clone.Open(clone.Options{
-		Dir: filepath.Join(s.cfg.Data, "clones"), Pins: s.pins(), Base: s.basePoint,
+		Dir: filepath.Join(s.cfg.Data, "clones"), Pins: s.pins.atCluster(), Base: s.basePoint,
 		Cached: s.cfg.Writes == config.WritesCached,
 		Now:    s.clock.Now, Logger: s.log.With("room", "clones"),
 	})
 	if err != nil {
 		return err
 	}
-	s.clones = set
+	s.set = set
 	s.closing.add("clones", set.Close)
-	s.closing.add("points that are read", s.readings.close)
 	s.closing.add("filling of clones", s.fills.close)
 	return nil
 }
 
 // basePoint reads a volume at a point for a clone.
-func (s *System) basePoint(p ident.Point, v clone.Volume) clone.Base {
+func (s *clones) basePoint(p ident.Point, v clone.Volume) clone.Base {
 	return &pointDevice{calls: s.cluster.calls, name: v.Name + " at " + p.String(), point: rpc.FromPoint(p), volume: v.ID,
 		size: v.Size, blockSize: v.BlockSize, phase: s.phase}
 }
 
-// clonePins keeps the points of clones in the cluster.
-type clonePins struct {
-	calls   rpc.PointsClient
-	readers *readers
-}
-
-var _ clone.Pins = clonePins{}
-
-func (c clonePins) Pin(ctx context.Context, id ident.UUID, p ident.Point, note string) error {
-	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
-	defer cancel()
-	_, err := c.calls.AddPin(ctx, &rpc.AddPinRequest{Pin: &rpc.Pin{Id: id[:], Point: rpc.FromPoint(p), Note: note}})
-	return err
-}
-
-func (c clonePins) Unpin(ctx context.Context, id ident.UUID) error {
-	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
-	defer cancel()
-	_, err := c.calls.RemovePin(ctx, &rpc.RemovePinRequest{Id: id[:]})
-	if errors.Is(err, rpc.ErrUnknown) {
-		return nil
-	}
-	return err
-}
-
-// Pinned lists the pins of clones: other things that read points have pins of their own notes. Those of readers that ended with an
-// earlier process are released.
-func (c clonePins) Pinned(ctx context.Context) ([]ident.UUID, error) {
-	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
-	defer cancel()
-	r, err := c.calls.Pins(ctx, &rpc.PinsRequest{Own: true})
-	if err != nil {
-		return nil, err
-	}
-	var out []ident.UUID
-	for _, p := range r.GetPins() {
-		id, err := rpc.ToUUID(p.GetId())
-		if err != nil {
-			return nil, err
-		}
-		if c.readers.stale(id, p.GetNote()) {
-			if err := c.Unpin(ctx, id); err != nil {
-				return nil, err
-			}
-		}
-		if clone.IsNote(p.GetNote()) {
-			out = append(out, id)
-		}
-	}
-	return out, nil
-}
-
 // cloneDevice returns the device that is served as VOLUME@NAME for a clone called name, nil if there is none.
-func (s *System) cloneDevice(volume, name string) (target.Device, error) {
-	c := s.clones.Find(name)
+func (s *clones) cloneDevice(volume, name string) (target.Device, error) {
+	c := s.set.Find(name)
 	if c == nil {
 		return nil, nil
+	}
+	if len(c.Spec().Volumes) > 0 && !slices.ContainsFunc(c.Spec().Volumes, func(v clone.Volume) bool { return v.Name == volume }) {
+		return nil, nil // another group may have a point of that name
 	}
 	if err := c.Err(); err != nil {
 		return nil, err
@@ -108,23 +72,31 @@ func (s *System) cloneDevice(volume, name string) (target.Device, error) {
 }
 
 // cloneDevices lists what is served of clones.
-func (s *System) cloneDevices() []*clone.Device {
+func (s *clones) cloneDevices() []*clone.Device {
 	var out []*clone.Device
-	for _, c := range s.clones.List() {
+	for _, c := range s.set.List() {
 		out = append(out, c.Devices()...)
 	}
 	return out
 }
 
-func (s *System) clonesUp() (*clone.Set, error) {
-	if s.phase() == api.HealthStarting || s.clones == nil {
-		return nil, fmt.Errorf("%w: the system is starting", api.ErrUnavailable)
+// cloned reports whether a clone of a group has a name, which none of its points may have then.
+func (s *clones) cloned(group ident.GroupID, name string) bool {
+	c := s.set.Find(name)
+	return c != nil && c.Spec().Point.Group == group
+}
+
+func (s *clones) needs(pin ident.UUID) bool { return s.set.Needs(pin) }
+
+func (s *clones) clonesUp() (*clone.Set, error) {
+	if err := s.up(); err != nil {
+		return nil, err
 	}
-	return s.clones, nil
+	return s.set, nil
 }
 
 // Clones implements admin.Clones.
-func (s *System) Clones(context.Context) ([]api.Clone, error) {
+func (s *clones) Clones(context.Context) ([]api.Clone, error) {
 	set, err := s.clonesUp()
 	if err != nil {
 		return nil, err
@@ -136,7 +108,7 @@ func (s *System) Clones(context.Context) ([]api.Clone, error) {
 	return out, nil
 }
 
-func (s *System) describeClone(c *clone.Clone) api.Clone {
+func (s *clones) describeClone(c *clone.Clone) api.Clone {
 	spec := c.Spec()
 	out := api.Clone{ID: spec.ID.String(), Name: spec.Name, Group: spec.Group, Point: apiPoint(spec.Point), PointName: spec.PointName,
 		ReadOnly: spec.ReadOnly, Created: spec.Created, OwnBytes: c.OwnBytes(), Filled: c.Filled()}
@@ -151,13 +123,8 @@ func (s *System) describeClone(c *clone.Clone) api.Clone {
 	return out
 }
 
-// attachOf says how a host reaches what the doors serve under name.
-func (s *System) attachOf(name string, volume ident.UUID) api.Attach {
-	return attachOf(s.Addresses(), name, volume)
-}
-
 // CreateClone implements admin.Clones.
-func (s *System) CreateClone(ctx context.Context, in api.CloneCreate) (api.Clone, error) {
+func (s *clones) CreateClone(ctx context.Context, in api.CloneCreate) (api.Clone, error) {
 	set, err := s.clonesUp()
 	if err != nil {
 		return api.Clone{}, err
@@ -165,7 +132,7 @@ func (s *System) CreateClone(ctx context.Context, in api.CloneCreate) (api.Clone
 	started := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
-	id, group, err := s.groupID(ctx, in.Group)
+	id, group, err := s.groups.id(ctx, in.Group)
 	if err != nil {
 		return api.Clone{}, err
 	}
@@ -192,14 +159,14 @@ func (s *System) CreateClone(ctx context.Context, in api.CloneCreate) (api.Clone
 	}
 	s.event("info", "clone.created", fmt.Sprintf("clone %s of point %s at %d is served after %d ms", c.Spec().Name, in.Point,
 		info.GetPoint().GetEnd(), time.Since(started).Milliseconds()))
-	if s.gateway == nil {
-		tellExposed(s)
+	if !s.hasGateway() {
+		s.hosts.tellExposed()
 	}
 	return s.describeClone(c), nil
 }
 
 // cloneSpec describes the clone that is asked for.
-func (s *System) cloneSpec(group string, info *rpc.PointInfo, in api.CloneCreate) (clone.Spec, error) {
+func (s *clones) cloneSpec(group string, info *rpc.PointInfo, in api.CloneCreate) (clone.Spec, error) {
 	p, err := rpc.ToPoint(info.GetPoint())
 	if err != nil {
 		return clone.Spec{}, err
@@ -240,7 +207,7 @@ func (s *System) cloneSpec(group string, info *rpc.PointInfo, in api.CloneCreate
 }
 
 // clonePlace checks where a volume's content shall go.
-func (s *System) clonePlace(place string) (string, error) {
+func (s *clones) clonePlace(place string) (string, error) {
 	if place == "" {
 		return "", nil
 	}
@@ -257,7 +224,7 @@ func (s *System) clonePlace(place string) (string, error) {
 }
 
 // DeleteClone implements admin.Clones.
-func (s *System) DeleteClone(_ context.Context, name string, force bool) error {
+func (s *clones) DeleteClone(_ context.Context, name string, force bool) error {
 	set, err := s.clonesUp()
 	if err != nil {
 		return err
@@ -267,7 +234,7 @@ func (s *System) DeleteClone(_ context.Context, name string, force bool) error {
 		return fmt.Errorf("%w: clone %q", api.ErrNotFound, name)
 	}
 	for _, d := range c.Devices() {
-		if who := s.attachedTo(d.Name()); who != "" && !force {
+		if who := s.hosts.attachedTo(d.Name()); who != "" && !force {
 			return api.Advise(fmt.Errorf("%w: clone %s is attached by %s", api.ErrConflict, d.Name(), who), "detach it there first, or force it")
 		}
 		if place := d.Spec().Place; place != "" && d.OwnBytes() > 0 && !d.Filled() && !force {
@@ -283,7 +250,7 @@ func (s *System) DeleteClone(_ context.Context, name string, force bool) error {
 }
 
 // FillClone implements admin.Clones.
-func (s *System) FillClone(ctx context.Context, name string, report func(api.Progress)) (api.Clone, error) {
+func (s *clones) FillClone(ctx context.Context, name string, report func(api.Progress)) (api.Clone, error) {
 	set, err := s.clonesUp()
 	if err != nil {
 		return api.Clone{}, err
@@ -313,22 +280,4 @@ func cloneError(err error) error {
 		}
 	}
 	return clusterError(err)
-}
-
-// pinsOf returns who keeps a point, for people; empty when nobody does.
-func (s *System) pinsOf(ctx context.Context, p *rpc.PointInfo) (string, error) {
-	r, err := rpc.NewPointsClient(s.cluster.client).Pins(ctx, &rpc.PinsRequest{})
-	if err != nil {
-		return "", err
-	}
-	want, err := rpc.ToPoint(p.GetPoint())
-	if err != nil {
-		return "", err
-	}
-	for _, x := range r.GetPins() {
-		if have, err := rpc.ToPoint(x.GetPoint()); err == nil && have == want {
-			return x.GetNote() + " of " + x.GetOwner(), nil
-		}
-	}
-	return "", nil
 }

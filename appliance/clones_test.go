@@ -37,7 +37,7 @@ func get(t *testing.T, s *System, export string, off int64, n int) []byte {
 	return p
 }
 
-// getISCSI reads through the other door.
+// getISCSI reads through the other frontend.
 func getISCSI(t *testing.T, s *System, export string, off int64, n int) []byte {
 	t.Helper()
 	i, err := initiator.Dial(t.Context(), s.Addresses().ISCSI, iscsi.IQN(export), initiator.Options{})
@@ -65,21 +65,21 @@ func TestClones(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	list, err := s.Snapshots(t.Context(), groupName)
+	list, err := s.Snapshots(t.Context(), api.DefaultGroup)
 	if err != nil || len(list) == 0 {
 		t.Fatalf("points: %v, %v", list, err)
 	}
 	point := list[0] // the head: nothing but the clones keeps it
 	end := pointText(point)
-	both, err := s.CreateClone(t.Context(), api.CloneCreate{Group: groupName, Point: end, Name: "both", Writable: true})
+	both, err := s.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: end, Name: "both", Writable: true})
 	if err != nil || len(both.Volumes) != 2 {
 		t.Fatalf("clone: %+v, %v", both, err)
 	}
-	one, err := s.CreateClone(t.Context(), api.CloneCreate{Group: groupName, Point: end, Volumes: []string{"v"}, Writable: true})
+	one, err := s.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: end, Volumes: []string{"v"}, Writable: true})
 	if err != nil || one.Name != "clone-1" {
 		t.Fatalf("clone: %+v, %v", one, err)
 	}
-	if _, err := s.CreateClone(t.Context(), api.CloneCreate{Group: groupName, Point: end, Name: "still"}); err != nil {
+	if _, err := s.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: end, Name: "still"}); err != nil {
 		t.Fatal(err)
 	}
 	cloneRefusals(t, s, end)
@@ -105,7 +105,7 @@ func TestClones(t *testing.T) {
 		}
 	}
 	check()
-	if err := s.DeleteSnapshot(t.Context(), groupName, end); !errors.Is(err, api.ErrConflict) {
+	if err := s.DeleteSnapshot(t.Context(), api.DefaultGroup, end); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("deletion of a point that is served: %v", err)
 	}
 	stop(t, s)
@@ -132,18 +132,18 @@ func cloneRefusals(t *testing.T, s *System, end string) {
 		in   api.CloneCreate
 		want error
 	}{
-		"name taken":   {api.CloneCreate{Group: groupName, Point: end, Name: "both"}, api.ErrConflict},
-		"no point":     {api.CloneCreate{Group: groupName, Point: "never"}, api.ErrNotFound},
-		"no volume":    {api.CloneCreate{Group: groupName, Point: end, Volumes: []string{"x"}}, api.ErrNotFound},
-		"bad name":     {api.CloneCreate{Group: groupName, Point: end, Name: "7"}, api.ErrInvalid},
-		"data folder":  {api.CloneCreate{Group: groupName, Point: end, Writable: true, Places: map[string]string{"v": filepath.Join(s.cfg.Data, "x")}}, api.ErrInvalid},
-		"other volume": {api.CloneCreate{Group: groupName, Point: end, Writable: true, Volumes: []string{"w"}, Places: map[string]string{"v": "/x"}}, api.ErrInvalid},
+		"name taken":   {api.CloneCreate{Group: api.DefaultGroup, Point: end, Name: "both"}, api.ErrConflict},
+		"no point":     {api.CloneCreate{Group: api.DefaultGroup, Point: "never"}, api.ErrNotFound},
+		"no volume":    {api.CloneCreate{Group: api.DefaultGroup, Point: end, Volumes: []string{"x"}}, api.ErrNotFound},
+		"bad name":     {api.CloneCreate{Group: api.DefaultGroup, Point: end, Name: "7"}, api.ErrInvalid},
+		"data folder":  {api.CloneCreate{Group: api.DefaultGroup, Point: end, Writable: true, Places: map[string]string{"v": filepath.Join(s.cfg.Data, "x")}}, api.ErrInvalid},
+		"other volume": {api.CloneCreate{Group: api.DefaultGroup, Point: end, Writable: true, Volumes: []string{"w"}, Places: map[string]string{"v": "/x"}}, api.ErrInvalid},
 	} {
 		if _, err := s.CreateClone(t.Context(), step.in); !errors.Is(err, step.want) {
 			t.Errorf("%s: %v, want %v", name, err, step.want)
 		}
 	}
-	if _, err := s.CreateSnapshot(t.Context(), groupName, "both"); !errors.Is(err, api.ErrConflict) {
+	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "both"); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("point with the name of a clone: %v", err)
 	}
 }
@@ -172,7 +172,7 @@ func deleteClones(t *testing.T, s *System, data string, point api.Snapshot) {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		list, err := s.Snapshots(t.Context(), groupName)
+		list, err := s.Snapshots(t.Context(), api.DefaultGroup)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -188,7 +188,7 @@ func deleteClones(t *testing.T, s *System, data string, point api.Snapshot) {
 // cloneAtProvider serves a point at a node without a gateway.
 func cloneAtProvider(t *testing.T, p *System, end string) {
 	t.Helper()
-	if _, err := p.CreateClone(t.Context(), api.CloneCreate{Group: groupName, Point: end, Name: "c", Writable: true}); err != nil {
+	if _, err := p.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: end, Name: "c", Writable: true}); err != nil {
 		t.Fatal(err)
 	}
 	want := bytes.Repeat([]byte("clone..."), 1024)

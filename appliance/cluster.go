@@ -1,9 +1,11 @@
 package appliance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -26,11 +28,15 @@ const (
 // cluster is the provider cluster as this process sees it, over connections of its own: looking costs no bytes of the
 // connection whose bytes are counted. One goroutine keeps the latest look for the status.
 type cluster struct {
-	client *rpc.Client
-	calls  rpc.ProviderClient
-	cancel context.CancelFunc
-	joined chan struct{}
-	self   selfReport
+	*process
+	node *clusterNode
+	book *addressBook
+
+	client   *rpc.Client
+	calls    rpc.ProviderClient
+	identity *certs.Loaded
+	self     selfReport
+	changes  rpc.StatusWatch // of the goroutine that looks
 
 	mu struct {
 		sync.Mutex
@@ -39,41 +45,34 @@ type cluster struct {
 		err      error     // of the latest look
 		status   *rpc.StatusReply
 		disks    []*rpc.DiskStatus
-		failed   bool          // the latest look brought no status
-		disksAt  time.Time     // of the latest look that brought the disks
-		shipping pulse         // of the connection that replicates
-		took     time.Duration // until the latest look was answered
-		pupils   []*rpc.Client // clients that are told where the members answer
-		seen     func()        // called after each look; nil: nobody is
+		failed   bool                         // the latest look brought no status
+		disksAt  time.Time                    // of the latest look that brought the disks
+		shipping pulse                        // of the connections that replicate
+		took     time.Duration                // until the latest look was answered
+		pupils   map[*rpc.Client]*rpc.Traffic // of the groups, which are told where the members answer
+		seen     []func()                     // called after each look
+
+		groups  map[string]*rpc.GroupStatus  // of status, by the bytes of their IDs
+		disksOf map[string][]*rpc.DiskStatus // likewise
 	}
 }
 
-// startCluster connects to the cluster with the identity l.
-func (s *System) startCluster(l *certs.Loaded) error {
-	client, err := rpc.Dial(rpc.ClientOptions{Addresses: s.providers(), TLS: l.TLS()})
-	if err != nil {
+// start connects to the cluster with the identity l.
+func (c *cluster) start(l *certs.Loaded) (err error) {
+	if c.client, err = rpc.Dial(rpc.ClientOptions{Addresses: c.book.providers(), TLS: l.TLS()}); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	c := &cluster{client: client, calls: rpc.NewProviderClient(client), cancel: cancel, joined: make(chan struct{})}
-	tell := s.tellQuotas(c)
-	go c.watch(ctx, func(addresses []string) {
-		s.remember(addresses)
-		tell()
-	})
-	s.cluster = c
-	s.closing.add("view of the cluster", func() error {
-		cancel()
-		<-c.joined
+	c.calls, c.identity, c.mu.pupils = rpc.NewProviderClient(c.client), l, make(map[*rpc.Client]*rpc.Traffic)
+	c.closing.add("connection to the cluster", func() error {
 		c.self.farewell(c.calls)
-		return client.Close()
+		return c.client.Close()
 	})
+	c.closing.run("view of the cluster", c.watch)
 	return nil
 }
 
-// watch looks at the cluster every clusterPoll, and calls remember after each look with where its members answer.
-func (c *cluster) watch(ctx context.Context, remember func([]string)) {
-	defer close(c.joined)
+// watch looks at the cluster every clusterPoll, and remembers where its members answer.
+func (c *cluster) watch(ctx context.Context) {
 	tick := time.NewTicker(clusterPoll)
 	defer tick.Stop()
 	for {
@@ -84,7 +83,7 @@ func (c *cluster) watch(ctx context.Context, remember func([]string)) {
 			addresses = memberAddresses(status)
 		}
 		c.teach(addresses)
-		remember(addresses)
+		c.book.remember(addresses)
 		select {
 		case <-ctx.Done():
 			return
@@ -93,25 +92,35 @@ func (c *cluster) watch(ctx context.Context, remember func([]string)) {
 	}
 }
 
-// tell has another client of the cluster learn where its members answer from now on.
-func (c *cluster) tell(client *rpc.Client) {
+// dial returns a client for the content of one group, whose bytes count into traffic. It is the group's own because a limit paces
+// the bytes within a pack, and because a commit must not queue after a neighbour's pack.
+func (c *cluster) dial(traffic *rpc.Traffic) (client *rpc.Client, hangUp func() error, err error) {
+	if client, err = rpc.Dial(rpc.ClientOptions{Addresses: c.book.providers(), TLS: c.identity.TLS(), Traffic: traffic}); err != nil {
+		return nil, nil, err
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.pupils = append(c.mu.pupils, client)
+	c.mu.pupils[client] = traffic
+	return client, func() error {
+		c.mu.Lock()
+		delete(c.mu.pupils, client)
+		c.mu.Unlock()
+		return client.Close()
+	}, nil
 }
 
 // onLook has f called after each look from now on, by the goroutine that looks.
 func (c *cluster) onLook(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.seen = f
+	c.mu.seen = append(c.mu.seen, f)
 }
 
 func (c *cluster) told() {
 	c.mu.Lock()
-	f := c.mu.seen
+	seen := c.mu.seen
 	c.mu.Unlock()
-	if f != nil {
+	for _, f := range seen {
 		f()
 	}
 }
@@ -126,7 +135,7 @@ func (c *cluster) answers() time.Duration {
 // teach tells all other clients where the members answer, so that they find them after all have moved.
 func (c *cluster) teach(addresses []string) {
 	c.mu.Lock()
-	clients := slices.Clone(c.mu.pupils)
+	clients := slices.Collect(maps.Keys(c.mu.pupils))
 	c.mu.Unlock()
 	for _, client := range clients {
 		client.LearnBook(addresses)
@@ -145,7 +154,7 @@ func (c *cluster) look(ctx context.Context) {
 	call, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	began := time.Now()
-	status, err := c.calls.Status(call, c.self.request())
+	status, err := c.changes.Status(call, c.calls, c.self.request())
 	took := time.Since(began)
 	var disks *rpc.DisksReply
 	if err == nil {
@@ -162,16 +171,27 @@ func (c *cluster) look(ctx context.Context) {
 	}
 	if err == nil {
 		c.mu.disksAt, c.mu.disks = c.mu.at, disks.GetDisks()
+		c.mu.disksOf = make(map[string][]*rpc.DiskStatus)
+		for _, d := range c.mu.disks {
+			id := string(d.GetDisk().GetGroup())
+			c.mu.disksOf[id] = append(c.mu.disksOf[id], d)
+		}
 	}
-	if g := c.self.gateway.Load(); g != nil {
-		c.mu.shipping.note(g.traffic.Received.Load())
+	var received uint64
+	for _, traffic := range c.mu.pupils {
+		received += traffic.Received.Load()
 	}
+	c.mu.shipping.note(received)
 }
 
 // keepLocked makes status the latest one, unless another was asked for later.
 func (c *cluster) keepLocked(status *rpc.StatusReply, asked time.Time) {
 	if asked.After(c.mu.asked) {
 		c.mu.status, c.mu.asked = status, asked
+		c.mu.groups = make(map[string]*rpc.GroupStatus, len(status.GetGroups()))
+		for _, g := range status.GetGroups() {
+			c.mu.groups[string(g.GetGroup())] = g
+		}
 	}
 }
 
@@ -198,6 +218,32 @@ func (c *cluster) latest() (*rpc.StatusReply, []*rpc.DiskStatus, error) {
 	return c.mu.status, c.mu.disks, err
 }
 
+// latestOf is latest for one group: nil if the cluster does not know it, or has not answered of late.
+func (c *cluster) latestOf(id ident.GroupID) (*rpc.GroupStatus, []*rpc.DiskStatus, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.presentLocked() {
+		return nil, nil, cmp.Or(c.mu.err, api.ErrUnavailable)
+	}
+	return c.mu.groups[string(id.UUID[:])], c.mu.disksOf[string(id.UUID[:])], c.mu.err
+}
+
+// ask returns the status of now, which is the latest one afterwards.
+func (c *cluster) ask(ctx context.Context) (*rpc.StatusReply, error) {
+	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
+	defer cancel()
+	asked := time.Now()
+	st, err := c.calls.Status(ctx, &rpc.StatusRequest{})
+	if err != nil {
+		return nil, clusterError(err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.keepLocked(st, asked)
+	c.mu.at = time.Now()
+	return st, nil
+}
+
 // clusterError gives an error of a call the meaning that the API knows.
 func clusterError(err error) error {
 	if err == nil {
@@ -220,54 +266,16 @@ func clusterError(err error) error {
 	return fmt.Errorf("provider: %w", err)
 }
 
-// Cluster implements admin.Cluster. Status is no older than its answer afterwards.
-func (s *System) Cluster(ctx context.Context) (api.Cluster, error) {
-	c, err := s.clusterUp()
-	if err != nil {
-		return api.Cluster{}, err
+// up returns c, or why it can not be asked.
+func (c *cluster) up() (*cluster, error) {
+	if err := c.process.up(); err != nil {
+		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
-	defer cancel()
-	asked := time.Now()
-	st, err := c.calls.Status(ctx, &rpc.StatusRequest{})
-	if err != nil {
-		return api.Cluster{}, clusterError(err)
-	}
-	c.mu.Lock()
-	c.keepLocked(st, asked)
-	c.mu.Unlock()
-	return describeCluster(st), nil
-}
-
-// RemoveNode implements admin.Cluster.
-func (s *System) RemoveNode(ctx context.Context, name string, force bool) (api.Cluster, error) {
-	own := s.provider != nil && s.provider.Name() == name
-	var before api.Cluster
-	if own {
-		before, _ = s.Cluster(ctx) // afterwards the others answer this node no more; an error is told by the removal
-	}
-	_, err := operate(ctx, s, removalTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.RemoveReply, error) {
-		return rpc.NewProviderClient(c).Remove(ctx, &rpc.RemoveRequest{Name: name, Force: force})
-	})
-	if err != nil {
-		return api.Cluster{}, err
-	}
-	s.event("warning", "node.removed", "node "+name+" was removed from the cluster")
-	if own {
-		return withoutNode(before, name), nil
-	}
-	return s.Cluster(ctx)
-}
-
-func (s *System) clusterUp() (*cluster, error) {
-	if s.phase() == api.HealthStarting || s.cluster == nil {
-		return nil, fmt.Errorf("%w: the system is starting", api.ErrUnavailable)
-	}
-	if s.role == api.RoleProvider && s.provider.Removed() {
-		h := nodehealth.Removed(s.role, s.name)
+	if c.role == api.RoleProvider && c.node.raft.Removed() {
+		h := nodehealth.Removed(c.role, c.certName)
 		return nil, api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, h.Reason), "%s", h.Action)
 	}
-	return s.cluster, nil
+	return c, nil
 }
 
 func describeCluster(st *rpc.StatusReply) api.Cluster {

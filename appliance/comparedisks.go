@@ -17,7 +17,7 @@ import (
 // compare has the nodes compare the disks of a migration with the points that they show. It ends when a disk is found to differ, or does
 // not answer for long.
 func (c *cutover) compare(ctx context.Context, disks []migrate.Disk) error {
-	have, err := c.g.system.Disks(ctx)
+	have, err := c.g.disks(ctx)
 	if err != nil {
 		return err
 	}
@@ -29,7 +29,7 @@ func (c *cutover) compare(ctx context.Context, disks []migrate.Disk) error {
 			continue // it has shown nothing yet, and is waited for later
 		}
 		comparing.Go(func() {
-			if err := compareDisk(ctx, c.g.system.cluster.calls, d, c.report); err != nil {
+			if err := compareDisk(ctx, c.g.cluster.calls, d, c.report); err != nil {
 				cancel(err)
 			}
 		})
@@ -48,7 +48,7 @@ func (c *cutover) compare(ctx context.Context, disks []migrate.Disk) error {
 			return context.Cause(ctx)
 		case <-turn.C:
 		}
-		if have, err := c.g.system.Disks(ctx); err == nil { // a busy cluster is asked again
+		if have, err := c.g.disks(ctx); err == nil { // a busy cluster is asked again
 			if err := refusing(have, &failing, time.Now()); err != nil {
 				cancel(err)
 			}

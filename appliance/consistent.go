@@ -10,45 +10,46 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Hooks of a consistent point, programs in DATA/hooks: before it is sealed, and behind that in any case.
+// Hooks of a consistent point, programs in DATA/hooks: before it is sealed, and after that in any case.
 const (
 	hookFreeze = "freeze"
 	hookThaw   = "thaw"
 )
 
 // ConsistentSnapshot implements admin.Snapshots.
-func (s *System) ConsistentSnapshot(ctx context.Context, group, name string) (api.Snapshot, error) {
-	if _, err := s.gatewayUp(); err != nil {
+func (s *points) ConsistentSnapshot(ctx context.Context, group, name string) (api.Snapshot, error) {
+	g, err := s.groups.find(group)
+	if err != nil {
 		return api.Snapshot{}, err
 	}
 	for _, hook := range []string{hookFreeze, hookThaw} {
-		path := s.hookPath(hook)
+		path := g.hooks.path(hook)
 		if _, err := os.Stat(path); err != nil {
 			return api.Snapshot{}, api.Advise(fmt.Errorf("%w: the hook %s is missing: %w", api.ErrConflict, hook, err),
-				"make %s and %s; samples are in /usr/share/doc/weir/examples", s.hookPath(hookFreeze), s.hookPath(hookThaw))
+				"make %s and %s; samples are in /usr/share/doc/weir/examples", g.hooks.path(hookFreeze), g.hooks.path(hookThaw))
 		}
 	}
-	return s.makePoint(ctx, group, name, func(g *gateway) (ident.Seq, error) { return g.sealAtRest(ctx, name) })
+	return g.makePoint(ctx, name, g.sealAtRest)
 }
 
 // sealAtRest seals between freeze and thaw. It thaws whatever came of the rest, for a freeze that failed may be half done. One
 // that does not thaw is an error, and the point is there all the same; it thaws again at the next start, as it does when the
 // process ends meanwhile. One at a time: the thaw of one would end the rest of another.
-func (g *gateway) sealAtRest(ctx context.Context, name string) (end ident.Seq, err error) {
-	if !g.resting.TryLock() {
+func (g *group) sealAtRest(ctx context.Context, name string) (end ident.Seq, err error) {
+	if !g.hooks.resting.TryLock() {
 		return 0, api.Advise(fmt.Errorf("%w: the applications of the source are being brought to rest, or given back", api.ErrConflict), "try again in a moment")
 	}
-	defer g.resting.Unlock()
+	defer g.hooks.resting.Unlock()
 	if g.migration.busy() {
 		return 0, fmt.Errorf("%w: a cutover is running, and thawing would undo what it has the source do", api.ErrConflict)
 	}
-	if err := g.owe(hookThaw); err != nil {
+	if err := g.hooks.owe(hookThaw); err != nil {
 		return 0, err
 	}
 	env := "WEIR_POINT=" + name
-	err = g.system.runHook(ctx, hookFreeze, env)
+	err = g.hooks.run(ctx, hookFreeze, env)
 	if err == nil {
-		end, err = g.group.Seal(ctx, name)
+		end, err = g.path.Seal(ctx, name)
 	}
-	return end, errors.Join(err, g.giveBack(context.WithoutCancel(ctx), hookThaw, env))
+	return end, errors.Join(err, g.hooks.giveBack(context.WithoutCancel(ctx), hookThaw, env))
 }

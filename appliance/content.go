@@ -5,36 +5,37 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// blockRange is a run of leaf blocks.
-type blockRange struct{ first, count int64 }
+func blockRun(first, count int64) leaf.Run {
+	return leaf.Run{First: uint64(first), Count: uint64(count)}
+}
 
 // smallHole is how many blocks without content between two ranges are compared with them: a question more costs more than they do.
 const smallHole = 64
 
 // withContent calls f with the parts of r, at most most blocks each, in which one of the devices may hold something. What is a hole on all
 // sides is passed over, whatever its size.
-func withContent(r blockRange, most int64, f func(blockRange) error, devices ...target.Sparse) error {
-	var run blockRange
+func withContent(r leaf.Run, most int64, f func(leaf.Run) error, devices ...target.Sparse) error {
+	var run leaf.Run
 	flush := func() error {
 		was := run
-		run = blockRange{}
-		if was.count == 0 {
+		run = leaf.Run{}
+		if was.Count == 0 {
 			return nil
 		}
 		return f(was)
 	}
-	err := target.Content(r.first*leaf.BlockSize, r.count*leaf.BlockSize, (most-1)*leaf.BlockSize, func(off, n int64) error {
+	err := target.Content(int64(r.First)*leaf.BlockSize, int64(r.Count)*leaf.BlockSize, (most-1)*leaf.BlockSize, func(off, n int64) error {
 		first, end := off/leaf.BlockSize, (off+n+leaf.BlockSize-1)/leaf.BlockSize
-		behind := run.first + run.count
-		if run.count > 0 && first <= behind+smallHole && end-run.first <= most {
-			run.count = max(end, behind) - run.first
+		runEnd := int64(run.End())
+		if run.Count > 0 && first <= runEnd+smallHole && end-int64(run.First) <= most {
+			run.Count = uint64(max(end, runEnd)) - run.First
 			return nil
 		}
 		if err := flush(); err != nil {
 			return err
 		}
-		if first = max(first, behind); first < end { // two ranges may share a block
-			run = blockRange{first, end - first}
+		if first = max(first, runEnd); first < end { // two ranges may share a block
+			run = blockRun(first, end-first)
 		}
 		return nil
 	}, devices...)

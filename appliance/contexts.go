@@ -27,20 +27,20 @@ const (
 
 // contexts knows our contexts of one export.
 type contexts struct {
-	gateway *gateway
-	volume  *intercept.Volume // nil for a point
-	point   *pointDevice      // nil for a volume
+	groups *groupSet
+	volume *intercept.Volume // nil for a point
+	point  *pointDevice      // nil for a volume
 }
 
 var _ nbd.ContextProvider = contexts{}
 
 // contextsOf returns the contexts of a device; nil if it has none of ours.
-func (g *gateway) contextsOf(d target.Device) nbd.ContextProvider {
+func contextsOf(groups *groupSet, d target.Device) nbd.ContextProvider {
 	switch d := d.(type) {
 	case *intercept.Volume:
-		return contexts{gateway: g, volume: d}
+		return contexts{groups: groups, volume: d}
 	case *pointDevice:
-		return contexts{gateway: g, point: d}
+		return contexts{groups: groups, point: d}
 	}
 	return nil
 }
@@ -57,7 +57,7 @@ func (c contexts) Context(name string) (nbd.Context, bool) {
 	if !ok || point == "" {
 		return nil, false
 	}
-	since, err := c.gateway.pointDevice(c.name(), point)
+	since, err := c.groups.pointDevice(c.name(), point)
 	if err != nil || since.volume.UUID != c.id() {
 		return nil, false
 	}
@@ -79,8 +79,8 @@ func (c contexts) id() [16]byte {
 	return c.point.volume.UUID
 }
 
-// errBehind says that the provider that answered does not have the newest point yet.
-var errBehind = errors.New("the provider that answered does not know the newest committed point yet")
+// errHeadUnknown says that the provider that answered does not have the newest point yet.
+var errHeadUnknown = errors.New("the provider that answered does not know the newest committed point yet")
 
 // head returns what of a volume is committed, and the ranges of [off, off+n) where the volume may differ from that. For a
 // point that is the point itself, and nothing. The point is nil while nothing is committed.
@@ -95,13 +95,13 @@ func (c contexts) head(ctx context.Context, off, n int64) (*pointDevice, []inter
 	if committed.IsZero() {
 		return nil, written, nil
 	}
-	calls, id := c.gateway.system.cluster.calls, c.gateway.group.ID()
+	calls, id := c.groups.cluster.calls, committed.Group
 	r, err := calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Limit: 1})
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", target.ErrIO, err)
 	}
 	if len(r.GetPoints()) == 0 || r.GetPoints()[0].GetPoint().GetEnd() < uint64(committed.End) {
-		return nil, nil, fmt.Errorf("%w: %w", target.ErrIO, errBehind)
+		return nil, nil, fmt.Errorf("%w: %w", target.ErrIO, errHeadUnknown)
 	}
 	p, volume := r.GetPoints()[0], c.id()
 	for _, v := range p.GetVolumes() {
@@ -135,7 +135,7 @@ func (m *blockMap) set(off, n int64, flags uint32) {
 	}
 }
 
-// runs returns the status as the NBD door wants it.
+// runs returns the status as the NBD server wants it.
 func (m *blockMap) runs() []nbd.Status {
 	var out []nbd.Status
 	for i, f := range m.flags {

@@ -14,7 +14,7 @@ import (
 // flagsOf asks a context for the status of every block of 4 KiB of [0, size).
 func flagsOf(t *testing.T, s *System, export, name string, size int64) []uint32 {
 	t.Helper()
-	_, info, err := exports{s.gateway}.Export(export)
+	_, info, err := exports{devices{s.groups, s.clones}}.Export(export)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func TestDirtyContext(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: size, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	v, err := s.gateway.group.Volume("v")
+	v, err := s.main().path.Volume("v")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func TestDirtyContext(t *testing.T) {
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 2))
 	scribble(t, rng, v, size)
-	if _, err := s.CreateSnapshot(t.Context(), groupName, "one"); err != nil {
+	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "one"); err != nil {
 		t.Fatal(err)
 	}
 	old, now := make([]byte, size), make([]byte, size)
@@ -85,7 +85,7 @@ func TestDirtyContext(t *testing.T) {
 			}
 		}
 		check("in the log")
-		if _, err := s.gateway.group.Seal(t.Context(), ""); err != nil {
+		if _, err := s.main().path.Seal(t.Context(), ""); err != nil {
 			t.Fatal(err)
 		}
 		check("sealed")
@@ -94,7 +94,7 @@ func TestDirtyContext(t *testing.T) {
 		}
 		check("committed")
 	}
-	if _, err := s.CreateSnapshot(t.Context(), groupName, "two"); err != nil {
+	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "two"); err != nil {
 		t.Fatal(err)
 	}
 	for i, f := range flagsOf(t, s, "v@two", "weir:dirty:one", size) { // between two points, only real changes
@@ -103,7 +103,7 @@ func TestDirtyContext(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"weir:dirty:never", "weir:dirty:", "weir:", "weir:other", "weir:dirty:one:two"} {
-		_, info, _ := exports{s.gateway}.Export("v")
+		_, info, _ := exports{devices{s.groups, s.clones}}.Export("v")
 		if _, ok := info.Contexts.Context(name); ok {
 			t.Errorf("there is a context %s", name)
 		}
@@ -139,7 +139,7 @@ func TestClassContext(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	v, err := s.gateway.group.Volume("v")
+	v, err := s.main().path.Volume("v")
 	if err != nil {
 		t.Fatal(err)
 	}

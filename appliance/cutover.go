@@ -30,7 +30,7 @@ const (
 
 // cutover does the steps of a migration on a gateway.
 type cutover struct {
-	g      *gateway
+	g      *group
 	to     *migrate.Clone // of an instant cutover; nil for others
 	hands  bool           // the group over to another gateway
 	report func(api.Progress)
@@ -59,26 +59,26 @@ func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, drainMax, errDrained)
 	defer cancel()
-	c.g.group.Hurry(c.g.group.Pending().Epochs > 1) // one is always under way
+	c.g.path.Hurry(c.g.path.Pending().Epochs > 1) // one is always under way
 	for last := time.Duration(math.MaxInt64); ; {
 		began := time.Now()
 		if err := c.bring(ctx, disks); err != nil {
 			return late(ctx, err)
 		}
 		took := time.Since(began)
-		c.g.system.log.Info("what waited has come over", "took", took)
+		c.g.log.Info("what waited has come over", "took", took)
 		if took <= drained || float64(took) > drainGain*float64(last) {
 			return nil
 		}
 		last = took
-		c.g.group.Hurry(true)
+		c.g.path.Hurry(true)
 	}
 }
 
 // bring returns when all that is written by now is where the cutover will want it: on the disks or, when there are none, taken in by
 // the provider.
 func (c *cutover) bring(ctx context.Context, disks []migrate.Disk) error {
-	end, err := c.g.group.Seal(ctx, "")
+	end, err := c.g.path.Seal(ctx, "")
 	if err != nil {
 		return fmt.Errorf("sealing: %w", err)
 	}
@@ -89,7 +89,7 @@ func (c *cutover) bring(ctx context.Context, disks []migrate.Disk) error {
 	if len(disks) == 0 {
 		return c.takenIn(ctx, point)
 	}
-	for _, v := range c.g.group.Volumes() {
+	for _, v := range c.g.path.Volumes() {
 		if _, err := c.g.followed(ctx, point, v.ID(), c.report); err != nil {
 			return err
 		}
@@ -100,7 +100,7 @@ func (c *cutover) bring(ctx context.Context, disks []migrate.Disk) error {
 // takenIn returns when the provider has verified the point or a later one.
 func (c *cutover) takenIn(ctx context.Context, point ident.Point) error {
 	for {
-		r, err := c.g.system.cluster.calls.Points(ctx, &rpc.PointsRequest{Group: point.Group.UUID[:], Limit: drainPoints})
+		r, err := c.g.cluster.calls.Points(ctx, &rpc.PointsRequest{Group: point.Group.UUID[:], Limit: drainPoints})
 		if err != nil {
 			return clusterError(err)
 		}
@@ -116,22 +116,22 @@ func (c *cutover) takenIn(ctx context.Context, point ident.Point) error {
 }
 
 func (c *cutover) Quiesce(ctx context.Context) error {
-	if there, err := exists(c.g.system.hookPath(hookQuiesce)); err != nil || there {
-		c.g.group.Hurry(false) // what it has applications write is the last there is, and the sooner it is written the better
+	if there, err := exists(c.g.hooks.path(hookQuiesce)); err != nil || there {
+		c.g.path.Hurry(false) // what it has applications write is the last there is, and the sooner it is written the better
 	}
-	c.g.resting.Lock()
-	defer c.g.resting.Unlock()
-	return c.g.system.runHook(ctx, hookQuiesce)
+	c.g.hooks.resting.Lock()
+	defer c.g.hooks.resting.Unlock()
+	return c.g.hooks.run(ctx, hookQuiesce)
 }
 
 func (c *cutover) Resume() error {
-	c.g.group.Release()
-	return c.g.system.runHook(context.Background(), hookResume)
+	c.g.path.Release()
+	return c.g.hooks.run(context.Background(), hookResume)
 }
 
 func (c *cutover) Hold(context.Context) error {
-	c.g.group.Hold()
-	return c.g.group.Err()
+	c.g.path.Hold()
+	return c.g.path.Err()
 }
 
 // Commit seals what the hold left as a named point and waits until it is committed and every disk shows it.
@@ -151,7 +151,7 @@ func late(ctx context.Context, err error) error {
 	return api.Advise(fmt.Errorf("%w: %w", cause, err), "weir group lag says what holds it up; cut over when weir migrate status says that it takes less")
 }
 
-// cutoverTimeout is how long a call to the cluster may take while writes wait, or behind the point of no return. A busy cluster that
+// cutoverTimeout is how long a call to the cluster may take while writes wait, or beyond the point of no return. A busy cluster that
 // answers late costs less than a cutover that is undone, or that stops there until somebody repeats it.
 const cutoverTimeout = time.Minute
 
@@ -161,7 +161,7 @@ const holdMax = 5 * time.Minute
 var errHeld = fmt.Errorf("writes have waited for %s", holdMax)
 
 func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, error) {
-	end, err := c.g.group.Seal(ctx, time.Now().UTC().Format("cutover-20060102-150405"))
+	end, err := c.g.path.Seal(ctx, time.Now().UTC().Format("cutover-20060102-150405"))
 	if err != nil {
 		return "", fmt.Errorf("sealing: %w", err)
 	}
@@ -170,12 +170,12 @@ func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, err
 		return "", err
 	}
 	if point.End != end {
-		return "", fmt.Errorf("%w: the cluster is at %d behind the point of the cutover, %d", api.ErrConflict, point.End, end)
+		return "", fmt.Errorf("%w: the cluster is at %d beyond the point of the cutover, %d", api.ErrConflict, point.End, end)
 	}
 	if len(disks) == 0 {
 		return fmt.Sprint(end), nil
 	}
-	for _, v := range c.g.group.Volumes() {
+	for _, v := range c.g.path.Volumes() {
 		have, err := c.g.followed(ctx, point, v.ID(), c.report)
 		if err != nil {
 			return "", err
@@ -205,14 +205,14 @@ func allShow(have []api.Disk, disks []migrate.Disk, volume string, point ident.P
 }
 
 // Verify compares the state hash that each side has computed from its own bytes, and looks once more whether the node of an
-// instant cutover can serve: it does so behind the fence.
+// instant cutover can serve: it does so beyond the fence.
 func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) error {
-	id := c.g.group.ID()
+	id := c.g.path.ID()
 	p, err := c.verifiedPoint(ctx, id, point)
 	if err != nil {
 		return err
 	}
-	ledger := c.g.group.Ledger()
+	ledger := c.g.path.Ledger()
 	for _, v := range p.GetVolumes() {
 		u, err := rpc.ToUUID(v.GetVolume())
 		if err != nil {
@@ -232,7 +232,7 @@ func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) er
 	if err != nil {
 		return clusterError(err)
 	}
-	return c.g.doors.rules.prepare(ctx, c.to.Node)
+	return c.g.rules.prepare(ctx, c.to.Node)
 }
 
 // Fence ends writing here first, then takes the group in the cluster, under the migration's own ID, so that no gateway
@@ -240,8 +240,8 @@ func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) er
 func (c *cutover) Fence(ctx context.Context, id, point string) error {
 	why := fmt.Errorf("%w at point %s", errMoved, point)
 	c.g.parted.set(why)
-	c.g.group.Fence(why)
-	if err := c.g.file.change(func(f *gatewayFile) { f.Act, f.ReadOnly = actNone, readOnlyOf(why) }); err != nil {
+	c.g.path.Fence(why)
+	if err := c.g.record.change(func(f *groupFile) { f.Act, f.ReadOnly = actNone, readOnlyOf(why) }); err != nil {
 		return err
 	}
 	owner, err := ident.ParseUUID(id)
@@ -254,9 +254,9 @@ func (c *cutover) Fence(ctx context.Context, id, point string) error {
 	if err != nil {
 		return err
 	}
-	file := c.g.file.get()
-	q := replicate.SessionRequest{Group: c.g.group.ID(), GroupName: groupName, Gateway: owner, GatewayName: c.g.system.name,
-		Cluster: file.Cluster, KnownHead: head, Takeover: true, Holder: file.ID}
+	file := c.g.record.get()
+	q := replicate.SessionRequest{Group: c.g.path.ID(), GroupName: c.g.name, Gateway: owner, GatewayName: c.g.certName,
+		Cluster: file.Cluster, KnownHead: head, Takeover: true, Holder: c.g.gatewayID}
 	if c.hands {
 		q.Gateway = chain.Successor(head)
 	}
@@ -270,8 +270,8 @@ func (c *cutover) Fence(ctx context.Context, id, point string) error {
 // pointOf is the point of the cutover as the cluster knows it: what this gateway knows to be committed may be older after a
 // crash.
 func (c *cutover) pointOf(ctx context.Context, point string) (ident.Point, error) {
-	id := c.g.group.ID()
-	p, err := findPoint(ctx, c.g.system.cluster.calls, id.UUID[:], newestAt(point))
+	id := c.g.path.ID()
+	p, err := findPoint(ctx, c.g.cluster.calls, id.UUID[:], newestAt(point))
 	if err != nil {
 		return ident.Point{}, err
 	}
@@ -281,7 +281,7 @@ func (c *cutover) pointOf(ctx context.Context, point string) (ident.Point, error
 // Promote makes the disks follow no more: each keeps the point that it shows. One that somebody has written to in the last moment stays
 // until an operator has decided.
 func (c *cutover) Promote(ctx context.Context, disks []migrate.Disk) error {
-	have, err := c.g.system.Disks(ctx)
+	have, err := c.g.disks(ctx)
 	if err != nil {
 		return err
 	}
@@ -291,7 +291,7 @@ func (c *cutover) Promote(ctx context.Context, disks []migrate.Disk) error {
 		}
 	}
 	for _, d := range disks {
-		if err := promote(ctx, c.g.system, d); err != nil {
+		if err := promote(ctx, c.g.cluster, d); err != nil {
 			return fmt.Errorf("disk %s: %w", d.Place, err)
 		}
 	}
@@ -299,15 +299,15 @@ func (c *cutover) Promote(ctx context.Context, disks []migrate.Disk) error {
 }
 
 // promote detaches a disk. Of one that an earlier attempt has detached it asks again whether its node has heard of it.
-func promote(ctx context.Context, s *System, d migrate.Disk) error {
+func promote(ctx context.Context, c *cluster, d migrate.Disk) error {
 	id, err := ident.ParseUUID(d.ID)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
 	defer cancel()
-	r, err := s.cluster.calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: id[:], Was: &rpc.Disk{Node: d.Node, Place: d.Place}})
-	return s.detached(d.Place, r, err)
+	r, err := c.calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: id[:], Was: &rpc.Disk{Node: d.Node, Place: d.Place}})
+	return c.detached(d.Place, r, err)
 }
 
 func (c *cutover) Start(ctx context.Context, m *migrate.Migration) error {
@@ -320,6 +320,6 @@ func (c *cutover) Start(ctx context.Context, m *migrate.Migration) error {
 			places, nbd, iscsi = append(places, hookLine(v, to.Places[v])), append(nbd, hookLine(v, to.NBD[v])), append(iscsi, hookLine(v, to.ISCSI[v]))
 		}
 	}
-	return c.g.system.runHook(ctx, hookStart, "WEIR_POINT="+m.Point, "WEIR_DISKS="+strings.Join(places, "\n"),
+	return c.g.hooks.run(ctx, hookStart, "WEIR_POINT="+m.Point, "WEIR_DISKS="+strings.Join(places, "\n"),
 		"WEIR_NBD="+strings.Join(nbd, "\n"), "WEIR_ISCSI="+strings.Join(iscsi, "\n"))
 }

@@ -20,11 +20,11 @@ func TestCutoverComparesStates(t *testing.T) {
 	defer stop(t, s)
 	for i, name := range []string{"first", "second"} {
 		put(t, s, "v", []byte{31: byte(i + 1), 4095: 0}, 1<<20)
-		if _, err := s.CreateSnapshot(t.Context(), groupName, name); err != nil {
+		if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, name); err != nil {
 			t.Fatal(err)
 		}
 	}
-	c := &cutover{g: s.gateway}
+	c := &cutover{g: s.main()}
 	if err := c.Verify(t.Context(), nil, "second"); err != nil {
 		t.Error(err)
 	}
@@ -42,12 +42,12 @@ func TestHostsWaitForLittle(t *testing.T) {
 	conf.Limit = "128Mbit"
 	s := start(t, api.RoleAll, conf)
 	defer stop(t, s)
-	group := s.gateway.group
+	group := s.main().path
 	noise := make([]byte, 1<<20)
 	seed := rand.NewChaCha8([32]byte{1})
 	write := func(off int64) error { // other bytes each time
 		_, _ = seed.Read(noise) // never fails
-		v, err := s.gateway.volume("v")
+		v, err := s.main().volume("v")
 		if err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ func TestHostsWaitForLittle(t *testing.T) {
 	if _, err := s.Wait(t.Context(), "v", func(api.Progress) {}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.StartMigration(t.Context(), groupName, api.MigrationStart{}); err != nil {
+	if _, err := s.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{}); err != nil {
 		t.Fatal(err)
 	}
 	waiting := func() int64 {
@@ -80,7 +80,7 @@ func TestHostsWaitForLittle(t *testing.T) {
 	}()
 	defer func() { <-ended }() // it is refused behind the fence
 	var left int64
-	m, err := s.Cutover(t.Context(), groupName, func(p api.Progress) {
+	m, err := s.Cutover(t.Context(), api.DefaultGroup, func(p api.Progress) {
 		if p.What == string(migrate.Hold) {
 			left = waiting()
 		}

@@ -1,12 +1,12 @@
 package appliance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -15,7 +15,6 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
-	"github.com/weirstor/weir/target"
 )
 
 // groupAct is an operator's decision that is not carried out yet.
@@ -29,100 +28,8 @@ const (
 	actRestored  groupAct = "restored" // the folder is filled; the next session takes the group for good
 )
 
-// gatewayRecord is DATA/gateway.json of a running gateway. Safe for concurrent use.
-type gatewayRecord struct {
-	dir string
-
-	mu   sync.Mutex
-	file gatewayFile
-}
-
-func (r *gatewayRecord) get() gatewayFile {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.file
-}
-
-// change changes the file by fn; it is on stable storage on return.
-func (r *gatewayRecord) change(fn func(*gatewayFile)) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	f := r.file
-	fn(&f)
-	if err := f.write(r.dir); err != nil {
-		return err
-	}
-	r.file = f
-	return nil
-}
-
-// parted is why the group's history and the cluster's have parted; nil while they have not. Safe for concurrent use.
-type parted struct {
-	mu  sync.Mutex
-	err error
-}
-
-func (p *parted) set(err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.err = err
-}
-
-func (p *parted) get() error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.err
-}
-
-// readOnly is why a group is read-only, over restarts.
-type readOnly struct {
-	Kind   string `json:"kind"` // of partings
-	Reason string `json:"reason"`
-}
-
-// errMoved says that a group is read-only because it was cut over, as it was to be.
-var errMoved = errors.New("the group was cut over")
-
-// partings are the kinds of reasons that stay until something is decided, with the names that files have them under.
-// That the gateway asks the wrong cluster is none: it ends when it asks the right one.
-var partings = []struct {
-	kind string
-	err  error
-}{
-	{"moved", errMoved}, {"taken", rpc.ErrStaleTerm}, {"owned", rpc.ErrOwned}, {"history", rpc.ErrHistory}, {"fork", rpc.ErrFork}, {"other", rpc.ErrOtherGroup},
-}
-
-// readOnlyOf returns what to remember of err; nil: nothing.
-func readOnlyOf(err error) *readOnly {
-	for _, p := range partings {
-		if errors.Is(err, p.err) {
-			return &readOnly{Kind: p.kind, Reason: err.Error()}
-		}
-	}
-	return nil
-}
-
-// err is the reverse of readOnlyOf.
-func (r *readOnly) err() error {
-	for _, p := range partings {
-		if p.kind == r.Kind {
-			return &rememberedError{r.Reason, p.err}
-		}
-	}
-	return errors.New(r.Reason)
-}
-
-// rememberedError is a reason that an earlier process found.
-type rememberedError struct {
-	text string
-	kind error
-}
-
-func (e *rememberedError) Error() string { return e.text + " (found in an earlier run)" }
-func (e *rememberedError) Unwrap() error { return e.kind }
-
 // act is the decision that the shipper carries out.
-func (g *gateway) act(f gatewayFile) replicate.Act {
+func (g *group) act(f groupFile) replicate.Act {
 	switch f.Act {
 	case actOverwrite:
 		return replicate.Overwrite
@@ -131,72 +38,32 @@ func (g *gateway) act(f gatewayFile) replicate.Act {
 	case actTakeover:
 		return replicate.Takeover
 	}
-	if g.system.cfg.Takeover {
+	if g.cfg.Takeover {
 		return replicate.Takeover
 	}
 	return replicate.None
 }
 
-// holder is the gateway that a group is to be taken from, zero for whichever has it. A restore has taken the group before the gateway
-// started anew; who has taken it since then keeps it.
-func (f gatewayFile) holder() ident.UUID {
+// holder is the gateway that a group is to be taken from, zero for whichever has it. A restore has taken the group before it was
+// opened anew; who has taken it since then keeps it.
+func (f groupFile) holder(self ident.UUID) ident.UUID {
 	if f.Act == actRestored || f.Act == actOverwrite && len(f.Disks) > 0 {
-		return f.ID
+		return self
 	}
 	return ident.UUID{}
 }
 
 // actDone records that the decision is carried out.
-func (g *gateway) actDone() error {
-	f := g.file.get()
+func (g *group) actDone() error {
+	f := g.record.get()
 	if f.Act != actNone {
-		g.system.event("info", "group."+string(f.Act), "the decision about group "+groupName+" is carried out: "+string(f.Act))
+		g.event("info", "group."+string(f.Act), "the decision about group "+g.name+" is carried out: "+string(f.Act))
 	}
-	return g.file.change(func(f *gatewayFile) { f.Act, f.From, f.Disks, f.ReadOnly = actNone, ident.GroupID{}, nil, nil })
-}
-
-// fenceIfReadOnly keeps a group read-only over a restart until something is decided.
-func (g *gateway) fenceIfReadOnly() {
-	if f := g.file.get(); f.ReadOnly != nil && g.act(f) == replicate.None {
-		err := f.ReadOnly.err()
-		g.parted.set(err)
-		g.group.Fence(err)
-		g.system.event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v; %s", groupName, err, advicePart(err)))
-	}
-}
-
-// shipperEnded tells of a shipper that has ended by itself. When the histories have parted the group stays read-only
-// until an operator decides, also after a restart; unless it is only that the gateway asks the wrong cluster.
-func (g *gateway) shipperEnded(err error) {
-	s := g.system
-	if !errors.Is(g.group.Err(), target.ErrFenced) {
-		s.event("error", "replication.stopped", "replication has stopped: "+err.Error())
-		return
-	}
-	if known := g.parted.get(); known != nil { // since an earlier run, which has told of it
-		return
-	}
-	g.parted.set(err)
-	s.event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v; %s", groupName, err, advicePart(err)))
-	why := readOnlyOf(err)
-	if why == nil {
-		return
-	}
-	if err := g.file.change(func(f *gatewayFile) { f.Act, f.ReadOnly = actNone, why }); err != nil {
-		s.event("error", "group.read_only", "that the group is read-only could not be recorded: "+err.Error())
-	}
-}
-
-// closeGroup closes the group. That it was fenced is known.
-func (g *gateway) closeGroup() error {
-	if err := g.group.Close(); !errors.Is(err, target.ErrFenced) {
-		return err
-	}
-	return nil
+	return g.record.change(func(f *groupFile) { f.Act, f.From, f.Disks, f.ReadOnly = actNone, ident.GroupID{}, nil, nil })
 }
 
 // choices are the decisions that make sense now.
-func (g *gateway) choices() []string {
+func (g *group) choices() []string {
 	switch err := g.parted.get(); {
 	case err == nil && g.shipper != nil && g.shipper.Status().State == replicate.Blocked:
 		return []string{api.ActRestore, api.ActOverwrite}
@@ -208,80 +75,133 @@ func (g *gateway) choices() []string {
 	return []string{api.ActTakeover, api.ActRestore, api.ActOverwrite}
 }
 
-// advicePart says what can be decided about histories that have parted.
-func advicePart(err error) string {
-	switch {
-	case errors.Is(err, errMoved):
-		return "if its cutover is not finished: weir migrate cutover; else " + api.MovedAction
-	case errors.Is(err, rpc.ErrForeign):
-		return "give the gateway the --providers of its own cluster; or, to move to this one: weir group overwrite"
-	case errors.Is(err, rpc.ErrOtherGroup):
-		return "this folder is new and the cluster holds the old content: weir group restore fetches it, weir group overwrite begins a new group beside it"
-	case errors.Is(err, rpc.ErrHistory), errors.Is(err, rpc.ErrFork):
-		return "decide which side is right: weir group restore fills this gateway from the cluster, weir group overwrite makes this gateway's content the next point"
-	}
-	return "if the other gateway is gone: weir group takeover when nothing was written through it, weir group restore to go on from its last point"
-}
-
-// DecideGroup implements admin.Groups.
-func (s *System) DecideGroup(ctx context.Context, group string, a api.GroupAct) (api.GroupDecision, error) {
-	g, err := s.gatewayUp()
+// DecideGroup implements admin.Groups. It notes the decision, and has the group opened anew with it; no other group notices.
+func (gw *gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct) (d api.GroupDecision, err error) {
+	slot, err := gw.groups.slot(group)
 	if err != nil {
-		return api.GroupDecision{}, err
+		return d, err
 	}
-	if group != groupName && group != g.group.ID().String() {
-		return api.GroupDecision{}, fmt.Errorf("%w: group %q", api.ErrNotFound, group)
+	slot.deciding.Lock()
+	defer slot.deciding.Unlock()
+	was := slot.state.Load()
+	if err := gw.checkDecision(slot, was, a); err != nil {
+		return d, err
 	}
-	if g.shipper == nil {
-		return api.GroupDecision{}, api.Advise(fmt.Errorf("%w: replication is off", api.ErrConflict), "start with --replication on")
-	}
-	if err := g.decidable(a); err != nil {
-		return api.GroupDecision{}, err
-	}
-	for volume, path := range a.Disks {
-		if path == "" {
-			return api.GroupDecision{}, fmt.Errorf("%w: volume %s has no disk", api.ErrInvalid, volume)
-		}
-		if err := s.checkImage(path); err != nil {
-			return api.GroupDecision{}, err
-		}
-		if err := g.free(path); err != nil {
-			return api.GroupDecision{}, fmt.Errorf("disk of volume %s: %w", volume, err)
-		}
-	}
-	d := api.GroupDecision{Act: a.Act, Group: g.group.ID().String()}
+	d = api.GroupDecision{Act: a.Act, Group: was.id.String()}
 	var from ident.GroupID
 	if a.Act == api.ActRestore {
-		if from, err = g.source(ctx, a.From); err != nil {
+		if from, err = slot.source(ctx, a.From, was.id); err == nil {
+			err = gw.fits(ctx, slot.groupHome, from)
+		}
+		if err != nil {
 			return d, err
 		}
 		d.Group = from.String()
 	}
-	if d.Group == g.group.ID().String() { // the content of another group may go on beside what is served of this one
-		if err := g.migration.withdrawn(ctx); err != nil {
+	if g := was.group; g != nil {
+		if d.Group == was.id.String() { // the content of another group may go on beside what is served of this one
+			if err := g.migration.withdrawn(ctx); err != nil {
+				return d, err
+			}
+		}
+		if err := g.migration.takenBack(a.Act); err != nil {
 			return d, err
 		}
 	}
-	if err := g.migration.takenBack(a.Act); err != nil {
-		return d, err
+	return d, gw.noteDecision(slot, was, a, from)
+}
+
+func (gw *gateway) checkDecision(slot *groupSlot, was *slotState, a api.GroupAct) error {
+	if !gw.cfg.Replication {
+		return api.Advise(fmt.Errorf("%w: replication is off", api.ErrConflict), "start with --replication on")
 	}
-	err = g.file.change(func(f *gatewayFile) {
-		f.Act, f.From, f.Disks, f.Filled = groupAct(a.Act), from, a.Disks, ""
-		if a.Act != api.ActTakeover && errors.Is(g.parted.get(), rpc.ErrForeign) {
+	var own []*intercept.Volume
+	if g := was.group; g != nil {
+		if err := g.decidable(a); err != nil {
+			return err
+		}
+		own = g.path.Volumes()
+	} else if was.err == nil || slot.unreadable || a.Act != api.ActRestore {
+		_, err := slot.serving()
+		return cmp.Or(err, api.ErrUnavailable)
+	}
+	for volume, path := range a.Disks {
+		if path == "" {
+			return fmt.Errorf("%w: volume %s has no disk", api.ErrInvalid, volume)
+		}
+		if err := gw.checkImage(path); err != nil {
+			return err
+		}
+		if err := diskFree(path, own); err != nil {
+			return fmt.Errorf("disk of volume %s: %w", volume, err)
+		}
+	}
+	return nil
+}
+
+// noteDecision is the point of no return. The names of the volumes that a restore brings are the group's from here on.
+func (gw *gateway) noteDecision(slot *groupSlot, was *slotState, a api.GroupAct, from ident.GroupID) error {
+	gw.groups.changes.Lock()
+	defer gw.groups.changes.Unlock()
+	if slot.state.Load() != was {
+		return fmt.Errorf("%w: group %s has just been opened anew", api.ErrConflict, slot.name)
+	}
+	coming, err := gw.coming(slot.groupHome, from)
+	if err != nil {
+		return err
+	}
+	err = slot.record.change(func(f *groupFile) {
+		f.Act, f.From, f.Disks, f.Filled, f.Volumes = groupAct(a.Act), from, a.Disks, "", slices.Concat(f.Volumes, coming)
+		if g := was.group; g != nil && a.Act != api.ActTakeover && errors.Is(g.parted.get(), rpc.ErrForeign) {
 			f.Cluster = ident.ClusterID{}
 		}
 	})
 	if err != nil {
-		return d, err
+		return err
 	}
-	s.event("warning", "group.decided", fmt.Sprintf("an operator decided to %s group %s; the gateway starts anew with it", a.Act, groupName))
-	s.fail(errAnew)
-	return d, nil
+	slot.event("warning", "group.decided", fmt.Sprintf("an operator decided to %s group %s; it is opened anew for that", a.Act, slot.name))
+	gw.reopenLocked(slot, was)
+	return nil
 }
 
-// free refuses a disk that somebody uses, before the group is taken from whoever holds it. Of this gateway's own volumes it lets go.
-func (g *gateway) free(path string) error {
-	if slices.ContainsFunc(g.group.Volumes(), func(v *intercept.Volume) bool { return v.Image() == path }) {
+// fits refuses to bring a group of the cluster into home that this gateway has under another name, or whose volumes are called like
+// those of another group here.
+func (gw *gateway) fits(ctx context.Context, home *groupHome, from ident.GroupID) error {
+	if _, err := gw.cluster.ask(ctx); err != nil {
+		return err
+	}
+	_, err := gw.coming(home, from)
+	return err
+}
+
+// coming is fits by the latest look at the cluster, and returns the volumes that are new to home. from may be zero.
+func (gw *gateway) coming(home *groupHome, from ident.GroupID) (volumes []notedVolume, err error) {
+	for _, slot := range gw.groups.all() {
+		if slot.groupHome != home && !from.IsZero() && (slot.state.Load().id == from || slot.record.get().From == from) {
+			return nil, api.Advise(fmt.Errorf("%w: this gateway has that group already, as %s", api.ErrConflict, slot.name), "decide about %s", slot.name)
+		}
+	}
+	seen, _, _ := gw.cluster.latestOf(from)
+	for _, v := range seen.GetVolumes() {
+		if home.has(v.GetName()) {
+			continue
+		}
+		if err := gw.groups.free(v.GetName(), home); err != nil {
+			return nil, api.Advise(fmt.Errorf("%s brings a volume %s: %w", fullName(seen), v.GetName(), err),
+				"a gateway has each name once: restore or delete that group first, or use another gateway")
+		}
+		id, err := rpc.ToUUID(v.GetVolume())
+		if err != nil {
+			return nil, err
+		}
+		volumes = append(volumes, notedVolume{ID: id, Name: v.GetName()})
+	}
+	return volumes, nil
+}
+
+// diskFree refuses a disk that somebody uses, before the group is taken from whoever holds it. Of the group's own volumes it lets go.
+func diskFree(path string, own []*intercept.Volume) error {
+	if slices.ContainsFunc(own, func(v *intercept.Volume) bool { return v.Image() == path }) {
 		return nil
 	}
 	f, err := vfs.OS{}.Claim(path)
@@ -296,7 +216,7 @@ func (g *gateway) free(path string) error {
 }
 
 // decidable refuses decisions that make no sense now.
-func (g *gateway) decidable(a api.GroupAct) error {
+func (g *group) decidable(a api.GroupAct) error {
 	choices := g.choices()
 	switch {
 	case a.Act != api.ActRestore && a.Act != api.ActTakeover && a.Act != api.ActOverwrite:
@@ -306,7 +226,7 @@ func (g *gateway) decidable(a api.GroupAct) error {
 	case a.Act == api.ActRestore && a.From != "":
 		return g.unused() // a standby takes over another gateway's group
 	case len(choices) == 0:
-		return api.Advise(fmt.Errorf("%w: group %s follows the cluster, there is nothing to decide", api.ErrConflict, groupName),
+		return api.Advise(fmt.Errorf("%w: group %s follows the cluster, there is nothing to decide", api.ErrConflict, g.name),
 			"to take another gateway's group, name it: weir group restore --from GATEWAY/NAME")
 	}
 	for _, c := range choices {
@@ -318,12 +238,12 @@ func (g *gateway) decidable(a api.GroupAct) error {
 }
 
 // unused refuses to replace a group whose volumes hosts write to; one that is read-only has no such hosts.
-func (g *gateway) unused() error {
+func (g *group) unused() error {
 	if g.parted.get() != nil {
 		return nil
 	}
-	for _, p := range g.access.Places() {
-		if !p.ReadOnly() {
+	for _, p := range g.access.Sessions() {
+		if !p.ReadOnly() && volumeIn(g.path, p.Volume.String()) != nil {
 			return api.Advise(fmt.Errorf("%w: %s writes to volume %s of this gateway (session %d), which another group would replace", api.ErrConflict,
 				p.Client, p.Name, p.ID), "run it at the gateway that is to take the group; if it is this one, detach its hosts first")
 		}
@@ -333,14 +253,14 @@ func (g *gateway) unused() error {
 
 // source finds the group of the cluster to restore: the one that is named, or this gateway's own, or the one that has
 // the name of this gateway and of its group.
-func (g *gateway) source(ctx context.Context, from string) (ident.GroupID, error) {
+func (g *groupHome) source(ctx context.Context, from string, present ident.GroupID) (ident.GroupID, error) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
-	st, err := g.system.cluster.calls.Status(ctx, &rpc.StatusRequest{})
+	st, err := g.cluster.calls.Status(ctx, &rpc.StatusRequest{})
 	if err != nil {
 		return ident.GroupID{}, clusterError(err)
 	}
-	own, named := g.group.ID().String(), g.system.name+"/"+groupName
+	own, named := present.String(), g.certName+"/"+g.name
 	var there []string
 	for _, want := range [][]string{{from}, {own}, {named}} {
 		for _, c := range st.GetGroups() {
@@ -367,13 +287,13 @@ func orOwn(from, named string) string {
 }
 
 // branches lists the histories that restores have put aside.
-func (g *gateway) branches() []api.Branch {
+func (g *groupHome) branches() []api.Branch {
 	var out []api.Branch
-	for _, b := range g.file.get().Branches {
-		if there, err := exists(g.system.groupFolder(b.Name)); err == nil && !there {
+	for _, b := range g.record.get().Branches {
+		if there, err := exists(g.groupFolder(b.Name)); err == nil && !there {
 			continue // recorded, and the restore was cut off before it put anything aside; or removed since
 		}
-		out = append(out, api.Branch{Name: b.Name, Path: g.system.groupFolder(b.Name), Group: b.Group.String(), At: b.At, Reason: b.Reason})
+		out = append(out, api.Branch{Name: b.Name, Path: g.groupFolder(b.Name), Group: b.Group.String(), At: b.At, Reason: b.Reason})
 	}
 	return out
 }
@@ -384,4 +304,8 @@ type branch struct {
 	Group  ident.GroupID `json:"group"`
 	At     time.Time     `json:"at"`
 	Reason string        `json:"reason,omitempty"`
+}
+
+func branchName(group string, now time.Time) string {
+	return group + ".branch-" + now.UTC().Format("20060102T150405.000")
 }

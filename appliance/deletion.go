@@ -10,14 +10,10 @@ import (
 )
 
 // DeleteVolume implements admin.Volumes.
-func (s *System) DeleteVolume(ctx context.Context, name string, drop bool) error {
-	g, err := s.gatewayUp()
-	if err != nil {
-		return err
-	}
-	g.volumesMu.Lock()
-	defer g.volumesMu.Unlock()
-	v, err := g.volume(name)
+func (s *volumes) DeleteVolume(ctx context.Context, name string, drop bool) error {
+	s.groups.changes.Lock()
+	defer s.groups.changes.Unlock()
+	g, v, err := s.groups.volume(name)
 	if err != nil {
 		return err
 	}
@@ -27,30 +23,29 @@ func (s *System) DeleteVolume(ctx context.Context, name string, drop bool) error
 			return err
 		}
 	}
-	defer g.access.Reopen(id)
-	if err := g.access.Close(ctx, id); err != nil {
+	reopen, err := g.dropSessions(ctx, v, "is being deleted")
+	defer reopen()
+	if err != nil {
 		return err
 	}
-	if d := g.doors.iscsi; d != nil {
-		d.Drop(targetName(v.Name(), id)) // and what was reserved
-	}
-	if err := g.group.DeleteVolume(v.Name()); err != nil {
+	if err := g.path.DeleteVolume(v.Name()); err != nil {
 		return volumeError(err)
 	}
-	s.event("info", "volume.deleted", "volume "+v.Name()+" was deleted")
+	g.noteVolumes()
+	g.event("info", "volume.deleted", "volume "+v.Name()+" was deleted")
 	if err := g.reservations.Save(id, nil); err != nil {
-		s.event("warning", "reservations.kept", fmt.Sprintf("reservations of the deleted volume %s are still on disk: %v", v.Name(), err))
+		g.event("warning", "reservations.kept", fmt.Sprintf("reservations of the deleted volume %s are still on disk: %v", v.Name(), err))
 	}
 	if err := g.forgetChoices(id); err != nil {
-		s.event("warning", "volume.choices", fmt.Sprintf("what was chosen for the deleted volume %s is still on disk: %v", v.Name(), err))
+		g.event("warning", "volume.choices", fmt.Sprintf("what was chosen for the deleted volume %s is still on disk: %v", v.Name(), err))
 	}
 	return nil
 }
 
 // unattached refuses while clients are attached to a volume.
-func (g *gateway) unattached(id ident.UUID, name string) error {
+func (g *group) unattached(id ident.UUID, name string) error {
 	var errs []error
-	for _, p := range g.access.Places() {
+	for _, p := range g.access.Sessions() {
 		if p.Volume == id && p.Name == name {
 			errs = append(errs, fmt.Errorf("%w: volume %s is attached by %s (session %d)", api.ErrConflict, name, p.Client, p.ID))
 		}

@@ -23,16 +23,19 @@ const diffBlocks = 256
 const diffSector = 512
 
 // Diff implements admin.Differ. Both points are read from the provider; what their leaves say is equal is not read.
-func (s *System) Diff(ctx context.Context, volume, from, to string, limit int, report func(api.Progress)) (api.SnapshotDiff, error) {
-	g, err := s.gatewayUp()
-	if err != nil {
+func (s *inspector) Diff(ctx context.Context, volume, from, to string, limit int, report func(api.Progress)) (api.SnapshotDiff, error) {
+	if err := s.groups.up(); err != nil {
 		return api.SnapshotDiff{}, err
 	}
-	old, err := g.pointDevice(volume, from)
+	old, err := s.groups.pointDevice(volume, from)
 	if err != nil {
 		return api.SnapshotDiff{}, err
 	}
 	if to == "" {
+		g, _, err := s.groups.volume(volume)
+		if err != nil {
+			return api.SnapshotDiff{}, err
+		}
 		now, err := g.sealedPoint(ctx)
 		if err != nil {
 			return api.SnapshotDiff{}, err
@@ -41,14 +44,14 @@ func (s *System) Diff(ctx context.Context, volume, from, to string, limit int, r
 			return api.SnapshotDiff{}, err
 		}
 	}
-	new, err := g.pointDevice(volume, to)
+	new, err := s.groups.pointDevice(volume, to)
 	if err != nil {
 		return api.SnapshotDiff{}, err
 	}
 	if old.volume != new.volume {
 		return api.SnapshotDiff{}, fmt.Errorf("%w: %s and %s are two volumes that had the same name", api.ErrConflict, old.name, new.name)
 	}
-	release, err := s.keep(ctx, fmt.Sprintf("diff of %s and %s", old.name, new.name), old.point, new.point)
+	release, err := s.pins.keep(ctx, fmt.Sprintf("diff of %s and %s", old.name, new.name), old.point, new.point)
 	if err != nil {
 		return api.SnapshotDiff{}, err
 	}
@@ -97,26 +100,26 @@ func (d *differ) run(ctx context.Context, volume string, limit int) (api.Snapsho
 func (d *differ) compare(ctx context.Context) error {
 	blocks := (d.new.size + leaf.BlockSize - 1) / leaf.BlockSize
 	old, new := make([]byte, diffBlocks*leaf.BlockSize), make([]byte, diffBlocks*leaf.BlockSize)
-	return withContent(blockRange{0, blocks}, diffLeaves, func(r blockRange) error {
-		a, err := d.leaves(ctx, d.old, r.first, r.count)
+	return withContent(blockRun(0, blocks), diffLeaves, func(r leaf.Run) error {
+		a, err := d.leaves(ctx, d.old, int64(r.First), int64(r.Count))
 		if err != nil {
 			return err
 		}
-		b, err := d.leaves(ctx, d.new, r.first, r.count)
+		b, err := d.leaves(ctx, d.new, int64(r.First), int64(r.Count))
 		if err != nil {
 			return err
 		}
-		for i := int64(0); i < r.count; i += diffBlocks {
-			m := min(diffBlocks, r.count-i)
+		for i := int64(0); i < int64(r.Count); i += diffBlocks {
+			m := min(diffBlocks, int64(r.Count)-i)
 			if string(a[8*i:8*(i+m)]) == string(b[8*i:8*(i+m)]) {
 				continue
 			}
-			off := (r.first + i) * leaf.BlockSize
+			off := (int64(r.First) + i) * leaf.BlockSize
 			if err := d.window(off, old, new[:min(m*leaf.BlockSize, d.new.size-off)]); err != nil {
 				return err
 			}
 		}
-		d.report(api.Progress{What: "comparing", Done: min((r.first+r.count)*leaf.BlockSize, d.new.size), Total: d.new.size, Unit: "bytes"})
+		d.report(api.Progress{What: "comparing", Done: min((int64(r.End()))*leaf.BlockSize, d.new.size), Total: d.new.size, Unit: "bytes"})
 		return nil
 	}, d.old, d.new)
 }

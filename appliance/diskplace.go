@@ -45,31 +45,31 @@ func checkDisk(d *config.Disk, here bool) error {
 }
 
 // checkPlace refuses the volume itself, and a place inside the data folder. Places at other machines are theirs to judge.
-func (s *System) checkPlace(d config.Disk) error {
-	doors := strings.Split(cmp.Or(s.Addresses().NBDListeners, s.cfg.NBD), ",") // disks of the configuration come before the doors are open
-	if d.Kind == "nbd" && slices.ContainsFunc(doors, func(own string) bool { return ownExport(d, strings.TrimSpace(own)) }) {
-		return api.Advise(fmt.Errorf("%w: %s is volume %s itself, and would be overwritten with what it held before", api.ErrInvalid, d.Place, d.Volume),
+func (s *standbyDisks) checkPlace(d config.Disk) error {
+	frontends := strings.Split(cmp.Or(s.Addresses().NBDListeners, s.cfg.NBD), ",") // disks of the configuration come before the frontends are open
+	if d.Kind == "nbd" && slices.ContainsFunc(frontends, func(own string) bool { return ownExport(d, strings.TrimSpace(own)) }) {
+		return api.Advise(fmt.Errorf("%w: %s is volume %s itself, and would be overwritten with what it had before", api.ErrInvalid, d.Place, d.Volume),
 			"name an export of another server")
 	}
 	if s.role != api.RoleAll || d.Kind == "nbd" {
 		return nil
 	}
-	if v := s.gateway.volumeAt(d); v != "" {
+	if v := s.groups.volumeAt(d); v != "" {
 		return api.Advise(fmt.Errorf("%w: %s is volume %s itself", api.ErrInvalid, d.Place, v), "name another file")
 	}
 	return s.outsideData(d)
 }
 
 // volumeAt is the volume whose own content a place of this machine is, as after the way back from a cutover; "" if there is none.
-func (g *gateway) volumeAt(d config.Disk) string {
-	if g == nil || g.system.role != api.RoleAll || d.Kind == "nbd" {
+func (s *groupSet) volumeAt(d config.Disk) string {
+	if s.role != api.RoleAll || d.Kind == "nbd" {
 		return ""
 	}
 	there, err := os.Stat(d.Place)
 	if err != nil {
 		return ""
 	}
-	for _, v := range g.group.Volumes() {
+	for _, v := range s.volumes() {
 		if own, err := os.Stat(v.Image()); err == nil && os.SameFile(own, there) {
 			return v.Name()
 		}
@@ -77,7 +77,7 @@ func (g *gateway) volumeAt(d config.Disk) string {
 	return ""
 }
 
-// ownExport reports whether a disk is the volume that it is to follow, at the door that listens on own, HOST:PORT.
+// ownExport reports whether a disk is the volume that it is to follow, at the frontend that listens on own, HOST:PORT.
 func ownExport(d config.Disk, own string) bool {
 	u, err := url.Parse(d.Place)
 	host, port, ownErr := net.SplitHostPort(own)
@@ -102,7 +102,7 @@ func ownAddress(ip net.IP) bool {
 const nbdPort = "10809"
 
 // outsideData refuses a place of this machine that lies inside the data folder.
-func (s *System) outsideData(d config.Disk) error {
+func (s *process) outsideData(d config.Disk) error {
 	place, err := filepath.Abs(d.Place)
 	if err != nil {
 		return fmt.Errorf("place of a disk: %w", err)

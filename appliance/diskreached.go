@@ -13,7 +13,7 @@ import (
 )
 
 // reached returns when the node of a disk that was just added has reached it. One that it can not use is taken off the list again.
-func (s *System) reached(ctx context.Context, id string, group ident.GroupID) error {
+func (c *cluster) reached(ctx context.Context, id string, group ident.GroupID) error {
 	u, err := ident.ParseUUID(id)
 	if err != nil {
 		return fmt.Errorf("disk %q: %w", id, err)
@@ -21,12 +21,12 @@ func (s *System) reached(ctx context.Context, id string, group ident.GroupID) er
 	waits, cancel := context.WithTimeout(ctx, reachMax)
 	defer cancel()
 	for {
-		r, err := s.cluster.calls.Disks(waits, &rpc.DisksRequest{Group: group.UUID[:]})
+		r, err := c.calls.Disks(waits, &rpc.DisksRequest{Group: group.UUID[:]})
 		i := slices.IndexFunc(r.GetDisks(), func(d *rpc.DiskStatus) bool { return string(d.GetDisk().GetId()) == string(u[:]) })
 		switch {
 		case err != nil || i < 0:
 		case r.GetDisks()[i].GetState() == "failed" && !r.GetDisks()[i].GetOpened():
-			_, err := s.cluster.calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: u[:], Force: true})
+			_, err := c.calls.RemoveDisk(ctx, &rpc.RemoveDiskRequest{Id: u[:], Force: true})
 			return errors.Join(fmt.Errorf("%w: the disk was not added: %s", api.ErrUnavailable, r.GetDisks()[i].GetError()), clusterError(err))
 		case r.GetDisks()[i].GetOpened() || r.GetDisks()[i].GetState() != "new":
 			return nil

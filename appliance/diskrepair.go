@@ -10,7 +10,7 @@ import (
 )
 
 // RepairDisk implements admin.DiskRepairer.
-func (s *System) RepairDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskRepair, error) {
+func (s *standbyDisks) RepairDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskRepair, error) {
 	disks, err := s.Disks(ctx)
 	if err != nil {
 		return api.DiskRepair{}, err
@@ -23,7 +23,7 @@ func (s *System) RepairDisk(ctx context.Context, id string, report func(api.Prog
 	return api.DiskRepair{}, fmt.Errorf("%w: disk %q", api.ErrNotFound, id)
 }
 
-func (s *System) repairDisk(ctx context.Context, d api.Disk, report func(api.Progress)) (api.DiskRepair, error) {
+func (s *standbyDisks) repairDisk(ctx context.Context, d api.Disk, report func(api.Progress)) (api.DiskRepair, error) {
 	id, err := ident.ParseUUID(d.ID)
 	if err != nil {
 		return api.DiskRepair{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
@@ -39,7 +39,7 @@ func (s *System) repairDisk(ctx context.Context, d api.Disk, report func(api.Pro
 		out.After = &after
 	}
 	if n := len(out.Found.Differ); n > 0 {
-		s.event("warning", "disk.repaired", fmt.Sprintf("disk %s differed from its point in %d ranges, which were written again; what they held is in %s on node %s",
+		s.event("warning", "disk.repaired", fmt.Sprintf("disk %s differed from its point in %d ranges, which were written again; what they had is in %s on node %s",
 			d.Place, n, out.Saved, d.Node))
 	}
 	return out, nil

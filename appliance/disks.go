@@ -10,9 +10,17 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
+
+// standbyDisks adds, compares, repairs and detaches the disks that follow volumes. The cluster has all its state.
+type standbyDisks struct {
+	*process
+	cluster *cluster
+	groups  *groupSet
+}
 
 // describeDisks turns the disks of a look into those of the API; one is behind when its group's head is not its point.
 func describeDisks(disks []*rpc.DiskStatus, st *rpc.StatusReply) []api.Disk {
@@ -34,7 +42,7 @@ func describeDisk(d *rpc.DiskStatus) api.Disk {
 	spec := d.GetDisk()
 	out := api.Disk{
 		ID: uuidText(spec.GetId()), Volume: spec.GetVolumeName(), VolumeID: uuidText(spec.GetVolume()), Kind: spec.GetKind(),
-		Place: spec.GetPlace(), Node: spec.GetNode(), Policy: spec.GetPolicy(),
+		GroupID: uuidText(spec.GetGroup()), Place: spec.GetPlace(), Node: spec.GetNode(), Policy: spec.GetPolicy(),
 		State: d.GetState(), Point: describePoint(d.GetPoint()), Error: d.GetError(), Applied: d.GetAppliedBytes(),
 		Change: d.GetChangeBytes(), Changed: d.GetChangedBytes(), Took: float64(d.GetLastChangeMs()) / 1000,
 	}
@@ -53,48 +61,60 @@ func describeRanges(list []*rpc.Extent) []api.Range {
 	return out
 }
 
-// ownDisks keeps the disks of this gateway's volumes.
-func (g *gateway) ownDisks(all []api.Disk) []api.Disk {
+// ownDisks keeps the disks of some volumes.
+func ownDisks(all []api.Disk, volumes []*intercept.Volume) []api.Disk {
 	own := make(map[string]bool)
-	for _, v := range g.group.Volumes() {
+	for _, v := range volumes {
 		own[v.ID().String()] = true
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(d api.Disk) bool { return !own[d.VolumeID] })
 }
 
 // Disks implements admin.Disks.
-func (s *System) Disks(ctx context.Context) ([]api.Disk, error) {
-	c, err := s.clusterUp()
+func (s *standbyDisks) Disks(ctx context.Context) ([]api.Disk, error) {
+	c, err := s.cluster.up()
 	if err != nil {
 		return nil, err
 	}
+	disks, err := c.disks(ctx, nil)
+	if s.hasGateway() {
+		disks = ownDisks(disks, s.groups.volumes())
+	}
+	return disks, err
+}
+
+// disks asks for the disks of a group; nil: of all.
+func (c *cluster) disks(ctx context.Context, group []byte) ([]api.Disk, error) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
-	st, err := c.calls.Status(ctx, &rpc.StatusRequest{})
+	st, err := c.calls.Status(ctx, &rpc.StatusRequest{Only: group})
 	if err != nil {
 		return nil, clusterError(err)
 	}
-	r, err := c.calls.Disks(ctx, &rpc.DisksRequest{})
-	if err != nil {
+	r, err := c.calls.Disks(ctx, &rpc.DisksRequest{Group: group})
+	if err != nil && !errors.Is(err, rpc.ErrUnknown) { // a group before its first session has none
 		return nil, clusterError(err)
 	}
-	disks := describeDisks(r.GetDisks(), st)
-	if s.gateway != nil {
-		disks = s.gateway.ownDisks(disks)
-	}
-	return disks, nil
+	return describeDisks(r.GetDisks(), st), nil
+}
+
+// disks asks for those of the group's volumes.
+func (g *group) disks(ctx context.Context) ([]api.Disk, error) {
+	id := g.path.ID()
+	all, err := g.cluster.disks(ctx, id.UUID[:])
+	return ownDisks(all, g.path.Volumes()), err
 }
 
 // AddDisk implements admin.Disks.
-func (s *System) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, error) {
-	g, err := s.gatewayUp()
+func (s *standbyDisks) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, error) {
+	g, v, err := s.groups.volume(in.Volume)
 	if err != nil {
 		return api.Disk{}, err
 	}
 	if g.shipper == nil {
 		return api.Disk{}, fmt.Errorf("%w: replication is off", api.ErrUnavailable)
 	}
-	d := config.Disk{Volume: in.Volume, Kind: in.Kind, Place: in.Place, Node: in.Node, Policy: in.Policy}
+	d := config.Disk{Volume: v.Name(), Kind: in.Kind, Place: in.Place, Node: in.Node, Policy: in.Policy}
 	if d.Kind != "nbd" && d.Place != "" && !filepath.IsAbs(d.Place) {
 		return api.Disk{}, api.Advise(fmt.Errorf("%w: place %q is not an absolute path", api.ErrInvalid, d.Place),
 			"give the whole path, as the machine with the disk sees it")
@@ -108,16 +128,16 @@ func (s *System) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, error) 
 	if err := s.cluster.reach(ctx); err != nil {
 		return api.Disk{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
+	ctx, cancel := context.WithTimeout(ctx, addDiskTimeout)
 	defer cancel()
-	added, err := g.attach(ctx, d)
+	added, err := g.addDisk(ctx, d)
 	if err == nil {
-		err = s.reached(ctx, added, g.group.ID())
+		err = s.cluster.reached(ctx, added, g.path.ID())
 	}
 	if err != nil {
 		return api.Disk{}, err
 	}
-	s.event("info", "disk.added", fmt.Sprintf("disk %s %s follows volume %s", d.Kind, d.Place, d.Volume))
+	g.event("info", "disk.added", fmt.Sprintf("disk %s %s follows volume %s", d.Kind, d.Place, d.Volume))
 	disks, err := s.Disks(ctx)
 	if err != nil {
 		return api.Disk{}, err
@@ -131,26 +151,26 @@ func (s *System) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, error) 
 }
 
 // VerifyDisk implements admin.Disks.
-func (s *System) VerifyDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskReport, error) {
+func (s *standbyDisks) VerifyDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskReport, error) {
 	disks, err := s.Disks(ctx)
 	if err != nil {
 		return api.DiskReport{}, err
 	}
 	for _, d := range disks {
 		if d.ID == id {
-			return s.verifyDisk(ctx, d, report)
+			return s.cluster.verifyDisk(ctx, d, report)
 		}
 	}
 	return api.DiskReport{}, fmt.Errorf("%w: disk %q", api.ErrNotFound, id)
 }
 
-func (s *System) verifyDisk(ctx context.Context, d api.Disk, report func(api.Progress)) (api.DiskReport, error) {
+func (c *cluster) verifyDisk(ctx context.Context, d api.Disk, report func(api.Progress)) (api.DiskReport, error) {
 	id, err := ident.ParseUUID(d.ID)
 	if err != nil {
 		return api.DiskReport{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
 	report(api.Progress{What: "reading disk " + d.Place, Unit: "bytes"})
-	r, err := s.cluster.calls.VerifyDisk(ctx, &rpc.VerifyDiskRequest{Id: id[:]})
+	r, err := c.calls.VerifyDisk(ctx, &rpc.VerifyDiskRequest{Id: id[:]})
 	if err != nil {
 		return api.DiskReport{}, clusterError(err)
 	}
@@ -161,8 +181,8 @@ func (s *System) verifyDisk(ctx context.Context, d api.Disk, report func(api.Pro
 const detachTimeout = 30 * time.Second
 
 // DetachDisk implements admin.Disks.
-func (s *System) DetachDisk(ctx context.Context, id string, force bool) error {
-	c, err := s.clusterUp()
+func (s *standbyDisks) DetachDisk(ctx context.Context, id string, force bool) error {
+	c, err := s.cluster.up()
 	if err != nil {
 		return err
 	}
@@ -180,7 +200,7 @@ func (s *System) DetachDisk(ctx context.Context, id string, force bool) error {
 	if errors.Is(err, rpc.ErrInUse) {
 		return api.Advise(clusterError(err), "see weir disk list; weir disk detach %s --force leaves it with what it holds", id)
 	}
-	return s.detached(name, r, err)
+	return s.cluster.detached(name, r, err)
 }
 
 // diskName is what people know a disk by: its place, or its ID if the latest look did not have it.
@@ -195,15 +215,15 @@ func diskName(c *cluster, id string) string {
 }
 
 // detached tells what became of a disk that was removed.
-func (s *System) detached(name string, r *rpc.RemoveDiskReply, err error) error {
+func (c *cluster) detached(name string, r *rpc.RemoveDiskReply, err error) error {
 	if err != nil {
 		return clusterError(err)
 	}
 	if still := r.GetStill(); still != "" {
-		s.event("warning", "disk.detached", "disk "+name+" was detached; "+still)
+		c.event("warning", "disk.detached", "disk "+name+" was detached; "+still)
 		return api.Advise(fmt.Errorf("%w: disk %s was detached, but %s", api.ErrUnavailable, name, still),
 			"bring the node back; or, if it is off for good, remove it from the cluster: weir cluster remove")
 	}
-	s.event("info", "disk.detached", "disk "+name+" does not follow any more")
+	c.event("info", "disk.detached", "disk "+name+" does not follow any more")
 	return nil
 }

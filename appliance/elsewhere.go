@@ -29,19 +29,16 @@ func elsewhereOf(g *rpc.GroupStatus) *api.Elsewhere {
 }
 
 // elsewhere is the same at the gateway that they have left.
-func (g *gateway) elsewhere() *api.Elsewhere {
+func (g *group) elsewhere() *api.Elsewhere {
 	if g.parted.get() == nil {
 		return nil
 	}
-	st, _, _ := g.system.cluster.latest()
-	out := &api.Elsewhere{From: g.system.name + "/" + groupName, Unknown: st == nil}
-	for _, c := range st.GetGroups() {
-		if uuidText(c.GetGroup()) != g.group.ID().String() {
-			continue
-		}
+	c, _, err := g.cluster.latestOf(g.path.ID())
+	out := &api.Elsewhere{From: g.certName + "/" + g.name, Unknown: c == nil && err != nil}
+	if c != nil {
 		if e := elsewhereOf(c); e != nil {
 			out = e
-		} else if c.GetGatewayName() != g.system.name {
+		} else if c.GetGatewayName() != g.certName {
 			out.Holder = c.GetGatewayName()
 		}
 	}

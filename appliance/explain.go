@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -26,13 +27,18 @@ const (
 	explainDecisions = 40
 )
 
+// inspector says what lies on a volume, what has changed, and what that has cost. It only reads, and guards the one trace.
+type inspector struct {
+	*process
+	cluster *cluster
+	groups  *groupSet
+	pins    *pins
+	tracing sync.Mutex
+}
+
 // Explain implements admin.Volumes.
-func (s *System) Explain(ctx context.Context, name string, off, n int64) (api.Explanation, error) {
-	g, err := s.gatewayUp()
-	if err != nil {
-		return api.Explanation{}, err
-	}
-	d, volume, err := g.explained(name)
+func (s *inspector) Explain(ctx context.Context, name string, off, n int64) (api.Explanation, error) {
+	g, d, volume, err := s.explained(name)
 	if err != nil {
 		return api.Explanation{}, err
 	}
@@ -47,7 +53,7 @@ func (s *System) Explain(ctx context.Context, name string, off, n int64) (api.Ex
 	id, point := ident.VolumeID{}, (*rpc.PointInfo)(nil)
 	switch d := d.(type) {
 	case *intercept.Volume:
-		id, out.Chunks = d.ID(), s.describe(d).Chunks
+		id, out.Chunks = d.ID(), g.describe(d).Chunks
 		if out.Decisions, err = s.Decisions(ctx, name, off, n, explainDecisions); err != nil {
 			return out, err
 		}
@@ -55,7 +61,7 @@ func (s *System) Explain(ctx context.Context, name string, off, n int64) (api.Ex
 		id = d.volume
 		point = &rpc.PointInfo{Point: d.point, Volumes: []*rpc.VolumeState{{Volume: id.UUID[:], Size: d.size}}}
 	}
-	epochs, head, err := g.latestEpochs(ctx, id.String())
+	epochs, head, err := s.latestEpochs(ctx, g.path.ID(), id.String())
 	if err != nil {
 		return out, err
 	}
@@ -63,23 +69,27 @@ func (s *System) Explain(ctx context.Context, name string, off, n int64) (api.Ex
 	if point == nil {
 		point = head
 	}
-	return out, g.explainChanges(ctx, point, id, &out)
+	return out, s.explainChanges(ctx, point, id, &out)
 }
 
-// explained returns a volume, given by name or ID, or VOLUME@POINT, and the volume's name.
-func (g *gateway) explained(name string) (target.Device, string, error) {
+// explained returns a volume, given by name or ID, or VOLUME@POINT; its group; and the volume's name.
+func (s *inspector) explained(name string) (*group, target.Device, string, error) {
+	if err := s.groups.up(); err != nil {
+		return nil, nil, "", err
+	}
 	if volume, point, ok := strings.Cut(name, "@"); ok {
-		d, err := g.pointDevice(volume, point)
+		d, err := s.groups.pointDevice(volume, point)
 		if err != nil {
-			return nil, "", err
+			return nil, nil, "", err
 		}
-		return d, volume, nil
+		g, err := s.groups.find(uuidText(d.point.GetGroup()))
+		return g, d, volume, err
 	}
-	v, err := g.volume(name)
+	g, v, err := s.groups.volume(name)
 	if err != nil {
-		return nil, "", err
+		return nil, nil, "", err
 	}
-	return v, v.Name(), nil
+	return g, v, v.Name(), nil
 }
 
 // explainFileSystem says what file system is on d, which of its regions lie in the range, and what files they belong to.
@@ -100,7 +110,7 @@ func explainFileSystem(ctx context.Context, out *api.Explanation, d target.Devic
 }
 
 // explainChanges asks the provider what a point, nil while there is none, changed in the range.
-func (g *gateway) explainChanges(ctx context.Context, point *rpc.PointInfo, volume ident.VolumeID, out *api.Explanation) error {
+func (s *inspector) explainChanges(ctx context.Context, point *rpc.PointInfo, volume ident.VolumeID, out *api.Explanation) error {
 	i := slices.IndexFunc(point.GetVolumes(), func(v *rpc.VolumeState) bool { return string(v.GetVolume()) == string(volume.UUID[:]) })
 	if i < 0 {
 		out.Notes = append(out.Notes, "no point of the volume is committed yet")
@@ -109,12 +119,12 @@ func (g *gateway) explainChanges(ctx context.Context, point *rpc.PointInfo, volu
 	off := out.Range.Off
 	n := min(out.Range.Len, point.GetVolumes()[i].GetSize()-off)
 	if n <= 0 {
-		out.Notes = append(out.Notes, "the range lies behind the end that the volume had at its latest point")
+		out.Notes = append(out.Notes, "the range lies beyond the end that the volume had at its latest point")
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
-	r, err := g.system.cluster.calls.ExplainPoint(ctx, &rpc.ExplainPointRequest{
+	r, err := s.cluster.calls.ExplainPoint(ctx, &rpc.ExplainPointRequest{
 		Point: point.GetPoint(), Volume: volume.UUID[:], Offset: off, Length: n, Limit: explainChunks,
 	})
 	if err != nil {
@@ -122,7 +132,7 @@ func (g *gateway) explainChanges(ctx context.Context, point *rpc.PointInfo, volu
 	}
 	out.Changes = describeChanges(r, point.GetPoint(), off)
 	if r.GetEnd() < off+n {
-		out.Notes = append(out.Notes, fmt.Sprintf("changes behind %d were not looked at: ask for a range that begins there", r.GetEnd()))
+		out.Notes = append(out.Notes, fmt.Sprintf("changes beyond %d were not looked at: ask for a range that begins there", r.GetEnd()))
 	}
 	return nil
 }
@@ -161,11 +171,10 @@ func explainRegions(t *origin.Tree, off, n int64) []api.ExplainPart {
 }
 
 // latestEpochs returns what the latest points cost for a volume, newest first, and the newest point, nil if there is none.
-func (g *gateway) latestEpochs(ctx context.Context, volume string) (epochs []api.ExplainEpoch, head *rpc.PointInfo, err error) {
+func (s *inspector) latestEpochs(ctx context.Context, id ident.GroupID, volume string) (epochs []api.ExplainEpoch, head *rpc.PointInfo, err error) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
-	id := g.group.ID()
-	r, err := g.system.cluster.calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Limit: explainEpochs})
+	r, err := s.cluster.calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Limit: explainEpochs})
 	if err != nil {
 		return nil, nil, clusterError(err)
 	}
@@ -187,4 +196,20 @@ func (g *gateway) latestEpochs(ctx context.Context, volume string) (epochs []api
 		head = r.GetPoints()[n-1]
 	}
 	return epochs, head, nil
+}
+
+// Decisions implements admin.Packaging.
+func (s *inspector) Decisions(_ context.Context, volume string, off, n int64, limit int) (out []api.Decision, err error) {
+	g, v, err := s.groups.volume(volume)
+	if err != nil || g.shipper == nil {
+		return nil, err
+	}
+	if n == 0 {
+		n = max(v.Size()-off, 0)
+	}
+	for _, d := range g.shipper.Decisions(v.ID(), off, n, limit) {
+		out = append(out, api.Decision{Offset: d.Off, Length: d.Len, Class: d.Class.String(), Encoding: d.Encoding.String(),
+			Search: d.Search.String(), Why: d.Why, From: api.DecisionShares(d.From), Out: d.Out})
+	}
+	return out, nil
 }

@@ -17,18 +17,18 @@ import (
 )
 
 // ExportPoint implements admin.Exporter.
-func (s *System) ExportPoint(ctx context.Context, group, point string, in api.Export, report func(api.Progress)) (out api.Exported, err error) {
+func (s *pointReader) ExportPoint(ctx context.Context, group, point string, in api.Export, report func(api.Progress)) (out api.Exported, err error) {
 	if err := s.checkExport(&in); err != nil {
 		return out, err
 	}
-	if _, err := s.clusterUp(); err != nil {
+	if _, err := s.cluster.up(); err != nil {
 		return out, err
 	}
 	d, info, err := s.volumeAt(ctx, group, point, in.Volume)
 	if err != nil {
 		return out, err
 	}
-	release, err := s.keep(ctx, "export of "+d.name, d.point)
+	release, err := s.pins.keep(ctx, "export of "+d.name, d.point)
 	if err != nil {
 		return out, err
 	}
@@ -55,7 +55,7 @@ func (s *System) ExportPoint(ctx context.Context, group, point string, in api.Ex
 }
 
 // checkExport fills in what is absent.
-func (s *System) checkExport(in *api.Export) error {
+func (s *pointReader) checkExport(in *api.Export) error {
 	switch {
 	case in.Format == "":
 		in.Format = "raw"

@@ -24,14 +24,14 @@ func TestExportPoint(t *testing.T) {
 	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.CreateSnapshot(t.Context(), groupName, "first"); err != nil {
+	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "first"); err != nil {
 		t.Fatal(err)
 	}
 	put(t, s, "v", make([]byte, len(content)), 1<<20) // not in the point
 	dir := t.TempDir()
 	in := api.Export{Volume: "v", File: filepath.Join(dir, "v.img")}
 	reports := 0
-	out, err := s.ExportPoint(t.Context(), groupName, "first", in, func(p api.Progress) {
+	out, err := s.ExportPoint(t.Context(), api.DefaultGroup, "first", in, func(p api.Progress) {
 		reports++
 		if list, err := s.Clones(t.Context()); err != nil || len(list) != 0 { // a process that is killed now would leave it
 			t.Errorf("clones during an export: %v, %v", list, err)
@@ -62,13 +62,13 @@ func TestExportPoint(t *testing.T) {
 		{api.Export{Volume: "w", File: filepath.Join(dir, "w.img")}, api.ErrNotFound},
 		{api.Export{Volume: "v", File: filepath.Join(dir, "none", "v.img")}, api.ErrNotFound},
 	} {
-		if _, err := s.ExportPoint(t.Context(), groupName, "first", x.in, quiet); !errors.Is(err, x.want) {
+		if _, err := s.ExportPoint(t.Context(), api.DefaultGroup, "first", x.in, quiet); !errors.Is(err, x.want) {
 			t.Errorf("%+v: %v, want %v", x.in, err, x.want)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	in.File = filepath.Join(dir, "cut.img")
-	if _, err := s.ExportPoint(ctx, groupName, "first", in, func(api.Progress) { cancel() }); err == nil {
+	if _, err := s.ExportPoint(ctx, api.DefaultGroup, "first", in, func(api.Progress) { cancel() }); err == nil {
 		t.Log("the whole image had been read when it was cancelled")
 	}
 	left, err := os.ReadDir(dir)

@@ -12,32 +12,34 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// exports shows the volumes of a gateway, and their points, to the NBD door.
+// exports shows the volumes of a gateway, and their points, to the NBD server.
 type exports struct {
-	gateway *gateway
+	devices devices
 }
 
 var _ nbd.Exports = exports{}
 
 // Export implements nbd.Exports.
 func (e exports) Export(name string) (target.Device, nbd.ExportInfo, error) {
-	d, err := e.gateway.device(name)
+	d, err := e.devices.device(name)
 	if errors.Is(err, api.ErrNotFound) {
 		err = fmt.Errorf("%w: %w", nbd.ErrUnknownExport, err)
 	}
 	if err != nil {
 		return nil, nbd.ExportInfo{}, err
 	}
-	return d, nbd.ExportInfo{Name: name, Owner: ownerOf(d), Contexts: e.gateway.contextsOf(d)}, nil
+	return d, nbd.ExportInfo{Name: name, Owner: ownerOf(d), Contexts: contextsOf(e.devices.groups, d)}, nil
 }
 
 // List implements nbd.Exports: the volumes. Points are served by name and not listed, there are many.
 func (e exports) List() []nbd.ExportInfo {
 	var out []nbd.ExportInfo
-	for _, v := range e.gateway.group.Volumes() {
-		out = append(out, nbd.ExportInfo{Name: v.Name(), Description: "volume of group " + groupName, Owner: v.ID().UUID})
+	for _, g := range e.devices.groups.serving() {
+		for _, v := range g.path.Volumes() {
+			out = append(out, nbd.ExportInfo{Name: v.Name(), Description: "volume of group " + g.name, Owner: v.ID().UUID})
+		}
 	}
-	for _, d := range e.gateway.system.cloneDevices() {
+	for _, d := range e.devices.clones.cloneDevices() {
 		out = append(out, nbd.ExportInfo{Name: d.Name(), Description: "clone", Owner: ownerOf(d)})
 	}
 	return out

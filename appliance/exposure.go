@@ -11,7 +11,7 @@ import (
 const exposedTold = 5
 
 // tellExposed warns of the volumes, and at a node of the clones, that everybody may attach from other machines.
-func tellExposed(s *System) {
+func (s *frontends) tellExposed() {
 	open := 0
 	look := func(name string, r access.Rules) {
 		if text, action := api.Exposure(name, describeRules(r), s.Addresses()); text != "" {
@@ -20,17 +20,17 @@ func tellExposed(s *System) {
 			}
 		}
 	}
-	if g := s.gateway; g != nil {
-		volumes := g.group.Volumes()
+	if s.hasGateway() {
+		volumes := s.groups.volumes()
 		for _, v := range volumes {
-			look(v.Name(), g.access.Rules(v.ID().UUID))
+			look(v.Name(), s.admission.table.Rules(v.ID().UUID))
 		}
 		if at := s.Addresses().OpenToOthers(); len(volumes) == 0 && len(at) > 0 {
 			s.event("warning", "access.open", api.NewVolumesExposed(at))
 		}
 	} else {
-		for _, d := range s.cloneDevices() {
-			look(d.Name(), s.served.guests.table.Rules(rulesKey(d)))
+		for _, d := range s.clones.cloneDevices() {
+			look(d.Name(), s.admission.table.Rules(rulesKey(d)))
 		}
 	}
 	if open > exposedTold {

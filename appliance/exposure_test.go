@@ -25,7 +25,7 @@ func TestOpenVolumesAreTold(t *testing.T) {
 	s.mu.Lock()
 	s.mu.addresses.NBDListeners = "0.0.0.0:10809"
 	s.mu.Unlock()
-	tellExposed(s)
+	s.tellExposed()
 	for where, text := range map[string]string{
 		"events": fmt.Sprint(s.journal.Since(0)), "doctor": fmt.Sprint(doctor.Examine(t.Context(), doctor.Options{Config: c})),
 		"pages": volumePage(t, s, "open") + volumePage(t, s, "ruled"),
@@ -43,7 +43,7 @@ func volumePage(t *testing.T, s *System, volume string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Header.Set("Authorization", "Bearer "+s.token)
+	r.Header.Set("Authorization", "Bearer "+s.adminPort.token)
 	r.Close = true
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
@@ -71,7 +71,7 @@ func TestHugeVolumesAreRefusedPlainly(t *testing.T) {
 			}
 		}
 	}
-	if err := s.gateway.group.Err(); err != nil {
+	if err := s.main().path.Err(); err != nil {
 		t.Error(err)
 	}
 }

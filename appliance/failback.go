@@ -33,9 +33,9 @@ const (
 )
 
 // failback brings the group back while another gateway goes on with it: it fills the folder that a restore would fill,
-// follows, and has the gateway start anew with it once the group was handed over. Safe for concurrent use.
+// follows, and has the group opened anew with it once it was handed over. Safe for concurrent use.
 type failback struct {
-	g      *gateway
+	g      *group
 	from   ident.GroupID
 	cancel context.CancelFunc
 	joined chan struct{}
@@ -51,7 +51,7 @@ type failback struct {
 	st     api.Failback
 }
 
-// failbacks is the gateway's only failback. Safe for concurrent use.
+// failbacks is a group's only failback. Safe for concurrent use.
 type failbacks struct {
 	mu      sync.Mutex
 	current *failback // nil: there was none
@@ -59,14 +59,14 @@ type failbacks struct {
 }
 
 // startFailback goes on with a failback that an earlier process has begun, if there is still something to bring back.
-func (g *gateway) startFailback() error {
-	g.system.closing.add("failback", g.failbacks.close)
-	from := g.file.get().Failback
+func (g *group) startFailback() error {
+	g.closing.add("failback", g.failbacks.close)
+	from := g.record.get().Failback
 	if from == nil {
 		return nil
 	}
 	if g.parted.get() == nil { // something else was decided
-		return errors.Join(g.file.change(func(f *gatewayFile) { f.Failback = nil }), os.RemoveAll(g.system.groupFolder(restoringName)))
+		return errors.Join(g.record.change(func(f *groupFile) { f.Failback = nil }), os.RemoveAll(g.restoringFolder()))
 	}
 	if g.shipper == nil { // the next process may have one
 		return nil
@@ -76,7 +76,7 @@ func (g *gateway) startFailback() error {
 }
 
 // begin starts the goroutine of a failback; the one that is running is returned as it is.
-func (x *failbacks) begin(g *gateway, from ident.GroupID) (*failback, error) {
+func (x *failbacks) begin(g *group, from ident.GroupID) (*failback, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.closed {
@@ -116,12 +116,9 @@ func (x *failbacks) close() error {
 }
 
 // StartFailback implements admin.Failbacks.
-func (s *System) StartFailback(ctx context.Context, group string, in api.FailbackStart) (api.Failback, error) {
-	g, err := s.gatewayUp()
+func (s *groupControl) StartFailback(ctx context.Context, group string, in api.FailbackStart) (api.Failback, error) {
+	g, err := s.groups.find(group)
 	if err != nil {
-		return api.Failback{}, err
-	}
-	if _, _, err := s.groupID(ctx, group); err != nil {
 		return api.Failback{}, err
 	}
 	if f := g.failbacks.get(); f != nil && f.state() != api.FailbackFailed {
@@ -131,7 +128,10 @@ func (s *System) StartFailback(ctx context.Context, group string, in api.Failbac
 	if err := g.returnable(); err != nil {
 		return api.Failback{}, err
 	}
-	from, err := g.source(ctx, "")
+	from, err := g.source(ctx, "", g.path.ID())
+	if err == nil {
+		err = g.owner.fits(ctx, g.groupHome, from)
+	}
 	if err != nil {
 		return api.Failback{}, err
 	}
@@ -142,7 +142,7 @@ func (s *System) StartFailback(ctx context.Context, group string, in api.Failbac
 	} else if g.nobody(h) && !in.Lost {
 		return api.Failback{}, api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, nobodyHolds), "%s", nobodyNext)
 	}
-	if err := g.file.change(func(f *gatewayFile) { f.Failback = &from }); err != nil {
+	if err := g.record.change(func(f *groupFile) { f.Failback = &from }); err != nil {
 		return api.Failback{}, err
 	}
 	f, err := g.failbacks.begin(g, from)
@@ -150,22 +150,22 @@ func (s *System) StartFailback(ctx context.Context, group string, in api.Failbac
 		return api.Failback{}, err
 	}
 	f.hurry(in.Lost)
-	s.event("info", "failback.started", "group "+groupName+" comes back: its newest point is compared with what this gateway holds")
+	g.event("info", "failback.started", "group "+g.name+" comes back: its newest point is compared with what this gateway holds")
 	return f.describe(), nil
 }
 
 // nobody reports whether a cutover or a failover has left the group to no gateway.
-func (g *gateway) nobody(h replicate.Head) bool {
+func (g *group) nobody(h replicate.Head) bool {
 	return h.Gateway.String() == g.migration.id() || h.Gateway == chain.FailedOver(h.Point.Group)
 }
 
 // returnable refuses a failback that makes no sense now.
-func (g *gateway) returnable() error {
+func (g *group) returnable() error {
 	switch {
 	case g.shipper == nil:
 		return api.Advise(fmt.Errorf("%w: replication is off", api.ErrConflict), "start with --replication on")
 	case g.parted.get() == nil:
-		return api.Advise(fmt.Errorf("%w: this gateway holds group %s itself", api.ErrConflict, groupName),
+		return api.Advise(fmt.Errorf("%w: this gateway holds group %s itself", api.ErrConflict, g.name),
 			"run it at the gateway that the group was cut over from")
 	case g.migration.state() == migrate.Fenced:
 		return api.Advise(fmt.Errorf("%w: the cutover from this gateway is not finished", api.ErrConflict),
@@ -175,8 +175,8 @@ func (g *gateway) returnable() error {
 }
 
 // Failback implements admin.Failbacks.
-func (s *System) Failback(ctx context.Context, group string) (api.Failback, error) {
-	f, err := s.failbackOf(ctx, group)
+func (s *groupControl) Failback(_ context.Context, group string) (api.Failback, error) {
+	f, err := s.failbackOf(group)
 	if err != nil {
 		return api.Failback{}, err
 	}
@@ -184,8 +184,8 @@ func (s *System) Failback(ctx context.Context, group string) (api.Failback, erro
 }
 
 // StopFailback implements admin.Failbacks.
-func (s *System) StopFailback(ctx context.Context, group string) error {
-	f, err := s.failbackOf(ctx, group)
+func (s *groupControl) StopFailback(_ context.Context, group string) error {
+	f, err := s.failbackOf(group)
 	if err != nil {
 		return err
 	}
@@ -194,25 +194,22 @@ func (s *System) StopFailback(ctx context.Context, group string) error {
 	}
 	f.cancel()
 	<-f.joined
-	if f.g.file.get().Act == actRestore {
+	if f.g.record.get().Act == actRestore {
 		return fmt.Errorf("%w: the group was handed over, and is being taken", api.ErrConflict)
 	}
 	f.g.failbacks.mu.Lock()
 	f.g.failbacks.current = nil
 	f.g.failbacks.mu.Unlock()
-	if err := f.g.file.change(func(f *gatewayFile) { f.Failback = nil }); err != nil {
+	if err := f.g.record.change(func(f *groupFile) { f.Failback = nil }); err != nil {
 		return err
 	}
-	s.event("info", "failback.stopped", "the return of group "+groupName+" was stopped; this gateway is what it was")
-	return os.RemoveAll(s.groupFolder(restoringName))
+	f.g.event("info", "failback.stopped", "the return of group "+f.g.name+" was stopped; this gateway is what it was")
+	return os.RemoveAll(f.g.restoringFolder())
 }
 
-func (s *System) failbackOf(ctx context.Context, group string) (*failback, error) {
-	g, err := s.gatewayUp()
+func (s *groupControl) failbackOf(group string) (*failback, error) {
+	g, err := s.groups.find(group)
 	if err != nil {
-		return nil, err
-	}
-	if _, _, err := s.groupID(ctx, group); err != nil {
 		return nil, err
 	}
 	f := g.failbacks.get()
@@ -249,8 +246,8 @@ func (f *failback) hurry(lost bool) {
 
 // run goes on until ctx ends, the group is taken, or trying again can not help.
 func (f *failback) run(ctx context.Context) {
-	s := f.g.system
-	old := intercept.OpenOldContent(vfs.OS{}, s.groupFolder(groupName))
+	g := f.g
+	old := intercept.OpenOldContent(vfs.OS{}, g.folder())
 	defer old.Close()
 	f.standby = replicate.NewStandby(f.options(old))
 	defer func() {
@@ -268,7 +265,7 @@ func (f *failback) run(ctx context.Context) {
 			return
 		case err != nil && hopeless(err) && !errors.Is(err, replicate.ErrPartial):
 		case err != nil:
-			s.log.Warn("failback", "error", err)
+			g.log.Warn("failback", "error", err)
 			f.change(func(st *api.Failback) { st.Error = err.Error() })
 			err = nil
 		}
@@ -281,16 +278,16 @@ func (f *failback) run(ctx context.Context) {
 
 // prepare makes a folder that was filled, and that the gateway did not come to start with, one that is filled on.
 func (f *failback) prepare() error {
-	return emptied(f.g.system.groupFolder(restoringName), gatewayFile{})
+	return emptied(f.g.restoringFolder(), groupFile{})
 }
 
 func (f *failback) options(old *intercept.OldContent) replicate.RestoreOptions {
 	g := f.g
-	file := g.file.get()
+	file := g.record.get()
 	return replicate.RestoreOptions{
 		Group: f.from, Provider: g.remote, Content: g.remote, Changes: g.remote, Near: old.ReadAt,
-		Gateway: file.ID, GatewayName: g.system.name, Cluster: file.Cluster,
-		Dir: g.system.groupFolder(restoringName), Intercept: g.system.groupOptions(),
+		Gateway: g.gatewayID, GatewayName: g.certName, Cluster: file.Cluster,
+		Dir: g.restoringFolder(), Intercept: g.pathOptions(),
 		Report: func(_ string, done, total int64) {
 			f.change(func(st *api.Failback) { st.Done, st.Total = done, total })
 		},
@@ -305,7 +302,7 @@ func (f *failback) pause(ctx context.Context) {
 	}
 }
 
-// look does what is to be done at the newest point; taken: the gateway starts anew with the group.
+// look does what is to be done at the newest point; taken: the group is opened anew.
 func (f *failback) look(ctx context.Context) (taken bool, err error) {
 	asking, cancel := context.WithTimeout(ctx, clusterTimeout)
 	h, err := f.g.remote.Head(asking, f.from)
@@ -324,7 +321,7 @@ func (f *failback) look(ctx context.Context) (taken bool, err error) {
 	f.holder = h.Gateway
 	lost := f.lost
 	f.mu.Unlock()
-	own := h.Gateway == f.g.file.get().ID // an earlier attempt has come so far
+	own := h.Gateway == f.g.gatewayID // an earlier attempt has come so far
 	switch {
 	case lost || own || h.HandedOver():
 		err := f.take(ctx, h.Gateway)
@@ -339,7 +336,7 @@ func (f *failback) look(ctx context.Context) (taken bool, err error) {
 func (f *failback) round(ctx context.Context, h replicate.Head) error {
 	f.began = time.Now()
 	keeping, cancel := context.WithTimeout(ctx, clusterTimeout)
-	release, err := f.g.system.keep(keeping, "return of group "+groupName, rpc.FromPoint(h.Point))
+	release, err := f.g.pins.keep(keeping, "return of group "+f.g.name, rpc.FromPoint(h.Point))
 	cancel()
 	if errors.Is(err, rpc.ErrUnknown) { // its time was over since it was the newest; the next look finds the one that is
 		return nil
@@ -363,9 +360,12 @@ func (f *failback) round(ctx context.Context, h replicate.Head) error {
 	return nil
 }
 
-// take takes the group from the gateway that was seen to hold it, and has this gateway start anew with what was filled. When another
+// take takes the group from the gateway that was seen to hold it, and has it opened anew with what was filled. When another
 // one was faster, that one is followed from now on; it is not lost because the one before was.
 func (f *failback) take(ctx context.Context, holder ident.UUID) error {
+	if err := f.g.owner.fits(ctx, f.g.groupHome, f.from); err != nil {
+		return err
+	}
 	before := f.state()
 	f.change(func(st *api.Failback) { st.State = api.FailbackReturning })
 	filled, err := f.standby.Finish(ctx, holder)
@@ -376,12 +376,12 @@ func (f *failback) take(ctx context.Context, holder ident.UUID) error {
 		return errors.Join(err, f.prepare())
 	}
 	g := f.g
-	there, err := exists(g.system.hookPath(hookReturned))
+	there, err := exists(g.hooks.path(hookReturned))
 	if err != nil {
-		g.system.log.Warn("the hook of a return is not seen", "error", err)
+		g.log.Warn("the hook of a return is not seen", "error", err)
 	}
 	what := filledText(filled)
-	err = g.file.change(func(file *gatewayFile) {
+	err = g.record.change(func(file *groupFile) {
 		file.Act, file.From, file.Disks, file.Filled, file.Failback = actRestore, f.from, nil, what, nil
 		if there && !slices.Contains(file.Owed, hookReturned) {
 			file.Owed = append(slices.Clone(file.Owed), hookReturned) // not before: the group may not come back
@@ -390,23 +390,23 @@ func (f *failback) take(ctx context.Context, holder ident.UUID) error {
 	if err != nil {
 		return errors.Join(err, f.prepare())
 	}
-	g.system.event("warning", "group.decided", fmt.Sprintf("group %s is back; the gateway starts anew with it", groupName))
-	g.system.fail(errAnew)
+	g.event("warning", "group.decided", fmt.Sprintf("group %s is back; it is opened anew", g.name))
+	g.owner.reopen(g)
 	return nil
 }
 
 // fail gives up; what the gateway holds is what it was. Another failback may begin in the same folder once this one is told
 // to have failed, so that comes last.
 func (f *failback) fail(err error) {
-	s := f.g.system
+	g := f.g
 	defer f.change(func(st *api.Failback) { st.State, st.Error = api.FailbackFailed, err.Error() })
-	s.event("error", "failback.failed", fmt.Sprintf("group %s did not come back: %v; this gateway is what it was", groupName, err))
+	g.event("error", "failback.failed", fmt.Sprintf("group %s did not come back: %v; this gateway is what it was", g.name, err))
 	f.standby.Close()
-	if err := os.RemoveAll(s.groupFolder(restoringName)); err != nil {
-		s.log.Warn("what a failback has filled is left", "error", err)
+	if err := os.RemoveAll(g.restoringFolder()); err != nil {
+		g.log.Warn("what a failback has filled is left", "error", err)
 	}
-	if err := f.g.file.change(func(file *gatewayFile) { file.Failback = nil }); err != nil {
-		s.log.Warn("a failback that has failed is tried again at the next start", "error", err)
+	if err := f.g.record.change(func(file *groupFile) { file.Failback = nil }); err != nil {
+		g.log.Warn("a failback that has failed is tried again at the next start", "error", err)
 	}
 }
 
@@ -414,20 +414,4 @@ func (f *failback) fail(err error) {
 func filledText(f replicate.Filled) string {
 	return fmt.Sprintf("was filled from point %s: %d KiB were fetched, %d KiB of its old content had the right hashes",
 		f.Point, f.Fetched>>10, f.Near>>10)
-}
-
-// returned runs the hook of a group that has come back, once its volumes can be attached and the group is the gateway's.
-func (g *gateway) returned(ctx context.Context) {
-	for g.system.phase() == api.HealthStarting || g.file.get().Act != actNone {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(hookPoll):
-		}
-	}
-	if err := g.parted.get(); err != nil {
-		g.system.event("warning", "hook."+hookReturned, fmt.Sprintf("the hook waits for the group, which is not back: %v", err))
-		return
-	}
-	_ = g.giveBack(ctx, hookReturned) // it has told of its failure, and stays owed
 }

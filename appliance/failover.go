@@ -27,10 +27,16 @@ const (
 	stepRelease = "releasing a disk"
 )
 
+// failovers lets a node go on with the group of a gateway that is gone. What it remembers is in DATA/failovers.
+type failovers struct {
+	*process
+	cluster *cluster
+}
+
 // failover is one attempt to go on with a group on its standby disks. Each step may be repeated, so the next attempt finishes one that
 // was cut off.
 type failover struct {
-	system *System
+	*failovers
 	in     api.FailoverRequest
 	report func(api.Progress)
 
@@ -42,8 +48,8 @@ type failover struct {
 }
 
 // Failover implements admin.Failovers.
-func (s *System) Failover(ctx context.Context, in api.FailoverRequest, report func(api.Progress)) (api.Failover, error) {
-	f := &failover{system: s, in: in, report: report}
+func (s *failovers) Failover(ctx context.Context, in api.FailoverRequest, report func(api.Progress)) (api.Failover, error) {
+	f := &failover{failovers: s, in: in, report: report}
 	if err := f.look(ctx); err != nil {
 		return api.Failover{}, err
 	}
@@ -69,7 +75,7 @@ func (s *System) Failover(ctx context.Context, in api.FailoverRequest, report fu
 }
 
 func (f *failover) look(ctx context.Context) (err error) {
-	if f.site, err = lookAtSite(ctx, f.system); err != nil {
+	if f.site, err = lookAtSite(ctx, f.failovers); err != nil {
 		return err
 	}
 	if f.group, err = f.site.group(f.in.Group); err != nil {
@@ -127,14 +133,14 @@ func (f *failover) addDisks(ctx context.Context) error {
 }
 
 func (f *failover) addDisk(ctx context.Context, v *rpc.VolumeState, d config.Disk) error {
-	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
+	ctx, cancel := context.WithTimeout(ctx, addDiskTimeout)
 	defer cancel()
-	r, err := f.system.cluster.calls.AddDisk(ctx, &rpc.AddDiskRequest{Disk: &rpc.Disk{Group: f.group.GetGroup(), Volume: v.GetVolume(),
+	r, err := f.cluster.calls.AddDisk(ctx, &rpc.AddDiskRequest{Disk: &rpc.Disk{Group: f.group.GetGroup(), Volume: v.GetVolume(),
 		VolumeName: v.GetName(), Node: f.site.node, Kind: d.Kind, Place: d.Place, Policy: config.DiskPolicies[0]}})
 	if err != nil {
 		return clusterError(err)
 	}
-	return f.system.reached(ctx, uuidText(r.GetDisk().GetId()), f.id)
+	return f.cluster.reached(ctx, uuidText(r.GetDisk().GetId()), f.id)
 }
 
 // complete refuses while a volume that is wanted has no disk.
@@ -161,12 +167,12 @@ func (f *failover) fence(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
 	defer cancel()
 	nobody := chain.FailedOver(f.id)
-	r, err := f.system.cluster.calls.OpenSession(ctx, &rpc.OpenSessionRequest{Group: f.group.GetGroup(), Gateway: nobody[:],
+	r, err := f.cluster.calls.OpenSession(ctx, &rpc.OpenSessionRequest{Group: f.group.GetGroup(), Gateway: nobody[:],
 		GatewayName: f.plan.Gateway, Takeover: true, Replace: true, Holder: f.group.GetGateway()})
 	if err != nil {
 		return api.Advise(fmt.Errorf("fencing gateway %s: %w", f.plan.Gateway, clusterError(err)), "it takes a majority of the nodes: see weir cluster status")
 	}
-	f.system.event("warning", "failover.fenced", fmt.Sprintf("%s is failed over at point %d: gateway %s is fenced", f.plan.Name, r.GetHead().GetEnd(), f.plan.Gateway))
+	f.event("warning", "failover.fenced", fmt.Sprintf("%s is failed over at point %d: gateway %s is fenced", f.plan.Name, r.GetHead().GetEnd(), f.plan.Gateway))
 	return f.until(ctx, func() (bool, error) { return f.group.GetTerm() >= r.GetTerm(), nil }) // the node that answers may be behind
 }
 
@@ -212,7 +218,7 @@ func (f *failover) compare(ctx context.Context) error {
 		if f.in.SkipCompare || !f.site.follows(d) {
 			continue
 		}
-		if err := compareDisk(ctx, f.system.cluster.calls, migrate.Disk{ID: d.ID, Volume: d.Volume, Place: d.Place}, f.report); err != nil {
+		if err := compareDisk(ctx, f.cluster.calls, migrate.Disk{ID: d.ID, Volume: d.Volume, Place: d.Place}, f.report); err != nil {
 			return err
 		}
 	}
@@ -233,7 +239,7 @@ func (f *failover) release(ctx context.Context) error {
 		}
 	}
 	rec.Done = true
-	f.system.event("warning", "failover.done", fmt.Sprintf("the disks of %s are ready to start its servers on; nothing protects them there", f.plan.Name))
+	f.event("warning", "failover.done", fmt.Sprintf("the disks of %s are ready to start its servers on; nothing protects them there", f.plan.Name))
 	return f.note(rec)
 }
 
@@ -258,7 +264,7 @@ func (f *failover) releaseDisk(ctx context.Context, rec *released, d api.Disk) e
 			return err
 		}
 	}
-	err := promote(ctx, f.system, migrate.Disk{ID: d.ID, Node: d.Node, Place: d.Place})
+	err := promote(ctx, f.cluster, migrate.Disk{ID: d.ID, Node: d.Node, Place: d.Place})
 	if errors.Is(err, rpc.ErrInUse) {
 		return errors.Join(err, f.note(before))
 	}

@@ -34,22 +34,22 @@ type standbySite struct {
 	disks      []api.Disk
 }
 
-func lookAtSite(ctx context.Context, s *System) (standbySite, error) {
-	site := standbySite{node: s.name, data: s.cfg.Data, now: s.clock.Now()}
+func lookAtSite(ctx context.Context, s *failovers) (standbySite, error) {
+	site := standbySite{node: s.certName, data: s.cfg.Data, now: s.clock.Now()}
 	if s.role != api.RoleProvider {
 		return site, api.Advise(fmt.Errorf("%w: a failover is made at a provider node, for a gateway that is gone", api.ErrUnsupported),
 			"ask a provider; while the gateway runs, weir migrate moves its servers and loses nothing")
 	}
 	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
 	defer cancel()
-	c, err := s.clusterUp()
+	c, err := s.cluster.up()
 	if err == nil {
 		err = awaitLeader(ctx, c.calls)
 	}
 	if err != nil {
 		return site, err
 	}
-	if site.disks, err = s.Disks(ctx); err != nil {
+	if site.disks, err = c.disks(ctx, nil); err != nil {
 		return site, err
 	}
 	st, err := c.calls.Status(ctx, &rpc.StatusRequest{})
@@ -75,7 +75,7 @@ func awaitLeader(ctx context.Context, calls rpc.ProviderClient) error {
 }
 
 // Failovers implements admin.Failovers.
-func (s *System) Failovers(ctx context.Context) ([]api.Failover, error) {
+func (s *failovers) Failovers(ctx context.Context) ([]api.Failover, error) {
 	site, err := lookAtSite(ctx, s)
 	if err != nil {
 		return nil, err

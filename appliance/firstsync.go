@@ -16,7 +16,7 @@ import (
 const firstSyncPoll = 100 * time.Millisecond // between two looks at how far it is
 
 // checkImage refuses images that this process uses for something else.
-func (s *System) checkImage(path string) error {
+func (s *process) checkImage(path string) error {
 	if path == "" {
 		return nil
 	}
@@ -64,7 +64,7 @@ func describeFirstSync(v *intercept.Volume) *api.FirstSync {
 }
 
 // firstSynced returns a committed point that holds all of a volume and everything up to end.
-func (g *gateway) firstSynced(ctx context.Context, v *intercept.Volume, end ident.Seq, report func(api.Progress)) (ident.Point, error) {
+func (g *group) firstSynced(ctx context.Context, v *intercept.Volume, end ident.Seq, report func(api.Progress)) (ident.Point, error) {
 	tick := time.NewTicker(firstSyncPoll)
 	defer tick.Stop()
 	for {
@@ -74,7 +74,7 @@ func (g *gateway) firstSynced(ctx context.Context, v *intercept.Volume, end iden
 		}
 		f, going := v.FirstSync()
 		if !going {
-			return g.group.Ledger().Committed, nil
+			return g.path.Ledger().Committed, nil
 		}
 		if err := g.stuck(); err != nil {
 			return p, err
@@ -89,7 +89,7 @@ func (g *gateway) firstSynced(ctx context.Context, v *intercept.Volume, end iden
 }
 
 // complete refuses what needs all of each volume at the provider while a first sync is under way.
-func (g *gateway) complete(volumes ...*intercept.Volume) error {
+func (g *group) complete(volumes ...*intercept.Volume) error {
 	for _, v := range volumes {
 		if f, going := v.FirstSync(); going {
 			return api.Advise(fmt.Errorf("%w: the first sync of volume %s is at %d %%: the provider does not have all of it", api.ErrConflict, v.Name(),

@@ -1,7 +1,6 @@
 package appliance
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -12,10 +11,6 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/certs"
-	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/classify/engine"
-	"github.com/weirstor/weir/intercept/durable"
-	"github.com/weirstor/weir/intercept/ident"
 )
 
 // lockFolder makes the data folder and keeps other processes out of it until the returned file is closed.
@@ -32,66 +27,6 @@ func lockFolder(dir string) (*os.File, error) {
 		return nil, api.Advise(err, "stop that one first, or give another --data")
 	}
 	return f, nil
-}
-
-// gatewayFile is who this gateway is and what was decided about its group, in DATA/gateway.json.
-type gatewayFile struct {
-	ID       ident.UUID        `json:"id"`
-	Cluster  ident.ClusterID   `json:"cluster"` // of the first session; zero: none yet
-	Act      groupAct          `json:"act,omitempty"`
-	From     ident.GroupID     `json:"from,omitzero"`       // of the cluster, to restore
-	Disks    map[string]string `json:"disks,omitempty"`     // by volume: what a restore takes the content from
-	Filled   string            `json:"filled,omitempty"`    // the folder of the restore is the group already, and how that came about
-	Failback *ident.GroupID    `json:"failback,omitempty"`  // of the cluster, that comes back
-	Session  *session          `json:"session,omitempty"`   // the last with the cluster
-	ReadOnly *readOnly         `json:"read_only,omitempty"` // why the group must not be written to until something is decided
-	Sync     *syncMode         `json:"sync,omitempty"`
-	Throttle bool              `json:"throttle,omitempty"` // hosts are slowed down while the group is behind
-	Branches []branch          `json:"branches,omitempty"`
-
-	Limit     *keptLimit     `json:"limit,omitempty"`     // of the link; nil: the configured one
-	Objective *time.Duration `json:"objective,omitempty"` // ns, recovery point objective; nil: the configured one
-
-	Owed []string `json:"owed,omitempty"` // hooks that give the source back to its applications, and have not done it yet
-
-	Sensitivity map[ident.UUID]engine.Sensitivity `json:"sensitivity,omitempty"` // of volumes that have their own
-	Writes      map[ident.UUID]config.Writes      `json:"writes,omitempty"`      // the same
-	Boot        string                            `json:"boot,omitempty"`        // run of the machine in which the gateway works; empty after an orderly end
-	Modes       map[ident.UUID]json.RawMessage    `json:"modes,omitempty"`       // by volume: what iSCSI initiators have set
-}
-
-// openGatewayFile reads the identity of the gateway in dir, or gives it one, durably.
-func openGatewayFile(dir string) (gatewayFile, error) {
-	var g gatewayFile
-	path := filepath.Join(dir, "gateway.json")
-	b, err := os.ReadFile(path)
-	if errors.Is(err, os.ErrNotExist) {
-		g.ID = ident.NewUUID()
-		return g, g.write(dir)
-	}
-	if err != nil {
-		return g, fmt.Errorf("identity of the gateway: %w", err)
-	}
-	if err := json.Unmarshal(b, &g); err != nil {
-		return g, fmt.Errorf("identity of the gateway: %s is damaged: %w", path, err)
-	}
-	if g.ID.IsZero() {
-		return g, fmt.Errorf("identity of the gateway: %s is damaged: it has no id", path)
-	}
-	return g, nil
-}
-
-// write replaces the file; it is on stable storage on return.
-func (g gatewayFile) write(dir string) error {
-	b, err := json.MarshalIndent(g, "", "  ")
-	if err != nil {
-		return err
-	}
-	path := filepath.Join(dir, "gateway.json")
-	if err := durable.Replace(path, append(b, '\n')); err != nil {
-		return fmt.Errorf("identity of the gateway: %w", err)
-	}
-	return nil
 }
 
 // The names that role all gives its two parts.
@@ -156,4 +91,13 @@ func ownCertificate(a *certs.Authority, dir string, role certs.Role, name string
 		return nil, fmt.Errorf("own certificates: %w", err)
 	}
 	return certs.Load(dir, now)
+}
+
+// exists reports whether there is something at path.
+func exists(path string) (bool, error) {
+	_, err := os.Stat(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
 }

@@ -13,7 +13,7 @@ import (
 
 // forecast says how long a move will take, from what it sees at each look at the cluster. Safe for concurrent use.
 type forecast struct {
-	g *gateway
+	g *group
 
 	mu      sync.Mutex
 	sending migrate.Pace // first syncs of all volumes together
@@ -33,7 +33,7 @@ type diskForecast struct {
 	point  string       // that the latest of them led to; empty: the disk shows none
 }
 
-func newForecast(g *gateway) *forecast {
+func newForecast(g *group) *forecast {
 	return &forecast{g: g, disks: map[string]*diskForecast{}}
 }
 
@@ -41,7 +41,7 @@ func newForecast(g *gateway) *forecast {
 func (f *forecast) look() {
 	now := time.Now()
 	total, left := f.firstSyncs()
-	_, disks, err := f.g.system.cluster.latest()
+	_, disks, err := f.g.cluster.latestOf(f.g.path.ID())
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.sending.Note(now, left)
@@ -57,7 +57,7 @@ func (f *forecast) look() {
 	if err != nil {
 		return
 	}
-	f.calls.Note(f.g.system.cluster.answers(), 0)
+	f.calls.Note(f.g.cluster.answers(), 0)
 	seen := map[string]*diskForecast{}
 	for _, d := range disks {
 		id := uuidText(d.GetDisk().GetId())
@@ -86,7 +86,7 @@ func (d *diskForecast) look(now time.Time, st *rpc.DiskStatus) {
 
 // firstSyncs is how many bytes of all volumes the provider is to get, and did not get yet.
 func (f *forecast) firstSyncs() (total, left int64) {
-	for _, v := range f.g.group.Volumes() {
+	for _, v := range f.g.path.Volumes() {
 		if s, going := v.FirstSync(); going {
 			total, left = total+s.Total, left+s.Left
 		}
@@ -158,7 +158,7 @@ func (f *forecast) cutover(now time.Time, m *migrate.Migration) *api.MigrationPl
 	waiting := f.g.migration.waiting().Bytes
 	commit := f.commit(waiting)
 	draining := commit.Add(disks)
-	last := max(drained, f.epochs.Span().Low) // what is left behind the step drain takes as long
+	last := max(drained, f.epochs.Span().Low) // what is left after the step drain takes as long
 	commit, disks = commit.AtMost(last), disks.AtMost(last)
 	out := planOf(api.MigrationPart{Part: "commit", Time: estimateOf(commit)})
 	if len(m.Disks) > 0 {
@@ -174,7 +174,7 @@ func (f *forecast) cutover(now time.Time, m *migrate.Migration) *api.MigrationPl
 		name string
 		step migrate.Step
 	}{{hookQuiesce, migrate.Quiesce}, {hookStart, migrate.Start}} {
-		if _, err := os.Stat(f.g.system.hookPath(hook.name)); err == nil {
+		if _, err := os.Stat(f.g.hooks.path(hook.name)); err == nil {
 			out.Parts = append(out.Parts, api.MigrationPart{Part: hook.name, Time: estimateOf(m.Took(hook.step))})
 		}
 	}
@@ -215,7 +215,7 @@ func planOf(p api.MigrationPart) *api.MigrationPlan {
 	return &api.MigrationPlan{Time: p.Time, Parts: []api.MigrationPart{p}}
 }
 
-// add adds a part that comes behind the others, and its time.
+// add adds a part that comes after the others, and its time.
 func add(plan *api.MigrationPlan, p api.MigrationPart) {
 	plan.Parts = append(plan.Parts, p)
 	plan.Time = plan.Time.Add(p.Time)

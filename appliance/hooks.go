@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -19,19 +20,33 @@ const (
 	hookOutput  = 4 << 10         // bytes of its output that an error tells
 )
 
-func (s *System) hookPath(name string) string { return filepath.Join(s.cfg.Data, "hooks", name) }
+// hooks runs the programs with which the operator of a group brings its applications to rest and back. The group owns it. It guards
+// that they rest for one reason at a time, and notes in the group's record what it owes them.
+type hooks struct {
+	*groupHome
+	parted  *parted
+	resting sync.Mutex
+}
 
-// runHook runs the program DATA/hooks/NAME, if there is one, with env added to the environment, and waits for its end. Who
+// path is where a hook lies. No group runs those of another: they stop servers.
+func (h *hooks) path(name string) string {
+	if h.name == api.DefaultGroup {
+		return filepath.Join(h.cfg.Data, "hooks", name)
+	}
+	return filepath.Join(h.cfg.Data, "hooks", "groups", h.name, name)
+}
+
+// run runs a hook, if there is one, with env added to the environment, and waits for its end. Who
 // may write to the data folder decides what runs; no call of the API does.
-func (s *System) runHook(ctx context.Context, name string, env ...string) error {
-	path := s.hookPath(name)
+func (h *hooks) run(ctx context.Context, name string, env ...string) error {
+	path := h.path(name)
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()
 	c := hookCommand(ctx, path)
-	c.Env = append(append(os.Environ(), "WEIR_GROUP="+groupName, "WEIR_HOOK="+name), env...)
+	c.Env = append(append(os.Environ(), "WEIR_GROUP="+h.name, "WEIR_HOOK="+name), env...)
 	// Of a group of its own: what the hook has started ends with it and can not freeze what is thawed by then, and a Ctrl-C at
 	// the terminal of weir ends no thaw.
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -43,7 +58,7 @@ func (s *System) runHook(ctx context.Context, name string, env ...string) error 
 	}
 	c.WaitDelay = hookGrace
 	out, err := c.CombinedOutput()
-	s.log.Info("hook has run", "hook", name, "error", err, "output", lastPart(out))
+	h.log.Info("hook has run", "group", h.name, "hook", name, "error", err, "output", lastPart(out))
 	if err != nil {
 		return api.Advise(fmt.Errorf("hook %s: %w: %s", name, err, lastPart(out)), "see what %s does, and try again", path)
 	}

@@ -19,7 +19,7 @@ import (
 const identitiesTimeout = 15 * time.Second
 
 // identities returns the provider of identities that is configured; nil without.
-func (s *System) identities() (weblogin.SSO, error) {
+func (s *adminPort) identities() (weblogin.SSO, error) {
 	o := s.cfg.OIDC
 	if o == nil {
 		return nil, nil

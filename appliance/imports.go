@@ -1,6 +1,7 @@
 package appliance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,6 +70,12 @@ func (i *imports) free(name string) error {
 	return nil
 }
 
+func (i *imports) busy() bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return len(i.names) > 0
+}
+
 // close ends all imports, and what they have brought.
 func (i *imports) close() error {
 	i.mu.Lock()
@@ -80,16 +87,13 @@ func (i *imports) close() error {
 }
 
 // ImportVolume implements admin.Importer.
-func (s *System) ImportVolume(ctx context.Context, name string, in api.VolumeImport, report func(api.Progress)) (api.Volume, error) {
-	g, err := s.gatewayUp()
+func (s *volumes) ImportVolume(ctx context.Context, name string, in api.VolumeImport, report func(api.Progress)) (api.Volume, error) {
+	g, err := s.groups.find(cmp.Or(in.Group, api.DefaultGroup))
 	if err != nil {
 		return api.Volume{}, err
 	}
 	if err := config.CheckVolumeName(name); err != nil {
 		return api.Volume{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
-	}
-	if _, err := g.volume(name); err == nil {
-		return api.Volume{}, fmt.Errorf("%w: volume %q exists", api.ErrConflict, name)
 	}
 	if !strings.Contains(in.Source, "://") {
 		file, _ := importer.Split(in.Source)
@@ -97,23 +101,33 @@ func (s *System) ImportVolume(ctx context.Context, name string, in api.VolumeImp
 			return api.Volume{}, err
 		}
 	}
-	ctx, end, err := g.imports.begin(ctx, name)
+	ctx, end, err := s.beginImport(ctx, g, name)
 	if err != nil {
 		return api.Volume{}, err
 	}
 	defer end()
-	v, err := g.importVolume(ctx, name, in, report)
+	v, err := s.importVolume(ctx, g, name, in, report)
 	if err != nil {
 		return api.Volume{}, importError(err)
 	}
-	s.event("info", "volume.imported", fmt.Sprintf("volume %s of %s was imported from %s; its first sync has begun", name, config.Size(v.Size()), in.Source))
-	return s.describe(v), nil
+	g.event("info", "volume.imported", fmt.Sprintf("volume %s of %s was imported from %s; its first sync has begun", name, config.Size(v.Size()), in.Source))
+	return g.describe(v), nil
+}
+
+// beginImport claims a name, against all groups, until end is called.
+func (s *volumes) beginImport(ctx context.Context, g *group, name string) (_ context.Context, end func(), err error) {
+	s.groups.changes.Lock()
+	defer s.groups.changes.Unlock()
+	if err := s.groups.free(name, nil); err != nil {
+		return nil, nil, err
+	}
+	return g.imports.begin(ctx, name)
 }
 
 // importVolume copies the content into a file that is not a volume, and makes one of it when it is whole.
-func (g *gateway) importVolume(ctx context.Context, name string, in api.VolumeImport, report func(api.Progress)) (v *intercept.Volume, err error) {
+func (s *volumes) importVolume(ctx context.Context, g *group, name string, in api.VolumeImport, report func(api.Progress)) (v *intercept.Volume, err error) {
 	report(api.Progress{What: "looking at the source"})
-	src, err := importer.Options{Format: in.Format, Others: in.Others, Scratch: g.system.cfg.Data}.Open(ctx, in.Source)
+	src, err := importer.Options{Format: in.Format, Others: in.Others, Scratch: g.cfg.Data}.Open(ctx, in.Source)
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +143,7 @@ func (g *gateway) importVolume(ctx context.Context, name string, in api.VolumeIm
 	if block != 512 && block != 4096 {
 		return nil, fmt.Errorf("%w: block size %d, 512 or 4096 wanted", intercept.ErrArgument, block)
 	}
-	to, err := g.group.NewImport((src.Size() + block - 1) / block * block)
+	to, err := g.path.NewImport((src.Size() + block - 1) / block * block)
 	if err != nil {
 		return nil, err
 	}
@@ -140,10 +154,14 @@ func (g *gateway) importVolume(ctx context.Context, name string, in api.VolumeIm
 	if err != nil {
 		return nil, err
 	}
-	g.volumesMu.Lock()
-	defer g.volumesMu.Unlock()
-	v, err = g.group.CreateVolume(intercept.VolumeSpec{Name: name, BlockSize: in.BlockSize, Import: to})
+	s.groups.changes.Lock()
+	defer s.groups.changes.Unlock()
+	if now, _ := s.groups.find(g.name); now != g {
+		return nil, fmt.Errorf("%w: group %s was closed during the import", api.ErrConflict, g.name)
+	}
+	v, err = g.path.CreateVolume(intercept.VolumeSpec{Name: name, BlockSize: in.BlockSize, Import: to})
 	if err == nil {
+		g.noteVolumes()
 		g.tellSectors(v, sectors)
 	}
 	return v, err

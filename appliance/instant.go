@@ -21,7 +21,7 @@ func (x *migration) checkInstant(ctx context.Context, in api.MigrationStart) (*m
 	if err := x.following(); err != nil {
 		return nil, err
 	}
-	volumes := x.g.group.Volumes()
+	volumes := x.g.path.Volumes()
 	left := maps.Clone(in.Places)
 	for _, v := range volumes {
 		if in.Places[v.Name()] == "" {
@@ -42,20 +42,20 @@ func (x *migration) checkInstant(ctx context.Context, in api.MigrationStart) (*m
 	if err != nil {
 		return nil, clusterError(err)
 	}
-	if err := x.g.doors.rules.prepare(ctx, c.GetNode()); err != nil {
+	if err := x.g.rules.prepare(ctx, c.GetNode()); err != nil {
 		return nil, err
 	}
 	return &migrate.Clone{Node: c.GetNode(), Places: in.Places}, nil
 }
 
-func (x *migration) clones() rpc.ClonesClient { return rpc.NewClonesClient(x.g.system.cluster.client) }
+func (x *migration) clones() rpc.ClonesClient { return rpc.NewClonesClient(x.g.cluster.client) }
 
 // Serve implements migrate.System.
 func (c *cutover) Serve(ctx context.Context, to *migrate.Clone, point string) error {
 	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
 	defer cancel()
-	id := c.g.group.ID()
-	p, err := findPoint(ctx, c.g.system.cluster.calls, id.UUID[:], newestAt(point))
+	id := c.g.path.ID()
+	p, err := findPoint(ctx, c.g.cluster.calls, id.UUID[:], newestAt(point))
 	if err != nil {
 		return err
 	}
@@ -100,14 +100,14 @@ func (x *migration) withdrawn(ctx context.Context) error {
 	_, err := x.clones().DeleteClone(ctx, &rpc.FindCloneRequest{Node: m.Clone.Node, Name: m.Clone.Name})
 	switch {
 	case err == nil:
-		x.g.system.event("warning", "migration.withdrawn", fmt.Sprintf("node %s does not serve %s any more: group %s is taken back", m.Clone.Node, m.Clone.Name, groupName))
+		x.g.event("warning", "migration.withdrawn", fmt.Sprintf("node %s does not serve %s any more: group %s is taken back", m.Clone.Node, m.Clone.Name, x.g.name))
 	case errors.Is(err, rpc.ErrUnknown):
 	case errors.Is(err, rpc.ErrInUse):
 		return api.Advise(fmt.Errorf("%w: the destination of the cutover is in use: %w", api.ErrConflict, err),
 			"end the server there; then, if what it wrote is to be given up, at node %s: weir clone delete %s --force", m.Clone.Node, m.Clone.Name)
 	default:
-		x.g.system.event("error", "migration.withdrawn", fmt.Sprintf("node %s may still serve %s for writing: it did not answer when group %s was taken back: %v; "+
-			"delete it there: weir clone delete %s", m.Clone.Node, m.Clone.Name, groupName, clusterError(err), m.Clone.Name))
+		x.g.event("error", "migration.withdrawn", fmt.Sprintf("node %s may still serve %s for writing: it did not answer when group %s was taken back: %v; "+
+			"delete it there: weir clone delete %s", m.Clone.Node, m.Clone.Name, x.g.name, clusterError(err), m.Clone.Name))
 	}
 	return nil
 }
@@ -142,7 +142,7 @@ func (c *cutover) verifiedPoint(ctx context.Context, id ident.GroupID, point str
 	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
 	defer cancel()
 	for {
-		p, err := findPoint(ctx, c.g.system.cluster.calls, id.UUID[:], newestAt(point))
+		p, err := findPoint(ctx, c.g.cluster.calls, id.UUID[:], newestAt(point))
 		if err != nil || p.GetVerified() {
 			return p, err
 		}

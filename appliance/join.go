@@ -93,7 +93,7 @@ func learnt(role api.Role, cfg *config.Config) error {
 }
 
 // enrollment gives a provider what it needs to admit others, and where it may join itself.
-func (s *System) enrollment(opt *raftstore.Options, l *certs.Loaded) error {
+func (s *clusterNode) enrollment(opt *raftstore.Options, l *certs.Loaded) error {
 	dir := CertsDir(s.cfg)
 	if s.role == api.RoleAll {
 		if !s.cfg.Listens() {

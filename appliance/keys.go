@@ -24,7 +24,7 @@ type DataKey struct {
 	Group   string    `json:"group"`
 	Key     string    `json:"key"`
 	Created time.Time `json:"created"`
-	Active  bool      `json:"active"` // new packs are sealed with it
+	Active  bool      `json:"active"` // new packs are encrypted with it
 	Wrapped string    `json:"wrapped_by"`
 }
 

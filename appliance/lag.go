@@ -2,7 +2,6 @@ package appliance
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -13,22 +12,21 @@ import (
 )
 
 // ExplainLag implements admin.LagExplainer.
-func (s *System) ExplainLag(_ context.Context, group string) (api.Lag, error) {
-	g, err := s.gatewayUp()
+func (s *groupControl) ExplainLag(_ context.Context, group string) (api.Lag, error) {
+	g, err := s.groups.find(group)
 	if err != nil {
 		return api.Lag{}, err
 	}
-	if group != groupName && group != g.group.ID().String() {
-		return api.Lag{}, fmt.Errorf("%w: group %q", api.ErrNotFound, group)
-	}
-	return lag.Explain(g.lagFacts(s.clock.Now())), nil
+	return g.status().lag(), nil
 }
 
+func (g *groupStatus) lag() api.Lag { return lag.Explain(g.lagFacts(g.now)) }
+
 // lagFacts gathers what is known. It takes no lock of the write path and asks nobody.
-func (g *gateway) lagFacts(now time.Time) lag.Facts {
-	p := g.group.Pending()
+func (g *groupStatus) lagFacts(now time.Time) lag.Facts {
+	p := g.pending
 	f := lag.Facts{
-		Now: now, Group: groupName, Interval: time.Duration(g.system.cfg.Epoch), Objective: g.system.objective(),
+		Now: now, Group: g.name, Interval: g.epoch(), Objective: g.objective(),
 		Waiting: p.Bytes + p.ActiveBytes, Overflow: p.Overflow, Dirtying: p.Dirtying, Draining: p.Draining,
 	}
 	if oldest := p.Oldest(); !oldest.IsZero() {
@@ -37,13 +35,13 @@ func (g *gateway) lagFacts(now time.Time) lag.Facts {
 	if g.shipper == nil {
 		return f
 	}
-	st := g.shipper.Status()
+	st := g.shipped
 	f.Shipping, f.State, f.Reason = true, st.State, st.Reason
 	if err := g.parted.get(); err != nil && st.State != replicate.Following {
 		f.State, f.Reason = replicate.Blocked, err.Error()
 	}
 	f.Stages, f.Queued, f.Trouble = g.shipper.Stages(), g.traffic.Queued(), g.client.Trouble()
-	if seen, _, _ := g.system.cluster.latest(); seen != nil {
+	if seen, _, _ := g.cluster.latest(); seen != nil {
 		f.Refused, f.Faults = st.Refused, nodehealth.Faults(seen)
 		for _, n := range seen.GetNodes() {
 			f.Nodes++
@@ -56,7 +54,7 @@ func (g *gateway) lagFacts(now time.Time) lag.Facts {
 }
 
 // describeStages says where the time of replication went since the start.
-func (g *gateway) describeStages() (out []api.StageTime, cpu float64) {
+func (g *groupStatus) describeStages() (out []api.StageTime, cpu float64) {
 	t := g.shipper.Stages().Totals
 	for _, s := range stages.All {
 		out = append(out, api.StageTime{Stage: s.String(), Seconds: t.Times[s].Seconds()})

@@ -132,7 +132,7 @@ func issued(t *testing.T, nodes ...string) string {
 // lagUntil writes until the group is behind for a reason.
 func lagUntil(t *testing.T, s *System, want string) api.Lag {
 	t.Helper()
-	v, err := s.gateway.volume("v")
+	v, err := s.main().volume("v")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +140,7 @@ func lagUntil(t *testing.T, s *System, want string) api.Lag {
 	p := make([]byte, 256<<10)
 	var l api.Lag
 	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		if l, err = s.ExplainLag(t.Context(), groupName); err != nil {
+		if l, err = s.ExplainLag(t.Context(), api.DefaultGroup); err != nil {
 			t.Fatal(err)
 		}
 		if l.Behind && l.Bottleneck == want {
@@ -165,7 +165,7 @@ func caughtUp(t *testing.T, s *System) {
 	var l api.Lag
 	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		var err error
-		if l, err = s.ExplainLag(t.Context(), groupName); err != nil {
+		if l, err = s.ExplainLag(t.Context(), api.DefaultGroup); err != nil {
 			t.Fatal(err)
 		}
 		if !l.Behind && l.Bottleneck == api.LagSource {
@@ -253,7 +253,7 @@ func TestLagOfOtherGroups(t *testing.T) {
 	c.Replication = false
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	if l, err := s.ExplainLag(t.Context(), groupName); err != nil || l.Bottleneck != api.LagOff {
+	if l, err := s.ExplainLag(t.Context(), api.DefaultGroup); err != nil || l.Bottleneck != api.LagOff {
 		t.Errorf("%+v, %v", l, err)
 	}
 	if _, err := s.ExplainLag(t.Context(), "other"); api.ProblemOf(err).Status != 404 {

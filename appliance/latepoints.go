@@ -13,7 +13,7 @@ import (
 type latePoints struct {
 	ctx    context.Context
 	cancel context.CancelFunc
-	mu     sync.Mutex // held from the look at ctx until wg counts
+	mu     sync.Mutex // locked from the look at ctx until wg counts
 	wg     sync.WaitGroup
 }
 
@@ -33,17 +33,17 @@ func (l *latePoints) close() error {
 }
 
 // follow waits in the background until the point called name, which ends at end, is made or can not be, and calls release then.
-func (l *latePoints) follow(g *gateway, name string, end ident.Seq, release func()) {
+func (l *latePoints) follow(g *group, name string, end ident.Seq, release func()) {
 	wait := func() {
 		defer release()
 		_, err := g.committed(l.ctx, end, func(api.Progress) {})
 		switch {
 		case err == nil:
-			g.system.event("info", "snapshot.created", fmt.Sprintf("point %s at %d, for which nobody waited any more, was made", name, end))
+			g.event("info", "snapshot.created", fmt.Sprintf("point %s at %d, for which nobody waited any more, was made", name, end))
 		case l.ctx.Err() != nil:
-			g.system.event("info", "snapshot.waits", fmt.Sprintf("point %s at %d is not made yet: it is sent after the next start", name, end))
+			g.event("info", "snapshot.waits", fmt.Sprintf("point %s at %d is not made yet: it is sent after the next start", name, end))
 		default:
-			g.system.event("warning", "snapshot.failed", fmt.Sprintf("point %s at %d was not made: %v", name, end, err))
+			g.event("warning", "snapshot.failed", fmt.Sprintf("point %s at %d was not made: %v", name, end, err))
 		}
 	}
 	l.mu.Lock()

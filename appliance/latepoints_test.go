@@ -32,7 +32,7 @@ func TestLatePoint(t *testing.T) {
 	}
 	quota := func(bytes int64) (full bool) {
 		t.Helper()
-		q, err := s.SetQuota(t.Context(), groupName, api.QuotaSet{Bytes: bytes})
+		q, err := s.SetQuota(t.Context(), api.DefaultGroup, api.QuotaSet{Bytes: bytes})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -52,10 +52,10 @@ func TestLatePoint(t *testing.T) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := s.CreateSnapshot(ctx, groupName, name); !errors.Is(err, api.ErrTimeout) {
+		if _, err := s.CreateSnapshot(ctx, api.DefaultGroup, name); !errors.Is(err, api.ErrTimeout) {
 			t.Fatalf("a point that can not be made yet: %v", err)
 		}
-		if _, err := s.CreateSnapshot(t.Context(), groupName, name); !errors.Is(err, api.ErrConflict) {
+		if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, name); !errors.Is(err, api.ErrConflict) {
 			t.Errorf("another point of the name: %v", err)
 		}
 	}
@@ -65,14 +65,14 @@ func TestLatePoint(t *testing.T) {
 	giveUp("first")
 	quota(0)
 	until(t, "an event says that the point is made", told("snapshot.created", "first"))
-	if _, err := s.Snapshot(t.Context(), groupName, "first"); err != nil {
+	if _, err := s.Snapshot(t.Context(), api.DefaultGroup, "first"); err != nil {
 		t.Error(err)
 	}
 
 	until(t, "the group is at its quota", func() bool { return quota(1 << 19) })
 	write(2 << 20)
 	giveUp("second")
-	s.gateway.group.Fence(errors.New("the test's reason"))
+	s.main().path.Fence(errors.New("the test's reason"))
 	until(t, "an event says that the point is not made", told("snapshot.failed", "second"))
 	if err := d.Close(); err != nil {
 		t.Error(err)

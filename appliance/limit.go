@@ -1,13 +1,13 @@
 package appliance
 
 import (
-	"context"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/bandwidth"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // limitTick is how often the limit is looked up by the clock.
@@ -17,50 +17,30 @@ const limitTick = time.Second
 type keptLimit struct {
 	Schedule string `json:"schedule"`
 	Zone     string `json:"zone,omitempty"`
+
+	common bool // the configured one of the gateway
 }
 
 // limiter holds the group's connections to the limit that its schedule names at the time. Safe for concurrent use.
 type limiter struct {
-	g *gateway
+	g *group
 
 	mu       sync.Mutex
 	schedule *bandwidth.Schedule // nil: no limit
+	common   bool                // the schedule is the gateway's, for all groups together that have none
 	rate     bandwidth.Rate      // in force
 	until    time.Time           // zero: it does not change
 }
 
 // startLimiter takes up the schedule that is kept, or else the configured one.
-func startLimiter(g *gateway) error {
+func startLimiter(g *group) error {
 	l := &limiter{g: g}
 	g.limiter = l
-	kept := keptLimit{g.system.cfg.Limit, g.system.cfg.LimitZone}
-	if k := g.file.get().Limit; k != nil {
+	kept := g.configuredLimit()
+	if k := g.record.get().Limit; k != nil {
 		kept = *k
 	}
-	if err := l.set(kept); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	joined := make(chan struct{})
-	go func() {
-		defer close(joined)
-		tick := time.NewTicker(limitTick)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case now := <-tick.C:
-				l.step(now)
-			}
-		}
-	}()
-	g.system.closing.add("bandwidth limit", func() error {
-		cancel()
-		<-joined
-		return nil
-	})
-	return nil
+	return l.set(kept)
 }
 
 // parse reads a schedule; an empty one is none.
@@ -75,14 +55,14 @@ func (k keptLimit) parse() (*bandwidth.Schedule, error) {
 	return s, nil
 }
 
-// set changes the schedule; what is on its way is held to it at once.
+// set changes the schedule; what is on its way keeps to it at once.
 func (l *limiter) set(k keptLimit) error {
 	s, err := k.parse()
 	if err != nil {
 		return err
 	}
 	l.mu.Lock()
-	l.schedule = s
+	l.schedule, l.common = s, k.common
 	l.applyLocked(time.Now())
 	l.mu.Unlock()
 	return nil
@@ -95,16 +75,22 @@ func (l *limiter) step(now time.Time) {
 	if l.schedule.At(now) != before || !l.until.IsZero() && !now.Before(l.until) {
 		l.applyLocked(now)
 	}
-	after := l.rate
+	after, tell := l.rate, !l.common || l.g.name == api.DefaultGroup // once for all
 	l.mu.Unlock()
-	if before != after {
-		l.g.system.event("info", "group.limit", fmt.Sprintf("group %s: the limit of the link is %s now, by its schedule", groupName, after))
+	if before != after && tell {
+		l.g.event("info", "group.limit", fmt.Sprintf("group %s: the limit of the link is %s now, by its schedule", l.g.name, after))
 	}
 }
 
 func (l *limiter) applyLocked(now time.Time) {
 	l.rate, l.until = l.schedule.At(now), l.schedule.Next(now)
 	l.g.traffic.Limit.Set(float64(l.rate) / 8)
+	var common *rpc.Limit
+	if l.common {
+		common = &l.g.limit
+		common.Set(float64(l.rate) / 8)
+	}
+	l.g.traffic.Common.Store(common)
 }
 
 // describe says which limit is in force; nil without a schedule.
@@ -118,18 +104,18 @@ func (l *limiter) describe() *api.Limit {
 }
 
 // changeLimit keeps a schedule and applies it. "default" goes back to the configured one.
-func (g *gateway) changeLimit(change *api.LimitChange) error {
-	k := &keptLimit{change.Schedule, change.Zone}
+func (g *group) changeLimit(change *api.LimitChange) error {
+	k := &keptLimit{Schedule: change.Schedule, Zone: change.Zone}
 	effective := *k
 	if change.Schedule == api.LimitDefault {
-		k, effective = nil, keptLimit{g.system.cfg.Limit, g.system.cfg.LimitZone}
+		k, effective = nil, g.configuredLimit()
 	} else if change.Schedule == "" {
 		return fmt.Errorf("%w: the schedule is empty; unlimited is one", api.ErrInvalid)
 	}
 	if _, err := effective.parse(); err != nil {
 		return err
 	}
-	if err := g.file.change(func(f *gatewayFile) { f.Limit = k }); err != nil {
+	if err := g.record.change(func(f *groupFile) { f.Limit = k }); err != nil {
 		return err
 	}
 	if err := g.limiter.set(effective); err != nil {
@@ -139,32 +125,19 @@ func (g *gateway) changeLimit(change *api.LimitChange) error {
 	if d := g.limiter.describe(); d != nil {
 		text = fmt.Sprintf("%s by the clock of %s; %s now", d.Schedule, d.Zone, d.InForce)
 	}
-	g.system.event("info", "group.limit", fmt.Sprintf("group %s: limit of the link: %s", groupName, text))
+	g.event("info", "group.limit", fmt.Sprintf("group %s: limit of the link: %s", g.name, text))
 	return nil
 }
 
 // changeObjective keeps a recovery point objective and holds the lag against it from now on; 0 is none.
-func (g *gateway) changeObjective(seconds float64) error {
+func (g *group) changeObjective(seconds float64) error {
 	d := time.Duration(seconds * float64(time.Second))
 	if seconds < 0 || seconds != 0 && (d < time.Second || d > 30*24*time.Hour) {
 		return fmt.Errorf("%w: an objective of %g s: 1 s to 30 days, or 0 for none", api.ErrInvalid, seconds)
 	}
-	if err := g.file.change(func(f *gatewayFile) { f.Objective = &d }); err != nil {
+	if err := g.record.change(func(f *groupFile) { f.Objective = &d }); err != nil {
 		return err
 	}
-	if err := g.system.alerts.holdTo(d); err != nil {
-		return err
-	}
-	g.system.event("info", "group.objective", fmt.Sprintf("group %s: recovery point objective %s", groupName, d))
+	g.event("info", "group.objective", fmt.Sprintf("group %s: recovery point objective %s", g.name, d))
 	return nil
-}
-
-// objective is the recovery point objective in force: the one that was set, or else the configured one; 0 is none.
-func (s *System) objective() time.Duration {
-	if s.gateway != nil {
-		if o := s.gateway.file.get().Objective; o != nil {
-			return *o
-		}
-	}
-	return time.Duration(s.cfg.RPO)
 }

@@ -13,7 +13,7 @@ func TestLimit(t *testing.T) {
 	c := testConfig(t)
 	c.Limit, c.LimitZone = "unlimited", "UTC"
 	change := func(s *System, schedule, zone string) (*api.Limit, error) {
-		g, err := s.ChangeGroup(t.Context(), groupName, api.GroupChange{Limit: &api.LimitChange{Schedule: schedule, Zone: zone}})
+		g, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Limit: &api.LimitChange{Schedule: schedule, Zone: zone}})
 		return g.Limit, err
 	}
 	s := start(t, api.RoleAll, c)
@@ -29,8 +29,8 @@ func TestLimit(t *testing.T) {
 	stop(t, s)
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
-	l := &limiter{g: s.gateway} // one that no clock but this turns
-	if err := l.set(keptLimit{schedule, "Europe/Vienna"}); err != nil {
+	l := &limiter{g: s.main()} // one that no clock but this turns
+	if err := l.set(keptLimit{Schedule: schedule, Zone: "Europe/Vienna"}); err != nil {
 		t.Fatal(err)
 	}
 	noon := time.Date(2026, 11, 24, 11, 0, 0, 0, time.UTC) // a Tuesday
@@ -65,12 +65,12 @@ func TestObjective(t *testing.T) {
 			t.Errorf("start %d: the alert fires at %g s, want %g", round, got, want)
 		}
 		next := float64(20 * (round + 1))
-		g, err := s.ChangeGroup(t.Context(), groupName, api.GroupChange{Objective: &next})
+		g, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Objective: &next})
 		if err != nil || g.ObjectiveSeconds != next || limitOfLag(s) != next {
 			t.Errorf("%+v, %v, the alert fires at %g s", g.ObjectiveSeconds, err, limitOfLag(s))
 		}
 		wrong := -1.0
-		if _, err := s.ChangeGroup(t.Context(), groupName, api.GroupChange{Objective: &wrong}); !errors.Is(err, api.ErrInvalid) {
+		if _, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Objective: &wrong}); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("an objective of -1 s: %v", err)
 		}
 		stop(t, s)

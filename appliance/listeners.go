@@ -14,7 +14,7 @@ import (
 )
 
 // takeSockets takes over what a service manager has opened for us.
-func (s *System) takeSockets() error {
+func (s *process) takeSockets() error {
 	sockets, err := systemd.Take("nbd", "iscsi", "admin")
 	if err != nil {
 		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
@@ -32,16 +32,16 @@ func (s *System) takeSockets() error {
 	return nil
 }
 
-// inherited returns the sockets that a service manager has opened for a door, once.
-func (s *System) inherited(name string) []net.Listener {
+// inherited returns the sockets that a service manager has opened for a frontend, once.
+func (s *process) inherited(name string) []net.Listener {
 	list := s.sockets[name]
 	delete(s.sockets, name)
 	return list
 }
 
-// listeners opens the places of a door: those that the service manager has opened, else those configured. title is for
+// listeners opens the places of a frontend: those that the service manager has opened, else those configured. title is for
 // people.
-func (s *System) listeners(name, title, addresses string) ([]net.Listener, error) {
+func (s *process) listeners(name, title, addresses string) ([]net.Listener, error) {
 	if list := s.inherited(name); len(list) > 0 {
 		return list, nil
 	}

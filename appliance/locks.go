@@ -9,25 +9,26 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/replicate/rpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 )
 
 // lockTimeout bounds a call in which the leader measures the content of a group.
 const lockTimeout = 30 * time.Second
 
 // Lock implements admin.Locks.
-func (s *System) Lock(ctx context.Context, group string) (api.Lock, error) {
-	c, err := s.clusterUp()
+func (s *policies) Lock(ctx context.Context, group string) (api.Lock, error) {
+	c, err := s.cluster.up()
 	if err != nil {
 		return api.Lock{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
-	id, name, err := s.groupID(ctx, group)
+	id, name, err := s.groups.id(ctx, group)
 	if err != nil {
 		return api.Lock{}, err
 	}
@@ -42,22 +43,22 @@ func (s *System) Lock(ctx context.Context, group string) (api.Lock, error) {
 }
 
 // SetLock implements admin.Locks.
-func (s *System) SetLock(ctx context.Context, group string, in api.LockSet) (api.Lock, error) {
-	switch _, err := s.clusterUp(); {
+func (s *policies) SetLock(ctx context.Context, group string, in api.LockSet) (api.Lock, error) {
+	switch _, err := s.cluster.up(); {
 	case err != nil:
 		return api.Lock{}, err
-	case s.provider == nil:
+	case s.node.raft == nil:
 		return api.Lock{}, api.Advise(fmt.Errorf("%w: a gateway has no say in the lock of its group", api.ErrForbidden), "run the command at a provider node")
 	case in.QuotaBytes < 0:
 		return api.Lock{}, fmt.Errorf("%w: a quota of %d bytes", api.ErrInvalid, in.QuotaBytes)
 	}
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
-	id, name, err := s.groupID(ctx, group)
+	id, name, err := s.groups.id(ctx, group)
 	if err != nil {
 		return api.Lock{}, err
 	}
-	client, err := raftstore.DialAs(s.provider)
+	client, err := raftstore.DialAs(s.node.raft)
 	if err != nil {
 		return api.Lock{}, err
 	}

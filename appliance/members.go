@@ -16,8 +16,15 @@ const (
 	removalTimeout = 30 * time.Second
 )
 
+// membership steers who belongs to the cluster: nodes, tokens, certificates. The cluster has all its state.
+type membership struct {
+	*process
+	cluster *cluster
+	node    *clusterNode
+}
+
 // CreateJoinToken implements admin.Membership.
-func (s *System) CreateJoinToken(ctx context.Context, t api.JoinTokenCreate) (api.JoinToken, error) {
+func (s *membership) CreateJoinToken(ctx context.Context, t api.JoinTokenCreate) (api.JoinToken, error) {
 	if s.role == api.RoleAll && !s.cfg.Listens() {
 		return api.JoinToken{}, api.Advise(fmt.Errorf("%w: no other machine can reach the provider of this weir up", api.ErrUnsupported),
 			"start weir up with --listen HOST:8481, then ask again")
@@ -39,7 +46,7 @@ func (s *System) CreateJoinToken(ctx context.Context, t api.JoinTokenCreate) (ap
 }
 
 // Tokens implements admin.Membership.
-func (s *System) JoinTokens(ctx context.Context) ([]api.JoinToken, error) {
+func (s *membership) JoinTokens(ctx context.Context) ([]api.JoinToken, error) {
 	r, err := operate(ctx, s, clusterTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.TokensReply, error) {
 		return rpc.NewClusterClient(c).Tokens(ctx, &rpc.TokensRequest{})
 	})
@@ -57,7 +64,7 @@ func (s *System) JoinTokens(ctx context.Context) ([]api.JoinToken, error) {
 }
 
 // RevokeJoinToken implements admin.Membership.
-func (s *System) RevokeJoinToken(ctx context.Context, id string) error {
+func (s *membership) RevokeJoinToken(ctx context.Context, id string) error {
 	_, err := operate(ctx, s, clusterTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.RemoveTokenReply, error) {
 		return rpc.NewClusterClient(c).RemoveToken(ctx, &rpc.RemoveTokenRequest{Id: id})
 	})
@@ -69,7 +76,7 @@ func (s *System) RevokeJoinToken(ctx context.Context, id string) error {
 }
 
 // TransferLead implements admin.Membership.
-func (s *System) TransferLead(ctx context.Context, node string) (api.Cluster, error) {
+func (s *membership) TransferLead(ctx context.Context, node string) (api.Cluster, error) {
 	r, err := operate(ctx, s, transferTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.TransferReply, error) {
 		return rpc.NewClusterClient(c).Transfer(ctx, &rpc.TransferRequest{Name: node})
 	})
@@ -81,7 +88,7 @@ func (s *System) TransferLead(ctx context.Context, node string) (api.Cluster, er
 }
 
 // ReplaceNode implements admin.Membership.
-func (s *System) ReplaceNode(ctx context.Context, node string, force bool) (api.Placement, error) {
+func (s *membership) ReplaceNode(ctx context.Context, node string, force bool) (api.Placement, error) {
 	_, err := operate(ctx, s, removalTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.ReplaceReply, error) {
 		return rpc.NewClusterClient(c).Replace(ctx, &rpc.ReplaceRequest{Name: node, Force: force})
 	})
@@ -93,7 +100,7 @@ func (s *System) ReplaceNode(ctx context.Context, node string, force bool) (api.
 }
 
 // Placement implements admin.Membership.
-func (s *System) Placement(ctx context.Context) (api.Placement, error) {
+func (s *membership) Placement(ctx context.Context) (api.Placement, error) {
 	r, err := operate(ctx, s, clusterTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.PlacementReply, error) {
 		return rpc.NewClusterClient(c).Placement(ctx, &rpc.PlacementRequest{})
 	})
@@ -108,7 +115,7 @@ func (s *System) Placement(ctx context.Context) (api.Placement, error) {
 }
 
 // Autopilot implements admin.Membership.
-func (s *System) Autopilot(ctx context.Context, set *api.Autopilot) (api.Autopilot, error) {
+func (s *membership) Autopilot(ctx context.Context, set *api.Autopilot) (api.Autopilot, error) {
 	req := &rpc.AutopilotRequest{}
 	if set != nil {
 		req.Set = &rpc.AutopilotSettings{Cleanup: set.Cleanup, Grace: int64(time.Duration(set.GraceSeconds) * time.Second), Keep: uint32(set.Keep)}
@@ -121,4 +128,37 @@ func (s *System) Autopilot(ctx context.Context, set *api.Autopilot) (api.Autopil
 	}
 	a := r.GetSettings()
 	return api.Autopilot{Cleanup: a.GetCleanup(), GraceSeconds: int64(time.Duration(a.GetGrace()) / time.Second), Keep: int64(a.GetKeep())}, nil
+}
+
+// Cluster implements admin.Cluster. Status is no older than its answer afterwards.
+func (s *membership) Cluster(ctx context.Context) (api.Cluster, error) {
+	c, err := s.cluster.up()
+	if err != nil {
+		return api.Cluster{}, err
+	}
+	st, err := c.ask(ctx)
+	if err != nil {
+		return api.Cluster{}, err
+	}
+	return describeCluster(st), nil
+}
+
+// RemoveNode implements admin.Cluster.
+func (s *membership) RemoveNode(ctx context.Context, name string, force bool) (api.Cluster, error) {
+	own := s.up() == nil && s.node.raft != nil && s.node.raft.Name() == name
+	var before api.Cluster
+	if own {
+		before, _ = s.Cluster(ctx) // afterwards the others answer this node no more; an error is told by the removal
+	}
+	_, err := operate(ctx, s, removalTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.RemoveReply, error) {
+		return rpc.NewProviderClient(c).Remove(ctx, &rpc.RemoveRequest{Name: name, Force: force})
+	})
+	if err != nil {
+		return api.Cluster{}, err
+	}
+	s.event("warning", "node.removed", "node "+name+" was removed from the cluster")
+	if own {
+		return withoutNode(before, name), nil
+	}
+	return s.Cluster(ctx)
 }

@@ -16,16 +16,15 @@ const mendBytes = 1 << 20
 // mend offers a node this gateway's own content of what it can not read. The node takes what has the leaves that it lacks; what
 // stays in the list is gone: points of which neither a replica nor the gateway has the content. failed says that some of it could not
 // be offered now, and may be later.
-func (s *System) mend(ctx context.Context, n *api.ScrubNode, report func(api.Progress)) (failed bool) {
-	g, err := s.gatewayUp()
-	if err != nil || len(n.Damages) == 0 {
+func (s *scrubber) mend(ctx context.Context, n *api.ScrubNode, report func(api.Progress)) (failed bool) {
+	if !s.hasGateway() || len(n.Damages) == 0 {
 		return false // volumes are mended when their own gateway has the cluster scrubbed
 	}
 	damages := n.Damages
 	n.Damages = nil
 	for len(damages) > 0 {
 		d := damages[0]
-		v, err := g.volume(d.VolumeID)
+		g, v, err := s.groups.volume(d.VolumeID)
 		if err != nil {
 			n.Damages, damages = append(n.Damages, d), damages[1:]
 			continue
@@ -66,7 +65,7 @@ func joined(ranges []api.Range) []api.Range {
 	return steps
 }
 
-func (s *System) mendVolume(ctx context.Context, g *gateway, v *intercept.Volume, n *api.ScrubNode, steps []api.Range, report func(api.Progress)) (failed bool) {
+func (s *scrubber) mendVolume(ctx context.Context, g *group, v *intercept.Volume, n *api.ScrubNode, steps []api.Range, report func(api.Progress)) (failed bool) {
 	for i, r := range steps {
 		report(api.Progress{What: "mending node " + n.Node + " from volume " + v.Name(), Unit: "steps", Done: int64(i), Total: int64(len(steps))})
 		r.Len = min(r.Len, v.Size()-r.Off)
@@ -90,12 +89,12 @@ func (s *System) mendVolume(ctx context.Context, g *gateway, v *intercept.Volume
 	return failed
 }
 
-func (s *System) mendStep(ctx context.Context, g *gateway, v *intercept.Volume, node string, r api.Range) (*rpc.MendReply, error) {
+func (s *scrubber) mendStep(ctx context.Context, g *group, v *intercept.Volume, node string, r api.Range) (*rpc.MendReply, error) {
 	b := make([]byte, r.Len)
 	if err := v.Inspect(b, r.Off); err != nil {
 		return nil, fmt.Errorf("it can not be read there: %w", err)
 	}
-	group, volume := g.group.ID(), v.ID()
+	group, volume := g.path.ID(), v.ID()
 	reply, err := rpc.NewPointsClient(s.cluster.client).Mend(ctx, &rpc.MendRequest{Node: node, Group: group.UUID[:], Volume: volume.UUID[:],
 		Offset: r.Off, Data: b})
 	return reply, clusterError(err)

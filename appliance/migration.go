@@ -13,9 +13,9 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// migration is the move of the gateway's group, at most one at a time. Safe for concurrent use.
+// migration is the move of a group, at most one at a time. Safe for concurrent use.
 type migration struct {
-	g     *gateway
+	g     *group
 	store migrate.Store
 
 	mu      sync.Mutex
@@ -26,8 +26,8 @@ type migration struct {
 }
 
 // openMigration reads what an earlier process left. A cutover that was cut off before its point of no return is over, for
-// the writes that it held go on; behind it the source stays fenced.
-func openMigration(g *gateway, dir string) (*migration, error) {
+// the writes that it held go on; beyond it the source stays fenced.
+func openMigration(g *group, dir string) (*migration, error) {
 	x := &migration{g: g, store: migrate.NewStore(dir)}
 	var err error
 	if x.m, err = x.store.Load(); err != nil || x.m == nil {
@@ -35,9 +35,9 @@ func openMigration(g *gateway, dir string) (*migration, error) {
 	}
 	switch x.m.State {
 	case migrate.Cutting:
-		there, err := exists(g.system.hookPath(hookResume))
+		there, err := exists(g.hooks.path(hookResume))
 		if err == nil && there {
-			err = g.owe(hookResume)
+			err = g.hooks.owe(hookResume)
 		}
 		if err != nil {
 			return x, err
@@ -45,16 +45,16 @@ func openMigration(g *gateway, dir string) (*migration, error) {
 		x.m.State, x.m.Error = migrate.Following, "the process ended during the cutover; nothing was given away"
 		return x, x.store.Save(x.m)
 	case migrate.Fenced:
-		err := fmt.Errorf("%w: migration %s is behind its point of no return, and not finished", errMoved, x.m.ID)
+		err := fmt.Errorf("%w: migration %s is beyond its point of no return, and not finished", errMoved, x.m.ID)
 		g.parted.set(err)
-		g.group.Fence(err)
-		g.system.event("error", "migration.fenced", fmt.Sprintf("group %s is read-only: %v; go on with: weir migrate cutover", groupName, err))
+		g.path.Fence(err)
+		g.event("error", "migration.fenced", fmt.Sprintf("group %s is read-only: %v; go on with: weir migrate cutover", x.g.name, err))
 	}
 	return x, nil
 }
 
-// close ends a running cutover, and the writes that one behind its point of no return holds, for it may not have come
-// to its fence: doors that close would wait for them.
+// close ends a running cutover, and the writes that one beyond its point of no return holds, for it may not have come
+// to its fence: frontends that close would wait for them.
 func (x *migration) close() error {
 	x.mu.Lock()
 	x.closed = true
@@ -67,7 +67,7 @@ func (x *migration) close() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.m != nil && x.m.State == migrate.Fenced {
-		x.g.group.Fence(fmt.Errorf("the cutover of migration %s is behind its point of no return", x.m.ID))
+		x.g.path.Fence(fmt.Errorf("the cutover of migration %s is beyond its point of no return", x.m.ID))
 	}
 	return nil
 }
@@ -113,9 +113,9 @@ func (x *migration) state() migrate.State {
 	return x.m.State
 }
 
-// moved reports whether the group was cut over and nothing was decided since. A cutover that is going on behind its point of no return
+// moved reports whether the group was cut over and nothing was decided since. A cutover that is going on beyond its point of no return
 // counts, for an instant one runs for as long as its disks are filled; one that has stopped there needs somebody, and does not.
-func (g *gateway) moved() bool {
+func (g *group) moved() bool {
 	return errors.Is(g.parted.get(), errMoved) && (g.migration.busy() || g.migration.state() == migrate.Done)
 }
 
@@ -139,19 +139,18 @@ func (x *migration) finish(m *migrate.Migration) {
 	close(x.ended)
 }
 
-// migrationUp returns the gateway's migration for a group.
-func (s *System) migrationUp(ctx context.Context, group string) (*migration, error) {
-	g, err := s.gatewayUp()
+// migrationUp returns the migration of a group.
+func (s *groupControl) migrationUp(group string) (*migration, error) {
+	g, err := s.groups.find(group)
 	if err != nil {
 		return nil, err
 	}
-	_, _, err = s.groupID(ctx, group)
-	return g.migration, err
+	return g.migration, nil
 }
 
 // Migration implements admin.Migrations.
-func (s *System) Migration(ctx context.Context, group string) (api.Migration, error) {
-	x, err := s.migrationUp(ctx, group)
+func (s *groupControl) Migration(ctx context.Context, group string) (api.Migration, error) {
+	x, err := s.migrationUp(group)
 	if err != nil {
 		return api.Migration{}, err
 	}
@@ -159,8 +158,8 @@ func (s *System) Migration(ctx context.Context, group string) (api.Migration, er
 }
 
 // StartMigration implements admin.Migrations.
-func (s *System) StartMigration(ctx context.Context, group string, in api.MigrationStart) (api.Migration, error) {
-	x, err := s.migrationUp(ctx, group)
+func (s *groupControl) StartMigration(ctx context.Context, group string, in api.MigrationStart) (api.Migration, error) {
+	x, err := s.migrationUp(group)
 	if err != nil {
 		return api.Migration{}, err
 	}
@@ -176,7 +175,7 @@ func (s *System) StartMigration(ctx context.Context, group string, in api.Migrat
 		}
 	case in.Handover:
 		m.Handover, to = true, "another gateway"
-		if err = x.following(); err == nil && len(x.g.group.Volumes()) == 0 {
+		if err = x.following(); err == nil && len(x.g.path.Volumes()) == 0 {
 			err = fmt.Errorf("%w: the group has no volume", api.ErrConflict)
 		}
 	case in.Node != "" || len(in.Places) > 0:
@@ -191,15 +190,21 @@ func (s *System) StartMigration(ctx context.Context, group string, in api.Migrat
 	if err := x.start(m); err != nil {
 		return api.Migration{}, err
 	}
-	s.event("info", "migration.started", fmt.Sprintf("group %s moves to %s", groupName, to))
+	x.g.event("info", "migration.started", fmt.Sprintf("group %s moves to %s", x.g.name, to))
 	return x.describe(ctx)
 }
 
 func (x *migration) start(m *migrate.Migration) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if x.closed {
+		return errStopping
+	}
 	if x.m.Active() {
 		return api.Advise(fmt.Errorf("%w: migration %s is active", api.ErrConflict, x.m.ID), "see: weir migrate status")
+	}
+	if err := x.g.makeFolder(x.g.migrationFolder()); err != nil {
+		return err
 	}
 	if err := x.store.Save(m); err != nil {
 		return err
@@ -224,12 +229,12 @@ func (x *migration) check(ctx context.Context) ([]migrate.Disk, error) {
 	if err := x.following(); err != nil {
 		return nil, err
 	}
-	all, err := x.g.system.Disks(ctx)
+	all, err := x.g.disks(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var out []migrate.Disk
-	for _, v := range x.g.group.Volumes() {
+	for _, v := range x.g.path.Volumes() {
 		n := len(out)
 		for _, d := range all {
 			if d.VolumeID != v.ID().String() {
@@ -253,15 +258,15 @@ func (x *migration) check(ctx context.Context) ([]migrate.Disk, error) {
 }
 
 // AbortMigration implements admin.Migrations.
-func (s *System) AbortMigration(ctx context.Context, group string) (api.Migration, error) {
-	x, err := s.migrationUp(ctx, group)
+func (s *groupControl) AbortMigration(ctx context.Context, group string) (api.Migration, error) {
+	x, err := s.migrationUp(group)
 	if err != nil {
 		return api.Migration{}, err
 	}
 	if err := x.abort(); err != nil {
 		return api.Migration{}, err
 	}
-	s.event("info", "migration.aborted", "the migration of group "+groupName+" was aborted; the disks go on following")
+	x.g.event("info", "migration.aborted", "the migration of group "+x.g.name+" was aborted; the disks go on following")
 	out, err := x.describe(ctx)
 	if err == nil && out.Clone != nil {
 		err = x.unserve(&migrate.Clone{Name: out.Clone.Name, Node: out.Clone.Node})
@@ -278,7 +283,7 @@ func (x *migration) abort() error {
 	case !x.m.Active():
 		return fmt.Errorf("%w: no migration is active", api.ErrConflict)
 	case x.m.State == migrate.Fenced:
-		return api.Advise(fmt.Errorf("%w: the cutover is behind its point of no return", api.ErrConflict),
+		return api.Advise(fmt.Errorf("%w: the cutover is beyond its point of no return", api.ErrConflict),
 			"finish it: weir migrate cutover; the source can then take the group back with: weir group takeover")
 	}
 	m := *x.m
@@ -290,7 +295,7 @@ func (x *migration) abort() error {
 	return nil
 }
 
-// takenBack ends a migration that is behind its point of no return, because an operator decided about the group: its
+// takenBack ends a migration that is beyond its point of no return, because an operator decided about the group: its
 // destination is given up, and the gateway may be written to again.
 func (x *migration) takenBack(act string) error {
 	x.mu.Lock()
@@ -302,7 +307,7 @@ func (x *migration) takenBack(act string) error {
 		return nil
 	}
 	m := *x.m
-	m.State, m.Ended, m.Error = migrate.Aborted, time.Now(), "an operator decided to "+act+" the group behind the point of no return"
+	m.State, m.Ended, m.Error = migrate.Aborted, time.Now(), "an operator decided to "+act+" the group beyond the point of no return"
 	if err := x.store.Save(&m); err != nil {
 		return err
 	}
@@ -311,8 +316,8 @@ func (x *migration) takenBack(act string) error {
 }
 
 // Cutover implements admin.Migrations.
-func (s *System) Cutover(ctx context.Context, group string, report func(api.Progress)) (api.Migration, error) {
-	x, err := s.migrationUp(ctx, group)
+func (s *groupControl) Cutover(ctx context.Context, group string, report func(api.Progress)) (api.Migration, error) {
+	x, err := s.migrationUp(group)
 	if err != nil {
 		return api.Migration{}, err
 	}
@@ -320,19 +325,19 @@ func (s *System) Cutover(ctx context.Context, group string, report func(api.Prog
 	if err != nil {
 		return api.Migration{}, err
 	}
-	s.event("warning", "migration.cutover", "cutover of group "+groupName+" has begun")
+	x.g.event("warning", "migration.cutover", "cutover of group "+x.g.name+" has begun")
 	err = func() error {
 		defer x.finish(m)
-		defer x.g.group.Hurry(false)
+		defer x.g.path.Hurry(false)
 		return migrate.Cutover(run, &cutover{x.g, m.Clone, m.Handover, report}, x.store, m, func(step migrate.Step) {
 			report(api.Progress{What: string(step)})
 		})
 	}()
 	if err != nil {
-		s.event("error", "migration.cutover", fmt.Sprintf("cutover of group %s: %v", groupName, err))
+		x.g.event("error", "migration.cutover", fmt.Sprintf("cutover of group %s: %v", x.g.name, err))
 		return api.Migration{}, cutoverError(m, err)
 	}
-	s.event("info", "migration.done", fmt.Sprintf("group %s was cut over at point %s, %.1f s after its writes began to wait", groupName, m.Point, m.Downtime))
+	x.g.event("info", "migration.done", fmt.Sprintf("group %s was cut over at point %s, %.1f s after its writes began to wait", x.g.name, m.Point, m.Downtime))
 	return x.describe(ctx)
 }
 
@@ -353,7 +358,7 @@ func (x *migration) describe(ctx context.Context) (api.Migration, error) {
 	if m == nil {
 		return api.Migration{}, api.Advise(fmt.Errorf("%w: the group has no migration", api.ErrNotFound), "begin one with: weir migrate start")
 	}
-	out := api.Migration{ID: m.ID, Group: groupName, State: string(m.State), Started: m.Started, Ended: m.Ended, Point: m.Point, Handover: m.Handover,
+	out := api.Migration{ID: m.ID, Group: x.g.name, State: string(m.State), Started: m.Started, Ended: m.Ended, Point: m.Point, Handover: m.Handover,
 		Downtime: m.Downtime, Error: m.Error, Waiting: x.waiting()}
 	if running {
 		out.State = string(migrate.Cutting)
@@ -364,7 +369,7 @@ func (x *migration) describe(ctx context.Context) (api.Migration, error) {
 	if m.Clone != nil {
 		out.Clone = x.describeClone(ctx, m.Clone)
 	}
-	now, err := x.g.system.Disks(ctx)
+	now, err := x.g.disks(ctx)
 	if err != nil && !errors.Is(err, api.ErrUnavailable) {
 		return out, err
 	}
@@ -388,10 +393,10 @@ func (x *migration) describe(ctx context.Context) (api.Migration, error) {
 
 // waiting is what is not committed.
 func (x *migration) waiting() api.MigrationLag {
-	p := x.g.group.Pending()
+	p := x.g.path.Pending()
 	out := api.MigrationLag{Bytes: p.Bytes + p.ActiveBytes}
 	if oldest := p.Oldest(); !oldest.IsZero() {
-		out.Seconds = max(x.g.system.clock.Now().Sub(oldest).Seconds(), 0)
+		out.Seconds = max(x.g.clock.Now().Sub(oldest).Seconds(), 0)
 	}
 	return out
 }

@@ -20,33 +20,33 @@ type syncMode struct {
 }
 
 // applyMode gives the group the mode that is kept.
-func (g *gateway) applyMode() {
-	if m := g.file.get().Sync; m != nil {
+func (g *group) applyMode() {
+	if m := g.record.get().Sync; m != nil {
 		after := m.DegradeAfter
-		if m.On && g.system.renewals.invalid() != nil {
+		if m.On && g.renewals.invalid() != nil {
 			after = cmp.Or(after, uncertifiedWait)
 		}
-		g.group.SetSync(intercept.SyncMode{On: m.On, DegradeAfter: after})
-		if m.On && !bool(g.system.cfg.Replication) {
-			g.system.degraded(true, "replication is off")
+		g.path.SetSync(intercept.SyncMode{On: m.On, DegradeAfter: after})
+		if m.On && !bool(g.cfg.Replication) {
+			g.degraded(true, "replication is off")
 		}
 	}
 }
 
 // degraded tells operators that mode sync does not hold at present, or does again.
-func (s *System) degraded(on bool, why string) {
+func (g *groupHome) degraded(on bool, why string) {
 	if on {
-		s.event("warning", "group.degraded", fmt.Sprintf("group %s: flushes are answered before they are committed: %s", groupName, why))
+		g.event("warning", "group.degraded", fmt.Sprintf("group %s: flushes are answered before they are committed: %s", g.name, why))
 		return
 	}
-	s.event("info", "group.sync", fmt.Sprintf("group %s: flushes wait for their commit again: %s", groupName, why))
+	g.event("info", "group.sync", fmt.Sprintf("group %s: flushes wait for their commit again: %s", g.name, why))
 }
 
 // mode describes the group's mode.
-func (g *gateway) mode() api.GroupMode {
-	st := g.group.SyncStatus()
+func (g *group) mode() api.GroupMode {
+	st := g.path.SyncStatus()
 	m := api.GroupMode{Mode: api.ModeAsync, DegradeAfter: st.DegradeAfter.Seconds(), Waiting: st.Waiting,
-		Degraded: st.Degraded || st.On && !bool(g.system.cfg.Replication)}
+		Degraded: st.Degraded || st.On && !bool(g.cfg.Replication)}
 	if st.On {
 		m.Mode = api.ModeSync
 	}
@@ -54,15 +54,13 @@ func (g *gateway) mode() api.GroupMode {
 }
 
 // SetGroupMode implements admin.Groups.
-func (s *System) SetGroupMode(_ context.Context, group string, m api.GroupMode) (api.GroupMode, error) {
-	g, err := s.gatewayUp()
+func (s *groupControl) SetGroupMode(_ context.Context, group string, m api.GroupMode) (api.GroupMode, error) {
+	g, err := s.groups.find(group)
 	if err != nil {
 		return m, err
 	}
 	after := time.Duration(m.DegradeAfter * float64(time.Second))
 	switch {
-	case group != groupName && group != g.group.ID().String():
-		return m, fmt.Errorf("%w: group %q", api.ErrNotFound, group)
 	case m.Mode != api.ModeAsync && m.Mode != api.ModeSync:
 		return m, fmt.Errorf("%w: mode %q is neither async nor sync", api.ErrInvalid, m.Mode)
 	case m.DegradeAfter < 0 || m.DegradeAfter > degradeMax.Seconds() || m.Mode == api.ModeAsync && after != 0:
@@ -72,10 +70,10 @@ func (s *System) SetGroupMode(_ context.Context, group string, m api.GroupMode) 
 		return m, api.Advise(fmt.Errorf("%w: replication is off", api.ErrConflict), "start with --replication on")
 	}
 	kept := &syncMode{On: m.Mode == api.ModeSync, DegradeAfter: after}
-	if err := g.file.change(func(f *gatewayFile) { f.Sync = kept }); err != nil {
+	if err := g.record.change(func(f *groupFile) { f.Sync = kept }); err != nil {
 		return m, err
 	}
 	g.applyMode()
-	s.event("info", "group.mode", fmt.Sprintf("group %s is in mode %s", groupName, m.Mode))
+	g.event("info", "group.mode", fmt.Sprintf("group %s is in mode %s", g.name, m.Mode))
 	return g.mode(), nil
 }

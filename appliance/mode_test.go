@@ -19,14 +19,14 @@ func TestGroupMode(t *testing.T) {
 		"unknown mode": {Mode: "half"}, "async with a limit": {Mode: api.ModeAsync, DegradeAfter: 1},
 		"negative limit": {Mode: api.ModeSync, DegradeAfter: -1}, "huge limit": {Mode: api.ModeSync, DegradeAfter: 1e9},
 	} {
-		if _, err := s.SetGroupMode(t.Context(), groupName, m); !errors.Is(err, api.ErrInvalid) {
+		if _, err := s.SetGroupMode(t.Context(), api.DefaultGroup, m); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	if _, err := s.SetGroupMode(t.Context(), "other", api.GroupMode{Mode: api.ModeSync}); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("another group: %v", err)
 	}
-	if _, err := s.SetGroupMode(t.Context(), groupName, api.GroupMode{Mode: api.ModeSync}); err != nil {
+	if _, err := s.SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
 		t.Fatal(err)
 	}
 	d := dial(t, s, "v")
@@ -34,11 +34,11 @@ func TestGroupMode(t *testing.T) {
 		if err := d.WriteAt([]byte{byte(i), 511: 1}, 4096, false); err != nil {
 			t.Fatal(err)
 		}
-		end := s.gateway.group.Pending().ActiveBytes
+		end := s.main().path.Pending().ActiveBytes
 		if err := d.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		if p := s.gateway.group.Pending(); end == 0 || p.ActiveBytes != 0 || p.Epochs != 0 {
+		if p := s.main().path.Pending(); end == 0 || p.ActiveBytes != 0 || p.Epochs != 0 {
 			t.Errorf("a flush was answered while %+v waits", p)
 		}
 	}
@@ -49,7 +49,7 @@ func TestGroupMode(t *testing.T) {
 		t.Errorf("after a restart: %+v", m)
 	}
 	// Without its provider the gateway ends all the same, and the flush that waits fails.
-	if err := s.provider.Close(); err != nil {
+	if err := s.raft.Close(); err != nil {
 		t.Fatal(err)
 	}
 	d = dial(t, s, "v")
@@ -58,7 +58,7 @@ func TestGroupMode(t *testing.T) {
 	}
 	flushed := make(chan error, 1)
 	go func() { flushed <- d.Flush() }()
-	for deadline := time.Now().Add(time.Minute); s.gateway.mode().Waiting == 0; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); s.main().mode().Waiting == 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the flush does not wait")
 		}
@@ -82,7 +82,7 @@ func benchFlush(b *testing.B, mode string) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 64 << 20, BlockSize: 512}}
 	s := start(b, api.RoleAll, c)
 	defer stop(b, s)
-	if _, err := s.SetGroupMode(b.Context(), groupName, api.GroupMode{Mode: mode}); err != nil {
+	if _, err := s.SetGroupMode(b.Context(), api.DefaultGroup, api.GroupMode{Mode: mode}); err != nil {
 		b.Fatal(err)
 	}
 	d := dial(b, s, "v")
@@ -106,8 +106,7 @@ func TestSyncWithoutReplication(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	file.Sync = &syncMode{On: true}
-	if err := file.write(c.Data); err != nil {
+	if err := file.change(func(f *gatewayFile) { f.Sync = &syncMode{On: true} }); err != nil {
 		t.Fatal(err)
 	}
 	c.Replication = false

@@ -15,12 +15,12 @@ import (
 // still be taken back.
 func TestMovedIsNoTrouble(t *testing.T) {
 	s, c := startToMove(t)
-	if _, err := s.Cutover(t.Context(), groupName, func(api.Progress) {}); err != nil {
+	if _, err := s.Cutover(t.Context(), api.DefaultGroup, func(api.Progress) {}); err != nil {
 		t.Fatal(err)
 	}
 	quiet := func() {
 		t.Helper()
-		s.alerts.look(t.Context(), time.Now())
+		s.alerting.look(time.Now())
 		until(t, "a cluster that answers", func() bool { return s.Status().Cluster != nil })
 		st := s.Status()
 		if g := st.Groups[0]; !g.Moved || st.Health.State != api.HealthOK || len(st.Alerts) > 0 {
@@ -32,11 +32,11 @@ func TestMovedIsNoTrouble(t *testing.T) {
 	s = start(t, api.RoleAll, c)
 	defer stop(t, s)
 	quiet()
-	<-s.gateway.disks.joined
+	<-s.main().missing.joined
 	if disks, err := s.Disks(t.Context()); err != nil || len(disks) > 0 {
 		t.Errorf("the disk that the server runs on follows again: %+v, %v", disks, err)
 	}
-	if err := s.gateway.decidable(api.GroupAct{Act: api.ActTakeover}); err != nil {
+	if err := s.main().decidable(api.GroupAct{Act: api.ActTakeover}); err != nil {
 		t.Errorf("taking it back is refused: %v", err)
 	}
 }
@@ -53,20 +53,20 @@ func startToMove(t *testing.T) (*System, config.Config) {
 		disks := s.Status().Disks
 		return len(disks) == 1 && disks[0].State == "clean" && !disks[0].Behind
 	})
-	if _, err := s.StartMigration(t.Context(), groupName, api.MigrationStart{}); err != nil {
+	if _, err := s.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{}); err != nil {
 		t.Fatal(err)
 	}
 	return s, c
 }
 
-// TestStoppedMoveIsTrouble: a cutover that stops behind its point of no return is told as trouble, since somebody has to finish it; while
+// TestStoppedMoveIsTrouble: a cutover that stops beyond its point of no return is told as trouble, since somebody has to finish it; while
 // it goes on it is none, nor when a later process has finished it.
 func TestStoppedMoveIsTrouble(t *testing.T) {
 	s, c := startToMove(t)
 	started := make(chan bool, 1)
 	hook := func(text string) {
 		t.Helper()
-		path := s.hookPath(hookStart)
+		path := s.main().hooks.path(hookStart)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +75,7 @@ func TestStoppedMoveIsTrouble(t *testing.T) {
 		}
 	}
 	cut := func(s *System) error {
-		_, err := s.Cutover(t.Context(), groupName, func(p api.Progress) {
+		_, err := s.Cutover(t.Context(), api.DefaultGroup, func(p api.Progress) {
 			if p.What == string(migrate.Start) {
 				started <- s.Status().Groups[0].Moved
 			}

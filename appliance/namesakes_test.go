@@ -4,9 +4,11 @@ import (
 	"context"
 	"testing"
 
+	"google.golang.org/grpc"
+
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
-	"google.golang.org/grpc"
 )
 
 // namesakes is a provider whose groups and points can be mistaken for each other.
@@ -27,8 +29,8 @@ func (n namesakes) Points(_ context.Context, r *rpc.PointsRequest, _ ...grpc.Cal
 func TestUUIDGoesBeforeAGroupsName(t *testing.T) {
 	want, other := ident.NewUUID(), ident.NewUUID()
 	decoy := &rpc.GroupStatus{Group: other[:], Name: want.String()}
-	s := &System{cluster: &cluster{calls: namesakes{groups: []*rpc.GroupStatus{decoy, {Group: want[:], Name: "main"}, decoy}}}}
-	if id, _, err := s.groupID(t.Context(), want.String()); err != nil || id.UUID != want {
+	s := &groupSet{process: &process{role: api.RoleProvider}, cluster: &cluster{calls: namesakes{groups: []*rpc.GroupStatus{decoy, {Group: want[:], Name: "main"}, decoy}}}}
+	if id, _, err := s.id(t.Context(), want.String()); err != nil || id.UUID != want {
 		t.Errorf("found %s, %v", id, err)
 	}
 }

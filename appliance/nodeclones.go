@@ -17,8 +17,9 @@ import (
 
 // nodeClones serves points at this node for others, such as a gateway that is cut over.
 type nodeClones struct {
-	s    *System
-	name string // of the node
+	s         *clones
+	frontends *frontends
+	name      string // of the node
 }
 
 var _ raftstore.Clones = nodeClones{}
@@ -111,7 +112,7 @@ func (n nodeClones) served(ctx context.Context, c *clone.Clone) (*rpc.Clone, err
 // ready checks that hosts could reach a clone, and that its content has where to go.
 func (n nodeClones) ready(ctx context.Context, places map[string]string) error {
 	if a := n.s.Addresses(); a.NBDListeners == "" && a.ISCSIListeners == "" {
-		return api.Advise(fmt.Errorf("%w: node %s has no door for clones", api.ErrConflict, n.name),
+		return api.Advise(fmt.Errorf("%w: node %s has no NBD server or iSCSI target for clones", api.ErrConflict, n.name),
 			"start it with --serve-nbd HOST:PORT or --serve-iscsi HOST:PORT")
 	}
 	disks, err := n.s.cluster.calls.Disks(ctx, &rpc.DisksRequest{})

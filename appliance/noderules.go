@@ -19,13 +19,13 @@ import (
 var _ raftstore.CloneAccess = nodeClones{}
 
 // openNodeRules reads what a cluster node was told of who may attach which volume.
-func openNodeRules(s *System) (*guests, error) {
+func openNodeRules(s *process) (*access.Table, error) {
 	dir := filepath.Join(s.cfg.Data, "access")
 	table, err := access.OpenCopy(dir)
 	if err != nil {
 		return nil, api.Advise(err, "move the folder %s away and start again: clones are open to everybody until their gateways have sent the rules anew", dir)
 	}
-	return &guests{system: s, table: table}, nil
+	return table, nil
 }
 
 // SetAccess implements raftstore.CloneAccess.
@@ -38,8 +38,8 @@ func (n nodeClones) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
 	}
-	if n.s.gateway != nil {
-		return &rpc.SetAccessReply{}, nil // gateway and node in one: it serves its own group only, by its own rules
+	if n.s.hasGateway() {
+		return &rpc.SetAccessReply{}, nil // gateway and node in one: it serves its own groups only, by its own rules
 	}
 	var volumes []access.Volume
 	for _, m := range r.GetVolumes() {
@@ -49,7 +49,7 @@ func (n nodeClones) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 		}
 		volumes = append(volumes, v)
 	}
-	table := n.s.served.guests.table
+	table := n.frontends.admission.table
 	changed, err := table.Copy(ctx, group, gateway, volumes)
 	if err != nil {
 		return nil, cloneStatus(accessError(err))

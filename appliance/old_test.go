@@ -60,17 +60,17 @@ func oldEncrypted(t *testing.T, data string) config.Config {
 func makeOld(t *testing.T, data string) {
 	s := start(t, api.RoleAll, oldConfig(t, data))
 	put(t, s, "v", oldContent(1), 0)
-	if _, err := s.CreateSnapshot(t.Context(), groupName, "one"); err != nil {
+	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "one"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.CreateClone(t.Context(), api.CloneCreate{Group: groupName, Point: "one", Name: "c", Writable: true}); err != nil {
+	if _, err := s.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: "one", Name: "c", Writable: true}); err != nil {
 		t.Fatal(err)
 	}
 	put(t, s, "v@c", oldContent(3), 1<<20)
 	stop(t, s)
 	s = start(t, api.RoleAll, oldEncrypted(t, data))
 	put(t, s, "v", oldContent(2), 32<<10)
-	if _, err := s.CreateSnapshot(t.Context(), groupName, "two"); err != nil {
+	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "two"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {

@@ -17,14 +17,14 @@ const majorityPatience = 3 * time.Second
 
 // operate makes a call that steers the cluster; weir up makes it as its node, since its gateway may not. The call ends early, with
 // advice, when the cluster has no majority. Errors have the meaning that the API knows.
-func operate[T any](ctx context.Context, s *System, timeout time.Duration, call func(context.Context, *rpc.Client) (T, error)) (reply T, err error) {
-	c, err := s.clusterUp()
+func operate[T any](ctx context.Context, s *membership, timeout time.Duration, call func(context.Context, *rpc.Client) (T, error)) (reply T, err error) {
+	c, err := s.cluster.up()
 	if err != nil {
 		return reply, err
 	}
 	client := c.client
 	if s.role == api.RoleAll {
-		if client, err = s.provider.Dial(); err != nil {
+		if client, err = s.node.raft.Dial(); err != nil {
 			return reply, err
 		}
 		defer func() { err = errors.Join(err, client.Close()) }()

@@ -39,11 +39,9 @@ func (c *cluster) outage() *api.Outage {
 	for _, n := range c.mu.status.GetNodes() {
 		o.Nodes = append(o.Nodes, n.GetName())
 	}
-	if own := c.self.gateway.Load(); own != nil {
-		for _, g := range c.mu.status.GetGroups() {
-			if uuidText(g.GetGroup()) == own.group.ID().String() {
-				o.Points = g.GetPoints()
-			}
+	for _, g := range c.mu.status.GetGroups() {
+		if c.hasGateway() && g.GetGatewayName() == c.certName {
+			o.Points += g.GetPoints()
 		}
 	}
 	return o

@@ -10,19 +10,19 @@ import (
 )
 
 // PointOutline implements admin.Snapshots.
-func (s *System) PointOutline(ctx context.Context, group string) (out api.PointOutline, err error) {
-	c, err := s.clusterUp()
+func (s *points) PointOutline(ctx context.Context, group string) (out api.PointOutline, err error) {
+	c, err := s.cluster.up()
 	if err != nil {
 		return out, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
-	id, name, err := s.groupID(ctx, group)
+	id, name, err := s.groups.id(ctx, group)
 	if err != nil {
 		return out, err
 	}
 	r, err := c.calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Outline: true, Brief: true, Paged: true})
-	if s.gateway != nil && errors.Is(err, rpc.ErrUnknown) {
+	if s.hasGateway() && errors.Is(err, rpc.ErrUnknown) {
 		return out, nil // the first session of the group has not begun yet
 	}
 	if err != nil {

@@ -41,14 +41,14 @@ func (c *comparing) DataFrom(ctx context.Context, p ident.Point, v ident.VolumeI
 }
 
 // overwriting says how far an overwrite is; nil when there is none.
-func (g *gateway) overwriting() *api.Progress {
-	if g.comparing == nil || g.file.get().Act != actOverwrite {
+func (g *groupStatus) overwriting() *api.Progress {
+	if g.comparing == nil || g.record.get().Act != actOverwrite {
 		return nil
 	}
 	out := api.Progress{What: "comparing with the cluster's newest point", Unit: "bytes"}
 	g.comparing.mu.Lock()
 	defer g.comparing.mu.Unlock()
-	for _, v := range g.group.Volumes() {
+	for _, v := range g.path.Volumes() {
 		out.Total += v.Size()
 		out.Done += min(g.comparing.at[v.ID()], v.Size())
 	}

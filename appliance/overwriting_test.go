@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate"
@@ -23,21 +24,21 @@ func (l *leaves) Leaves(context.Context, ident.Point, ident.VolumeID, uint64, in
 // TestOverwriteTellsHowFar: an overwrite tells what of the volumes is compared, also when it begins anew, and then that it sends.
 func TestOverwriteTellsHowFar(t *testing.T) {
 	g := gatewayFolder(t)
-	g.group = makeGroup(t, g, groupName, "v") // 1 MiB
+	g.path = makeGroup(t, g, api.DefaultGroup, "v") // 1 MiB
 	defer func() {
-		if err := g.group.Close(); err != nil {
+		if err := g.path.Close(); err != nil {
 			t.Error(err)
 		}
 	}()
 	source := &leaves{}
 	g.comparing = &comparing{Content: source, at: make(map[ident.VolumeID]int64)}
-	if p := g.overwriting(); p != nil {
+	if p := g.status().overwriting(); p != nil {
 		t.Errorf("without an overwrite: %+v", p)
 	}
-	if err := g.file.change(func(f *gatewayFile) { f.Act = actOverwrite }); err != nil {
+	if err := g.record.change(func(f *groupFile) { f.Act = actOverwrite }); err != nil {
 		t.Fatal(err)
 	}
-	id := g.group.Volumes()[0].ID()
+	id := g.path.Volumes()[0].ID()
 	for _, x := range []struct {
 		first uint64
 		count int
@@ -48,14 +49,14 @@ func TestOverwriteTellsHowFar(t *testing.T) {
 		if _, err := g.comparing.Leaves(t.Context(), ident.Point{}, id, x.first, x.count); !errors.Is(err, x.err) {
 			t.Fatal(err)
 		}
-		if p := g.overwriting(); p == nil || p.Done != x.done || p.Total != 1<<20 {
+		if p := g.status().overwriting(); p == nil || p.Done != x.done || p.Total != 1<<20 {
 			t.Errorf("blocks %d to %d: %+v, want %d bytes done", x.first, x.first+uint64(x.count), p, x.done)
 		}
 	}
 	if _, err := g.comparing.Leaves(t.Context(), ident.Point{}, id, 128, 128); !errors.Is(err, source.err) {
 		t.Fatal(err)
 	}
-	if p := g.overwriting(); p == nil || p.Total != 0 {
+	if p := g.status().overwriting(); p == nil || p.Total != 0 {
 		t.Errorf("all is compared: %+v", p)
 	}
 }

@@ -4,52 +4,63 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
 )
 
 // owe notes a hook that gives the source back to its applications, before something keeps them from it: whatever happens to
 // this process, the next one runs it. Durable on return.
-func (g *gateway) owe(hook string) error {
-	if slices.Contains(g.file.get().Owed, hook) {
+func (h *hooks) owe(hook string) error {
+	if slices.Contains(h.record.get().Owed, hook) {
 		return nil
 	}
-	return g.file.change(func(f *gatewayFile) { f.Owed = append(slices.Clone(f.Owed), hook) })
+	return h.record.change(func(f *groupFile) { f.Owed = append(slices.Clone(f.Owed), hook) })
 }
 
 // giveBack runs a hook that is owed; it is owed until it has succeeded.
-func (g *gateway) giveBack(ctx context.Context, hook string, env ...string) error {
-	if err := g.system.runHook(ctx, hook, env...); err != nil {
-		g.system.event("error", "hook."+hook, fmt.Sprintf("the applications of the source may still be at rest: %v", err))
+func (h *hooks) giveBack(ctx context.Context, hook string, env ...string) error {
+	if err := h.run(ctx, hook, env...); err != nil {
+		h.event("error", "hook."+hook, fmt.Sprintf("the applications of the source may still be at rest: %v", err))
 		return err
 	}
-	return g.file.change(func(f *gatewayFile) {
+	return h.record.change(func(f *groupFile) {
 		f.Owed = slices.DeleteFunc(slices.Clone(f.Owed), func(h string) bool { return h == hook })
 	})
 }
 
-// startOwed runs the hooks that an earlier process has not come to. They may need the doors, and take long: nobody waits for them.
-func (g *gateway) startOwed() {
-	owed := g.file.get().Owed
+// startOwed runs the hooks that an earlier process has not come to. They may need the frontends, and take long: nobody waits for them.
+func (h *hooks) startOwed(c *closing) {
+	owed := h.record.get().Owed
 	if len(owed) == 0 {
 		return
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	joined := make(chan struct{})
-	g.resting.Lock()
-	go func() {
-		defer close(joined)
-		defer g.resting.Unlock()
+	h.resting.Lock()
+	c.run("hooks that are owed", func(ctx context.Context) {
+		defer h.resting.Unlock()
 		for _, hook := range owed {
 			if hook == hookReturned {
-				g.returned(ctx)
+				h.returned(ctx)
 				continue
 			}
-			g.system.event("warning", "hook."+hook, "the process has ended while the applications of the source were at rest: running the hook "+hook)
-			_ = g.giveBack(ctx, hook) // it has told of its failure, and stays owed
+			h.event("warning", "hook."+hook, "the process has ended while the applications of the source were at rest: running the hook "+hook)
+			_ = h.giveBack(ctx, hook) // it has told of its failure, and stays owed
 		}
-	}()
-	g.system.closing.add("hooks that are owed", func() error {
-		cancel()
-		<-joined
-		return nil
 	})
+}
+
+// returned runs the hook of a group that has come back, once its volumes can be attached and the group is the gateway's.
+func (h *hooks) returned(ctx context.Context) {
+	for h.phase() == api.HealthStarting || !h.owner.serves(h.name) || h.record.get().Act != actNone {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(hookPoll):
+		}
+	}
+	if err := h.parted.get(); err != nil {
+		h.event("warning", "hook."+hookReturned, fmt.Sprintf("the hook waits for the group, which is not back: %v", err))
+		return
+	}
+	_ = h.giveBack(ctx, hookReturned) // it has told of its failure, and stays owed
 }

@@ -39,9 +39,9 @@ func await(t *testing.T, path string) {
 // owesNothing waits until all applications are given back.
 func owesNothing(t *testing.T, s *System) {
 	t.Helper()
-	s.gateway.resting.Lock() // held until what was owed has run
-	defer s.gateway.resting.Unlock()
-	if owed := s.gateway.file.get().Owed; len(owed) > 0 {
+	s.main().hooks.resting.Lock() // held until what was owed has run
+	defer s.main().hooks.resting.Unlock()
+	if owed := s.main().record.get().Owed; len(owed) > 0 {
 		t.Errorf("hooks %v are owed", owed)
 	}
 }
@@ -53,7 +53,7 @@ func TestThawOwed(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	frozen, thawed := filepath.Join(t.TempDir(), "frozen"), filepath.Join(t.TempDir(), "thawed")
 	hook(t, c.Data, hookFreeze, "touch "+frozen)
-	if _, err := s.ConsistentSnapshot(t.Context(), groupName, "one"); !errors.Is(err, api.ErrConflict) {
+	if _, err := s.ConsistentSnapshot(t.Context(), api.DefaultGroup, "one"); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("without a hook that thaws: %v", err)
 	}
 	if _, err := os.Stat(frozen); err == nil {
@@ -61,7 +61,7 @@ func TestThawOwed(t *testing.T) {
 	}
 
 	hook(t, c.Data, hookThaw, "exit 1")
-	if _, err := s.ConsistentSnapshot(t.Context(), groupName, "one"); err == nil {
+	if _, err := s.ConsistentSnapshot(t.Context(), api.DefaultGroup, "one"); err == nil {
 		t.Error("a thaw that fails is no error")
 	}
 	await(t, frozen)
@@ -70,16 +70,16 @@ func TestThawOwed(t *testing.T) {
 	s = start(t, api.RoleAll, c)
 	await(t, thawed)
 	owesNothing(t, s)
-	if _, err := s.ConsistentSnapshot(t.Context(), groupName, "two"); err != nil {
+	if _, err := s.ConsistentSnapshot(t.Context(), api.DefaultGroup, "two"); err != nil {
 		t.Error(err)
 	}
 	owesNothing(t, s)
 
-	s.gateway.resting.Lock()
-	if _, err := s.ConsistentSnapshot(t.Context(), groupName, "three"); !errors.Is(err, api.ErrConflict) {
+	s.main().hooks.resting.Lock()
+	if _, err := s.ConsistentSnapshot(t.Context(), api.DefaultGroup, "three"); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("while another one is being made: %v", err)
 	}
-	s.gateway.resting.Unlock()
+	s.main().hooks.resting.Unlock()
 	stop(t, s)
 }
 
@@ -96,7 +96,7 @@ func TestFreezeGivenUp(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	made := make(chan error, 1)
 	go func() {
-		_, err := s.ConsistentSnapshot(ctx, groupName, "one")
+		_, err := s.ConsistentSnapshot(ctx, api.DefaultGroup, "one")
 		made <- err
 	}()
 	await(t, begun)
@@ -123,7 +123,7 @@ func TestCutOffResumes(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}
 	s := start(t, api.RoleAll, c)
-	if err := s.gateway.migration.store.Save(&migrate.Migration{ID: "00000000-0000-4000-8000-000000000001", State: migrate.Cutting}); err != nil {
+	if err := s.main().migration.store.Save(&migrate.Migration{ID: "00000000-0000-4000-8000-000000000001", State: migrate.Cutting}); err != nil {
 		t.Fatal(err)
 	}
 	stop(t, s)
@@ -139,18 +139,18 @@ func TestCutOffResumes(t *testing.T) {
 func TestReturnedWaits(t *testing.T) {
 	g := gatewayFolder(t)
 	ran := filepath.Join(t.TempDir(), "ran")
-	hook(t, g.system.cfg.Data, hookReturned, "touch "+ran)
-	if err := g.owe(hookReturned); err != nil {
+	hook(t, g.cfg.Data, hookReturned, "touch "+ran)
+	if err := g.hooks.owe(hookReturned); err != nil {
 		t.Fatal(err)
 	}
 	g.parted.set(errors.New("another gateway has it"))
-	g.returned(t.Context())
-	if _, err := os.Stat(ran); !errors.Is(err, os.ErrNotExist) || len(g.file.get().Owed) != 1 {
-		t.Errorf("it ran: %v, owed are %v", err, g.file.get().Owed)
+	g.hooks.returned(t.Context())
+	if _, err := os.Stat(ran); !errors.Is(err, os.ErrNotExist) || len(g.record.get().Owed) != 1 {
+		t.Errorf("it ran: %v, owed are %v", err, g.record.get().Owed)
 	}
 	g.parted.set(nil)
-	g.returned(t.Context())
-	if _, err := os.Stat(ran); err != nil || len(g.file.get().Owed) != 0 {
-		t.Errorf("it did not run: %v, owed are %v", err, g.file.get().Owed)
+	g.hooks.returned(t.Context())
+	if _, err := os.Stat(ran); err != nil || len(g.record.get().Owed) != 0 {
+		t.Errorf("it did not run: %v, owed are %v", err, g.record.get().Owed)
 	}
 }

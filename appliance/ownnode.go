@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -40,7 +39,7 @@ func ownNodeOptions(opt *raftstore.Options, cfg config.Config) error {
 
 // dropUnusableListen lets a weir up that has worked alone go on so when it can not listen: nobody needs the address yet, and hosts need
 // their volumes. Its configuration may be of a version in which listen had no effect.
-func dropUnusableListen(s *System) {
+func dropUnusableListen(s *process) {
 	members, err := certs.Members(s.cfg.Data)
 	used, _ := exists(filepath.Join(s.cfg.Data, "provider"))
 	if s.role != api.RoleAll || !s.cfg.Listens() || !used || err != nil || len(members) > 1 {
@@ -75,7 +74,7 @@ type ownNode interface {
 
 // awaitOwnNode waits until the node inside weir up works, unless that depends on others: hosts need their volumes without those too.
 // Nor do they wait for the replication factor: even to compare it, the node must have written to its Raft log and replayed that.
-func awaitOwnNode(ctx context.Context, s *System, node ownNode) error {
+func awaitOwnNode(ctx context.Context, s *process, node ownNode) error {
 	if !node.Alone() {
 		return nil
 	}
@@ -87,19 +86,12 @@ func awaitOwnNode(ctx context.Context, s *System, node ownNode) error {
 	} else if err != nil {
 		return err
 	}
-	life, cancel := context.WithCancel(context.Background())
-	var working sync.WaitGroup
-	working.Go(func() { applyReplicas(life, s, node) })
-	s.closing.add("replication factor", func() error {
-		cancel()
-		working.Wait()
-		return nil
-	})
+	s.closing.run("replication factor", func(ctx context.Context) { applyReplicas(ctx, s, node) })
 	return nil
 }
 
 // applyReplicas tries until the node has the configured replication factor, and warns once.
-func applyReplicas(ctx context.Context, s *System, node ownNode) {
+func applyReplicas(ctx context.Context, s *process, node ownNode) {
 	for first := true; node.Alone(); first = false {
 		err := node.ApplyReplicationFactor(ctx)
 		if err == nil || ctx.Err() != nil {

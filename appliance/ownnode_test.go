@@ -75,7 +75,7 @@ func TestUpDoesNotWaitForReplicas(t *testing.T) {
 	defer cancel()
 	s, node := start(t, api.RoleAll, testConfig(t)), make(fullNode)
 	defer stop(t, s)
-	if err := awaitOwnNode(ctx, s, node); err != nil {
+	if err := awaitOwnNode(ctx, s.process, node); err != nil {
 		t.Fatal(err)
 	}
 	for _, result := range []error{syscall.ENOSPC, nil} {

@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -9,28 +10,37 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/clone"
 	"github.com/weirstor/weir/replicate/rpc"
 )
+
+// pins keeps points from retention while this process needs them. It guards which of the cluster's pins those are.
+type pins struct {
+	*process
+	cluster *cluster
+	needed  func(pin ident.UUID) bool // by a clone
+	readers readers
+}
 
 // readingNote begins the notes of pins that last as long as work of this process that reads points.
 const readingNote = "reading: "
 
 // readers are the pins of such work. The zero value is ready. Safe for concurrent use.
 type readers struct {
-	mu   sync.Mutex
-	held map[ident.UUID]bool
+	mu     sync.Mutex
+	pinned map[ident.UUID]bool
 }
 
-func (r *readers) set(id ident.UUID, held bool) {
+func (r *readers) set(id ident.UUID, pinned bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.held == nil {
-		r.held = map[ident.UUID]bool{}
+	if r.pinned == nil {
+		r.pinned = map[ident.UUID]bool{}
 	}
-	if held {
-		r.held[id] = true
+	if pinned {
+		r.pinned[id] = true
 	} else {
-		delete(r.held, id)
+		delete(r.pinned, id)
 	}
 }
 
@@ -38,16 +48,16 @@ func (r *readers) set(id ident.UUID, held bool) {
 func (r *readers) stale(id ident.UUID, note string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return strings.HasPrefix(note, readingNote) && !r.held[id]
+	return strings.HasPrefix(note, readingNote) && !r.pinned[id]
 }
 
 // keep pins points until release is called, so that no retention deletes them while what reads them. What a process that is
 // killed leaves is released when it has started again.
-func (s *System) keep(ctx context.Context, what string, points ...*rpc.Point) (release func(), err error) {
-	pins := s.pins()
-	var held []ident.UUID
+func (s *pins) keep(ctx context.Context, what string, points ...*rpc.Point) (release func(), err error) {
+	pins := s.atCluster()
+	var pinned []ident.UUID
 	release = func() {
-		for _, id := range held {
+		for _, id := range pinned {
 			if err := pins.Unpin(context.WithoutCancel(ctx), id); err != nil {
 				s.log.Warn("a pin is left until the next start", "pin", id, "for", what, "err", err)
 			}
@@ -59,7 +69,7 @@ func (s *System) keep(ctx context.Context, what string, points ...*rpc.Point) (r
 		if err == nil {
 			id := ident.NewUUID()
 			s.readers.set(id, true)
-			held = append(held, id)
+			pinned = append(pinned, id)
 			err = pins.Pin(ctx, id, p, readingNote+what)
 		}
 		if err != nil {
@@ -70,7 +80,7 @@ func (s *System) keep(ctx context.Context, what string, points ...*rpc.Point) (r
 	return release, nil
 }
 
-func (s *System) pins() clonePins {
+func (s *pins) atCluster() clonePins {
 	return clonePins{calls: rpc.NewPointsClient(s.cluster.client), readers: &s.readers}
 }
 
@@ -78,13 +88,13 @@ func (s *System) pins() clonePins {
 const pinsTimeout = 30 * time.Second
 
 // Pins implements admin.Pins.
-func (s *System) Pins(ctx context.Context) ([]api.Pin, error) {
-	if _, err := s.clusterUp(); err != nil {
+func (s *pins) Pins(ctx context.Context) ([]api.Pin, error) {
+	if _, err := s.cluster.up(); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, pinsTimeout)
 	defer cancel()
-	r, err := s.pins().calls.Pins(ctx, &rpc.PinsRequest{})
+	r, err := s.atCluster().calls.Pins(ctx, &rpc.PinsRequest{})
 	if err != nil {
 		return nil, clusterError(err)
 	}
@@ -97,7 +107,7 @@ func (s *System) Pins(ctx context.Context) ([]api.Pin, error) {
 }
 
 // ReleasePin implements admin.Pins. What this daemon itself needs is refused.
-func (s *System) ReleasePin(ctx context.Context, pin string) error {
+func (s *pins) ReleasePin(ctx context.Context, pin string) error {
 	id, err := ident.ParseUUID(pin)
 	if err != nil {
 		return fmt.Errorf("%w: pin %q: %w", api.ErrInvalid, pin, err)
@@ -110,14 +120,82 @@ func (s *System) ReleasePin(ctx context.Context, pin string) error {
 		if p.ID != id.String() {
 			continue
 		}
-		if s.clones != nil && s.clones.Needs(id) || strings.HasPrefix(p.Note, readingNote) && !s.readers.stale(id, p.Note) {
+		if s.needed(id) || strings.HasPrefix(p.Note, readingNote) && !s.readers.stale(id, p.Note) {
 			return api.Advise(fmt.Errorf("%w: %s is here and needs its point", api.ErrConflict, p.Note), "delete the clone, or end the work")
 		}
-		if _, err := s.pins().calls.RemovePin(ctx, &rpc.RemovePinRequest{Id: id[:], Force: true}); err != nil {
+		if _, err := s.atCluster().calls.RemovePin(ctx, &rpc.RemovePinRequest{Id: id[:], Force: true}); err != nil {
 			return clusterError(err)
 		}
 		s.event("warning", "pin.released", fmt.Sprintf("pin %s (%s of %s) was released by hand; retention may delete the point", p.ID, p.Note, p.Owner))
 		return nil
 	}
 	return fmt.Errorf("%w: pin %s", api.ErrNotFound, id)
+}
+
+// clonePins keeps the points of clones in the cluster.
+type clonePins struct {
+	calls   rpc.PointsClient
+	readers *readers
+}
+
+func (c clonePins) Pin(ctx context.Context, id ident.UUID, p ident.Point, note string) error {
+	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
+	defer cancel()
+	_, err := c.calls.AddPin(ctx, &rpc.AddPinRequest{Pin: &rpc.Pin{Id: id[:], Point: rpc.FromPoint(p), Note: note}})
+	return err
+}
+
+func (c clonePins) Unpin(ctx context.Context, id ident.UUID) error {
+	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
+	defer cancel()
+	_, err := c.calls.RemovePin(ctx, &rpc.RemovePinRequest{Id: id[:]})
+	if errors.Is(err, rpc.ErrUnknown) {
+		return nil
+	}
+	return err
+}
+
+// Pinned lists the pins of clones: other things that read points have pins of their own notes. Those of readers that ended with an
+// earlier process are released.
+func (c clonePins) Pinned(ctx context.Context) ([]ident.UUID, error) {
+	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
+	defer cancel()
+	r, err := c.calls.Pins(ctx, &rpc.PinsRequest{Own: true})
+	if err != nil {
+		return nil, err
+	}
+	var out []ident.UUID
+	for _, p := range r.GetPins() {
+		id, err := rpc.ToUUID(p.GetId())
+		if err != nil {
+			return nil, err
+		}
+		if c.readers.stale(id, p.GetNote()) {
+			if err := c.Unpin(ctx, id); err != nil {
+				return nil, err
+			}
+		}
+		if clone.IsNote(p.GetNote()) {
+			out = append(out, id)
+		}
+	}
+	return out, nil
+}
+
+// pinsOf returns who keeps a point, for people; empty when nobody does.
+func (s *pins) pinsOf(ctx context.Context, p *rpc.PointInfo) (string, error) {
+	r, err := rpc.NewPointsClient(s.cluster.client).Pins(ctx, &rpc.PinsRequest{})
+	if err != nil {
+		return "", err
+	}
+	want, err := rpc.ToPoint(p.GetPoint())
+	if err != nil {
+		return "", err
+	}
+	for _, x := range r.GetPins() {
+		if have, err := rpc.ToPoint(x.GetPoint()); err == nil && have == want {
+			return x.GetNote() + " of " + x.GetOwner(), nil
+		}
+	}
+	return "", nil
 }

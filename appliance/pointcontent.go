@@ -13,7 +13,17 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// readingKept is how long a point is kept for one who reads it piece by piece, behind the latest piece. Who is killed leaves nothing.
+// pointReader hands out the content of points: ranges, files, whole images. It guards which points are open for that.
+type pointReader struct {
+	*process
+	cluster  *cluster
+	groups   *groupSet
+	pins     *pins
+	readings readings
+	files    rememberedFiles
+}
+
+// readingKept is how long a point is kept for one who reads it piece by piece, after the latest piece. Who is killed leaves nothing.
 const readingKept = time.Minute
 
 // pointContent is a volume at a point for the admin port.
@@ -50,8 +60,8 @@ func (r *reading) exported() bool { return r.begun.Load() > 0 && r.ended.Load() 
 func (r *reading) touch() { r.until.Store(time.Now().Add(readingKept).UnixNano()) }
 
 // PointContent implements admin.PointReader.
-func (s *System) PointContent(ctx context.Context, group, point, volume string) (admin.Content, error) {
-	if _, err := s.clusterUp(); err != nil {
+func (s *pointReader) PointContent(ctx context.Context, group, point, volume string) (admin.Content, error) {
+	if _, err := s.cluster.up(); err != nil {
 		return nil, err
 	}
 	key := group + "/" + volume + "@" + point
@@ -66,7 +76,7 @@ func (s *System) PointContent(ctx context.Context, group, point, volume string) 
 		if err != nil {
 			return nil, err
 		}
-		release, err := s.keep(ctx, "content of "+d.name, d.point)
+		release, err := s.pins.keep(ctx, "content of "+d.name, d.point)
 		if err != nil {
 			return nil, err
 		}
@@ -150,10 +160,10 @@ func (x *readings) close() error {
 }
 
 // volumeAt finds a volume at a point of a group, both by the names that people give them.
-func (s *System) volumeAt(ctx context.Context, group, point, volume string) (*pointDevice, *rpc.PointInfo, error) {
+func (s *pointReader) volumeAt(ctx context.Context, group, point, volume string) (*pointDevice, *rpc.PointInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
-	id, _, err := s.groupID(ctx, group)
+	id, _, err := s.groups.id(ctx, group)
 	if err != nil {
 		return nil, nil, err
 	}

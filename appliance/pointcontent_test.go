@@ -19,7 +19,7 @@ func TestReadingLetsGo(t *testing.T) {
 	defer stop(t, s)
 	content := bytes.Repeat([]byte("content."), 512)
 	put(t, s, "v", content, 1<<20)
-	if _, err := s.CreateSnapshot(t.Context(), groupName, "first"); err != nil {
+	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "first"); err != nil {
 		t.Fatal(err)
 	}
 	pins := func(want int) {
@@ -28,9 +28,9 @@ func TestReadingLetsGo(t *testing.T) {
 			t.Errorf("%d pins, want %d: %v", len(list), want, err)
 		}
 	}
-	const key = groupName + "/v@first"
+	const key = api.DefaultGroup + "/v@first"
 	for range 2 { // one pin for all pieces
-		r, err := s.PointContent(t.Context(), groupName, "first", "v")
+		r, err := s.PointContent(t.Context(), api.DefaultGroup, "first", "v")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -38,24 +38,24 @@ func TestReadingLetsGo(t *testing.T) {
 		if err := r.ReadAt(got, 1<<20); err != nil || !bytes.Equal(got, content) {
 			t.Errorf("it reads %.16q: %v", got, err)
 		}
-		s.readings.end(key) // too early
+		s.pointReader.readings.end(key) // too early
 		pins(1)
 	}
-	s.readings.open[key].until.Store(time.Now().UnixNano())
-	s.readings.end(key)
+	s.pointReader.readings.open[key].until.Store(time.Now().UnixNano())
+	s.pointReader.readings.end(key)
 	pins(0)
-	if _, err := s.PointContent(t.Context(), groupName, "first", "v"); err != nil {
+	if _, err := s.PointContent(t.Context(), api.DefaultGroup, "first", "v"); err != nil {
 		t.Fatal(err)
 	}
-	timer := s.readings.open[key].timer
-	if err := s.readings.close(); err != nil {
+	timer := s.pointReader.readings.open[key].timer
+	if err := s.pointReader.readings.close(); err != nil {
 		t.Error(err)
 	}
 	pins(0)
 	if timer.Stop() {
 		t.Error("a timer runs on behind the close")
 	}
-	if _, err := s.PointContent(t.Context(), groupName, "first", "v"); !errors.Is(err, api.ErrUnavailable) {
+	if _, err := s.PointContent(t.Context(), api.DefaultGroup, "first", "v"); !errors.Is(err, api.ErrUnavailable) {
 		t.Errorf("it was opened behind the close: %v", err)
 	}
 }
@@ -69,10 +69,10 @@ func TestDeleteBehindExport(t *testing.T) {
 	for _, off := range []int64{0, 1 << 20} {
 		put(t, s, "v", bytes.Repeat([]byte{1}, 4096), off)
 	}
-	if _, err := s.CreateSnapshot(t.Context(), groupName, "nightly"); err != nil {
+	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "nightly"); err != nil {
 		t.Fatal(err)
 	}
-	r, err := s.PointContent(t.Context(), groupName, "nightly", "v")
+	r, err := s.PointContent(t.Context(), api.DefaultGroup, "nightly", "v")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,14 +81,14 @@ func TestDeleteBehindExport(t *testing.T) {
 		t.Fatalf("%v, %v", ranges, err)
 	}
 	for _, x := range ranges {
-		if err := s.DeleteSnapshot(t.Context(), groupName, "nightly"); !errors.Is(err, api.ErrConflict) {
+		if err := s.DeleteSnapshot(t.Context(), api.DefaultGroup, "nightly"); !errors.Is(err, api.ErrConflict) {
 			t.Fatalf("during the export: %v", err)
 		}
 		if err := r.ReadAt(make([]byte, x.Len), x.Off); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := s.DeleteSnapshot(t.Context(), groupName, "nightly"); err != nil {
+	if err := s.DeleteSnapshot(t.Context(), api.DefaultGroup, "nightly"); err != nil {
 		t.Errorf("behind the export: %v", err)
 	}
 }

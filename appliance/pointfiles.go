@@ -66,16 +66,16 @@ func openFiles(ctx context.Context, d target.Device) (*origin.Files, error) {
 }
 
 // volumeInPoint finds the volume of a group at a point. The name of the volume may be left out when the point has one.
-func (s *System) volumeInPoint(ctx context.Context, group, point, volume string) (*pointDevice, error) {
-	g, err := s.gatewayUp()
+func (s *pointReader) volumeInPoint(ctx context.Context, group, point, volume string) (*pointDevice, error) {
+	g, err := s.groups.find(group)
 	if err != nil {
 		return nil, err
 	}
-	if _, _, err := s.groupID(ctx, group); err != nil {
-		return nil, err
-	}
 	if volume == "" {
-		p, err := s.Snapshot(ctx, group, point)
+		ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
+		defer cancel()
+		id := g.path.ID()
+		p, err := findPoint(ctx, s.cluster.calls, id.UUID[:], point)
 		if err != nil {
 			return nil, err
 		}
@@ -88,7 +88,7 @@ func (s *System) volumeInPoint(ctx context.Context, group, point, volume string)
 }
 
 // PointFiles implements admin.PointFiles.
-func (s *System) PointFiles(ctx context.Context, group, point, volume, path string, limit int) (out api.PointFiles, err error) {
+func (s *pointReader) PointFiles(ctx context.Context, group, point, volume, path string, limit int) (out api.PointFiles, err error) {
 	d, err := s.volumeInPoint(ctx, group, point, volume)
 	if err != nil {
 		return out, err
@@ -147,7 +147,7 @@ func notInPoint(what, path string, d *pointDevice, files *origin.Files) error {
 }
 
 // PointFile implements admin.PointFiles.
-func (s *System) PointFile(ctx context.Context, group, point, volume, path string) (admin.FileContent, error) {
+func (s *pointReader) PointFile(ctx context.Context, group, point, volume, path string) (admin.FileContent, error) {
 	d, err := s.volumeInPoint(ctx, group, point, volume)
 	if err != nil {
 		return nil, err

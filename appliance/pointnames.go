@@ -27,19 +27,16 @@ func checkPointName(name string) error {
 }
 
 // NameSnapshot implements admin.PointNames.
-func (s *System) NameSnapshot(ctx context.Context, group, point, name string) (api.Snapshot, error) {
-	g, err := s.gatewayUp()
+func (s *points) NameSnapshot(ctx context.Context, group, point, name string) (api.Snapshot, error) {
+	g, err := s.groups.find(group)
 	if err != nil {
 		return api.Snapshot{}, err
 	}
-	id, _, err := s.groupID(ctx, group)
-	if err != nil {
-		return api.Snapshot{}, err
-	}
+	id := g.path.ID()
 	if err := checkPointName(name); name != "" && err != nil {
 		return api.Snapshot{}, err
 	}
-	if name != "" && s.clones.Find(name) != nil {
+	if name != "" && g.cloned(id, name) {
 		return api.Snapshot{}, api.Advise(fmt.Errorf("%w: a clone is called %q", api.ErrConflict, name), "take another name")
 	}
 	release, err := g.claim(name)
@@ -59,7 +56,7 @@ func (s *System) NameSnapshot(ctx context.Context, group, point, name string) (a
 	if _, err := s.cluster.calls.NamePoint(ctx, &rpc.NamePointRequest{Point: p.GetPoint(), Name: name}); err != nil {
 		return api.Snapshot{}, clusterError(err)
 	}
-	s.event("info", "snapshot.named", fmt.Sprintf("point at %d is called %q, before %q", p.GetPoint().GetEnd(), name, p.GetName()))
+	g.event("info", "snapshot.named", fmt.Sprintf("point at %d is called %q, before %q", p.GetPoint().GetEnd(), name, p.GetName()))
 	end, err := byEnd(ctx, s.cluster.calls, p.GetPoint())
 	if err != nil {
 		return api.Snapshot{}, err

@@ -35,8 +35,8 @@ type portAudit struct {
 }
 
 // newPortAudit uses the log of the admin port, and opens it where that is off.
-func newPortAudit(s *System) (*portAudit, error) {
-	a := &portAudit{log: s.audit, event: s.event, alone: s.role == api.RoleAll && !s.cfg.Listens(),
+func newPortAudit(s *process, log *audit.Log) (*portAudit, error) {
+	a := &portAudit{log: log, event: s.event, alone: s.role == api.RoleAll && !s.cfg.Listens(),
 		changes:  audit.Rate{Burst: portChangesAtOnce, Each: portChangesEach, Now: time.Now},
 		detail:   audit.Rate{Burst: portDetailAtOnce, Each: portDetailEach, Now: time.Now},
 		refusals: audit.Rate{Burst: portRefusalsAtOnce, Each: portRefusalsEach, Now: time.Now},

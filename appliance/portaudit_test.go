@@ -13,8 +13,8 @@ import (
 
 // TestRefusalsDoNotFloodTheAuditLog, at a node without an admin port.
 func TestRefusalsDoNotFloodTheAuditLog(t *testing.T) {
-	s := &System{role: api.RoleProvider, cfg: config.Config{Data: t.TempDir()}}
-	a, err := newPortAudit(s)
+	s := &process{role: api.RoleProvider, cfg: config.Config{Data: t.TempDir()}}
+	a, err := newPortAudit(s, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,12 +14,12 @@ import (
 const quotaAdvice = "raise it with weir group quota, delete snapshots, or shorten retention; it goes on by itself"
 
 // Quota implements admin.Quotas.
-func (s *System) Quota(ctx context.Context, group string) (api.Quota, error) {
+func (s *policies) Quota(ctx context.Context, group string) (api.Quota, error) {
 	return s.withQuota(ctx, group, nil)
 }
 
 // SetQuota implements admin.Quotas.
-func (s *System) SetQuota(ctx context.Context, group string, in api.QuotaSet) (api.Quota, error) {
+func (s *policies) SetQuota(ctx context.Context, group string, in api.QuotaSet) (api.Quota, error) {
 	if in.Bytes < 0 {
 		return api.Quota{}, fmt.Errorf("%w: a quota of %d bytes", api.ErrInvalid, in.Bytes)
 	}
@@ -29,27 +29,27 @@ func (s *System) SetQuota(ctx context.Context, group string, in api.QuotaSet) (a
 		if q.Bytes > 0 {
 			text = fmt.Sprintf("points of group %s may hold %d bytes on each provider node", q.Group, q.Bytes)
 		}
-		s.event("info", "quota.set", text)
+		s.eventsOf(q.Group)("info", "quota.set", text)
 	}
 	return q, err
 }
 
 // withQuota sets the quota of a group, unless set is nil, and tells it.
-func (s *System) withQuota(ctx context.Context, group string, set *api.QuotaSet) (api.Quota, error) {
-	c, err := s.clusterUp()
+func (s *policies) withQuota(ctx context.Context, group string, set *api.QuotaSet) (api.Quota, error) {
+	c, err := s.cluster.up()
 	if err != nil {
 		return api.Quota{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
-	id, name, err := s.groupID(ctx, group)
+	id, name, err := s.groups.id(ctx, group)
 	if err != nil {
 		return api.Quota{}, err
 	}
 	if set != nil {
 		client := c.client
 		if s.role == api.RoleAll { // as a gateway it has no say in the quota of a locked group
-			if client, err = raftstore.DialAs(s.provider); err != nil {
+			if client, err = raftstore.DialAs(s.node.raft); err != nil {
 				return api.Quota{}, err
 			}
 			defer client.Close()
@@ -91,52 +91,32 @@ func describeQuota(g *rpc.GroupStatus) *api.Quota {
 	return q
 }
 
-// quota returns what the latest look at the cluster tells of the gateway's group; nil if there was none of late.
-func (g *gateway) quota() *api.Quota {
-	if g.system.cluster == nil {
-		return nil
-	}
-	st, _, _ := g.system.cluster.latest()
-	q := quotaOf(st, g.group.ID())
-	if q != nil {
-		q.Group = groupName
-	}
-	return q
-}
-
-// kept is quota for how far the points reach.
-func (g *gateway) kept() *api.Kept {
-	if g.system.cluster == nil {
-		return nil
-	}
-	st, _, _ := g.system.cluster.latest()
-	return describeKept(groupByID(st, g.group.ID().String()))
-}
-
 // tellQuotas returns a function that looks at the latest status of the cluster and makes an event of a group that has come to its
 // quota since the last call, or away from it, or whose lock has changed.
-func (s *System) tellQuotas(c *cluster) func() {
-	full, kept := map[string]bool{}, keptWatch{}
+func (s *policies) tellQuotas(c *cluster) func() {
+	full, kept := map[ident.UUID]bool{}, keptWatch{}
 	return func() {
 		if s.phase() == api.HealthStarting {
 			return
 		}
 		st, _, _ := c.latest()
+		own := s.groups.byID()
 		for _, g := range st.GetGroups() {
 			id, err := rpc.ToUUID(g.GetGroup())
-			if err != nil || s.gateway != nil && s.gateway.group.ID() != (ident.GroupID{UUID: id}) {
+			if err != nil || s.hasGateway() && own[id] == nil {
 				continue
 			}
-			kept.look(g, s.event)
+			event := s.eventsOf(g.GetName())
+			kept.look(g, event)
 			q := describeQuota(g)
-			switch was := full[id.String()]; {
+			switch was := full[id]; {
 			case q.Full && !was:
-				s.event("warning", "quota.full", fmt.Sprintf("group %s is at its quota: its points hold %d bytes on a provider node, %d are allowed; %s",
+				event("warning", "quota.full", fmt.Sprintf("group %s is at its quota: its points hold %d bytes on a provider node, %d are allowed; %s",
 					q.Group, q.Held, q.Bytes, quotaAdvice))
 			case was && !q.Full:
-				s.event("info", "quota.free", fmt.Sprintf("group %s is below its quota again", q.Group))
+				event("info", "quota.free", fmt.Sprintf("group %s is below its quota again", q.Group))
 			}
-			full[id.String()] = q.Full
+			full[id] = q.Full
 		}
 	}
 }

@@ -58,7 +58,7 @@ func TestQuota(t *testing.T) {
 	var q api.Quota
 	until(t, "the group is counted", func() bool {
 		var err error
-		if q, err = s.Quota(t.Context(), groupName); err != nil {
+		if q, err = s.Quota(t.Context(), api.DefaultGroup); err != nil {
 			t.Fatal(err)
 		}
 		return q.Held >= 900<<10
@@ -66,14 +66,14 @@ func TestQuota(t *testing.T) {
 	if q.Bytes != 0 || q.Full || q.Held > 2<<20 {
 		t.Errorf("1 MiB that does not compress: %+v", q)
 	}
-	if _, err := s.SetQuota(t.Context(), groupName, api.QuotaSet{Bytes: -1}); !errors.Is(err, api.ErrInvalid) {
+	if _, err := s.SetQuota(t.Context(), api.DefaultGroup, api.QuotaSet{Bytes: -1}); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("negative quota: %v", err)
 	}
 	if _, err := s.SetQuota(t.Context(), "other", api.QuotaSet{}); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("quota of another group: %v", err)
 	}
 
-	q, err := s.SetQuota(t.Context(), groupName, api.QuotaSet{Bytes: 1 << 19})
+	q, err := s.SetQuota(t.Context(), api.DefaultGroup, api.QuotaSet{Bytes: 1 << 19})
 	if err != nil || !q.Full || q.Bytes != 1<<19 {
 		t.Fatalf("%+v, %v", q, err)
 	}
@@ -92,7 +92,7 @@ func TestQuota(t *testing.T) {
 		t.Errorf("point %d was committed at the quota, the last one before is %d", end, before)
 	}
 
-	if q, err = s.SetQuota(t.Context(), groupName, api.QuotaSet{Bytes: 1 << 30}); err != nil || q.Full {
+	if q, err = s.SetQuota(t.Context(), api.DefaultGroup, api.QuotaSet{Bytes: 1 << 30}); err != nil || q.Full {
 		t.Fatalf("%+v, %v", q, err)
 	}
 	if err := committed(); err != nil {
@@ -106,7 +106,7 @@ func TestQuota(t *testing.T) {
 	if err := d.Close(); err != nil {
 		t.Error(err)
 	}
-	if _, err := s.CreateSnapshot(t.Context(), groupName, "end"); err != nil {
+	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "end"); err != nil {
 		t.Fatal(err)
 	}
 	d = dial(t, s, "v@end")

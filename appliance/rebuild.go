@@ -59,8 +59,11 @@ func describeRebuilt(cfg config.Config, r index.Rebuilt) IndexRebuilt {
 const wantedRebuild = "rebuild.wanted"
 
 // RebuildIndex implements admin.Scrubber.
-func (s *System) RebuildIndex(context.Context) error {
-	if s.provider == nil {
+func (s *clusterNode) RebuildIndex(context.Context) error {
+	if err := s.up(); err != nil {
+		return err
+	}
+	if s.raft == nil {
 		return fmt.Errorf("%w: this process has no provider node", api.ErrUnsupported)
 	}
 	if err := durable.Replace(filepath.Join(s.cfg.Data, "provider", wantedRebuild), nil); err != nil {
@@ -72,7 +75,7 @@ func (s *System) RebuildIndex(context.Context) error {
 }
 
 // rebuildWanted makes the index anew if RebuildIndex has asked for it. When that fails the old one stays, and the node starts with it.
-func (s *System) rebuildWanted(ctx context.Context) error {
+func (s *clusterNode) rebuildWanted(ctx context.Context) error {
 	file := filepath.Join(s.cfg.Data, "provider", wantedRebuild)
 	if there, err := exists(file); err != nil || !there {
 		return err

@@ -31,11 +31,11 @@ func TestCopyAfterRestart(t *testing.T) {
 		if _, err := s.Wait(ctx, "v", func(api.Progress) {}); err != nil {
 			t.Fatal(err)
 		}
-		v, err := s.gateway.volume("v")
+		v, err := s.main().volume("v")
 		if err != nil {
 			t.Fatal(err)
 		}
-		spent, rest := s.gateway.shipper.Spent(v.ID())
+		spent, rest := s.main().shipper.Spent(v.ID())
 		for _, x := range spent {
 			wire += x.Wire
 		}

@@ -21,14 +21,15 @@ const uncertifiedWait = 10 * time.Second
 
 // renewals keeps the certificates of a role from ending.
 type renewals struct {
-	s    *System
+	s    *process
 	list []*certs.Loaded
 }
 
-// newRenewals comes before anything uses the certificates. A node can do nothing without a valid one, so it tries to renew one
+// start comes before anything uses the certificates. A node can do nothing without a valid one, so it tries to renew one
 // that has ended, and else does not start. A gateway has hosts to serve, and starts.
-func newRenewals(ctx context.Context, s *System, node, gateway *certs.Loaded) (*renewals, error) {
-	r := &renewals{s, slices.Compact([]*certs.Loaded{gateway, node})}
+func (r *renewals) start(ctx context.Context, node, gateway *certs.Loaded) error {
+	s := r.s
+	r.list = slices.Compact([]*certs.Loaded{gateway, node})
 	for _, l := range r.list {
 		l.FollowRenewals()
 	}
@@ -38,28 +39,28 @@ func newRenewals(ctx context.Context, s *System, node, gateway *certs.Loaded) (*
 			members = append(members, s.cfg.Join)
 		}
 		r.renewer(node, func() []string { return members }, func() {}).Renew(ctx)
-		return r, r.invalid()
+		return r.invalid()
 	}
 	if err := r.invalid(); err != nil {
 		s.event("error", "certificate.invalid", "hosts are served, and replication is off: "+err.Error())
 	}
-	return r, nil
+	return nil
 }
 
 // invalid says why the cluster would not take this machine's certificate now.
 func (r *renewals) invalid() error {
-	if r == nil {
+	if len(r.list) == 0 {
 		return nil
 	}
 	return r.list[0].Valid(r.s.clock.Now())
 }
 
 // keep renews in the background until the system closes.
-func (r *renewals) keep(cluster *rpc.Client) {
+func (r *renewals) keep(cluster *rpc.Client, groups *groupSet) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	for _, l := range r.list {
-		wg.Go(func() { r.renewer(l, cluster.Addresses, func() { r.applyMode(ctx) }).Keep(ctx) })
+		wg.Go(func() { r.renewer(l, cluster.Addresses, func() { r.applyMode(ctx, groups) }).Keep(ctx) })
 	}
 	r.s.closing.add("renewal of certificates", func() error {
 		cancel()
@@ -69,11 +70,14 @@ func (r *renewals) keep(cluster *rpc.Client) {
 }
 
 // applyMode has mode sync hold again, once the gateway is up.
-func (r *renewals) applyMode(ctx context.Context) {
+func (r *renewals) applyMode(ctx context.Context, groups *groupSet) {
 	for r.s.phase() == api.HealthStarting && ctx.Err() == nil {
 		time.Sleep(hookPoll)
 	}
-	if g, err := r.s.gatewayUp(); err == nil && r.s.phase() == api.HealthOK {
+	if r.s.phase() != api.HealthOK {
+		return
+	}
+	for _, g := range groups.serving() {
 		g.applyMode()
 	}
 }
@@ -106,7 +110,7 @@ func (r *renewals) health(c *cluster) api.Health {
 	if errors.Is(refused, rpc.ErrRevoked) && r.s.role == api.RoleGateway {
 		return api.Health{State: api.HealthDegraded, Reason: "replication is off: " + refused.Error(),
 			Action: fmt.Sprintf("to let it in again: at a provider, weir cluster token --role gateway --name %s; here, move %s away and start with --name %[1]s --token TOKEN",
-				r.s.name, CertsDir(r.s.cfg))}
+				r.s.certName, CertsDir(r.s.cfg))}
 	}
 	return api.Health{State: api.HealthOK}
 }

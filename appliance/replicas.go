@@ -3,7 +3,6 @@ package appliance
 import (
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -12,23 +11,16 @@ import (
 
 // checkReplicas warns if a node's setting replicas is not what its cluster keeps. Only a leader knows that for sure, and the start
 // does not wait for one.
-func checkReplicas(s *System) {
+func (s *membership) checkReplicas() {
 	set := s.cfg.Replicas
-	if set == 0 || s.role == api.RoleGateway || s.role == api.RoleAll && s.provider.Alone() {
+	if set == 0 || s.role == api.RoleGateway || s.role == api.RoleAll && s.node.raft.Alone() {
 		return // a weir up that is alone applies it
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	wg.Go(func() {
+	s.closing.run("check of replicas", func(ctx context.Context) {
 		if kept := awaitReplicas(ctx, rpc.NewClusterClient(s.cluster.client)); kept != 0 && kept != set {
 			s.event("warning", "settings.ineffective", fmt.Sprintf("replicas: %d has no effect: this cluster was begun with %d, "+
 				"and keeps that number; remove the setting, or write replicas: %[2]d", set, kept))
 		}
-	})
-	s.closing.add("check of replicas", func() error {
-		cancel()
-		wg.Wait()
-		return nil
 	})
 }
 

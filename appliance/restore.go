@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/durable"
@@ -20,51 +19,49 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-const (
-	restoringName = groupName + ".restoring" // folder that is being filled
-	restoreRetry  = 2 * time.Second
-)
+const restoreRetry = 2 * time.Second
+
+// restorer replaces the folder of a closed group by one that it fills from the cluster. Its state is the folders and the group's record,
+// so the next one goes on wherever one was cut off: fill NAME.restoring, put NAME aside, rename, note it.
+type restorer struct {
+	*groupHome
+	report func(what string, p *api.Progress)
+}
 
 // restoreIfDecided carries out an operator's decision to restore, before the group is opened. It tries until ctx ends
 // while trying again may help; when it can not help, the group stays as it was and an event says why.
-func (g *gateway) restoreIfDecided(ctx context.Context, l *certs.Loaded) error {
-	f := g.file.get()
+func (r *restorer) restoreIfDecided(ctx context.Context) error {
+	f := r.record.get()
 	if f.Act != actRestore {
 		return nil
 	}
-	s := g.system
-	if done, err := g.finishRestore(); err != nil || done {
+	if done, err := r.finishRestore(); err != nil || done {
 		return err
 	}
-	if done, err := g.useFilled(); err != nil || done {
+	if done, err := r.useFilled(); err != nil || done {
 		return err
 	}
-	client, err := rpc.Dial(rpc.ClientOptions{Addresses: s.providers(), TLS: l.TLS(), Traffic: g.traffic})
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	for {
-		if done, err := g.finishRestore(); err != nil || done {
+		if done, err := r.finishRestore(); err != nil || done {
 			return err
 		}
-		done, err := g.restore(ctx, client, l.Identity.Name)
+		done, err := r.restore(ctx)
 		switch {
 		case err == nil:
-			s.event("info", "group.restored", fmt.Sprintf("group %s %s", groupName, done))
-			s.setOpening("", nil)
+			r.event("info", "group.restored", fmt.Sprintf("group %s %s", r.name, done))
+			r.report("", nil)
 			return nil
 		case ctx.Err() != nil:
-			return fmt.Errorf("restoring group %s: %w", groupName, err)
+			return fmt.Errorf("restoring group %s: %w", r.name, err)
 		case hopeless(err):
-			if there, serr := exists(s.groupFolder(groupName)); serr != nil || !there { // going on would make an empty group
-				return errors.Join(fmt.Errorf("restoring group %s: %w", groupName, err), serr)
+			if there, serr := exists(r.folder()); serr != nil || !there { // going on would make an empty group
+				return errors.Join(fmt.Errorf("restoring group %s: %w", r.name, err), serr)
 			}
-			_ = os.RemoveAll(s.groupFolder(restoringName)) // what stays takes room until the next restore
-			s.event("error", "group.restore_failed", fmt.Sprintf("group %s was not restored and is what it was: %v", groupName, err))
-			return g.file.change(func(f *gatewayFile) { f.Act, f.From, f.Disks = actNone, ident.GroupID{}, nil })
+			_ = os.RemoveAll(r.restoringFolder()) // what stays takes room until the next restore
+			r.event("error", "group.restore_failed", fmt.Sprintf("group %s was not restored and is what it was: %v", r.name, err))
+			return r.record.change(func(f *groupFile) { f.Act, f.From, f.Disks = actNone, ident.GroupID{}, nil })
 		}
-		s.event("warning", "group.restoring", fmt.Sprintf("restoring group %s: %v; trying again", groupName, err))
+		r.event("warning", "group.restoring", fmt.Sprintf("restoring group %s: %v; trying again", r.name, err))
 		select {
 		case <-ctx.Done():
 		case <-time.After(restoreRetry):
@@ -88,19 +85,24 @@ func hopeless(err error) bool {
 
 // restore fills a new folder, puts the group's own aside as a branch, and the new one in its place. It says for people what
 // was done.
-func (g *gateway) restore(ctx context.Context, client *rpc.Client, gatewayName string) (done string, err error) {
-	s, f := g.system, g.file.get()
-	dir := s.groupFolder(restoringName)
+func (r *restorer) restore(ctx context.Context) (done string, err error) {
+	f := r.record.get()
+	dir := r.restoringFolder()
 	if err := emptied(dir, f); err != nil {
 		return "", err
 	}
+	client, hangUp, err := r.cluster.dial(&r.traffic)
+	if err != nil {
+		return "", err
+	}
+	defer hangUp()
 	remote := replicate.NewRemote(client)
 	opt := replicate.RestoreOptions{
 		Group: f.From, Provider: remote, Content: remote,
-		Gateway: f.ID, GatewayName: gatewayName, Cluster: f.Cluster, Dir: dir, Intercept: s.groupOptions(),
+		Gateway: r.gatewayID, GatewayName: r.certName, Cluster: f.Cluster, Dir: dir, Intercept: r.pathOptions(),
 		Report: func(step string, done, total int64) {
-			step = "restoring group " + groupName + ": " + step
-			s.setOpening(fmt.Sprintf("%s, %d of %d MiB", step, done>>20, total>>20), &api.Progress{What: step, Done: done, Total: total, Unit: "bytes"})
+			step = "restoring group " + r.name + ": " + step
+			r.report(fmt.Sprintf("%s, %d of %d MiB", step, done>>20, total>>20), &api.Progress{What: step, Done: done, Total: total, Unit: "bytes"})
 		},
 	}
 	if len(f.Disks) > 0 {
@@ -110,7 +112,7 @@ func (g *gateway) restore(ctx context.Context, client *rpc.Client, gatewayName s
 		}
 		done = fmt.Sprintf("goes on with the content of its disks; how it differs from point %s is sent next", point)
 	} else {
-		old := intercept.OpenOldContent(vfs.OS{}, s.groupFolder(groupName))
+		old := intercept.OpenOldContent(vfs.OS{}, r.folder())
 		defer old.Close()
 		opt.Near = old.ReadAt
 		filled, err := replicate.Restore(ctx, opt)
@@ -119,15 +121,15 @@ func (g *gateway) restore(ctx context.Context, client *rpc.Client, gatewayName s
 		}
 		done = filledText(filled)
 	}
-	if err := g.putAside(); err != nil {
+	if err := r.putAside(); err != nil {
 		return "", err
 	}
-	return done, g.putInPlace()
+	return done, r.putInPlace()
 }
 
 // emptied makes the folder of a restore one that can be filled. What an earlier attempt has filled in is used by hash, so it
 // stays, but for what made the folder a group; a restore that continues on disks has no use for it.
-func emptied(dir string, f gatewayFile) error {
+func emptied(dir string, f groupFile) error {
 	if len(f.Disks) > 0 {
 		return os.RemoveAll(dir)
 	}
@@ -137,32 +139,32 @@ func emptied(dir string, f gatewayFile) error {
 	return nil
 }
 
-// useFilled puts a folder in place that was filled before the gateway started anew.
-func (g *gateway) useFilled() (done bool, err error) {
-	f := g.file.get()
+// useFilled puts a folder in place that was filled while the group was still open.
+func (r *restorer) useFilled() (done bool, err error) {
+	f := r.record.get()
 	if f.Filled == "" {
 		return false, nil
 	}
-	if filled, err := intercept.GroupIn(g.system.groupFolder(restoringName)); err != nil || filled != f.From {
-		return false, g.file.change(func(f *gatewayFile) { f.Filled = "" })
+	if filled, err := intercept.GroupIn(r.restoringFolder()); err != nil || filled != f.From {
+		return false, r.record.change(func(f *groupFile) { f.Filled = "" })
 	}
-	if err := g.putAside(); err != nil {
+	if err := r.putAside(); err != nil {
 		return false, err
 	}
-	if err := g.putInPlace(); err != nil {
+	if err := r.putInPlace(); err != nil {
 		return false, err
 	}
-	g.system.event("info", "group.restored", fmt.Sprintf("group %s %s", groupName, f.Filled))
+	r.event("info", "group.restored", fmt.Sprintf("group %s %s", r.name, f.Filled))
 	return true, nil
 }
 
 // putInPlace makes the folder that was filled the group's.
-func (g *gateway) putInPlace() error {
-	dir := g.system.groupFolder(restoringName)
-	if err := durable.Rename(dir, g.system.groupFolder(groupName)); err != nil {
+func (r *restorer) putInPlace() error {
+	dir := r.restoringFolder()
+	if err := durable.Rename(dir, r.folder()); err != nil {
 		return err
 	}
-	return g.file.change(func(f *gatewayFile) {
+	return r.record.change(func(f *groupFile) {
 		f.Act, f.ReadOnly, f.Filled, f.Failback = actRestored, nil, "", nil
 		if len(f.Disks) > 0 {
 			f.Act = actOverwrite
@@ -172,42 +174,40 @@ func (g *gateway) putInPlace() error {
 
 // finishRestore goes on where a restore was cut off after it had put the group's folder aside: what was filled is
 // complete then. Without it a restore that fails from then on would leave no group at all.
-func (g *gateway) finishRestore() (done bool, err error) {
-	s := g.system
-	there, err := exists(s.groupFolder(groupName))
+func (r *restorer) finishRestore() (done bool, err error) {
+	there, err := exists(r.folder())
 	if err != nil || there {
 		return false, err
 	}
-	filled, err := intercept.GroupIn(s.groupFolder(restoringName))
-	if err != nil || filled != g.file.get().From {
+	filled, err := intercept.GroupIn(r.restoringFolder())
+	if err != nil || filled != r.record.get().From {
 		return false, nil // there never was a group
 	}
-	if err := g.putInPlace(); err != nil {
+	if err := r.putInPlace(); err != nil {
 		return false, err
 	}
-	s.event("info", "group.restored", fmt.Sprintf("group %s was filled; an earlier process was cut off before it was put in place", groupName))
+	r.event("info", "group.restored", fmt.Sprintf("group %s was filled; an earlier process was cut off before it was put in place", r.name))
 	return true, nil
 }
 
 // putAside renames the group's folder, if there is one, so that what was never committed of it is kept. Its new name is
 // recorded before, so that no crash leaves it unknown.
-func (g *gateway) putAside() error {
-	s := g.system
-	there, err := exists(s.groupFolder(groupName))
+func (r *restorer) putAside() error {
+	there, err := exists(r.folder())
 	if err != nil || !there {
 		return err
 	}
 	now := time.Now().UTC()
-	b := branch{Name: groupName + ".branch-" + now.Format("20060102T150405.000"), At: now}
-	if r := g.file.get().ReadOnly; r != nil {
+	b := branch{Name: branchName(r.name, now), At: now}
+	if r := r.record.get().ReadOnly; r != nil {
 		b.Reason = r.Reason
 	}
-	if b.Group, err = intercept.GroupIn(s.groupFolder(groupName)); err != nil {
-		s.log.Warn("the group that is put aside can not be read", "reason", err)
+	if b.Group, err = intercept.GroupIn(r.folder()); err != nil {
+		r.log.Warn("the group that is put aside can not be read", "reason", err)
 	}
-	err = g.file.change(func(f *gatewayFile) { f.Branches = append(slices.Clone(f.Branches), b) })
+	err = r.record.change(func(f *groupFile) { f.Branches = append(slices.Clone(f.Branches), b) })
 	if err != nil {
 		return err
 	}
-	return durable.Rename(s.groupFolder(groupName), s.groupFolder(b.Name))
+	return durable.Rename(r.folder(), r.groupFolder(b.Name))
 }

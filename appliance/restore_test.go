@@ -20,24 +20,29 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// gatewayFolder is a gateway that was not started, in a new data folder.
-func gatewayFolder(t *testing.T) *gateway {
+// gatewayFolder is group main of a gateway that was not started, in a new data folder.
+func gatewayFolder(t *testing.T) *group { return groupIn(t, testConfig(t)) }
+
+func groupIn(t *testing.T, c config.Config) *group {
 	t.Helper()
-	s := &System{cfg: testConfig(t), log: slog.New(slog.DiscardHandler), journal: admin.NewJournal()}
-	file, err := openGatewayFile(s.cfg.Data)
-	if err != nil {
+	gw := newParts(&process{cfg: c, log: slog.New(slog.DiscardHandler), journal: admin.NewJournal()}).gateway
+	if err := errors.Join(gw.shared.open(), gw.loadSlots()); err != nil {
 		t.Fatal(err)
 	}
-	return &gateway{system: s, file: &gatewayRecord{dir: s.cfg.Data, file: file}}
+	slot := gw.groups.named(api.DefaultGroup)
+	g := &group{groupHome: slot.groupHome}
+	g.hooks = &hooks{groupHome: g.groupHome, parted: &g.parted}
+	slot.state.Store(&slotState{group: g})
+	return g
 }
 
 // makeGroup makes a group with a volume of that name in a folder, and closes it.
-func makeGroup(t *testing.T, g *gateway, folder, volume string) *intercept.Group {
+func makeGroup(t *testing.T, g *group, folder, volume string) *intercept.Group {
 	t.Helper()
-	if err := os.MkdirAll(g.system.groupFolder(""), 0o700); err != nil {
+	if err := os.MkdirAll(g.groupFolder(""), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	group, err := intercept.Create(g.system.groupFolder(folder), g.system.groupOptions())
+	group, err := intercept.Create(g.groupFolder(folder), g.pathOptions())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,28 +56,25 @@ func makeGroup(t *testing.T, g *gateway, folder, volume string) *intercept.Group
 // known.
 func TestRestoreCutOff(t *testing.T) {
 	g := gatewayFolder(t)
-	old, filled := makeGroup(t, g, groupName, "old"), makeGroup(t, g, restoringName, "new")
+	old, filled := makeGroup(t, g, api.DefaultGroup, "old"), makeGroup(t, g, "main.restoring", "new")
 	if err := errors.Join(old.Close(), filled.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if err := g.file.change(func(f *gatewayFile) { f.Act, f.From = actRestore, filled.ID() }); err != nil {
+	if err := g.record.change(func(f *groupFile) { f.Act, f.From = actRestore, filled.ID() }); err != nil {
 		t.Fatal(err)
 	}
-	if done, err := g.finishRestore(); done || err != nil {
+	r := &restorer{groupHome: g.groupHome}
+	if done, err := r.finishRestore(); done || err != nil {
 		t.Fatalf("with the group in its place: %v, %v", done, err)
 	}
-	if err := g.putAside(); err != nil {
+	if err := r.putAside(); err != nil {
 		t.Fatal(err)
 	}
-	file, err := openGatewayFile(g.system.cfg.Data) // what the next process finds
-	if err != nil {
+	next := &restorer{groupHome: groupIn(t, g.cfg).groupHome} // what the next process finds
+	if err := next.restoreIfDecided(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	next := &gateway{system: g.system, file: &gatewayRecord{dir: g.system.cfg.Data, file: file}}
-	if err := next.restoreIfDecided(t.Context(), nil); err != nil {
-		t.Fatal(err)
-	}
-	group, err := g.system.openGroup()
+	group, err := g.openPath()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,21 +87,21 @@ func TestRestoreCutOff(t *testing.T) {
 	if b := next.branches(); len(b) != 1 || b[0].Group != old.ID().String() {
 		t.Errorf("branches: %+v", b)
 	}
-	if f := next.file.get(); f.Act != actRestored {
+	if f := next.record.get(); f.Act != actRestored {
 		t.Errorf("act %q after the restore", f.Act)
 	}
 }
 
-// Writes that a cutover holds without having come to its fence fail when the system stops, so that the doors can close.
+// Writes that a cutover holds without having come to its fence fail when the system stops, so that the frontends can close.
 func TestHeldWritesEndAtStop(t *testing.T) {
 	g := gatewayFolder(t)
-	g.group = makeGroup(t, g, groupName, "v")
+	g.path = makeGroup(t, g, api.DefaultGroup, "v")
 	defer g.closeGroup()
-	v, err := g.group.Volume("v")
+	v, err := g.path.Volume("v")
 	if err != nil {
 		t.Fatal(err)
 	}
-	g.group.Hold()
+	g.path.Hold()
 	x := &migration{g: g, m: &migrate.Migration{ID: "m", State: migrate.Fenced}}
 	written := make(chan error, 1)
 	go func() { written <- v.WriteAt(make([]byte, 4096), 0, false) }()
@@ -154,13 +156,13 @@ func TestRestoreOnUsedDisk(t *testing.T) {
 	}
 	defer used.Close()
 	for path, want := range map[string]error{disk: api.ErrConflict, disk + ".none": api.ErrInvalid} {
-		a := api.GroupAct{Act: api.ActRestore, From: s.gateway.group.ID().String(), Disks: map[string]string{"v": path}}
-		if _, err := s.DecideGroup(t.Context(), groupName, a); !errors.Is(err, want) {
+		a := api.GroupAct{Act: api.ActRestore, From: s.main().path.ID().String(), Disks: map[string]string{"v": path}}
+		if _, err := s.DecideGroup(t.Context(), api.DefaultGroup, a); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", path, err, want)
 		}
 	}
 	put(t, s, "v", make([]byte, 4096), 0) // it holds the group still
-	if f := s.gateway.file.get(); f.Act != actNone {
+	if f := s.main().record.get(); f.Act != actNone {
 		t.Errorf("it was decided to %s", f.Act)
 	}
 }
@@ -173,7 +175,7 @@ func TestRestoreOverUsedVolumes(t *testing.T) {
 	defer stop(t, s)
 	host := dial(t, s, "v")
 	defer func() { _ = host.Close() }()
-	_, err := s.DecideGroup(t.Context(), groupName, api.GroupAct{Act: api.ActRestore, From: "gw1/main"})
+	_, err := s.DecideGroup(t.Context(), api.DefaultGroup, api.GroupAct{Act: api.ActRestore, From: "gw1/main"})
 	if !errors.Is(err, api.ErrConflict) {
 		t.Errorf("restore over a volume in use: %v, want %v", err, api.ErrConflict)
 	}

@@ -10,15 +10,23 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
+// policies reads and sets what the cluster keeps of a group: retention, quota, lock. The cluster has all its state.
+type policies struct {
+	*process
+	cluster *cluster
+	groups  *groupSet
+	node    *clusterNode
+}
+
 // Retention implements admin.Retention.
-func (s *System) Retention(ctx context.Context, group string) (api.RetentionPlan, error) {
+func (s *policies) Retention(ctx context.Context, group string) (api.RetentionPlan, error) {
 	return s.withGroup(ctx, group, func(ctx context.Context, id ident.GroupID, name string) (api.RetentionPlan, error) {
 		return s.retentionPlan(ctx, id, name, nil)
 	})
 }
 
 // SetRetention implements admin.Retention.
-func (s *System) SetRetention(ctx context.Context, group string, in api.RetentionSet) (api.RetentionPlan, error) {
+func (s *policies) SetRetention(ctx context.Context, group string, in api.RetentionSet) (api.RetentionPlan, error) {
 	r := in.Retention
 	if r.Last == 0 && r != (api.Retention{}) {
 		return api.RetentionPlan{}, api.Advise(fmt.Errorf("%w: a rule with minutes, hours, days, weeks, months or years keeps the last point at least", api.ErrInvalid),
@@ -36,18 +44,18 @@ func (s *System) SetRetention(ctx context.Context, group string, in api.Retentio
 		if _, err := rpc.NewPointsClient(s.cluster.client).SetRule(ctx, &rpc.SetRuleRequest{Group: id.UUID[:], Rule: rule}); err != nil {
 			return plan, clusterError(err)
 		}
-		s.event("info", "retention.set", fmt.Sprintf("group %s keeps %+v; %d points go", name, r, len(plan.Drops)+plan.Unlisted))
+		s.eventsOf(name)("info", "retention.set", fmt.Sprintf("group %s keeps %+v; %d points go", name, r, len(plan.Drops)+plan.Unlisted))
 		return plan, nil
 	})
 }
 
-func (s *System) withGroup(ctx context.Context, group string, do func(context.Context, ident.GroupID, string) (api.RetentionPlan, error)) (api.RetentionPlan, error) {
-	if _, err := s.clusterUp(); err != nil {
+func (s *policies) withGroup(ctx context.Context, group string, do func(context.Context, ident.GroupID, string) (api.RetentionPlan, error)) (api.RetentionPlan, error) {
+	if _, err := s.cluster.up(); err != nil {
 		return api.RetentionPlan{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
-	id, name, err := s.groupID(ctx, group)
+	id, name, err := s.groups.id(ctx, group)
 	if err != nil {
 		return api.RetentionPlan{}, err
 	}
@@ -55,7 +63,7 @@ func (s *System) withGroup(ctx context.Context, group string, do func(context.Co
 }
 
 // retentionPlan tells the rule of a group, or another one, and what it drops.
-func (s *System) retentionPlan(ctx context.Context, id ident.GroupID, name string, instead *rpc.RetentionRule) (api.RetentionPlan, error) {
+func (s *policies) retentionPlan(ctx context.Context, id ident.GroupID, name string, instead *rpc.RetentionRule) (api.RetentionPlan, error) {
 	r, err := rpc.NewPointsClient(s.cluster.client).Rule(ctx, &rpc.RuleRequest{Group: id.UUID[:], Instead: instead})
 	if err != nil {
 		return api.RetentionPlan{}, clusterError(err)
@@ -79,7 +87,7 @@ func (s *System) retentionPlan(ctx context.Context, id ident.GroupID, name strin
 const dropsMax = 1000
 
 // describeDrops describes the points of which the numbers, ascending, are given: those that are still there, oldest first.
-func (s *System) describeDrops(ctx context.Context, id ident.GroupID, name string, numbers []uint64) ([]api.Snapshot, error) {
+func (s *policies) describeDrops(ctx context.Context, id ident.GroupID, name string, numbers []uint64) ([]api.Snapshot, error) {
 	var out []api.Snapshot
 	defer func() { slices.Reverse(out) }()
 	for len(numbers) > 0 {

@@ -17,8 +17,8 @@ import (
 var errReverting = api.Advise(fmt.Errorf("%w: a revert is under way", api.ErrConflict), "try again when it has ended; weir status says if it has stopped")
 
 // Revert implements admin.Reverter.
-func (s *System) Revert(ctx context.Context, group string, in api.RevertRequest, report func(api.Progress)) (api.Revert, error) {
-	m, err := s.migrationUp(ctx, group)
+func (s *groupControl) Revert(ctx context.Context, group string, in api.RevertRequest, report func(api.Progress)) (api.Revert, error) {
+	m, err := s.migrationUp(group)
 	if err == nil {
 		err = m.following()
 	}
@@ -40,21 +40,21 @@ func (s *System) Revert(ctx context.Context, group string, in api.RevertRequest,
 		do = x.dryRun
 	}
 	out, err := do(ctx, revert.Request{To: kept, Volume: in.Volume, Yes: in.Yes, Provider: m.g.remote, Report: report, KeepPresent: x.keepPresent})
-	out.To = describeSnapshot(groupName, to, false)
+	out.To = describeSnapshot(x.g.name, to, false)
 	return out, err
 }
 
 // reverting is what one revert asks of the gateway and its cluster.
 type reverting struct {
-	g      *gateway
+	g      *group
 	report func(api.Progress)
 }
 
 func (x reverting) find(ctx context.Context, point string) (*rpc.PointInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
-	id := x.g.group.ID()
-	return findPoint(ctx, x.g.system.cluster.calls, id.UUID[:], point)
+	id := x.g.path.ID()
+	return findPoint(ctx, x.g.cluster.calls, id.UUID[:], point)
 }
 
 // choose finds the point that is meant: a name wins over a time.
@@ -75,12 +75,12 @@ func (x reverting) choose(ctx context.Context, in api.RevertRequest) (*rpc.Point
 // newestBy returns the newest point that is not after t.
 func (x reverting) newestBy(ctx context.Context, t time.Time) (*rpc.PointInfo, error) {
 	text := func(u time.Time) string { return u.In(t.Location()).Format("2006-01-02 15:04:05 -0700") }
-	if now := x.g.system.clock.Now(); t.Truncate(time.Second).After(now) {
+	if now := x.g.clock.Now(); t.Truncate(time.Second).After(now) {
 		return nil, api.Advise(fmt.Errorf("%w: %s lies ahead: it is %s", api.ErrInvalid, text(t), text(now)), `for another day say so: "yesterday 14:00"`)
 	}
 	var oldest *rpc.PointInfo
 	for more := true; more; {
-		page, err := pointsBefore(ctx, x.g.system.cluster.calls, x.g.group.ID(), oldest.GetNumber(), pointsMax, false)
+		page, err := pointsBefore(ctx, x.g.cluster.calls, x.g.path.ID(), oldest.GetNumber(), pointsMax, false)
 		if err != nil {
 			return nil, clusterError(err)
 		}
@@ -100,7 +100,7 @@ func (x reverting) newestBy(ctx context.Context, t time.Time) (*rpc.PointInfo, e
 
 // pin keeps a point until release is called, and returns when the provider can read it.
 func (x reverting) pin(ctx context.Context, p *rpc.PointInfo) (kept replicate.Kept, release func(), err error) {
-	if release, err = x.g.system.keep(ctx, "a revert", p.GetPoint()); err != nil {
+	if release, err = x.g.pins.keep(ctx, "a revert", p.GetPoint()); err != nil {
 		return kept, nil, err
 	}
 	if kept, err = x.readable(ctx, p); err != nil {
@@ -133,11 +133,11 @@ func (x reverting) keepPresent(ctx context.Context) (name string, kept replicate
 	if x.g.migration.busy() {
 		return "", kept, fmt.Errorf("%w: a cutover is running", api.ErrConflict)
 	}
-	for at := x.g.system.clock.Now().UTC(); err == nil; at = at.Add(time.Second) { // until a name is free
+	for at := x.g.clock.Now().UTC(); err == nil; at = at.Add(time.Second) { // until a name is free
 		name = at.Format("before-revert-20060102-150405")
 		_, err = x.find(ctx, name)
 	}
-	if _, err := x.g.system.CreateSnapshot(ctx, groupName, name); err != nil {
+	if _, err := x.g.makePoint(ctx, name, x.g.path.Seal); err != nil {
 		return "", kept, fmt.Errorf("nothing was reverted: keeping the present state: %w", err)
 	}
 	p, err := x.find(ctx, name)
@@ -148,7 +148,7 @@ func (x reverting) keepPresent(ctx context.Context) (name string, kept replicate
 }
 
 func (x reverting) dryRun(ctx context.Context, q revert.Request) (api.Revert, error) {
-	page, err := pointsBefore(ctx, x.g.system.cluster.calls, x.g.group.ID(), 0, 1, false)
+	page, err := pointsBefore(ctx, x.g.cluster.calls, x.g.path.ID(), 0, 1, false)
 	if err != nil || len(page.points) == 0 {
 		return api.Revert{}, clusterError(err)
 	}

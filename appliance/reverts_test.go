@@ -46,7 +46,7 @@ func newRevertSite(t *testing.T) *revertSite {
 	for _, point := range []string{"old", "new"} {
 		put(t, s.System, "a", revertContent("a", point), 0)
 		put(t, s.System, "b", revertContent("b", point), 0)
-		if _, err := s.CreateSnapshot(t.Context(), groupName, point); err != nil {
+		if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, point); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -63,7 +63,7 @@ func revertContent(volume, point string) []byte {
 
 func (s *revertSite) revert(in api.RevertRequest) api.Revert {
 	s.t.Helper()
-	out, err := s.Revert(s.t.Context(), groupName, in, func(api.Progress) {})
+	out, err := s.Revert(s.t.Context(), api.DefaultGroup, in, func(api.Progress) {})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -84,7 +84,7 @@ func (s *revertSite) shows(a, b string) {
 	if disk, err := os.ReadFile(filepath.Join(s.dir, "a.img")); !bytes.HasPrefix(disk, revertContent("a", a)) {
 		s.t.Errorf("the standby disk is not that of point %s: %v", a, err)
 	}
-	if left, _ := filepath.Glob(filepath.Join(s.groupFolder(groupName), "revert-patch-*")); len(left) > 0 {
+	if left, _ := filepath.Glob(filepath.Join(s.groupFolder(api.DefaultGroup), "revert-patch-*")); len(left) > 0 {
 		s.t.Errorf("%v is left", left)
 	}
 }
@@ -92,7 +92,7 @@ func (s *revertSite) shows(a, b string) {
 // noMixture checks that each point since "new" has all of its state, or all of that of "old".
 func (s *revertSite) noMixture() {
 	s.t.Helper()
-	points, err := s.Snapshots(s.t.Context(), groupName)
+	points, err := s.Snapshots(s.t.Context(), api.DefaultGroup)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -127,7 +127,7 @@ func revertUntilKilled(t *testing.T, order string) {
 	if _, err := fmt.Sscanf(order, "%q %q %d", &dir, &step, &percent); err != nil {
 		t.Fatal(err)
 	}
-	_, err := startRevertSite(t, dir).Revert(t.Context(), groupName, api.RevertRequest{Point: "old"}, func(p api.Progress) {
+	_, err := startRevertSite(t, dir).Revert(t.Context(), api.DefaultGroup, api.RevertRequest{Point: "old"}, func(p api.Progress) {
 		if p.What == step && 100*p.Done >= percent*p.Total {
 			_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
 			select {}
@@ -154,7 +154,7 @@ func TestRevertIsKilled(t *testing.T) {
 		t.Logf("killed at %d %% of %s", c.percent, c.step)
 		s.killAt(c.step, c.percent)
 		*s = *startRevertSite(t, s.dir)
-		until(t, "a revert that has ended", func() bool { return !s.gateway.reverter.Busy() })
+		until(t, "a revert that has ended", func() bool { return !s.main().reverter.Busy() })
 		s.shows(c.want, c.want)
 		s.revert(api.RevertRequest{Point: "new"})
 	}
@@ -165,7 +165,7 @@ func TestRevertIsKilled(t *testing.T) {
 func TestRevertStopsHalfWay(t *testing.T) {
 	s := newRevertSite(t)
 	s.killAt(revert.StepWrite, 60)
-	patches, _ := filepath.Glob(filepath.Join(s.groupFolder(groupName), "revert-patch-*"))
+	patches, _ := filepath.Glob(filepath.Join(s.groupFolder(api.DefaultGroup), "revert-patch-*"))
 	if len(patches) != 1 || os.Truncate(patches[0], 100) != nil {
 		t.Fatalf("patches: %v", patches)
 	}
@@ -174,7 +174,7 @@ func TestRevertStopsHalfWay(t *testing.T) {
 	if _, err := client.Dial(s.Addresses().NBD, "b"); err == nil || !strings.Contains(err.Error(), "being reverted") {
 		t.Fatalf("a host attaches a volume that is half written: %v", err)
 	}
-	if _, err := s.CreateSnapshot(t.Context(), groupName, "mixture"); !errors.Is(err, api.ErrConflict) {
+	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "mixture"); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("a point of it: %v", err)
 	}
 	advice := s.Health().Action
@@ -194,18 +194,18 @@ func TestRevertChooses(t *testing.T) {
 		{Point: "none"}: api.ErrNotFound, {Point: "old", Volume: "c"}: api.ErrNotFound,
 		{Time: old.Time.Add(-time.Hour)}: api.ErrNotFound, {Time: old.Time.Add(time.Hour)}: api.ErrInvalid,
 	} {
-		if _, err := s.Revert(t.Context(), groupName, in, func(api.Progress) {}); !errors.Is(err, want) {
+		if _, err := s.Revert(t.Context(), api.DefaultGroup, in, func(api.Progress) {}); !errors.Is(err, want) {
 			t.Errorf("%+v: %v, want %v", in, err, want)
 		}
 	}
-	if _, err := s.StartMigration(t.Context(), groupName, api.MigrationStart{Handover: true}); err != nil {
+	if _, err := s.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{Handover: true}); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	_, err := s.Revert(ctx, groupName, api.RevertRequest{Point: "old"}, func(p api.Progress) {
+	_, err := s.Revert(ctx, api.DefaultGroup, api.RevertRequest{Point: "old"}, func(p api.Progress) {
 		if p.What == revert.StepFetch {
-			if _, err := s.Cutover(t.Context(), groupName, func(api.Progress) {}); !errors.Is(err, api.ErrConflict) {
+			if _, err := s.Cutover(t.Context(), api.DefaultGroup, func(api.Progress) {}); !errors.Is(err, api.ErrConflict) {
 				t.Errorf("a cutover during a revert: %v", err)
 			}
 			cancel()
@@ -220,16 +220,16 @@ func TestRevertChooses(t *testing.T) {
 // TestRevertInModeSync: hosts of other volumes are made to wait only on request, and lose nothing that they write meanwhile.
 func TestRevertInModeSync(t *testing.T) {
 	s := newRevertSite(t)
-	if _, err := s.SetGroupMode(t.Context(), groupName, api.GroupMode{Mode: api.ModeSync}); err != nil {
+	if _, err := s.SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
 		t.Fatal(err)
 	}
 	host, flushed := dial(t, s.System, "b"), make(chan error, 1)
 	in := api.RevertRequest{Volume: "a", Point: "old"}
-	if _, err := s.Revert(t.Context(), groupName, in, func(api.Progress) {}); !errors.Is(err, api.ErrConflict) {
+	if _, err := s.Revert(t.Context(), api.DefaultGroup, in, func(api.Progress) {}); !errors.Is(err, api.ErrConflict) {
 		t.Fatalf("without yes: %v", err)
 	}
 	in.Yes = true
-	_, err := s.Revert(t.Context(), groupName, in, func(p api.Progress) {
+	_, err := s.Revert(t.Context(), api.DefaultGroup, in, func(p api.Progress) {
 		if p.What == revert.StepWrite && p.Done == 0 {
 			go func() { flushed <- errors.Join(host.WriteAt(revertContent("b", "third"), 0, true), host.Close()) }()
 		}
@@ -256,14 +256,14 @@ func TestRevertGrownAndDeleted(t *testing.T) {
 	if !bytes.Equal(get(t, s.System, "b", revertBytes-512, 1<<16), make([]byte, 1<<16)) {
 		t.Error("no zeroes behind the old end")
 	}
-	v, _ := s.gateway.volume("b")
+	v, _ := s.main().volume("b")
 	_, err := s.gateway.access.Set(t.Context(), v.ID().UUID, "b", access.Rules{ReadOnly: true})
 	if err := errors.Join(err, s.DeleteVolume(t.Context(), "b", true)); err != nil {
 		t.Fatal(err)
 	}
 	s.revert(api.RevertRequest{Volume: "b", Point: "new"})
 	s.shows("new", "new")
-	if v, _ = s.gateway.volume("b"); !s.gateway.access.Rules(v.ID().UUID).ReadOnly {
+	if v, _ = s.main().volume("b"); !s.gateway.access.Rules(v.ID().UUID).ReadOnly {
 		t.Error("it has come back without its rules")
 	}
 }
@@ -275,13 +275,13 @@ func TestRevertOfDeletedFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	absent := func(when string) {
-		if _, err := s.gateway.volume("b"); err == nil {
+		if _, err := s.main().volume("b"); err == nil {
 			t.Errorf("the volume is there %s the fetch", when)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	_, err := s.Revert(ctx, groupName, api.RevertRequest{Volume: "b", Point: "old"}, func(p api.Progress) {
+	_, err := s.Revert(ctx, api.DefaultGroup, api.RevertRequest{Volume: "b", Point: "old"}, func(p api.Progress) {
 		if p.What == revert.StepFetch {
 			absent("during")
 			cancel()
@@ -299,12 +299,12 @@ func TestRevertFindsNameTaken(t *testing.T) {
 	if err := errors.Join(s.DeleteVolume(t.Context(), "a", true), s.DeleteVolume(t.Context(), "b", true)); err != nil {
 		t.Fatal(err)
 	}
-	_, err := s.Revert(t.Context(), groupName, api.RevertRequest{Point: "old"}, func(p api.Progress) {
+	_, err := s.Revert(t.Context(), api.DefaultGroup, api.RevertRequest{Point: "old"}, func(p api.Progress) {
 		if p.What == revert.StepFetch {
 			_, _ = s.CreateVolume(t.Context(), api.VolumeCreate{Name: "b", Size: 1 << 20}) // succeeds once
 		}
 	})
-	if left := s.gateway.group.Volumes(); err == nil || len(left) != 1 || left[0].Size() != 1<<20 {
+	if left := s.main().path.Volumes(); err == nil || len(left) != 1 || left[0].Size() != 1<<20 {
 		t.Errorf("%d volumes are left: %v", len(left), err)
 	}
 }
@@ -312,11 +312,11 @@ func TestRevertFindsNameTaken(t *testing.T) {
 // TestRevertMindsLateHost: in mode sync, a host that attaches during the fetch is not made to wait either.
 func TestRevertMindsLateHost(t *testing.T) {
 	s := newRevertSite(t)
-	if _, err := s.SetGroupMode(t.Context(), groupName, api.GroupMode{Mode: api.ModeSync}); err != nil {
+	if _, err := s.SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
 		t.Fatal(err)
 	}
 	var host *client.Client
-	_, err := s.Revert(t.Context(), groupName, api.RevertRequest{Volume: "a", Point: "old"}, func(p api.Progress) {
+	_, err := s.Revert(t.Context(), api.DefaultGroup, api.RevertRequest{Volume: "a", Point: "old"}, func(p api.Progress) {
 		if p.What == revert.StepFetch && host == nil {
 			host = dial(t, s.System, "b")
 		}

@@ -13,10 +13,10 @@ import (
 )
 
 // clusterRights implements admin.Rights.
-type clusterRights struct{ s *System }
+type clusterRights struct{ s *membership }
 
 // Rights implements admin.Backend.
-func (s *System) Rights() admin.Rights { return clusterRights{s} }
+func (s *membership) Rights() admin.Rights { return clusterRights{s} }
 
 func (c clusterRights) Certificates(ctx context.Context) (api.CertificateList, error) {
 	r, err := operate(ctx, c.s, clusterTimeout, func(ctx context.Context, cl *rpc.Client) (*rpc.KeysReply, error) {

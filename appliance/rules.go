@@ -13,25 +13,23 @@ import (
 )
 
 // Access implements admin.Access.
-func (s *System) Access(_ context.Context, volume string) (api.Access, error) {
-	d, err := s.doorsUp()
+func (s *frontends) Access(_ context.Context, volume string) (api.Access, error) {
+	if err := s.up(); err != nil {
+		return api.Access{}, err
+	}
+	id, _, err := s.ruled(volume)
 	if err != nil {
 		return api.Access{}, err
 	}
-	id, _, err := d.guests.ruled(volume)
-	if err != nil {
-		return api.Access{}, err
-	}
-	return describeRules(d.guests.table.Rules(id)), nil
+	return describeRules(s.admission.table.Rules(id)), nil
 }
 
 // SetAccess implements admin.Access.
-func (s *System) SetAccess(ctx context.Context, volume string, in api.Access) (api.Access, error) {
-	d, err := s.doorsUp()
-	if err != nil {
+func (s *frontends) SetAccess(ctx context.Context, volume string, in api.Access) (api.Access, error) {
+	if err := s.up(); err != nil {
 		return api.Access{}, err
 	}
-	id, name, err := d.guests.ruled(volume)
+	id, name, err := s.ruled(volume)
 	if err != nil {
 		return api.Access{}, err
 	}
@@ -39,27 +37,29 @@ func (s *System) SetAccess(ctx context.Context, volume string, in api.Access) (a
 		return api.Access{}, api.Advise(fmt.Errorf("%w: rules of client certificates, and this daemon knows no authority of clients: nobody could attach", api.ErrInvalid),
 			"start it with --nbd-tls require (or allow) and --nbd-tls-clients FILE")
 	}
-	r, err := d.guests.table.Set(ctx, id, name, rulesOf(in))
+	r, err := s.admission.table.Set(ctx, id, name, rulesOf(in))
 	if err != nil {
 		return api.Access{}, accessError(err)
 	}
 	s.event("info", "access.changed", fmt.Sprintf("access rules of volume %s were changed, to revision %d", name, r.Revision))
-	if d.rules != nil {
-		d.rules.spread(ctx)
+	for _, g := range s.groups.serving() {
+		if _, err := g.volume(id.String()); err == nil || g.had(id.String()) {
+			g.rules.spread(ctx)
+		}
 	}
 	return describeRules(r), nil
 }
 
 // ruled finds a volume by name or UUID; of deleted volumes the points may still be there, and so are the rules.
-func (g *guests) ruled(volume string) (ident.UUID, string, error) {
-	if g.system.gateway == nil {
-		return clonedVolume(g.system.cloneDevices(), volume)
+func (s *frontends) ruled(volume string) (ident.UUID, string, error) {
+	if !s.hasGateway() {
+		return clonedVolume(s.clones.cloneDevices(), volume)
 	}
-	v, err := g.system.gateway.volume(volume)
+	_, v, err := s.groups.volume(volume)
 	if err == nil {
 		return v.ID().UUID, v.Name(), nil
 	}
-	if ids := g.table.Find(volume); len(ids) == 1 {
+	if ids := s.admission.table.Find(volume); len(ids) == 1 {
 		return ids[0], volume, nil
 	}
 	return ident.UUID{}, "", err
@@ -116,7 +116,7 @@ func describeEntries(in []access.Entry) []api.AccessEntry {
 	return out
 }
 
-// iscsiAccess is what the iSCSI door itself checks of the rules of a volume; attachISCSI checks the rest.
+// iscsiAccess is what the iSCSI target itself checks of the rules of a volume; attachISCSI checks the rest.
 func iscsiAccess(r access.Rules) iscsi.Access {
 	var out iscsi.Access
 	for _, e := range r.Initiators {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/access"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -23,13 +24,13 @@ const (
 	rulesRetry = 10 * time.Second // until one that has not taken them does
 )
 
-// ruleSender keeps the cluster's nodes supplied with the access rules of a gateway's volumes. A node needs them for its clones,
+// ruleSender keeps the cluster's nodes supplied with the access rules of a group's volumes. A node needs them for its clones,
 // most of all when the gateway is gone. They do not go through Raft, whose log would keep each secret that there ever was.
 type ruleSender struct {
-	g     *gateway
+	g     *group
 	aside atomic.Uint64 // sendings outside the rounds
 
-	mu   sync.Mutex           // held through a round, so that older rules do not overtake newer ones
+	mu   sync.Mutex           // locked through a round, so that older rules do not overtake newer ones
 	sent map[string]sentRules // by ID of the node
 }
 
@@ -40,35 +41,20 @@ type sentRules struct {
 	failed  bool
 }
 
-// startRuleSender sends until the system closes.
-func startRuleSender(g *gateway) *ruleSender {
-	r := &ruleSender{g: g}
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(clusterPoll):
-				r.spread(ctx)
-			}
-		}
-	})
-	g.system.closing.add("sending of access rules", func() error {
-		cancel()
-		running.Wait()
-		return nil
-	})
-	return r
-}
-
-// current returns the rules of all volumes, and a number that changes when they are to be sent.
+// current returns the rules of the volumes that points of the group may have, and a number that changes when they are to be sent.
 func (r *ruleSender) current() (volumes []access.Volume, version uint64) {
-	volumes = r.g.access.Volumes()
-	for _, v := range r.g.group.Volumes() {
-		if id := v.ID().UUID; r.g.access.Rules(id).Revision == 0 {
-			volumes = append(volumes, access.Volume{ID: id, Name: v.Name()})
+	present := make(map[ident.UUID]bool)
+	for _, v := range r.g.path.Volumes() {
+		id := v.ID().UUID
+		present[id] = true
+		volumes = append(volumes, access.Volume{ID: id, Name: v.Name(), Rules: r.g.access.Rules(id)})
+	}
+	for _, v := range r.g.record.get().Volumes {
+		if present[v.ID] {
+			continue
+		}
+		if rules := r.g.access.Rules(v.ID); rules.Revision > 0 {
+			volumes = append(volumes, access.Volume{ID: v.ID, Name: v.Name, Rules: rules})
 		}
 	}
 	h := fnv.New64a()
@@ -80,11 +66,10 @@ func (r *ruleSender) current() (volumes []access.Volume, version uint64) {
 
 // nodes returns those that answer; none unless the cluster knows the group as this gateway's.
 func (r *ruleSender) nodes() []*rpc.NodeStatus {
-	st, _, err := r.g.system.cluster.latest()
-	id, alone := r.g.group.ID(), r.g.system.role == api.RoleAll && len(st.GetNodes()) == 1
-	if err != nil || alone || !slices.ContainsFunc(st.GetGroups(), func(g *rpc.GroupStatus) bool {
-		return string(g.GetGroup()) == string(id.UUID[:]) && g.GetGatewayName() == r.g.system.name
-	}) {
+	st, _, err := r.g.cluster.latest()
+	g, _, _ := r.g.cluster.latestOf(r.g.path.ID())
+	alone := r.g.role == api.RoleAll && len(st.GetNodes()) == 1
+	if err != nil || alone || g.GetGatewayName() != r.g.certName {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(st.GetNodes()), func(n *rpc.NodeStatus) bool { return !n.GetReachable() })
@@ -94,10 +79,14 @@ func (r *ruleSender) nodes() []*rpc.NodeStatus {
 func (r *ruleSender) spread(ctx context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	nodes := r.nodes()
+	if len(nodes) == 0 {
+		r.sent = nil
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	volumes, version := r.current()
-	nodes := r.nodes()
 	sent := make([]sentRules, len(nodes))
 	var sending sync.WaitGroup
 	for i, n := range nodes {
@@ -111,7 +100,7 @@ func (r *ruleSender) spread(ctx context.Context) {
 				return
 			}
 			if !sent[i].failed && anyRules(volumes) {
-				r.g.system.log.Warn("a node has not taken the access rules for its clones yet", "node", n.GetName(), "error", err)
+				r.g.log.Warn("a node has not taken the access rules for its clones yet", "node", n.GetName(), "error", err)
 			}
 			sent[i] = sentRules{version, time.Now().Add(rulesRetry), true}
 		})
@@ -129,19 +118,19 @@ func anyRules(volumes []access.Volume) bool {
 
 // send gives a node the rules, and returns the volumes that it could serve to nobody.
 func (r *ruleSender) send(ctx context.Context, node string, volumes []access.Volume) (shut []string, err error) {
-	group, gateway := r.g.group.ID(), r.g.file.get().ID
+	group, gateway := r.g.path.ID(), r.g.gatewayID
 	q := &rpc.SetAccessRequest{Node: node, Group: group.UUID[:], Gateway: gateway[:]}
 	for _, v := range volumes {
 		q.Volumes = append(q.Volumes, rulesToWire(v))
 	}
-	reply, err := rpc.NewClonesClient(r.g.system.cluster.client).SetAccess(ctx, q)
+	reply, err := rpc.NewClonesClient(r.g.cluster.client).SetAccess(ctx, q)
 	return reply.GetShut(), err
 }
 
 // prepare makes sure that the node of an instant cutover has the rules, and can let somebody in by them.
 func (r *ruleSender) prepare(ctx context.Context, node string) error {
 	var volumes []access.Volume
-	for _, v := range r.g.group.Volumes() {
+	for _, v := range r.g.path.Volumes() {
 		volumes = append(volumes, access.Volume{ID: v.ID().UUID, Name: v.Name(), Rules: r.g.access.Rules(v.ID().UUID)})
 	}
 	if !anyRules(volumes) {
@@ -152,7 +141,7 @@ func (r *ruleSender) prepare(ctx context.Context, node string) error {
 	r.aside.Add(1)
 	switch {
 	case status.Code(err) == codes.Unimplemented:
-		r.g.system.event("warning", "access.open", fmt.Sprintf("node %s may serve the volumes to everybody who reaches it: "+
+		r.g.event("warning", "access.open", fmt.Sprintf("node %s may serve the volumes to everybody who reaches it: "+
 			"access rules hold for clones once all nodes are upgraded", node))
 		return nil
 	case len(shut) > 0:

@@ -25,14 +25,14 @@ type Ready struct {
 
 // Ready says where the system is; valid once it has started.
 func (s *System) Ready() Ready {
-	r := Ready{Addresses: s.Addresses(), Setup: s.setup}
-	if s.web != nil {
-		r.Fingerprint = certs.Fingerprint(s.web.pem())
+	r := Ready{Addresses: s.Addresses(), Setup: s.adminPort.setup}
+	if s.adminPort.web != nil {
+		r.Fingerprint = certs.Fingerprint(s.adminPort.web.pem())
 	}
 	return r
 }
 
-// Run starts a role, calls ready when its doors are open, and ends it in order when ctx ends, or when
+// Run starts a role, calls ready when its frontends are open, and ends it in order when ctx ends, or when
 // a part fails without which it can not go on; then the error says which. A role that an operator's decision ends is
 // started anew with it; when a service manager has opened its sockets, Run returns for that and the service manager
 // starts it anew.

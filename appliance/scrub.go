@@ -12,9 +12,19 @@ import (
 // scrubTimeout bounds a scrub of the whole cluster.
 const scrubTimeout = 7 * 24 * time.Hour
 
+// scrubber has the nodes read what they store, and mends from the gateway's volumes what no replica can. It owns the watch that
+// follows their own scrubs, for all groups at once.
+type scrubber struct {
+	*process
+	cluster *cluster
+	groups  *groupSet
+	alerts  *alerting
+	watch   *scrubWatch // nil where nobody deals with what is found
+}
+
 // Scrub implements admin.Scrubber. Each damage is an event too.
-func (s *System) Scrub(ctx context.Context, bytesPerSecond int64, report func(api.Progress)) (api.ScrubResult, error) {
-	if _, err := s.clusterUp(); err != nil {
+func (s *scrubber) Scrub(ctx context.Context, bytesPerSecond int64, report func(api.Progress)) (api.ScrubResult, error) {
+	if _, err := s.cluster.up(); err != nil {
 		return api.ScrubResult{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, scrubTimeout)
@@ -24,16 +34,12 @@ func (s *System) Scrub(ctx context.Context, bytesPerSecond int64, report func(ap
 	if err != nil {
 		return api.ScrubResult{}, clusterError(err)
 	}
-	var watch *scrubWatch // nil where nobody else deals with what is found
-	if s.gateway != nil {
-		watch = s.gateway.scrubs
-	}
 	out := api.ScrubResult{Sound: true}
 	for _, n := range r.GetNodes() {
 		node := describeScrub(n)
-		watch.take(n.GetNode(), n.GetEnded(), time.Now())
+		s.watch.take(n.GetNode(), n.GetEnded(), time.Now())
 		if s.mend(ctx, &node, report) {
-			watch.postpone(n.GetNode(), time.Now())
+			s.watch.postpone(n.GetNode(), time.Now())
 		}
 		out.Sound = out.Sound && node.Error == "" && len(node.Damages) == 0
 		s.scrubEvents(node)
@@ -58,7 +64,7 @@ func scrubDamage(d *rpc.Damage) api.ScrubDamage {
 // scrubEventsMax bounds the events of one node.
 const scrubEventsMax = 20
 
-func (s *System) scrubEvents(n api.ScrubNode) {
+func (s *scrubber) scrubEvents(n api.ScrubNode) {
 	if n.Error != "" {
 		s.event("error", "scrub.failed", fmt.Sprintf("node %s was not scrubbed: %s", n.Node, n.Error))
 	}

@@ -19,9 +19,7 @@ const (
 // scrubWatch has a gateway learn what scrubs of the nodes have found, whoever began them, and offer its own content of what they
 // could not repair.
 type scrubWatch struct {
-	s      *System
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	s *scrubber
 
 	mu    sync.Mutex
 	dealt map[string]dealt // by node
@@ -40,34 +38,17 @@ const (
 	mendWaitMax = time.Hour
 )
 
-// startScrubWatch begins to look. Its close ends that, and what is being mended.
-func startScrubWatch(s *System) *scrubWatch {
-	ctx, cancel := context.WithCancel(context.Background())
-	w := &scrubWatch{s: s, cancel: cancel, dealt: map[string]dealt{}}
-	w.wg.Go(func() {
-		tick := time.NewTicker(scrubbedEvery)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-				w.look(ctx)
-			}
-		}
-	})
-	return w
-}
-
-func (w *scrubWatch) close() error {
-	w.cancel()
-	w.wg.Wait()
-	return nil
+// start begins to follow the scrubs of the nodes.
+func (s *scrubber) start() {
+	if s.cfg.Replication {
+		s.watch = &scrubWatch{s: s, dealt: map[string]dealt{}}
+		s.closing.every("scrubs of the nodes", scrubbedEvery, s.watch.look)
+	}
 }
 
 // look asks once. Nodes that do not know the question have found nothing.
 func (w *scrubWatch) look(ctx context.Context) {
-	if _, err := w.s.gatewayUp(); err != nil {
+	if w.s.up() != nil {
 		return // it could not deal with what it learns
 	}
 	ask, cancel := context.WithTimeout(ctx, scrubbedTimeout)
@@ -120,15 +101,11 @@ func (w *scrubWatch) postpone(node string, now time.Time) (first bool) {
 
 // deal mends what of this gateway's volumes a node can not read, and tells of it. Other volumes are for their gateways.
 func (w *scrubWatch) deal(ctx context.Context, n *rpc.NodeScrub) {
-	g, err := w.s.gatewayUp()
-	if err != nil {
-		return
-	}
-	own := g.group.ID()
+	own := w.s.groups.byID()
 	node := describeScrub(n)
 	node.Damages = nil
 	for _, d := range n.GetDamages() {
-		if id, err := rpc.ToUUID(d.GetGroup()); err == nil && id == own.UUID {
+		if id, err := rpc.ToUUID(d.GetGroup()); err == nil && own[id] != nil {
 			node.Damages = append(node.Damages, scrubDamage(d))
 		}
 	}

@@ -9,11 +9,11 @@ import (
 
 // tellSectors says which sectors a volume has that was made of other content, where that is not what is usual or not what the content
 // wants.
-func (g *gateway) tellSectors(v *intercept.Volume, of importer.Sectors) {
+func (g *group) tellSectors(v *intercept.Volume, of importer.Sectors) {
 	switch has := v.BlockSize(); {
 	case of.Size() != has:
-		g.system.event("warning", "volume.sectors", fmt.Sprintf("volume %s has sectors of %d bytes, but what is on it was written for %d: hosts will not find its partitions; make it anew without --block-size", v.Name(), has, of.Size()))
+		g.event("warning", "volume.sectors", fmt.Sprintf("volume %s has sectors of %d bytes, but what is on it was written for %d: hosts will not find its partitions; make it anew without --block-size", v.Name(), has, of.Size()))
 	case has != 512:
-		g.system.event("info", "volume.sectors", fmt.Sprintf("volume %s has sectors of %d bytes, as what it was made of", v.Name(), has))
+		g.event("info", "volume.sectors", fmt.Sprintf("volume %s has sectors of %d bytes, as what it was made of", v.Name(), has))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -13,17 +14,30 @@ const farewellTimeout = 2 * time.Second
 
 // selfReport is what a gateway tells the cluster of itself with each look at it. Safe for concurrent use.
 type selfReport struct {
-	gateway atomic.Pointer[gateway] // nil until its group is open, and at a provider
-	stopped atomic.Bool             // by an operator; a gateway that fails or starts anew is still waited for
+	slots   func() []*groupSlot
+	stopped atomic.Bool // by an operator; a gateway that fails or starts anew is still waited for
 }
 
 func (r *selfReport) request() *rpc.StatusRequest {
-	m := &rpc.GatewayReport{}
-	if g := r.gateway.Load(); g != nil {
-		id, p := g.group.ID(), g.group.Pending()
-		m.Group, m.Moved = id.UUID[:], g.moved()
-		if oldest := p.Oldest(); !oldest.IsZero() {
-			m.LagMs = max(g.system.clock.Now().Sub(oldest).Milliseconds(), 1)
+	slots := r.slots()
+	m := &rpc.GatewayReport{Complete: len(slots) > 0}
+	for _, slot := range slots {
+		st := slot.state.Load()
+		l := &rpc.GroupLag{Group: st.id.UUID[:]}
+		if g := st.group; g == nil { // what its log has is not known, and it must not pass for being up to date
+			l.LagMs = max(time.Since(st.opened).Milliseconds(), 1)
+		} else {
+			l.Moved = g.moved()
+			if p := g.path.Pending(); !p.Oldest().IsZero() {
+				l.LagMs = max(g.clock.Now().Sub(p.Oldest()).Milliseconds(), 1)
+			}
+		}
+		switch {
+		case st.id.IsZero():
+		case slot.name == api.DefaultGroup: // where nodes of every version look
+			m.Group, m.LagMs, m.Moved = l.Group, l.LagMs, l.Moved
+		case l.LagMs > 0 || l.Moved:
+			m.More = append(m.More, l)
 		}
 	}
 	return &rpc.StatusRequest{Gateway: m}
@@ -31,7 +45,7 @@ func (r *selfReport) request() *rpc.StatusRequest {
 
 // farewell tells the cluster that the gateway was stopped, if it was. It has to be the last call.
 func (r *selfReport) farewell(calls rpc.ProviderClient) {
-	if !r.stopped.Load() || r.gateway.Load() == nil {
+	if !r.stopped.Load() || len(r.slots()) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), farewellTimeout)

@@ -15,21 +15,20 @@ import (
 )
 
 // Sessions implements admin.Overview.
-func (s *System) Sessions() []api.Session {
-	doors, err := s.doorsUp()
-	if err != nil {
+func (s *frontends) Sessions() []api.Session {
+	if err := s.up(); err != nil {
 		return nil
 	}
 	at := make(map[uint64]*api.Session)
 	var out []api.Session
-	places := doors.guests.table.Places()
-	for _, p := range places {
-		out = append(out, describePlace(p))
+	sessions := s.admission.table.Sessions()
+	for _, p := range sessions {
+		out = append(out, describeSession(p))
 	}
 	for i := range out {
-		at[places[i].ID] = &out[i]
+		at[sessions[i].ID] = &out[i]
 	}
-	if d := doors.nbd; d != nil {
+	if d := s.nbd; d != nil {
 		for _, x := range d.Sessions() {
 			if o := sessionOf(at, x.Attachment); o != nil {
 				o.TLS = x.TLS
@@ -37,7 +36,7 @@ func (s *System) Sessions() []api.Session {
 			}
 		}
 	}
-	if d := doors.iscsi; d != nil {
+	if d := s.iscsi; d != nil {
 		for _, x := range d.Sessions() {
 			if o := sessionOf(at, x.Attachment); o != nil {
 				o.Commands, o.ReadBytes, o.WrittenBytes, o.InFlight = x.Commands, x.BytesRead, x.BytesWritten, x.InFlight
@@ -49,15 +48,15 @@ func (s *System) Sessions() []api.Session {
 
 // sessionOf finds the session that was given a place.
 func sessionOf(at map[uint64]*api.Session, attachment any) *api.Session {
-	if p, ok := attachment.(*access.Place); ok {
+	if p, ok := attachment.(*access.Session); ok {
 		return at[p.ID]
 	}
 	return nil
 }
 
-func describePlace(p *access.Place) api.Session {
+func describeSession(p *access.Session) api.Session {
 	out := api.Session{
-		ID: strconv.FormatUint(p.ID, 10), Door: string(p.Client.Door), Remote: p.Client.Remote, Name: p.Client.Initiator,
+		ID: strconv.FormatUint(p.ID, 10), Door: string(p.Client.Protocol), Remote: p.Client.Remote, Name: p.Client.Initiator,
 		User: p.Client.User, Volume: p.Name, ReadOnly: p.Reader, Since: p.Since,
 	}
 	if len(p.Client.TLS) > 0 {
@@ -76,7 +75,7 @@ func parseSession(id string) (uint64, error) {
 
 func noSession(id string) error { return fmt.Errorf("%w: session %s", api.ErrNotFound, id) }
 
-// attachOf says how a host reaches a volume, or what else the doors serve under a name; id is the volume's.
+// attachOf says how a host reaches a volume, or what else the frontends serve under a name; id is the volume's.
 func attachOf(a api.Addresses, volume string, id ident.UUID) api.Attach {
 	var out api.Attach
 	scheme := "nbd"
@@ -115,4 +114,19 @@ func reachable(addr string) string {
 		return net.JoinHostPort(name, port)
 	}
 	return addr
+}
+
+// attachOf says how a host reaches what the frontends serve under name.
+func (s *process) attachOf(name string, volume ident.UUID) api.Attach {
+	return attachOf(s.Addresses(), name, volume)
+}
+
+// attachedTo returns who is attached to an export, at the frontends of a gateway or of a provider; empty when nobody is.
+func (s *frontends) attachedTo(export string) string {
+	for _, x := range s.Sessions() {
+		if x.Volume == export {
+			return x.Remote
+		}
+	}
+	return ""
 }

@@ -86,4 +86,4 @@ func machineAddress() string {
 }
 
 // shownName is the name for people. That of weir up may differ from the one in its certificate, by which the cluster knows it.
-func (s *System) shownName() string { return cmp.Or(s.cfg.Name, s.name) }
+func (s *process) shownName() string { return cmp.Or(s.cfg.Name, s.certName) }

@@ -5,11 +5,12 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/replicate/rpc"
-	"google.golang.org/grpc"
-	"google.golang.org/protobuf/proto"
 )
 
 // counted counts what is asked of the provider and how many bytes it answers with.
@@ -44,7 +45,7 @@ func TestCommandsFollowContent(t *testing.T) {
 			t.Fatal(err)
 		}
 		if i > 0 {
-			if _, err := s.CreateSnapshot(t.Context(), groupName, []string{"", "one", "two"}[i]); err != nil {
+			if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, []string{"", "one", "two"}[i]); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -69,7 +70,7 @@ func TestCommandsFollowContent(t *testing.T) {
 		}},
 		{"explain", func() error { _, err := s.Explain(t.Context(), "v", 3<<40, 4096); return err }},
 		{"explain all", func() error { _, err := s.Explain(t.Context(), "v@two", 0, 0); return err }},
-		{"list", func() error { _, err := s.Snapshots(t.Context(), groupName); return err }},
+		{"list", func() error { _, err := s.Snapshots(t.Context(), api.DefaultGroup); return err }},
 	} {
 		calls, bytes := n.calls.Load(), n.bytes.Load()
 		if err := x.do(); err != nil {

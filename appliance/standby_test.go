@@ -53,7 +53,7 @@ func TestChangedDiskIsNotHandedOver(t *testing.T) {
 	if err := s.DetachDisk(t.Context(), id, false); !errors.Is(err, api.ErrConflict) {
 		t.Errorf("a disk that was written to is detached as if it held its point: %v", err)
 	}
-	c := &cutover{g: s.gateway, report: quiet}
+	c := &cutover{g: s.main(), report: quiet}
 	disks := []migrate.Disk{{ID: id, Volume: "v", Kind: "raw", Place: place}}
 	if err := c.Drain(t.Context(), disks); !errors.Is(err, api.ErrConflict) && !errors.Is(err, api.ErrDiffers) {
 		t.Errorf("a cutover takes a disk that was written to: %v", err)
@@ -92,13 +92,13 @@ func TestPlaceThatCanNotBeUsed(t *testing.T) {
 // TestDiskWhileNothingIsCommitted: a disk can be added while nothing new reaches the provider, as on a line that is busy for days.
 func TestDiskWhileNothingIsCommitted(t *testing.T) {
 	s, _, _ := standby(t)
-	if _, err := s.ChangeGroup(t.Context(), groupName, api.GroupChange{Limit: &api.LimitChange{Schedule: "512kbit"}}); err != nil {
+	if _, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Limit: &api.LimitChange{Schedule: "512kbit"}}); err != nil {
 		t.Fatal(err)
 	}
 	noise := make([]byte, 1<<20)                    // a quarter of a minute's worth
 	_, _ = rand.NewChaCha8([32]byte{7}).Read(noise) // never fails
 	put(t, s, "v", noise, 0)
-	end, err := s.gateway.group.Seal(t.Context(), "")
+	end, err := s.main().path.Seal(t.Context(), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func TestDiskWhileNothingIsCommitted(t *testing.T) {
 	if d, err := s.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: place}); err != nil || d.Place != place {
 		t.Errorf("%+v, %v", d, err)
 	}
-	if s.gateway.group.Ledger().Committed.End >= end {
+	if s.main().path.Ledger().Committed.End >= end {
 		t.Error("it was added when the line was free again")
 	}
 }
@@ -126,7 +126,7 @@ func TestVolumeIsNotItsOwnDisk(t *testing.T) {
 		t.Errorf("added: %v", err)
 	}
 	s.cfg.Disks = []config.Disk{{Volume: "v", Kind: "raw", Place: image}}
-	a := startAttacher(s.gateway) // as when the group is opened again
+	a := addMissingDisks(s.main()) // as when the group is opened again
 	if err := a.wait(t.Context(), "v"); err != nil {
 		t.Error(err)
 	}

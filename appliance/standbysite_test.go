@@ -57,7 +57,7 @@ func TestFailoverOfARevokedGateway(t *testing.T) {
 func TestChangedReplicasAreTold(t *testing.T) {
 	c, _ := siteConfigs(t)
 	p := start(t, api.RoleProvider, c)
-	if err := p.provider.WaitReady(t.Context()); err != nil {
+	if err := p.raft.WaitReady(t.Context()); err != nil {
 		t.Error(err)
 	}
 	stop(t, p)

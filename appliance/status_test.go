@@ -37,7 +37,7 @@ func TestHeldCalls(t *testing.T) {
 		{rpc.Trouble{Err: rpc.ErrNotLeader, Since: long, Quorum: true}, rpc.ErrNoQuorum},
 		{rpc.Trouble{Err: errors.New("connection refused"), Since: long}, errUnreached},
 	} {
-		err := held(c.trouble)
+		err := stalled(c.trouble)
 		if !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v, want %v", c.trouble, err, c.want)
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 // SupportBundle implements admin.Supporter.
-func (s *System) SupportBundle(ctx context.Context, w io.Writer, metrics, events []byte) error {
+func (s *overview) SupportBundle(ctx context.Context, w io.Writer, metrics, events []byte) error {
 	now := time.Now()
 	conf, err := yaml.Marshal(support.Redact(s.cfg))
 	if err != nil {
@@ -29,16 +29,20 @@ func (s *System) SupportBundle(ctx context.Context, w io.Writer, metrics, events
 	err = errors.Join(
 		add(support.JSON("version.json", map[string]string{"version": Version(), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH})),
 		add(support.JSON("status.json", api.Filled(s.Status()))),
-		add(support.JSON("sessions.json", s.Sessions())),
-		add(support.JSON("alerts.json", api.Filled(s.Alerts()))),
+		add(support.JSON("sessions.json", s.sessions())),
+		add(support.JSON("alerts.json", api.Filled(s.alerts.Alerts()))),
 		add(support.JSON("doctor.json", doctor.Examine(ctx, doctor.Options{Config: s.cfg}))),
 		add(support.Goroutines()),
 	)
 	if err != nil {
 		return err
 	}
-	if l, err := s.ExplainLag(ctx, groupName); err == nil { // not every role has a group
-		if err := add(support.JSON("lag.json", l)); err != nil {
+	for _, g := range s.groups.serving() {
+		name := "lag.json"
+		if g.name != api.DefaultGroup {
+			name = "lag-" + g.name + ".json"
+		}
+		if err := add(support.JSON(name, g.status().lag())); err != nil {
 			return err
 		}
 	}

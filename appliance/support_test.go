@@ -26,7 +26,7 @@ func TestSupportBundle(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
 	rule(t, s, api.Access{Users: []api.AccessUser{{Name: "alice", Secret: chap}}})
-	s.event("info", "test", "disk NBD://alice:p@"+user+"@host/x and token "+s.token+" and Authorization: Bearer "+argument)
+	s.event("info", "test", "disk NBD://alice:p@"+user+"@host/x and token "+s.adminPort.token+" and Authorization: Bearer "+argument)
 	s.cfg.Encryption.Command = []string{"/usr/bin/vault", argument}
 	var b bytes.Buffer
 	if err := s.SupportBundle(t.Context(), &b, []byte("metrics\n"), []byte(eventTexts(s))); err != nil {
@@ -39,7 +39,7 @@ func TestSupportBundle(t *testing.T) {
 			t.Errorf("%s is not in it", name)
 		}
 	}
-	secrets := []string{chap, hook, user, argument, s.token}
+	secrets := []string{chap, hook, user, argument, s.adminPort.token}
 	for path, content := range privateFiles(t, c.Data) {
 		if len(content) >= 16 {
 			secrets = append(secrets, content)

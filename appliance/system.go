@@ -1,76 +1,35 @@
 package appliance
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"os"
-	"path/filepath"
 	"runtime"
-	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/audit"
 	"github.com/weirstor/weir/admin/auth"
 	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/wallclock"
-	"github.com/weirstor/weir/raftstore"
-	"github.com/weirstor/weir/raftstore/clone"
 	"github.com/weirstor/weir/replicate"
 )
 
-// System is one running role. Its methods are safe for concurrent use; Close is called once.
+// System is one running role: it starts the parts and ends them. Safe for concurrent use; Close is called once.
 type System struct {
-	role    api.Role
-	name    string
-	cfg     config.Config
-	log     *slog.Logger
-	token   string // of the admin port
-	journal *admin.Journal
-	started time.Time
-	clock   *wallclock.Clock
-	closing closing
-	failed  chan error // a part has ended without which the role can not go on
-
-	provider *raftstore.Node // nil in role gateway
-	gateway  *gateway        // nil in role provider
-	cluster  *cluster        // the provider cluster as seen by RPC
-	alerts   *alerting       // who is told what is wrong; nil while it starts
-	clones   *clone.Set      // points that are served
-	fills    *fills          // of clones, in the background
-	readers  readers         // pins of work that reads points
-	readings readings        // points that are read over the admin port
-	files    rememberedFiles // files of the point that is looked at
-	sessions *auth.Sessions
-	audit    *audit.Log // of the admin port; nil without
-	renewals *renewals
-	setup    string                    // where the first user is made, with the setup token; empty when there are users
-	served   doors                     // of a provider, for its clones
-	web      *doorTLS                  // certificate of the admin port; nil without TLS
-	sockets  map[string][]net.Listener // of a service manager, by name, not used yet
-
-	mu struct {
-		sync.Mutex
-		phase     string        // api.HealthStarting, HealthOK or HealthStopping
-		opening   string        // what is being done while it starts; "": parts are opened
-		progress  *api.Progress // of it; not changed once it is here
-		addresses api.Addresses
-		run       *runfile.Announcement
-	}
+	*process
+	*parts
+	adminPort *adminPort
 }
 
-// backgroundWorkers is how many locked threads pack, compress and scrub beside the doors. They are locked to threads
+// backgroundWorkers is how many locked threads pack, compress and scrub beside the frontends. They are locked to threads
 // of low priority, so that a write of a host does not wait until Go takes the processor from them.
 const backgroundWorkers = 2
 
-// Start starts a role and returns when its doors are open. ctx bounds the start only.
+// Start starts a role and returns when its frontends are open. ctx bounds the start only.
 func Start(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger) (*System, error) {
 	return startWith(ctx, role, cfg, log, newLasting())
 }
@@ -102,8 +61,9 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	if err != nil {
 		return nil, err
 	}
-	s := &System{role: role, cfg: cfg, log: log, clock: clock, token: l.token, journal: l.journal, sessions: l.sessions, started: time.Now(), failed: make(chan error, 4), fills: newFills()}
-	s.mu.phase = api.HealthStarting
+	p := &process{role: role, cfg: cfg, log: log, clock: clock, journal: l.journal, started: time.Now(), failed: make(chan error, 4)}
+	p.mu.phase = api.HealthStarting
+	s := &System{process: p, parts: newParts(p), adminPort: &adminPort{process: p, token: l.token, sessions: l.sessions}}
 	if err := s.start(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("start of the %s: %w", role.Words(), explainStart(cfg, err)), s.Close())
 	}
@@ -122,53 +82,56 @@ func (s *System) start(ctx context.Context) error {
 		return err
 	}
 	for i, d := range s.cfg.Disks {
-		if err := s.checkPlace(d); err != nil {
+		if err := s.standbyDisks.checkPlace(d); err != nil {
 			return s.cfg.At(fmt.Sprint("disks.", i), err)
 		}
 	}
-	dropUnusableListen(s)
+	dropUnusableListen(s.process)
 	node, gateway, err := s.certificates()
 	if err != nil {
 		return err
 	}
-	if s.renewals, err = newRenewals(ctx, s, node, gateway); err != nil {
+	if err := s.renewals.start(ctx, node, gateway); err != nil {
 		return err
 	}
-	if err := s.startAdmin(); err != nil {
+	if err := s.adminPort.start(s.parts); err != nil {
 		return err
 	}
 	if s.role != api.RoleGateway {
-		if err := s.startProvider(ctx, node); err != nil {
+		if err := s.clusterNode.start(ctx, node, nodeClones{s.clones, s.frontends, node.Identity.Name}, s.adminPort.audit); err != nil {
 			return err
 		}
 	}
 	if s.role == api.RoleProvider {
 		gateway = node // a node looks at its cluster as itself
 	}
-	if err := s.startCluster(gateway); err != nil {
+	if err := s.cluster.start(gateway); err != nil {
 		return err
 	}
-	s.renewals.keep(s.cluster.client)
-	checkReplicas(s)
-	if err := s.startClones(); err != nil {
+	s.cluster.onLook(s.policies.tellQuotas(s.cluster))
+	s.renewals.keep(s.cluster.client, s.groups)
+	s.membership.checkReplicas()
+	if err := s.clones.start(); err != nil {
 		return err
 	}
-	if s.role != api.RoleProvider {
-		if err := s.startGateway(ctx, gateway); err != nil {
+	s.closing.add("points that are read", s.pointReader.readings.close)
+	if s.hasGateway() {
+		if err := s.gateway.start(ctx); err != nil {
 			return err
 		}
+		s.scrubber.start()
 	}
-	if err := s.startAlerts(); err != nil {
+	if err := s.alerting.start(); err != nil {
 		return err
 	}
-	return s.open(s.token)
+	return s.open()
 }
 
 // certificates loads what the role needs; role all makes its own.
 func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
 	dir := CertsDir(s.cfg)
 	if s.role == api.RoleAll {
-		s.name = localGateway
+		s.certName = localGateway
 		return ownCertificates(dir, s.clock.Now())
 	}
 	l, err := certs.Open(dir)
@@ -188,92 +151,24 @@ func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
 	if l.Identity.Role != want {
 		return nil, nil, fmt.Errorf("%w: the certificate in %s is of a %s, want a %s", api.ErrInvalid, dir, l.Identity.Role, want)
 	}
-	s.name = l.Identity.Name
+	s.certName = l.Identity.Name
 	return l, l, nil
 }
 
-// packReserve is the space that packs leave free on a node's disk, so that what the cluster agrees on can still be
-// written when they fill it: such a node refuses packs and stays a member.
-const packReserve = 128 << 20
-
-// startProvider opens the provider node and waits until its cluster works; a node that joins is waited for in the
-// background, since it may be started before the others.
-func (s *System) startProvider(ctx context.Context, l *certs.Loaded) error {
-	places, err := s.cfg.Places()
-	if err != nil {
-		return err
-	}
-	opt := raftstore.Options{
-		Name: l.Identity.Name, DataDir: filepath.Join(s.cfg.Data, "provider"),
-		Listen: s.cfg.Listen, Advertise: advertised(s.cfg), TLS: l.TLS(),
-		ReserveBytes: packReserve, ScrubEvery: time.Duration(s.cfg.ScrubEvery),
-		DiskPlace:  func(path string) error { return s.outsideData(config.Disk{Place: path}) },
-		DiskPlaces: places,
-		Encryption: encryption(s.cfg.Encryption),
-		Lending:    raftstore.Lending(s.cfg.Lending),
-		Bucket:     bucketOf(s.cfg.S3),
-		Bootstrap:  s.cfg.Bootstrap, ReplicationFactor: s.cfg.Replicas, KeepLast: s.cfg.KeepLast,
-		Clones: nodeClones{s, l.Identity.Name}, Now: s.clock.Now, Logger: s.log.With("room", "provider"),
-	}
-	if s.cfg.Join != "" {
-		opt.Join = []string{s.cfg.Join}
-	}
-	if s.role == api.RoleAll {
-		if err := ownNodeOptions(&opt, s.cfg); err != nil {
+// open opens the frontends, says so, and leaves the run files.
+func (s *System) open() error {
+	if s.hasGateway() {
+		if err := s.frontends.startForVolumes(s.gateway.shared); err != nil {
 			return err
 		}
-	}
-	if err := s.enrollment(&opt, l); err != nil {
+		s.closing.add("what hosts wait for", s.gateway.release)
+	} else if err := s.frontends.startForClones(); err != nil {
 		return err
 	}
-	if err := s.rebuildWanted(ctx); err != nil {
-		return err
-	}
-	log, err := newPortAudit(s)
+	run, err := s.adminPort.announce()
 	if err != nil {
 		return err
 	}
-	opt.Audit = log
-	node, err := raftstore.Open(opt)
-	if err != nil {
-		return err
-	}
-	s.provider = node
-	s.closing.add("provider", node.Close)
-	s.mu.Lock()
-	s.mu.addresses.Provider = node.Address()
-	s.mu.Unlock()
-	if s.role == api.RoleAll {
-		return awaitOwnNode(ctx, s, node)
-	}
-	return nil
-}
-
-// open opens the doors, says so, and leaves the run files.
-func (s *System) open(token string) error {
-	if s.gateway != nil {
-		if err := s.startDoors(); err != nil {
-			return err
-		}
-		s.closing.add("migration", s.gateway.migration.close)
-		s.closing.add("waiting for commits", func() error {
-			s.gateway.group.ReleaseSync()
-			return nil
-		})
-	} else if err := s.startCloneDoors(); err != nil {
-		return err
-	}
-	d := runfile.Daemon{Addresses: s.Addresses(), Token: token}
-	if s.web != nil {
-		d.Certificate = s.web.pem()
-	}
-	run, err := runfile.Announce(s.cfg.Data, d)
-	if err != nil {
-		return err
-	}
-	s.mu.Lock()
-	s.mu.run = run
-	s.mu.Unlock()
 	s.setPhase(api.HealthOK)
 	s.closing.add("run files", func() error {
 		s.setPhase(api.HealthStopping)
@@ -286,62 +181,8 @@ func (s *System) open(token string) error {
 
 // Close ends all parts in the reverse order of their start.
 func (s *System) Close() error {
-	s.setPhase(api.HealthStopping)
+	if s.up() == nil { // after a start that failed, calls stay out: some parts were never opened
+		s.setPhase(api.HealthStopping)
+	}
 	return s.closing.close()
-}
-
-// Addresses returns where the system really listens.
-func (s *System) Addresses() api.Addresses {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.mu.addresses
-}
-
-func (s *System) phase() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.mu.phase
-}
-
-func (s *System) setPhase(p string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.phase = p
-}
-
-// setOpening says what the start is at, and how far; nil when nobody can know.
-func (s *System) setOpening(what string, p *api.Progress) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.opening, s.mu.progress = what, p
-}
-
-func (s *System) opening() (what string, p *api.Progress) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return cmp.Or(s.mu.opening, "parts are being opened"), s.mu.progress
-}
-
-// event tells operators, in the journal and in the log.
-func (s *System) event(level, kind, text string) {
-	s.journal.Publish(api.Event{Level: level, Kind: kind, Text: text})
-	at := map[string]slog.Level{"info": slog.LevelInfo, "warning": slog.LevelWarn, "error": slog.LevelError}[level]
-	s.log.Log(context.Background(), at, text, "event", kind)
-}
-
-// fail ends the role: a part is gone without which it can not go on.
-func (s *System) fail(err error) {
-	select {
-	case s.failed <- err:
-	default:
-	}
-}
-
-// exists reports whether there is something at path.
-func exists(path string) (bool, error) {
-	_, err := os.Stat(path)
-	if errors.Is(err, os.ErrNotExist) {
-		return false, nil
-	}
-	return err == nil, err
 }

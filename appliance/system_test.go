@@ -61,9 +61,12 @@ func dial(t testing.TB, s *System, export string) *client.Client {
 	return c
 }
 
+// main returns the group that every gateway has.
+func (s *System) main() *group { return s.groups.named(api.DefaultGroup).state.Load().group }
+
 func quiet(api.Progress) {}
 
-// TestWhole writes through one door, reads through the other, follows with a disk, keeps a point, and starts again.
+// TestWhole writes through one frontend, reads through the other, follows with a disk, keeps a point, and starts again.
 func TestWhole(t *testing.T) {
 	c := testConfig(t)
 	disk := filepath.Join(t.TempDir(), "v.img")
@@ -76,7 +79,7 @@ func TestWhole(t *testing.T) {
 	first := bytes.Repeat([]byte("first..."), 512)
 	second := bytes.Repeat([]byte("second.."), 512)
 	writeAndCheck(t, s, first, disk)
-	if _, err := s.CreateSnapshot(t.Context(), groupName, "one"); err != nil {
+	if _, err := s.CreateSnapshot(t.Context(), api.DefaultGroup, "one"); err != nil {
 		t.Fatal(err)
 	}
 	writeAndCheck(t, s, second, disk)
@@ -105,7 +108,7 @@ func TestWhole(t *testing.T) {
 // explainPoint asks what the points changed around the n bytes that were written at 4096 before the named one.
 func explainPoint(t *testing.T, s *System, n int64) {
 	t.Helper()
-	list, err := s.Snapshots(t.Context(), groupName)
+	list, err := s.Snapshots(t.Context(), api.DefaultGroup)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,7 +183,7 @@ func readBack(t *testing.T, s *System, want []byte) {
 	}
 }
 
-// checkPoint reads the named point through both doors; it refuses writes.
+// checkPoint reads the named point through both frontends; it refuses writes.
 func checkPoint(t *testing.T, s *System, want []byte) {
 	t.Helper()
 	n := dial(t, s, "v@one")
@@ -238,7 +241,7 @@ func TestRolesApart(t *testing.T) {
 	if _, err := p.CreateVolume(t.Context(), api.VolumeCreate{Name: "w", Size: 1 << 20}); !errors.Is(err, api.ErrUnsupported) {
 		t.Errorf("volume at a provider: %v, want unsupported", err)
 	}
-	list, err := p.Snapshots(t.Context(), groupName)
+	list, err := p.Snapshots(t.Context(), api.DefaultGroup)
 	if err != nil || len(list) == 0 {
 		t.Fatalf("points at the provider: %v, %v", list, err)
 	}
@@ -248,7 +251,7 @@ func TestRolesApart(t *testing.T) {
 	}
 }
 
-// TestDoorsOpenWithoutProvider: a provider that can not be reached keeps no door shut (G10).
+// TestDoorsOpenWithoutProvider: a provider that can not be reached keeps no frontend shut (G10).
 func TestDoorsOpenWithoutProvider(t *testing.T) {
 	pki := t.TempDir()
 	a, err := certs.NewAuthority(filepath.Join(pki, "ca"), time.Now())
@@ -313,8 +316,8 @@ func TestStartFails(t *testing.T) {
 	}
 	taken := testConfig(t)
 	taken.ISCSI = running.Addresses().NBD
-	if _, err := Start(t.Context(), api.RoleAll, taken, log); err == nil || !strings.Contains(err.Error(), "iSCSI door") {
-		t.Errorf("taken port: %v, want the door named", err)
+	if _, err := Start(t.Context(), api.RoleAll, taken, log); err == nil || !strings.Contains(err.Error(), "iSCSI target") {
+		t.Errorf("taken port: %v, want the frontend named", err)
 	}
 	if _, err := runfile.InFolder(taken.Data); !errors.Is(err, runfile.ErrNoDaemon) {
 		t.Errorf("run files after a failed start: %v", err)

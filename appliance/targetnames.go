@@ -49,7 +49,7 @@ func targetName(device string, volume ident.UUID) string {
 	return iscsi.IQN(name)
 }
 
-// PointInTarget is what the name of the target of a point or clone has behind that of its volume.
+// PointInTarget is what the name of the target of a point or clone has after that of its volume.
 func PointInTarget(point string) string { return pointMark + escapeName.Replace(point) }
 
 func markOf(volume ident.UUID) string { return hex.EncodeToString(volume[:])[:markDigits] }

@@ -122,7 +122,7 @@ func TestMachinesOfOneName(t *testing.T) {
 	}
 	attempt := func(from, alias string) iscsi.Attempt {
 		t.Helper()
-		_, info, err := (&targets{gateway: s.gateway}).Target(iscsi.IQN("v"))
+		_, info, err := (&targets{devices: devices{s.groups, s.clones}, rules: s.access}).Target(iscsi.IQN("v"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -130,7 +130,7 @@ func TestMachinesOfOneName(t *testing.T) {
 	}
 	attach := func(a iscsi.Attempt) iscsi.Attachment {
 		t.Helper()
-		p, err := s.gateway.doors.guests.attachISCSI(a)
+		p, err := s.admission.attachISCSI(a)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -154,7 +154,7 @@ func TestMachinesOfOneName(t *testing.T) {
 	if told() != 2 {
 		t.Error("nobody is told of two machines that end each other's sessions")
 	}
-	if seen := s.gateway.twins.now(s.gateway, s.journal.Since(0)[0].Time); len(seen) != 2 {
+	if seen := s.frontends.twins(s.journal.Since(0)[0].Time); len(seen) != 2 {
 		t.Errorf("the alert has %v", seen)
 	}
 	var refused *initiator.LoginError

@@ -7,15 +7,17 @@ import (
 	"weak"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/access"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/raftstore/clone"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/iscsi"
 )
 
-// targets shows the same to the iSCSI door.
+// targets shows the same to the iSCSI target.
 type targets struct {
-	gateway *gateway
+	devices devices
+	rules   *access.Table
 	mu      struct {
 		sync.Mutex
 		points map[string]weak.Pointer[pointDevice] // devices in use by name: sessions to one point share its device
@@ -42,7 +44,7 @@ func (t *targets) Target(iqn string) (target.Device, iscsi.TargetInfo, error) {
 		return nil, iscsi.TargetInfo{}, fmt.Errorf("%w: %s is another volume now", iscsi.ErrUnknownTarget, name)
 	}
 	info := iscsi.TargetInfo{IQN: targetName(name, owner), Alias: name, Owner: owner}
-	info.Access = iscsiAccess(t.gateway.access.Rules(info.Owner))
+	info.Access = iscsiAccess(t.rules.Rules(info.Owner))
 	switch d := d.(type) {
 	case *intercept.Volume:
 		info.ID = d.ID().UUID
@@ -56,7 +58,7 @@ func (t *targets) Target(iqn string) (target.Device, iscsi.TargetInfo, error) {
 }
 
 func (t *targets) device(name string) (target.Device, error) {
-	d, err := t.gateway.device(name)
+	d, err := t.devices.device(name)
 	p, isPoint := d.(*pointDevice)
 	if err != nil || !isPoint {
 		return d, err
@@ -78,15 +80,15 @@ func (t *targets) device(name string) (target.Device, error) {
 // List implements iscsi.Targets.
 func (t *targets) List() []iscsi.TargetInfo {
 	var out []iscsi.TargetInfo
-	for _, v := range t.gateway.group.Volumes() {
+	for _, v := range t.devices.groups.volumes() {
 		id := v.ID().UUID
 		out = append(out, iscsi.TargetInfo{IQN: targetName(v.Name(), id), Alias: v.Name(), ID: id, Owner: id,
-			Access: iscsiAccess(t.gateway.access.Rules(id))})
+			Access: iscsiAccess(t.rules.Rules(id))})
 	}
-	for _, d := range t.gateway.system.cloneDevices() {
+	for _, d := range t.devices.clones.cloneDevices() {
 		owner := ownerOf(d)
 		out = append(out, iscsi.TargetInfo{IQN: targetName(d.Name(), owner), Alias: d.Name(), ID: d.ID(), Owner: owner,
-			Access: iscsiAccess(t.gateway.access.Rules(owner))})
+			Access: iscsiAccess(t.rules.Rules(owner))})
 	}
 	return out
 }

@@ -21,7 +21,7 @@ func TestChangeGroup(t *testing.T) {
 		t.Error("the throttle is on from the start")
 	}
 	for _, on := range []bool{true, false} {
-		g, err := s.ChangeGroup(t.Context(), groupName, api.GroupChange{Throttle: &on})
+		g, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Throttle: &on})
 		if err != nil || g.Rates.Throttle != on || s.Status().Groups[0].Rates.Throttle != on {
 			t.Errorf("switch %v: %+v, %v", on, g.Rates, err)
 		}
@@ -40,7 +40,7 @@ func TestThrottleIsKept(t *testing.T) {
 			t.Errorf("start %d: throttle %v, want %v", round, got, want)
 		}
 		next := !want
-		if _, err := s.ChangeGroup(t.Context(), groupName, api.GroupChange{Throttle: &next}); err != nil {
+		if _, err := s.ChangeGroup(t.Context(), api.DefaultGroup, api.GroupChange{Throttle: &next}); err != nil {
 			t.Error(err)
 		}
 		stop(t, s)

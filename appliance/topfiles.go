@@ -15,12 +15,8 @@ import (
 
 // TopFiles implements admin.TopFiler. What lies at a place is looked up now: what moved or was deleted since its bytes
 // were sent counts for what is there today.
-func (s *System) TopFiles(ctx context.Context, volume string, limit int) (api.TopFiles, error) {
-	g, err := s.gatewayUp()
-	if err != nil {
-		return api.TopFiles{}, err
-	}
-	v, err := g.volume(volume)
+func (s *inspector) TopFiles(ctx context.Context, volume string, limit int) (api.TopFiles, error) {
+	g, v, err := s.groups.volume(volume)
 	if err != nil {
 		return api.TopFiles{}, err
 	}

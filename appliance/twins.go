@@ -25,17 +25,17 @@ type twins struct {
 type twin struct {
 	text string
 	last time.Time // that they were seen
-	both [2]uint64 // their places; 0: the other had to go
+	both [2]uint64 // their sessions; 0: the other had to go
 }
 
 // look compares a client that was just let in with those of its name, replaced being where the session was that it has ended.
-func (t *twins) look(g *gateway, p *access.Place, replaced *iscsi.Machine) {
+func (t *twins) look(g *admission, p *access.Session, replaced *iscsi.Machine) {
 	if replaced != nil && twoMachines(p.Client, addressOf(replaced.Peer), replaced.Alias) {
 		t.note(g, p, 0, replaced.Peer.String())
 		return
 	}
-	for _, o := range g.access.Places() {
-		if o.Name == p.Name && o.Client.Door == access.ISCSI && strings.EqualFold(o.Client.Initiator, p.Client.Initiator) &&
+	for _, o := range g.table.Sessions() {
+		if o.Name == p.Name && o.Client.Protocol == access.ISCSI && strings.EqualFold(o.Client.Initiator, p.Client.Initiator) &&
 			twoMachines(p.Client, o.Client.Addr, o.Client.Machine) {
 			t.note(g, p, o.ID, o.Client.Remote)
 			return
@@ -49,8 +49,8 @@ func twoMachines(c access.Client, addr netip.Addr, alias string) bool {
 	return c.Addr != addr && (c.Machine == "" || c.Machine != alias)
 }
 
-func (t *twins) note(g *gateway, p *access.Place, place uint64, other string) {
-	x := twin{last: time.Now(), both: [2]uint64{p.ID, place}}
+func (t *twins) note(g *admission, p *access.Session, session uint64, other string) {
+	x := twin{last: time.Now(), both: [2]uint64{p.ID, session}}
 	x.text = fmt.Sprintf("initiator name %s comes from two addresses, %s and %s, to volume %s: if these are two machines, both write as if they were one",
 		p.Client.Initiator, other, p.Client.Remote, p.Name)
 	key := strings.ToLower(p.Client.Initiator) + " at " + p.Name
@@ -61,14 +61,14 @@ func (t *twins) note(g *gateway, p *access.Place, place uint64, other string) {
 	t.seen[key] = x
 	t.mu.Unlock()
 	if g.refusals.first("twins " + key) {
-		g.system.event("warning", "initiator.shared", x.text+"; give each an initiator name of its own")
+		g.event("warning", "initiator.shared", x.text+"; give each an initiator name of its own")
 	}
 }
 
 // now returns those that there are, as texts for people.
-func (t *twins) now(g *gateway, at time.Time) map[string]string {
+func (t *twins) now(g *admission, at time.Time) map[string]string {
 	there := make(map[uint64]bool)
-	for _, p := range g.access.Places() {
+	for _, p := range g.table.Sessions() {
 		there[p.ID] = true
 	}
 	t.mu.Lock()

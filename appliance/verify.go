@@ -20,53 +20,74 @@ const (
 	verifyRanges = 1024 // differing ranges that are listed
 )
 
+// verifier waits until the standby side has what hosts wrote, and compares the two. It has no state.
+type verifier struct {
+	cluster *cluster
+	groups  *groupSet
+	alerts  *alerting
+}
+
 // Verify implements admin.Worker: it seals, waits for the commit, and compares leaves computed from the gateway's bytes
 // with leaves computed from the provider's, and each disk with its point. A range that a host writes meanwhile is looked
 // at again after the next commit.
-func (s *System) Verify(ctx context.Context, volume string, report func(api.Progress)) (api.VerifyResult, error) {
-	g, err := s.gatewayUp()
-	if err != nil {
-		return api.VerifyResult{}, err
-	}
-	volumes := g.group.Volumes()
-	if volume != "" {
-		v, err := g.volume(volume)
-		if err != nil {
-			return api.VerifyResult{}, err
-		}
-		volumes = []*intercept.Volume{v}
-	}
-	if err := s.comparable(ctx, g.group.ID()); err != nil {
-		return api.VerifyResult{}, err
-	}
-	if err := g.complete(volumes...); err != nil {
-		return api.VerifyResult{}, err
-	}
+func (s *verifier) Verify(ctx context.Context, volume string, report func(api.Progress)) (api.VerifyResult, error) {
 	out := api.VerifyResult{Equal: true}
-	for _, v := range volumes {
-		r, err := g.verifyVolume(ctx, v, report)
-		if err != nil {
-			return out, err
+	if volume != "" {
+		g, v, err := s.groups.volume(volume)
+		if err == nil {
+			err = s.verifyGroup(ctx, g, []*intercept.Volume{v}, &out, report)
 		}
-		out.Volumes = append(out.Volumes, r)
-		out.Equal = out.Equal && r.Equal
-		s.alerts.verified(r)
-		if err := s.verifyDisks(ctx, g, v.ID(), &out, report); err != nil {
-			return out, err
+		return out, err
+	}
+	if err := s.groups.up(); err != nil {
+		return api.VerifyResult{}, err
+	}
+	slots := s.groups.all()
+	for _, slot := range slots {
+		g, err := slot.serving()
+		if err == nil && (len(slots) == 1 || !g.moved() && len(g.path.Volumes()) > 0) {
+			err = s.verifyGroup(ctx, g, g.path.Volumes(), &out, report)
+		}
+		if err != nil {
+			return out, s.groups.blame(slot.name, err)
 		}
 	}
 	return out, nil
 }
 
+// verifyGroup adds some volumes of a group, and their disks, to out.
+func (s *verifier) verifyGroup(ctx context.Context, g *group, volumes []*intercept.Volume, out *api.VerifyResult, report func(api.Progress)) error {
+	if err := s.comparable(ctx, g.path.ID()); err != nil {
+		return err
+	}
+	if err := g.complete(volumes...); err != nil {
+		return err
+	}
+	x := &verification{path: g.path, calls: s.cluster.calls, sealedPoint: g.sealedPoint}
+	for _, v := range volumes {
+		r, err := x.verifyVolume(ctx, v, report)
+		if err != nil {
+			return err
+		}
+		out.Volumes = append(out.Volumes, r)
+		out.Equal = out.Equal && r.Equal
+		s.alerts.verified(r)
+		if err := s.verifyDisks(ctx, g, v.ID(), out, report); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // comparable returns why the provider can not tell what it holds of a group. Comparing would wait for that without an end.
-func (s *System) comparable(ctx context.Context, group ident.GroupID) error {
-	c, err := s.clusterUp()
+func (s *verifier) comparable(ctx context.Context, group ident.GroupID) error {
+	c, err := s.cluster.up()
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
-	st, err := c.calls.Status(ctx, &rpc.StatusRequest{})
+	st, err := c.calls.Status(ctx, &rpc.StatusRequest{Only: group.UUID[:]})
 	if err != nil {
 		return clusterError(err)
 	}
@@ -83,13 +104,13 @@ func stuck(st *rpc.StatusReply, group ident.GroupID) error {
 	return nil
 }
 
-func (s *System) verifyDisks(ctx context.Context, g *gateway, v ident.VolumeID, out *api.VerifyResult, report func(api.Progress)) error {
+func (s *verifier) verifyDisks(ctx context.Context, g *group, v ident.VolumeID, out *api.VerifyResult, report func(api.Progress)) error {
 	disks, err := g.disksOf(ctx, v)
 	if err != nil {
 		return err
 	}
 	for _, d := range disks {
-		r, err := s.verifyDisk(ctx, d, report)
+		r, err := s.cluster.verifyDisk(ctx, d, report)
 		if err != nil {
 			return fmt.Errorf("disk %s: %w", d.Place, err)
 		}
@@ -99,11 +120,18 @@ func (s *System) verifyDisks(ctx context.Context, g *gateway, v ident.VolumeID, 
 	return nil
 }
 
+// verification compares the volumes of one group with its newest point.
+type verification struct {
+	path        *intercept.Group
+	calls       rpc.ProviderClient
+	sealedPoint func(context.Context) (ident.Point, error)
+}
+
 // verifyVolume compares one volume with the head.
-func (g *gateway) verifyVolume(ctx context.Context, v *intercept.Volume, report func(api.Progress)) (api.VerifyVolume, error) {
+func (g *verification) verifyVolume(ctx context.Context, v *intercept.Volume, report func(api.Progress)) (api.VerifyVolume, error) {
 	out := api.VerifyVolume{Volume: v.Name()}
 	blocks := (v.Size() + leaf.BlockSize - 1) / leaf.BlockSize
-	suspects := []blockRange{{0, blocks}}
+	suspects := []leaf.Run{blockRun(0, blocks)}
 	for pass := range verifyPasses {
 		point, err := g.sealedPoint(ctx)
 		if err != nil {
@@ -128,28 +156,19 @@ func (g *gateway) verifyVolume(ctx context.Context, v *intercept.Volume, report 
 		if i == verifyRanges {
 			break
 		}
-		out.Differ = append(out.Differ, api.Range{Off: r.first * leaf.BlockSize, Len: r.count * leaf.BlockSize})
+		out.Differ = append(out.Differ, api.Range{Off: int64(r.First) * leaf.BlockSize, Len: int64(r.Count) * leaf.BlockSize})
 	}
 	out.Equal = len(suspects) == 0 && out.Error == ""
 	return out, nil
 }
 
-// sealedPoint returns a committed point that holds everything written before the call.
-func (g *gateway) sealedPoint(ctx context.Context) (ident.Point, error) {
-	end, err := g.group.Seal(ctx, "")
-	if err != nil {
-		return ident.Point{}, fmt.Errorf("sealing: %w", err)
-	}
-	return g.committed(ctx, end, func(api.Progress) {})
-}
-
 // compareStates compares the state hashes that both sides keep for a point.
-func (g *gateway) compareStates(ctx context.Context, v *intercept.Volume, point ident.Point, out *api.VerifyVolume) error {
-	ledger := g.group.Ledger()
+func (g *verification) compareStates(ctx context.Context, v *intercept.Volume, point ident.Point, out *api.VerifyVolume) error {
+	ledger := g.path.Ledger()
 	state := ledger.States[v.ID()]
 	out.Gateway = state.String()
-	id := g.group.ID()
-	r, err := g.system.cluster.calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Called: newestAt(strconv.FormatUint(uint64(ledger.Committed.End), 10)), Paged: true})
+	id := g.path.ID()
+	r, err := g.calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Called: newestAt(strconv.FormatUint(uint64(ledger.Committed.End), 10)), Paged: true})
 	if err != nil {
 		return clusterError(err)
 	}
@@ -173,40 +192,40 @@ func (g *gateway) compareStates(ctx context.Context, v *intercept.Volume, point 
 
 // differing returns the parts of ranges whose leaves differ between the volume as it is now and point. A part that the
 // provider can not read for damage counts as differing; res says so.
-func (g *gateway) differing(ctx context.Context, v *intercept.Volume, point ident.Point, ranges []blockRange,
-	res *api.VerifyVolume, report func(api.Progress)) ([]blockRange, error) {
+func (g *verification) differing(ctx context.Context, v *intercept.Volume, point ident.Point, ranges []leaf.Run,
+	res *api.VerifyVolume, report func(api.Progress)) ([]leaf.Run, error) {
 	var total, before int64
 	for _, r := range ranges {
-		total += r.count
+		total += int64(r.Count)
 	}
-	var out []blockRange
+	var out []leaf.Run
 	buf := make([]byte, verifyBlocks*leaf.BlockSize)
-	there := &pointDevice{calls: g.system.cluster.calls, name: v.Name(), point: rpc.FromPoint(point), volume: v.ID(), size: v.Size()}
+	there := &pointDevice{calls: g.calls, name: v.Name(), point: rpc.FromPoint(point), volume: v.ID(), size: v.Size()}
 	for _, r := range ranges {
-		err := withContent(r, verifyBlocks, func(part blockRange) error {
-			bad, err := g.compareLeaves(ctx, v, point, part.first, part.count, buf)
+		err := withContent(r, verifyBlocks, func(part leaf.Run) error {
+			bad, err := g.compareLeaves(ctx, v, point, int64(part.First), int64(part.Count), buf)
 			if errors.Is(err, rpc.ErrDamaged) {
 				res.Error = fmt.Sprintf("the provider's copy is damaged: %v", err)
-				bad, err = []blockRange{part}, nil
+				bad, err = []leaf.Run{part}, nil
 			}
 			out = append(out, bad...)
-			report(api.Progress{What: "comparing " + v.Name(), Done: (before + part.first + part.count - r.first) * leaf.BlockSize,
+			report(api.Progress{What: "comparing " + v.Name(), Done: (before + int64(part.End()) - int64(r.First)) * leaf.BlockSize,
 				Total: total * leaf.BlockSize, Unit: "bytes"})
 			return err
 		}, intercept.Occupied{Volume: v}, there)
 		if err != nil {
 			return nil, err
 		}
-		before += r.count
+		before += int64(r.Count)
 		report(api.Progress{What: "comparing " + v.Name(), Done: before * leaf.BlockSize, Total: total * leaf.BlockSize, Unit: "bytes"})
 	}
 	return out, nil
 }
 
 // compareLeaves compares count blocks from first on.
-func (g *gateway) compareLeaves(ctx context.Context, v *intercept.Volume, point ident.Point, first, count int64, buf []byte) ([]blockRange, error) {
+func (g *verification) compareLeaves(ctx context.Context, v *intercept.Volume, point ident.Point, first, count int64, buf []byte) ([]leaf.Run, error) {
 	id := v.ID()
-	r, err := g.system.cluster.calls.Leaves(ctx, &rpc.LeavesRequest{Point: rpc.FromPoint(point), Volume: id.UUID[:], First: uint64(first), Count: uint32(count), Read: true})
+	r, err := g.calls.Leaves(ctx, &rpc.LeavesRequest{Point: rpc.FromPoint(point), Volume: id.UUID[:], First: uint64(first), Count: uint32(count), Read: true})
 	if err != nil {
 		return nil, clusterError(err)
 	}
@@ -218,16 +237,16 @@ func (g *gateway) compareLeaves(ctx context.Context, v *intercept.Volume, point 
 	if err := v.Inspect(p, off); err != nil {
 		return nil, fmt.Errorf("volume %s at %d: %w", v.Name(), off, err)
 	}
-	var out []blockRange
+	var out []leaf.Run
 	for i := range count {
 		b := p[i*leaf.BlockSize : min((i+1)*leaf.BlockSize, int64(len(p)))]
 		if leaf.Of(b) == leaf.Leaf(binary.LittleEndian.Uint64(r.GetLeaves()[8*i:])) {
 			continue
 		}
-		if last := len(out) - 1; last >= 0 && out[last].first+out[last].count == first+i {
-			out[last].count++
+		if last := len(out) - 1; last >= 0 && int64(out[last].End()) == first+i {
+			out[last].Count++
 		} else {
-			out = append(out, blockRange{first + i, 1})
+			out = append(out, blockRun(first+i, 1))
 		}
 	}
 	return out, nil

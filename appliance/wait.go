@@ -22,17 +22,13 @@ const (
 )
 
 // Wait implements admin.Worker.
-func (s *System) Wait(ctx context.Context, volume string, report func(api.Progress)) (api.WaitResult, error) {
-	g, err := s.gatewayUp()
-	if err != nil {
-		return api.WaitResult{}, err
-	}
+func (s *verifier) Wait(ctx context.Context, volume string, report func(api.Progress)) (api.WaitResult, error) {
 	began := time.Now()
-	v, err := g.volume(volume)
+	g, v, err := s.groups.volume(volume)
 	if err != nil {
 		return api.WaitResult{}, err
 	}
-	end, err := g.group.Seal(ctx, "")
+	end, err := g.path.Seal(ctx, "")
 	if err != nil {
 		return api.WaitResult{}, fmt.Errorf("sealing: %w", err)
 	}
@@ -40,7 +36,7 @@ func (s *System) Wait(ctx context.Context, volume string, report func(api.Progre
 	if err != nil {
 		return api.WaitResult{}, err
 	}
-	if err := g.disks.wait(ctx, v.Name()); err != nil {
+	if err := g.missing.wait(ctx, v.Name()); err != nil {
 		return api.WaitResult{}, err
 	}
 	disks, err := g.followed(ctx, point, v.ID(), report)
@@ -51,23 +47,23 @@ func (s *System) Wait(ctx context.Context, volume string, report func(api.Progre
 }
 
 // committed returns a committed point that holds everything up to end.
-func (g *gateway) committed(ctx context.Context, end ident.Seq, report func(api.Progress)) (ident.Point, error) {
+func (g *group) committed(ctx context.Context, end ident.Seq, report func(api.Progress)) (ident.Point, error) {
 	if g.shipper == nil {
 		return ident.Point{}, api.Advise(fmt.Errorf("%w: replication is off", api.ErrUnavailable), "start with --replication on")
 	}
 	tick := time.NewTicker(commitPoll)
 	defer tick.Stop()
-	start := g.group.Pending().Epochs
+	start := g.path.Pending().Epochs
 	var told time.Time
 	last := -1
 	for {
-		if p := g.group.Ledger().Committed; p.End >= end {
+		if p := g.path.Ledger().Committed; p.End >= end {
 			return p, nil
 		}
 		if err := g.stuck(); err != nil {
 			return ident.Point{}, err
 		}
-		pending := g.group.Pending()
+		pending := g.path.Pending()
 		start = max(start, pending.Epochs)
 		if pending.Epochs != last || time.Since(told) >= tellEvery {
 			last, told = pending.Epochs, time.Now()
@@ -75,15 +71,15 @@ func (g *gateway) committed(ctx context.Context, end ident.Seq, report func(api.
 		}
 		select {
 		case <-ctx.Done():
-			return ident.Point{}, waitError(ctx, g.system.cluster.blame(g.shipper.Status().Reason))
+			return ident.Point{}, waitError(ctx, g.cluster.blame(g.shipper.Status().Reason))
 		case <-tick.C:
 		}
 	}
 }
 
 // stuck returns why nothing will be committed without an operator.
-func (g *gateway) stuck() error {
-	if err := g.group.Err(); err != nil {
+func (g *group) stuck() error {
+	if err := g.path.Err(); err != nil {
 		return err
 	}
 	st := g.shipper.Status()
@@ -107,10 +103,10 @@ func waitError(ctx context.Context, reason string) error {
 
 // followed returns the disks of a volume when each shows point or a later one. A disk that will not get there without an
 // operator is an error.
-func (g *gateway) followed(ctx context.Context, point ident.Point, volume ident.VolumeID, report func(api.Progress)) ([]api.Disk, error) {
-	calls := g.system.cluster.calls
+func (g *group) followed(ctx context.Context, point ident.Point, volume ident.VolumeID, report func(api.Progress)) ([]api.Disk, error) {
+	calls := g.cluster.calls
 	var failing time.Time // since when a disk is out of reach; zero: none is
-	behind := "disks have not caught up"
+	why := "disks have not caught up"
 	for {
 		turn, cancel := context.WithTimeout(ctx, diskTurn)
 		_, err := calls.WaitPoint(turn, &rpc.WaitPointRequest{Point: rpc.FromPoint(point), Disks: true})
@@ -126,19 +122,19 @@ func (g *gateway) followed(ctx context.Context, point ident.Point, volume ident.
 			if err := refusing(disks, &failing, time.Now()); err != nil {
 				return nil, err
 			}
-			behind = waitsFor(disks, point)
+			why = waitsFor(disks, point)
 			report(diskProgress(disks, point))
 		case ctx.Err() == nil && !errors.Is(listErr, context.DeadlineExceeded): // a busy cluster is asked again
 			return nil, listErr
 		}
 		if ctx.Err() != nil {
-			return nil, waitError(ctx, g.system.cluster.blame(behind))
+			return nil, waitError(ctx, g.cluster.blame(why))
 		}
 	}
 }
 
-func (g *gateway) disksOf(ctx context.Context, volume ident.VolumeID) ([]api.Disk, error) {
-	all, err := g.system.Disks(ctx)
+func (g *group) disksOf(ctx context.Context, volume ident.VolumeID) ([]api.Disk, error) {
+	all, err := g.disks(ctx)
 	var out []api.Disk
 	for _, d := range all {
 		if d.VolumeID == volume.String() {
@@ -192,4 +188,13 @@ func diskProgress(disks []api.Disk, point ident.Point) api.Progress {
 		}
 	}
 	return p
+}
+
+// sealedPoint returns a committed point that holds everything written before the call.
+func (g *group) sealedPoint(ctx context.Context) (ident.Point, error) {
+	end, err := g.path.Seal(ctx, "")
+	if err != nil {
+		return ident.Point{}, fmt.Errorf("sealing: %w", err)
+	}
+	return g.committed(ctx, end, func(api.Progress) {})
 }

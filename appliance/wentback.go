@@ -22,13 +22,13 @@ func (s *session) termOf(g ident.GroupID) uint64 {
 	return s.Term
 }
 
-func (g *gateway) keepTerm(term uint64) error {
-	return g.file.change(func(f *gatewayFile) { f.Session = &session{g.group.ID(), term} })
+func (g *group) keepTerm(term uint64) error {
+	return g.record.change(func(f *groupFile) { f.Session = &session{g.path.ID(), term} })
 }
 
-func (g *gateway) clusterWentBack(head, committed ident.Point) {
-	g.system.event("error", "group.cluster_went_back", fmt.Sprintf("the provider cluster was put back to an earlier state: of group %s it has %s, "+
-		"and had committed %s. Hosts go on, and what it lacks is sent anew; snapshots of the time between are gone there", groupName, head, committed))
+func (g *group) clusterWentBack(head, committed ident.Point) {
+	g.event("error", "group.cluster_went_back", fmt.Sprintf("the provider cluster was put back to an earlier state: of group %s it has %s, "+
+		"and had committed %s. Hosts go on, and what it lacks is sent anew; snapshots of the time between are gone there", g.name, head, committed))
 }
 
 // wentBackHealth tells of a cluster that went back until it has a point again that this gateway made since.

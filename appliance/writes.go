@@ -10,9 +10,9 @@ import (
 )
 
 // applyWrites gives volumes that have a choice of their own what was chosen. All others are opened as it is configured.
-func (g *gateway) applyWrites() error {
+func (g *group) applyWrites() error {
 	kept := g.file.get().Writes
-	for _, v := range g.group.Volumes() {
+	for _, v := range g.path.Volumes() {
 		if own, ok := kept[v.ID().UUID]; ok {
 			if err := v.SetCached(own == config.WritesCached); err != nil {
 				return err
@@ -30,12 +30,8 @@ func writesOf(v *intercept.Volume) string {
 }
 
 // Writes implements admin.Answers.
-func (s *System) Writes(_ context.Context, volume string) (api.Writes, error) {
-	g, err := s.gatewayUp()
-	if err != nil {
-		return api.Writes{}, err
-	}
-	v, err := g.volume(volume)
+func (s *volumes) Writes(_ context.Context, volume string) (api.Writes, error) {
+	_, v, err := s.groups.volume(volume)
 	if err != nil {
 		return api.Writes{}, err
 	}
@@ -43,18 +39,17 @@ func (s *System) Writes(_ context.Context, volume string) (api.Writes, error) {
 }
 
 // SetWrites implements admin.Answers.
-func (s *System) SetWrites(_ context.Context, volume string, w api.Writes) (api.Writes, error) {
-	g, err := s.gatewayUp()
-	if err != nil {
+func (s *volumes) SetWrites(_ context.Context, volume string, w api.Writes) (api.Writes, error) {
+	if err := s.groups.up(); err != nil {
 		return w, err
 	}
 	var own config.Writes
 	if err := own.Set(w.Writes); err != nil {
 		return w, api.At("writes", fmt.Errorf("%w: %w", api.ErrInvalid, err))
 	}
-	g.volumesMu.Lock()
-	defer g.volumesMu.Unlock()
-	v, err := g.volume(volume)
+	s.groups.changes.Lock()
+	defer s.groups.changes.Unlock()
+	g, v, err := s.groups.volume(volume)
 	if err != nil {
 		return w, err
 	}
@@ -68,6 +63,6 @@ func (s *System) SetWrites(_ context.Context, volume string, w api.Writes) (api.
 	if own == config.WritesCached {
 		text = "are answered from memory: a loss of power takes those that no flush has covered, and a host that goes on does not notice"
 	}
-	s.event("info", "volume.writes", fmt.Sprintf("writes to volume %s %s", v.Name(), text))
+	g.event("info", "volume.writes", fmt.Sprintf("writes to volume %s %s", v.Name(), text))
 	return w, nil
 }

@@ -27,6 +27,8 @@ type Group struct {
 	Migration string `json:"migration,omitempty" enum:"following,cutover,fenced,done,aborted" doc:"state of its latest migration; absent: it has had none"`
 	Failback  string `json:"failback,omitempty" enum:"filling,following,returning,failed" doc:"state of its return to this gateway; absent: none is under way"`
 
+	Opened time.Time `json:"opened,omitzero" doc:"when the gateway began to open it: at its start, or for a decision or a failback"`
+
 	Gateway      *GatewayContact `json:"gateway,omitempty" doc:"only at a provider, which knows nothing of pending, log, rates and wire"`
 	LagUnknown   bool            `json:"lag_unknown,omitempty" doc:"at a provider: the gateway does not tell its lag now"`
 	CutOff       bool            `json:"cut_off,omitempty" doc:"at a gateway: the group is to be replicated, and no provider is reached"`

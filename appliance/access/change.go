@@ -71,9 +71,9 @@ func (t *Table) sharedLocked(volume ident.UUID, r *Rules) error {
 	if r.Sharing {
 		return nil
 	}
-	writers := make(map[string]*Place) // by name: a volume, or a clone of one of its points
-	for _, id := range t.sortedPlacesLocked() {
-		p := t.mu.places[id]
+	writers := make(map[string]*Session) // by name: a volume, or a clone of one of its points
+	for _, id := range t.sortedSessionsLocked() {
+		p := t.mu.sessions[id]
 		if p.Volume != volume || p.Reader {
 			continue
 		}
@@ -102,17 +102,17 @@ func (t *Table) writeLocked(records map[ident.UUID]record) error {
 	return nil
 }
 
-// cutLocked cuts off clients that may not stay as they are, and returns their places.
+// cutLocked cuts off clients that may not stay as they are, and returns their sessions.
 func (t *Table) cutLocked(volume ident.UUID, r *Rules) []uint64 {
 	var cut []uint64
-	for _, id := range t.sortedPlacesLocked() {
-		p := t.mu.places[id]
+	for _, id := range t.sortedSessionsLocked() {
+		p := t.mu.sessions[id]
 		if p.Volume != volume {
 			continue
 		}
 		ro, err := r.check(base(p.Name), p.Client)
 		u, _ := r.user(p.Client.User)
-		stays := err == nil && p.Reader == (ro || p.fixed) && (len(r.Users) == 0 || p.Client.Door != ISCSI || u.Secret == p.secret)
+		stays := err == nil && p.Reader == (ro || p.fixed) && (len(r.Users) == 0 || p.Client.Protocol != ISCSI || u.Secret == p.secret)
 		if !stays {
 			p.cut(errRules)
 			cut = append(cut, id)
@@ -123,13 +123,13 @@ func (t *Table) cutLocked(volume ident.UUID, r *Rules) []uint64 {
 
 // Close keeps everybody out of a volume that is about to be deleted, cuts off who is attached and returns when they are
 // gone. The rules stay: the volume's points are still there. Reopen takes it back.
-func (t *Table) Close(ctx context.Context, volume ident.UUID) error {
+func (t *Table) Close(ctx context.Context, volume ident.UUID, why string) error {
 	t.mu.Lock()
-	t.mu.closed[volume] = true
+	t.mu.closed[volume] = why
 	var cut []uint64
-	for id, p := range t.mu.places {
+	for id, p := range t.mu.sessions {
 		if p.Volume == volume && p.Name == base(p.Name) {
-			p.cut(errors.New("the volume is being deleted"))
+			p.cut(errors.New("the volume " + why))
 			cut = append(cut, id)
 		}
 	}

@@ -7,17 +7,17 @@ import (
 	"strings"
 )
 
-// Door is where a client comes from.
-type Door string
+// Protocol is where a client comes from.
+type Protocol string
 
 const (
-	NBD   Door = "nbd"
-	ISCSI Door = "iscsi"
+	NBD   Protocol = "nbd"
+	ISCSI Protocol = "iscsi"
 )
 
-// Client is what a door knows of a client.
+// Client is what a frontend knows of a client.
 type Client struct {
-	Door      Door
+	Protocol  Protocol
 	Addr      netip.Addr // not valid for Unix sockets
 	Process   int        // that opened the Unix socket; else 0
 	Remote    string     // for people: address and port, or process
@@ -30,7 +30,7 @@ type Client struct {
 // identity tells clients apart that may not write together; see the package comment.
 func (c Client) identity() string {
 	switch {
-	case c.Door == ISCSI:
+	case c.Protocol == ISCSI:
 		return "iscsi " + strings.ToLower(c.Initiator)
 	case c.Process > 0:
 		return fmt.Sprintf("nbd unix %d", c.Process)
@@ -41,7 +41,7 @@ func (c Client) identity() string {
 // String names the client for people.
 func (c Client) String() string {
 	switch {
-	case c.Door == ISCSI:
+	case c.Protocol == ISCSI:
 		return fmt.Sprintf("initiator %s at %s", c.Initiator, c.Remote)
 	case len(c.TLS) > 0:
 		return fmt.Sprintf("NBD client %s at %s", c.TLS[0], c.Remote)
@@ -61,8 +61,8 @@ func refuse(format string, args ...any) error { return &Refusal{Text: fmt.Sprint
 
 // check returns whether c may only read, or why it may not attach at all.
 func (r *Rules) check(volume string, c Client) (readOnly bool, err error) {
-	if !r.Opens(c.Door) {
-		return false, refuse("volume %s can not be attached here: it has access rules, and none for this door; see: weir volume access show %s", volume, volume)
+	if !r.Opens(c.Protocol) {
+		return false, refuse("volume %s can not be attached here: it has access rules, and none for this protocol; see: weir volume access show %s", volume, volume)
 	}
 	readOnly = r.ReadOnly
 	if len(r.Hosts) > 0 {
@@ -72,7 +72,7 @@ func (r *Rules) check(volume string, c Client) (readOnly bool, err error) {
 		}
 		readOnly = readOnly || ro
 	}
-	if c.Door == NBD {
+	if c.Protocol == NBD {
 		ro, err := r.certificate(volume, c)
 		return readOnly || ro, err
 	}

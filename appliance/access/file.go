@@ -44,9 +44,9 @@ type volumeForm struct {
 }
 
 type userForm struct {
-	Name     string `json:"name"`
-	ReadOnly bool   `json:"read_only,omitempty"`
-	Sealed   []byte `json:"sealed"` // nonce, ciphertext and tag
+	Name      string `json:"name"`
+	ReadOnly  bool   `json:"read_only,omitempty"`
+	Encrypted []byte `json:"sealed"` // nonce, ciphertext and tag
 }
 
 // record is what is kept of one volume.
@@ -104,7 +104,7 @@ func decode(b []byte, key cipher.AEAD) (map[ident.UUID]record, error) {
 	return records, nil
 }
 
-// label binds a sealed secret to its volume and user.
+// label binds an encrypted secret to its volume and user.
 func label(id ident.UUID, direction, user string) string {
 	return "weir access 1\x00" + id.String() + "\x00" + direction + "\x00" + user
 }
@@ -112,14 +112,14 @@ func label(id ident.UUID, direction, user string) string {
 func (v volumeForm) rules(key cipher.AEAD) (Rules, error) {
 	r := Rules{Initiators: v.Initiators, TLS: v.TLS, Hosts: v.Hosts, ReadOnly: v.ReadOnly, Sharing: v.Sharing, Revision: v.Revision}
 	for _, u := range v.Users {
-		s, err := unseal(key, label(v.ID, "in", u.Name), u.Sealed)
+		s, err := decrypt(key, label(v.ID, "in", u.Name), u.Encrypted)
 		if err != nil {
 			return r, fmt.Errorf("secret of user %s: %w", u.Name, err)
 		}
 		r.Users = append(r.Users, User{u.Name, u.ReadOnly, s})
 	}
 	if v.Mutual != nil {
-		s, err := unseal(key, label(v.ID, "out", v.Mutual.Name), v.Mutual.Sealed)
+		s, err := decrypt(key, label(v.ID, "out", v.Mutual.Name), v.Mutual.Encrypted)
 		if err != nil {
 			return r, fmt.Errorf("secret of the target: %w", err)
 		}
@@ -153,18 +153,18 @@ func formOf(id ident.UUID, rec record, key cipher.AEAD) (volumeForm, error) {
 	v := volumeForm{ID: id, Name: rec.name, Initiators: r.Initiators, TLS: r.TLS, Hosts: r.Hosts, ReadOnly: r.ReadOnly,
 		Sharing: r.Sharing, Revision: r.Revision, From: rec.from}
 	for _, u := range r.Users {
-		s, err := seal(key, label(id, "in", u.Name), u.Secret)
+		s, err := encrypt(key, label(id, "in", u.Name), u.Secret)
 		if err != nil {
 			return v, err
 		}
 		v.Users = append(v.Users, userForm{u.Name, u.ReadOnly, s})
 	}
 	if r.Mutual != nil {
-		s, err := seal(key, label(id, "out", r.Mutual.Name), r.Mutual.Secret)
+		s, err := encrypt(key, label(id, "out", r.Mutual.Name), r.Mutual.Secret)
 		if err != nil {
 			return v, err
 		}
-		v.Mutual = &userForm{Name: r.Mutual.Name, Sealed: s}
+		v.Mutual = &userForm{Name: r.Mutual.Name, Encrypted: s}
 	}
 	return v, nil
 }

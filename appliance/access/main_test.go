@@ -26,11 +26,11 @@ func open(t *testing.T, dir string, wait time.Duration) *Table {
 }
 
 func nbdAt(addr string, names ...string) Client {
-	return Client{Door: NBD, Addr: netip.MustParseAddr(addr), Remote: addr + ":1", TLS: names}
+	return Client{Protocol: NBD, Addr: netip.MustParseAddr(addr), Remote: addr + ":1", TLS: names}
 }
 
-func atSocket(pid int) Client { return Client{Door: NBD, Process: pid, Remote: "unix:1"} }
+func atSocket(pid int) Client { return Client{Protocol: NBD, Process: pid, Remote: "unix:1"} }
 
 func initiatorAt(addr, name, user string) Client {
-	return Client{Door: ISCSI, Addr: netip.MustParseAddr(addr), Remote: addr + ":2", Initiator: name, User: user}
+	return Client{Protocol: ISCSI, Addr: netip.MustParseAddr(addr), Remote: addr + ":2", Initiator: name, User: user}
 }

@@ -15,7 +15,7 @@ type Departure struct {
 
 // Reserve keeps all clients out of a volume until Unreserve; they are told that it is busy, and why. Its points and clones stay open.
 // Nobody is cut off: a client that is attached and does not leave within some seconds is returned, and nothing is reserved.
-func (t *Table) Reserve(ctx context.Context, volume ident.UUID, why string) (attached *Place) {
+func (t *Table) Reserve(ctx context.Context, volume ident.UUID, why string) (attached *Session) {
 	ctx, cancel := context.WithTimeout(ctx, t.leave)
 	defer cancel()
 	for {
@@ -31,11 +31,11 @@ func (t *Table) Reserve(ctx context.Context, volume ident.UUID, why string) (att
 	}
 }
 
-func (t *Table) tryReserve(volume ident.UUID, why string) (attached *Place, changed <-chan struct{}) {
+func (t *Table) tryReserve(volume ident.UUID, why string) (attached *Session, changed <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, id := range t.sortedPlacesLocked() {
-		if p := t.mu.places[id]; p.Volume == volume && p.Name == base(p.Name) {
+	for _, id := range t.sortedSessionsLocked() {
+		if p := t.mu.sessions[id]; p.Volume == volume && p.Name == base(p.Name) {
 			return p, t.mu.changed
 		}
 	}

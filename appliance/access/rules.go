@@ -62,8 +62,8 @@ func (r *Rules) open() bool {
 	return len(r.Initiators)+len(r.Users)+len(r.TLS)+len(r.Hosts) == 0
 }
 
-// Opens reports whether one of the rules can be checked at a door.
-func (r *Rules) Opens(d Door) bool {
+// Opens reports whether one of the rules can be checked at a frontend.
+func (r *Rules) Opens(d Protocol) bool {
 	switch {
 	case r.open() || len(r.Hosts) > 0:
 		return true

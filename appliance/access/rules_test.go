@@ -96,7 +96,7 @@ func TestCheck(t *testing.T) {
 		{"initiators", initiatorAt("10.0.0.1", "IQN.2026-11.IO:ONE", ""), "rw"},
 		{"initiators", initiatorAt("10.0.0.1", "iqn.2026-11.io:two", ""), "ro"},
 		{"initiators", initiatorAt("10.0.0.1", "iqn.2026-11.io:three", ""), "no"},
-		{"initiators", nbdAt("10.0.0.1"), "no"}, // a door without rules is shut
+		{"initiators", nbdAt("10.0.0.1"), "no"}, // a frontend without rules is shut
 		{"initiators", atSocket(7), "no"},
 		{"users", initiatorAt("10.0.0.1", iqn, "alice"), "rw"},
 		{"users", initiatorAt("10.0.0.1", iqn, "bob"), "ro"},

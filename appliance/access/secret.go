@@ -52,8 +52,8 @@ func makeKey(path string) ([]byte, error) {
 	return key, durable.Replace(path, key)
 }
 
-// seal hides a secret; label binds it to its place, so that sealed secrets can not be exchanged.
-func seal(a cipher.AEAD, label string, s Secret) ([]byte, error) {
+// encrypt hides a secret; label binds it to its volume and user, so that encrypted secrets can not be exchanged.
+func encrypt(a cipher.AEAD, label string, s Secret) ([]byte, error) {
 	nonce := make([]byte, a.NonceSize())
 	if _, err := rand.Read(nonce); err != nil {
 		return nil, err
@@ -61,11 +61,11 @@ func seal(a cipher.AEAD, label string, s Secret) ([]byte, error) {
 	return a.Seal(nonce, nonce, []byte(s), []byte(label)), nil
 }
 
-func unseal(a cipher.AEAD, label string, sealed []byte) (Secret, error) {
-	if len(sealed) < a.NonceSize() {
-		return "", fmt.Errorf("%w: a sealed secret has %d bytes", ErrKey, len(sealed))
+func decrypt(a cipher.AEAD, label string, encrypted []byte) (Secret, error) {
+	if len(encrypted) < a.NonceSize() {
+		return "", fmt.Errorf("%w: an encrypted secret has %d bytes", ErrKey, len(encrypted))
 	}
-	s, err := a.Open(nil, sealed[:a.NonceSize()], sealed[a.NonceSize():], []byte(label))
+	s, err := a.Open(nil, encrypted[:a.NonceSize()], encrypted[a.NonceSize():], []byte(label))
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", ErrKey, err)
 	}

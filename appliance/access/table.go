@@ -32,17 +32,17 @@ type Table struct {
 	mu struct {
 		sync.Mutex
 		records  map[ident.UUID]record
-		closed   map[ident.UUID]bool   // nobody gets in any more
+		closed   map[ident.UUID]string // why nobody gets in any more
 		reserved map[ident.UUID]string // why nobody gets in at present
 		left     map[ident.UUID]Departure
-		places   map[uint64]*Place
+		sessions map[uint64]*Session
 		last     uint64
-		changed  chan struct{} // closed, and made anew, when a place is given back or rules change
+		changed  chan struct{} // closed, and made anew, when a session is given back or rules change
 	}
 }
 
-// Place is a client that is attached. What it says does not change.
-type Place struct {
+// Session is a client that is attached. What it says does not change.
+type Session struct {
 	ID     uint64 // counts from 1
 	Volume ident.UUID
 	Name   string // of the volume, or VOLUME@POINT
@@ -57,7 +57,7 @@ type Place struct {
 }
 
 // ReadOnly reports whether the client may only read.
-func (p *Place) ReadOnly() bool { return p.Reader }
+func (p *Session) ReadOnly() bool { return p.Reader }
 
 // Open reads the rules in folder dir, which is made when it is not there. Damaged rules are an error: ErrDamaged,
 // ErrKey.
@@ -75,7 +75,7 @@ func Open(dir string) (*Table, error) {
 	}
 	t := &Table{dir: dir, key: key, leave: leaveTime}
 	t.mu.records = records
-	t.mu.closed, t.mu.places = make(map[ident.UUID]bool), make(map[uint64]*Place)
+	t.mu.closed, t.mu.sessions = make(map[ident.UUID]string), make(map[uint64]*Session)
 	t.mu.reserved, t.mu.left = make(map[ident.UUID]string), make(map[ident.UUID]Departure)
 	t.mu.changed = make(chan struct{})
 	return t, nil
@@ -104,8 +104,8 @@ func (t *Table) Check(volume ident.UUID, name string, c Client) (readOnly bool, 
 }
 
 func (t *Table) checkLocked(volume ident.UUID, name string, c Client) (bool, error) {
-	if t.mu.closed[volume] {
-		return false, refuse("volume %s is being deleted", name)
+	if why := t.mu.closed[volume]; why != "" {
+		return false, refuse("volume %s %s", name, why)
 	}
 	r := t.rulesLocked(volume)
 	return r.check(base(name), c)
@@ -117,11 +117,11 @@ func base(name string) string {
 	return v
 }
 
-// Attach gives a client its place. readOnly says that it can not write in any case. While another client that writes is
+// Attach gives a client its session. readOnly says that it can not write in any case. While another client that writes is
 // attached to a volume that is not shared, it waits for that one to leave, up to some seconds or the end of ctx. The
-// error is a Refusal. cut is called, from anywhere and while locks are held, when the place is to be given back at once;
+// error is a Refusal. cut is called, from anywhere and while locks are held, when the session is to be given back at once;
 // it must not block or call the Table.
-func (t *Table) Attach(ctx context.Context, volume ident.UUID, name string, c Client, readOnly bool, cut func(error)) (*Place, error) {
+func (t *Table) Attach(ctx context.Context, volume ident.UUID, name string, c Client, readOnly bool, cut func(error)) (*Session, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.leave)
 	defer cancel()
 	for {
@@ -138,7 +138,7 @@ func (t *Table) Attach(ctx context.Context, volume ident.UUID, name string, c Cl
 }
 
 // try is one attempt. If changed is not nil, it may go better when that is closed.
-func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut func(error)) (p *Place, changed <-chan struct{}, err error) {
+func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut func(error)) (p *Session, changed <-chan struct{}, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	ro, err := t.checkLocked(volume, name, c)
@@ -149,7 +149,7 @@ func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut
 		return nil, nil, &Refusal{Busy: true, Text: "volume " + name + " " + why}
 	}
 	rules := t.rulesLocked(volume)
-	p = &Place{Volume: volume, Name: name, Client: c, Since: time.Now(), Reader: readOnly || ro, fixed: readOnly, table: t, cut: cut}
+	p = &Session{Volume: volume, Name: name, Client: c, Since: time.Now(), Reader: readOnly || ro, fixed: readOnly, table: t, cut: cut}
 	if u, ok := rules.user(c.User); ok {
 		p.secret = u.Secret
 	}
@@ -158,44 +158,44 @@ func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut
 	}
 	t.mu.last++
 	p.ID = t.mu.last
-	t.mu.places[p.ID] = p
+	t.mu.sessions[p.ID] = p
 	return p, nil, nil
 }
 
 // inUse is what the second writer is told.
-func inUse(p, other *Place) error {
+func inUse(p, other *Session) error {
 	return &Refusal{Busy: true, Text: fmt.Sprintf("volume %s is in use for writing by %s (session %d): detach it there, or end it with: weir session drop %d, "+
 		"or let several clients write with: weir volume access set %s --sharing on", p.Name, other.Client, other.ID, other.ID, base(p.Name))}
 }
 
 // otherWriterLocked finds a client other than that of p that writes to its volume, or to its clone of it.
-func (t *Table) otherWriterLocked(p *Place) *Place {
+func (t *Table) otherWriterLocked(p *Session) *Session {
 	if p.Reader {
 		return nil
 	}
-	for _, id := range t.sortedPlacesLocked() {
-		if o := t.mu.places[id]; o.Volume == p.Volume && o.Name == p.Name && !o.Reader && o.Client.identity() != p.Client.identity() {
+	for _, id := range t.sortedSessionsLocked() {
+		if o := t.mu.sessions[id]; o.Volume == p.Volume && o.Name == p.Name && !o.Reader && o.Client.identity() != p.Client.identity() {
 			return o
 		}
 	}
 	return nil
 }
 
-func (t *Table) sortedPlacesLocked() []uint64 {
-	ids := make([]uint64, 0, len(t.mu.places))
-	for id := range t.mu.places {
+func (t *Table) sortedSessionsLocked() []uint64 {
+	ids := make([]uint64, 0, len(t.mu.sessions))
+	for id := range t.mu.sessions {
 		ids = append(ids, id)
 	}
 	slices.Sort(ids)
 	return ids
 }
 
-// Detach gives the place back; to be called when nothing of the client is with the volume any more.
-func (p *Place) Detach() {
+// Detach gives the session back; to be called when nothing of the client is with the volume any more.
+func (p *Session) Detach() {
 	t := p.table
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.mu.places, p.ID)
+	delete(t.mu.sessions, p.ID)
 	if !p.Reader && p.Name == base(p.Name) {
 		t.mu.left[p.Volume] = Departure{p.Client, time.Now()}
 	}
@@ -208,21 +208,21 @@ func (t *Table) wakeLocked() {
 	t.mu.changed = make(chan struct{})
 }
 
-// Places lists who is attached, oldest first.
-func (t *Table) Places() []*Place {
+// Sessions lists who is attached, oldest first.
+func (t *Table) Sessions() []*Session {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var out []*Place
-	for _, id := range t.sortedPlacesLocked() {
-		out = append(out, t.mu.places[id])
+	var out []*Session
+	for _, id := range t.sortedSessionsLocked() {
+		out = append(out, t.mu.sessions[id])
 	}
 	return out
 }
 
-// Drop cuts a client off, and returns when it is gone; false if there is no such place.
+// Drop cuts a client off, and returns when it is gone; false if there is no such session.
 func (t *Table) Drop(ctx context.Context, id uint64, why error) (bool, error) {
 	t.mu.Lock()
-	p, ok := t.mu.places[id]
+	p, ok := t.mu.sessions[id]
 	if ok {
 		p.cut(why)
 	}
@@ -233,13 +233,13 @@ func (t *Table) Drop(ctx context.Context, id uint64, why error) (bool, error) {
 	return true, t.gone(ctx, []uint64{id})
 }
 
-// gone returns when none of the places is taken any more.
+// gone returns when none of the sessions is taken any more.
 func (t *Table) gone(ctx context.Context, ids []uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, cutTime)
 	defer cancel()
 	for {
 		t.mu.Lock()
-		left := slices.DeleteFunc(slices.Clone(ids), func(id uint64) bool { return t.mu.places[id] == nil })
+		left := slices.DeleteFunc(slices.Clone(ids), func(id uint64) bool { return t.mu.sessions[id] == nil })
 		changed := t.mu.changed
 		t.mu.Unlock()
 		if len(left) == 0 {

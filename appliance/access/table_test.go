@@ -16,7 +16,7 @@ const (
 
 // seat attaches a client that detaches when it is cut off, and reports that.
 type seat struct {
-	*Place
+	*Session
 	cut chan error
 }
 
@@ -24,7 +24,7 @@ func sit(t *testing.T, table *Table, name string, c Client, readOnly bool) (*sea
 	t.Helper()
 	s := &seat{cut: make(chan error, 10)}
 	p, err := table.Attach(context.Background(), web, name, c, readOnly, func(why error) { s.cut <- why })
-	s.Place = p
+	s.Session = p
 	return s, err
 }
 
@@ -46,7 +46,7 @@ func obey(seats ...*seat) (all *sync.WaitGroup) {
 	return all
 }
 
-// A second writer is refused, whatever its door, and told what to do; connections of the first are not.
+// A second writer is refused, whatever its frontend, and told what to do; connections of the first are not.
 func TestOneWriter(t *testing.T) {
 	one, two := initiatorAt("10.0.0.1", "iqn.2026-11.io:one", ""), initiatorAt("10.0.0.1", "iqn.2026-11.io:two", "")
 	for what, tc := range map[string]struct {
@@ -182,7 +182,7 @@ func TestClose(t *testing.T) {
 		t.Fatal(err)
 	}
 	done := obey(w)
-	if err := table.Close(t.Context(), web); err != nil {
+	if err := table.Close(t.Context(), web, "is being deleted"); err != nil {
 		t.Fatal(err)
 	}
 	done.Wait()
@@ -204,7 +204,7 @@ func TestDrop(t *testing.T) {
 		t.Errorf("%v, %v", ok, err)
 	}
 	done.Wait()
-	if ok, _ := table.Drop(t.Context(), s.ID, nil); ok || len(table.Places()) != 0 {
-		t.Error("a place that was given back is still there")
+	if ok, _ := table.Drop(t.Context(), s.ID, nil); ok || len(table.Sessions()) != 0 {
+		t.Error("a session that was given back is still there")
 	}
 }

@@ -55,6 +55,7 @@ const endedKept = 100
 // Engine keeps the alerts. It belongs to one goroutine.
 type Engine struct {
 	rules map[string]Rule
+	own   map[string]Rule // by subject
 	open  map[key]*Alert
 	ended []Alert // latest last
 
@@ -66,17 +67,14 @@ type key struct{ rule, subject string }
 // NewEngine returns an Engine without alerts.
 func NewEngine(rules []Rule) *Engine {
 	e := &Engine{rules: make(map[string]Rule), open: make(map[key]*Alert)}
-	e.SetRules(rules)
-	return e
-}
-
-// SetRules replaces the rules; alerts that fire are judged by them from the next Step on.
-func (e *Engine) SetRules(rules []Rule) {
-	clear(e.rules)
 	for _, r := range rules {
 		e.rules[r.Name] = r
 	}
+	return e
 }
+
+// SetOwnRules gives subjects a rule of their own instead of the one of the same name, from the next Step on.
+func (e *Engine) SetOwnRules(bySubject map[string]Rule) { e.own = bySubject }
 
 // Step takes everything that is observed at one moment and returns what began to fire or is over. A subject that is not
 // observed any more is fine, unless it is said to be unseen.
@@ -86,6 +84,9 @@ func (e *Engine) Step(now time.Time, seen []Observation) (out []Change) {
 		r, ok := e.rules[o.Rule]
 		if !ok {
 			continue
+		}
+		if own := e.own[o.Subject]; own.Name == r.Name {
+			r = own
 		}
 		k := key{o.Rule, o.Subject}
 		if math.IsNaN(o.Value) {
@@ -98,7 +99,7 @@ func (e *Engine) Step(now time.Time, seen []Observation) (out []Change) {
 		}
 	}
 	for k, a := range e.open {
-		if held := a.Firing() && (blind[k] || blind[key{rule: k.rule}]); !at[k] && !held {
+		if kept := a.Firing() && (blind[k] || blind[key{rule: k.rule}]); !at[k] && !kept {
 			if c := e.calm(now, k, a); c != nil {
 				out = append(out, *c)
 			}
@@ -127,7 +128,7 @@ func (e *Engine) observe(now time.Time, r Rule, k key, o Observation) *Change {
 		a.Value = o.Value
 		return e.calm(now, k, a)
 	}
-	a.Value, a.Text, a.Action, a.fine = o.Value, o.Text, o.Action, time.Time{}
+	a.Rule, a.Value, a.Text, a.Action, a.fine = r, o.Value, o.Text, o.Action, time.Time{}
 	if a.Fired.IsZero() && now.Sub(a.Since) >= r.For {
 		a.Fired = now
 		return &Change{*a, StatusFiring}

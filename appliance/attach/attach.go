@@ -19,7 +19,7 @@ import (
 // ErrArgument says that something can not be attached as asked.
 var ErrArgument = errors.New("can not be attached so")
 
-// ErrTLS says that the door wants TLS, which the kernel does not speak.
+// ErrTLS says that the frontend wants TLS, which the kernel does not speak.
 var ErrTLS = client.ErrTLSRequired
 
 // ErrBusy says that a device is in use on this machine.
@@ -27,7 +27,7 @@ var ErrBusy = errors.New("the device is in use")
 
 // Options say what is attached, and how.
 type Options struct {
-	Network, Address string // of the NBD door: "tcp" or "unix"
+	Network, Address string // of the NBD server: "tcp" or "unix"
 	Export           string // VOLUME or VOLUME@POINT
 	Device           string // /dev/nbdN, or "auto" for one that is free
 
@@ -152,7 +152,7 @@ func Detach(device string, force bool) error {
 		return err
 	}
 	defer k.close()
-	if err := settle(path(index), force); err != nil {
+	if err := writeBack(path(index), force); err != nil {
 		return err
 	}
 	err = k.disconnect(index)
@@ -162,8 +162,8 @@ func Detach(device string, force bool) error {
 	return err
 }
 
-// settle writes what the page cache holds of a device.
-func settle(device string, force bool) error {
+// writeBack writes what the page cache holds of a device.
+func writeBack(device string, force bool) error {
 	f, err := os.OpenFile(device, os.O_RDONLY|unix.O_EXCL, 0)
 	if errors.Is(err, unix.EBUSY) {
 		err = fmt.Errorf("%w: %s: %w", ErrBusy, device, err)
@@ -177,7 +177,7 @@ func settle(device string, force bool) error {
 	return err
 }
 
-// Network splits the address of an NBD door, HOST:PORT or unix:/PATH.
+// Network splits the address of an NBD server, HOST:PORT or unix:/PATH.
 func Network(addr string) (network, address string, err error) {
 	if p, ok := strings.CutPrefix(addr, "unix:"); ok {
 		return "unix", p, nil

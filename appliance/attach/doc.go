@@ -5,5 +5,5 @@
 // that breaks is told by the kernel to those who listen; Watch makes a new one and gives it to the device, whose
 // requests wait for it.
 //
-// The kernel's client has no TLS. Nothing here works around that: a door that requires TLS is refused by name.
+// The kernel's client has no TLS. Nothing here works around that: a frontend that requires TLS is refused by name.
 package attach

@@ -31,7 +31,7 @@ const (
 )
 
 // parts of a data folder that are configuration: files, and folders with all below them.
-var parts = []string{"gateway.json", "access", "admin", certsPart, "hooks", "nbd-tls", "web"}
+var parts = []string{"gateway.json", "group-records", "access", "admin", certsPart, "hooks", "nbd-tls", "web"}
 
 // content is the first file of a backup.
 type content struct {

@@ -153,11 +153,11 @@ func TestBadInput(t *testing.T) {
 	}
 }
 
-// The NBD door's certificate is signed by an authority that stays when it is made anew; one of an earlier version stays, too.
+// The NBD server's certificate is signed by an authority that stays when it is made anew; one of an earlier version stays, too.
 func TestDoor(t *testing.T) {
 	dir, now := t.TempDir(), time.Now()
 	for i, at := range []time.Time{now, now.AddDate(0, 0, leafDays-5)} {
-		w, err := OpenDoor(dir, []string{"localhost"}, at)
+		w, err := OpenNBD(dir, []string{"localhost"}, at)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -174,7 +174,7 @@ func TestDoor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w, err := OpenDoor(old, nil, now); err != nil || w.Fingerprint != before.Fingerprint {
+	if w, err := OpenNBD(old, nil, now); err != nil || w.Fingerprint != before.Fingerprint {
 		t.Errorf("a certificate that clients know was replaced, %v", err)
 	}
 }

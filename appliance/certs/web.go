@@ -30,14 +30,14 @@ type signer struct {
 	key  *ecdsa.PrivateKey
 }
 
-// OpenDoor is OpenWeb for the NBD door, whose certificate is signed by an authority in the same folder: QEMU trusts no other
+// OpenNBD is OpenWeb for the NBD server, whose certificate is signed by an authority in the same folder: QEMU trusts no other
 // certificates than those of authorities, and clients need no other file when the certificate is made anew. One that an
 // earlier version has made, which clients may know, stays until its end.
-func OpenDoor(dir string, names []string, now time.Time) (*Web, error) {
+func OpenNBD(dir string, names []string, now time.Time) (*Web, error) {
 	return openWeb(dir, names, now, func() (*signer, error) {
 		cert, err := readCert(filepath.Join(dir, caFile))
 		if errors.Is(err, os.ErrNotExist) {
-			cert, key, err := makeAuthority(dir, "Weir NBD door", nil, now)
+			cert, key, err := makeAuthority(dir, "Weir NBD server", nil, now)
 			return &signer{cert, key}, err
 		}
 		if err != nil {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -11,6 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/classify/engine"
 )
 
@@ -31,8 +33,9 @@ type Config struct {
 	// Gateway.
 	NBD         string `yaml:"nbd" for:"gateway up"`
 	ISCSI       string `yaml:"iscsi" for:"gateway up"`
-	Doors       `yaml:",inline"`
+	Frontends   `yaml:",inline"`
 	Providers   []string `yaml:"providers" for:"gateway"` // HOST:PORT of some provider nodes
+	Groups      []Group  `yaml:"groups" for:"gateway up"`
 	Volumes     []Volume `yaml:"volumes" for:"gateway up"`
 	Disks       []Disk   `yaml:"disks" for:"gateway up"`
 	Epoch       Duration `yaml:"epoch" for:"gateway up"`       // seal at least so often
@@ -46,7 +49,7 @@ type Config struct {
 	IndexBytes  Size               `yaml:"index_bytes" for:"gateway up"` // memory that the index of earlier content may grow to; 0: 0.1 % of the volumes and 32 MiB, at most an eighth of the memory
 	Takeover    bool               `yaml:"takeover" for:"gateway up"`    // take the group from another gateway
 
-	RPO    Duration `yaml:"rpo" for:"gateway up"` // recovery point objective of the group; 0: none
+	RPO    Duration `yaml:"rpo" for:"gateway up"` // recovery point objective of groups without their own; 0: none
 	Alerts Alerts   `yaml:"alerts"`               // who is told what is wrong
 
 	Limit     string `yaml:"limit" for:"gateway up"`      // schedule of the link's limit (appliance/bandwidth); empty: none
@@ -77,6 +80,7 @@ type Config struct {
 // Volume is a volume to open, or to make when there is none of the name.
 type Volume struct {
 	Name      string `yaml:"name"`
+	Group     string `yaml:"group,omitempty"` // in which it is made; empty: main
 	Size      Size   `yaml:"size"`
 	BlockSize int    `yaml:"block_size"`
 }
@@ -97,7 +101,7 @@ func Default() Config {
 		Epoch: Duration(time.Second), EpochBytes: 64 << 20, LogBudget: 4 << 30, Replication: true, Writes: WritesStable,
 		ServeNBD: Off, ServeISCSI: Off, Lending: "cluster", Encryption: Encryption{NewPacks: true}, S3: defaultS3(),
 		ScrubEvery: Duration(7 * 24 * time.Hour),
-		Doors:      Doors{NBDTLS: Off},
+		Frontends:  Frontends{NBDTLS: Off},
 	}
 }
 
@@ -114,7 +118,7 @@ func CheckVolumeName(name string) error {
 	return nil
 }
 
-// ParseVolume reads NAME:SIZE or NAME:SIZE:BLOCKSIZE.
+// ParseVolume reads [GROUP/]NAME:SIZE[:BLOCKSIZE].
 func ParseVolume(s string) (Volume, error) {
 	part := strings.Split(s, ":")
 	if len(part) < 2 || len(part) > 3 {
@@ -125,6 +129,12 @@ func ParseVolume(s string) (Volume, error) {
 		return Volume{}, fmt.Errorf("volume %q: %w", s, err)
 	}
 	v := Volume{Name: part[0], Size: size}
+	if group, name, ok := strings.Cut(v.Name, "/"); ok {
+		if err := CheckGroupName(group); err != nil {
+			return Volume{}, fmt.Errorf("volume %q: %w", s, err)
+		}
+		v.Group, v.Name = group, name
+	}
 	if len(part) == 3 {
 		b, err := ParseSize(part[2])
 		if err != nil {
@@ -152,6 +162,9 @@ func (v *Volume) check() error {
 		v.BlockSize = DefaultBlockSize
 	}
 	if err := CheckVolumeName(v.Name); err != nil {
+		return err
+	}
+	if err := CheckGroupName(cmp.Or(v.Group, api.DefaultGroup)); err != nil {
 		return err
 	}
 	if v.BlockSize != 512 && v.BlockSize != 4096 {
@@ -215,21 +228,14 @@ func (c *Config) check() error {
 		"serve_nbd": c.ServeNBD, "serve_iscsi": c.ServeISCSI} {
 		errs = append(errs, in(checkAddress(name, addr), name))
 	}
-	errs = append(errs, c.checkDoors(), c.checkSurface(), in(c.Encryption.check(), "encryption"), in(c.S3.check(), "s3"))
+	errs = append(errs, c.checkFrontends(), c.checkSurface(), in(c.Encryption.check(), "encryption"), in(c.S3.check(), "s3"))
 	errs = append(errs, in(c.Alerts.check(), "alerts"))
 	for i, p := range c.Providers {
 		if checkPort(p) != nil {
 			errs = append(errs, in(in(fmt.Errorf("providers: %q is not HOST:PORT, such as p1.example:8481", p), item("", i)), "providers"))
 		}
 	}
-	seen := make(map[string]bool)
-	for i := range c.Volumes {
-		errs = append(errs, in(c.Volumes[i].check(), item("volumes", i)))
-		if seen[c.Volumes[i].Name] {
-			errs = append(errs, in(fmt.Errorf("volume %s is named twice", c.Volumes[i].Name), item("volumes", i)))
-		}
-		seen[c.Volumes[i].Name] = true
-	}
+	errs = append(errs, c.checkGroups())
 	for i := range c.Disks {
 		errs = append(errs, in(c.Disks[i].check(), item("disks", i)))
 	}
@@ -302,6 +308,8 @@ func (c *Config) CheckProvider() error {
 		return c.refuse("a provider needs --listen HOST:PORT", "listen")
 	case c.Bootstrap && c.Join != "":
 		return c.refuse("--bootstrap begins a cluster and --join enters one: give one of them", "join")
+	case len(c.Groups) > 0:
+		return c.refuse("groups are a gateway's to configure", "groups")
 	case len(c.Volumes)+len(c.Disks)+len(c.Providers) > 0:
 		return c.refuse("volumes, disks and providers are a gateway's to configure", "volumes", "disks", "providers")
 	}

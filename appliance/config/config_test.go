@@ -28,13 +28,13 @@ func TestParseSize(t *testing.T) {
 
 func TestParseVolumeAndDisk(t *testing.T) {
 	v, err := ParseVolume("v:2G")
-	if err != nil || v != (Volume{"v", 2 << 30, 512}) {
+	if err != nil || v != (Volume{"v", "", 2 << 30, 512}) {
 		t.Errorf("v:2G is %+v, %v", v, err)
 	}
 	if v, err = ParseVolume("db-1:512M:4096"); err != nil || v.BlockSize != 4096 {
 		t.Errorf("db-1:512M:4096 is %+v, %v", v, err)
 	}
-	for _, in := range []string{"v", "v:", ":1G", "v:1000", "v:1G:1024", "V:1G", "a/b:1G", "v:1G:512:1"} {
+	for _, in := range []string{"v", "v:", ":1G", "v:1000", "v:1G:1024", "V:1G", "a/b/c:1G", "/b:1G", "A/b:1G", "main.restoring/b:1G", "v:1G:512:1"} {
 		if v, err := ParseVolume(in); err == nil {
 			t.Errorf("%q was read as %+v", in, v)
 		}
@@ -76,7 +76,7 @@ disks:
 	want := Default()
 	want.Data, want.Epoch, want.EpochBytes, want.Replication = "/srv/weir", Duration(250*time.Millisecond), 8<<20, false
 	want.ScrubEvery = 0
-	want.Volumes = []Volume{{"v", 2 << 30, 512}, {"w", 1 << 30, 4096}}
+	want.Volumes = []Volume{{"v", "", 2 << 30, 512}, {"w", "", 1 << 30, 4096}}
 	want.Disks = []Disk{
 		{Volume: "v", Kind: "raw", Place: "/srv/v.img", Policy: "refuse"}, {Volume: "w", Kind: "raw", Place: "/srv/w.img", Policy: "refuse"},
 	}
@@ -128,7 +128,7 @@ func TestContradictions(t *testing.T) {
 		"short epoch":         {func(c *Config) { c.Epoch = 1 }, (*Config).CheckUp},
 		"small log":           {func(c *Config) { c.LogBudget = 1 << 20 }, (*Config).CheckUp},
 		"up with providers":   {func(c *Config) { c.Providers = []string{"a:1"} }, (*Config).CheckUp},
-		"same volume twice":   {func(c *Config) { c.Volumes = []Volume{{"v", 4096, 0}, {"v", 4096, 0}} }, (*Config).CheckUp},
+		"same volume twice":   {func(c *Config) { c.Volumes = []Volume{{"v", "", 4096, 0}, {"v", "", 4096, 0}} }, (*Config).CheckUp},
 		"gateway alone":       {func(*Config) {}, (*Config).CheckGateway},
 		"bootstrap and join":  {func(c *Config) { c.Bootstrap, c.Join = true, "a:1" }, (*Config).CheckProvider},
 		"provider off":        {func(c *Config) { c.Listen = Off }, (*Config).CheckProvider},

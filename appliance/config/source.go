@@ -25,7 +25,7 @@ type source struct {
 type entry struct {
 	line  int
 	value string // of a scalar
-	empty bool   // nothing stands behind the key
+	empty bool   // nothing stands after the key
 }
 
 // walk calls visit with every value below n, its path and the line of its key. visit may change the value, and is then called

@@ -20,7 +20,7 @@ const (
 	block        = 4096
 )
 
-// write is one request to the NBD door.
+// write is one request to the NBD server.
 type write struct {
 	off  int64
 	data []byte
@@ -75,7 +75,7 @@ func (d *demo) update(ctx context.Context) error {
 	}
 	s.WriteSeconds = time.Since(began).Seconds()
 	d.report.UpdatesPerSecond = float64(s.Writes) / s.WriteSeconds
-	return d.settle(ctx, s)
+	return d.follow(ctx, s)
 }
 
 // round changes a few bytes in some of the used blocks and returns the writes of whole blocks that this takes.
@@ -104,11 +104,11 @@ func (d *demo) step(ctx context.Context, name string, batch []write) error {
 		return fmt.Errorf("step %s: %w", name, err)
 	}
 	s.WriteSeconds = time.Since(began).Seconds()
-	return d.settle(ctx, s)
+	return d.follow(ctx, s)
 }
 
-// settle waits until the disk has followed what a step wrote, and notes the step.
-func (d *demo) settle(ctx context.Context, s Step) error {
+// follow waits until the disk has followed what a step wrote, and notes the step.
+func (d *demo) follow(ctx context.Context, s Step) error {
 	w, err := d.system.Wait(ctx, volume, func(api.Progress) {})
 	if err != nil {
 		return fmt.Errorf("step %s: waiting for the disk: %w", s.Name, err)

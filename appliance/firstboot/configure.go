@@ -90,7 +90,7 @@ func (m *Machine) takeDisk(ctx context.Context, format bool) error {
 	if m.mounted() != "" {
 		return nil
 	}
-	if err := m.settle(ctx); err != nil {
+	if err := m.awaitDisks(ctx); err != nil {
 		return err
 	}
 	id := m.remembered()

@@ -58,8 +58,8 @@ func (m *Machine) taken(name string) string {
 	if parts, _ := filepath.Glob(filepath.Join(at, name+"*")); len(parts) > 0 {
 		return "it has partitions"
 	}
-	if held, _ := os.ReadDir(filepath.Join(at, "holders")); len(held) > 0 {
-		return "it is part of " + held[0].Name()
+	if holders, _ := os.ReadDir(filepath.Join(at, "holders")); len(holders) > 0 {
+		return "it is part of " + holders[0].Name()
 	}
 	dev := filepath.Join(m.Dev, name)
 	f, err := os.OpenFile(dev, os.O_RDONLY|unix.O_EXCL, 0)

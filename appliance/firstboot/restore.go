@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// backupBytesMax bounds a backup on a seed: it is held in memory until there is a data disk.
+// backupBytesMax bounds a backup on a seed: it is kept in memory until there is a data disk.
 const backupBytesMax = 64 << 20
 
 // readBackups reads the backups of roles beside user-data: up.tar, gateway.tar or provider.tar.

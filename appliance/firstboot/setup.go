@@ -13,8 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstor/weir/intercept/durable"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 // Machine is where an appliance is set up. The paths are /, /dev and /sys but in tests.
@@ -50,7 +51,7 @@ func (m *Machine) Setup(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	if id == "" { // a second disk with a label, or a second empty one, may come yet
-		if err := m.settle(ctx); err != nil {
+		if err := m.awaitDisks(ctx); err != nil {
 			return nil, err
 		}
 	}

@@ -151,7 +151,7 @@ func (d *tarDisk) Read(p []byte) (int, error) {
 	}
 }
 
-// zipFlagsKnown are the options of deflate, sizes behind the content, and names in UTF-8 (APPNOTE.TXT, section 4.4.4). Of the others
+// zipFlagsKnown are the options of deflate, sizes after the content, and names in UTF-8 (APPNOTE.TXT, section 4.4.4). Of the others
 // three say that a file is encrypted.
 const zipFlagsKnown = 0x2 | 0x4 | 0x8 | 0x800
 

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	pieceBytes  = 1 << 20 // read at once; pieces begin at multiples of it
-	workers     = 8       // pieces on their way
-	askedBytes  = 1 << 30 // range whose extents are asked for at once
-	settleBytes = 256 << 20
-	gapMin      = 64 << 10 // zeroes between two runs that are read when there are too many
-	runsMax     = 1 << 18  // 4 MiB of them
+	pieceBytes = 1 << 20 // read at once; pieces begin at multiples of it
+	workers    = 8       // pieces on their way
+	askedBytes = 1 << 30 // range whose extents are asked for at once
+	syncBytes  = 256 << 20
+	gapMin     = 64 << 10 // zeroes between two runs that are read when there are too many
+	runsMax    = 1 << 18  // 4 MiB of them
 )
 
 // Sink takes what is copied; what it is not given is zeroes. WriteAt may be called from several goroutines, the others from one.
@@ -67,7 +67,7 @@ func Copy(ctx context.Context, dst Sink, src Source, report func(done, total int
 	return dst.Sync()
 }
 
-// dataOf returns what of a source may not be zero, in pieces that lie within a multiple of settleBytes each, and how many bytes
+// dataOf returns what of a source may not be zero, in pieces that lie within a multiple of syncBytes each, and how many bytes
 // of it the source has told. Of more pieces than most, those with the least between them become one.
 func dataOf(ctx context.Context, src Source, most int) (runs []run, data int64, err error) {
 	for off := int64(0); off < src.Size(); {
@@ -85,18 +85,18 @@ func dataOf(ctx context.Context, src Source, most int) (runs []run, data int64, 
 			}
 			off += e.Len
 		}
-		for gap := int64(gapMin); len(runs) > most && gap <= settleBytes; gap *= 2 {
+		for gap := int64(gapMin); len(runs) > most && gap <= syncBytes; gap *= 2 {
 			runs = joined(runs, gap)
 		}
 	}
 	return runs, data, nil
 }
 
-// joined makes one of neighbours with less than gap between them, in place. None reaches over a multiple of settleBytes.
+// joined makes one of neighbours with less than gap between them, in place. None reaches over a multiple of syncBytes.
 func joined(runs []run, gap int64) []run {
 	out := runs[:1]
 	for _, r := range runs[1:] {
-		if last := &out[len(out)-1]; r.off-last.end < gap && last.off/settleBytes == r.off/settleBytes {
+		if last := &out[len(out)-1]; r.off-last.end < gap && last.off/syncBytes == r.off/syncBytes {
 			last.end = r.end
 		} else {
 			out = append(out, r)
@@ -105,11 +105,11 @@ func joined(runs []run, gap int64) []run {
 	return out
 }
 
-// appendRun adds [off, end), which lies behind all runs.
+// appendRun adds [off, end), which lies beyond all runs.
 func appendRun(runs []run, off, end int64) []run {
 	for off < end {
-		to := min(end, (off/settleBytes+1)*settleBytes)
-		if n := len(runs); n > 0 && runs[n-1].end == off && off%settleBytes != 0 {
+		to := min(end, (off/syncBytes+1)*syncBytes)
+		if n := len(runs); n > 0 && runs[n-1].end == off && off%syncBytes != 0 {
 			runs[n-1].end = to
 		} else {
 			runs = append(runs, run{off, to})
@@ -119,9 +119,9 @@ func appendRun(runs []run, off, end int64) []run {
 	return runs
 }
 
-// batch is how many of the runs to copy before what was written is settled, settleBytes at least, and their length.
+// batch is how many of the runs to copy before what was written is synced, syncBytes at least, and their length.
 func batch(runs []run) (n int, bytes int64) {
-	for n < len(runs) && bytes < settleBytes {
+	for n < len(runs) && bytes < syncBytes {
 		bytes += runs[n].end - runs[n].off
 		n++
 	}

@@ -121,7 +121,7 @@ func TestManyRuns(t *testing.T) {
 		}
 		end, covered := int64(0), int64(0)
 		for _, r := range runs {
-			if r.off < end || r.end <= r.off || r.off/settleBytes != (r.end-1)/settleBytes {
+			if r.off < end || r.end <= r.off || r.off/syncBytes != (r.end-1)/syncBytes {
 				t.Fatalf("%+v behind %d", r, end)
 			}
 			end, covered = r.end, covered+r.end-r.off

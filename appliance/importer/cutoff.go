@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// uncut refuses an image whose tables name content behind the end of its file, as a download or a copy that broke off leaves it. QEMU
+// uncut refuses an image whose tables name content beyond the end of its file, as a download or a copy that broke off leaves it. QEMU
 // reads zeroes there without a word.
 func uncut(ctx context.Context, at section, format string, info imageInfo) error {
 	file, err := at.forQEMU(format)
@@ -39,7 +39,7 @@ func uncut(ctx context.Context, at section, format string, info imageInfo) error
 		})
 	}
 	if short != "" {
-		return fmt.Errorf("%w: %s is cut off: the image has content behind its end; copy or download it again", ErrSource, short)
+		return fmt.Errorf("%w: %s is cut off: the image has content beyond its end; copy or download it again", ErrSource, short)
 	}
 	return err
 }
@@ -74,7 +74,7 @@ func eachLine(ctx context.Context, args []string, f func(string)) error {
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		f(lines.Text())
 	}
-	_, _ = io.Copy(io.Discard, out) // behind a line that is too long
+	_, _ = io.Copy(io.Discard, out) // after a line that is too long
 	_ = c.Wait()
 	return context.Cause(ctx)
 }

@@ -100,7 +100,7 @@ func (s *fileSource) Extents(off, n int64) ([]Extent, error) {
 
 func (s *fileSource) Close() error { return s.f.Close() }
 
-// readAvailable fills p from f at off, with zeroes behind the end.
+// readAvailable fills p from f at off, with zeroes beyond the end.
 func readAvailable(f io.ReaderAt, p []byte, off int64) error {
 	n, err := f.ReadAt(p, off)
 	clear(p[n:])

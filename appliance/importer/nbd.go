@@ -115,7 +115,7 @@ func (s *nbdSource) Extents(off, n int64) ([]Extent, error) {
 }
 
 // do calls f with a connection, and again with another one when that has ended. One on which f is not answered is ended too,
-// since it may be the line that is silent and not the server; that is tried once.
+// since it may be the link that is silent and not the server; that is tried once.
 func (s *nbdSource) do(f func(*client.Client) error) error {
 	for unanswered := 0; ; {
 		s.mu.Lock()

@@ -78,7 +78,7 @@ func (s *packedSource) survey(ctx context.Context) (*diskimage.Format, error) {
 		if !leaf.IsZero(b) {
 			s.runs = appendRun(s.runs, s.size, s.size+int64(n))
 			if len(s.runs) > runsMax {
-				s.runs = joined(s.runs, settleBytes)
+				s.runs = joined(s.runs, syncBytes)
 			}
 		}
 		s.size += int64(n)

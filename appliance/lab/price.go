@@ -104,7 +104,7 @@ func (c *counter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// image is a codec.View of a file; behind its end are zeroes.
+// image is a codec.View of a file; beyond its end are zeroes.
 type image struct{ f *os.File }
 
 // ReadAt implements codec.View.

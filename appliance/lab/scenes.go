@@ -77,7 +77,7 @@ func (s *stage) room(n int) int {
 	return at
 }
 
-// record writes a copy of a block into the journal, behind a descriptor now and then.
+// record writes a copy of a block into the journal, after a descriptor now and then.
 func (s *stage) record(block int) {
 	if s.journal+2*blockBytes > textAt {
 		s.journal = journalAt

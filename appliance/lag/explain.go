@@ -21,7 +21,7 @@ var bottlenecks = []struct {
 func Explain(f Facts) api.Lag {
 	t := f.times()
 	out := api.Lag{
-		Group: f.Group, At: f.Now, LagSeconds: f.Lag.Seconds(), Behind: f.behind(),
+		Group: f.Group, At: f.Now, LagSeconds: f.Lag.Seconds(), Behind: f.lags(),
 		ObjectiveSeconds: f.Objective.Seconds(), ObjectiveMet: f.Objective <= 0 || f.Lag <= f.Objective,
 		WindowSeconds: t.Sum().Seconds(), Epochs: f.Stages.Epochs, HostBytes: f.Stages.Recent.HostBytes, PackBytes: f.Stages.Recent.PackBytes,
 		WaitingBytes: f.Waiting, Overflow: f.Overflow, DirtyingBytes: f.Dirtying, DrainingBytes: f.Draining,
@@ -44,13 +44,13 @@ func (f *Facts) bottleneck(t stages.Times) string {
 		return api.LagOff
 	case f.State == replicate.Blocked || f.State == replicate.Fenced || f.State == replicate.Stopped:
 		return api.LagOperator
-	case f.behind() && f.noRoom():
+	case f.lags() && f.noRoom():
 		return api.LagProviderDisk
-	case f.behind() && f.quorumLost():
+	case f.lags() && f.quorumLost():
 		return api.LagQuorum
-	case f.behind() && f.unreachable():
+	case f.lags() && f.unreachable():
 		return api.LagLink
-	case !f.behind():
+	case !f.lags():
 		return api.LagSource
 	case f.Stages.Stage == stages.Sending && f.Stages.For > 2*slack && f.Stages.UnderWay.OnLink():
 		return api.LagLink // whatever held up the epochs before

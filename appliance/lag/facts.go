@@ -40,8 +40,8 @@ type Facts struct {
 // slack is what a lag may have beyond two intervals before a group counts as behind: a commit takes its time too.
 const slack = time.Second
 
-// behind reports whether the lag is longer than sealing and one epoch on its way explain.
-func (f *Facts) behind() bool { return f.Lag > 2*f.Interval+slack }
+// lags reports whether the lag is longer than sealing and one epoch on its way explain.
+func (f *Facts) lags() bool { return f.Lag > 2*f.Interval+slack }
 
 // quorumLost reports whether too few nodes answer to agree on anything.
 func (f *Facts) quorumLost() bool {

@@ -34,8 +34,8 @@ type System interface {
 	Fill(ctx context.Context, c *Clone) error
 }
 
-// Cutover takes m through its steps; a step that was done behind the point of no return is not repeated. Before that
-// point a failure, or the end of ctx, undoes what was done and leaves the migration following; behind it the migration
+// Cutover takes m through its steps; a step that was done beyond the point of no return is not repeated. Before that
+// point a failure, or the end of ctx, undoes what was done and leaves the migration following; beyond it the migration
 // stays fenced, and Cutover is called again. report is called as each step begins; m is saved before and after each.
 func Cutover(ctx context.Context, sys System, store Store, m *Migration, report func(Step)) error {
 	if !m.Active() {

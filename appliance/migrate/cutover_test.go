@@ -109,7 +109,7 @@ func everyStepFails(t *testing.T, steps []Step, kind *Migration) {
 			}
 			again := w.calls[before:]
 			if beyond && (slices.Contains(again, "hold") || !slices.Equal(again, stepNames(s))) {
-				t.Errorf("behind the point of no return %v was repeated", again)
+				t.Errorf("beyond the point of no return %v was repeated", again)
 			}
 			if !beyond && !slices.Equal(again, stepNames(Drain)) {
 				t.Errorf("the second time did %v", again)

@@ -8,7 +8,7 @@ type State string
 const (
 	Following State = "following" // the destination follows; a cutover can begin
 	Cutting   State = "cutover"   // a cutover runs, or was cut off
-	Fenced    State = "fenced"    // behind the point of no return, not all steps done
+	Fenced    State = "fenced"    // beyond the point of no return, not all steps done
 	Done      State = "done"
 	Aborted   State = "aborted"
 )

@@ -38,7 +38,7 @@ const (
 	stepTime  = time.Second      // that a step takes at least
 	stepsKept = 8                // that a rate is taken from
 	aloneMax  = 2                // how much faster or slower it may become, while there was only one
-	stallTime = 30 * time.Second // without a step, at least, behind which nothing is said any more
+	stallTime = 30 * time.Second // without a step, at least, after which nothing is said any more
 )
 
 // Pace measures how fast something gets done, from looks at what is left of it. The zero value is ready. Not safe for

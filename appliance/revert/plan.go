@@ -119,7 +119,7 @@ func (it item) at(p replicate.Kept) (replicate.VolumeState, bool) {
 	return p.Volumes[i], true
 }
 
-// DryRun says what Run would do if nothing was written behind the point newest.
+// DryRun says what Run would do if nothing was written after the point newest.
 func (r *Reverter) DryRun(ctx context.Context, q Request, newest replicate.Kept) (api.Revert, error) {
 	items, out, err := r.plan(q)
 	out.DryRun = true
@@ -145,7 +145,7 @@ func (r *Reverter) nobodyWaits(q Request, items []item) error {
 	if q.Yes || !r.opt.Group.SyncStatus().On {
 		return nil
 	}
-	for _, p := range r.opt.Access.Places() {
+	for _, p := range r.opt.Access.Sessions() {
 		v, err := r.opt.Group.Volume(p.Name) // none for points and clones
 		if err == nil && !p.ReadOnly() && !slices.ContainsFunc(items, func(it item) bool { return it.id == v.ID() }) {
 			return api.Advise(fmt.Errorf("%w: the group is in mode sync, so %s at volume %s would wait until the revert is committed", api.ErrConflict, p.Client, p.Name),

@@ -29,7 +29,7 @@ func revision(v string) (upstream, revision string) {
 	return v, ""
 }
 
-// compare is negative, 0 or positive as a comes before b, is as b, or comes behind it: texts and numbers take turns.
+// compare is negative, 0 or positive as a comes before b, is as b, or comes after it: texts and numbers take turns.
 func compare(a, b string) int {
 	for a != "" || b != "" {
 		for a != "" && !digit(a[0]) || b != "" && !digit(b[0]) {

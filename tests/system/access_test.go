@@ -155,7 +155,7 @@ func TestTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	run(t, ctx, "nbdinfo", "--size", uri(dir)) // the door goes on with what it has
-	wants(t, logOf(t, d), "the NBD door goes on with the certificates that it has")
+	wants(t, logOf(t, d), "the NBD server goes on with the certificates that it has")
 }
 
 // A door without certificates of its own makes one, which a client can trust.

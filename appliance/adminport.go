@@ -9,11 +9,14 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/audit"
 	"github.com/weirstor/weir/admin/auth"
+	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/appliance/config"
 )
 
@@ -22,8 +25,20 @@ const adminCloseTimeout = 5 * time.Second
 // adminFolder holds what the admin port keeps, below the data folder.
 const adminFolder = "admin"
 
-// startAdmin opens the admin port: over TLS outside loopback. While there are no users, it makes a setup token.
-func (s *System) startAdmin() error {
+// adminPort serves the API and the pages, and leaves the run files by which commands find them. It knows the other parts only as
+// admin.Backend.
+type adminPort struct {
+	*process
+	token    string
+	sessions *auth.Sessions
+	audit    *audit.Log // nil while the port is off
+	setup    string     // where the first user is made, with the setup token; empty when there are users
+	web      *serverTLS // nil without TLS
+	run      atomic.Pointer[runfile.Announcement]
+}
+
+// start opens the admin port: over TLS outside loopback. While there are no users, it makes a setup token.
+func (s *adminPort) start(backend admin.Backend) error {
 	l, err := s.adminListener()
 	if err != nil || l == nil {
 		return err
@@ -55,7 +70,7 @@ func (s *System) startAdmin() error {
 		return errors.Join(err, l.Close())
 	}
 	server, err := admin.New(admin.Options{
-		Backend: s, Journal: s.journal, Logger: log, Gate: gate, SSO: provider, Dir: dir, Loopback: local, Proxies: proxies, Hosts: s.hosts(),
+		Backend: backend, Journal: s.journal, Logger: log, Gate: gate, SSO: provider, Dir: dir, Loopback: local, Proxies: proxies, Hosts: s.hosts(),
 	})
 	if err != nil {
 		return errors.Join(err, l.Close())
@@ -67,14 +82,14 @@ func (s *System) startAdmin() error {
 		defer cancel()
 		return server.Close(ctx)
 	})
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.addresses.Admin, s.mu.addresses.Page = l.Addr().String(), page
+	s.listensAt(func(at *api.Addresses) {
+		at.Admin, at.Page = l.Addr().String(), page
+	})
 	return nil
 }
 
 // adminListener opens the admin port, or takes the one of the service manager; nil when none is wanted.
-func (s *System) adminListener() (net.Listener, error) {
+func (s *adminPort) adminListener() (net.Listener, error) {
 	list := s.inherited("admin")
 	if len(list) > 1 {
 		return nil, errors.Join(fmt.Errorf("%w: %d sockets are called admin, want one", api.ErrInvalid, len(list)), closeAll(list))
@@ -89,7 +104,7 @@ func (s *System) adminListener() (net.Listener, error) {
 }
 
 // hosts are the names under which the admin port may be asked for besides addresses.
-func (s *System) hosts() []string {
+func (s *process) hosts() []string {
 	if h, err := os.Hostname(); err == nil {
 		return append([]string{strings.ToLower(h)}, s.cfg.Hosts...)
 	}
@@ -97,7 +112,7 @@ func (s *System) hosts() []string {
 }
 
 // webNames are the names that the certificate of the admin port is made for.
-func (s *System) webNames(a net.Addr) []string {
+func (s *process) webNames(a net.Addr) []string {
 	names := append([]string{"localhost"}, s.hosts()...)
 	if t, ok := a.(*net.TCPAddr); ok && !t.IP.IsUnspecified() {
 		return append(names, t.IP.String())
@@ -130,4 +145,15 @@ func pageHost(a net.Addr) string {
 func isLoopback(a net.Addr) bool {
 	t, ok := a.(*net.TCPAddr)
 	return ok && t.IP.IsLoopback()
+}
+
+// announce leaves the run files.
+func (s *adminPort) announce() (*runfile.Announcement, error) {
+	d := runfile.Daemon{Addresses: s.Addresses(), Token: s.token}
+	if s.web != nil {
+		d.Certificate = s.web.pem()
+	}
+	run, err := runfile.Announce(s.cfg.Data, d)
+	s.run.Store(run)
+	return run, err
 }

@@ -7,6 +7,6 @@ import (
 )
 
 // Backup implements admin.Keeper.
-func (s *System) Backup(w io.Writer) error {
+func (s *overview) Backup(w io.Writer) error {
 	return backup.Save(w, s.cfg.Data, CertsDir(s.cfg), s.clock.Now())
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/access"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/raftstore/clone"
 	"github.com/weirstor/weir/target"
@@ -13,37 +14,37 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// cloneDoors are the doors of a provider: they serve its clones and nothing else.
-type cloneDoors struct{ system *System }
+// cloneExports is what the NBD server of a node serves: its clones and nothing else.
+type cloneExports struct{ clones *clones }
 
-var _ nbd.Exports = cloneDoors{}
+var _ nbd.Exports = cloneExports{}
 
-// startCloneDoors opens the doors of a provider that are configured.
-func (s *System) startCloneDoors() (err error) {
-	if s.served.guests, err = openNodeRules(s); err != nil {
+// startForClones opens the frontends of a provider that are configured.
+func (s *frontends) startForClones() error {
+	rules, err := openNodeRules(s.process)
+	if err != nil {
 		return err
 	}
-	if err := s.startNBD(&s.served, cloneDoors{s}, "serve-nbd", "NBD door for clones", s.cfg.ServeNBD); err != nil {
+	s.admit(rules)
+	if err := s.startNBD(cloneExports{s.clones}, "serve-nbd", "NBD server for clones", s.cfg.ServeNBD); err != nil {
 		return err
 	}
 	if s.cfg.ServeISCSI != config.Off {
-		list, err := s.listeners("serve-iscsi", "iSCSI door for clones", s.cfg.ServeISCSI)
+		list, err := s.listeners("serve-iscsi", "iSCSI target for clones", s.cfg.ServeISCSI)
 		if err != nil {
 			return err
 		}
-		s.served.iscsi = iscsi.NewServer(cloneTargets{cloneDoors{s}}, iscsi.Options{Logger: s.log.With("room", "iscsi"), Attach: s.served.guests.attachISCSI})
-		s.serve("iSCSI door for clones", list, s.served.iscsi)
-		s.mu.Lock()
-		s.mu.addresses.ISCSI, s.mu.addresses.ISCSIListeners = addressesOf(list)
-		s.mu.Unlock()
+		s.iscsi = iscsi.NewServer(cloneTargets{cloneExports{s.clones}, rules}, iscsi.Options{Logger: s.log.With("room", "iscsi"), Attach: s.admission.attachISCSI})
+		s.serve("iSCSI target for clones", list, s.iscsi)
+		s.listensAt(func(at *api.Addresses) { at.ISCSI, at.ISCSIListeners = addressesOf(list) })
 	}
-	tellExposed(s)
+	s.tellExposed()
 	return nil
 }
 
-func (c cloneDoors) device(name string) (*clone.Device, error) {
+func (c cloneExports) device(name string) (*clone.Device, error) {
 	volume, of, _ := strings.Cut(name, "@")
-	d, err := c.system.cloneDevice(volume, of)
+	d, err := c.clones.cloneDevice(volume, of)
 	if found, ok := d.(*clone.Device); ok && err == nil {
 		return found, nil
 	}
@@ -54,7 +55,7 @@ func (c cloneDoors) device(name string) (*clone.Device, error) {
 }
 
 // Export implements nbd.Exports.
-func (c cloneDoors) Export(name string) (target.Device, nbd.ExportInfo, error) {
+func (c cloneExports) Export(name string) (target.Device, nbd.ExportInfo, error) {
 	d, err := c.device(name)
 	if errors.Is(err, api.ErrNotFound) {
 		err = fmt.Errorf("%w: %w", nbd.ErrUnknownExport, err)
@@ -66,16 +67,19 @@ func (c cloneDoors) Export(name string) (target.Device, nbd.ExportInfo, error) {
 }
 
 // List implements nbd.Exports.
-func (c cloneDoors) List() []nbd.ExportInfo {
+func (c cloneExports) List() []nbd.ExportInfo {
 	var out []nbd.ExportInfo
-	for _, d := range c.system.cloneDevices() {
+	for _, d := range c.clones.cloneDevices() {
 		out = append(out, nbd.ExportInfo{Name: d.Name(), Description: "clone", Owner: rulesKey(d)})
 	}
 	return out
 }
 
-// cloneTargets shows the same to the iSCSI door.
-type cloneTargets struct{ doors cloneDoors }
+// cloneTargets shows the same to the iSCSI target.
+type cloneTargets struct {
+	exports cloneExports
+	rules   *access.Table
+}
 
 var _ iscsi.Targets = cloneTargets{}
 
@@ -85,7 +89,7 @@ func (t cloneTargets) Target(iqn string) (target.Device, iscsi.TargetInfo, error
 	if !ok {
 		return nil, iscsi.TargetInfo{}, iscsi.ErrUnknownTarget
 	}
-	d, err := t.doors.device(name)
+	d, err := t.exports.device(name)
 	if errors.Is(err, api.ErrNotFound) {
 		err = fmt.Errorf("%w: %w", iscsi.ErrUnknownTarget, err)
 	}
@@ -101,7 +105,7 @@ func (t cloneTargets) Target(iqn string) (target.Device, iscsi.TargetInfo, error
 // List implements iscsi.Targets.
 func (t cloneTargets) List() []iscsi.TargetInfo {
 	var out []iscsi.TargetInfo
-	for _, d := range t.doors.system.cloneDevices() {
+	for _, d := range t.exports.clones.cloneDevices() {
 		out = append(out, t.info(d))
 	}
 	return out
@@ -109,15 +113,5 @@ func (t cloneTargets) List() []iscsi.TargetInfo {
 
 func (t cloneTargets) info(d *clone.Device) iscsi.TargetInfo {
 	return iscsi.TargetInfo{IQN: targetName(d.Name(), ownerOf(d)), Unit: unitName(d.Name(), ownerOf(d), d.ID()), Alias: d.Name(), ID: d.ID(),
-		Owner: rulesKey(d), Access: iscsiAccess(t.doors.system.served.guests.table.Rules(rulesKey(d)))}
-}
-
-// attachedTo returns who is attached to an export, at the doors of a gateway or of a provider; empty when nobody is.
-func (s *System) attachedTo(export string) string {
-	for _, x := range s.Sessions() {
-		if x.Volume == export {
-			return x.Remote
-		}
-	}
-	return ""
+		Owner: rulesKey(d), Access: iscsiAccess(t.rules.Rules(rulesKey(d)))}
 }

@@ -11,12 +11,8 @@ import (
 )
 
 // FilePlace implements admin.Places.
-func (s *System) FilePlace(ctx context.Context, volume, path string) (api.FilePlace, error) {
-	g, err := s.gatewayUp()
-	if err != nil {
-		return api.FilePlace{}, err
-	}
-	d, name, err := g.explained(volume)
+func (s *inspector) FilePlace(ctx context.Context, volume, path string) (api.FilePlace, error) {
+	_, d, name, err := s.explained(volume)
 	if err != nil {
 		return api.FilePlace{}, err
 	}

@@ -9,19 +9,19 @@ import (
 	"strings"
 )
 
-// Doors is how clients reach volumes, beside the addresses.
-type Doors struct {
+// Frontends is how clients reach volumes, beside the addresses.
+type Frontends struct {
 	NBDTLS        string `yaml:"nbd_tls"`                        // off, allow or require
-	NBDTLSCert    string `yaml:"nbd_tls_cert"`                   // PEM file with the certificate of the door and what leads to its authority
+	NBDTLSCert    string `yaml:"nbd_tls_cert"`                   // PEM file with the certificate of the frontend and what leads to its authority
 	NBDTLSKey     string `yaml:"nbd_tls_key"`                    // PEM file
 	NBDTLSClients string `yaml:"nbd_tls_clients"`                // PEM file with authorities; clients have to show a certificate of one of them
-	ISCSIPortals  string `yaml:"iscsi_portals" for:"gateway up"` // HOST:PORT,… that discovery tells instead of where the door listens
+	ISCSIPortals  string `yaml:"iscsi_portals" for:"gateway up"` // HOST:PORT,… that discovery tells instead of where the frontend listens
 }
 
-// TLSModes are the values of Doors.NBDTLS.
+// TLSModes are the values of Frontends.NBDTLS.
 var TLSModes = []string{"off", "allow", "require"}
 
-// Listener is one place where a door listens.
+// Listener is one place where a frontend listens.
 type Listener struct {
 	Network string // "tcp" or "unix"
 	Address string
@@ -40,7 +40,7 @@ const (
 	listenersMax = 16
 )
 
-// ParseListeners reads the addresses of a door: off, or a list of HOST:PORT and unix:/PATH separated by commas.
+// ParseListeners reads the addresses of a frontend: off, or a list of HOST:PORT and unix:/PATH separated by commas.
 func ParseListeners(s string) ([]Listener, error) {
 	if s == Off {
 		return nil, nil
@@ -79,8 +79,8 @@ func parseListener(s string) (Listener, error) {
 	return Listener{"tcp", s}, checkPort(s)
 }
 
-// checkDoors looks at all that concerns the doors.
-func (c *Config) checkDoors() error {
+// checkFrontends looks at all that concerns the frontends.
+func (c *Config) checkFrontends() error {
 	var errs []error
 	for name, addr := range map[string]string{"nbd": c.NBD, "iscsi": c.ISCSI} {
 		list, err := ParseListeners(addr)
@@ -91,10 +91,10 @@ func (c *Config) checkDoors() error {
 			errs = append(errs, in(errors.New("iscsi: initiators do not speak over Unix sockets"), name))
 		}
 	}
-	return all(append(errs, c.Doors.check())...)
+	return all(append(errs, c.Frontends.check())...)
 }
 
-func (d *Doors) check() error {
+func (d *Frontends) check() error {
 	var errs []error
 	if !slices.Contains(TLSModes, d.NBDTLS) {
 		errs = append(errs, in(fmt.Errorf("NBD TLS is %q, want off, allow or require", d.NBDTLS), "nbd_tls"))

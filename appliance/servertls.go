@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// doorTLS holds the certificates of the NBD door, or of the admin port. Files that change are read again at the next client.
-type doorTLS struct {
+// serverTLS holds the certificates of the NBD server, or of the admin port. Files that change are read again at the next client.
+type serverTLS struct {
 	what               string // whose they are, for people
 	cert, key, clients string // paths; clients may be empty
 	failed             func(error)
@@ -38,26 +38,26 @@ type fileStamp struct {
 	inode uint64
 }
 
-// openDoorTLS reads the certificates that are configured. Without any, Weir makes one for names.
-func (s *System) openDoorTLS(names []string) (*doorTLS, error) {
-	d := &doorTLS{what: "NBD door", cert: s.cfg.NBDTLSCert, key: s.cfg.NBDTLSKey, clients: s.cfg.NBDTLSClients}
+// openNBDTLS reads the certificates that are configured. Without any, Weir makes one for names.
+func (s *frontends) openNBDTLS(names []string) (*serverTLS, error) {
+	d := &serverTLS{what: "NBD server", cert: s.cfg.NBDTLSCert, key: s.cfg.NBDTLSKey, clients: s.cfg.NBDTLSClients}
 	d.failed = func(err error) {
-		s.event("warning", "nbd.tls", "the NBD door goes on with the certificates that it has: "+err.Error())
+		s.event("warning", "nbd.tls", "the NBD server goes on with the certificates that it has: "+err.Error())
 	}
 	if d.cert == "" {
 		dir := filepath.Join(s.cfg.Data, "nbd-tls")
-		w, err := certs.OpenDoor(dir, names, time.Now())
+		w, err := certs.OpenNBD(dir, names, time.Now())
 		if err != nil {
 			return nil, err
 		}
 		d.cert, d.key = certs.WebFiles(dir)
-		s.log.Info("the NBD door has a certificate of its own making", "file", d.cert, "certificate sha256", w.Fingerprint)
+		s.log.Info("the NBD server has a certificate of its own making", "file", d.cert, "certificate sha256", w.Fingerprint)
 	}
 	return d, d.open()
 }
 
 // open reads the files for the first time.
-func (d *doorTLS) open() (err error) {
+func (d *serverTLS) open() (err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.stamps = d.look()
@@ -69,14 +69,14 @@ func (d *doorTLS) open() (err error) {
 }
 
 // pem returns the certificate in use.
-func (d *doorTLS) pem() []byte {
+func (d *serverTLS) pem() []byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.mu.chain
 }
 
 // current returns the certificates for a client that has just come; see tls.Config.GetConfigForClient.
-func (d *doorTLS) current(*tls.ClientHelloInfo) (*tls.Config, error) {
+func (d *serverTLS) current(*tls.ClientHelloInfo) (*tls.Config, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.look()
@@ -97,7 +97,7 @@ func (d *doorTLS) current(*tls.ClientHelloInfo) (*tls.Config, error) {
 }
 
 // look returns what the files look like. One that can not be looked at has the zero stamp.
-func (d *doorTLS) look() (out [3]fileStamp) {
+func (d *serverTLS) look() (out [3]fileStamp) {
 	for i, path := range []string{d.cert, d.key, d.clients} {
 		info, err := os.Stat(path)
 		if err != nil {
@@ -112,7 +112,7 @@ func (d *doorTLS) look() (out [3]fileStamp) {
 }
 
 // load reads the files.
-func (d *doorTLS) load() (*tls.Config, []byte, error) {
+func (d *serverTLS) load() (*tls.Config, []byte, error) {
 	chain, err1 := os.ReadFile(d.cert)
 	key, err2 := os.ReadFile(d.key)
 	pair, err := tls.X509KeyPair(chain, key)
@@ -135,6 +135,6 @@ func (d *doorTLS) load() (*tls.Config, []byte, error) {
 }
 
 // knowsTLSClients reports whether client certificates can be checked.
-func (s *System) knowsTLSClients() bool {
+func (s *process) knowsTLSClients() bool {
 	return s.cfg.NBDTLSClients != "" && s.cfg.NBDTLS != config.Off
 }

@@ -87,7 +87,7 @@ func TestSnapshotNames(t *testing.T) {
 	errs := make(chan error, tries)
 	for range tries {
 		go func() {
-			_, err := s.CreateSnapshot(context.WithoutCancel(t.Context()), groupName, "one")
+			_, err := s.CreateSnapshot(context.WithoutCancel(t.Context()), api.DefaultGroup, "one")
 			errs <- err
 		}()
 	}
@@ -99,7 +99,7 @@ func TestSnapshotNames(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if list, err := s.Snapshots(t.Context(), groupName); made != 1 || err != nil {
+	if list, err := s.Snapshots(t.Context(), api.DefaultGroup); made != 1 || err != nil {
 		t.Errorf("%d points were made, %+v, %v; want one", made, list, err)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -16,16 +15,16 @@ import (
 )
 
 const (
-	attachTimeout = 30 * time.Second
-	attachRetry   = time.Second
+	addDiskTimeout = 30 * time.Second
+	addDiskRetry   = time.Second
 )
 
-// attacher adds the configured disks in the background, so that a provider that can not be reached keeps no door shut,
+// missingDisks adds the configured disks in the background, so that a provider that can not be reached keeps no frontend shut,
 // and tells who waits for a volume when all of them are there.
-type attacher struct {
-	gateway *gateway
-	cancel  context.CancelFunc
-	joined  chan struct{}
+type missingDisks struct {
+	g      *group
+	cancel context.CancelFunc
+	joined chan struct{}
 
 	mu struct {
 		sync.Mutex
@@ -35,10 +34,14 @@ type attacher struct {
 	}
 }
 
-func startAttacher(g *gateway) *attacher {
+func addMissingDisks(g *group) *missingDisks {
 	ctx, cancel := context.WithCancel(context.Background())
-	a := &attacher{gateway: g, cancel: cancel, joined: make(chan struct{})}
-	a.mu.missing = append(a.mu.missing, g.system.cfg.Disks...)
+	a := &missingDisks{g: g, cancel: cancel, joined: make(chan struct{})}
+	for _, d := range g.cfg.Disks {
+		if _, err := g.volume(d.Volume); err == nil {
+			a.mu.missing = append(a.mu.missing, d)
+		}
+	}
 	a.mu.done = make(chan struct{})
 	if g.shipper == nil {
 		a.mu.missing = nil
@@ -47,14 +50,14 @@ func startAttacher(g *gateway) *attacher {
 	return a
 }
 
-func (a *attacher) close() error {
+func (a *missingDisks) close() error {
 	a.cancel()
 	<-a.joined
 	return nil
 }
 
 // run tries the missing disks in order until all are there.
-func (a *attacher) run(ctx context.Context) {
+func (a *missingDisks) run(ctx context.Context) {
 	defer close(a.joined)
 	for {
 		d, ok := a.first()
@@ -62,34 +65,34 @@ func (a *attacher) run(ctx context.Context) {
 			close(a.mu.done)
 			return
 		}
-		if a.gateway.parted.get() != nil {
-			a.gateway.system.event("info", "disk.left_out", fmt.Sprintf("disk %s is not added while the group is read-only: a server may run on it", d.Place))
-			a.settle(d, nil)
+		if a.g.parted.get() != nil {
+			a.g.event("info", "disk.left_out", fmt.Sprintf("disk %s is not added while the group is read-only: a server may run on it", d.Place))
+			a.note(d, nil)
 			continue
 		}
-		if v := a.gateway.volumeAt(d); v != "" {
-			a.gateway.system.event("info", "disk.left_out", fmt.Sprintf("disk %s is volume %s itself by now, and does not follow", d.Place, v))
-			a.settle(d, nil)
+		if v := a.g.owner.volumeAt(d); v != "" {
+			a.g.event("info", "disk.left_out", fmt.Sprintf("disk %s is volume %s itself by now, and does not follow", d.Place, v))
+			a.note(d, nil)
 			continue
 		}
-		err := checkDisk(&d, a.gateway.system.role == api.RoleAll)
+		err := checkDisk(&d, a.g.role == api.RoleAll)
 		if err == nil {
-			try, cancel := context.WithTimeout(ctx, attachTimeout)
-			_, err = a.gateway.attach(try, d)
+			try, cancel := context.WithTimeout(ctx, addDiskTimeout)
+			_, err = a.g.addDisk(try, d)
 			cancel()
 		}
-		if a.settle(d, err) {
+		if a.note(d, err) {
 			continue
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(attachRetry):
+		case <-time.After(addDiskRetry):
 		}
 	}
 }
 
-func (a *attacher) first() (config.Disk, bool) {
+func (a *missingDisks) first() (config.Disk, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.mu.missing) == 0 {
@@ -98,8 +101,8 @@ func (a *attacher) first() (config.Disk, bool) {
 	return a.mu.missing[0], true
 }
 
-// settle records the outcome for the first missing disk; one that failed goes to the end of the queue.
-func (a *attacher) settle(d config.Disk, err error) (ok bool) {
+// note records the outcome for the first missing disk; one that failed goes to the end of the queue.
+func (a *missingDisks) note(d config.Disk, err error) (ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	first := a.mu.missing[0]
@@ -110,37 +113,21 @@ func (a *attacher) settle(d config.Disk, err error) (ok bool) {
 	}
 	a.mu.missing = append(a.mu.missing, first)
 	if a.mu.last == nil || a.mu.last.Error() != err.Error() {
-		a.gateway.system.event("warning", "disk.waiting", fmt.Sprintf("disk %s of volume %s is not attached yet: %v", d.Place, d.Volume, err))
+		a.g.event("warning", "disk.waiting", fmt.Sprintf("disk %s of volume %s is not attached yet: %v", d.Place, d.Volume, err))
 	}
 	a.mu.last = err
 	return false
 }
 
-// knownVolumes refuses configured disks of volumes that are not there: they would be waited for without an end.
-func (g *gateway) knownVolumes() error {
-	for _, d := range g.system.cfg.Disks {
-		if _, err := g.volume(d.Volume); err == nil {
-			continue
-		}
-		var names []string
-		for _, v := range g.group.Volumes() {
-			names = append(names, v.Name())
-		}
-		return api.Advise(fmt.Errorf("%w: disk %s is to follow volume %q, which does not exist; there is: %s", api.ErrInvalid, d.Place, d.Volume,
-			cmp.Or(strings.Join(names, ", "), "none")), "correct --disk, or make the volume with --volume %s:SIZE", d.Volume)
-	}
-	return nil
-}
-
 // of reports whether a disk of the volume is missing.
-func (a *attacher) of(volume string) bool {
+func (a *missingDisks) of(volume string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.ContainsFunc(a.mu.missing, func(d config.Disk) bool { return d.Volume == volume })
 }
 
 // wait returns when every configured disk of the volume is attached.
-func (a *attacher) wait(ctx context.Context, volume string) error {
+func (a *missingDisks) wait(ctx context.Context, volume string) error {
 	if !a.of(volume) {
 		return nil
 	}
@@ -161,14 +148,14 @@ func (a *attacher) wait(ctx context.Context, volume string) error {
 	}
 }
 
-// attach makes a disk follow a volume; one that does already is left as it is. It returns the disk's ID.
-func (g *gateway) attach(ctx context.Context, d config.Disk) (string, error) {
+// addDisk makes a disk follow a volume; one that does already is left as it is. It returns the disk's ID.
+func (g *group) addDisk(ctx context.Context, d config.Disk) (string, error) {
 	v, err := g.volume(d.Volume)
 	if err != nil {
 		return "", err
 	}
-	calls := g.system.cluster.calls
-	volume, group := v.ID(), g.group.ID()
+	calls := g.cluster.calls
+	volume, group := v.ID(), g.path.ID()
 	r, err := calls.Disks(ctx, &rpc.DisksRequest{Group: group.UUID[:]})
 	if err != nil {
 		r = &rpc.DisksReply{} // a group that the cluster does not know yet has none
@@ -183,9 +170,9 @@ func (g *gateway) attach(ctx context.Context, d config.Disk) (string, error) {
 		Group: group.UUID[:], Volume: volume.UUID[:], VolumeName: v.Name(), Node: d.Node, Kind: d.Kind, Place: d.Place, Policy: d.Policy,
 	}}
 	added, err := calls.AddDisk(ctx, q)
-	if errors.Is(err, rpc.ErrUnknown) && g.group.Ledger().Committed.IsZero() {
+	if errors.Is(err, rpc.ErrUnknown) && g.path.Ledger().Committed.IsZero() {
 		// The cluster knows a group from its first session on.
-		end, sealErr := g.group.Seal(ctx, "")
+		end, sealErr := g.path.Seal(ctx, "")
 		if sealErr != nil {
 			return "", fmt.Errorf("sealing: %w", sealErr)
 		}

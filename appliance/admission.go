@@ -15,16 +15,18 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// guests lets hosts in by the access rules, at the servers of a gateway or of a cluster node.
-type guests struct {
-	system   *System
+// admission lets hosts in by the access rules, at the servers of a gateway or of a cluster node.
+type admission struct {
+	event    func(level, kind, text string)
+	clones   *clones
+	twins    twins
 	table    *access.Table
 	refusals refusals
 }
 
-// nbdClient describes a client of the NBD door.
+// nbdClient describes a client of the NBD server.
 func nbdClient(p nbd.Peer) access.Client {
-	c := access.Client{Door: access.NBD, Addr: addressOf(p.Addr), Process: p.Process, Remote: p.String()}
+	c := access.Client{Protocol: access.NBD, Addr: addressOf(p.Addr), Process: p.Process, Remote: p.String()}
 	if p.TLS != nil && len(p.TLS.VerifiedChains) > 0 {
 		c.TLS = certificateNames(p.TLS.VerifiedChains[0][0])
 	}
@@ -63,7 +65,7 @@ func certificateNames(c *x509.Certificate) []string {
 
 // iscsiClient describes an initiator.
 func iscsiClient(a iscsi.Attempt) access.Client {
-	return access.Client{Door: access.ISCSI, Addr: addressOf(a.Peer), Remote: a.Peer.String(), Initiator: a.Initiator, Machine: a.Alias, User: a.User}
+	return access.Client{Protocol: access.ISCSI, Addr: addressOf(a.Peer), Remote: a.Peer.String(), Initiator: a.Initiator, Machine: a.Alias, User: a.User}
 }
 
 func addressOf(a net.Addr) netip.Addr {
@@ -73,14 +75,14 @@ func addressOf(a net.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// authorize is asked by the NBD door before an export is shown.
-func (g *guests) authorize(p nbd.Peer, e nbd.ExportInfo) (nbd.Access, error) {
+// authorize is asked by the NBD server before an export is shown.
+func (g *admission) authorize(p nbd.Peer, e nbd.ExportInfo) (nbd.Access, error) {
 	ro, err := g.table.Check(e.Owner, e.Name, nbdClient(p))
 	return nbd.Access{ReadOnly: ro}, g.turnedAway("nbd", e.Name, nbdClient(p), err)
 }
 
-// attachNBD is asked by the NBD door before the first request.
-func (g *guests) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachment, error) {
+// attachNBD is asked by the NBD server before the first request.
+func (g *admission) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachment, error) {
 	c := nbdClient(a.Peer)
 	p, err := g.table.Attach(ctx, a.Export.Owner, a.Export.Name, c, a.Access.ReadOnly, a.Cut)
 	if err != nil {
@@ -93,8 +95,8 @@ func (g *guests) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachment, 
 	return p, nil
 }
 
-// attachISCSI is asked by the iSCSI door before a session begins.
-func (g *guests) attachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
+// attachISCSI is asked by the iSCSI target before a session begins.
+func (g *admission) attachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 	name := a.Target.Alias
 	c := iscsiClient(a)
 	p, err := g.table.Attach(context.Background(), a.Target.Owner, name, c, g.readOnly(name), func(error) { a.Cut() })
@@ -105,46 +107,45 @@ func (g *guests) attachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 	if err != nil {
 		return nil, g.turnedAway("iscsi", name, c, err)
 	}
-	if gw := g.system.gateway; gw != nil {
-		gw.twins.look(gw, p, a.Replaced)
+	if g.clones.hasGateway() {
+		g.twins.look(g, p, a.Replaced)
 	}
 	return p, nil
 }
 
 // readOnly reports whether what is served under name takes no writes from anybody: a point, or a clone that is only read.
-func (g *guests) readOnly(name string) bool {
-	_, of, isPoint := strings.Cut(name, "@")
-	if c := g.system.clones.Find(of); isPoint && c != nil {
+func (g *admission) readOnly(name string) bool {
+	volume, of, isPoint := strings.Cut(name, "@")
+	if c := g.clones.set.Find(of); isPoint && c != nil && c.Device(volume) != nil {
 		return c.Spec().ReadOnly
 	}
 	return isPoint
 }
 
 // turnedAway tells operators of a client that was refused, and gives the client its reason.
-func (g *guests) turnedAway(door, volume string, c access.Client, err error) error {
+func (g *admission) turnedAway(frontend, volume string, c access.Client, err error) error {
 	var r *access.Refusal
 	if !errors.As(err, &r) {
 		return err
 	}
-	if g.refusals.first(door + volume + c.String() + r.Text) {
-		g.system.event("warning", "access.refused", c.String()+" was refused: "+r.Text)
+	if g.refusals.first(frontend + volume + c.String() + r.Text) {
+		g.event("warning", "access.refused", c.String()+" was refused: "+r.Text)
 	}
 	return nbd.Refuse("%s", r.Text)
 }
 
 // DropSession implements admin.Access.
-func (s *System) DropSession(ctx context.Context, id string) error {
-	d, err := s.doorsUp()
-	if err != nil {
+func (s *frontends) DropSession(ctx context.Context, id string) error {
+	if err := s.up(); err != nil {
 		return err
 	}
-	g := d.guests
+	g := s.admission
 	n, err := parseSession(id)
 	if err != nil {
 		return err
 	}
 	var who string
-	for _, p := range g.table.Places() {
+	for _, p := range g.table.Sessions() {
 		if p.ID == n {
 			who = p.Client.String() + " at volume " + p.Name
 		}

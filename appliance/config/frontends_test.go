@@ -56,7 +56,7 @@ func TestDoorsInFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if c.NBDTLS != "require" || c.ISCSIPortals != "192.0.2.1:3260" || c.NBD != "unix:/run/s" {
-		t.Errorf("%+v", c.Doors)
+		t.Errorf("%+v", c.Frontends)
 	}
 	if err := c.parse([]byte("nbd_tsl: require\n")); err == nil {
 		t.Error("an unknown key is accepted")

@@ -1,0 +1,77 @@
+package appliance
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/intercept"
+)
+
+// makeConfiguredVolumes makes the volumes of the configuration that belong into one of the recovered groups and exist nowhere. One that
+// was moved stays where it is. groups has nil where errs has an error; new errors are added there.
+func (gw *gateway) makeConfiguredVolumes(groups []*group, errs []error) {
+	gw.groups.changes.Lock()
+	defer gw.groups.changes.Unlock()
+	have, missing := make(map[string]*intercept.Volume), make(map[string][]config.Volume)
+	for _, g := range groups {
+		if g != nil {
+			for _, v := range g.path.Volumes() {
+				have[v.Name()] = v
+			}
+		}
+	}
+	for _, want := range gw.cfg.AllVolumes() {
+		switch v := have[want.Name]; {
+		case v == nil:
+			for _, slot := range gw.groups.all() {
+				if slot.has(want.Name) {
+					want.Group = slot.name
+				}
+			}
+			missing[want.Group] = append(missing[want.Group], want)
+		case v.Size() != int64(want.Size):
+			gw.event("warning", "volume.size", fmt.Sprintf("volume %s has %d bytes, %d are configured: it is opened as it is (weir volume resize grows it)",
+				want.Name, v.Size(), int64(want.Size)))
+		}
+	}
+	inParallel(len(groups), func(i int) {
+		if g := groups[i]; g != nil {
+			errs[i] = gw.makeVolumes(g, missing[g.name])
+		}
+	})
+}
+
+func (gw *gateway) makeVolumes(g *group, volumes []config.Volume) error {
+	for _, v := range volumes {
+		if err := gw.groups.free(v.Name, g.groupHome); err != nil {
+			g.event("warning", "volume.left_out", fmt.Sprintf("the configured volume %s is not made: %v", v.Name, err))
+			continue
+		}
+		if _, err := g.path.CreateVolume(intercept.VolumeSpec{Name: v.Name, Size: int64(v.Size), BlockSize: v.BlockSize}); err != nil {
+			return fmt.Errorf("volume %s: %w", v.Name, err)
+		}
+		g.event("info", "volume.created", fmt.Sprintf("volume %s of %s was made", v.Name, v.Size))
+	}
+	g.noteVolumes()
+	return nil
+}
+
+// knownVolumes refuses configured disks of volumes that are not there: they would be waited for without an end.
+func (gw *gateway) knownVolumes() error {
+	for _, d := range gw.cfg.Disks {
+		if _, _, err := gw.groups.lookUp(d.Volume); !errors.Is(err, api.ErrNotFound) || gw.groups.unreadable() != nil {
+			continue
+		}
+		var names []string
+		for _, v := range gw.groups.volumes() {
+			names = append(names, v.Name())
+		}
+		return api.Advise(fmt.Errorf("%w: disk %s is to follow volume %q, which does not exist; there is: %s", api.ErrInvalid, d.Place, d.Volume,
+			cmp.Or(strings.Join(names, ", "), "none")), "correct --disk, or make the volume with --volume %s:SIZE", d.Volume)
+	}
+	return nil
+}

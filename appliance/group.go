@@ -1,0 +1,184 @@
+package appliance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/revert"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
+)
+
+// group is one consistency group from its opening to its close: its write path, and what carries that to the provider. Its slot owns
+// it. It calls what is shared and knows no other group. Its fields are set before it serves; each part guards its own state.
+type group struct {
+	*groupHome
+	opened  time.Time
+	closing closing
+
+	path      *intercept.Group
+	parted    parted
+	imports   *imports
+	hooks     *hooks
+	limiter   *limiter
+	reverter  *revert.Reverter
+	migration *migration
+	failbacks failbacks
+	forecast  *forecast
+	missing   *missingDisks
+	rules     *ruleSender
+	late      *latePoints
+
+	// Nil with replication off:
+	shipper   *replicate.Shipper
+	client    *rpc.Client
+	remote    *replicate.Remote // the shipper's provider
+	comparing *comparing        // for an overwrite
+
+	making struct {
+		sync.Mutex
+		names map[string]bool // of points that are on their way to the cluster
+	}
+}
+
+// recoverGroup opens the write path of a group. Nothing is shipped or fenced before start.
+func recoverGroup(home *groupHome, opened time.Time) (_ *group, err error) {
+	g := &group{groupHome: home, opened: opened}
+	if g.path, err = home.openPath(); err != nil {
+		return nil, err
+	}
+	g.closing.add("write path", g.closeGroup)
+	g.hooks, g.rules, g.forecast, g.imports = &hooks{groupHome: home, parted: &g.parted}, &ruleSender{g: g}, newForecast(g), newImports()
+	g.closing.add("imports", g.imports.close)
+	return g, nil
+}
+
+// start makes a recovered group ready for hosts, and begins to ship.
+func (g *group) start(ctx context.Context) (err error) {
+	if err := g.applyWrites(); err != nil {
+		return err
+	}
+	g.path.SetReplication(bool(g.cfg.Replication))
+	g.applyMode()
+	g.path.SetThrottle(g.record.get().Throttle)
+	if err := startLimiter(g); err != nil {
+		return err
+	}
+	if g.reverter, err = revert.Open(revert.Options{Dir: g.folder(), Group: g.path, Access: g.access, Event: g.event}); err != nil {
+		return err
+	}
+	g.closing.add("revert", g.reverter.Close)
+	awaitLogBudget(ctx, g.path)
+	if g.cfg.Replication {
+		g.fenceIfReadOnly()
+		if err := g.startShipper(); err != nil {
+			return err
+		}
+	}
+	if g.migration, err = openMigration(g, g.migrationFolder()); err != nil {
+		return err
+	}
+	if err := g.startFailback(); err != nil {
+		return err
+	}
+	g.late = newLatePoints()
+	g.closing.add("points on their way", g.late.close)
+	g.missing = addMissingDisks(g)
+	g.closing.add("adding of disks", g.missing.close)
+	g.hooks.startOwed(&g.closing)
+	return nil
+}
+
+// release fails what hosts wait for, a commit or a cutover, so that their sessions can end.
+func (g *group) release() error {
+	g.path.ReleaseSync()
+	return g.migration.close()
+}
+
+// stop ends the sessions of a group that no host finds any more, and closes it.
+func (g *group) stop(why string) error {
+	released := g.release()
+	for _, v := range g.path.Volumes() {
+		for { // the files stay open for as long as a request is with them
+			reopen, err := g.dropSessions(context.Background(), v, why)
+			if err == nil {
+				defer reopen()
+				break
+			}
+			g.log.Warn("a group waits for its hosts before it closes", "group", g.name, "error", err)
+		}
+	}
+	return errors.Join(released, g.closing.close())
+}
+
+// startShipper runs the shipper until its end; one that ends by itself is an event, not the end of the role: hosts
+// still read, and a fenced or broken group refuses writes by itself.
+func (g *group) startShipper() error {
+	client, hangUp, err := g.cluster.dial(&g.traffic)
+	if err != nil {
+		return err
+	}
+	g.client = client
+	g.closing.add("connection to the provider", hangUp)
+	packaging, chosen := g.codec, g.file.get()
+	packaging.Logger = g.log.With("room", "codec", "group", g.name)
+	file, remote := g.record.get(), replicate.NewRemote(g.client)
+	remote.Now = g.clock.Now
+	g.remote = remote
+	g.comparing = &comparing{Content: remote, at: make(map[ident.VolumeID]int64)}
+	g.shipper = replicate.NewShipper(replicate.Options{
+		Group: g.path, GroupName: g.name, Provider: remote, Content: g.comparing,
+		Gateway: g.gatewayID, GatewayName: g.certName, Cluster: file.Cluster,
+		OnCluster: func(c ident.ClusterID) error {
+			return g.record.change(func(f *groupFile) { f.Cluster = c })
+		},
+		Act: g.act(file), Holder: file.holder(g.gatewayID), OnAct: g.actDone,
+		Term: file.Session.termOf(g.path.ID()), OnTerm: g.keepTerm, OnWentBack: g.clusterWentBack,
+		Pool: g.shippers, Weight: g.weight(), Limited: g.traffic.Limited,
+		SendAll: g.cfg.Lending == "off", Codec: packaging, Carried: g.traffic.Carried,
+		Logger: g.log.With("room", "replicate", "group", g.name),
+	})
+	g.shipper.SetSensitivity(chosen.sensitivities())
+	g.closing.run("shipper", func(ctx context.Context) {
+		if err := g.shipper.Run(ctx); err != nil {
+			g.shipperEnded(err)
+		}
+	})
+	return nil
+}
+
+// volume returns a volume by name or UUID.
+func (g *group) volume(name string) (*intercept.Volume, error) {
+	if v := volumeIn(g.path, name); v != nil {
+		return v, nil
+	}
+	return nil, noVolume(name)
+}
+
+func volumeIn(path *intercept.Group, name string) *intercept.Volume {
+	for _, v := range path.Volumes() {
+		if v.Name() == name || isUUID(name, v.ID().UUID) {
+			return v
+		}
+	}
+	return nil
+}
+
+func isUUID(text string, id ident.UUID) bool { return len(text) >= 2*len(id) && text == id.String() }
+
+func noVolume(name string) error { return fmt.Errorf("%w: volume %q", api.ErrNotFound, name) }
+
+// closeGroup closes the group. That it was fenced is known.
+func (g *group) closeGroup() error {
+	if err := g.path.Close(); !errors.Is(err, target.ErrFenced) {
+		return err
+	}
+	return nil
+}

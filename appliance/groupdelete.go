@@ -1,0 +1,152 @@
+package appliance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/intercept/durable"
+)
+
+// deletion is noted in a group's record before its first file goes; a start finishes what it finds noted.
+type deletion struct {
+	Aside string `json:"aside,omitempty"` // name under which the folder is kept; empty: it has no volumes, and goes
+}
+
+// DeleteGroup implements admin.Groups. It destroys no content: points stay at the provider, and the folder of a group whose volumes
+// can not be deleted, because it is read-only or damaged, is put aside.
+func (gw *gateway) DeleteGroup(ctx context.Context, name string) error {
+	slot, err := gw.groups.slot(name)
+	if err != nil {
+		return err
+	}
+	if slot.name == api.DefaultGroup {
+		return fmt.Errorf("%w: group %s takes the volumes for which no group is named, and stays", api.ErrConflict, slot.name)
+	}
+	slot.deciding.Lock()
+	defer slot.deciding.Unlock()
+	was := slot.state.Load()
+	if _, err := slot.serving(); err != nil && (was.err == nil || slot.unreadable) {
+		return err
+	}
+	if g := was.group; g != nil {
+		if err := g.lastCommit(ctx); err != nil {
+			return err
+		}
+	}
+	if !gw.enter() {
+		return errStopping
+	}
+	defer gw.working.Done()
+	if err := gw.noteDeletion(slot, was); err != nil {
+		return err
+	}
+	if g := was.group; g != nil {
+		if err := g.stop("is being deleted with its group"); err != nil {
+			gw.log.Warn("a group that is deleted was not closed in order", "group", g.name, "error", err)
+		}
+	}
+	gw.groups.changes.Lock()
+	defer gw.groups.changes.Unlock()
+	return gw.eraseLocked(slot)
+}
+
+// deletable says why the group is still needed.
+func (g *group) deletable() error {
+	volumes, f := g.path.Volumes(), g.record.get()
+	switch state := g.migration.state(); {
+	case state != "" && state != migrate.Done && state != migrate.Aborted:
+		return api.Advise(fmt.Errorf("%w: group %s has an active migration", api.ErrConflict, g.name), "finish it, or abort it")
+	case f.Failback != nil || f.Act != actNone:
+		return api.Advise(fmt.Errorf("%w: a failback of group %s, or a decision about it, is under way", api.ErrConflict, g.name), "wait for its end")
+	case g.imports.busy():
+		return api.Advise(fmt.Errorf("%w: a volume is being imported into group %s", api.ErrConflict, g.name), "see weir job list")
+	case len(volumes) > 0 && g.parted.get() == nil:
+		return api.Advise(fmt.Errorf("%w: group %s has volumes, such as %s", api.ErrConflict, g.name, volumes[0].Name()), "delete them, or move them to another group")
+	}
+	for _, v := range volumes {
+		if g.unattached(v.ID().UUID, v.Name()) != nil {
+			return api.Advise(fmt.Errorf("%w: volume %s of group %s is attached", api.ErrConflict, v.Name(), g.name), "detach it; weir session list says where")
+		}
+	}
+	return nil
+}
+
+// lastCommit returns when the cluster has all points of a group that can be deleted, and knows that its volumes are gone.
+func (g *group) lastCommit(ctx context.Context) error {
+	if err := g.deletable(); err != nil || g.shipper == nil || g.stuck() != nil || len(g.record.get().Volumes) == 0 {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*troubleGrace)
+	defer cancel()
+	if _, err := g.sealedPoint(ctx); err != nil {
+		return api.Advise(fmt.Errorf("group %s is not deleted before its last changes are committed: %w", g.name, err), "try again when it has no lag")
+	}
+	return nil
+}
+
+// noteDeletion is the point of no return.
+func (gw *gateway) noteDeletion(slot *groupSlot, was *slotState) error {
+	gw.groups.changes.Lock()
+	defer gw.groups.changes.Unlock()
+	if slot.state.Load() != was {
+		return fmt.Errorf("%w: group %s has just been opened anew", api.ErrConflict, slot.name)
+	}
+	d := &deletion{Aside: branchName(slot.name, time.Now())}
+	if g := was.group; g != nil {
+		if err := g.deletable(); err != nil {
+			return err
+		}
+		if len(g.path.Volumes()) == 0 {
+			d.Aside = ""
+		}
+	}
+	if slot.record.get().Deleted == nil {
+		if err := slot.record.change(func(f *groupFile) { f.Deleted = d }); err != nil {
+			return err
+		}
+	}
+	slot.begin(was, "")
+	return nil
+}
+
+// eraseLocked removes a closed group whose deletion is noted.
+func (gw *gateway) eraseLocked(slot *groupSlot) error {
+	slot.record.refuse(fmt.Errorf("%w: group %q was deleted", api.ErrNotFound, slot.name)) // a late call must not bring it back
+	text, gone := "group "+slot.name+" was deleted", []string{slot.restoringFolder(), slot.migrationFolder(), slot.recordPath()}
+	var err error
+	if aside := slot.record.get().Deleted.Aside; aside == "" {
+		gone = slices.Insert(gone, 0, slot.folder())
+	} else {
+		text += "; the content of its volumes is kept in " + gw.groupFolder(aside) + " until you remove that"
+		err = unlessMissing(durable.Rename(slot.folder(), gw.groupFolder(aside)))
+	}
+	for _, path := range gone {
+		if err == nil {
+			err = errors.Join(os.RemoveAll(path), unlessMissing(durable.SyncFolder(filepath.Dir(path))))
+		}
+	}
+	if err != nil {
+		slot.setFailed(fmt.Errorf("its deletion is not finished: %w", err))
+		return err
+	}
+	gw.groups.removeLocked(slot)
+	if slices.Contains(gw.cfg.GroupNames(), slot.name) {
+		text += "; the configuration names it, so a start makes it anew"
+	}
+	slot.event("info", "group.deleted", text)
+	return nil
+}
+
+func unlessMissing(err error) error {
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return err
+}

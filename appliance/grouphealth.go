@@ -1,0 +1,133 @@
+package appliance
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// health looks at the write path and the shipper.
+func (g *groupStatus) health() api.Health {
+	switch err := g.parted.get(); {
+	case g.moved():
+		return api.Health{State: api.HealthOK}
+	case err != nil:
+		if e := g.elsewhere(); e != nil {
+			return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: it was failed over", Action: e.Action()}
+		}
+		return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: " + err.Error(), Action: advicePart(err)}
+	}
+	if err := g.path.Err(); err != nil {
+		return api.Health{State: api.HealthFailed, Reason: "writes are refused: " + err.Error(),
+			Action: "look at the disk under the data folder; a restart recovers the log"}
+	}
+	if h := g.reverter.Health(); h.State != api.HealthOK {
+		return h
+	}
+	if h := g.spaceHealth(); h.State != api.HealthOK {
+		return h
+	}
+	if g.shipper == nil {
+		return api.Health{State: api.HealthOK}
+	}
+	if h := g.renewals.health(g.cluster); h.State != api.HealthOK {
+		return h
+	}
+	st := g.shipped
+	if h := g.cluster.faultHealth(api.FaultMajority); h.State != api.HealthOK {
+		return h
+	}
+	if o := g.cluster.outage(); o.Unreached() && replicationWord(st.State) == "on" {
+		h := outageHealth(o)
+		if g.path.SyncStatus().Degraded {
+			h.Reason += "; " + syncDegraded
+		}
+		return h
+	}
+	if h := g.cluster.faultHealth(api.FaultNodeFull, api.FaultBucket); h.State != api.HealthOK && errors.Is(st.Refused, rpc.ErrFull) {
+		h.Reason = "the provider takes in no points: " + h.Reason
+		return h
+	}
+	if h := refusedHealth(cmp.Or(st.Refused, stalled(g.client.Trouble()))); h.State != api.HealthOK {
+		return h
+	}
+	if h := wentBackHealth(st); h.State != api.HealthOK {
+		return h
+	}
+	if g.path.SyncStatus().Degraded {
+		return api.Health{State: api.HealthDegraded, Reason: syncDegraded,
+			Action: "look at the providers and at the network; it waits again when commits keep up"}
+	}
+	switch st.State {
+	case replicate.Blocked:
+		return api.Health{State: api.HealthDegraded, Reason: "replication waits for an operator: " + st.Reason,
+			Action: "decide which side is right: weir group restore or weir group overwrite"}
+	case replicate.Connecting:
+		if st.Reason != "" {
+			return api.Health{State: api.HealthDegraded, Reason: "no session with the provider: " + st.Reason,
+				Action: "it is tried again by itself; look at the providers and at the network"}
+		}
+	case replicate.Fenced, replicate.Stopped:
+		return api.Health{State: api.HealthFailed, Reason: "replication has stopped: " + st.Reason}
+	}
+	return api.Health{State: api.HealthOK}
+}
+
+const syncDegraded = "flushes are answered before they are committed, although the group is in mode sync"
+
+// fullGrace is how long writes may wait for room in the log before that is worth telling.
+const fullGrace = 2 * time.Second
+
+// spaceHealth says what is wrong with the room for what hosts write; ok if nothing is.
+func (g *groupStatus) spaceHealth() api.Health {
+	switch p := g.pending; {
+	case p.NoSpace != "":
+		return api.Health{State: api.HealthDegraded, Reason: "the disk of the data folder has no room for what hosts write: " + p.NoSpace,
+			Action: "make room there, have hosts discard what they do not need (fstrim), or keep fewer points if their store is on that disk; it goes on by itself"}
+	case !p.FullSince.IsZero() && time.Since(p.FullSince) > fullGrace && g.shipper != nil:
+		return api.Health{State: api.HealthDegraded, Reason: "the write log is full: writes wait, and fail when that takes too long",
+			Action: "bring the provider back, or make room for what waits; a larger --log-budget gives more time"}
+	}
+	return api.Health{State: api.HealthOK}
+}
+
+// troubleGrace is how long calls may be tried again before that is worth a word: longer than an election takes.
+const troubleGrace = 10 * time.Second
+
+// errUnreached says that no provider has answered.
+var errUnreached = errors.New("none is reached")
+
+// stalled says why calls stall, nil while they are not.
+func stalled(t rpc.Trouble) error {
+	switch {
+	case t.Err == nil || time.Since(t.Since) < troubleGrace:
+		return nil
+	case t.Quorum:
+		return fmt.Errorf("%w: %w", rpc.ErrNoQuorum, t.Err)
+	}
+	return fmt.Errorf("%w: %s", errUnreached, rpc.Cause(t.Err))
+}
+
+// refusedHealth says why the provider takes in no points, and what can be done.
+func refusedHealth(refused error) api.Health {
+	h := api.Health{State: api.HealthDegraded}
+	switch {
+	case errors.Is(refused, rpc.ErrQuota):
+		h.Reason, h.Action = "the provider takes in no more of the group: ", quotaAdvice
+	case errors.Is(refused, rpc.ErrFull):
+		h.Reason, h.Action = "the provider takes in no points: ", "make room on the disks of the provider nodes, delete snapshots, or shorten retention; it goes on by itself"
+	case errors.Is(refused, rpc.ErrNoQuorum):
+		h.Reason, h.Action = "the provider takes in no points: ", "start the provider nodes that do not answer (weir cluster status); it goes on by itself"
+	case errors.Is(refused, errUnreached):
+		h.Reason, h.Action = "the provider takes in no points: ", "look at the providers and at the network; it is tried again by itself"
+	default:
+		return api.Health{State: api.HealthOK}
+	}
+	h.Reason += refused.Error()
+	return h
+}

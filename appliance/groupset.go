@@ -1,0 +1,264 @@
+package appliance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// groupSet finds groups and volumes by the names that people and hosts give. The gateway adds to it and removes from it; at a provider
+// it is empty. Readers take no lock.
+type groupSet struct {
+	*process
+	cluster *cluster
+	changes sync.Mutex                   // one change of volumes, or of the set, at a time: a name is given once
+	slots   atomic.Pointer[[]*groupSlot] // sorted by name; replaced, never changed
+}
+
+// up says why there are no groups to ask.
+func (s *groupSet) up() error {
+	if !s.hasGateway() {
+		return api.Advise(fmt.Errorf("%w: this is a provider", api.ErrUnsupported), "ask the gateway")
+	}
+	return s.process.up()
+}
+
+func (s *groupSet) all() []*groupSlot {
+	if list := s.slots.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+func (s *groupSet) addLocked(slot *groupSlot) {
+	list := append(slices.Clone(s.all()), slot)
+	slices.SortFunc(list, func(a, b *groupSlot) int { return strings.Compare(a.name, b.name) })
+	s.slots.Store(&list)
+}
+
+func (s *groupSet) removeLocked(slot *groupSlot) {
+	list := slices.DeleteFunc(slices.Clone(s.all()), func(x *groupSlot) bool { return x == slot })
+	s.slots.Store(&list)
+}
+
+func (s *groupSet) serving() (out []*group) {
+	for _, slot := range s.all() {
+		if g := slot.state.Load().group; g != nil {
+			out = append(out, g)
+		}
+	}
+	return out
+}
+
+func (s *groupSet) byID() map[ident.UUID]*group {
+	out := make(map[ident.UUID]*group)
+	for _, g := range s.serving() {
+		out[g.path.ID().UUID] = g
+	}
+	return out
+}
+
+// named returns the slot with a name or UUID; nil: there is none.
+func (s *groupSet) named(name string) *groupSlot {
+	for _, slot := range s.all() {
+		if id := slot.state.Load().id; slot.name == name || !id.IsZero() && isUUID(name, id.UUID) {
+			return slot
+		}
+	}
+	return nil
+}
+
+// slot is named for a call from outside.
+func (s *groupSet) slot(name string) (*groupSlot, error) {
+	if err := s.up(); err != nil {
+		return nil, err
+	}
+	if slot := s.named(name); slot != nil {
+		return slot, nil
+	}
+	return nil, fmt.Errorf("%w: group %q", api.ErrNotFound, name)
+}
+
+// find returns a group that serves, by name or UUID.
+func (s *groupSet) find(name string) (*group, error) {
+	slot, err := s.slot(name)
+	if err != nil {
+		return nil, err
+	}
+	return slot.serving()
+}
+
+// id finds a group by name or UUID: the gateway's own, or, on a provider, any.
+func (s *groupSet) id(ctx context.Context, name string) (ident.GroupID, string, error) {
+	if s.hasGateway() {
+		g, err := s.find(name)
+		if err != nil {
+			return ident.GroupID{}, "", err
+		}
+		return g.path.ID(), g.name, nil
+	}
+	st, err := s.cluster.calls.Status(ctx, &rpc.StatusRequest{})
+	if err != nil {
+		return ident.GroupID{}, "", clusterError(err)
+	}
+	var found []*rpc.GroupStatus
+	for _, g := range st.GetGroups() {
+		if uuidText(g.GetGroup()) == name { // before names, which any gateway chooses
+			found = []*rpc.GroupStatus{g}
+			break
+		}
+		if g.GetName() == name || fullName(g) == name {
+			found = append(found, g)
+		}
+	}
+	if len(found) == 0 {
+		return ident.GroupID{}, "", fmt.Errorf("%w: group %q", api.ErrNotFound, name)
+	}
+	if len(found) > 1 {
+		return ident.GroupID{}, "", api.Advise(fmt.Errorf("%w: %d groups are called %q", api.ErrConflict, len(found), name), "give GATEWAY/NAME, or the group's UUID")
+	}
+	id, err := rpc.ToUUID(found[0].GetGroup())
+	return ident.GroupID{UUID: id}, found[0].GetName(), err
+}
+
+// volumes returns all that are served.
+func (s *groupSet) volumes() (out []*intercept.Volume) {
+	for _, g := range s.serving() {
+		out = append(out, g.path.Volumes()...)
+	}
+	return out
+}
+
+// volume returns a volume, by name or UUID, and its group.
+func (s *groupSet) volume(name string) (*group, *intercept.Volume, error) {
+	if err := s.up(); err != nil {
+		return nil, nil, err
+	}
+	return s.lookUp(name)
+}
+
+// lookUp is volume, also before the start is over. Folders that were put back by hand can bring a name twice: then no host gets either.
+func (s *groupSet) lookUp(name string) (in *group, found *intercept.Volume, err error) {
+	err = noVolume(name)
+	for _, slot := range s.all() {
+		g, closed := slot.serving()
+		if closed != nil {
+			if slot.has(name) {
+				err = fmt.Errorf("volume %s: %w", name, closed)
+			}
+			continue
+		}
+		switch v := volumeIn(g.path, name); {
+		case v != nil && found != nil:
+			return nil, nil, api.Advise(fmt.Errorf("%w: groups %s and %s both have a volume %s", api.ErrConflict, in.name, g.name, name),
+				"delete one of them by its UUID, %s or %s", found.ID(), v.ID())
+		case v != nil:
+			in, found = g, v
+		}
+	}
+	if found == nil {
+		return nil, nil, err
+	}
+	return in, found, nil
+}
+
+// free refuses the name of a volume that a group other than except has, or is about to get.
+func (s *groupSet) free(name string, except *groupHome) error {
+	for _, slot := range s.all() {
+		switch g := slot.state.Load().group; {
+		case slot.groupHome == except:
+		case g == nil && slot.has(name), g != nil && volumeIn(g.path, name) != nil:
+			return fmt.Errorf("%w: volume %q exists, in group %s", api.ErrConflict, name, slot.name)
+		case g != nil:
+			if err := g.imports.free(name); err != nil {
+				return err
+			}
+		}
+	}
+	return s.unreadable()
+}
+
+// unreadable says why it is not known which names are taken; nil if it is.
+func (s *groupSet) unreadable() error {
+	for _, slot := range s.all() {
+		if slot.unreadable {
+			_, err := slot.serving()
+			return fmt.Errorf("the names of some volumes are not known: %w", err)
+		}
+	}
+	return nil
+}
+
+// pointDevice finds a volume at a point: in the group that has the volume, else in those that had it.
+func (s *groupSet) pointDevice(volume, point string) (d *pointDevice, err error) {
+	var asked []*groupSlot
+	for _, slot := range s.all() {
+		if g := slot.state.Load().group; slot.has(volume) || g != nil && volumeIn(g.path, volume) != nil {
+			asked = slices.Insert(asked, 0, slot)
+		} else if slot.had(volume) {
+			asked = append(asked, slot)
+		}
+	}
+	if len(asked) == 0 { // it was deleted before notes were kept
+		asked = append(asked, s.named(api.DefaultGroup))
+	}
+	for _, slot := range asked {
+		g, closed := slot.serving()
+		if closed != nil {
+			return nil, closed
+		}
+		if d, err = g.pointDevice(volume, point); !errors.Is(err, api.ErrNotFound) {
+			break
+		}
+	}
+	return d, err
+}
+
+// blame names the group of an error, where there are several.
+func (s *groupSet) blame(group string, err error) error {
+	if len(s.all()) == 1 {
+		return err
+	}
+	return fmt.Errorf("group %s: %w", group, err)
+}
+
+// health tells of the group that is worst off. The gateway has failed only when all groups with volumes have: who restarts a failed
+// gateway would take the others from their hosts.
+func (s *groupSet) health() api.Health {
+	slots := s.all()
+	if len(slots) == 1 {
+		return slots[0].health(slots[0].state.Load())
+	}
+	worst, name, unwell, works := api.Health{State: api.HealthOK}, "", 0, false
+	for _, slot := range slots {
+		st := slot.state.Load()
+		h := slot.health(st)
+		works = works || h.State != api.HealthFailed && (st.group == nil || len(st.group.path.Volumes()) > 0)
+		if h.State == api.HealthOK || h.State == api.HealthStarting && st.what == "" {
+			continue
+		}
+		if unwell++; unwell == 1 || h.State == api.HealthFailed && worst.State != api.HealthFailed {
+			worst, name = h, slot.name
+		}
+	}
+	if unwell == 0 {
+		return worst
+	}
+	if unwell > 1 {
+		name += fmt.Sprintf(" (and %d more)", unwell-1)
+	}
+	if works || worst.State != api.HealthFailed {
+		worst.State = api.HealthDegraded
+	}
+	worst.Reason = "group " + name + ": " + worst.Reason
+	return worst
+}

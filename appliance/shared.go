@@ -1,0 +1,79 @@
+package appliance
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+
+	"github.com/weirstor/weir/appliance/access"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// shared is all that a group may use beside what is its own. The gateway owns it and fills it before the first group is opened. Each
+// member is safe for concurrent use, and none leads to another group.
+type shared struct {
+	*process
+	cluster  *cluster
+	pins     *pins
+	renewals *renewals
+	owner    groupOwner
+
+	dropSessions func(ctx context.Context, v *intercept.Volume, why string) (reopen func(), err error)
+	cloned       func(group ident.GroupID, name string) bool
+
+	gatewayID    ident.UUID
+	file         *record[gatewayFile]
+	access       *access.Table // who may attach, and who is attached
+	reservations *reservations
+	logs         *intercept.Pool
+	shippers     *replicate.Pool
+	limit        rpc.Limit // of all groups together that have none of their own
+	codec        codec.Options
+}
+
+// groupOwner answers for a group what takes knowledge of all groups.
+type groupOwner interface {
+	reopen(*group)
+	serves(group string) bool
+	fits(ctx context.Context, home *groupHome, from ident.GroupID) error
+	volumeAt(config.Disk) string
+}
+
+func (g *shared) open() (err error) {
+	if g.file, err = openGatewayFile(g.cfg.Data); err != nil {
+		return err
+	}
+	g.gatewayID = g.file.get().ID
+	if g.access, err = access.Open(filepath.Join(g.cfg.Data, "access")); err != nil {
+		return err
+	}
+	if g.reservations, err = openReservations(filepath.Join(g.cfg.Data, "reservations")); err != nil {
+		return err
+	}
+	if g.codec, err = g.codecOptions(); err != nil && g.cfg.Replication {
+		return err
+	}
+	g.logs = intercept.NewPool(intercept.PoolOptions{LogBudget: int64(g.cfg.LogBudget)})
+	g.shippers = replicate.NewPool(replicate.PoolOptions{})
+	return nil
+}
+
+func (g *shared) groupFolder(name string) string { return filepath.Join(g.cfg.Data, "groups", name) }
+
+// makeFolder makes a folder up to two levels below the data folder, durably.
+func (g *shared) makeFolder(dir string) error {
+	if dir == g.cfg.Data {
+		return nil
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return errors.Join(durable.SyncFolder(filepath.Dir(dir)), durable.SyncFolder(g.cfg.Data))
+}
