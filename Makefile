@@ -36,15 +36,15 @@ s3server: ## build the S3 server that tests are run against, bin/versitygw
 	cd tests/s3server && $(GO) build -trimpath -o ../../bin/versitygw github.com/versity/versitygw/cmd/versitygw
 
 image: build ## the appliance: raw, qcow2, OVA, an OCI image and the list of what is in them, in build/image (as root)
-	tests/install.sh appliance/image/packages.txt
-	appliance/image/build.sh bin/weir $(IMAGE) $(VERSION)
-	SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) $(GO) run ./appliance/image/artifact sbom -binary bin/weir -packages $(IMAGE)/packages.tsv \
+	tests/install.sh appliance/machine/image/packages.txt
+	appliance/machine/image/build.sh bin/weir $(IMAGE) $(VERSION)
+	SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) $(GO) run ./appliance/machine/image/artifact sbom -binary bin/weir -packages $(IMAGE)/packages.tsv \
 		-version $(VERSION) -out $(IMAGE)/weir.spdx.json
-	SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) $(GO) run ./appliance/image/artifact oci -binary bin/weir -version $(VERSION) -out $(IMAGE)/weir.oci.tar
+	SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) $(GO) run ./appliance/machine/image/artifact oci -binary bin/weir -version $(VERSION) -out $(IMAGE)/weir.oci.tar
 
 image-check: image ## build the appliance a second time, and compare the two part by part
 	$(MAKE) image IMAGE=build/image-again
-	appliance/image/compare.sh $(IMAGE) build/image-again
+	appliance/machine/image/compare.sh $(IMAGE) build/image-again
 	rm -r build/image-again
 
 deb: build ## the Debian package, in build/deb

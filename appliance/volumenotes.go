@@ -61,7 +61,7 @@ func (g *groupHome) has(volume string) bool {
 	return slices.ContainsFunc(g.record.get().Volumes, func(v notedVolume) bool { return !v.Gone && v.is(volume) })
 }
 
-// had is has for now or earlier.
+// had is has, and counts volumes that have left.
 func (g *groupHome) had(volume string) bool {
 	return slices.ContainsFunc(g.record.get().Volumes, func(v notedVolume) bool { return v.is(volume) })
 }

@@ -19,7 +19,6 @@ import (
 // What a caller may have to tell apart.
 var (
 	ErrDamaged = errors.New("backup is damaged")
-	ErrVersion = errors.New("backup is of another version")
 	ErrInUse   = errors.New("data folder holds a configuration")
 )
 
@@ -151,7 +150,7 @@ func read(r io.Reader) (*content, error) {
 	}
 	switch {
 	case c.Version != version:
-		return nil, fmt.Errorf("%w: %d, this build knows %d", ErrVersion, c.Version, version)
+		return nil, fmt.Errorf("backup is of another version: %d, this build knows %d", c.Version, version)
 	case len(c.Files) > filesMax:
 		return nil, fmt.Errorf("%w: %d files", ErrDamaged, len(c.Files))
 	}

@@ -8,13 +8,14 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
 )
 
 // ErrMismatch says that what was read is not what the point was committed with. What was written is not to be used.
 var ErrMismatch = errors.New("content does not have the state hash of the point")
 
-// Range is a run of bytes.
-type Range struct{ Off, Len int64 }
+// Range is target.Range, for commands, which do not import that room.
+type Range = target.Range
 
 // Source is a volume at a point.
 type Source interface {

@@ -11,9 +11,10 @@ import (
 	"path/filepath"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"golang.org/x/sys/unix"
 )
 
 // memory is a Source that describes one range at a time.
@@ -28,7 +29,7 @@ func (m *memory) Ranges(_ context.Context, off int64) ([]Range, int64, error) {
 	for at := off; at < next; at += 3000 { // not whole blocks
 		end := min(at+3000, next)
 		if !leaf.IsZero(m.b[at:end]) {
-			out = append(out, Range{at, end - at})
+			out = append(out, Range{Off: at, Len: end - at})
 		}
 	}
 	return out, next, nil

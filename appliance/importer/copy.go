@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
 )
 
 const (
@@ -28,9 +29,6 @@ type Sink interface {
 	Sync() error
 }
 
-// run is a range that may hold anything but zeroes.
-type run struct{ off, end int64 }
-
 // Copy brings the content of src to dst, which holds zeroes. report hears how many of the bytes that have to be read are
 // done; it is called by one goroutine at a time. Durable on return.
 func Copy(ctx context.Context, dst Sink, src Source, report func(done, total int64)) error {
@@ -47,7 +45,7 @@ func Copy(ctx context.Context, dst Sink, src Source, report func(done, total int
 	}
 	total := int64(0)
 	for _, r := range runs {
-		total += r.end - r.off
+		total += r.Len
 	}
 	c := &copying{dst: dst, src: src, report: report, total: total}
 	report(0, total)
@@ -69,7 +67,7 @@ func Copy(ctx context.Context, dst Sink, src Source, report func(done, total int
 
 // dataOf returns what of a source may not be zero, in pieces that lie within a multiple of syncBytes each, and how many bytes
 // of it the source has told. Of more pieces than most, those with the least between them become one.
-func dataOf(ctx context.Context, src Source, most int) (runs []run, data int64, err error) {
+func dataOf(ctx context.Context, src Source, most int) (runs []target.Range, data int64, err error) {
 	for off := int64(0); off < src.Size(); {
 		if err := ctx.Err(); err != nil {
 			return nil, 0, context.Cause(ctx)
@@ -93,11 +91,11 @@ func dataOf(ctx context.Context, src Source, most int) (runs []run, data int64, 
 }
 
 // joined makes one of neighbours with less than gap between them, in place. None reaches over a multiple of syncBytes.
-func joined(runs []run, gap int64) []run {
+func joined(runs []target.Range, gap int64) []target.Range {
 	out := runs[:1]
 	for _, r := range runs[1:] {
-		if last := &out[len(out)-1]; r.off-last.end < gap && last.off/syncBytes == r.off/syncBytes {
-			last.end = r.end
+		if last := &out[len(out)-1]; r.Off-last.End() < gap && last.Off/syncBytes == r.Off/syncBytes {
+			last.Len = r.End() - last.Off
 		} else {
 			out = append(out, r)
 		}
@@ -106,13 +104,13 @@ func joined(runs []run, gap int64) []run {
 }
 
 // appendRun adds [off, end), which lies beyond all runs.
-func appendRun(runs []run, off, end int64) []run {
+func appendRun(runs []target.Range, off, end int64) []target.Range {
 	for off < end {
 		to := min(end, (off/syncBytes+1)*syncBytes)
-		if n := len(runs); n > 0 && runs[n-1].end == off && off%syncBytes != 0 {
-			runs[n-1].end = to
+		if n := len(runs); n > 0 && runs[n-1].End() == off && off%syncBytes != 0 {
+			runs[n-1].Len += to - off
 		} else {
-			runs = append(runs, run{off, to})
+			runs = append(runs, target.Range{Off: off, Len: to - off})
 		}
 		off = to
 	}
@@ -120,9 +118,9 @@ func appendRun(runs []run, off, end int64) []run {
 }
 
 // batch is how many of the runs to copy before what was written is synced, syncBytes at least, and their length.
-func batch(runs []run) (n int, bytes int64) {
+func batch(runs []target.Range) (n int, bytes int64) {
 	for n < len(runs) && bytes < syncBytes {
-		bytes += runs[n].end - runs[n].off
+		bytes += runs[n].Len
 		n++
 	}
 	return n, bytes
@@ -138,20 +136,20 @@ type copying struct {
 	done int64
 }
 
-func (c *copying) copyRuns(ctx context.Context, runs []run) error {
+func (c *copying) copyRuns(ctx context.Context, runs []target.Range) error {
 	g, ctx := errgroup.WithContext(ctx)
-	pieces := make(chan run)
+	pieces := make(chan target.Range)
 	g.Go(func() error {
 		defer close(pieces)
 		for _, r := range runs {
-			for r.off < r.end {
-				p := run{r.off, min(r.end, (r.off/pieceBytes+1)*pieceBytes)}
+			for r.Len > 0 {
+				p := target.Range{Off: r.Off, Len: min(r.End(), (r.Off/pieceBytes+1)*pieceBytes) - r.Off}
 				select {
 				case pieces <- p:
 				case <-ctx.Done():
 					return context.Cause(ctx)
 				}
-				r.off = p.end
+				r.Off, r.Len = p.End(), r.Len-p.Len
 			}
 		}
 		return nil
@@ -164,7 +162,7 @@ func (c *copying) copyRuns(ctx context.Context, runs []run) error {
 		g.Go(func() error {
 			buf := make([]byte, pieceBytes)
 			for p := range pieces {
-				if err := c.copyPiece(buf[:p.end-p.off], p.off); err != nil {
+				if err := c.copyPiece(buf[:p.Len], p.Off); err != nil {
 					return err
 				}
 			}

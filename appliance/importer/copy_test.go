@@ -121,10 +121,10 @@ func TestManyRuns(t *testing.T) {
 		}
 		end, covered := int64(0), int64(0)
 		for _, r := range runs {
-			if r.off < end || r.end <= r.off || r.off/syncBytes != (r.end-1)/syncBytes {
+			if r.Off < end || r.End() <= r.Off || r.Off/syncBytes != (r.End()-1)/syncBytes {
 				t.Fatalf("%+v behind %d", r, end)
 			}
-			end, covered = r.end, covered+r.end-r.off
+			end, covered = r.End(), covered+r.Len
 		}
 		if end != 600<<20 || covered < data || most == 1<<20 && covered != data {
 			t.Errorf("%d runs cover %d of %d bytes up to %d", len(runs), covered, data, end)

@@ -16,7 +16,7 @@ import (
 type packedSource struct {
 	open func() (io.ReadCloser, error)
 	size int64
-	runs []run // that are not all zero
+	runs []target.Range // that are not all zero
 
 	r  io.ReadCloser // nil: it begins with the next read
 	at int64
@@ -141,14 +141,14 @@ func (s *packedSource) Extents(off, n int64) ([]Extent, error) {
 	var out []Extent
 	end := off + n
 	for _, r := range s.runs {
-		if r.end <= off || r.off >= end {
+		if r.End() <= off || r.Off >= end {
 			continue
 		}
-		if r.off > off {
-			out = append(out, Extent{Len: r.off - off, Zero: true})
-			off = r.off
+		if r.Off > off {
+			out = append(out, Extent{Len: r.Off - off, Zero: true})
+			off = r.Off
 		}
-		to := min(r.end, end)
+		to := min(r.End(), end)
 		out = append(out, Extent{Len: to - off})
 		off = to
 	}

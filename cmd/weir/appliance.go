@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirstor/weir/appliance/console"
-	"github.com/weirstor/weir/appliance/firstboot"
-	"github.com/weirstor/weir/appliance/welcome"
+	"github.com/weirstor/weir/appliance/machine/console"
+	"github.com/weirstor/weir/appliance/machine/firstboot"
+	"github.com/weirstor/weir/appliance/machine/welcome"
 )
 
 // linkPath is where the page of the first set-up leaves its address for the console.

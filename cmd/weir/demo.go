@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirstor/weir/appliance/demo"
+	"github.com/weirstor/weir/appliance/lab/demo"
 )
 
 func demoCommand() *cobra.Command {

@@ -7,12 +7,12 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/appliance"
+	"github.com/weirstor/weir/appliance/lab"
 )
 
 func dumpCommand() *cobra.Command {
 	c := &cobra.Command{Use: "dump", Short: "Print what is in a file: log, pack, epoch"}
-	for _, k := range appliance.DumpKinds {
+	for _, k := range lab.DumpKinds {
 		c.AddCommand(&cobra.Command{
 			Use: k.Name + " PATH", Short: k.About, Args: cobra.ExactArgs(1),
 			RunE: func(c *cobra.Command, args []string) error { return k.Dump(c.OutOrStdout(), args[0]) },

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirstor/weir/appliance/plan"
+	"github.com/weirstor/weir/appliance/lab/plan"
 )
 
 func planCommand() *cobra.Command {

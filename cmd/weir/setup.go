@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirstor/weir/appliance/firstboot"
-	"github.com/weirstor/weir/appliance/slots"
+	"github.com/weirstor/weir/appliance/machine/firstboot"
+	"github.com/weirstor/weir/appliance/machine/slots"
 )
 
 const (
@@ -51,7 +51,7 @@ func saying(c *cobra.Command) func(format string, args ...any) {
 
 func thisMachine(c *cobra.Command) *firstboot.Machine {
 	return &firstboot.Machine{Root: "/", Dev: "/dev", Sys: "/sys", Run: firstboot.RunProgram, Own: ownedBy("weir"), Say: saying(c),
-		Memory: &slots.Boot{Dir: bootDir, Run: firstboot.RunProgram}, Wait: diskWait, Settle: diskQuiet}
+		Memory: &slots.Boot{Dir: bootDir, Run: firstboot.RunProgram}, Wait: diskWait, Quiet: diskQuiet}
 }
 
 func bootPartition() (*slots.Boot, error) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirstor/weir/appliance/firstboot"
-	"github.com/weirstor/weir/appliance/slots"
+	"github.com/weirstor/weir/appliance/machine/firstboot"
+	"github.com/weirstor/weir/appliance/machine/slots"
 )
 
 // updateKeys are the public keys that updates may be signed with: those of the image and those of the settings.

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstor/weir/appliance/slots"
+	"github.com/weirstor/weir/appliance/machine/slots"
 )
 
 // says waits until the console shows what matches, behind the first n bytes, and returns the groups of the match.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/weirstor/weir/appliance/slots"
+	"github.com/weirstor/weir/appliance/machine/slots"
 )
 
 // ErrNoUpdate says that no attached disk is an update file.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstor/weir/appliance/firstboot"
+	"github.com/weirstor/weir/appliance/machine/firstboot"
 )
 
 // machine remembers what it was set up with.

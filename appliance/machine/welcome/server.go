@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/weirstor/weir/appliance/firstboot"
+	"github.com/weirstor/weir/appliance/machine/firstboot"
 )
 
 // bodyBytesMax bounds what a request may bring: a seed's user-data.

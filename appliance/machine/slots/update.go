@@ -12,8 +12,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/weirstor/weir/intercept/durable"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 // ErrUpdate says that an update file is none, or is damaged.
@@ -115,7 +116,7 @@ func (b *Boot) Install(ctx context.Context, r io.Reader, agreed Agreed) (Manifes
 		return m, fmt.Errorf("version %s: %w", m.Version, ErrRuns)
 	}
 	if b.OnTrial() && b.Running() != e.Current {
-		return m, fmt.Errorf("version %s: %w", b.Running(), ErrTrial)
+		return m, fmt.Errorf("version %s: the version that runs is still on trial: wait until it is confirmed", b.Running())
 	}
 	if Older(m.Version, e.Floor) && !agreed.Older {
 		return m, fmt.Errorf("%w: it holds version %s, and %s has come up here", ErrOlder, m.Version, e.Floor)

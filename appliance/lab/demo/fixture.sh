@@ -1,5 +1,5 @@
 #!/bin/bash
-# Makes appliance/demo/fixture.trace: a small ext4 file system and what everyday work writes to it, step by step.
+# Makes appliance/lab/demo/fixture.trace: a small ext4 file system and what everyday work writes to it, step by step.
 # Needs root (loop mount), mkfs.ext4, python3 and Go. Run from the root of the repository.
 set -euo pipefail
 export LC_ALL=C
@@ -65,4 +65,4 @@ umount "$m"
 sync -f "$work"
 steps+=("unmount=$work/disk.img")
 e2fsck -fn "$work/disk.img" >/dev/null
-go run ./appliance/demo/mktrace appliance/demo/fixture.trace "${steps[@]}"
+go run ./appliance/lab/demo/mktrace appliance/lab/demo/fixture.trace "${steps[@]}"

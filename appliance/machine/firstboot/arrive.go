@@ -27,7 +27,7 @@ func (m *Machine) arrive(ctx context.Context, id string) error {
 // awaitDisks waits until no disk has come or gone for m.Settle. Which one is the only empty one can not be told before.
 func (m *Machine) awaitDisks(ctx context.Context) error {
 	known := m.disks()
-	for since := time.Now(); time.Since(since) < m.Settle; {
+	for since := time.Now(); time.Since(since) < m.Quiet; {
 		if err := sleep(ctx, poll); err != nil {
 			return err
 		}

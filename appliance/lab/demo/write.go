@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/demo/trace"
+	"github.com/weirstor/weir/appliance/lab/demo/trace"
 )
 
 const (

@@ -30,12 +30,12 @@ overlay() {
 	mkdir -p "$work/overlay"
 	cp -a "$here/overlay/." "$work/overlay/"
 	install -D -m 755 "$binary" "$work/overlay/usr/bin/weir"
-	for unit in "$here"/../package/units/*.service; do
+	for unit in "$here"/../../package/units/*.service; do
 		install -D -m 644 "$unit" "$work/overlay/usr/lib/systemd/system/${unit##*/}"
 		install -D -m 644 "$here/role.conf" "$work/overlay/etc/systemd/system/${unit##*/}.d/appliance.conf"
 	done
-	install -D -m 644 "$here/../package/units/weir.sysusers" "$work/overlay/usr/lib/sysusers.d/weir.conf"
-	install -D -m 644 "$here/../package/units/60-weir.conf" "$work/overlay/usr/lib/sysctl.d/60-weir.conf"
+	install -D -m 644 "$here/../../package/units/weir.sysusers" "$work/overlay/usr/lib/sysusers.d/weir.conf"
+	install -D -m 644 "$here/../../package/units/60-weir.conf" "$work/overlay/usr/lib/sysctl.d/60-weir.conf"
 	if [ -n "${UPDATE_KEY:-}${UPDATE_KEYS:-}" ]; then
 		mkdir -p "$work/overlay/usr/lib/weir"
 		{

@@ -4,7 +4,7 @@ import (
 	"html/template"
 	"strings"
 
-	"github.com/weirstor/weir/appliance/firstboot"
+	"github.com/weirstor/weir/appliance/machine/firstboot"
 )
 
 // view is what the page shows.

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/demo/trace"
+	"github.com/weirstor/weir/appliance/lab/demo/trace"
 	"github.com/weirstor/weir/target/nbd/client"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstor/weir/appliance/slots"
+	"github.com/weirstor/weir/appliance/machine/slots"
 )
 
 // TestAsked is an appliance without a seed: it asks, is told, and remembers.

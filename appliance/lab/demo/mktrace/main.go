@@ -8,7 +8,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/weirstor/weir/appliance/demo/trace"
+	"github.com/weirstor/weir/appliance/lab/demo/trace"
 )
 
 const (

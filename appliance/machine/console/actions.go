@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/weirstor/weir/appliance/firstboot"
-	"github.com/weirstor/weir/appliance/slots"
+	"github.com/weirstor/weir/appliance/machine/firstboot"
+	"github.com/weirstor/weir/appliance/machine/slots"
 )
 
 // setUp asks what the appliance shall be.

@@ -8,9 +8,6 @@ import (
 	"strings"
 )
 
-// ErrEnv says that boot.env makes no sense.
-var ErrEnv = errors.New("boot.env")
-
 const (
 	envBytes = 1024
 	envHead  = "# GRUB Environment Block\n"
@@ -32,7 +29,7 @@ func parseEnv(b []byte) (Env, error) {
 	var e Env
 	text, found := strings.CutPrefix(string(b), envHead)
 	if len(b) != envBytes || !found {
-		return e, fmt.Errorf("%w: want %d bytes that begin with %q, got %d bytes", ErrEnv, envBytes, envHead, len(b))
+		return e, fmt.Errorf("boot.env: want %d bytes that begin with %q, got %d bytes", envBytes, envHead, len(b))
 	}
 	for line := range strings.Lines(text) {
 		if strings.HasPrefix(line, "#") {
@@ -40,7 +37,7 @@ func parseEnv(b []byte) (Env, error) {
 		}
 		name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
 		if value != "" && !version.MatchString(value) {
-			return e, fmt.Errorf("%w: %s is %q, want a version", ErrEnv, name, value)
+			return e, fmt.Errorf("boot.env: %s is %q, want a version", name, value)
 		}
 		switch name {
 		case "current":
@@ -56,7 +53,7 @@ func parseEnv(b []byte) (Env, error) {
 		}
 	}
 	if e.Current == "" {
-		return e, fmt.Errorf("%w: it names no current version", ErrEnv)
+		return e, fmt.Errorf("boot.env: it names no current version")
 	}
 	e.Floor = newest(e.Floor, e.Current) // the image comes without, and early versions do not note it
 	return e, nil
@@ -70,7 +67,7 @@ func (e Env) encode() ([]byte, error) {
 		}
 	}
 	if len(text) > envUsedMax {
-		return nil, fmt.Errorf("%w: the names of versions take %d bytes, at most %d are written at once", ErrEnv, len(text), envUsedMax)
+		return nil, fmt.Errorf("boot.env: the names of versions take %d bytes, at most %d are written at once", len(text), envUsedMax)
 	}
 	return []byte(text + strings.Repeat("#", envBytes-len(text))), nil
 }

@@ -8,8 +8,8 @@ import (
 	"io"
 	"strings"
 
-	"github.com/weirstor/weir/appliance/firstboot"
-	"github.com/weirstor/weir/appliance/slots"
+	"github.com/weirstor/weir/appliance/machine/firstboot"
+	"github.com/weirstor/weir/appliance/machine/slots"
 )
 
 // Machine is what the console sets up.

@@ -25,7 +25,7 @@ type Machine struct {
 	Own            func(path string) error                         // gives a file to the user of the roles
 	Say            func(format string, args ...any)                // tells who looks at the console
 	Memory         Memory                                          // nil: every start is as the first
-	Wait, Settle   time.Duration                                   // for a disk with a label; for no disk to come or go any more
+	Wait, Quiet    time.Duration                                   // for a disk with a label; for no disk to come or go any more
 }
 
 // UpdateKeysName is the file below /etc/weir with the public keys that the settings trust to sign updates.

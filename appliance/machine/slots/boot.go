@@ -18,8 +18,6 @@ var (
 	ErrRuns = errors.New("this version is the current one")
 	// ErrOlder says that an update file holds a version older than one that has come up already. A person may install it all the same.
 	ErrOlder = errors.New("the update file is older than what this appliance has run already")
-	// ErrTrial says that the version that runs has to be confirmed first.
-	ErrTrial = errors.New("the version that runs is still on trial: wait until it is confirmed")
 )
 
 // Boot is the boot partition of an appliance. Its methods must not be called concurrently.
