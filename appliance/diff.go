@@ -79,13 +79,9 @@ func (d *differ) run(ctx context.Context, volume string, limit int) (api.Snapsho
 		return out, err
 	}
 	d.report(api.Progress{What: "reading directories", Unit: "bytes"})
-	before, err := origin.Read(ctx, was, d.old.size)
+	before, after, err := origin.ReadChanged(ctx, origin.Moment{View: was, Size: d.old.size}, origin.Moment{View: now, Size: d.new.size}, d.changed)
 	if err != nil {
-		return out, fmt.Errorf("files at %s: %w", d.old.name, err)
-	}
-	after, err := origin.Read(ctx, now, d.new.size)
-	if err != nil {
-		return out, fmt.Errorf("files at %s: %w", d.new.name, err)
+		return out, fmt.Errorf("files at %s and %s: %w", d.old.name, d.new.name, err)
 	}
 	found, err := origin.Compare(ctx, before, after, d.changed)
 	if err != nil {

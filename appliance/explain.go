@@ -10,7 +10,6 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/classify"
-	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/origin"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
@@ -94,7 +93,7 @@ func (s *inspector) explained(name string) (*group, target.Device, string, error
 
 // explainFileSystem says what file system is on d, which of its regions lie in the range, and what files they belong to.
 func explainFileSystem(ctx context.Context, out *api.Explanation, d target.Device) {
-	t, err := readTree(ctx, d, []fs.Span{{Off: out.Range.Off, Len: out.Range.Len}}, explainParts)
+	t, err := readTree(ctx, d, []target.Range{{Off: out.Range.Off, Len: out.Range.Len}}, explainParts)
 	switch {
 	case err != nil:
 		out.Notes = append(out.Notes, err.Error())

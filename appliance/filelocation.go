@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/origin"
 	"github.com/weirstor/weir/target"
 )
@@ -42,7 +41,7 @@ func orNothing(fileSystem string) string {
 }
 
 // readTree reads the files that lie in ranges of a volume or a point; with first above 0, in the first so many parts of them.
-func readTree(ctx context.Context, d target.Device, ranges []fs.Span, first int) (*origin.Tree, error) {
+func readTree(ctx context.Context, d target.Device, ranges []target.Range, first int) (*origin.Tree, error) {
 	t, err := origin.ReadRanges(ctx, newReadAhead(d), d.Size(), ranges, first)
 	if err != nil {
 		return nil, fmt.Errorf("file system: %w", err)

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/origin"
 	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/target"
 )
 
 // TopFiles implements admin.TopFiler. What lies at a place is looked up now: what moved or was deleted since its bytes
@@ -25,9 +26,9 @@ func (s *inspector) TopFiles(ctx context.Context, volume string, limit int) (api
 	}
 	out := api.TopFiles{Volume: v.Name(), Since: g.shipper.Since()}
 	spent, rest := g.shipper.Spent(v.ID())
-	places := make([]fs.Span, len(spent))
+	places := make([]target.Range, len(spent))
 	for i, x := range spent {
-		places[i] = fs.Span{Off: x.Off, Len: x.Len}
+		places[i] = target.Range{Off: x.Off, Len: x.Len}
 	}
 	tree, err := readTree(ctx, v, places, 0)
 	if err != nil {

@@ -15,7 +15,8 @@ done
 install -D -m 644 "$here/units/weir.sysusers" "$tree/usr/lib/sysusers.d/weir.conf"
 install -D -m 644 "$here/units/60-weir.conf" "$tree/usr/lib/sysctl.d/60-weir.conf"
 install -D -m 644 "$here/../../LICENSE" "$tree/usr/share/doc/weir/copyright"
-install -D -m 644 -t "$tree/usr/share/doc/weir" "$here/../../docs/guide.md" "$here/../../docs/concepts.md" "$here/../../docs/appliance.md"
+install -D -m 644 -t "$tree/usr/share/doc/weir" "$here"/../../docs/*.md
+install -D -m 644 -t "$tree/usr/share/doc/weir/decisions" "$here"/../../docs/decisions/*.md
 install -D -m 644 -t "$tree/usr/share/doc/weir/guide" "$here"/../../docs/guide/*.md
 for to in bash:bash-completion/completions/weir zsh:zsh/vendor-completions/_weir fish:fish/vendor_completions.d/weir.fish; do
 	mkdir -p "$tree/usr/share/$(dirname "${to#*:}")"
