@@ -65,7 +65,7 @@ type differ struct {
 	old, new *pointDevice
 	known    *classify.Map
 	report   func(api.Progress)
-	changed  []origin.Range
+	changed  []origin.ClassedRange
 }
 
 func (d *differ) run(ctx context.Context, volume string, limit int) (api.SnapshotDiff, error) {
@@ -178,7 +178,7 @@ func (d *differ) sectors(old, new []byte, off int64, class classify.Class) {
 			d.changed[last].Len += n
 			continue
 		}
-		d.changed = append(d.changed, origin.Range{Off: from, Len: n, Class: class})
+		d.changed = append(d.changed, origin.ClassedRange{Off: from, Len: n, Class: class})
 	}
 }
 

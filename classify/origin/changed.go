@@ -20,7 +20,7 @@ type Moment struct {
 // ReadChanged makes two Trees that are good for Compare only: they have the files that differ between two moments of a volume, and the
 // directories above them. changed lists all ranges that differ. All inodes of a file system are read only if it is new or has moved, or
 // if a changed block has no owner, or a changed file no directory, among the changed inodes or nearby.
-func ReadChanged(ctx context.Context, old, new Moment, changed []Range) (before, after *Tree, err error) {
+func ReadChanged(ctx context.Context, old, new Moment, changed []ClassedRange) (before, after *Tree, err error) {
 	was, err := layout.Find(old.View, old.Size, true, nil)
 	if err != nil {
 		return nil, nil, err
@@ -59,7 +59,7 @@ func ReadChanged(ctx context.Context, old, new Moment, changed []Range) (before,
 // sameSystem reports whether b is the file system a, in the same bytes of the volume.
 func sameSystem(a, b layout.Found) bool {
 	pieces := func(s layout.Found) (runs []fs.Run) {
-		s.Place(0, s.Size(), func(in, out, n int64) { runs = append(runs, fs.Run{File: in, Off: out, Len: n}) })
+		s.OnVolume(0, s.Size(), func(in, out, n int64) { runs = append(runs, fs.Run{File: in, Off: out, Len: n}) })
 		return runs
 	}
 	idA, _ := identity(a.FileSystem)

@@ -17,7 +17,7 @@ import (
 )
 
 // changedIn compares two images where the later one has no holes.
-func changedIn(t *testing.T, old, new fstest.FileView) (out []Range) {
+func changedIn(t *testing.T, old, new fstest.FileView) (out []ClassedRange) {
 	t.Helper()
 	a, b := make([]byte, 64<<10), make([]byte, 64<<10)
 	for off := int64(0); ; off += int64(len(b)) {

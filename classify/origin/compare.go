@@ -49,15 +49,15 @@ type Difference struct {
 	Complete  bool
 }
 
-// Range is a range of the volume that changed, and how.
-type Range struct {
+// ClassedRange is a range of the volume that changed, and how.
+type ClassedRange struct {
 	Off, Len int64
 	Class    classify.Class
 }
 
 // Compare tells what happened between two moments of a volume, of which changed lists, in address order, all ranges that
 // differ. A file is the same when number and generation are.
-func Compare(ctx context.Context, old, new *Tree, changed []Range) (*Difference, error) {
+func Compare(ctx context.Context, old, new *Tree, changed []ClassedRange) (*Difference, error) {
 	c := comparison{old: old, new: new, bytes: map[*File]*[classify.NumClasses]int64{}}
 	d := &Difference{Complete: old.Complete && new.Complete}
 	for _, r := range changed {

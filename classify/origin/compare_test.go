@@ -13,11 +13,11 @@ import (
 )
 
 // changedRanges compares two images by sectors: no block of a file system is smaller.
-func changedRanges(a, b []byte) []Range {
-	var out []Range
+func changedRanges(a, b []byte) []ClassedRange {
+	var out []ClassedRange
 	for off := 0; off < len(b); off += 512 {
 		if end := min(off+512, len(b)); !bytes.Equal(a[off:end], b[off:end]) {
-			out = append(out, Range{Off: int64(off), Len: int64(end - off), Class: classify.LargeData})
+			out = append(out, ClassedRange{Off: int64(off), Len: int64(end - off), Class: classify.LargeData})
 		}
 	}
 	return out

@@ -17,7 +17,7 @@ func (emptySystem) Root() uint64 { return 1 }
 func TestCutReplayIsTold(t *testing.T) {
 	for _, cut := range []string{"", "its journal is on another device"} {
 		tree := &Tree{Complete: true}
-		tree.addSystem(layout.Found{FileSystem: emptySystem{}, Replayed: fs.Replay{Cut: cut}}, place{})
+		tree.addSystem(layout.Found{FileSystem: emptySystem{}, Replayed: fs.Replay{Cut: cut}}, location{})
 		if tree.Complete == (cut != "") {
 			t.Errorf("cut short %q: complete %t", cut, tree.Complete)
 		}

@@ -15,11 +15,11 @@ import (
 // Files finds files of a volume by their paths. It reads the way to them and no more, however many files there are. The volume must not
 // change meanwhile. It is for one goroutine if the View is.
 type Files struct {
-	name    string
-	systems []layout.Found
-	places  []place
-	unread  []layout.Unread
-	absent  []fstabEntry
+	name      string
+	systems   []layout.Found
+	locations []location
+	unread    []layout.Unread
+	absent    []fstabEntry
 }
 
 // OpenFiles looks at a volume of size bytes.
@@ -29,7 +29,7 @@ func OpenFiles(ctx context.Context, r fs.View, size int64) (*Files, error) {
 		return nil, err
 	}
 	f := &Files{name: found.Name(), systems: found.Systems, unread: found.Unread}
-	f.places, f.absent, err = placesOf(ctx, found)
+	f.locations, f.absent, err = locationsOf(ctx, found)
 	return f, err
 }
 
@@ -62,12 +62,12 @@ func (f *Files) Unread() []string {
 
 // Absent tells people why the machine has other files at a path than those that are found; "" if nothing says so.
 func (f *Files) Absent(p string) string {
-	i, _ := inside(f.places, p)
+	i, _ := inside(f.locations, p)
 	if i < 0 {
 		return strings.Join(f.Unread(), "; ")
 	}
 	for _, e := range f.absent {
-		if strings.HasPrefix(path.Clean(p)+"/", e.dir+"/") && len(e.dir) > len(f.places[i].mount) {
+		if strings.HasPrefix(path.Clean(p)+"/", e.dir+"/") && len(e.dir) > len(f.locations[i].mount) {
 			return fmt.Sprintf("the machine mounts %q (%q) at %q, which is not found among the file systems that are read", e.device, e.kind, e.dir)
 		}
 	}
@@ -95,7 +95,7 @@ func (f *Files) List(ctx context.Context, dir string) (out []Entry, there bool, 
 			return nil, false, err
 		}
 	}
-	i, rest := inside(f.places, dir)
+	i, rest := inside(f.locations, dir)
 	if i < 0 {
 		return out, path.Clean(dir) == "/", nil
 	}
@@ -112,7 +112,7 @@ func (f *Files) List(ctx context.Context, dir string) (out []Entry, there bool, 
 		if err := ctx.Err(); err != nil {
 			return nil, false, err
 		}
-		at := f.places[i].outside(path.Join(rest, name))
+		at := f.locations[i].outside(path.Join(rest, name))
 		ino, err := f.mountedOr(at, s, number)
 		if err != nil {
 			return nil, false, err
@@ -152,7 +152,7 @@ func namesIn(s layout.Found, d *fs.Inode) (map[string]uint64, error) {
 
 // mountedOr returns an inode, or the root of the file system that the machine has at its place.
 func (f *Files) mountedOr(at string, s layout.Found, number uint64) (*fs.Inode, error) {
-	if i := slices.IndexFunc(f.places, func(p place) bool { return p.mount == at }); i >= 0 {
+	if i := slices.IndexFunc(f.locations, func(p location) bool { return p.mount == at }); i >= 0 {
 		return f.systems[i].Inode(f.systems[i].Root())
 	}
 	return s.Inode(number)
@@ -162,7 +162,7 @@ func (f *Files) mountedOr(at string, s layout.Found, number uint64) (*fs.Inode, 
 func (f *Files) unmounted() ([]Entry, error) {
 	var out []Entry
 	for i, s := range f.systems {
-		if f.places[i].mount != "" {
+		if f.locations[i].mount != "" {
 			continue
 		}
 		root, err := s.Inode(s.Root())
@@ -170,7 +170,7 @@ func (f *Files) unmounted() ([]Entry, error) {
 			return nil, err
 		}
 		if root != nil {
-			out = append(out, Entry{f.places[i].label, f.places[i].outside("/"), root})
+			out = append(out, Entry{f.locations[i].label, f.locations[i].outside("/"), root})
 		}
 	}
 	return out, nil
@@ -198,7 +198,7 @@ func (f *Files) Find(ctx context.Context, p string) (*FileAt, error) {
 }
 
 func (f *Files) at(ctx context.Context, p string) (*FileAt, error) {
-	i, rest := inside(f.places, p)
+	i, rest := inside(f.locations, p)
 	if i < 0 {
 		return nil, nil
 	}
@@ -206,14 +206,14 @@ func (f *Files) at(ctx context.Context, p string) (*FileAt, error) {
 	if err != nil || ino == nil {
 		return nil, err
 	}
-	return &FileAt{Path: f.places[i].outside(rest), Inode: ino, on: f.systems[i]}, nil
+	return &FileAt{Path: f.locations[i].outside(rest), Inode: ino, on: f.systems[i]}, nil
 }
 
-// Runs are the places of the file's content on the volume, in address order.
+// Runs are the locations of the file's content on the volume, in address order.
 func (f *FileAt) Runs() []fs.Run {
 	var out []fs.Run
 	for _, r := range f.Inode.Runs {
-		f.on.Place(r.Off, r.Len, func(in, at, n int64) { out = append(out, fs.Run{File: r.File + in - r.Off, Off: at, Len: n}) })
+		f.on.OnVolume(r.Off, r.Len, func(in, at, n int64) { out = append(out, fs.Run{File: r.File + in - r.Off, Off: at, Len: n}) })
 	}
 	slices.SortFunc(out, func(a, b fs.Run) int { return cmp.Compare(a.Off, b.Off) })
 	return out

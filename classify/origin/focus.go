@@ -75,7 +75,7 @@ func (f *focus) search(ctx context.Context, regions *classify.Map, asked fs.Rang
 func (f *focus) takes(ino *fs.Inode) bool {
 	start := int64(math.MaxInt64)
 	for _, p := range append(blocksIn(f.in, ino), f.in.Within(ino.Record.Off, ino.Record.Len)...) {
-		f.on.Place(p.Off, p.Len, func(_, out, _ int64) { start = min(start, out) })
+		f.on.OnVolume(p.Off, p.Len, func(_, out, _ int64) { start = min(start, out) })
 	}
 	if start >= f.horizon {
 		return false
@@ -119,7 +119,7 @@ func ofKinds(regions *classify.Map, ranges fs.Ranges, wanted func(fs.Region) boo
 // inSystem returns what a file system has of ranges of the volume, by its own offsets.
 func inSystem(on layout.Found, ranges fs.Ranges) fs.Ranges {
 	var own []target.Range
-	on.Place(0, on.Size(), func(in, out, n int64) {
+	on.OnVolume(0, on.Size(), func(in, out, n int64) {
 		for _, r := range ranges.Within(out, n) {
 			own = append(own, target.Range{Off: in + r.Off - out, Len: r.Len})
 		}

@@ -99,7 +99,7 @@ func FuzzRead(f *testing.F) {
 			}
 		}
 		at := Moment{view, int64(len(view))}
-		before, after, err := ReadChanged(t.Context(), at, at, []Range{{Len: at.Size}})
+		before, after, err := ReadChanged(t.Context(), at, at, []ClassedRange{{Len: at.Size}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,7 +12,7 @@ import (
 const linksMax = 40
 
 // follow returns where a path leads through the symbolic links in it, as /lib to /usr/lib. They lead to the machine's own files, or, on a
-// file system whose place is not known, to those of that one. Only links that fit in their inode are followed.
+// file system whose location is not known, to those of that one. Only links that fit in their inode are followed.
 func (f *Files) follow(ctx context.Context, p string) (string, error) {
 	label, rest := "", p
 	if !path.IsAbs(p) {

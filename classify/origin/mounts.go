@@ -12,15 +12,15 @@ import (
 	"github.com/weirstor/weir/classify/fs/layout"
 )
 
-// place is where a file system lies, on the volume and on the machine.
-type place struct {
+// location is where a file system lies, on the volume and on the machine.
+type location struct {
 	label    string // on the volume: "partition 2"
 	id, name string // UUID, and what people call it
 	mount    string // where the machine has it; "": not known, its paths begin with the label
 }
 
 // outside is a path of the file system as one of the volume.
-func (s *place) outside(p string) string {
+func (s *location) outside(p string) string {
 	switch {
 	case s.mount == "/" || s.mount == "" && s.label == "":
 		return p
@@ -35,8 +35,8 @@ func (s *place) outside(p string) string {
 }
 
 // inside finds the file system that a path of the volume leads to, by its label or by where the machine has it, and the path there; -1: none.
-func inside(places []place, p string) (int, string) {
-	for i, s := range places {
+func inside(locations []location, p string) (int, string) {
+	for i, s := range locations {
 		if rest, ok := strings.CutPrefix(p, s.label+":"); ok && s.label != "" && strings.HasPrefix(rest, "/") {
 			return i, path.Clean(rest)
 		}
@@ -46,37 +46,37 @@ func inside(places []place, p string) (int, string) {
 	}
 	p = path.Clean(p)
 	found := -1
-	for i, s := range places {
+	for i, s := range locations {
 		under := s.mount == "/" || s.mount == "" && s.label == "" || s.mount != "" && (p == s.mount || strings.HasPrefix(p, s.mount+"/"))
-		if under && (found < 0 || len(s.mount) > len(places[found].mount)) {
+		if under && (found < 0 || len(s.mount) > len(locations[found].mount)) {
 			found = i
 		}
 	}
-	if found < 0 || len(places[found].mount) <= 1 {
+	if found < 0 || len(locations[found].mount) <= 1 {
 		return found, p
 	}
-	return found, path.Clean("/" + p[len(places[found].mount):])
+	return found, path.Clean("/" + p[len(locations[found].mount):])
 }
 
 // fstabMax bounds what is read of a table of mounts.
 const fstabMax = 1 << 20
 
-// placesOf finds out where the machine itself has its file systems, so that paths are those that people know from there. Those that its table
+// locationsOf finds out where the machine itself has its file systems, so that paths are those that people know from there. Those that its table
 // of mounts (fstab(5)) does not name keep their label; absent are the lines of the table that name none of them.
-func placesOf(ctx context.Context, found *layout.Layout) (places []place, absent []fstabEntry, err error) {
-	places = make([]place, len(found.Systems))
+func locationsOf(ctx context.Context, found *layout.Layout) (locations []location, absent []fstabEntry, err error) {
+	locations = make([]location, len(found.Systems))
 	for i, s := range found.Systems {
-		places[i].label = s.Label
-		places[i].id, places[i].name = identity(s.FileSystem)
+		locations[i].label = s.Label
+		locations[i].id, locations[i].name = identity(s.FileSystem)
 	}
-	root, table, err := rootOf(ctx, found, places)
+	root, table, err := rootOf(ctx, found, locations)
 	if root == nil {
-		return places, nil, err
+		return locations, nil, err
 	}
 	root.mount = "/"
 	top := rootDevice(table)
 	for _, e := range table {
-		switch o := named(places, e.device, top, root.label); {
+		switch o := named(locations, e.device, top, root.label); {
 		case e.dir == "/":
 		case o == nil:
 			absent = append(absent, e)
@@ -84,12 +84,12 @@ func placesOf(ctx context.Context, found *layout.Layout) (places []place, absent
 			o.mount = e.dir
 		}
 	}
-	return places, absent, nil
+	return locations, absent, nil
 }
 
 // rootOf finds "/", and its table. Best is a file system whose table names itself: a copy of a root has a table too. Then comes one whose
 // table names no other one here, or that has Windows; then the only one, unless the root may be in what is not read. nil: there is none.
-func rootOf(ctx context.Context, found *layout.Layout, places []place) (root *place, table []fstabEntry, err error) {
+func rootOf(ctx context.Context, found *layout.Layout, locations []location) (root *location, table []fstabEntry, err error) {
 	for i, s := range found.Systems {
 		entries, err := readFstab(ctx, s)
 		var windows *fs.Inode
@@ -101,14 +101,14 @@ func rootOf(ctx context.Context, found *layout.Layout, places []place) (root *pl
 		}
 		top := rootDevice(entries)
 		switch {
-		case top != "" && named(places[i:i+1], top, top, s.Label) != nil:
-			return &places[i], entries, nil
-		case root == nil && (windows != nil || top != "" && named(places, top, top, s.Label) == nil):
-			root, table = &places[i], entries
+		case top != "" && named(locations[i:i+1], top, top, s.Label) != nil:
+			return &locations[i], entries, nil
+		case root == nil && (windows != nil || top != "" && named(locations, top, top, s.Label) == nil):
+			root, table = &locations[i], entries
 		}
 	}
-	if root == nil && len(places) == 1 && !slices.ContainsFunc(found.Unread, layout.Unread.MayBeRoot) {
-		root = &places[0]
+	if root == nil && len(locations) == 1 && !slices.ContainsFunc(found.Unread, layout.Unread.MayBeRoot) {
+		root = &locations[0]
 	}
 	return root, table, nil
 }
@@ -159,29 +159,29 @@ var partitionName = regexp.MustCompile(`^/dev/([^/]*?\d+p|[^/]*?[^\d/])(\d+)$`)
 
 // named finds the file system that a table means by a device. Names like /dev/sda2 count only on the disk of top, the device of the root, and
 // only if that one is right.
-func named(places []place, device, top, root string) *place {
-	is := func(place) bool { return false }
+func named(locations []location, device, top, root string) *location {
+	is := func(location) bool { return false }
 	kind, id, _ := strings.Cut(device, "=")
 	id = strings.Trim(id, `"`)
 	switch {
 	case kind == "UUID":
-		is = func(s place) bool { return s.id != "" && strings.EqualFold(s.id, id) }
+		is = func(s location) bool { return s.id != "" && strings.EqualFold(s.id, id) }
 	case kind == "LABEL":
-		is = func(s place) bool { return s.name != "" && s.name == id }
+		is = func(s location) bool { return s.name != "" && s.name == id }
 	case strings.HasPrefix(device, "/dev/disk/by-uuid/"):
-		is = func(s place) bool { return s.id != "" && strings.EqualFold(s.id, path.Base(device)) }
+		is = func(s location) bool { return s.id != "" && strings.EqualFold(s.id, path.Base(device)) }
 	case strings.HasPrefix(device, "/dev/mapper/"):
-		is = func(s place) bool { return mapperName(s.label) == path.Base(device) }
+		is = func(s location) bool { return mapperName(s.label) == path.Base(device) }
 	case partitionName.MatchString(device):
 		m, of := partitionName.FindStringSubmatch(device), partitionName.FindStringSubmatch(top)
 		if of != nil && of[1] == m[1] && root == "partition "+of[2] {
-			is = func(s place) bool { return s.label == "partition "+m[2] }
+			is = func(s location) bool { return s.label == "partition "+m[2] }
 		}
 	default: // /dev/GROUP/VOLUME
-		is = func(s place) bool { _, lv, ok := strings.Cut(s.label, "lvm "); return ok && "/dev/"+lv == device }
+		is = func(s location) bool { _, lv, ok := strings.Cut(s.label, "lvm "); return ok && "/dev/"+lv == device }
 	}
-	if i := slices.IndexFunc(places, is); i >= 0 {
-		return &places[i]
+	if i := slices.IndexFunc(locations, is); i >= 0 {
+		return &locations[i]
 	}
 	return nil
 }

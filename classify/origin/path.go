@@ -62,11 +62,11 @@ func join(parts []string) string {
 
 // File finds a file by one of its paths; nil if there is none.
 func (t *Tree) File(p string) *File {
-	places := make([]place, len(t.systems))
+	locations := make([]location, len(t.systems))
 	for i, s := range t.systems {
-		places[i] = s.place
+		locations[i] = s.location
 	}
-	i, rest := inside(places, p)
+	i, rest := inside(locations, p)
 	if i < 0 {
 		return nil
 	}
@@ -88,7 +88,7 @@ func (s *system) file(p string) *File {
 	return nil
 }
 
-// Runs are the places of the file's content on the volume, in address order.
+// Runs are the locations of the file's content on the volume, in address order.
 func (t *Tree) Runs(f *File) []fs.Run {
 	var out []fs.Run
 	for _, o := range t.owned {

@@ -34,7 +34,7 @@ type Tree struct {
 
 // system is one file system.
 type system struct {
-	place
+	location
 	kind     string
 	root     uint64
 	files    map[uint64]*File
@@ -89,12 +89,12 @@ func read(ctx context.Context, r fs.View, size int64, fill func(*Tree, layout.Fo
 // build is read for file systems that have been found. Without regions the Tree does not answer for offsets.
 func build(ctx context.Context, found *layout.Layout, regions *classify.Map, fill func(*Tree, layout.Found, *system) error) (*Tree, error) {
 	t := &Tree{Complete: true, name: found.Name(), regions: regions}
-	places, _, err := placesOf(ctx, found)
+	locations, _, err := locationsOf(ctx, found)
 	if err != nil {
 		return nil, err
 	}
 	for i, s := range found.Systems {
-		if err := fill(t, s, t.addSystem(s, places[i])); err != nil {
+		if err := fill(t, s, t.addSystem(s, locations[i])); err != nil {
 			return nil, fmt.Errorf("%s %s: %w", s.Kind(), s.Label, err)
 		}
 	}
@@ -120,8 +120,8 @@ func dropOverlaps(runs []owned) []owned {
 func (t *Tree) FileSystem() string { return t.name }
 
 // addSystem adds a file system without its files.
-func (t *Tree) addSystem(found layout.Found, at place) *system {
-	s := &system{place: at, kind: found.Kind(), root: found.Root(), files: map[uint64]*File{}, replayed: found.Replayed.Blocks}
+func (t *Tree) addSystem(found layout.Found, at location) *system {
+	s := &system{location: at, kind: found.Kind(), root: found.Root(), files: map[uint64]*File{}, replayed: found.Replayed.Blocks}
 	t.Complete = t.Complete && found.Replayed.Cut == ""
 	t.systems = append(t.systems, s)
 	return s
@@ -177,15 +177,15 @@ func (t *Tree) addInodes(ctx context.Context, found layout.Found, s *system, eac
 func (t *Tree) add(s *system, found layout.Found, ino *fs.Inode) *File {
 	f := &File{Number: ino.Number, Generation: ino.Generation, Type: ino.Type, Size: ino.Size, Links: ino.Links,
 		ModifiedNs: ino.Modified.UnixNano(), system: s, digest: ino.Digest, record: ino.Record}
-	found.Place(ino.Record.Off, 1, func(_, out, _ int64) { f.record.Off = out })
+	found.OnVolume(ino.Record.Off, 1, func(_, out, _ int64) { f.record.Off = out })
 	t.records = append(t.records, f)
 	t.Complete = t.Complete && !ino.Partial
 	for _, r := range ino.Runs {
 		f.layout = f.layout*31 + uint64(r.File)*7 + uint64(r.Off)*3 + uint64(r.Len)
-		found.Place(r.Off, r.Len, func(in, out, n int64) { t.own(owned{out, n, r.File + in - r.Off, f}) })
+		found.OnVolume(r.Off, r.Len, func(in, out, n int64) { t.own(owned{out, n, r.File + in - r.Off, f}) })
 	}
 	for _, n := range ino.Nodes {
-		found.Place(n.Off, n.Len, func(_, out, n int64) { t.own(owned{out, n, -1, f}) })
+		found.OnVolume(n.Off, n.Len, func(_, out, n int64) { t.own(owned{out, n, -1, f}) })
 	}
 	return f
 }

@@ -24,7 +24,7 @@ func (m *Machine) arrive(ctx context.Context, id string) error {
 	return nil
 }
 
-// awaitDisks waits until no disk has come or gone for m.Settle. Which one is the only empty one can not be told before.
+// awaitDisks waits until no disk has come or gone for m.Quiet. Which one is the only empty one can not be told before.
 func (m *Machine) awaitDisks(ctx context.Context) error {
 	known := m.disks()
 	for since := time.Now(); time.Since(since) < m.Quiet; {

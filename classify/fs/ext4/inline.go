@@ -7,7 +7,7 @@ const (
 	xattrSystem = 7 // index of the name prefix "system."
 )
 
-// inlineRest is what of a small file's content lies behind the 60 bytes of i_block: the value of the attribute
+// inlineRest is what of a small file's content lies after the 60 bytes of i_block: the value of the attribute
 // system.data within the inode ("Inline Data", "Extended Attributes"). It is nil if there is none.
 func inlineRest(raw []byte) []byte {
 	if len(raw) < 132 {

@@ -114,7 +114,7 @@ func (t *tables) part(g uint64, d group, first, n uint64) error {
 	return nil
 }
 
-// readInode returns inode number, counted from 1, or nil if it is out of place or not in use.
+// readInode returns inode number, counted from 1, or nil if it is out of bounds or not in use.
 func (f *FileSystem) readInode(number uint64, fuel *fs.Fuel) (*fs.Inode, []byte, error) {
 	if number == 0 || number > f.groups*f.inodesPerGroup {
 		return nil, nil, nil

@@ -23,7 +23,7 @@ const (
 	jbdIncompatCsumV2 = 0x8
 	jbdIncompatCsumV3 = 0x10
 	// jbdIncompatKnown: to those come revoked blocks and commits that do not wait. Fast commits, 0x20, are records of another kind
-	// behind the transactions.
+	// after the transactions.
 	jbdIncompatKnown = 0x1 | jbdIncompat64Bit | 0x4 | jbdIncompatCsumV2 | jbdIncompatCsumV3
 
 	tagEscaped = 0x1 // the first four bytes were the magic number and are kept as zeroes
@@ -42,7 +42,7 @@ func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	if err != nil || ino == nil {
 		return f.r, f.unreplayed("its journal is on another device"), err
 	}
-	j := &journal{f: f, runs: ino.Runs, places: map[uint64]place{}}
+	j := &journal{f: f, runs: ino.Runs, newest: map[uint64]journaled{}}
 	ok, err := j.open()
 	switch {
 	case err != nil || j.empty:
@@ -55,14 +55,14 @@ func (f *FileSystem) Replayed() (fs.View, fs.Replay, error) {
 	if err := j.scan(); err != nil {
 		return f.r, fs.Replay{}, err
 	}
-	if len(j.places) == 0 {
+	if len(j.newest) == 0 {
 		return f.r, fs.Replay{}, nil
 	}
 	var over []target.Range
-	for block := range j.places {
+	for block := range j.newest {
 		over = append(over, f.span(block, 1))
 	}
-	return newOverlay(f, j.places), fs.Replay{Blocks: len(over), Over: fs.Union(over)}, nil
+	return newOverlay(f, j.newest), fs.Replay{Blocks: len(over), Over: fs.Union(over)}, nil
 }
 
 // unreplayed says that the journal can not be replayed, and why, if it would have to be.
@@ -73,8 +73,8 @@ func (f *FileSystem) unreplayed(why string) fs.Replay {
 	return fs.Replay{Cut: why}
 }
 
-// place is where the journal holds the newest content of a block.
-type place struct {
+// journaled is where the journal holds the newest content of a block.
+type journaled struct {
 	off      int64
 	sequence uint32
 	escaped  bool
@@ -91,7 +91,7 @@ type journal struct {
 	sequence uint32 // of the oldest transaction
 	empty    bool   // it was left in order: everything is in its place
 
-	places map[uint64]place
+	newest map[uint64]journaled
 }
 
 // open reads the journal's superblock; false means that there is nothing that can be replayed.
@@ -117,7 +117,7 @@ func (j *journal) open() (bool, error) {
 // scan follows the ring from the oldest transaction to the first block that does not belong.
 func (j *journal) scan() error {
 	at, sequence := j.start, j.sequence
-	pending := map[uint64]place{}
+	pending := map[uint64]journaled{}
 	var revokes []uint64
 	for range j.end - j.first {
 		b, err := j.read(at)
@@ -135,7 +135,7 @@ func (j *journal) scan() error {
 			revokes = j.revokes(b, revokes)
 		case jbdCommit:
 			j.commit(sequence, pending, revokes)
-			pending, revokes = map[uint64]place{}, nil
+			pending, revokes = map[uint64]journaled{}, nil
 			sequence++
 		default:
 			return nil
@@ -146,7 +146,7 @@ func (j *journal) scan() error {
 }
 
 // descriptor notes the blocks that follow a descriptor block and returns how many there are.
-func (j *journal) descriptor(b []byte, data uint64, sequence uint32, pending map[uint64]place) uint64 {
+func (j *journal) descriptor(b []byte, data uint64, sequence uint32, pending map[uint64]journaled) uint64 {
 	limit := len(b)
 	if j.incompat&(jbdIncompatCsumV2|jbdIncompatCsumV3) != 0 {
 		limit -= 4 // the tail holds a checksum
@@ -159,7 +159,7 @@ func (j *journal) descriptor(b []byte, data uint64, sequence uint32, pending map
 		}
 		off, ok := j.offset(j.after(data, n))
 		if ok && block < j.f.blocks {
-			pending[block] = place{off: off, sequence: sequence, escaped: flags&tagEscaped != 0}
+			pending[block] = journaled{off: off, sequence: sequence, escaped: flags&tagEscaped != 0}
 		}
 		n++
 		at += size
@@ -221,11 +221,11 @@ func (j *journal) revokes(b []byte, to []uint64) []uint64 {
 
 // commit makes a transaction's blocks count. What it revokes was logged by itself or before; a later transaction may
 // log the block again.
-func (j *journal) commit(sequence uint32, pending map[uint64]place, revokes []uint64) {
-	maps.Copy(j.places, pending)
+func (j *journal) commit(sequence uint32, pending map[uint64]journaled, revokes []uint64) {
+	maps.Copy(j.newest, pending)
 	for _, block := range revokes {
-		if p, ok := j.places[block]; ok && int32(p.sequence-sequence) <= 0 {
-			delete(j.places, block)
+		if p, ok := j.newest[block]; ok && int32(p.sequence-sequence) <= 0 {
+			delete(j.newest, block)
 		}
 	}
 }
@@ -252,7 +252,7 @@ func (j *journal) offset(n uint64) (int64, bool) {
 	return j.runs[i].Off + at - j.runs[i].File, true
 }
 
-// read returns block n of the journal, nil if it is out of place.
+// read returns block n of the journal, nil if it is out of bounds.
 func (j *journal) read(n uint64) ([]byte, error) {
 	off, ok := j.offset(n)
 	if !ok {

@@ -10,13 +10,13 @@ import (
 type overlay struct {
 	r      fs.View
 	block  int64
-	places map[uint64]place
-	groups map[uint64]bool // numbers of 64 blocks that hold a place, so that most reads need not look block by block
+	newest map[uint64]journaled
+	groups map[uint64]bool // numbers of 64 blocks that hold a journaled one, so that most reads need not look block by block
 }
 
-func newOverlay(f *FileSystem, places map[uint64]place) *overlay {
-	o := &overlay{r: f.r, block: f.block, places: places, groups: map[uint64]bool{}}
-	for b := range places {
+func newOverlay(f *FileSystem, newest map[uint64]journaled) *overlay {
+	o := &overlay{r: f.r, block: f.block, newest: newest, groups: map[uint64]bool{}}
+	for b := range newest {
 		o.groups[b/64] = true
 	}
 	return o
@@ -35,7 +35,7 @@ func (o *overlay) ReadAt(p []byte, off int64) error {
 			continue
 		}
 		n := min(o.block-in, int64(len(p))-done)
-		if pl, ok := o.places[block]; ok {
+		if pl, ok := o.newest[block]; ok {
 			if err := o.fill(p[done:done+n], pl, in); err != nil {
 				return err
 			}
@@ -46,7 +46,7 @@ func (o *overlay) ReadAt(p []byte, off int64) error {
 }
 
 // fill reads part of a block from the journal.
-func (o *overlay) fill(p []byte, pl place, in int64) error {
+func (o *overlay) fill(p []byte, pl journaled, in int64) error {
 	if err := o.r.ReadAt(p, pl.off+in); err != nil {
 		return err
 	}

@@ -131,7 +131,7 @@ func (w *walk) indirect(block, file uint64, level int) error {
 	return nil
 }
 
-// node notes and reads a tree block; it returns nothing when the block is out of place or enough was read.
+// node notes and reads a tree block; it returns nothing when the block is out of bounds or enough was read.
 func (w *walk) node(block uint64) ([]byte, error) {
 	if !w.f.inTree(block) {
 		w.ino.Partial = true

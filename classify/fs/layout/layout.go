@@ -38,8 +38,8 @@ type Found struct {
 	on       *layer
 }
 
-// Place calls f for the pieces of n bytes at off of the file system: the offset there and that on the volume.
-func (s Found) Place(off, n int64, f func(in, out, n int64)) {
+// OnVolume calls f for the pieces of n bytes at off of the file system: the offset there and that on the volume.
+func (s Found) OnVolume(off, n int64, f func(in, out, n int64)) {
 	s.on.each(off, n, func(in, out, n int64) bool {
 		f(in, out, n)
 		return true
@@ -49,7 +49,7 @@ func (s Found) Place(off, n int64, f func(in, out, n int64)) {
 // Regions reports, in offsets of the volume, where structures of the file system lie.
 func (s Found) Regions(fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) error {
 	return s.FileSystem.Regions(fuel, func(off, n int64, kind fs.Region) {
-		s.Place(off, n, func(_, out, n int64) { add(out, n, kind) })
+		s.OnVolume(off, n, func(_, out, n int64) { add(out, n, kind) })
 	})
 }
 

@@ -31,7 +31,7 @@ func (l *Layout) physical(on *layer, label string, depth int) (bool, error) {
 	before := len(l.names)
 	vg := parseVG(text, pv.uuid)
 	for _, lv := range vg.volumes {
-		if err := l.look(on.within(vg.place(lv)), join(label, "lvm "+vg.name+"/"+lv.name), depth+1); err != nil {
+		if err := l.look(on.within(vg.segmentsOf(lv)), join(label, "lvm "+vg.name+"/"+lv.name), depth+1); err != nil {
 			return true, err
 		}
 	}
@@ -101,7 +101,7 @@ func (l *Layout) metadata(on *layer, pv *lvmPV) ([]byte, error) {
 	return nil, nil
 }
 
-// readMDA reads the newest text of a metadata area: a ring behind a header of one sector.
+// readMDA reads the newest text of a metadata area: a ring after a header of one sector.
 func readMDA(on *layer, area target.Range) ([]byte, error) {
 	var h [512]byte
 	if area.Len <= 512 || area.Off+area.Len > on.size() {

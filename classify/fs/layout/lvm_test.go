@@ -55,7 +55,7 @@ func checkSame(t *testing.T, s Found, content []byte) {
 		}
 	}
 	moved := false
-	s.Place(0, s.on.size(), func(in, out, n int64) { moved = moved || out-in > 4<<20 })
+	s.OnVolume(0, s.on.size(), func(in, out, n int64) { moved = moved || out-in > 4<<20 })
 	if !moved {
 		t.Error("the logical volume is in one piece: the test shows less than it should")
 	}

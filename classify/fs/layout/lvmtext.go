@@ -25,8 +25,8 @@ type lvmLV struct {
 
 type lvmSegment struct{ in, n, out int64 } // extents
 
-// place returns the segments in bytes of the physical volume.
-func (vg *lvmVG) place(lv lvmLV) []segment {
+// segmentsOf returns the segments in bytes of the physical volume.
+func (vg *lvmVG) segmentsOf(lv lvmLV) []segment {
 	var out []segment
 	for _, s := range lv.segs {
 		out = append(out, segment{s.in * vg.extent, s.n * vg.extent, vg.peStart + s.out*vg.extent})

@@ -14,7 +14,7 @@ const mdMagic = 0xa92b4efc
 // blocks, lacks some.
 const mdFeaturesKnown = 0x1 | 0x100
 
-// array looks behind the superblock of an MD array whose members hold the data unstriped: RAID 1, or linear with one
+// array looks after the superblock of an MD array whose members hold the data unstriped: RAID 1, or linear with one
 // member. A striped member tells nothing by itself.
 func (l *Layout) array(on *layer, label string, depth int) (bool, error) {
 	size := on.size()

@@ -41,7 +41,7 @@ type file struct {
 // stream is the content of an attribute.
 type stream struct {
 	size    int64
-	written int64 // what lies behind reads as zeroes
+	written int64 // what lies beyond reads as zeroes
 	flags   uint16
 	runs    []fs.Run
 	inline  []byte

@@ -36,7 +36,7 @@ func (f *FileSystem) ReadDir(dir *fs.Inode, visit func(name []byte, child uint64
 	return nil
 }
 
-// entries visits the entries behind an index header; false means that visit wants no more.
+// entries visits the entries after an index header; false means that visit wants no more.
 func entries(b []byte, visit func(name []byte, child uint64) bool) bool {
 	at, end := int(le32(b, 0)), min(int(le32(b, 4)), len(b))
 	for at >= 16 && at+16 <= end {

@@ -113,7 +113,7 @@ func (f *FileSystem) unit(n int8) int64 {
 	return 1 << -n
 }
 
-// span is n clusters from lcn as bytes; its Len is 0 if they are out of place.
+// span is n clusters from lcn as bytes; its Len is 0 if they are out of bounds.
 func (f *FileSystem) span(lcn, n uint64) target.Range {
 	clusters := uint64(f.total / f.cluster)
 	if n == 0 || lcn >= clusters || n > clusters-lcn {

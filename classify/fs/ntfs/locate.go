@@ -53,7 +53,7 @@ func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
 	bitmap, covers := make([]byte, step), 8*step*f.cluster
 	for _, steps := range in.Units(0, covers, f.total/covers+1) {
 		for i := steps.Off; i < steps.End(); i++ {
-			off, n := place(ino.Runs, i*step)
+			off, n := offsetOf(ino.Runs, i*step)
 			if n < step {
 				break
 			}

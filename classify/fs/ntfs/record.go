@@ -49,7 +49,7 @@ func (f *FileSystem) inode(n uint64, fuel *fs.Fuel) (*fs.Inode, error) {
 	if flags&flagDirectory != 0 {
 		ino.Type = fs.Dir
 	}
-	off, _ := place(f.mft, int64(n)*f.record)
+	off, _ := offsetOf(f.mft, int64(n)*f.record)
 	ino.Record = target.Range{Off: off, Len: f.record}
 	rec := &file{f: f, ino: ino, fuel: fuel}
 	rec.attributes(raw)
@@ -71,8 +71,8 @@ func (f *FileSystem) inode(n uint64, fuel *fs.Fuel) (*fs.Inode, error) {
 	return ino, nil
 }
 
-// place is where an offset of a file lies, and how many bytes follow in a row.
-func place(runs []fs.Run, at int64) (off, n int64) {
+// offsetOf is where an offset of a file lies, and how many bytes follow in a row.
+func offsetOf(runs []fs.Run, at int64) (off, n int64) {
 	for _, r := range runs {
 		if at >= r.File && at < r.File+r.Len {
 			return r.Off + at - r.File, r.File + r.Len - at
@@ -81,12 +81,12 @@ func place(runs []fs.Run, at int64) (off, n int64) {
 	return 0, 0
 }
 
-// readRecord reads file record n with its fixups applied; nil if it is out of place or damaged.
+// readRecord reads file record n with its fixups applied; nil if it is out of bounds or damaged.
 func (f *FileSystem) readRecord(n uint64) ([]byte, error) {
 	if int64(n) >= f.records || int64(n) < 0 {
 		return nil, nil
 	}
-	off, left := place(f.mft, int64(n)*f.record)
+	off, left := offsetOf(f.mft, int64(n)*f.record)
 	if left < f.record {
 		return nil, nil
 	}

@@ -15,7 +15,7 @@ type tree struct {
 	fuel  *fs.Fuel
 
 	block func(target.Range)                  // each block of the tree; may be nil
-	leaf  func(b []byte, n int) (bool, error) // records of a leaf, behind its header; false ends the walk; may be nil
+	leaf  func(b []byte, n int) (bool, error) // records of a leaf, after its header; false ends the walk; may be nil
 }
 
 // header is the number of bytes before records and keys.

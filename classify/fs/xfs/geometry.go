@@ -164,7 +164,7 @@ func (f *FileSystem) sound() bool {
 // agSize is the number of blocks of an allocation group.
 func (f *FileSystem) agSize(ag uint64) uint64 { return min(f.agBlocks, f.blocks-ag*f.agBlocks) }
 
-// agSpan is n blocks from block of an allocation group as bytes; its Len is 0 if they are out of place.
+// agSpan is n blocks from block of an allocation group as bytes; its Len is 0 if they are out of bounds.
 func (f *FileSystem) agSpan(ag, block, n uint64) target.Range {
 	if ag >= f.ags || block >= f.agSize(ag) || n == 0 || n > f.agSize(ag)-block {
 		return target.Range{}

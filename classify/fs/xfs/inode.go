@@ -33,7 +33,7 @@ func (f *FileSystem) Inodes(visit func(*fs.Inode) bool) error {
 // Inode implements fs.FileSystem. The number says where it lies.
 func (f *FileSystem) Inode(number uint64) (*fs.Inode, error) {
 	bits := f.agBlkLog + f.inopLog
-	record := f.place(chunk{ag: number >> bits, first: number & (1<<bits - 1)}, 0)
+	record := f.record(chunk{ag: number >> bits, first: number & (1<<bits - 1)}, 0)
 	if record.Len == 0 {
 		return nil, nil
 	}
@@ -104,8 +104,8 @@ func (f *FileSystem) header(ag uint64, n int64, magic string) ([]byte, error) {
 	return b, nil
 }
 
-// place is where inode i of a chunk lies; Len 0 if nowhere.
-func (f *FileSystem) place(c chunk, i uint64) target.Range {
+// record is where inode i of a chunk lies; Len 0 if nowhere.
+func (f *FileSystem) record(c chunk, i uint64) target.Range {
 	n := c.first + i
 	s := f.agSpan(c.ag, n>>f.inopLog, 1)
 	if s.Len == 0 || c.holes>>(i/4)&1 != 0 {
@@ -118,7 +118,7 @@ func (f *FileSystem) place(c chunk, i uint64) target.Range {
 func (f *FileSystem) records(c chunk) fs.Ranges {
 	var out []target.Range
 	for i := uint64(0); i < chunkInodes; i += 4 {
-		first := f.place(c, i)
+		first := f.record(c, i)
 		out = append(out, target.Range{Off: first.Off, Len: 4 * first.Len})
 	}
 	return fs.Union(out)
@@ -131,7 +131,7 @@ func (f *FileSystem) visitChunk(c chunk, fuel *fs.Fuel, visit func(*fs.Inode) bo
 	}
 	raw := make([]byte, f.inodeSize)
 	for i := range uint64(chunkInodes) {
-		record := f.place(c, i)
+		record := f.record(c, i)
 		if c.free>>i&1 != 0 || record.Len == 0 {
 			continue
 		}

@@ -67,7 +67,7 @@ func (f *FileSystem) InodesAt(in fs.Ranges, visit func(*fs.Inode)) error {
 	fuel := fs.NewFuel(int64(f.blocks))
 	return f.visitChunks(fuel, func(c chunk) (bool, error) {
 		var asked uint64
-		for _, r := range in.Units(f.place(chunk{ag: c.ag, first: c.first}, 0).Off, f.inodeSize, chunkInodes) {
+		for _, r := range in.Units(f.record(chunk{ag: c.ag, first: c.first}, 0).Off, f.inodeSize, chunkInodes) {
 			asked |= (1<<r.Len - 1) << r.Off
 		}
 		if asked == 0 {

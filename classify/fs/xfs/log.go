@@ -72,12 +72,12 @@ type record struct {
 	at      int64 // sector of its header
 	sectors int64 // that it takes, header included
 	lsn     uint64
-	tail    uint64 // place of the oldest record that replay needs
+	tail    uint64 // position of the oldest record that replay needs
 	ops     uint32
 	payload []byte
 }
 
-// lsnAt is a place in the log: the number of the round, and the sector.
+// lsnAt is a position in the log: the number of the round, and the sector.
 func lsnAt(cycle uint32, sector int64) uint64 { return uint64(cycle)<<32 | uint64(uint32(sector)) }
 
 // read fills p, whole sectors, from a sector on, around the end of the ring.
@@ -108,7 +108,7 @@ func cycleOf(sector []byte) uint32 {
 	return be32(sector, 4)
 }
 
-// head is the sector behind the one that was written last: the first of the round before.
+// head is the sector after the one that was written last: the first of the round before.
 func (l *logRing) head() (int64, error) {
 	first, err := l.cycle(0)
 	if err != nil {
@@ -130,7 +130,7 @@ func (l *logRing) head() (int64, error) {
 	return hi % l.sectors, nil
 }
 
-// live returns the place where replay begins and the sector at which it ends; 0 where there is nothing to replay.
+// live returns the position where replay begins and the sector at which it ends; 0 where there is nothing to replay.
 func (l *logRing) live() (tail uint64, to int64, err error) {
 	if l.sectors < 64 {
 		return 0, 0, nil
@@ -237,7 +237,7 @@ func restoreCycles(headers, payload []byte) {
 	}
 }
 
-// walk calls visit for the records from a place up to a sector, until one is not whole or not the next, or visit wants no more.
+// walk calls visit for the records from a position up to a sector, until one is not whole or not the next, or visit wants no more.
 func (l *logRing) walk(tail uint64, to int64, visit func(*record) (bool, error)) error {
 	before := tail - 1
 	at := int64(uint32(tail))

@@ -85,7 +85,7 @@ func patchPieces(b, words []byte, n int, runs [][]byte) bool {
 	return true
 }
 
-// stamp is the place in the log of the change with which a buffer was written last, if it is one that tells.
+// stamp is the position in the log of the change with which a buffer was written last, if it is one that tells.
 func (f *FileSystem) stamp(b []byte) (lsn uint64, ok bool) {
 	if !f.v5 || len(b) < logSector {
 		return 0, false
