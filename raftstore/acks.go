@@ -78,7 +78,7 @@ type tally struct {
 
 // newTally returns the empty tally of packs that are to be on a group's replicas.
 func newTally(s *meta.State, group ident.GroupID, refs []pack.Ref) (*tally, error) {
-	place, err := place(s, group)
+	place, err := replicasOf(s, group)
 	if err != nil {
 		return nil, err
 	}

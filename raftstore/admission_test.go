@@ -13,18 +13,22 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
 	"github.com/weirstor/weir/raftstore/enroll"
+	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // raftVoice returns what asks a node for a vote in a term long past, over a connection that stays open.
 func raftVoice(t *testing.T, conf *tls.Config, addr string) func() error {
-	stream := newRaftStream(newBranch(&net.TCPAddr{}), conf, "127.0.0.1:1", raftStallMax)
-	transport := newRaftTransport(stream, nil, hclog.NewNullLogger())
+	stream := port.NewRaftStream(port.NewBranch(&net.TCPAddr{}), conf, "127.0.0.1:1", port.RaftStallMax, nil)
+	transport := port.NewRaftTransport(stream, nil, hclog.NewNullLogger())
 	t.Cleanup(func() {
 		_ = transport.Close()
-		stream.shut()
+		stream.Shut()
 	})
 	return func() error {
 		ask := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, LastLogTerm: 1 << 40}
@@ -67,8 +71,8 @@ func TestRemovedNodeIsOut(t *testing.T) {
 	if _, err := enroll.Renew(t.Context(), conf, []string{n1.Address()}); err == nil || !strings.Contains(err.Error(), "was removed") {
 		t.Errorf("renewal: %v", err)
 	}
-	for name, r := range map[string]role{"n1": roleNode, "n9": roleNode, "gw": roleGateway, "boss": roleOperator} {
-		wantErr(t, c.ask(c.clientAs(c.ca.issue(r, name)), "Provider/Join", nil), rpc.ErrRevoked)
+	for name, r := range map[string]string{"n1": rights.Node, "n9": rights.Node, "gw": rights.Gateway, "boss": rights.Operator} {
+		wantErr(t, c.ask(c.clientAs(c.ca.Issue(r, name)), "Provider/Join", nil), rpc.ErrRevoked)
 	}
 	g.commit("")
 
@@ -78,11 +82,11 @@ func TestRemovedNodeIsOut(t *testing.T) {
 	wantErr(t, c.openWith("n2", opt).WaitReady(g.ctx()), nil)
 	wantErr(t, c.ask(removed, "Cluster/Tokens", nil), nil)
 	eventually(t, "its key is accepted", func() bool {
-		k, _ := n1.registrar.roster().Find(c.nodes["n2"].self.key)
+		k, _ := n1.members.Registrar.Roster().Find(c.nodes["n2"].raft.Identity().Key)
 		return k.Standing == meta.Accepted
 	})
 	remove()
-	ahead.Store(int64(rejoinTime + time.Minute))
+	ahead.Store(int64(members.RejoinTime + time.Minute))
 	eventually(t, "it may not join any more", func() bool { return errors.Is(c.ask(removed, "Provider/Join", nil), rpc.ErrRevoked) })
 }
 
@@ -93,7 +97,7 @@ func TestRevokedStaysOut(t *testing.T) {
 	g.mustOpen()
 	g.commit("")
 	wantErr(t, c.ask(g.cl, "Provider/Status", nil), nil)
-	key := c.ca.newKey()
+	key := c.ca.NewKey()
 	if _, err := enroll.Enroll(t.Context(), c.token("gateway", "", time.Minute), "gw", key); err == nil {
 		t.Fatal("a token for anybody gave the name of a gateway that runs")
 	}
@@ -109,8 +113,8 @@ func TestRevokedStaysOut(t *testing.T) {
 	g.cl = c.clientAs(c.entered(reply, key))
 	g.mustOpen()
 
-	version := c.nodes[c.leader()].registrar.roster().Version()
-	eventually(t, "the node has noted it", func() bool { return newAdmission(c.nodes["n1"]).noted.Version() >= version })
+	version := c.nodes[c.leader()].members.Registrar.Roster().Version()
+	eventually(t, "the node has noted it", func() bool { return c.nodes["n1"].folder.NotedRoster().Version() >= version })
 	c.stop("n2")
 	c.stop("n1")
 	c.open("n1")
@@ -124,28 +128,28 @@ func TestNodeThatWasAwayFollowsANewMember(t *testing.T) {
 	c.start("n4")
 	eventually(t, "n4 leads", func() bool { return c.ask(c.operator(), "Cluster/Transfer", &rpc.TransferRequest{Name: "n4"}) == nil })
 	n3 := c.open("n3")
-	eventually(t, "n3 knows n4", func() bool { _, err := n3.node("n4"); return err == nil })
+	eventually(t, "n3 knows n4", func() bool { _, err := n3.raft.Node("n4"); return err == nil })
 }
 
 // TestJoinThatWasCutOffEndsTheReplacedKey: the first attempt came as far as the admission.
 func TestJoinThatWasCutOffEndsTheReplacedKey(t *testing.T) {
 	c := startCluster(t, 3)
 	name := c.follower()
-	leader, old := c.nodes[c.leader()], c.nodes[name].self.key
+	leader, old := c.nodes[c.leader()], c.nodes[name].raft.Identity().Key
 	eventually(t, "all keys are listed", func() bool {
-		err := leader.registrar.lookFor(t.Context())
-		_, listed := leader.registrar.roster().Find(old)
+		err := leader.members.Registrar.LookFor(t.Context())
+		_, listed := leader.members.Registrar.Roster().Find(old)
 		return err == nil && listed
 	})
 	c.stop(name)
-	conf, node := c.ca.issue(roleNode, name), meta.Node{Name: name, ID: name + "/2", Address: c.addrs[name]}
+	conf, node := c.ca.Issue(rights.Node, name), meta.Node{Name: name, ID: name + "/2", Address: c.addrs[name]}
 	eventually(t, "it is admitted", func() bool {
 		leader = c.nodes[c.leader()]
-		return leader.registrar.replacing(t.Context(), node, keyIn(conf.Certificates[0].Leaf, old.Bearer)) == nil && leader.admit(node) == nil
+		return leader.members.Registrar.Replacing(t.Context(), node, port.KeyIn(conf.Certificates[0].Leaf, old.Bearer)) == nil && leader.members.Membership.Admit(node) == nil
 	})
-	wantErr(t, c.ask(c.clientAs(conf), "Provider/Join", &rpc.JoinRequest{Name: name, Id: node.ID, Address: node.Address, Level: level}), nil)
+	wantErr(t, c.ask(c.clientAs(conf), "Provider/Join", &rpc.JoinRequest{Name: name, Id: node.ID, Address: node.Address, Level: members.Level}), nil)
 	eventually(t, "the replaced key is revoked", func() bool {
-		k, _ := leader.registrar.roster().Find(old)
+		k, _ := leader.members.Registrar.Roster().Find(old)
 		return k.Standing == meta.Revoked
 	})
 }
@@ -153,19 +157,19 @@ func TestJoinThatWasCutOffEndsTheReplacedKey(t *testing.T) {
 func TestRecoverRefusesARevokedKey(t *testing.T) {
 	c := startRealCluster(t, 1)
 	n, opt := c.nodes["n1"], c.options("n1")
-	k := keyIn(opt.TLS.Certificates[0].Leaf, n.self.key.Bearer)
+	k := port.KeyIn(opt.TLS.Certificates[0].Leaf, n.raft.Identity().Key.Bearer)
 	k.Standing, opt.Listen = meta.Revoked, "127.0.0.1:0"
-	eventually(t, "the cluster keeps a roster", n.registrar.upgraded)
-	_, err := n.propose(&meta.SetKeys{Keys: []meta.Key{k}, Leaked: n.self.issuer})
+	eventually(t, "the cluster keeps a roster", n.members.Registrar.Upgraded)
+	_, err := n.raft.Propose(&meta.SetKeys{Keys: []meta.Key{k}, Leaked: n.raft.Identity().Issuer})
 	wantErr(t, err, nil)
 	c.stop("n1")
 	_, err = Recover(t.Context(), opt, true, func(int64, int64) {})
 	wantErr(t, err, ErrOwnKeyRevoked)
 
-	opt.TLS = c.ca.issue(roleNode, "n1")
+	opt.TLS = c.ca.Issue(rights.Node, "n1")
 	_, err = Recover(t.Context(), opt, true, func(int64, int64) {})
 	wantErr(t, err, nil)
-	if _, listed := c.start("n1").registrar.roster().Find(keyIn(opt.TLS.Certificates[0].Leaf, k.Bearer)); !listed {
+	if _, listed := c.start("n1").members.Registrar.Roster().Find(port.KeyIn(opt.TLS.Certificates[0].Leaf, k.Bearer)); !listed {
 		t.Error("nodes that join would not know the new key")
 	}
 }

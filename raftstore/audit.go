@@ -7,62 +7,46 @@ import (
 	"path"
 	"strings"
 
-	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/raftstore/rights"
-	"github.com/weirstor/weir/replicate/rpc"
 	"google.golang.org/grpc"
 	grpcpeer "google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Audit is the audit log of a node. Its methods are safe for concurrent use.
-type Audit interface {
-	// Begin notes a change before it is made, and returns what notes its outcome. It may hold back a caller that makes very many;
-	// it fails only when ctx ends meanwhile, and then the change is not made.
-	Begin(ctx context.Context, c Change) (end func(error), err error)
-	// Refused notes a call that its caller has no right to.
-	Refused(c Change, why error)
-}
-
-// Change is what somebody asks of a node.
-type Change struct {
-	Role, Name string         // of the caller
-	From       string         // its HOST:PORT; empty for what the node does by itself
-	Action     string         // such as deletePoints
-	Target     string         // GATEWAY/GROUP, a name, or "cluster"
-	Request    map[string]any // without content and secrets; encodes as JSON
-}
+// The audit log of a node, and what it is told.
+type (
+	Audit  = port.Audit
+	Change = port.Change
+)
 
 type noAudit struct{}
 
-func (noAudit) Begin(context.Context, Change) (func(error), error) { return func(error) {}, nil }
-func (noAudit) Refused(Change, error)                              {}
-
-// noteDone writes a change that was made already.
-func noteDone(ctx context.Context, a Audit, c Change) {
-	if end, err := a.Begin(ctx, c); err == nil {
-		end(nil)
-	}
-}
+func (noAudit) Begin(context.Context, port.Change) (func(error), error) { return func(error) {}, nil }
+func (noAudit) Refused(port.Change, error)                              {}
 
 // audited has a call handled, and written to the audit log as its entry in the table says.
-func (g gate) audited(ctx context.Context, method string, when rights.Audit, c rights.Call, handle grpc.UnaryHandler) (any, error) {
+func (g *gate) audited(ctx context.Context, method string, when rights.Audit, c rights.Call, handle grpc.UnaryHandler) (any, error) {
 	switch when {
 	case rights.Never:
 		return handle(ctx, c.Request)
 	case rights.WhenChanged:
 		reply, err := handle(ctx, c.Request)
 		if err == nil && reply.(interface{ GetChanged() bool }).GetChanged() {
-			noteDone(g.s.ctx, g.s.opt.Audit, g.change(ctx, method, c))
+			port.NoteDone(g.ctx, g.audit, g.change(ctx, method, c))
 		}
 		return reply, err
 	case rights.AtLeader:
-		if err := g.s.requireLeader(ctx); err != nil {
+		if err := g.raft.RequireLeader(ctx); err != nil {
 			return nil, err
 		}
 	}
-	end, err := g.s.opt.Audit.Begin(ctx, g.change(ctx, method, c))
+	end, err := g.audit.Begin(ctx, g.change(ctx, method, c))
 	if err != nil {
 		return nil, err
 	}
@@ -71,10 +55,10 @@ func (g gate) audited(ctx context.Context, method string, when rights.Audit, c r
 	return reply, err
 }
 
-func (g gate) change(ctx context.Context, method string, c rights.Call) Change {
+func (g *gate) change(ctx context.Context, method string, c rights.Call) port.Change {
 	name := path.Base(method)
-	ch := Change{Role: c.Caller.Role, Name: c.Caller.Name, Action: strings.ToLower(name[:1]) + name[1:],
-		Target: view(g.s.fsm, func(s *meta.State) string { return rights.Target(s, c) })}
+	ch := port.Change{Role: c.Caller.Role, Name: c.Caller.Name, Action: strings.ToLower(name[:1]) + name[1:],
+		Target: consensus.View(g.raft, func(s *meta.State) string { return rights.Target(s, c) })}
 	if p, ok := grpcpeer.FromContext(ctx); ok {
 		ch.From = p.Addr.String()
 	}
@@ -82,10 +66,6 @@ func (g gate) change(ctx context.Context, method string, c rights.Call) Change {
 		ch.Request = auditFields(m.ProtoReflect())
 	}
 	return ch
-}
-
-func (c *branchConn) change(action, target string) Change {
-	return Change{Role: string(c.peer.role), Name: c.peer.name, From: c.RemoteAddr().String(), Action: action, Target: target}
 }
 
 // auditItemsMax bounds the items of a list that the audit log names.

@@ -10,21 +10,22 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/bucket"
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/raftstore/packs"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/past"
 	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
-	"google.golang.org/grpc"
 )
 
 // Bucket says where the nodes of a cluster keep their store packs together. All nodes of a cluster have the same one.
@@ -70,10 +71,12 @@ func (b *Bucket) complete() {
 
 // sharedPacks is the cluster's bucket as this node uses it.
 type sharedPacks struct {
-	n *Node
 	*bucket.Bucket
 
-	agreed atomic.Pointer[fsm] // nil until Raft is opened: content is, before
+	raft  *consensus.Server
+	peers *port.Peers
+	fault func(step) error
+	share func(context.Context, *peer.ShareRequest) (*peer.ShareReply, error) // at this node, when it leads
 
 	mu sync.Mutex
 	id ident.UUID // of the bucket, once it was read
@@ -81,28 +84,8 @@ type sharedPacks struct {
 
 var _ replica.Shared = (*sharedPacks)(nil)
 
-// openBucket gets ready to use the bucket. It makes no call: a node starts without it.
-func (n *Node) openBucket() (*sharedPacks, error) {
-	o := n.opt.Bucket
-	if !o.set() {
-		return nil, nil
-	}
-	var cache *bucket.Cache
-	if o.CacheBytes > 0 {
-		var err error
-		if cache, err = bucket.OpenCache(n.path("cache"), o.CacheBytes); err != nil {
-			return nil, err
-		}
-	}
-	b, err := o.connect(n.folder, cache, n.log)
-	if err != nil {
-		return nil, err
-	}
-	return &sharedPacks{n: n, Bucket: b}, nil
-}
-
 // connect returns the part of the bucket that belongs to the cluster of a node's folder. It makes no call.
-func (b *Bucket) connect(f folder, cache *bucket.Cache, log *slog.Logger) (*bucket.Bucket, error) {
+func (b *Bucket) connect(f consensus.FolderIdentity, cache *bucket.Cache, log *slog.Logger) (*bucket.Bucket, error) {
 	client, name, prefix := b.client, "", ""
 	if client == nil {
 		a, err := bucket.ParseAddress(b.Address)
@@ -125,11 +108,10 @@ func (b *Bucket) connect(f folder, cache *bucket.Cache, log *slog.Logger) (*buck
 // identity returns the identity of the bucket, which it compares with the one that the cluster has agreed on. Only a
 // cluster that has nothing in a bucket yet gives one an identity.
 func (p *sharedPacks) identity(ctx context.Context) (ident.UUID, error) {
-	f := p.agreed.Load()
-	if f == nil || view(f, (*meta.State).Cluster).IsZero() {
+	if consensus.View(p.raft, (*meta.State).Cluster).IsZero() {
 		return ident.UUID{}, fmt.Errorf("%w: this node does not know yet what the cluster has agreed on", rpc.ErrNoQuorum)
 	}
-	agreed := view(f, (*meta.State).Bucket)
+	agreed := consensus.View(p.raft, (*meta.State).Bucket)
 	p.mu.Lock()
 	id := p.id
 	p.mu.Unlock()
@@ -183,13 +165,13 @@ func (p *sharedPacks) name(ctx context.Context) error {
 	p.mu.Lock()
 	known := !p.id.IsZero()
 	p.mu.Unlock()
-	if known || !view(p.n.fsm, (*meta.State).Bucket).IsZero() {
+	if known || !consensus.View(p.raft, (*meta.State).Bucket).IsZero() {
 		return nil
 	}
-	if err := errors.Join(p.forgotten(ctx), p.n.consistent(ctx)); err != nil {
+	if err := errors.Join(p.forgotten(ctx), p.raft.Consistent(ctx)); err != nil {
 		return err
 	}
-	id, err := p.Bucket.Identity(ctx, view(p.n.fsm, (*meta.State).Bucket).IsZero())
+	id, err := p.Bucket.Identity(ctx, consensus.View(p.raft, (*meta.State).Bucket).IsZero())
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.id = id
@@ -218,7 +200,7 @@ func (p *sharedPacks) firstIdentity(ctx context.Context) (ident.UUID, error) {
 func (p *sharedPacks) forgotten(ctx context.Context) error {
 	groups, err := past.Groups(ctx, p.Bucket)
 	for _, g := range groups {
-		if _, unknown := try(p.agreed.Load(), func(s *meta.State) (meta.Group, error) { return s.Group(g) }); unknown != nil {
+		if _, unknown := consensus.Try(p.raft, func(s *meta.State) (meta.Group, error) { return s.Group(g) }); unknown != nil {
 			return errForgotten
 		}
 	}
@@ -249,12 +231,12 @@ func (p *sharedPacks) Put(ctx context.Context, content []byte) (pack.ID, error) 
 	if _, err := p.identity(ctx); err != nil {
 		return pack.ID{}, err
 	}
-	if err := p.n.opt.fault(stepLift); err != nil {
+	if err := p.fault(stepLift); err != nil {
 		return pack.ID{}, err
 	}
 	id, err := p.Bucket.Put(ctx, content)
 	if err == nil {
-		err = p.n.opt.fault(stepLifted)
+		err = p.fault(stepLifted)
 	}
 	return id, err
 }
@@ -280,23 +262,22 @@ func (p *sharedPacks) PutKey(ctx context.Context, id keys.ID, wrapped []byte, fr
 	if _, err := p.identity(ctx); err != nil {
 		return err
 	}
-	if err := p.n.opt.fault(stepKey); err != nil {
+	if err := p.fault(stepKey); err != nil {
 		return err
 	}
 	err := p.Bucket.PutKey(ctx, id, wrapped, fresh)
 	if err == nil {
-		err = p.n.opt.fault(stepKeyed)
+		err = p.fault(stepKeyed)
 	}
 	return err
 }
 
 // About implements replica.Shared: by a snapshot of what the State knows of the group.
 func (p *sharedPacks) About(g ident.GroupID) ([]byte, error) {
-	f := p.agreed.Load()
-	if f == nil {
+	if !p.raft.Running() {
 		return nil, fmt.Errorf("%w: this node does not know yet what the cluster has agreed on", rpc.ErrNoQuorum)
 	}
-	s, err := try(f, func(s *meta.State) (*meta.State, error) { return s.Only(g) })
+	s, err := consensus.Try(p.raft, func(s *meta.State) (*meta.State, error) { return s.Only(g) })
 	if err != nil {
 		return nil, err
 	}
@@ -310,12 +291,12 @@ func (p *sharedPacks) PutPast(ctx context.Context, name string, content []byte) 
 	if _, err := p.identityNow(ctx); err != nil {
 		return err
 	}
-	if err := p.n.opt.fault(stepTell); err != nil {
+	if err := p.fault(stepTell); err != nil {
 		return err
 	}
 	err := p.Bucket.PutPast(ctx, name, content)
 	if err == nil {
-		err = p.n.opt.fault(stepTold)
+		err = p.fault(stepTold)
 	}
 	return err
 }
@@ -337,20 +318,19 @@ func (p *sharedPacks) Add(ctx context.Context, g ident.GroupID, o storepack.Obje
 	req := &peer.ShareRequest{Bucket: id[:], Group: g.UUID[:], Id: o.ID[:], Size: o.Size, Catalogue: o.Catalogue, Newest: o.Newest}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	n := p.n
 	var r *peer.ShareReply
-	switch addr := n.LeaderAddress(); addr {
+	switch addr := p.raft.LeaderAddress(); addr {
 	case "":
 		return 0, fmt.Errorf("%w: no leader is known", rpc.ErrNoQuorum)
-	case n.address:
-		r, err = (&server{Node: n}).Share(ctx, req)
+	case p.raft.Address():
+		r, err = p.share(ctx, req)
 	default:
-		r, err = call(ctx, n.peers, addr, func(ctx context.Context, cc grpc.ClientConnInterface) (*peer.ShareReply, error) {
+		r, err = port.Call(ctx, p.peers, addr, func(ctx context.Context, cc grpc.ClientConnInterface) (*peer.ShareReply, error) {
 			return peer.NewPeerClient(cc).Share(ctx, req)
 		})
 	}
 	if err == nil {
-		err = n.opt.fault(stepShared)
+		err = p.fault(stepShared)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("have object %s agreed on: %w", o.ID, err)
@@ -359,15 +339,11 @@ func (p *sharedPacks) Add(ctx context.Context, g ident.GroupID, o storepack.Obje
 }
 
 // Self implements replica.Shared.
-func (p *sharedPacks) Self() ident.UUID { return p.n.folder.ID }
+func (p *sharedPacks) Self() ident.UUID { return p.raft.FolderID() }
 
 // Turn implements replica.Shared: the replicas of a group in an order of its own.
 func (p *sharedPacks) Turn(g ident.GroupID) int {
-	f := p.agreed.Load()
-	if f == nil {
-		return -1
-	}
-	info, err := try(f, func(s *meta.State) (meta.Group, error) { return s.Group(g) })
+	info, err := consensus.Try(p.raft, func(s *meta.State) (meta.Group, error) { return s.Group(g) })
 	if err != nil {
 		return -1
 	}
@@ -379,116 +355,16 @@ func (p *sharedPacks) Turn(g ident.GroupID) int {
 	}
 	names := slices.Clone(info.Replicas)
 	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a, b)) })
-	return slices.Index(names, p.n.opt.Name)
+	return slices.Index(names, p.raft.Name())
 }
 
-// stagedPacks are the wire packs of a node; it takes no more of them while too much of what they held waits for the
-// bucket, so that gateways keep what they have.
-type stagedPacks struct {
-	packStore
-	n *Node
-}
-
-// Put implements packStore.
-func (s stagedPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
-	if err := s.n.waiting(); err != nil {
-		return err
-	}
-	return s.packStore.Put(group, id, b)
-}
-
-// waiting returns packs.ErrFull while too much waits for the bucket.
-func (n *Node) waiting() error {
-	c, ok := n.copies.(sharedCopies)
-	if n.shared == nil || !ok {
-		return nil
-	}
-	_, wire := n.packs.Usage()
-	held := c.LocalBytes()
-	if held+wire <= n.opt.Bucket.LocalMax || held <= n.opt.Bucket.LocalMax && !n.intakeWaits() {
-		return nil
-	}
-	held += wire
-	err := n.BucketErr()
-	if err == nil {
-		err = errors.New("the bucket takes them slowly")
-	}
-	return fmt.Errorf("%w: %d bytes of packs wait for the bucket, at most %d may: %w", packs.ErrFull, held, n.opt.Bucket.LocalMax, err)
-}
-
-// intakeWaits reports whether a point is not taken in because the bucket can not be reached, so that wire packs wait for it.
-// Otherwise they wait for their commit: those of merged epochs may be more than LocalMax, and can not become fewer before.
-func (n *Node) intakeWaits() bool {
-	for _, g := range view(n.fsm, (*meta.State).Groups) {
-		follows := view(n.fsm, func(s *meta.State) bool { return s.Follows(n.opt.Name, g.ID) })
-		if follows && errors.Is(n.copies.Err(g.ID), storepack.ErrUnreachable) {
-			return true
+// open gets ready to use the bucket, with a cache in the folder. It makes no call: a node starts without it.
+func (b *Bucket) open(f *consensus.Folder, log *slog.Logger) (_ *bucket.Bucket, err error) {
+	var cache *bucket.Cache
+	if b.CacheBytes > 0 {
+		if cache, err = bucket.OpenCache(f.Path("cache"), b.CacheBytes); err != nil {
+			return nil, err
 		}
 	}
-	return false
-}
-
-// sharedCopies is what copies offer whose store packs are in a bucket.
-type sharedCopies interface {
-	SetObjects(all []replica.SharedObject)
-	ChangeObjects(changed []replica.SharedObject, gone []uint32)
-	ObjectUse(follows func(ident.GroupID) bool, limit int) (replica.Objects, error)
-	SharedErr() error
-	LocalBytes() int64
-	Untold() (groups int)
-}
-
-// BucketErr returns what keeps this node from using the bucket; nil if nothing does, or there is none.
-func (n *Node) BucketErr() error {
-	if n.shared == nil {
-		return nil
-	}
-	err := n.shared.Stats().Err
-	if c, ok := n.copies.(sharedCopies); ok {
-		if own := c.SharedErr(); own != nil {
-			err = own
-		}
-	}
-	return err
-}
-
-// BucketUse is what a node does with its bucket.
-type BucketUse struct {
-	bucket.Stats
-	Address string
-	Objects int   // that the cluster has there
-	Bytes   int64 // their size
-	Waiting int64 // bytes of content on this node that is not there yet
-	Untold  int   // groups whose newest point the bucket does not tell of yet, of those that this node puts there
-
-	BucketErr error // what keeps the node from using it; nil: nothing
-}
-
-// BucketUse returns what this node does with the bucket; nil if it has none. It makes no call.
-func (n *Node) BucketUse() *BucketUse {
-	if n.shared == nil {
-		return nil
-	}
-	u := &BucketUse{Stats: n.shared.Stats(), Address: n.opt.Bucket.Address, BucketErr: n.BucketErr()}
-	if c, ok := n.copies.(sharedCopies); ok {
-		u.Waiting, u.Untold = c.LocalBytes(), c.Untold()
-	}
-	n.fsm.read(func(s *meta.State) {
-		for _, o := range s.Objects() {
-			u.Objects++
-			u.Bytes += int64(o.Size)
-		}
-	})
-	return u
-}
-
-// ProbeBucket writes, reads and deletes an object, and says what does not work. Without a bucket it is nil.
-func (n *Node) ProbeBucket(ctx context.Context) error {
-	if n.shared == nil {
-		return nil
-	}
-	if _, err := n.shared.identity(ctx); err != nil {
-		return err
-	}
-	return n.shared.Probe(ctx)
+	return b.connect(f.Identity, cache, log)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -35,12 +36,12 @@ func startBucketCluster(t testing.TB, nodes int, client bucket.Client, change fu
 func (c *testCluster) inBucket() {
 	c.t.Helper()
 	for name, n := range c.nodes {
-		eventually(c.t, "the store packs of "+name+" are in the bucket", func() bool { return n.copies.(sharedCopies).LocalBytes() == 0 })
+		eventually(c.t, "the store packs of "+name+" are in the bucket", func() bool { return n.store.copies.(sharedCopies).LocalBytes() == 0 })
 	}
 }
 
 func (c *testCluster) objects() []meta.Object {
-	return view(c.nodes[c.leader()].fsm, (*meta.State).Objects)
+	return consensus.View(c.nodes[c.leader()].raft, (*meta.State).Objects)
 }
 
 // TestBucket keeps the packs of three nodes in a bucket, loses a node with its disk, and puts another in its place: every
@@ -159,7 +160,7 @@ func TestBucketAway(t *testing.T) {
 	}
 	mem.Away(false)
 	c.inBucket()
-	eventually(t, "nodes take packs again", func() bool { return c.nodes[c.leader()].waiting() == nil })
+	eventually(t, "nodes take packs again", func() bool { return c.nodes[c.leader()].store.waiting() == nil })
 	for name, n := range c.nodes {
 		eventually(t, name+" is content", func() bool { return n.BucketErr() == nil })
 	}
@@ -182,7 +183,7 @@ func TestOtherBucket(t *testing.T) {
 	opt.Bucket.client = other
 	c.openWith(wrong, opt)
 	n := c.nodes[wrong]
-	eventually(t, "the node knows of the cluster's bucket", func() bool { return !view(n.fsm, (*meta.State).Bucket).IsZero() })
+	eventually(t, "the node knows of the cluster's bucket", func() bool { return !consensus.View(n.raft, (*meta.State).Bucket).IsZero() })
 	if err := n.ProbeBucket(t.Context()); !errors.Is(err, errOtherBucket) {
 		t.Errorf("probe of another bucket: %v", err)
 	}

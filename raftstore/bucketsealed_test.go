@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -80,7 +81,7 @@ func TestBucketServer(t *testing.T) {
 	w.sameEverywhere(c, all.Point())
 	c.inBucket()
 	eventually(t, "space is freed in the bucket", func() bool {
-		known := view(c.nodes[c.leader()].fsm, (*meta.State).Objects)
+		known := consensus.View(c.nodes[c.leader()].raft, (*meta.State).Objects)
 		return known[0].Newest >= 8 && len(s.Objects("/packs/")) == len(known)
 	})
 	w.sameEverywhere(c, w.epoch(""))
@@ -102,7 +103,7 @@ func (c *testCluster) collected() {
 	eventually(c.t, "the bucket holds what is needed and nothing else", func() bool {
 		known := c.objects()
 		for _, n := range c.nodes {
-			u, err := n.copies.(sharedCopies).ObjectUse(func(ident.GroupID) bool { return true }, 100)
+			u, err := n.store.copies.(sharedCopies).ObjectUse(func(ident.GroupID) bool { return true }, 100)
 			if err != nil || len(u.Dead)+len(u.Confirmed)+len(u.Needed)+u.Past > 0 {
 				return false
 			}
@@ -148,7 +149,7 @@ func damageAndScrub(t *testing.T, c *testCluster, w *writer, s *buckettest.Serve
 // readsAsNamed reads each block of the head at a node: exactly those that were named can not be read.
 func (w *writer) readsAsNamed(t *testing.T, n *Node, bad []bool) {
 	t.Helper()
-	p, err := n.copies.Point(w.head)
+	p, err := n.store.copies.Point(w.head)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,8 +183,8 @@ func TestBucketSteps(t *testing.T) {
 			who := leader // deletes
 			if at != stepUnlift && at != stepUnlifted {
 				for name, n := range c.nodes {
-					eventually(t, "the group is placed", func() bool { return n.shared.Turn(w.group) >= 0 })
-					if n.shared.Turn(w.group) == 0 {
+					eventually(t, "the group is placed", func() bool { return n.store.shared.Turn(w.group) >= 0 })
+					if n.store.shared.Turn(w.group) == 0 {
 						who = name
 					}
 				}

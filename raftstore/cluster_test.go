@@ -11,13 +11,17 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/weirstor/weir/replicate/rpc"
 	"go.uber.org/goleak"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/weirstor/weir/raftstore/port/porttest"
+	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -36,11 +40,12 @@ func (w testWriter) Write(b []byte) (int, error) { return os.Stderr.Write(b) }
 // testCluster is a cluster of nodes in one process, on loopback, with real TLS.
 type testCluster struct {
 	t     testing.TB
-	ca    *testCA
+	ca    *porttest.CA
 	dir   string
 	nodes map[string]*Node
 	addrs map[string]string
-	real  bool // nodes take points in really
+	ahead atomic.Int64 // nanoseconds by which the silence of members is made longer
+	real  bool         // nodes take points in really
 
 	// Of nodes started from here on:
 	strayAge       time.Duration
@@ -57,7 +62,7 @@ type testCluster struct {
 
 func newTestCluster(t testing.TB) *testCluster {
 	t.Helper()
-	c := &testCluster{t: t, ca: newTestCA(t), dir: t.TempDir(), nodes: map[string]*Node{}, addrs: map[string]string{}, fakes: map[string]*fakeDisk{}}
+	c := &testCluster{t: t, ca: porttest.NewCA(t), dir: t.TempDir(), nodes: map[string]*Node{}, addrs: map[string]string{}, fakes: map[string]*fakeDisk{}}
 	t.Cleanup(c.close)
 	return c
 }
@@ -98,8 +103,9 @@ func (c *testCluster) start(name string) *Node {
 
 func (c *testCluster) options(name string) Options {
 	opt := Options{
-		Name: name, DataDir: filepath.Join(c.dir, name), TLS: c.ca.issue(roleNode, name),
+		Name: name, DataDir: filepath.Join(c.dir, name), TLS: c.ca.Issue(rights.Node, name),
 		Logger: testLogger(c.t), strayAge: c.strayAge, voterGoneAfter: c.voterGoneAfter, copies: c.openFakeCopies,
+		clock: func() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) },
 		fault: func(s step) error {
 			c.mu.Lock()
 			f := c.faults[name]
@@ -120,7 +126,7 @@ func (c *testCluster) options(name string) Options {
 		opt.Bucket = c.bucket(name)
 	}
 	if c.tokens {
-		opt.AuthorityCertificate = c.ca.cert.Raw
+		opt.AuthorityCertificate = c.ca.Cert.Raw
 	}
 	if slices.Contains(c.signers, name) {
 		opt.Authority = c.ca
@@ -231,7 +237,7 @@ func (c *testCluster) follower() string {
 // client returns a client with a gateway's certificate.
 func (c *testCluster) client() *rpc.Client {
 	c.t.Helper()
-	return c.clientAs(c.ca.issue("gateway", "gw"))
+	return c.clientAs(c.ca.Issue("gateway", "gw"))
 }
 
 // clientAs returns a client that shows a certificate.
@@ -249,15 +255,7 @@ func (c *testCluster) clientAs(conf *tls.Config) *rpc.Client {
 	return cl
 }
 
-// eventually fails the test unless ok becomes true.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within two minutes", what)
-		}
-	}
-}
+var eventually = porttest.Eventually
 
 func wantErr(t testing.TB, got, want error) {
 	t.Helper()

@@ -5,11 +5,11 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
-	"google.golang.org/protobuf/proto"
 )
 
 // What a gateway told one node is known to all, also after all have been restarted.
@@ -52,7 +52,7 @@ func TestGatewaysThatAreNotAwaited(t *testing.T) {
 	want := func(what string, told *contact.Report, state contact.State) {
 		t.Helper()
 		silent := contact.Contact{State: contact.Silent, Call: contact.Call{Report: told}}
-		got := view(n.fsm, func(s *meta.State) *rpc.Contact { return groupContact(s, s.Groups()[0], silent) })
+		got := consensus.View(n.raft, func(s *meta.State) *rpc.Contact { return groupContact(s, s.Groups()[0], silent) })
 		if got.GetState() != string(state) {
 			t.Errorf("%s: %s, want %s", what, got.GetState(), state)
 		}
@@ -63,25 +63,9 @@ func TestGatewaysThatAreNotAwaited(t *testing.T) {
 	want("cut over without a word", nil, contact.Moved)
 	want("it said that it holds the group", &contact.Report{Group: g.group.UUID}, contact.Silent)
 	g.commit("")
-	gw := meta.Bearer{Role: string(roleGateway), Name: "gw"}
-	wantErr(t, n.registrar.end(g.ctx(), gw, meta.Revoked), nil)
+	gw := meta.Bearer{Role: rights.Gateway, Name: "gw"}
+	wantErr(t, n.members.Registrar.End(g.ctx(), gw, meta.Revoked), nil)
 	want("revoked", nil, contact.Revoked)
-	wantErr(t, n.registrar.enrolled(g.ctx(), meta.Key{Hash: meta.KeyHash{1}, Bearer: gw}), nil)
+	wantErr(t, n.members.Registrar.Enrolled(g.ctx(), meta.Key{Hash: meta.KeyHash{1}, Bearer: gw}), nil)
 	want("with a new key", nil, contact.Silent)
-}
-
-func TestListened(t *testing.T) {
-	up := func(ms int64) *peer.ReportReply { return &peer.ReportReply{ListenedMs: proto.Int64(ms)} }
-	for name, tc := range map[string]struct {
-		reports []*peer.ReportReply
-		want    time.Duration
-	}{
-		"one just started, one away": {[]*peer.ReportReply{up(0), up(60_000), nil}, time.Minute},
-		"the majority away":          {[]*peer.ReportReply{up(60_000), nil, nil}, 0},
-		"one of an older version":    {[]*peer.ReportReply{up(60_000), up(60_000), {}}, 0},
-	} {
-		if got := listened(tc.reports); got != tc.want {
-			t.Errorf("%s: %s, want %s", name, got, tc.want)
-		}
-	}
 }

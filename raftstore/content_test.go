@@ -125,7 +125,7 @@ func (w *writer) sameOn(c *testCluster, p ident.Point, names ...string) {
 	w.t.Helper()
 	for _, name := range names {
 		n := c.nodes[name]
-		eventually(w.t, name+" takes the head in", func() bool { return n.copies.Verified(w.group) == p })
+		eventually(w.t, name+" takes the head in", func() bool { return n.store.copies.Verified(w.group) == p })
 		got, err := w.read(n, p)
 		if err != nil || !bytes.Equal(got, w.now) {
 			w.t.Fatalf("%s: content differs at %s: %v", name, p, err)
@@ -204,7 +204,7 @@ func TestNewNodeCopies(t *testing.T) {
 	w.sameEverywhere(c, head)
 	eventually(t, "wire packs are released and deleted everywhere", func() bool {
 		for _, n := range c.nodes {
-			if count, _ := n.packs.Usage(); count > 0 {
+			if count, _ := n.store.packs.Usage(); count > 0 {
 				return false
 			}
 		}
@@ -219,7 +219,7 @@ func TestNewNodeCopies(t *testing.T) {
 	w.sameEverywhere(c, head)
 	head = w.epoch("")
 	w.sameEverywhere(c, head)
-	if n := len(c.nodes[gone].voters()); n != 3 {
+	if n := len(c.nodes[gone].raft.Voters()); n != 3 {
 		t.Errorf("%d voters after the node was replaced, want 3", n)
 	}
 }

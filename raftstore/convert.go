@@ -8,18 +8,9 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/chain"
-	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
-
-func toGroup(b []byte) (ident.GroupID, error) {
-	u, err := rpc.ToUUID(b)
-	if err != nil {
-		return ident.GroupID{}, fmt.Errorf("group: %w", err)
-	}
-	return ident.GroupID{UUID: u}, nil
-}
 
 func toVolume(b []byte) (ident.VolumeID, error) {
 	u, err := rpc.ToUUID(b)
@@ -36,20 +27,6 @@ func toPoint(m *rpc.Point) (ident.Point, error) {
 		err = fmt.Errorf("%w: no point given", rpc.ErrBadRequest)
 	}
 	return p, err
-}
-
-func toPackID(b []byte) (pack.ID, error) {
-	if len(b) != len(pack.ID{}) || b[0] != pack.AlgSHA256 {
-		return pack.ID{}, fmt.Errorf("%w: pack ID of %d bytes", rpc.ErrBadRequest, len(b))
-	}
-	return pack.ID(b), nil
-}
-
-func checkText(what, s string) error {
-	if len(s) > meta.MaxTextBytes {
-		return fmt.Errorf("%w: %s of %d bytes, at most %d", rpc.ErrBadRequest, what, len(s), meta.MaxTextBytes)
-	}
-	return nil
 }
 
 func fromVolumes(volumes []chain.VolumeState) []*rpc.VolumeState {
@@ -116,12 +93,12 @@ func toDisk(m *rpc.Disk) (meta.Disk, error) {
 		VolumeName: m.GetVolumeName(), Node: m.GetNode(), Kind: m.GetKind(), Place: m.GetPlace(), Policy: m.GetPolicy(),
 	}
 	for _, s := range []string{d.VolumeName, d.Node, d.Kind, d.Place, d.Policy} {
-		if err := checkText("field of a disk", s); err != nil {
+		if err := meta.CheckText("field of a disk", s); err != nil {
 			return d, err
 		}
 	}
 	var err error
-	if d.Group, err = toGroup(m.GetGroup()); err != nil {
+	if d.Group, err = rpc.ToGroup(m.GetGroup()); err != nil {
 		return d, err
 	}
 	if d.Volume, err = toVolume(m.GetVolume()); err != nil {

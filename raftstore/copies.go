@@ -2,17 +2,15 @@ package raftstore
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/disk"
-	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/packs"
 	"github.com/weirstor/weir/raftstore/replica"
-	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/target"
 )
 
@@ -29,19 +27,19 @@ type ownCopies struct{ *replica.Set }
 
 var _ copies = ownCopies{}
 
-func openCopies(n *Node) (copies, error) {
+func (s *store) openCopies() (copies, error) {
 	opt := replica.Options{
-		Dir: n.path("replica"), Packs: n.packs, Keys: n.keys, ReserveBytes: n.opt.ReserveBytes, Fetch: n.fetch, Peer: replicaPeer{n},
-		Node: n.opt.Name, Logger: n.opt.Logger, Nice: replicaNice, OpenBacking: n.openDisk,
+		Dir: s.folder.Path("replica"), Packs: s.packs, Keys: s.keys, ReserveBytes: s.opt.ReserveBytes, Fetch: s.remote.fetch, Peer: s.remote,
+		Node: s.raft.Name(), Logger: s.opt.Logger, Nice: replicaNice, OpenBacking: s.openDisk,
 	}
-	if n.shared != nil {
-		opt.Shared, opt.LiftAfter, opt.RestBytes = n.shared, n.opt.Bucket.LiftAfter, n.opt.Bucket.LocalMax/restShare
+	if s.shared != nil {
+		opt.Shared, opt.LiftAfter, opt.RestBytes = s.shared, s.opt.Bucket.LiftAfter, s.opt.Bucket.LocalMax/restShare
 	}
 	set, err := replica.Open(opt)
 	if err != nil {
 		return nil, err
 	}
-	if err := n.ringThere(set); err != nil {
+	if err := s.ringThere(set); err != nil {
 		return nil, errors.Join(err, set.Close())
 	}
 	return ownCopies{set}, nil
@@ -49,16 +47,16 @@ func openCopies(n *Node) (copies, error) {
 
 // openDisk opens a disk that follows, unless it has a place that this machine has another use for: gateways name places, and
 // do not know the machine.
-func (n *Node) openDisk(ctx context.Context, s disk.Spec, isNew bool) (b disk.Backing, created bool, err error) {
-	if n.opt.DiskPlace != nil && s.Kind != disk.NBD {
-		if err := n.opt.DiskPlace(s.Place); err != nil {
+func (s *store) openDisk(ctx context.Context, st disk.Spec, isNew bool) (b disk.Backing, created bool, err error) {
+	if s.opt.DiskPlace != nil && st.Kind != disk.NBD {
+		if err := s.opt.DiskPlace(st.Place); err != nil {
 			return nil, false, fmt.Errorf("%w: %w", disk.ErrSpec, err)
 		}
 	}
-	if err := n.opt.DiskPlaces.Allow(s); err != nil {
+	if err := s.opt.DiskPlaces.Allow(st); err != nil {
 		return nil, false, err
 	}
-	return disk.OpenBacking(ctx, s, isNew)
+	return disk.OpenBacking(ctx, st, isNew)
 }
 
 func (c ownCopies) Point(p ident.Point) (reader, error) {
@@ -69,55 +67,48 @@ func (c ownCopies) Point(p ident.Point) (reader, error) {
 	return r, nil
 }
 
-// replicaPeer reads points from other replicas for this node's copy.
-type replicaPeer struct{ n *Node }
-
-var _ replica.Peer = replicaPeer{}
-
-func fromPeers[Rep any](ctx context.Context, n *Node, p ident.Point, ask func(context.Context, rpc.ProviderClient) (Rep, error)) (Rep, error) {
-	return elsewhere(ctx, n, p, fmt.Errorf("%w: point %s", replica.ErrNotIngested, p), ask)
+// packStore keeps wire packs.
+type packStore interface {
+	Put(group ident.GroupID, id pack.ID, b []byte) error
+	Get(id pack.ID) ([]byte, error)
+	Has(id pack.ID) bool
+	Delete(id pack.ID) error
+	Usage() (count int, bytes int64)
 }
 
-func (r replicaPeer) ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error) {
-	m, err := fromPeers(ctx, r.n, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.ReadPointReply, error) {
-		return c.ReadPoint(ctx, &rpc.ReadPointRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], Offset: off, Length: uint32(n)})
-	})
-	return m.GetData(), err
+// follower is the node's copy of groups as the agreed order of events drives it. None of its calls blocks.
+type follower interface {
+	Advance(e replica.Entry)
+	Reconcile(group ident.GroupID, kept []replica.Entry)
+	Forget(group ident.GroupID, numbers ...uint64)
+	SetDisks(disks []replica.DiskSpec)
 }
 
-func (r replicaPeer) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
-	m, err := fromPeers(ctx, r.n, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.LeavesReply, error) {
-		return c.Leaves(ctx, &rpc.LeavesRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], First: first, Count: uint32(count)})
-	})
-	if err != nil {
-		return nil, err
-	}
-	b := m.GetLeaves()
-	out := make([]leaf.Leaf, len(b)/8)
-	for i := range out {
-		out[i] = leaf.Leaf(binary.LittleEndian.Uint64(b[8*i:]))
-	}
-	return out, nil
+// copies is the node's copy of groups as callers see it.
+type copies interface {
+	follower
+	Point(p ident.Point) (reader, error)
+	Verified(group ident.GroupID) ident.Point
+	WaitApplied(ctx context.Context, p ident.Point, disks ...ident.UUID) error
+	Err(group ident.GroupID) error
+	Disks() []replica.DiskStatus
+	Usage() replica.Usage
+	VerifyDisk(ctx context.Context, id ident.UUID) (replica.Report, error)
+	VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r replica.Report, known bool, err error)
+	RepairDisk(ctx context.Context, id ident.UUID) (disk.Repair, error)
+	Scrub(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
+	ScrubLocal(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
+	Mend(ctx context.Context, g ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []replica.Damage, error)
+	Close() error
 }
 
-func (r replicaPeer) Extents(ctx context.Context, p ident.Point, v ident.VolumeID, off, n int64) ([]target.Extent, error) {
-	m, err := fromPeers(ctx, r.n, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.PointExtentsReply, error) {
-		return c.PointExtents(ctx, &rpc.PointExtentsRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], Offset: off, Length: n})
-	})
-	return toExtents(m.GetExtents()), err
-}
-
-// Device returns a volume at a point as a read-only device, from this node's copy. Errors: replica.ErrNotIngested when
-// the copy does not hold the point, replica.ErrNoVolume.
-func (n *Node) Device(p ident.Point, v ident.VolumeID) (target.Device, error) {
-	rd, err := n.copies.Point(p)
-	if err != nil {
-		return nil, err
-	}
-	return rd.Device(v)
-}
-
-// Find returns what the node knows of a kept point; rpc.ErrUnknown when it knows none such.
-func (n *Node) Find(p ident.Point) (meta.Entry, error) {
-	return try(n.fsm, func(s *meta.State) (meta.Entry, error) { return s.Find(p) })
+// reader reads one point.
+type reader interface {
+	ReadAt(v ident.VolumeID, p []byte, off int64) error
+	Extents(v ident.VolumeID, off, n int64) ([]target.Extent, error)
+	Leaves(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)
+	Explain(ctx context.Context, v ident.VolumeID, off, n int64, limit int) (replica.Explanation, error)
+	ExplainSince(ctx context.Context, v ident.VolumeID, since ident.Point, off, n int64, limit int) (replica.Explanation, error)
+	Content(ctx context.Context, v ident.VolumeID, off, n int64, limit int) (replica.Explanation, error)
+	Device(v ident.VolumeID) (target.Device, error)
 }

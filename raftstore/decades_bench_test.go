@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
@@ -79,7 +80,7 @@ func (d *decades) commit() {
 
 // points is how many points are kept, and how many epochs have their wire packs still.
 func (d *decades) points() (kept int, whole uint64) {
-	for _, g := range view(d.node.fsm, (*meta.State).Groups) {
+	for _, g := range consensus.View(d.node.raft, (*meta.State).Groups) {
 		kept += g.Points
 		whole += g.Number - g.Released
 	}

@@ -13,7 +13,7 @@ import (
 func TestDiskPlaceIsTheMachinesToJudge(t *testing.T) {
 	own, free := filepath.Join(t.TempDir(), "own"), filepath.Join(t.TempDir(), "free")
 	errOwn := errors.New("it is in use")
-	n := &Node{opt: Options{DiskPlace: func(path string) error {
+	n := &store{opt: &Options{DiskPlace: func(path string) error {
 		if path == own {
 			return errOwn
 		}

@@ -1,6 +1,8 @@
 package raftstore
 
-import "golang.org/x/sys/unix"
+import (
+	"golang.org/x/sys/unix"
+)
 
 // diskRoom is the size of the file system under a folder and what is free on it, in bytes; zeroes when it can not be asked.
 func diskRoom(dir string) (size, free uint64) {

@@ -1,6 +1,8 @@
 package raftstore
 
-import "testing"
+import (
+	"testing"
+)
 
 // A small disk keeps back less than a large one: of 64 MiB the index and Raft's log keep about 2 MiB, not 34.
 func TestReserveOfSmallDisks(t *testing.T) {

@@ -2,12 +2,27 @@
 // groups, session terms, points, retention, disks. Bulk data goes past Raft: a pack counts once a quorum of its group's
 // replicas has it on stable storage (package packs), and only then may a commit name it.
 //
-// A Node owns one data folder and one TCP port. On the port, TLS with client certificates is spoken to everybody; the
-// protocol that the handshake agrees on (ALPN) tells Raft ("weir-raft/1") from RPC ("h2"). Who a peer is stands in its
-// certificate as a URI: weir://CLUSTER/node/NAME, /gateway/NAME or /operator/NAME. Raft, and the calls that nodes make
-// to each other, need a node's certificate.
+// # Parts
 //
-//	DATA/lock         held while the node runs
+// A Node owns these and wires them, in node.go and server.go. A part calls only what its fields name, and none knows the Node.
+//
+//	port/            the one TCP port, who calls, connections to other nodes
+//	consensus/       Raft, and the agreed State (meta/)
+//	members/         who belongs to the cluster, how the nodes are doing, whose certificates count
+//	store            the content of the data folder: keys/, wire packs (packs/), the copies of groups (replica/), the bucket (bucket/)
+//	herald           tells the store what was agreed
+//	reporter         tells the leader what the store has
+//	housekeeper      the leader's round each second; objectKeeper is its part in the bucket
+//	gate             surrounds each call: rights (rights/), audit log, time limit, and the one translation of errors (errors.go)
+//	sessionService   terms and commits          packService    wire packs to a quorum
+//	pointService     lists, names, pins, rules  readService    content of points
+//	lockService      locks and quotas           diskService    standby disks
+//	lendingService   content that is not sent   cloneService   clones
+//	scrubService     scrubs and mending         statusService  the status
+//
+// # The data folder
+//
+//	DATA/lock         locked while the node runs
 //	DATA/node.json    the identity of this folder: a folder that is lost comes back as a new server
 //	DATA/raft/        log (raft-wal), the mark of its end, and snapshots; beside the votes, the identity once more
 //	DATA/whereabouts.json  where other nodes said that they are, while Raft's configuration says otherwise
@@ -27,8 +42,8 @@
 //
 // # Store packs in a bucket
 //
-// With Options.Bucket content goes from the nodes into objects of one bucket, once for the whole cluster (package replica lifts
-// and settles, docs/decisions/bucket.md). The State lists the objects. The leader alone deletes: what all nodes that follow a group have
+// With Options.Bucket content goes from the nodes into objects of one bucket, once for the whole cluster (package replica,
+// docs/decisions/bucket.md). The State lists the objects. The leader alone deletes: what all nodes that follow a group have
 // confirmed that they need no more, and, banned first, what was stored and never agreed on.
 //
 // # Deletion of wire packs
@@ -39,5 +54,5 @@
 // never counted on wrongly.
 //
 // The content of old points is not in these, but in store packs. Each node deletes one of those by itself when no kept point needs
-// a block of it (package replica, retain.go).
+// a block of it (package replica).
 package raftstore

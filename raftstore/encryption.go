@@ -10,7 +10,9 @@ import (
 	"path/filepath"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/raftstore/replica"
 )
 
@@ -30,7 +32,7 @@ func (e Encryption) set() bool { return e.KeyFile != "" || len(e.Command) > 0 }
 func (e Encryption) wrapper() (keys.Wrapper, error) {
 	switch {
 	case e.KeyFile != "" && len(e.Command) > 0:
-		return nil, fmt.Errorf("%w: encryption by a key file or by a command, not both", errOptions)
+		return nil, fmt.Errorf("%w: encryption by a key file or by a command, not both", port.ErrOptions)
 	case e.KeyFile != "":
 		return keys.OpenFile(e.KeyFile)
 	case len(e.Command) > 0:
@@ -89,31 +91,31 @@ func openKeys(ctx context.Context, dir string, e Encryption, log *slog.Logger) (
 
 // ringThere refuses to begin a new key ring, or to go on with an older copy, where store packs are sealed with keys of one that
 // is gone: who brings that back would lose what was sealed meanwhile.
-func (n *Node) ringThere(set *replica.Set) error {
-	if n.keys == nil || !n.keys.Sealing() && len(n.keys.List()) == 0 {
+func (s *store) ringThere(set *replica.Set) error {
+	if s.keys == nil || !s.keys.Sealing() && len(s.keys.List()) == 0 {
 		return nil
 	}
 	err, state := set.MissingKey(), "an older copy"
-	if len(n.keys.List()) == 0 {
+	if len(s.keys.List()) == 0 {
 		state = "gone"
 	}
 	if err != nil {
 		return fmt.Errorf("the key ring %s is %s, and packs here are encrypted: bring the newest back, or empty the folder of the node "+
-			"and let it join again: %w", n.path("keys"), state, err)
+			"and let it join again: %w", s.folder.Path("keys"), state, err)
 	}
 	return nil
 }
 
 // ringCurrent refuses to start with a key ring that lacks keys of packs here, as one does that an older copy was put in the
 // place of: what such packs hold would count as held, and can not be read.
-func (n *Node) ringCurrent() error {
-	if n.keys == nil {
+func (s *store) ringCurrent() error {
+	if s.keys == nil {
 		return nil
 	}
-	missing, err := n.packs.MissingKey()
+	missing, err := s.packs.MissingKey()
 	if err != nil {
 		return fmt.Errorf("%d packs here are sealed with keys that the key ring %s does not have: it is an older copy; bring the newest back, "+
-			"or empty the folder of the node and let it join again: %w", missing, n.path("keys"), err)
+			"or empty the folder of the node and let it join again: %w", missing, s.folder.Path("keys"), err)
 	}
 	return nil
 }
@@ -128,10 +130,10 @@ type KeyRing struct {
 // every data key wrapped anew. Errors: keys.ErrKey with group and key when one can not be unwrapped; fs.ErrNotExist when
 // the folder is not a node's.
 func OpenKeyRing(ctx context.Context, dataDir string, e Encryption, rewrap bool, log *slog.Logger) (*KeyRing, error) {
-	if _, err := os.Stat(filepath.Join(dataDir, identityFile)); err != nil {
+	if _, err := os.Stat(filepath.Join(dataDir, consensus.IdentityFile)); err != nil {
 		return nil, fmt.Errorf("%s is not the folder of a provider node: %w", dataDir, err)
 	}
-	lock, err := lockFolder(dataDir)
+	lock, err := consensus.LockFolder(dataDir)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
@@ -68,7 +69,7 @@ func TestEncryptedCluster(t *testing.T) {
 	w.sameEverywhere(c, head)
 	head = w.epoch("")
 	w.sameEverywhere(c, head)
-	r, err := c.nodes[down].copies.Scrub(t.Context(), 0)
+	r, err := c.nodes[down].store.copies.Scrub(t.Context(), 0)
 	if err != nil || len(r.Damages)+len(r.Locked) > 0 || r.Packs == 0 {
 		t.Errorf("scrub: %+v, %v", r, err)
 	}

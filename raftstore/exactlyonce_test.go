@@ -9,12 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/gatewaytest"
 	"github.com/weirstor/weir/replicate/rpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 )
 
 // waypoint is a step of an epoch's way, at the gateway or at a node.
@@ -86,7 +87,7 @@ func newWalk(t *testing.T, seed uint64) *walk {
 	w.reader = newWriter(t, c.gateway(), walkVolume, seed)
 	w.reader.group, w.reader.volume = w.gateway.Group(), w.gateway.Volume()
 	w.write()
-	w.settled()
+	w.balanced()
 	all := &rpc.SetRuleRequest{Group: w.reader.group.UUID[:], Rule: &rpc.RetentionRule{Last: 1000}}
 	if _, err := rpc.NewPointsClient(w.reader.cl).SetRule(w.reader.ctx(), all); err != nil {
 		t.Fatal(err)
@@ -129,7 +130,7 @@ func (w *walk) epoch(at waypoint, dies string) {
 		w.t.Fatal(err)
 	}
 	w.cluster.disarm()
-	w.settled()
+	w.balanced()
 	if dies != "gateway" {
 		w.cluster.start(victim)
 	}
@@ -185,8 +186,8 @@ func (w *walk) arm(at waypoint, dies, victim string, reached, gone chan struct{}
 	w.cluster.faults = faults
 }
 
-// settled waits for the commit of what was written.
-func (w *walk) settled() {
+// balanced waits for the commit of what was written.
+func (w *walk) balanced() {
 	if p := w.gateway.Settle(); len(w.points) == 0 || w.points[len(w.points)-1] != p {
 		w.points = append(w.points, p)
 	}

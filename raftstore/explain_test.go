@@ -5,9 +5,10 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
-	"google.golang.org/protobuf/proto"
 )
 
 // explain asks one node what a point changed.
@@ -85,7 +86,7 @@ func TestExplainPoint(t *testing.T) {
 	q = &rpc.ExplainPointRequest{Point: rpc.FromPoint(points[2]), Volume: w.volume.UUID[:]}
 	n := c.nodes[c.leader()]
 	eventually(t, "the node forgets a point", func() bool {
-		_, err := n.copies.Point(points[1])
+		_, err := n.store.copies.Point(points[1])
 		return err != nil
 	})
 	r, err := w.explain(n, q)
@@ -114,10 +115,10 @@ func TestExplainPasses(t *testing.T) {
 	q := &rpc.ExplainPointRequest{Point: rpc.FromPoint(commit.Point()), Volume: g.volume.UUID[:]}
 	w := &writer{testGateway: g}
 	for _, n := range c.nodes {
-		eventually(t, "nodes take the point in", func() bool { return n.copies.Verified(g.group) == commit.Point() })
+		eventually(t, "nodes take the point in", func() bool { return n.store.copies.Verified(g.group) == commit.Point() })
 	}
 	n := c.nodes[c.follower()]
-	f := n.copies.(*fakeCopies)
+	f := n.store.copies.(*fakeCopies)
 	f.mu.Lock()
 	delete(f.verified, g.group)
 	f.mu.Unlock()

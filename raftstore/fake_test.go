@@ -11,11 +11,12 @@ import (
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // fakeCopies takes points in without decoding them: a point is verified once all of its packs are here.
 type fakeCopies struct {
-	n      *Node
+	n      *store
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -33,12 +34,12 @@ type fakeDisk struct {
 	numbers  map[ident.GroupID]uint64
 }
 
-func (c *testCluster) openFakeCopies(n *Node) (copies, error) {
+func (c *testCluster) openFakeCopies(n *store) (copies, error) {
 	c.mu.Lock()
-	disk := c.fakes[n.ID()]
+	disk := c.fakes[n.raft.ID()]
 	if disk == nil {
 		disk = &fakeDisk{verified: map[ident.GroupID]ident.Point{}, numbers: map[ident.GroupID]uint64{}}
-		c.fakes[n.ID()] = disk
+		c.fakes[n.raft.ID()] = disk
 	}
 	c.mu.Unlock()
 	f := &fakeCopies{n: n, fakeDisk: disk, wake: make(chan struct{}, 1)}
@@ -75,11 +76,11 @@ func (f *fakeCopies) take(e replica.Entry) {
 	}
 	for _, ref := range e.Commit.Packs {
 		for !f.n.packs.Has(ref.ID) && f.ctx.Err() == nil {
-			b, err := f.n.fetch(f.ctx, e.Commit.Group, ref.ID)
+			b, err := f.n.remote.fetch(f.ctx, e.Commit.Group, ref.ID)
 			if err == nil {
 				err = f.n.packs.Put(e.Commit.Group, ref.ID, b)
 			}
-			if err != nil && !sleep(f.ctx, 20*time.Millisecond) {
+			if err != nil && backoff.Sleep(f.ctx, 20*time.Millisecond) != nil {
 				return
 			}
 		}

@@ -21,7 +21,7 @@ func TestFoundingCutOff(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(w.SetUint64(termKey, 1), w.Close()); err != nil {
+	if err := errors.Join(w.SetUint64([]byte("CurrentTerm"), 1), w.Close()); err != nil {
 		t.Fatal(err)
 	}
 	c.start("n1")

@@ -4,14 +4,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"slices"
 	"time"
 
+	"google.golang.org/grpc"
+
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
-	"google.golang.org/grpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 const (
@@ -21,52 +29,61 @@ const (
 	holderRuns = 3 * time.Second
 )
 
-// gate holds each call to the table of rights, and has changes and refusals written to the audit log.
-type gate struct{ s *server }
+// gate judges each call by the table of rights, and has changes and refusals written to the audit log.
+type gate struct {
+	ctx       context.Context // ends with the node
+	raft      *consensus.Server
+	admission *members.Admission
+	reports   *members.Reports
+	levels    *members.Levels
+	log       *slog.Logger
+	clones    *cloneService
+	audit     port.Audit
+}
 
-// judgedKey carries the rights.Call of a call that the gate has let through.
+// judgedKey carries what judges a call again that the gate has let through.
 type judgedKey struct{}
 
-func (g gate) pass(ctx context.Context, method string, req any, handle grpc.UnaryHandler) (any, error) {
-	m, c := rights.Of(method), rights.Call{Caller: caller(ctx).key.Bearer, Request: req}
+func (g *gate) pass(ctx context.Context, method string, req any, handle grpc.UnaryHandler) (any, error) {
+	m, c := rights.Of(method), rights.Call{Caller: port.Caller(ctx).Key.Bearer, Request: req}
 	if err := g.allow(ctx, method, &c); err != nil {
 		if errors.Is(err, rpc.ErrDenied) || errors.Is(err, rpc.ErrOwned) {
-			g.s.opt.Audit.Refused(g.change(ctx, method, c), err)
+			g.audit.Refused(g.change(ctx, method, c), err)
 		}
 		return nil, err
 	}
-	reply, err := g.audited(context.WithValue(ctx, judgedKey{}, c), method, m.AuditOf(req), c, handle)
-	if errors.Is(err, rpc.ErrRevoked) && c.Caller != g.s.self.key.Bearer {
+	reply, err := g.audited(context.WithValue(ctx, judgedKey{}, func() error { return g.decide(m, c) }), method, m.AuditOf(req), c, handle)
+	if errors.Is(err, rpc.ErrRevoked) && c.Caller != g.raft.Identity().Key.Bearer {
 		return nil, &rpc.NotLeader{} // said of this node, which has passed the call on: the caller is to ask a member
 	}
 	if err == nil && c.Caller.Role == rights.Gateway {
-		g.s.fsm.read(func(s *meta.State) { rights.Narrow(s, c.Caller, reply) })
+		g.raft.Read(func(s *meta.State) { rights.Narrow(s, c.Caller, reply) })
 	}
 	return reply, err
 }
 
-func (g gate) allow(ctx context.Context, method string, c *rights.Call) (err error) {
-	m, who := rights.Of(method), caller(ctx)
-	if method != peer.Peer_Here_FullMethodName || g.s.admission.peer(who) != nil {
+func (g *gate) allow(ctx context.Context, method string, c *rights.Call) (err error) {
+	m, who := rights.Of(method), port.Caller(ctx)
+	if method != peer.Peer_Here_FullMethodName || g.admission.Peer(who) != nil {
 		joining := method == rpc.Provider_Join_FullMethodName || method == rpc.Cluster_Lead_FullMethodName
-		if err := g.s.admission.call(ctx, who, joining); err != nil {
+		if err := g.admission.Call(ctx, who, joining); err != nil {
 			return err
 		}
 	}
-	if forwarded(ctx) && who.role != roleNode {
+	if port.Forwarded(ctx) && who.Role != rights.Node {
 		return fmt.Errorf("%w: only nodes pass calls on", rpc.ErrDenied)
 	}
-	if err := m.Who.Allow(c.Caller); err != nil || who.role != roleGateway {
+	if err := m.Who.Allow(c.Caller); err != nil || who.Role != rights.Gateway {
 		return err
 	}
 	if c.Clone, err = g.clone(ctx, c.Request); err != nil {
 		return err
 	}
-	if view(g.s.fsm, func(s *meta.State) error { return m.Allow(s, *c) }) == nil {
+	if consensus.View(g.raft, func(s *meta.State) error { return m.Allow(s, *c) }) == nil {
 		return nil
 	}
 	// A follower may not know yet whose a group is, and gateways take a refusal as final: only the leader gives one.
-	if err := g.s.consistent(ctx); err != nil {
+	if err := g.raft.Consistent(ctx); err != nil {
 		return err
 	}
 	err = g.decide(m, *c)
@@ -81,42 +98,33 @@ func (g gate) allow(ctx context.Context, method string, c *rights.Call) (err err
 }
 
 // decide asks the table at the leader.
-func (g gate) decide(m rights.Method, c rights.Call) error {
-	if err := view(g.s.fsm, func(s *meta.State) error { return m.Allow(s, c) }); !errors.Is(err, rights.ErrNoObject) {
+func (g *gate) decide(m rights.Method, c rights.Call) error {
+	if err := consensus.View(g.raft, func(s *meta.State) error { return m.Allow(s, c) }); !errors.Is(err, rights.ErrNoObject) {
 		return err
 	}
 	return nil
 }
 
-// stillOpen asks again for an OpenSession that has its group's turn: another standby gateway may have been faster.
-func (g gate) stillOpen(ctx context.Context) error {
-	c, ok := ctx.Value(judgedKey{}).(rights.Call)
-	if !ok {
-		return nil // the node's own
-	}
-	return g.decide(rights.Of(rpc.Provider_OpenSession_FullMethodName), c)
-}
-
 // awaitGone returns nil when the holder has stopped or is silent, and held when it is heard to run. It takes up to
 // contact.SilentAfter, so that a restore that is begun right after an outage needs no second try.
-func (g gate) awaitGone(ctx context.Context, held *rights.Held) error {
+func (g *gate) awaitGone(ctx context.Context, held *rights.Held) error {
 	for asked := time.Now(); ; {
-		switch c := g.s.Contact(ctx, held.Holder); {
+		switch c := g.reports.Contact(ctx, held.Holder); {
 		case c.Gone():
 			return nil
 		case c.State == contact.Heard && time.Since(asked)-c.Age > holderRuns:
 			return held
-		case c.State == contact.Unknown && g.s.requireLevel(ctx, levelLocks) != nil:
+		case c.State == contact.Unknown && g.levels.RequireLevel(ctx, members.LevelLocks) != nil:
 			return nil // a member of an earlier build does not tell whom it hears, and gives the group to anybody
 		}
-		if !sleep(ctx, holderPoll) {
+		if backoff.Sleep(ctx, holderPoll) != nil {
 			return fmt.Errorf("%w: whether gateway %s runs is not known yet", rpc.ErrNoQuorum, held.Holder)
 		}
 	}
 }
 
 // clone finds the clone that a request names, at its node; nil when there is none.
-func (g gate) clone(ctx context.Context, req any) (*rpc.Clone, error) {
+func (g *gate) clone(ctx context.Context, req any) (*rpc.Clone, error) {
 	find, _ := req.(*rpc.FindCloneRequest)
 	if r, ok := req.(*rpc.ServeCloneRequest); ok && r.GetName() != "" {
 		find = &rpc.FindCloneRequest{Node: r.GetNode(), Name: r.GetName()}
@@ -124,9 +132,50 @@ func (g gate) clone(ctx context.Context, req any) (*rpc.Clone, error) {
 	if find == nil {
 		return nil, nil
 	}
-	c, err := g.s.FindClone(ctx, find)
+	c, err := g.clones.FindClone(ctx, find)
 	if errors.Is(err, rpc.ErrUnknown) && req != any(find) {
 		return nil, nil
 	}
 	return c, err
+}
+
+// stillAllowed judges a call again that has waited for its group's turn: another gateway may have taken the group meanwhile.
+func stillAllowed(ctx context.Context) error {
+	if judge, ok := ctx.Value(judgedKey{}).(func() error); ok {
+		return judge()
+	}
+	return nil // the node's own
+}
+
+// intercept surrounds every call: who calls and whether they may, for how long at most, what its error means, and no panic gets out.
+func (g *gate) intercept(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (reply any, err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			g.log.Error("call panicked", "method", info.FullMethod, "panic", r, "stack", string(debug.Stack()))
+			reply, err = nil, rpc.ToStatus(fmt.Errorf("%s failed inside node %s", info.FullMethod, g.raft.Name()))
+		}
+	}()
+	ctx, err = port.Identify(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(fmt.Errorf("%w: %w", rpc.ErrBadRequest, err))
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(g.ctx, cancel)()
+	if _, ok := ctx.Deadline(); !ok {
+		limit := callTimeout
+		if slices.Contains([]string{rpc.Provider_WaitPoint_FullMethodName, rpc.Provider_VerifyDisk_FullMethodName,
+			rpc.Points_RepairDisk_FullMethodName}, info.FullMethod) {
+			limit = waitTimeout
+		}
+		var done context.CancelFunc
+		ctx, done = context.WithTimeout(ctx, limit)
+		defer done()
+	}
+	reply, err = g.pass(ctx, info.FullMethod, req, handle)
+	rpc.TellBook(ctx, g.raft.Addresses)
+	if err != nil {
+		return nil, g.statusOf(err)
+	}
+	return reply, nil
 }

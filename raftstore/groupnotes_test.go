@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
@@ -23,8 +24,8 @@ func TestRecoverForgetsNothing(t *testing.T) {
 		forced bool
 	}{
 		{"Raft's folder", []string{"raft"}, true, false},
-		{"the notes", []string{groupNotes}, true, true},
-		{"both", []string{"raft", groupNotes}, false, false},
+		{"the notes", []string{consensus.GroupNotes}, true, true},
+		{"both", []string{"raft", consensus.GroupNotes}, false, false},
 	} {
 		t.Run(lost.name, func(t *testing.T) {
 			c := newTestCluster(t)
@@ -33,7 +34,7 @@ func TestRecoverForgetsNothing(t *testing.T) {
 			n := c.nodes["n1"]
 			w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
 			w.mustOpen()
-			if _, err := n.propose(&meta.SetRule{Group: w.group, Rule: rule}); err != nil {
+			if _, err := n.raft.Propose(&meta.SetRule{Group: w.group, Rule: rule}); err != nil {
 				t.Fatal(err)
 			}
 			kept := map[ident.Point][]byte{}
@@ -47,12 +48,12 @@ func TestRecoverForgetsNothing(t *testing.T) {
 			}
 			w.sameEverywhere(c, w.head)
 			for _, cmd := range []meta.Command{&meta.SetQuota{Group: w.group, Bytes: quota}, &meta.NamePoint{Point: named, Name: "audit"}} {
-				if r, err := n.propose(cmd); err != nil || r.Err != nil {
+				if r, err := n.raft.Propose(cmd); err != nil || r.Err != nil {
 					t.Fatal(err, r.Err)
 				}
 			}
 			eventually(t, "the name is noted", func() bool {
-				b, err := os.ReadFile(filepath.Join(c.dir, "n1", groupNotes))
+				b, err := os.ReadFile(filepath.Join(c.dir, "n1", consensus.GroupNotes))
 				return err == nil && bytes.Contains(b, []byte("audit"))
 			})
 			c.stop("n1")
@@ -68,7 +69,7 @@ func TestRecoverForgetsNothing(t *testing.T) {
 			w.cl = c.client()
 			w.mustOpen()
 			kept[w.epoch("")] = bytes.Clone(w.now)
-			n.fsm.read(func(s *meta.State) {
+			n.raft.Read(func(s *meta.State) {
 				if gone := s.Excess(w.group, points, func(uint64) bool { return false }); len(gone) > 0 {
 					t.Errorf("%d points are to be deleted", len(gone))
 				}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -131,7 +132,7 @@ func (v *rival) leaderCalls(nodes []*Node) (rpc.ProviderClient, *Node) {
 	for {
 		for _, n := range nodes {
 			if n.Leading() {
-				cc, err := nodes[0].peers.to(n.Address())
+				cc, err := nodes[0].peers.To(n.Address())
 				if err == nil {
 					return rpc.NewProviderClient(cc), n
 				}

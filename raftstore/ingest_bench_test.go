@@ -9,10 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstor/weir/replicate/pack"
-	"github.com/weirstor/weir/replicate/rpc"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+
+	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // nowhere takes packs over the same service as a node and keeps nothing.
@@ -33,7 +35,7 @@ func (c *testCluster) serveNowhere(b *testing.B) *rpc.Client {
 	if err != nil {
 		b.Fatal(err)
 	}
-	s := grpc.NewServer(append(rpc.ServerOptions(), grpc.Creds(credentials.NewTLS(c.ca.issue(roleNode, "nowhere"))))...)
+	s := grpc.NewServer(append(rpc.ServerOptions(), grpc.Creds(credentials.NewTLS(c.ca.Issue(rights.Node, "nowhere"))))...)
 	rpc.RegisterBulkServer(s, nowhere{})
 	done := make(chan struct{})
 	go func() {
@@ -44,7 +46,7 @@ func (c *testCluster) serveNowhere(b *testing.B) *rpc.Client {
 		s.Stop()
 		<-done
 	})
-	cl, err := rpc.Dial(rpc.ClientOptions{Addresses: []string{ln.Addr().String()}, TLS: c.ca.issue("gateway", "gw")})
+	cl, err := rpc.Dial(rpc.ClientOptions{Addresses: []string{ln.Addr().String()}, TLS: c.ca.Issue("gateway", "gw")})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -54,8 +54,8 @@ func startGated(t *testing.T, nodes int) (*testCluster, map[string]*gated) {
 	for i := range nodes {
 		name := fmt.Sprintf("n%d", i+1)
 		opt := c.options(name)
-		opt.copies = func(n *Node) (copies, error) {
-			real, err := openCopies(n)
+		opt.copies = func(n *store) (copies, error) {
+			real, err := n.openCopies()
 			gates[name] = &gated{copies: real}
 			return gates[name], err
 		}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -48,7 +49,7 @@ func startStalling(t *testing.T, nodes int) (*testCluster, map[string]*stalled) 
 	for i := range nodes {
 		name := fmt.Sprintf("n%d", i+1)
 		opt := c.options(name)
-		opt.copies = func(n *Node) (copies, error) {
+		opt.copies = func(n *store) (copies, error) {
 			fake, err := c.openFakeCopies(n)
 			contents[name] = &stalled{copies: fake}
 			return contents[name], err
@@ -67,7 +68,7 @@ func TestAutopilotLastCopy(t *testing.T) {
 	g := c.gateway()
 	g.mustOpen()
 	g.commit("")
-	c.settled()
+	c.balanced()
 	set := &rpc.AutopilotSettings{Cleanup: true, Grace: int64(meta.GraceMin)}
 	if _, err := c.operatorCalls().Autopilot(t.Context(), &rpc.AutopilotRequest{Set: set}); err != nil {
 		t.Fatal(err)
@@ -82,14 +83,14 @@ func TestAutopilotLastCopy(t *testing.T) {
 	n, id := c.nodes[leader], c.nodes[dead].ID()
 	c.stop(dead)
 	delete(c.addrs, dead)
-	eventually(t, "the leader notices", func() bool { return !n.house.answers(id) })
+	eventually(t, "the leader notices", func() bool { return !n.members.Reports.Answers(id) })
 	known := func() bool {
-		_, ok := try(n.fsm, func(s *meta.State) (meta.Node, bool) { return s.Node(dead) })
+		_, ok := consensus.Try(n.raft, func(s *meta.State) (meta.Node, bool) { return s.Node(dead) })
 		return ok
 	}
 	for range 3 {
-		n.house.backdate(id, 2*meta.GraceMin)
-		if err := n.cleanUp(); err != nil {
+		c.ahead.Add(int64(2 * meta.GraceMin))
+		if err := n.members.Membership.CleanUp(); err != nil {
 			t.Fatal(err)
 		}
 		if !known() {
@@ -100,7 +101,7 @@ func TestAutopilotLastCopy(t *testing.T) {
 		content.stop(false)
 	}
 	eventually(t, "the dead node is removed", func() bool {
-		n.house.backdate(id, 2*meta.GraceMin)
+		c.ahead.Add(int64(2 * meta.GraceMin))
 		return !known()
 	})
 }

@@ -34,7 +34,7 @@ func (c *testCluster) borrowingGateway(name string, size int64, change func(*own
 	for _, a := range c.addrs {
 		addrs = append(addrs, a)
 	}
-	client, err := rpc.Dial(rpc.ClientOptions{Addresses: addrs, TLS: c.ca.issue("gateway", name), Traffic: &g.traffic})
+	client, err := rpc.Dial(rpc.ClientOptions{Addresses: addrs, TLS: c.ca.Issue("gateway", name), Traffic: &g.traffic})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func (g *borrowingGateway) shows(c *testCluster, want []byte) {
 	g.t.Helper()
 	head := g.Settle()
 	for name, n := range c.nodes {
-		eventually(g.t, name+" has verified the point", func() bool { return n.copies.Verified(g.Group()) == head })
+		eventually(g.t, name+" has verified the point", func() bool { return n.store.copies.Verified(g.Group()) == head })
 		d, err := n.Device(head, g.Volume())
 		if err != nil {
 			g.t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -19,7 +20,7 @@ func TestLockHoldsAgainstTheGateway(t *testing.T) {
 	w.mustOpen()
 	locked, id := w.epoch("good"), w.group.UUID[:]
 	want := map[ident.Point][]byte{locked: append([]byte(nil), w.now...)}
-	operator := rpc.NewPointsClient(c.clientAs(c.ca.issue(roleOperator, "olga")))
+	operator := rpc.NewPointsClient(c.clientAs(c.ca.Issue(rights.Operator, "olga")))
 	if _, err := operator.SetLock(w.ctx(), &rpc.SetLockRequest{Group: id, Days: 7, QuotaBytes: 16 << 20}); err != nil {
 		t.Fatal(err)
 	}
@@ -77,14 +78,14 @@ func TestLockRoom(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w.settled(c, w.head, 0)
-	operator := rpc.NewPointsClient(c.clientAs(c.ca.issue(roleOperator, "olga")))
+	w.balanced(c, w.head, 0)
+	operator := rpc.NewPointsClient(c.clientAs(c.ca.Issue(rights.Operator, "olga")))
 	set := func(g ident.GroupID, quota uint64, dry bool) (*rpc.LockRoom, error) {
 		r, err := operator.SetLock(w.ctx(), &rpc.SetLockRequest{Group: g.UUID[:], Days: 10, QuotaBytes: quota, DryRun: dry})
 		return r.GetRoom(), err
 	}
 	r, err := set(w.group, 0, true)
-	if err != nil || r.Content != 8*mib || (r.Daily+mib/8)/(mib/4) != 8 || r.Least != 18*mib || r.Advised != 42*mib || lockDays(n.fsm, w.group) != 0 {
+	if err != nil || r.Content != 8*mib || (r.Daily+mib/8)/(mib/4) != 8 || r.Least != 18*mib || r.Advised != 42*mib || lockDays(n.raft, w.group) != 0 {
 		t.Fatalf("room %v, %v", r, err)
 	}
 	for _, quota := range []uint64{0, r.Least - 1, 1 << 60} {
@@ -101,7 +102,7 @@ func TestLockRoom(t *testing.T) {
 	for range 3 {
 		ahead.Add(int64(120 * day))
 		w.epoch("")
-		if _, err := n.propose(&meta.SetRetention{Group: w.group, KeepLast: 1}); err != nil {
+		if _, err := n.raft.Propose(&meta.SetRetention{Group: w.group, KeepLast: 1}); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, "the rule has deleted what it may", func() bool { return len(w.points()) <= 2 })

@@ -9,6 +9,8 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -23,7 +25,7 @@ const (
 
 // lockRoom finds out, at the leader, how much room a lock of a group needs, and how much there is.
 type lockRoom struct {
-	s *server
+	s *lockService
 	g meta.Group
 }
 
@@ -31,8 +33,8 @@ type lockRoom struct {
 func (l lockRoom) measure(ctx context.Context, days uint32) *rpc.LockRoom {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
-	newest, earlier := try(l.s.fsm, l.samples)
-	r := &rpc.LockRoom{Held: l.s.house.held(l.g.ID)}
+	newest, earlier := consensus.Try(l.s.raft, l.samples)
+	r := &rpc.LockRoom{Held: l.s.reports.Stored(l.g.ID)}
 	r.Content, _ = l.bytes(ctx, newest, nil)
 	if r.Held == 0 { // the nodes count still
 		r.Held = r.Content
@@ -45,7 +47,7 @@ func (l lockRoom) measure(ctx context.Context, days uint32) *rpc.LockRoom {
 	}
 	usual := r.Held + uint64(days)*r.Daily
 	r.Least, r.Advised = roundUp(r.Held+r.Content), roundUp(max(usual+r.Content, uint64(float64(usual)/advisedShare)))
-	l.s.fsm.read(func(s *meta.State) { r.Most = l.most(s) })
+	l.s.raft.Read(func(s *meta.State) { r.Most = l.most(s) })
 	return r
 }
 
@@ -67,7 +69,7 @@ func (l lockRoom) samples(s *meta.State) (newest, earlier meta.Entry) {
 		_ = s.Back(l.g.ID, number, func(e meta.Entry) bool { found = e; return false }) // the group is there
 		return found
 	}
-	if newest = before(l.s.house.quorumVerified(l.g.ID, l.g.Replicas, nodeIDs(s)) + 1); newest.Number == 0 {
+	if newest = before(l.s.reports.QuorumVerified(l.g.ID, l.g.Replicas, members.NodeIDs(s)) + 1); newest.Number == 0 {
 		newest = before(0)
 	}
 	earlier = newest
@@ -102,7 +104,7 @@ func (l lockRoom) bytes(ctx context.Context, e meta.Entry, since *rpc.Point) (su
 
 func (l lockRoom) volumeBytes(ctx context.Context, p, since *rpc.Point, v chain.VolumeState) (sum uint64, err error) {
 	for off := int64(0); off < v.Size && ctx.Err() == nil; {
-		r, err := l.s.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: p, Volume: v.Volume.UUID[:], Offset: off, Limit: 1, Since: since, Content: since == nil})
+		r, err := l.s.reads.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: p, Volume: v.Volume.UUID[:], Offset: off, Limit: 1, Since: since, Content: since == nil})
 		if err != nil {
 			return 0, err
 		}
@@ -116,23 +118,23 @@ func (l lockRoom) volumeBytes(ctx context.Context, p, since *rpc.Point, v chain.
 
 // most returns the largest quota that fits on each replica that has told of its disk.
 func (l lockRoom) most(s *meta.State) uint64 {
-	most, nodes := uint64(math.MaxInt64), nodeIDs(s)
-	if l.s.shared != nil {
+	most, nodes := uint64(math.MaxInt64), members.NodeIDs(s)
+	if l.s.inBucket {
 		return most
 	}
 	for _, name := range l.g.Replicas {
-		r := l.s.house.lastReport(nodes[name])
-		if r.diskBytes == 0 {
+		r := l.s.reports.Last(nodes[name])
+		if r.DiskBytes == 0 {
 			continue
 		}
-		share, free := uint64(lockedShare*float64(r.diskBytes)), r.freeBytes
+		share, free := uint64(lockedShare*float64(r.DiskBytes)), r.FreeBytes
 		for _, o := range s.Groups() {
 			if quota := s.QuotaOf(o.ID); o.ID != l.g.ID && o.LockDays > 0 && slices.Contains(o.Replicas, name) {
 				share -= min(share, quota)
-				free -= min(free, quota-min(quota, r.held[o.ID]))
+				free -= min(free, quota-min(quota, r.Stored[o.ID]))
 			}
 		}
-		most = min(most, share, free+r.held[l.g.ID])
+		most = min(most, share, free+r.Stored[l.g.ID])
 	}
 	return most
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -73,7 +74,7 @@ func TestManyPoints(t *testing.T) {
 	c := startRealCluster(t, 1)
 	g, points := c.gateway(), *pointsFlag
 	g.mustOpen()
-	operator := c.clientAs(c.ca.issue(roleOperator, "op"))
+	operator := c.clientAs(c.ca.Issue(rights.Operator, "op"))
 	calls, rules, group := rpc.NewProviderClient(operator), rpc.NewPointsClient(operator), g.group.UUID[:]
 	check := func(_ any, err error) {
 		t.Helper()
@@ -113,7 +114,7 @@ func TestManyPoints(t *testing.T) {
 	}
 	check(rules.SetRule(g.ctx(), &rpc.SetRuleRequest{Group: group, Rule: rule}))
 	took("retention set")
-	check(nil, c.nodes["n1"].fsm.wait(t.Context(), func(s *meta.State) (bool, error) {
+	check(nil, c.nodes["n1"].raft.Wait(t.Context(), func(s *meta.State) (bool, error) {
 		info, err := s.Group(g.group)
 		return info.Points == 24, err
 	}))
@@ -135,7 +136,7 @@ func growVolumes(t *testing.T, c *testCluster, g *testGateway) func(points int) 
 			commit := g.next("")
 			commit.Volumes, commit.Time = volumes, time.Now().UnixNano()
 			g.head = commit.Point()
-			applied := n.raft.Apply(meta.Encode(&meta.Commit{Group: g.group, Term: g.term, Data: commit.Encode()}), 0)
+			applied := n.raft.Core().Apply(meta.Encode(&meta.Commit{Group: g.group, Term: g.term, Data: commit.Encode()}), 0)
 			if i%256 != 0 && i != points { // many are under way at a time, as no gateway has them
 				continue
 			}
@@ -145,7 +146,7 @@ func growVolumes(t *testing.T, c *testCluster, g *testGateway) func(points int) 
 			if _, err := rpc.NewProviderClient(g.cl).WaitPoint(g.ctx(), &rpc.WaitPointRequest{Point: rpc.FromPoint(g.head)}); err != nil {
 				t.Fatal(err)
 			}
-			if err := n.copies.WaitApplied(t.Context(), g.head); err != nil {
+			if err := n.store.copies.WaitApplied(t.Context(), g.head); err != nil {
 				t.Fatal(err)
 			}
 			if i%(1<<13) == 0 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -45,7 +46,7 @@ func TestTransfer(t *testing.T) {
 	dead := c.follower()
 	leader := c.leader()
 	c.stop(dead)
-	eventually(t, "the leader notices", func() bool { return c.nodes[leader].house.silent(c.idOf(dead)) })
+	eventually(t, "the leader notices", func() bool { return c.nodes[leader].members.Reports.Silent(c.idOf(dead)) })
 	_, err = calls.Transfer(t.Context(), &rpc.TransferRequest{Name: dead})
 	wantErr(t, err, rpc.ErrInUse)
 
@@ -57,7 +58,7 @@ func TestTransfer(t *testing.T) {
 // idOf is the server ID of a node, alive or not.
 func (c *testCluster) idOf(name string) string {
 	c.t.Helper()
-	node, _ := try(c.nodes[c.leader()].fsm, func(s *meta.State) (meta.Node, bool) { return s.Node(name) })
+	node, _ := consensus.Try(c.nodes[c.leader()].raft, func(s *meta.State) (meta.Node, bool) { return s.Node(name) })
 	return node.ID
 }
 
@@ -72,19 +73,19 @@ func TestReplace(t *testing.T) {
 	before, _ := c.replicas(w.group)
 	leader := c.leader()
 	dead := before[slices.IndexFunc(before, func(n string) bool { return n != leader })]
-	eventually(t, "the leader knows who answers", func() bool { return c.nodes[leader].house.answers(c.nodes[dead].ID()) })
+	eventually(t, "the leader knows who answers", func() bool { return c.nodes[leader].members.Reports.Answers(c.nodes[dead].ID()) })
 	_, err := calls.Replace(w.ctx(), &rpc.ReplaceRequest{Name: dead})
 	wantErr(t, err, rpc.ErrInUse)
 	id := c.nodes[dead].ID()
 	c.stop(dead)
 	delete(c.addrs, dead)
-	eventually(t, "the leader notices", func() bool { n := c.nodes[c.leader()]; return n.Leading() && !n.house.answers(id) })
+	eventually(t, "the leader notices", func() bool { n := c.nodes[c.leader()]; return n.Leading() && !n.members.Reports.Answers(id) })
 	r, err := calls.Replace(w.ctx(), &rpc.ReplaceRequest{Name: dead})
 	if err != nil || r.GetMoving() != 1 {
 		t.Fatalf("replace: %v, %v", r, err)
 	}
 	head := w.epoch("")
-	c.settled()
+	c.balanced()
 	now, _ := c.replicas(w.group)
 	if len(now) != 3 || slices.Contains(now, dead) {
 		t.Errorf("the group is on %v", now)
@@ -102,16 +103,16 @@ func TestReplace(t *testing.T) {
 	w.sameOn(c, w.epoch(""), before...) // the fourth node leaves the group: what it still takes in is left to chance
 }
 
-// settled waits until all groups are on the nodes on which they should be.
-func (c *testCluster) settled() {
+// balanced waits until all groups are on the nodes on which they should be.
+func (c *testCluster) balanced() {
 	c.t.Helper()
-	eventually(c.t, "all groups are in place", func() bool { return len(c.nodes[c.leader()].misplaced()) == 0 })
+	eventually(c.t, "all groups are in place", func() bool { return len(c.nodes[c.leader()].members.Membership.Moving()) == 0 })
 }
 
 // placement returns the replicas of all groups.
 func (c *testCluster) placement() map[ident.GroupID][]string {
 	out := map[ident.GroupID][]string{}
-	for _, g := range view(c.nodes[c.leader()].fsm, (*meta.State).Groups) {
+	for _, g := range consensus.View(c.nodes[c.leader()].raft, (*meta.State).Groups) {
 		out[g.ID] = slices.Sorted(slices.Values(g.Replicas))
 	}
 	return out
@@ -127,15 +128,15 @@ func TestRebalance(t *testing.T) {
 		w.mustOpen()
 		w.epoch("")
 	}
-	c.settled()
+	c.balanced()
 	before := c.placement()
 	c.start("n5")
-	c.settled()
+	c.balanced()
 	after := c.placement()
 	moved := 0
 	for id, old := range before {
 		now := after[id]
-		ideal := view(c.nodes[c.leader()].fsm, func(s *meta.State) []string { return s.Ideal(id) })
+		ideal := consensus.View(c.nodes[c.leader()].raft, func(s *meta.State) []string { return s.Ideal(id) })
 		if slices.Contains(ideal, "n5") == slices.Equal(old, now) {
 			t.Errorf("group on %v, was on %v, should be on %v", now, old, ideal)
 		}
@@ -156,7 +157,7 @@ func TestRebalance(t *testing.T) {
 	}
 	c.stop(gone)
 	delete(c.addrs, gone)
-	c.settled()
+	c.balanced()
 	for id, now := range c.placement() {
 		was := after[id]
 		if !slices.Contains(was, gone) && !slices.Equal(was, now) {
@@ -164,36 +165,6 @@ func TestRebalance(t *testing.T) {
 		}
 		if kept := slices.DeleteFunc(slices.Clone(was), func(n string) bool { return n == gone }); slices.ContainsFunc(kept, func(n string) bool { return !slices.Contains(now, n) }) {
 			t.Errorf("a group left more than %s: %v, was on %v", gone, now, was)
-		}
-	}
-}
-
-func TestNextCleanup(t *testing.T) {
-	const up, long, short = -1, 2 * time.Hour, time.Minute
-	on := meta.Autopilot{Cleanup: true, Grace: time.Hour, Keep: 3}
-	for name, tc := range map[string]struct {
-		a      meta.Autopilot
-		silent map[string]time.Duration
-		want   string
-	}{
-		"all answer":        {on, map[string]time.Duration{"a": up, "b": up, "c": up, "d": up}, ""},
-		"one is gone":       {on, map[string]time.Duration{"a": up, "b": up, "c": up, "d": long}, "d"},
-		"away for a moment": {on, map[string]time.Duration{"a": up, "b": up, "c": up, "d": short}, ""},
-		"exactly the grace": {on, map[string]time.Duration{"a": up, "b": up, "c": up, "d": time.Hour}, "d"},
-		"too few are left":  {on, map[string]time.Duration{"a": up, "b": up, "c": long}, ""},
-		"the longest first": {on, map[string]time.Duration{"a": up, "b": up, "c": up, "d": long, "e": long + 1}, "e"},
-		"the last copy":     {on, map[string]time.Duration{"a": up, "b": up, "c": up, "kept": long + 1}, ""},
-		"not the last copy": {on, map[string]time.Duration{"a": up, "b": up, "c": up, "d": long, "kept": long + 1}, "d"},
-		"off":               {meta.Autopilot{Grace: time.Hour, Keep: 3}, map[string]time.Duration{"a": up, "b": up, "c": up, "d": long}, ""},
-	} {
-		var nodes []meta.Node
-		for _, n := range strings.Fields("a b c d e kept") {
-			if _, ok := tc.silent[n]; ok {
-				nodes = append(nodes, meta.Node{Name: n, ID: n})
-			}
-		}
-		if got := nextCleanup(tc.a, nodes, func(id string) time.Duration { return tc.silent[id] }, func(name string) bool { return name != "kept" }); got != tc.want {
-			t.Errorf("%s: removes %q, want %q", name, got, tc.want)
 		}
 	}
 }
@@ -222,31 +193,22 @@ func TestAutopilot(t *testing.T) {
 	}
 	n := c.nodes[leader]
 	eventually(t, "the dead node is removed", func() bool {
-		n.house.backdate(id, 2*meta.GraceMin)
-		_, known := try(n.fsm, func(s *meta.State) (meta.Node, bool) { return s.Node(dead) })
+		c.ahead.Add(int64(2 * meta.GraceMin))
+		_, known := consensus.Try(n.raft, func(s *meta.State) (meta.Node, bool) { return s.Node(dead) })
 		return !known
 	})
-	c.settled()
+	c.balanced()
 	g.commit("")
 	second := c.follower()
 	id = c.nodes[second].ID()
 	c.stop(second)
-	eventually(t, "the leader notices", func() bool { return !n.house.answers(id) })
-	n.house.backdate(id, 2*meta.GraceMin)
-	if err := n.cleanUp(); err != nil {
+	eventually(t, "the leader notices", func() bool { return !n.members.Reports.Answers(id) })
+	c.ahead.Add(int64(2 * meta.GraceMin))
+	if err := n.members.Membership.CleanUp(); err != nil {
 		t.Error(err)
 	}
-	if _, known := try(n.fsm, func(s *meta.State) (meta.Node, bool) { return s.Node(second) }); !known {
+	if _, known := consensus.Try(n.raft, func(s *meta.State) (meta.Node, bool) { return s.Node(second) }); !known {
 		t.Error("with two nodes left the third was removed")
-	}
-}
-
-// backdate makes a silence longer.
-func (h *house) backdate(id string, by time.Duration) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if since, ok := h.silentSince[id]; ok && time.Since(since) < by {
-		h.silentSince[id] = since.Add(-by)
 	}
 }
 
@@ -260,9 +222,7 @@ func (c *testCluster) operatorCalls() rpc.ClusterClient {
 func TestReplaceUnasked(t *testing.T) {
 	c := startCluster(t, 3)
 	n, alive := c.nodes[c.leader()], c.follower()
-	n.house.mu.Lock()
-	clear(n.house.reports)
-	n.house.mu.Unlock()
+	n.members.Reports.Replace(nil, nil)
 	_, err := c.operatorCalls().Replace(t.Context(), &rpc.ReplaceRequest{Name: alive})
 	wantErr(t, err, rpc.ErrInUse)
 }

@@ -11,7 +11,10 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/port/porttest"
+	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -19,7 +22,7 @@ import (
 func (c *testCluster) replicas(g ident.GroupID) (replicas, joining []string) {
 	c.t.Helper()
 	n := c.nodes[c.leader()]
-	info, err := try(n.fsm, func(s *meta.State) (meta.Group, error) { return s.Group(g) })
+	info, err := consensus.Try(n.raft, func(s *meta.State) (meta.Group, error) { return s.Group(g) })
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -53,7 +56,7 @@ func TestGrow(t *testing.T) {
 func TestRemoveLastVoter(t *testing.T) {
 	c := startRealCluster(t, 1)
 	n := c.nodes[c.leader()]
-	if err := n.expel(n.Name()); !errors.Is(err, rpc.ErrInUse) {
+	if err := n.members.Membership.Expel(n.Name()); !errors.Is(err, rpc.ErrInUse) {
 		t.Errorf("removing the only voter: %v, want in use", err)
 	}
 	if !n.Leading() {
@@ -110,7 +113,7 @@ func TestNewAddress(t *testing.T) {
 		node := c.nodes[moved]
 		eventually(t, "the others know the new address", func() bool {
 			for _, o := range c.nodes {
-				known, _ := try(o.fsm, func(s *meta.State) (meta.Node, bool) { return s.Node(moved) })
+				known, _ := consensus.Try(o.raft, func(s *meta.State) (meta.Node, bool) { return s.Node(moved) })
 				if known.Address != node.Address() {
 					return false
 				}
@@ -120,7 +123,7 @@ func TestNewAddress(t *testing.T) {
 		delete(c.addrs, "unused")
 		g.cl = c.client()
 		last, _ := g.commit("")
-		eventually(t, "the moved node follows", func() bool { return node.copies.Verified(g.group) == last.Point() })
+		eventually(t, "the moved node follows", func() bool { return node.store.copies.Verified(g.group) == last.Point() })
 		c.close()
 		clear(c.nodes)
 	}
@@ -137,9 +140,9 @@ func TestFoldersAreNotMixed(t *testing.T) {
 	}
 	c.stop("n1")
 	for what, change := range map[string]func(*Options){
-		"another name":         func(o *Options) { o.Name = "n2"; o.TLS = c.ca.issue(roleNode, "n2") },
-		"another cluster":      func(o *Options) { o.TLS = newTestCA(t).issue(roleNode, "n1") },
-		"a gateway's identity": func(o *Options) { o.TLS = c.ca.issue("gateway", "n1") },
+		"another name":         func(o *Options) { o.Name = "n2"; o.TLS = c.ca.Issue(rights.Node, "n2") },
+		"another cluster":      func(o *Options) { o.TLS = porttest.NewCA(t).Issue(rights.Node, "n1") },
+		"a gateway's identity": func(o *Options) { o.TLS = c.ca.Issue("gateway", "n1") },
 		"no certificate":       func(o *Options) { o.TLS = nil },
 		"nothing to listen on": func(o *Options) { o.Listen = "" },
 		"found and join":       func(o *Options) { o.Bootstrap, o.Join = true, []string{"127.0.0.1:1"} },
@@ -182,12 +185,12 @@ func TestSnapshotTravels(t *testing.T) {
 		w.epoch("")
 	}
 	n := c.nodes["n1"]
-	rc := n.raft.ReloadableConfig()
+	rc := n.raft.Core().ReloadableConfig()
 	rc.TrailingLogs = 0
-	if err := n.raft.ReloadConfig(rc); err != nil {
+	if err := n.raft.Core().ReloadConfig(rc); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.raft.Snapshot().Error(); err != nil {
+	if err := n.raft.Core().Snapshot().Error(); err != nil {
 		t.Fatal(err)
 	}
 	c.start("n2")
@@ -199,14 +202,14 @@ func TestSnapshotTravels(t *testing.T) {
 	var states [][]byte
 	for _, n := range c.nodes {
 		eventually(t, "all have applied the same", func() bool {
-			return view(n.fsm, func(s *meta.State) bool { h, err := s.Head(w.group); return err == nil && h.Point == head })
+			return consensus.View(n.raft, func(s *meta.State) bool { h, err := s.Head(w.group); return err == nil && h.Point == head })
 		})
 	}
 	eventually(t, "equal states", func() bool {
 		states = nil
 		for _, n := range c.nodes {
 			var b bytes.Buffer
-			n.fsm.read(func(s *meta.State) { _, _ = s.Clone().WriteTo(&b) })
+			n.raft.Read(func(s *meta.State) { _, _ = s.Clone().WriteTo(&b) })
 			states = append(states, b.Bytes())
 		}
 		return bytes.Equal(states[0], states[1]) && bytes.Equal(states[0], states[2])

@@ -5,28 +5,15 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"math/big"
-	"net/url"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/weirstor/weir/raftstore/enroll"
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 )
-
-// Sign implements Authority.
-func (ca *testCA) Sign(csr []byte, r, name string) ([]byte, error) {
-	req, err := x509.ParseCertificateRequest(csr)
-	if err != nil {
-		return nil, err
-	}
-	return ca.leaf(role(r), name, req.PublicKey.(*ecdsa.PublicKey)).Raw, nil
-}
-
-// Key implements Authority.
-func (ca *testCA) Key() ([]byte, error) { return x509.MarshalPKCS8PrivateKey(ca.key) }
 
 // admitting starts nodes of which those in signers have the authority's key.
 func admitting(t *testing.T, n int, signers ...string) *testCluster {
@@ -52,13 +39,13 @@ func (c *testCluster) token(role, name string, life time.Duration) enroll.Token 
 // endedToken is a token of some time ago.
 func (c *testCluster) endedToken() enroll.Token {
 	c.t.Helper()
-	token, err := enroll.NewToken("node", c.ca.cert.Raw, []string{c.addrs[c.leader()]})
+	token, err := enroll.NewToken("node", c.ca.Cert.Raw, []string{c.addrs[c.leader()]})
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	ago := time.Now().Add(-time.Hour).UnixNano()
 	t := meta.Token{Hash: enroll.Hash(token.Secret[:]), Role: "node", Issuer: "operator/op", Expires: ago + 1}
-	if _, err := c.nodes[c.leader()].propose(&meta.AddToken{Token: t, Now: ago}); err != nil {
+	if _, err := c.nodes[c.leader()].raft.Propose(&meta.AddToken{Token: t, Now: ago}); err != nil {
 		c.t.Fatal(err)
 	}
 	return token
@@ -71,7 +58,7 @@ func (c *testCluster) entered(r *enroll.Reply, key *ecdsa.PrivateKey) *tls.Confi
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	conf := c.ca.issue(roleOperator, "template")
+	conf := c.ca.Issue(rights.Operator, "template")
 	conf.Certificates = []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert}}
 	return conf
 }
@@ -82,7 +69,7 @@ func TestEnter(t *testing.T) {
 	c := admitting(t, 3, "n2")
 	token := c.token("node", "", time.Minute)
 	token.Addresses = []string{c.addrs[c.follower()]}
-	key := c.ca.newKey()
+	key := c.ca.NewKey()
 	reply, err := enroll.Enroll(t.Context(), token, "n4", key)
 	if err != nil {
 		t.Fatal(err)
@@ -97,7 +84,7 @@ func TestEnter(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	key = c.ca.newKey()
+	key = c.ca.NewKey()
 	reply, err = enroll.Enroll(t.Context(), c.token("gateway", "gw", time.Minute), "gw", key)
 	if err != nil {
 		t.Fatal(err)
@@ -116,7 +103,7 @@ func TestTokenIsRefused(t *testing.T) {
 	c := admitting(t, 1, "n1")
 	other := admitting(t, 1, "n1")
 	used := c.token("node", "", time.Minute)
-	key := c.ca.newKey()
+	key := c.ca.NewKey()
 	if _, err := enroll.Enroll(t.Context(), used, "n8", key); err != nil {
 		t.Fatal(err)
 	}
@@ -150,13 +137,13 @@ func TestTokenIsRefused(t *testing.T) {
 		"ended":                     {ended, "n9", enroll.ErrRefused, "it ended"},
 		"revoked":                   {revoked, "n9", enroll.ErrRefused, "revoked"},
 		"of another cluster":        {foreign, "n9", enroll.ErrRefused, "has not issued"},
-		"answered by another":       {wrongCA, "n9", enroll.ErrAuthority, other.ca.cluster.String()},
+		"answered by another":       {wrongCA, "n9", enroll.ErrAuthority, other.ca.Cluster.String()},
 		"for another role":          {asNode, "n9", enroll.ErrRefused, "for a gateway"},
 		"for another name":          {c.token("node", "n7", time.Minute), "n9", enroll.ErrRefused, `for node "n7"`},
 		"for a node that is there":  {c.token("node", "", time.Minute), "n1", enroll.ErrRefused, "is a member"},
 		"of a secret that is wrong": {enroll.Token{Role: "node", Fingerprint: used.Fingerprint, Addresses: used.Addresses}, "n1", enroll.ErrRefused, "has not issued"},
 	} {
-		_, err := enroll.Enroll(t.Context(), tc.token, tc.name, c.ca.newKey())
+		_, err := enroll.Enroll(t.Context(), tc.token, tc.name, c.ca.NewKey())
 		if !errors.Is(err, tc.want) || !strings.Contains(err.Error(), tc.says) {
 			t.Errorf("a token %s: %v, want %v and %q", what, err, tc.want, tc.says)
 		}
@@ -170,7 +157,7 @@ func TestTokenOnce(t *testing.T) {
 	const machines = 6
 	errs := make(chan error, machines)
 	for range machines {
-		key := c.ca.newKey()
+		key := c.ca.NewKey()
 		go func() {
 			_, err := enroll.Enroll(t.Context(), token, "gw", key)
 			errs <- err
@@ -199,7 +186,7 @@ func TestTokensNeedAnOperator(t *testing.T) {
 	wantErr(t, err, rpc.ErrBadRequest)
 	_, err = c.operatorCalls().AddToken(t.Context(), &rpc.AddTokenRequest{Role: "node", Ttl: int64(365 * 24 * time.Hour)})
 	wantErr(t, err, rpc.ErrBadRequest)
-	_, err = enroll.Enroll(t.Context(), c.token("node", "", time.Minute), "n2", c.ca.newKey())
+	_, err = enroll.Enroll(t.Context(), c.token("node", "", time.Minute), "n2", c.ca.NewKey())
 	if !errors.Is(err, enroll.ErrRefused) || !strings.Contains(err.Error(), "weir cert issue") {
 		t.Errorf("without the authority's key: %v, want advice", err)
 	}
@@ -209,26 +196,12 @@ func TestTokensNeedAnOperator(t *testing.T) {
 func TestSnapshotKeepsTokens(t *testing.T) {
 	c := admitting(t, 1, "n1")
 	token := c.token("gateway", "", time.Minute)
-	if err := c.nodes["n1"].raft.Snapshot().Error(); err != nil {
+	if err := c.nodes["n1"].raft.Core().Snapshot().Error(); err != nil {
 		t.Fatal(err)
 	}
 	c.stop("n1")
 	c.start("n1")
-	if _, err := enroll.Enroll(t.Context(), token, "gw", c.ca.newKey()); err != nil {
+	if _, err := enroll.Enroll(t.Context(), token, "gw", c.ca.NewKey()); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// leaf issues a certificate for a public key.
-func (ca *testCA) leaf(r role, name string, public *ecdsa.PublicKey) *x509.Certificate {
-	c := &x509.Certificate{
-		SerialNumber: big.NewInt(2), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		URIs:        []*url.URL{{Scheme: "weir", Host: ca.cluster.String(), Path: "/" + string(r) + "/" + name}},
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-	}
-	if r == roleNode {
-		c.DNSNames = []string{ca.serverName()}
-		c.ExtKeyUsage = append(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
-	}
-	return ca.sign(c, ca.cert, public)
 }

@@ -1,84 +1,38 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
-	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
-	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/raftstore/contact"
-	"github.com/weirstor/weir/raftstore/keys"
-	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/raftstore/packs"
-	"github.com/weirstor/weir/raftstore/raftdisk"
 	"google.golang.org/grpc"
+
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/raftstore/members"
+	"github.com/weirstor/weir/raftstore/port"
 )
 
-// How Raft keeps time. A node that hears nothing for a second stands for election; that is long enough for a machine
-// that is busy compressing.
-const (
-	heartbeatTimeout = time.Second
-	electionTimeout  = time.Second
-	leaseTimeout     = time.Second
-	commitTimeout    = 50 * time.Millisecond
-	proposeTimeout   = 5 * time.Second
-	closeTimeout     = 2 * time.Second
-
-	snapshotsKept     = 2
-	snapshotThreshold = 8192
-	snapshotInterval  = 30 * time.Second
-	trailingLogs      = 4096
-	appendEntriesMax  = 256
-)
-
-// Node is one member of the provider cluster. All methods are safe for concurrent use.
+// Node is one member of the provider cluster. It opens, wires and closes the parts that the package comment lists. All methods are safe
+// for concurrent use.
 type Node struct {
-	opt     Options
-	log     *slog.Logger
-	self    identity
-	folder  folder
-	fresh   bool // this start has made the folder's identity
-	address string
+	opt Options
+	log *slog.Logger
 
-	lock      *os.File
-	port      *port
-	keys      *keys.Ring // nil: nothing here is, or ever was, encrypted
-	packs     *packs.Store
-	removal   *removal
-	copies    copies
-	shared    *sharedPacks // nil: no bucket is configured
-	fsm       *fsm
-	wal       *raftdisk.Store
-	stream    *raftStream
-	where     *whereabouts
-	transport *hearing
-	present   *present
-	doubt     doubt
-	removed   atomic.Bool // see checkMembership
-	raft      *raft.Raft
-	peers     *peers
-	server    *grpc.Server
-	admission *admission
-	registrar *registrar
-	acks      *ackCache
-	sending   *sending
-	house     *house
-	strays    *strays
-	contacts  *contact.Book
-	lenders   *lenders
-	lead      *leadership
-	transfers transfers  // of the lead
-	opening   groupLocks // from the look at whom a group belongs to until it belongs to somebody else
-	scrubbing scrubTurn  // of the one scrub that this node does, or has others do
-	scrubs    *scrubs
+	folder   *consensus.Folder
+	port     *port.Port
+	peers    *port.Peers
+	raft     *consensus.Server
+	contacts *contact.Book
+	store    *store
+	members  *members.Parts
+	services services
+	server   *grpc.Server
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -93,7 +47,7 @@ func Open(opt Options) (*Node, error) {
 	if err := opt.complete(); err != nil {
 		return nil, errors.Join(err, closeListener(opt.Listener))
 	}
-	n := &Node{opt: opt, log: opt.Logger.With("node", opt.Name), acks: newAckCache(), sending: newSending(), house: newHouse(), strays: newStrays(), lenders: newLenders(), present: newPresent()}
+	n := &Node{opt: opt, log: opt.Logger.With("node", opt.Name)}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	if err := n.open(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open node %s: %w", opt.Name, err), n.Close())
@@ -109,138 +63,84 @@ func closeListener(ln net.Listener) error {
 }
 
 func (n *Node) open() error {
-	// The listener is ours from here on, whatever fails.
-	ln := n.opt.Listener
-	if ln == nil {
-		var err error
-		if ln, err = net.Listen("tcp", n.opt.Listen); err != nil {
+	if err := n.openPort(); err != nil {
+		return err
+	}
+	o := &n.opt
+	n.keepContacts()
+	n.store = &store{opt: o, raft: n.raft, folder: n.folder, remote: &otherReplicas{raft: n.raft, peers: n.peers}}
+	report := &reporter{raft: n.raft, store: n.store, contacts: n.contacts, log: n.log, strays: newStrays(),
+		dataDir: o.DataDir, reserveBytes: o.ReserveBytes, strayAge: o.strayAge, keepLastSet: o.keepLastSet}
+	m := members.New(n.ctx, n.raft, n.port, n.peers, members.Options{
+		TLS: o.TLS, Join: o.Join, ReplicationFactor: o.ReplicationFactor, KeepLast: o.KeepLast, KeepLastSet: o.keepLastSet,
+		VoterGoneAfter: o.voterGoneAfter, AuthorityCertificate: o.AuthorityCertificate, Authority: o.Authority, Renew: o.Renew, Issued: o.Issued,
+		Noted: n.folder.NotedRoster(), Report: report.report, Contacts: n.contacts, Audit: o.Audit, Now: o.Now, Clock: o.clock, Logger: n.log,
+	})
+	n.members = m
+	objects := &objectKeeper{raft: n.raft, reports: m.Reports, levels: m.Levels, bucket: o.Bucket, fault: o.fault, log: n.log}
+	if o.Bucket.set() {
+		b, err := o.Bucket.open(n.folder, n.log)
+		if err != nil {
 			return err
 		}
+		objects.shared = &sharedPacks{Bucket: b, raft: n.raft, peers: n.peers, fault: o.fault, share: objects.Share}
+		n.store.shared = objects.shared
 	}
-	if err := n.openFolder(); err != nil {
-		return errors.Join(err, ln.Close())
-	}
-	if n.address = n.opt.Advertise; n.address == "" {
-		n.address = ln.Addr().String()
-	}
-	n.port = newPort(ln, n.opt.TLS, n.self.cluster, n.opt.AuthorityCertificate, n.log)
-	n.admission, n.registrar = newAdmission(n), &registrar{n: n}
-	n.peers = newPeers(n.opt.TLS)
-	n.contacts = keepContacts(n)
-	if err := n.openContent(); err != nil {
+	if err := n.store.open(n.ctx, n.log); err != nil {
 		return err
 	}
-	if err := n.openRaft(); err != nil {
-		return err
-	}
-	n.lead = startLeadership(n)
-	n.serve()
-	n.wg.Add(5)
-	go n.keepNotes()
-	go n.keepPresent()
-	go n.enter()
-	go n.reunite()
-	go n.keepScrubbed()
-	return nil
-}
-
-func (n *Node) openFolder() (err error) {
-	if n.self, err = ownIdentity(n.opt.TLS, n.opt.Name); err != nil {
-		return err
-	}
-	cluster, err := ident.ParseUUID(n.self.cluster)
-	if err != nil {
-		return fmt.Errorf("cluster in the node's certificate: %w", err)
-	}
-	if n.lock, err = lockFolder(n.opt.DataDir); err != nil {
-		return err
-	}
-	size, _ := diskRoom(n.opt.DataDir)
-	n.opt.ReserveBytes = reserveOf(n.opt.ReserveBytes, size)
-	n.folder, n.fresh, err = openFolder(n.opt.DataDir, n.opt.Name, ident.ClusterID{UUID: cluster}, n.log)
-	return err
-}
-
-func (n *Node) path(name string) string { return filepath.Join(n.opt.DataDir, name) }
-
-func (n *Node) openContent() (err error) {
-	if n.keys, err = openKeys(n.ctx, n.path("keys"), n.opt.Encryption, n.log); err != nil {
-		return err
-	}
-	n.packs, err = packs.Open(n.path("packs"), packs.Options{
-		BytesMax: n.opt.PackBytesMax, ReserveBytes: n.opt.ReserveBytes, Keys: n.keys, Logger: n.log,
+	keeper := &housekeeper{raft: n.raft, membership: m.Membership, reports: m.Reports, objects: objects, log: n.log}
+	err := n.raft.Start(consensus.Hooks{
+		Observer: newHerald(o.Name, n.store.removal, n.store.copies, n.log), Admit: m.Admission.Stream, Empty: n.store.empty,
+		TakeOffice: m.Membership.Establish, Lead: keeper.run, Proposed: o.proposed,
 	})
 	if err != nil {
 		return err
 	}
-	if err := n.ringCurrent(); err != nil {
-		return err
-	}
-	if n.removal, err = openRemoval(n.path("freed"), meteredPacks{stagedPacks{n.packs, n}, n}, n.log); err != nil {
-		return err
-	}
-	n.scrubs = openScrubs(n.path("scrubs"), n.opt.ScrubEvery, n.opt.Now, n.log)
-	if n.shared, err = n.openBucket(); err != nil {
-		return err
-	}
-	n.copies, err = n.opt.copies(n)
-	return err
-}
-
-func (n *Node) raftConfig() *raft.Config {
-	c := raft.DefaultConfig()
-	c.LocalID = raft.ServerID(n.folder.server())
-	c.Logger = raftLogger(n.log)
-	c.HeartbeatTimeout, c.ElectionTimeout = heartbeatTimeout, electionTimeout
-	c.LeaderLeaseTimeout, c.CommitTimeout = leaseTimeout, commitTimeout
-	c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = snapshotThreshold, snapshotInterval, trailingLogs
-	c.MaxAppendEntries = appendEntriesMax
-	c.BatchApplyCh = true
-	c.NoLegacyTelemetry = true
-	return c
-}
-
-func (n *Node) openRaft() error {
-	if err := n.openLog(); err != nil {
-		return err
-	}
-	if doubtful, err := n.doubt.begin(n.path(placeFile)); err != nil {
-		return err
-	} else if doubtful {
-		n.log.Warn("a reason not to vote yet", "err", errDoubt)
-	}
-	conf := n.raftConfig()
-	n.port.server.set(conf.LocalID)
-	snaps, err := raft.NewFileSnapshotStoreWithLogger(n.path("raft"), snapshotsKept, conf.Logger)
-	if err != nil {
-		return fmt.Errorf("raft snapshots: %w", err)
-	}
-	n.stream = newRaftStream(n.port.raft, n.opt.TLS, n.address, n.opt.raftStall)
-	n.stream.admit = n.admission.raft
-	n.where = openWhereabouts(n.path("whereabouts.json"), conf.LocalID, raft.ServerAddress(n.address), n.log)
-	n.transport = hear(n, newRaftTransport(n.stream, n.where, conf.Logger))
-	n.fsm = newFSM(newLocal(n.opt.Name, n.removal, n.copies, n.present, n.log), n.wal)
-	if kept, err := snaps.List(); err == nil && len(kept) > 0 { // the newest first
-		n.fsm.installing.Store(kept[0].Index)
-	}
-	if n.opt.Bootstrap {
-		if err := n.found(conf, snaps); err != nil {
-			return fmt.Errorf("found a cluster: %w", err)
-		}
-	}
-	if n.shared != nil {
-		n.shared.agreed.Store(n.fsm)
-	}
-	if n.raft, err = raft.NewRaft(conf, n.fsm, n.wal, n.wal, snaps, n.transport); err != nil {
-		return err
-	}
-	if err := n.knownToItself(); err != nil {
-		return err
-	}
-	n.wal.Begin()
-	n.where.raft.Store(n.raft)
+	n.services = n.newServices()
+	n.serve(report, objects)
+	n.wg.Go(m.Enrolment.Serve)
+	n.wg.Go(m.Membership.Enter)
+	n.wg.Go(n.services.scrubs.keepScrubbed)
 	return nil
 }
+
+// openPort takes the folder and the port. The listener is the node's from here on, whatever fails.
+func (n *Node) openPort() (err error) {
+	o, ln := &n.opt, n.opt.Listener
+	if ln == nil {
+		if ln, err = net.Listen("tcp", o.Listen); err != nil {
+			return err
+		}
+	}
+	self, err := port.OwnIdentity(o.TLS, o.Name)
+	if err == nil {
+		n.folder, err = consensus.OpenFolder(o.DataDir, self, false, n.log)
+	}
+	if err != nil {
+		return errors.Join(err, ln.Close())
+	}
+	o.ReserveBytes = Reserve(o.DataDir, o.ReserveBytes)
+	n.port, n.peers = port.New(ln, o.TLS, self.Cluster, o.AuthorityCertificate, n.log), port.NewPeers(o.TLS)
+	n.raft = consensus.New(n.ctx, n.folder, n.port, consensus.Options{
+		Identity: self, Address: cmp.Or(o.Advertise, ln.Addr().String()), TLS: o.TLS, Bootstrap: o.Bootstrap, Join: o.Join,
+		SegmentBytes: segmentOf(o.ReserveBytes), Spare: o.ReserveBytes > 0, Stall: o.raftStall, Logger: n.log,
+	})
+	return nil
+}
+
+// keepContacts opens the book of gateways, and keeps it until the node closes.
+func (n *Node) keepContacts() {
+	path := n.folder.Path(contactsFile)
+	n.contacts = contact.NewBook(time.Now)
+	if err := n.contacts.Load(path); err != nil {
+		n.log.Warn("when gateways were last heard is not known any more", "file", path, "err", err)
+	}
+	n.wg.Go(func() { n.contacts.Keep(n.ctx, path, n.log) })
+}
+
+// contactsFile is where a node keeps its contact.Book.
+const contactsFile = "gateways.json"
 
 // Close stops the node: calls under way end, leadership is handed over where somebody can take it, and what was
 // acknowledged is on stable storage. It returns when nothing of the node runs any more.
@@ -250,65 +150,6 @@ func (n *Node) Close() error {
 	return errors.Join(errs...)
 }
 
-// close takes down in the reverse order of open: first no new calls, then Raft, then what Raft drives.
-func (n *Node) close() []error {
-	n.cancel()
-	n.leaveFullDisk()
-	if n.raft != nil && n.raft.State() == raft.Leader && len(n.voters()) > 1 {
-		n.handOver()
-	}
-	n.stopServing()
-	n.wg.Wait()
-	var errs []error
-	if n.lead != nil {
-		n.lead.stop()
-	}
-	if n.raft != nil {
-		n.wal.Leave()
-		stopped := n.raft.Shutdown()
-		n.stream.shut() // Raft waits for its goroutines, and those for peers that may never answer
-		errs = append(errs, stopped.Error())
-	}
-	if n.transport != nil {
-		n.transport.stop()
-		n.transport.CloseStreams()
-		errs = append(errs, n.transport.Close())
-	}
-	if n.port != nil {
-		errs = append(errs, ignoreClosed(n.port.close()))
-	}
-	if n.copies != nil {
-		errs = append(errs, n.copies.Close())
-	}
-	if n.removal != nil {
-		n.removal.close()
-	}
-	if n.packs != nil {
-		errs = append(errs, n.packs.Close())
-	}
-	if n.wal != nil {
-		errs = append(errs, n.wal.Close())
-	}
-	if n.peers != nil {
-		errs = append(errs, n.peers.close())
-	}
-	if n.lock != nil {
-		errs = append(errs, n.lock.Close())
-	}
-	return errs
-}
-
-// leaveFullDisk has nobody wait any more for room on a full disk for the snapshot index: calls that are answered would, and the
-// stop for them. With room nothing changes. Raft's log is left when nothing is agreed on any more: only a term waits for room there.
-func (n *Node) leaveFullDisk() {
-	if c, ok := n.copies.(leaver); ok {
-		c.Leave()
-	}
-}
-
-// leaver is what copies offer that wait for room on a full disk.
-type leaver interface{ Leave() }
-
 func ignoreClosed(err error) error {
 	if errors.Is(err, net.ErrClosed) {
 		return nil
@@ -316,84 +157,17 @@ func ignoreClosed(err error) error {
 	return err
 }
 
-// handOver makes another voter the leader, if one can be. Raft gives each its election timeout.
-func (n *Node) handOver() {
-	if err := n.passLead(); err != nil {
-		n.log.Info("leadership was not handed over", "err", err)
-	}
-}
-
-// voters lists the voting members.
-func (n *Node) voters() []raft.Server {
-	var l []raft.Server
-	for _, s := range n.members() {
-		if s.Suffrage == raft.Voter {
-			l = append(l, s)
-		}
-	}
-	return l
-}
-
-func (n *Node) members() []raft.Server {
-	f := n.raft.GetConfiguration()
-	if err := f.Error(); err != nil {
+// close takes down in the reverse order of open: first no new calls, then Raft, then what Raft drives.
+func (n *Node) close() []error {
+	n.cancel()
+	if n.raft == nil {
 		return nil
 	}
-	return f.Configuration().Servers
-}
-
-// Address is where the node answers Raft and RPC, HOST:PORT as others reach it.
-func (n *Node) Address() string { return n.address }
-
-// Name returns the node's name.
-func (n *Node) Name() string { return n.opt.Name }
-
-// ID returns the node's server ID, which holds the UUID of its data folder.
-func (n *Node) ID() string { return n.folder.server() }
-
-// Cluster returns the cluster that the node's certificate belongs to.
-func (n *Node) Cluster() ident.ClusterID { return n.folder.Cluster }
-
-// LeaderAddress returns where the leader answers, "" while none is known.
-func (n *Node) LeaderAddress() string {
-	addr, _ := n.raft.LeaderWithID()
-	return string(addr)
-}
-
-// Leading reports whether this node leads the cluster and is ready to.
-func (n *Node) Leading() bool { return n.lead.ready() }
-
-// Err returns why the node can not go on, nil while it can.
-func (n *Node) Err() error {
-	_, err := n.fsm.applied()
-	return err
-}
-
-// WaitReady returns when the cluster is founded, this node is a member of it and knows its leader.
-func (n *Node) WaitReady(ctx context.Context) error {
-	err := n.fsm.wait(ctx, func(s *meta.State) (bool, error) {
-		self, ok := s.Node(n.opt.Name)
-		return !s.Cluster().IsZero() && ok && self.ID == n.ID(), nil
-	})
-	if err != nil {
-		return fmt.Errorf("waiting until node %s is a member of the cluster: %w", n.opt.Name, err)
+	n.store.leaveFullDisk()
+	if n.raft.Elected() && len(n.raft.Voters()) > 1 {
+		n.members.Membership.HandOver()
 	}
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for n.LeaderAddress() == "" {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fmt.Errorf("waiting for a leader: %w", ctx.Err())
-		}
-	}
-	return nil
-}
-
-// TransferLeadership makes another voter the leader. It does nothing on a node that does not lead.
-func (n *Node) TransferLeadership() error {
-	if n.raft.State() != raft.Leader {
-		return nil
-	}
-	return n.passLead()
+	n.stopServing()
+	n.wg.Wait()
+	return []error{n.raft.Close(), ignoreClosed(n.port.Close()), n.store.close(), n.peers.Close(), n.folder.Close()}
 }

@@ -50,6 +50,6 @@ func TestThreeNodes(t *testing.T) {
 	c.start(leader)
 	last, _ := g.commit("")
 	eventually(t, "the node that was away catches up", func() bool {
-		return c.nodes[leader].copies.Verified(g.group) == last.Point()
+		return c.nodes[leader].store.copies.Verified(g.group) == last.Point()
 	})
 }

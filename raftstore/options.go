@@ -3,19 +3,21 @@ package raftstore
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"time"
 
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/members"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/port"
 )
 
 // Defaults of Options.
 const (
 	DefaultReplicationFactor = 3
-	DefaultKeepLast          = 24 // until all members know DefaultRule
+	DefaultKeepLast          = members.OldKeepLast // until all members know DefaultRule
 )
 
 // Options configure a Node. Name, DataDir, TLS and one of Listener and Listen are required.
@@ -35,13 +37,13 @@ type Options struct {
 	// AuthorityCertificate is the certificate of the cluster's authority, DER: with it newcomers are let in by token.
 	// Authority is the authority itself, where its key is; some node must have it for tokens to be of use.
 	AuthorityCertificate []byte
-	Authority            Authority
+	Authority            members.Authority
 	// Renew gives a certificate a later end, DER; Issued lists those that were issued by hand on this machine. Both are nil where
 	// the authority's key is not.
 	Renew  func(*x509.Certificate) ([]byte, error)
 	Issued func() []*x509.Certificate
 
-	Audit Audit // is told of each change and who asked for it; nil: nobody is
+	Audit port.Audit // is told of each change and who asked for it; nil: nobody is
 
 	Bootstrap bool     // found a new cluster if the folder holds none yet
 	Join      []string // HOST:PORT of members: to join, if the folder holds no membership yet, else to find when all have moved
@@ -67,8 +69,10 @@ type Options struct {
 	Now    func() time.Time // the wall clock, for times that are written down; default time.Now
 	Logger *slog.Logger     // default: discard
 
-	copies func(*Node) (copies, error) // opens the node's copy of groups; tests replace it
-	fault  func(step) error            // called at each step of a commit; tests make it fail
+	copies func(*store) (copies, error) // opens the node's copy of groups; tests replace it
+	fault  func(step) error             // called at each step of a commit; tests make it fail
+
+	clock func() time.Time // monotonic, for the silence of members; default time.Now
 
 	keepLastSet bool // KeepLast was given
 
@@ -101,18 +105,16 @@ const (
 
 func noFault(step) error { return nil }
 
-var errOptions = errors.New("node options")
-
 func (o *Options) complete() error {
 	switch {
 	case o.Name == "" || o.DataDir == "":
-		return fmt.Errorf("%w: name is %q, data folder %q", errOptions, o.Name, o.DataDir)
+		return fmt.Errorf("%w: name is %q, data folder %q", port.ErrOptions, o.Name, o.DataDir)
 	case o.Listener == nil && o.Listen == "":
-		return fmt.Errorf("%w: nothing to listen on", errOptions)
+		return fmt.Errorf("%w: nothing to listen on", port.ErrOptions)
 	case o.Bootstrap && len(o.Join) > 0:
-		return fmt.Errorf("%w: found a cluster or join one, not both", errOptions)
+		return fmt.Errorf("%w: found a cluster or join one, not both", port.ErrOptions)
 	case o.ReplicationFactor < 0 || o.ReplicationFactor > 15:
-		return fmt.Errorf("%w: replication factor %d is not in 1..15", errOptions, o.ReplicationFactor)
+		return fmt.Errorf("%w: replication factor %d is not in 1..15", port.ErrOptions, o.ReplicationFactor)
 	}
 	if err := o.Lending.check(); err != nil {
 		return err
@@ -131,26 +133,37 @@ func (o *Options) complete() error {
 		o.strayAge = strayAge
 	}
 	if o.voterGoneAfter == 0 {
-		o.voterGoneAfter = voterGoneAfter
+		o.voterGoneAfter = members.VoterGoneAfter
 	}
 	if o.raftStall == 0 {
-		o.raftStall = raftStallMax
+		o.raftStall = port.RaftStallMax
 	}
 	o.Bucket.complete()
 	if o.fault == nil {
 		o.fault = noFault
 	}
 	if o.copies == nil {
-		o.copies = openCopies
+		o.copies = (*store).openCopies
 	}
 	if o.Audit == nil {
 		o.Audit = noAudit{}
+	}
+	if o.clock == nil {
+		o.clock = time.Now
 	}
 	if o.Now == nil {
 		o.Now = time.Now
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	return nil
+}
+
+// proposed is the fault at stepProposed.
+func (o *Options) proposed(k meta.Kind) error {
+	if k == meta.KindCommit || k == meta.KindShiftedCommit {
+		return o.fault(stepProposed)
 	}
 	return nil
 }

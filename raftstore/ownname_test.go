@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/raftdisk"
 )
 
@@ -19,7 +20,7 @@ func TestLostIdentity(t *testing.T) {
 	c.startNodes(1)
 	w := newWriter(t, c.gateway(), 1<<20, 1)
 	w.mustOpen()
-	id, file := c.nodes["n1"].ID(), filepath.Join(c.dir, "n1", identityFile)
+	id, file := c.nodes["n1"].ID(), filepath.Join(c.dir, "n1", consensus.IdentityFile)
 	for _, lose := range []func() error{
 		func() error { return os.Remove(file) },
 		func() error { return os.Truncate(file, 0) },
@@ -48,7 +49,7 @@ func TestLostIdentity(t *testing.T) {
 		if err == nil {
 			err = n.Close()
 		}
-		if !errors.Is(err, errNameless) {
+		if !errors.Is(err, consensus.ErrNameless) {
 			t.Fatalf("%s: %v", why, err)
 		}
 	}
@@ -63,12 +64,12 @@ func TestLostIdentity(t *testing.T) {
 	if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a node that was refused has an identity now: %v", err)
 	}
-	var other folder
+	var other consensus.FolderIdentity
 	if err := json.Unmarshal(whole, &other); err != nil {
 		t.Fatal(err)
 	}
 	other.ID = ident.NewUUID()
-	if err := writeFolder(filepath.Dir(file), other); err != nil {
+	if err := consensus.WriteIdentity(filepath.Dir(file), other); err != nil {
 		t.Fatal(err)
 	}
 	refused("with an identity that its cluster does not know")
@@ -85,7 +86,7 @@ func TestLostIdentity(t *testing.T) {
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.recover("n1", false); !errors.Is(err, errNameless) {
+	if _, err := c.recover("n1", false); !errors.Is(err, consensus.ErrNameless) {
 		t.Fatalf("recovered by halves: %v", err)
 	}
 	if out, err := c.recover("n1", true); err != nil || len(out.Groups) != 1 || out.Groups[0].Head != w.head {
@@ -104,7 +105,7 @@ func forget(t *testing.T, c *testCluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(wal.Set(identityKey, nil), wal.Close()); err != nil {
+	if err := errors.Join(wal.Set([]byte("WeirIdentity"), nil), wal.Close()); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -6,10 +6,9 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
-	"github.com/hashicorp/raft"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -51,7 +50,7 @@ func TestDisksOfThePast(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for range 2 * appendEntriesMax {
+		for range 2 * consensus.AppendEntriesMax {
 			g.commit("")
 		}
 		if _, err := calls.RemoveDisk(g.ctx(), &rpc.RemoveDiskRequest{Id: r.GetDisk().GetId()}); err != nil {
@@ -60,7 +59,7 @@ func TestDisksOfThePast(t *testing.T) {
 		last, _ := g.commit("")
 		l := &listing{}
 		opt := c.options(at)
-		opt.copies = func(n *Node) (copies, error) {
+		opt.copies = func(n *store) (copies, error) {
 			var err error
 			l.copies, err = c.openFakeCopies(n)
 			return l, err
@@ -77,57 +76,6 @@ func TestDisksOfThePast(t *testing.T) {
 	}
 }
 
-// TestPresent walks what a leader may send to a node that is behind.
-func TestPresent(t *testing.T) {
-	entries := func(from uint64, terms ...uint64) *raft.AppendEntriesRequest {
-		m := &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: from - 1, PrevLogTerm: terms[0]}
-		for i, term := range terms[1:] {
-			m.Entries = append(m.Entries, &raft.Log{Index: from + uint64(i), Term: term})
-		}
-		return m
-	}
-	commit := func(m *raft.AppendEntriesRequest, index uint64) *raft.AppendEntriesRequest {
-		m.LeaderCommitIndex = index
-		return m
-	}
-	for name, tc := range map[string]struct {
-		reached bool
-		sent    *raft.AppendEntriesRequest
-		wants   uint64
-		still   bool // it is at the present
-	}{
-		"a new leader knows nothing":             {sent: entries(10, 4, 5)},
-		"it names an entry of an earlier leader": {sent: commit(entries(10, 4, 5), 9)},
-		"it names one of its own":                {sent: commit(entries(10, 5), 9), wants: 9},
-		"it names one that it sends":             {sent: commit(entries(10, 4, 4, 5), 11), wants: 11},
-		"it names one that comes later":          {sent: commit(entries(10, 4, 5), 900)},
-		"at the present, nothing new":            {reached: true, sent: commit(entries(10, 5), 9), still: true},
-		"at the present, an entry":               {reached: true, sent: commit(entries(10, 5, 5), 9), still: true},
-		"more was agreed on than is sent":        {reached: true, sent: commit(entries(10, 5, 5), 900)},
-	} {
-		p := newPresent()
-		p.reached = tc.reached
-		p.hear(tc.sent, nil)
-		if p.wants() != tc.wants || p.is() != tc.still {
-			t.Errorf("%s: wants %d, present %v", name, p.wants(), p.is())
-		}
-	}
-	p := newPresent()
-	p.reached, p.heard = true, time.Now().Add(-2*absentAfter)
-	p.hear(commit(entries(10, 5), 9), nil)
-	if p.is() || p.wants() > 0 {
-		t.Error("after an absence, a request that may have waited is taken for the present")
-	}
-	p.fresh = time.Now()
-	p.hear(commit(entries(10, 5), 9), nil)
-	if p.reach(8); p.is() {
-		t.Error("the present is reached before its last entry")
-	}
-	if p.reach(9); !p.is() {
-		t.Error("the present is not reached")
-	}
-}
-
 // TestLeftGroupIsForgotten has a node start that has a copy of a group which it left while it was stopped: the copy goes. One of a group that
 // the cluster does not know stays.
 func TestLeftGroupIsForgotten(t *testing.T) {
@@ -137,17 +85,16 @@ func TestLeftGroupIsForgotten(t *testing.T) {
 	w.sameEverywhere(c, w.epoch(""))
 	n := c.nodes["n1"]
 	unknown := ident.GroupID{UUID: ident.NewUUID()}
-	l := newLocal("another", n.removal, leftCopies{n.copies.(ownCopies), []ident.GroupID{w.group, unknown}}, newPresent(), n.log)
-	l.present.lead()
-	n.fsm.read(l.restored)
-	got := l.take().kept
+	l := newHerald("another", n.store.removal, leftCopies{n.store.copies.(ownCopies), []ident.GroupID{w.group, unknown}}, n.log)
+	n.raft.Read(l.Restored)
+	got := l.take(true).kept
 	if kept, told := got[w.group]; !told || len(kept) > 0 {
 		t.Errorf("of a group that was left the copies hear %v, %v", kept, told)
 	}
 	if _, told := got[unknown]; told {
 		t.Error("a group that the cluster does not know is forgotten")
 	}
-	if !slices.Contains(n.copies.(ownCopies).Groups(), w.group) {
+	if !slices.Contains(n.store.copies.(ownCopies).Groups(), w.group) {
 		t.Error("the copies do not name their groups")
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -27,7 +29,7 @@ func (g *testGateway) status() *rpc.GroupStatus {
 		g.t.Fatal(err)
 	}
 	for _, s := range st.GetGroups() {
-		if id, err := toGroup(s.GetGroup()); err == nil && id == g.group {
+		if id, err := rpc.ToGroup(s.GetGroup()); err == nil && id == g.group {
 			return s
 		}
 	}
@@ -35,17 +37,17 @@ func (g *testGateway) status() *rpc.GroupStatus {
 	return nil
 }
 
-// settled waits until every node has taken in the point, knows what the group holds and what its quota is, and returns the
+// balanced waits until every node has taken in the point, knows what the group holds and what its quota is, and returns the
 // least and the most that a node holds.
-func (w *writer) settled(c *testCluster, p ident.Point, quota uint64) (least, most uint64) {
+func (w *writer) balanced(c *testCluster, p ident.Point, quota uint64) (least, most uint64) {
 	w.t.Helper()
 	least = ^uint64(0)
 	for name, n := range c.nodes {
 		eventually(w.t, name+" knows what the group holds", func() bool {
-			return n.copies.Verified(w.group) == p && n.held(w.group) > 0 &&
-				view(n.fsm, func(s *meta.State) uint64 { return s.QuotaOf(w.group) }) == quota
+			return n.store.copies.Verified(w.group) == p && n.store.stored(w.group) > 0 &&
+				consensus.View(n.raft, func(s *meta.State) uint64 { return s.QuotaOf(w.group) }) == quota
 		})
-		least, most = min(least, n.held(w.group)), max(most, n.held(w.group))
+		least, most = min(least, n.store.stored(w.group)), max(most, n.store.stored(w.group))
 	}
 	return least, most
 }
@@ -85,13 +87,13 @@ func TestQuota(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	least, most := w.settled(c, w.head, 0)
+	least, most := w.balanced(c, w.head, 0)
 	if least < 6*64<<12 || most > 2*7*64<<12 {
 		t.Errorf("6 points of 256 KiB that do not compress hold from %d to %d bytes", least, most)
 	}
 
 	w.setQuota(least)
-	w.settled(c, w.head, least)
+	w.balanced(c, w.head, least)
 	again := refused()
 	other.epoch("")
 	st := w.status()
@@ -104,7 +106,7 @@ func TestQuota(t *testing.T) {
 
 	w.setQuota(most + 32<<12) // room for one more, that is half over it
 	again()
-	w.settled(c, w.head, most+32<<12)
+	w.balanced(c, w.head, most+32<<12)
 	again = refused()
 	if _, err := rpc.NewProviderClient(w.cl).DeletePoints(w.ctx(), &rpc.DeletePointsRequest{Points: []*rpc.Point{
 		w.points()[1].GetPoint(), w.points()[2].GetPoint()}}); err != nil {
@@ -113,7 +115,7 @@ func TestQuota(t *testing.T) {
 	again()
 
 	w.setQuota(1 << 19) // less than the points that are there, more than two of them
-	w.settled(c, w.head, 1<<19)
+	w.balanced(c, w.head, 1<<19)
 	again = refused()
 	if _, err := rpc.NewPointsClient(w.cl).SetRule(w.ctx(), &rpc.SetRuleRequest{Group: w.group.UUID[:], Rule: &rpc.RetentionRule{Last: 1}}); err != nil {
 		t.Fatal(err)
@@ -133,11 +135,11 @@ func TestQuotaAfterRestart(t *testing.T) {
 	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
 	w.mustOpen()
 	w.epoch("")
-	before, _ := w.settled(c, w.epoch(""), 0)
+	before, _ := w.balanced(c, w.epoch(""), 0)
 	w.setQuota(before / 2)
 	c.stop("n1")
 	c.start("n1")
-	after, _ := w.settled(c, w.head, before/2)
+	after, _ := w.balanced(c, w.head, before/2)
 	if after < before*9/10 || after > before*11/10 {
 		t.Errorf("the group held %d bytes, and %d after a restart", before, after)
 	}
@@ -158,8 +160,8 @@ func TestQuotaTakesLevel(t *testing.T) {
 	g.mustOpen()
 	leader := c.nodes[c.leader()]
 	eventually(t, "all nodes have reported", func() bool {
-		for _, node := range view(leader.fsm, (*meta.State).Nodes) {
-			if _, ok := leader.house.levelOf(node.ID); !ok {
+		for _, node := range consensus.View(leader.raft, (*meta.State).Nodes) {
+			if _, ok := leader.members.Reports.LevelOf(node.ID); !ok {
 				return false
 			}
 		}
@@ -169,7 +171,7 @@ func TestQuotaTakesLevel(t *testing.T) {
 		_, err := rpc.NewPointsClient(g.cl).SetQuota(g.ctx(), &rpc.SetQuotaRequest{Group: g.group.UUID[:], Bytes: 5})
 		return err
 	}
-	if err := leader.requireLevel(t.Context(), level+1); !errors.Is(err, rpc.ErrTooOld) {
+	if err := leader.members.Levels.RequireLevel(t.Context(), members.Level+1); !errors.Is(err, rpc.ErrTooOld) {
 		t.Errorf("a level above this build's: %v", err)
 	}
 	if err := set(); err != nil {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path/filepath"
 
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/replica"
 )
@@ -15,11 +16,11 @@ import (
 // bucket tells, if it has one. The old index is kept beside it (replica.IndexBefore). report is called with the bytes of packs read
 // so far and of all.
 func RebuildIndex(ctx context.Context, dataDir string, e Encryption, b Bucket, log *slog.Logger, report func(done, of int64)) (out index.Rebuilt, err error) {
-	f, err := readFolder(dataDir)
+	f, err := consensus.ReadIdentity(dataDir)
 	if err != nil {
 		return out, fmt.Errorf("%s is not the folder of a provider node: %w", dataDir, err)
 	}
-	lock, err := lockFolder(dataDir)
+	lock, err := consensus.LockFolder(dataDir)
 	if err != nil {
 		return out, err
 	}
@@ -39,7 +40,7 @@ type remains struct {
 	pasts *pasts // nil: there is no bucket
 }
 
-func openRemains(ctx context.Context, dataDir string, f folder, e Encryption, b Bucket, log *slog.Logger) (*remains, error) {
+func openRemains(ctx context.Context, dataDir string, f consensus.FolderIdentity, e Encryption, b Bucket, log *slog.Logger) (*remains, error) {
 	ring, err := openKeys(ctx, filepath.Join(dataDir, "keys"), e, log)
 	if err != nil {
 		return nil, err

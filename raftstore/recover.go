@@ -1,27 +1,20 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 
-	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
-
-	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/raftstore/raftdisk"
+	"github.com/weirstor/weir/raftstore/port"
 )
-
-// RaftBefore is the folder, in a node's, to which Recover moves what is left of Raft's; with a number behind it if that is taken.
-const RaftBefore = "raft.before"
 
 // ErrRaftThere says that a node still has what its cluster has agreed on.
 var ErrRaftThere = errors.New("what the cluster has agreed on is there")
@@ -46,19 +39,23 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 	if err := opt.complete(); err != nil {
 		return out, err
 	}
-	n := &Node{opt: opt, log: opt.Logger}
-	if err := n.openRemainingFolder(aside); err != nil {
-		return out, errors.Join(err, closeLock(n.lock))
+	self, err := port.OwnIdentity(opt.TLS, opt.Name)
+	if err != nil {
+		return out, err
 	}
-	defer func() { err = errors.Join(err, closeLock(n.lock)) }()
-	if there, err := n.raftThere(); err != nil || there && !aside {
-		return out, errors.Join(err, fmt.Errorf("%w: %s", ErrRaftThere, n.path("raft")))
+	f, err := consensus.OpenFolder(opt.DataDir, self, aside, opt.Logger)
+	if err != nil {
+		return out, err
 	}
-	known := n.notes()
+	defer func() { err = errors.Join(err, f.Close()) }()
+	if there, err := f.RaftThere(); err != nil || there && !aside {
+		return out, errors.Join(err, fmt.Errorf("%w: %s", ErrRaftThere, f.Path("raft")))
+	}
+	known := f.Notes()
 	if !opt.Bucket.set() && slices.ContainsFunc(known, func(s *meta.State) bool { return !s.Bucket().IsZero() }) {
 		return out, ErrBucketNeeded
 	}
-	r, err := openRemains(ctx, opt.DataDir, n.folder, opt.Encryption, opt.Bucket, n.log)
+	r, err := openRemains(ctx, opt.DataDir, f.Identity, opt.Encryption, opt.Bucket, opt.Logger)
 	if err != nil {
 		return out, err
 	}
@@ -66,70 +63,26 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 	if r.pasts != nil {
 		known = slices.Concat(r.pasts.told, known)
 	}
-	if k, _ := meta.NewestRoster(known).Find(n.self.key); k.Standing == meta.Revoked {
+	if k, _ := meta.NewestRoster(known).Find(self.Key); k.Standing == meta.Revoked {
 		return out, ErrOwnKeyRevoked
 	}
 	if out.Rebuilt, err = r.rebuildIndex(ctx, true, report); err != nil {
 		return out, err
 	}
-	s, err := r.state(ctx, n)
+	address := cmp.Or(opt.Advertise, opt.Listen)
+	s, err := r.state(ctx, &meta.Remnant{Cluster: f.Identity.Cluster, Replicas: uint32(opt.ReplicationFactor), KeepLast: uint32(opt.KeepLast),
+		Node: meta.Node{Name: opt.Name, ID: f.Identity.Server(), Address: address}, KeepLastSet: opt.keepLastSet, Noted: f.Notes(), Key: self.Key})
 	if err != nil {
 		return out, err
 	}
 	out.Groups = s.Groups()
-	return out, n.foundFrom(s)
-}
-
-// openRemainingFolder is openFolder for one that may not say any more who it is: with Raft's folder put aside it is a new node's.
-func (n *Node) openRemainingFolder(aside bool) error {
-	err := n.openFolder()
-	if !errors.Is(err, errNameless) || !aside {
-		return err
-	}
-	if err := errors.Join(n.putRaftAside(), removeIfThere(n.path(identityFile)), closeLock(n.lock)); err != nil {
-		return err
-	}
-	return n.openFolder()
-}
-
-func removeIfThere(path string) error {
-	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
-}
-
-func closeLock(f *os.File) error {
-	if f == nil {
-		return nil
-	}
-	return f.Close()
-}
-
-// raftThere reports whether the node's folder holds something that the cluster has agreed on, or what can not be read.
-func (n *Node) raftThere() (bool, error) {
-	if _, err := os.Stat(n.path("raft")); errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	log := raftLogger(n.log)
-	wal, err := raftdisk.Open(raftdisk.Options{Dir: n.path("raft/log"), Logger: log})
-	if err != nil {
-		return true, nil
-	}
-	snaps, err := raft.NewFileSnapshotStoreWithLogger(n.path("raft"), snapshotsKept, log)
-	there := true
-	if err == nil {
-		there, err = agreed(wal, snaps)
-	}
-	return there, errors.Join(err, wal.Close())
+	return out, f.FoundFrom(s, address)
 }
 
 // state is what the node goes on with: the points that its index has.
-func (r *remains) state(ctx context.Context, n *Node) (*meta.State, error) {
-	left := &meta.Remnant{Cluster: n.folder.Cluster, Replicas: uint32(n.opt.ReplicationFactor), KeepLast: uint32(n.opt.KeepLast),
-		Node: meta.Node{Name: n.opt.Name, ID: n.folder.server(), Address: n.recoveredAddress()}, Objects: map[uint32]bool{},
-		KeepLastSet: n.opt.keepLastSet, Noted: n.notes(), Key: n.self.key}
-	db, err := index.Open(filepath.Join(r.opt.Dir, "index"), index.Options{Logger: n.log})
+func (r *remains) state(ctx context.Context, left *meta.Remnant) (*meta.State, error) {
+	left.Objects = map[uint32]bool{}
+	db, err := index.Open(filepath.Join(r.opt.Dir, "index"), index.Options{Logger: r.opt.Logger})
 	if err != nil {
 		return nil, err
 	}
@@ -152,13 +105,6 @@ func (r *remains) state(ctx context.Context, n *Node) (*meta.State, error) {
 	return left.State()
 }
 
-func (n *Node) recoveredAddress() string {
-	if n.opt.Advertise != "" {
-		return n.opt.Advertise
-	}
-	return n.opt.Listen
-}
-
 func leftPoints(db *index.DB) ([]meta.LeftPoint, error) {
 	groups, err := db.Points.Groups()
 	var out []meta.LeftPoint
@@ -172,69 +118,4 @@ func leftPoints(db *index.DB) ([]meta.LeftPoint, error) {
 		}))
 	}
 	return out, err
-}
-
-// foundFrom founds a cluster with this node as its only member that has agreed on s: by a snapshot of Raft, which is there whole or not
-// at all. What was there of Raft is put aside.
-func (n *Node) foundFrom(s *meta.State) error {
-	if err := n.putRaftAside(); err != nil {
-		return fmt.Errorf("put Raft's folder aside: %w", err)
-	}
-	log := raftLogger(n.log)
-	if err := n.keepOwnName(log); err != nil {
-		return err
-	}
-	snaps, err := raft.NewFileSnapshotStoreWithLogger(n.path("raft"), snapshotsKept, log)
-	if err != nil {
-		return fmt.Errorf("raft snapshots: %w", err)
-	}
-	at := raft.ServerAddress(n.recoveredAddress())
-	_, transport := raft.NewInmemTransport(at) // encodes the address
-	members := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(n.folder.server()), Address: at}}}
-	sink, err := snaps.Create(raft.SnapshotVersionMax, 1, 1, members, 1, transport)
-	if err != nil {
-		return fmt.Errorf("raft snapshots: %w", err)
-	}
-	return errors.Join(snapshot{s}.Persist(sink), durable.SyncFolder(n.opt.DataDir))
-}
-
-// keepOwnName begins a log that knows whose it is.
-func (n *Node) keepOwnName(log hclog.Logger) error {
-	wal, err := raftdisk.Open(raftdisk.Options{Dir: n.path("raft/log"), Logger: log})
-	if err != nil {
-		return err
-	}
-	return errors.Join(keepIdentity(wal, n.folder), wal.Close())
-}
-
-// aside is a name that nothing has yet.
-func (n *Node) aside() string {
-	name := n.path(RaftBefore)
-	for i := 2; ; i++ {
-		if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
-			return name
-		}
-		name = fmt.Sprintf("%s.%d", n.path(RaftBefore), i)
-	}
-}
-
-// putRaftAside prepares for another cluster's log.
-func (n *Node) putRaftAside() error {
-	if err := n.moveRaftAside(); err != nil {
-		return err
-	}
-	// How far deletions had come in a log that is not there any more.
-	return removeIfThere(n.path("freed"))
-}
-
-// moveRaftAside leaves no folder of Raft's. One that holds something is kept under another name.
-func (n *Node) moveRaftAside() error {
-	there, err := n.raftThere()
-	if err != nil {
-		return err
-	}
-	if there {
-		return durable.Rename(n.path("raft"), n.aside())
-	}
-	return os.RemoveAll(n.path("raft"))
 }

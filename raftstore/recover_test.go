@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/replica"
@@ -23,9 +24,9 @@ func (c *testCluster) told(name string, g ident.GroupID) uint64 {
 	c.t.Helper()
 	var number uint64
 	eventually(c.t, "the bucket tells of the newest point", func() bool {
-		info, err := try(c.nodes[name].fsm, func(s *meta.State) (meta.Group, error) { return s.Group(g) })
+		info, err := consensus.Try(c.nodes[name].raft, func(s *meta.State) (meta.Group, error) { return s.Group(g) })
 		number = info.Number
-		return err == nil && number > 0 && c.nodes[name].copies.(ownCopies).Told(g) == number
+		return err == nil && number > 0 && c.nodes[name].store.copies.(ownCopies).Told(g) == number
 	})
 	return number
 }
@@ -40,7 +41,7 @@ func (c *testCluster) recover(name string, aside bool) (Recovered, error) {
 // reads compares every point that is kept with what it must be, and returns how many there are.
 func (w *writer) reads(n *Node, kept map[ident.Point][]byte) int {
 	w.t.Helper()
-	all, err := try(n.fsm, func(s *meta.State) ([]meta.Entry, error) { return s.Points(w.group, 0) })
+	all, err := consensus.Try(n.raft, func(s *meta.State) ([]meta.Entry, error) { return s.Points(w.group, 0) })
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -101,7 +102,7 @@ func TestRecover(t *testing.T) {
 			t.Errorf("the newest point has the number %d, %v", e.Number, err)
 		}
 		named := 0
-		for _, e := range view(n.fsm, func(s *meta.State) []meta.Entry { all, _ := s.Points(w.group, 0); return all }) {
+		for _, e := range consensus.View(n.raft, func(s *meta.State) []meta.Entry { all, _ := s.Points(w.group, 0); return all }) {
 			if e.Name == "before-upgrade" {
 				named++
 			}
@@ -194,7 +195,7 @@ func TestLostAgreement(t *testing.T) {
 		}
 		opt := c.options("n1")
 		opt.Listen, opt.Bootstrap = "127.0.0.1:0", true
-		if n, err := Open(opt); !errors.Is(err, errLostRaft) {
+		if n, err := Open(opt); !errors.Is(err, consensus.ErrLostRaft) {
 			if err == nil {
 				err = n.Close()
 			}

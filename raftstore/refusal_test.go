@@ -11,14 +11,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/raftstore/peer"
-	"github.com/weirstor/weir/raftstore/replica"
-	"github.com/weirstor/weir/replicate/pack"
-	"github.com/weirstor/weir/replicate/rpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/port/porttest"
+	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // TestStaleGatewayIsFenced is G5: after a takeover the earlier gateway changes nothing any more.
@@ -39,7 +44,7 @@ func TestStaleGatewayIsFenced(t *testing.T) {
 	wantErr(t, err, rpc.ErrStaleTerm)
 	wantErr(t, old.open(false), rpc.ErrOwned)
 	for name, n := range c.nodes {
-		if n.packs.Has(p.ID) {
+		if n.store.packs.Has(p.ID) {
 			t.Errorf("%s stored a pack of the stale session", name)
 		}
 	}
@@ -56,9 +61,9 @@ func TestOnlyTheLeaderRefusesHistories(t *testing.T) {
 	g := c.gateway()
 	g.mustOpen()
 	g.commit("")
-	behind := &server{Node: c.nodes[c.follower()]}
+	behind := c.nodes[c.follower()].services.sessions
 	eventually(t, "the follower knows the group", func() bool {
-		return view(behind.fsm, func(s *meta.State) bool { e, err := s.Head(g.group); return err == nil && e.Point == g.head })
+		return consensus.View(behind.raft, func(s *meta.State) bool { e, err := s.Head(g.group); return err == nil && e.Point == g.head })
 	})
 	later := g.next("").Point()
 	later.Timeline.UUID = ident.NewUUID()
@@ -94,7 +99,7 @@ func TestMissingMeansNotCommitted(t *testing.T) {
 	release := sync.OnceFunc(func() { close(held.free) })
 	defer release()
 	opt := c.options("n1")
-	opt.copies = func(n *Node) (_ copies, err error) {
+	opt.copies = func(n *store) (_ copies, err error) {
 		held.copies, err = c.openFakeCopies(n)
 		return held, err
 	}
@@ -114,7 +119,7 @@ func TestMissingMeansNotCommitted(t *testing.T) {
 	defer holding.Wait()
 	holding.Go(func() { _, _ = other.send(other.next("")) }) // answered once released
 	eventually(t, "the other group's point holds up Raft", func() bool {
-		return view(n.fsm, func(s *meta.State) bool { e, err := s.Head(other.group); return err == nil && !e.Point.IsZero() })
+		return consensus.View(n.raft, func(s *meta.State) bool { e, err := s.Head(other.group); return err == nil && !e.Point.IsZero() })
 	})
 	next := g.next("", p)
 	fault := func(at step, do func() error) {
@@ -131,8 +136,8 @@ func TestMissingMeansNotCommitted(t *testing.T) {
 	if _, err := g.send(next); err == nil {
 		t.Fatal("the first attempt was answered")
 	}
-	n.acks.forget(next.Packs)
-	if err := n.packs.Delete(p.ID); err != nil {
+	n.services.wire.acks.forget(next.Packs)
+	if err := n.store.packs.Delete(p.ID); err != nil {
 		t.Fatal(err)
 	}
 	fault(stepPut, func() error { release(); return nil })
@@ -186,14 +191,14 @@ func TestCommitOnceAcrossLeaders(t *testing.T) {
 func TestForeignersAreRefused(t *testing.T) {
 	c := startCluster(t, 1)
 	n := c.nodes["n1"]
-	foreign := newTestCA(t).issue(roleNode, "n1")
+	foreign := porttest.NewCA(t).Issue(rights.Node, "n1")
 	foreign.ServerName, foreign.RootCAs = n.opt.TLS.ServerName, n.opt.TLS.RootCAs
 	bare := n.opt.TLS.Clone()
 	bare.Certificates = nil
 	old := n.opt.TLS.Clone()
 	old.MaxVersion = tls.VersionTLS12
 	for name, conf := range map[string]*tls.Config{"another CA": foreign, "no certificate": bare, "TLS 1.2": old} {
-		conf.NextProtos = []string{protoRPC}
+		conf.NextProtos = []string{port.ProtoRPC}
 		conn, err := tls.Dial("tcp", n.Address(), conf)
 		if err == nil {
 			_, err = io.ReadAll(conn) // TLS 1.3: the verdict comes after the handshake
@@ -203,8 +208,8 @@ func TestForeignersAreRefused(t *testing.T) {
 			t.Errorf("%s: let in", name)
 		}
 	}
-	gateway := c.ca.issue("gateway", "gw")
-	gateway.NextProtos = []string{protoRaft}
+	gateway := c.ca.Issue("gateway", "gw")
+	gateway.NextProtos = []string{port.ProtoRaft}
 	conn, err := tls.Dial("tcp", n.Address(), gateway)
 	if err != nil {
 		t.Fatal(err)
@@ -360,8 +365,8 @@ func TestRandomBytes(t *testing.T) {
 		}
 		conn := raw
 		if i%3 > 0 {
-			conf := c.ca.issue(roleNode, "n1")
-			conf.NextProtos = []string{[]string{protoRPC, protoRaft}[i%2]}
+			conf := c.ca.Issue(rights.Node, "n1")
+			conf.NextProtos = []string{[]string{port.ProtoRPC, port.ProtoRaft}[i%2]}
 			conn = tls.Client(raw, conf)
 		}
 		_, _ = conn.Write(rubbish()) // the node may hang up at any byte
@@ -387,11 +392,11 @@ func TestPanicIsContained(t *testing.T) {
 	if _, err := g.send(p); err != nil {
 		t.Fatal(err)
 	}
-	n.copies.(*fakeCopies).panics.Store(true)
+	n.store.copies.(*fakeCopies).panics.Store(true)
 	_, err = rpc.NewProviderClient(cc).ReadPoint(t.Context(), &rpc.ReadPointRequest{Point: rpc.FromPoint(p.Point()), Volume: g.volume.UUID[:], Length: 1})
 	if status.Code(err) != codes.Internal {
 		t.Errorf("error is %v, want Internal", err)
 	}
-	n.copies.(*fakeCopies).panics.Store(false)
+	n.store.copies.(*fakeCopies).panics.Store(false)
 	g.commit("")
 }

@@ -19,7 +19,7 @@ func restarted(t *testing.T, before, behind func(c *testCluster, w *writer)) (*t
 	w := newWriter(t, c.gateway(), 2<<20, rand.Uint64())
 	w.mustOpen()
 	before(c, w)
-	if err := c.nodes["n1"].raft.Snapshot().Error(); err != nil {
+	if err := c.nodes["n1"].raft.Core().Snapshot().Error(); err != nil {
 		t.Fatal(err)
 	}
 	behind(c, w)

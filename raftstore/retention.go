@@ -1,55 +1,21 @@
 package raftstore
 
 import (
-	"context"
-	"fmt"
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// defaultRule reaches back a week. That takes nine days: today is one, and of the oldest only its last point is kept.
-var defaultRule = meta.Rule{Last: 120, Minutely: 60, Hourly: 24, Daily: 9}
-
-// upgrade puts this build's level in force, or names by rpc.ErrTooOld a member that is not known to apply it. One that does not answer
-// counts as old: it would stop when it comes back. For the leader.
-func (n *Node) upgrade() error {
-	if view(n.fsm, (*meta.State).Level) >= level {
-		return nil
-	}
-	chosen := n.opt.keepLastSet || view(n.fsm, (*meta.State).DefaultRule) != meta.Rule{Last: DefaultKeepLast}
-	for _, node := range view(n.fsm, (*meta.State).Nodes) {
-		r := n.house.lastReport(node.ID)
-		if node.ID != n.ID() && (r.level < level || n.house.silent(node.ID)) {
-			return fmt.Errorf("%w: node %s has not said that it applies level %d of the metadata", rpc.ErrTooOld, node.Name, level)
-		}
-		chosen = chosen || r.keepLastSet
-	}
-	cmd := &meta.Upgrade{Level: level}
-	if !chosen {
-		cmd.Default = defaultRule
-	}
-	_, err := n.propose(cmd)
-	return err
-}
-
-// requireUpgrade refuses what takes levelLocks while that can not be put in force. For the leader.
-func (n *Node) requireUpgrade(ctx context.Context) error {
-	if view(n.fsm, (*meta.State).Level) < level {
-		n.collect(ctx)
-	}
-	return n.upgrade()
-}
-
 // adoptions gives the default rule to groups that have the one of an earlier version, where room is not short: what was not kept can
 // not be had later, and more points do harm only by the room they take.
-func (h *house) adoptions(s *meta.State) (cmds []meta.Command) {
-	nodes := nodeIDs(s)
+func adoptions(s *meta.State, lastReport func(id string) members.Report) (cmds []meta.Command) {
+	nodes := members.NodeIDs(s)
 	short := func(name string) bool {
-		r := h.lastReport(nodes[name])
-		return !r.roomForAWeek()
+		r := lastReport(nodes[name])
+		return !roomForAWeek(r)
 	}
 	for _, g := range s.Groups() {
 		if g.Origin == meta.RuleOutdated && s.QuotaOf(g.ID) == 0 && !slices.ContainsFunc(g.Replicas, short) && len(cmds) < movesMax {
@@ -61,8 +27,8 @@ func (h *house) adoptions(s *meta.State) (cmds []meta.Command) {
 
 // roomForAWeek reports whether 30 % of a node's disk are free, and a week of points of all its groups fits into half of that. The week is
 // taken for twice what the node stores: so it is when a quarter of all content is replaced each day.
-func (r nodeReport) roomForAWeek() bool {
-	return r.diskBytes > 0 && r.freeBytes >= r.diskBytes/10*3 && 2*r.packBytes <= r.freeBytes/2
+func roomForAWeek(r members.Report) bool {
+	return r.DiskBytes > 0 && r.FreeBytes >= r.DiskBytes/10*3 && 2*r.PackBytes <= r.FreeBytes/2
 }
 
 // walkedPerRound is how many points of a group the leader holds against the calendar in a round of housekeeping, on the mean.
@@ -101,4 +67,4 @@ func keptOf(s *meta.State, g meta.Group, held uint64) *rpc.Kept {
 }
 
 // DefaultRule returns the retention rule of new groups, unless Options.KeepLast says otherwise.
-func DefaultRule() *rpc.RetentionRule { return fromRule(defaultRule) }
+func DefaultRule() *rpc.RetentionRule { return fromRule(members.DefaultRule) }

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -60,7 +62,7 @@ func (m *stateModel) fill(points int, at time.Time) {
 
 func TestDefaultRuleReachesBackAWeek(t *testing.T) {
 	m := newStateModel(t)
-	m.apply(&meta.Upgrade{Level: level, Default: defaultRule}, &meta.AdoptDefault{Group: m.g.group})
+	m.apply(&meta.Upgrade{Level: members.Level, Default: members.DefaultRule}, &meta.AdoptDefault{Group: m.g.group})
 	began := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	for age := time.Duration(0); age < 12*day; age += 10 * time.Minute {
 		m.commit(began.Add(age))
@@ -73,20 +75,19 @@ func TestDefaultRuleReachesBackAWeek(t *testing.T) {
 
 func TestOldDefaultGoesWhereThereIsRoom(t *testing.T) {
 	for name, x := range map[string]struct {
-		report nodeReport
+		report members.Report
 		quota  uint64
 		want   int
 	}{
-		"room":         {nodeReport{diskBytes: 1000, freeBytes: 400, packBytes: 100}, 0, 1},
-		"quota":        {nodeReport{diskBytes: 1000, freeBytes: 400, packBytes: 100}, 500, 0},
-		"large store":  {nodeReport{diskBytes: 1000, freeBytes: 400, packBytes: 101}, 0, 0},
-		"full of else": {nodeReport{diskBytes: 1000, freeBytes: 299}, 0, 0},
+		"room":         {members.Report{DiskBytes: 1000, FreeBytes: 400, PackBytes: 100}, 0, 1},
+		"quota":        {members.Report{DiskBytes: 1000, FreeBytes: 400, PackBytes: 100}, 500, 0},
+		"large store":  {members.Report{DiskBytes: 1000, FreeBytes: 400, PackBytes: 101}, 0, 0},
+		"full of else": {members.Report{DiskBytes: 1000, FreeBytes: 299}, 0, 0},
 		"not known":    {},
 	} {
-		m, h := newStateModel(t), newHouse()
-		m.apply(&meta.SetQuota{Group: m.g.group, Bytes: x.quota}, &meta.Upgrade{Level: level, Default: defaultRule})
-		h.reports["n1/1"] = x.report
-		if got := len(h.adoptions(m.s)); got != x.want {
+		m := newStateModel(t)
+		m.apply(&meta.SetQuota{Group: m.g.group, Bytes: x.quota}, &meta.Upgrade{Level: members.Level, Default: members.DefaultRule})
+		if got := len(adoptions(m.s, func(string) members.Report { return x.report })); got != x.want {
 			t.Errorf("%s: %d groups take the default", name, got)
 		}
 	}
@@ -94,7 +95,7 @@ func TestOldDefaultGoesWhereThereIsRoom(t *testing.T) {
 
 func TestOldNodeDoesNotJoinAnUpgradedCluster(t *testing.T) {
 	c := startCluster(t, 1)
-	_, err := rpc.NewProviderClient(c.clientAs(c.ca.issue(roleNode, "old"))).Join(t.Context(), &rpc.JoinRequest{Id: "old/1", Name: "old", Address: "127.0.0.1:1"})
+	_, err := rpc.NewProviderClient(c.clientAs(c.ca.Issue(rights.Node, "old"))).Join(t.Context(), &rpc.JoinRequest{Id: "old/1", Name: "old", Address: "127.0.0.1:1"})
 	wantErr(t, err, rpc.ErrTooOld)
 }
 

@@ -4,9 +4,9 @@ import (
 	"net"
 	"testing"
 
-	"github.com/hashicorp/raft"
-	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/port"
 )
 
 // TestAllNodesMoveAtOnce stops all nodes, and brings each back at another address, knowing where one of the others is now, or
@@ -75,32 +75,16 @@ func (c *testCluster) moveAll(told map[string]string) (moved map[string]string) 
 
 // allAt reports whether a node has all members where they are, in Raft and in the State.
 func (c *testCluster) allAt(n *Node, where map[string]string) bool {
-	members := n.members()
+	members := n.raft.Members()
 	for _, m := range members {
-		if where[memberName(m)] != string(m.Address) {
+		if where[port.NodeName(m)] != string(m.Address) {
 			return false
 		}
 	}
-	for _, node := range view(n.fsm, (*meta.State).Nodes) {
+	for _, node := range consensus.View(n.raft, (*meta.State).Nodes) {
 		if where[node.Name] != node.Address {
 			return false
 		}
 	}
 	return len(members) == len(where)
-}
-
-// TestDialMeetsWhoWasMeant has Raft refuse a node that answers at the address of another, and one that has become another server.
-func TestDialMeetsWhoWasMeant(t *testing.T) {
-	ca := newTestCA(t)
-	own, other := testStream(t, ca, "n1"), testStream(t, ca, "n2")
-	for name, want := range map[string]bool{"": true, "n2/" + ca.cluster.String() + "@": true, "n3/" + ca.cluster.String() + "@": false,
-		"n2/" + ident.NewUUID().String() + "@": false} {
-		conn, err := own.Dial(raft.ServerAddress(name+other.Addr().String()), 0)
-		if (err == nil) != want {
-			t.Errorf("%q: %v", name, err)
-		}
-		if err == nil {
-			_ = conn.Close()
-		}
-	}
 }

@@ -11,11 +11,15 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/emptypb"
+
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
-	"google.golang.org/protobuf/types/known/emptypb"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // served lists the methods that a node's gRPC server has, as the table of rights names them.
@@ -41,19 +45,19 @@ func TestEverythingOnThePortHasRights(t *testing.T) {
 		}
 	}
 	same(served(t, n), slices.Collect(maps.Keys(rights.Methods)))
-	same(slices.Concat(slices.Collect(maps.Keys(n.port.branches())), n.port.conf.NextProtos), slices.Collect(maps.Keys(rights.Protocols)))
-	wantErr(t, rights.Of("/weir.v1.Provider/New").Who.Allow(n.self.key.Bearer), rpc.ErrDenied)
+	same(n.port.Protocols(), slices.Collect(maps.Keys(rights.Protocols)))
+	wantErr(t, rights.Of("/weir.v1.Provider/New").Who.Allow(n.raft.Identity().Key.Bearer), rpc.ErrDenied)
 	t.Logf("%d methods, %d protocols", len(rights.Methods), len(rights.Protocols))
 }
 
 // testAudit keeps "NAME ACTION TARGET" of changes, and the same behind "refused ".
 type testAudit struct{ sync.Map }
 
-func (a *testAudit) Begin(_ context.Context, c Change) (func(error), error) {
+func (a *testAudit) Begin(_ context.Context, c port.Change) (func(error), error) {
 	return func(error) { a.Store(c.Name+" "+c.Action+" "+c.Target, c) }, nil
 }
 
-func (a *testAudit) Refused(c Change, _ error) {
+func (a *testAudit) Refused(c port.Change, _ error) {
 	a.Store("refused "+c.Name+" "+c.Action+" "+c.Target, c)
 }
 
@@ -157,7 +161,7 @@ func (e *estate) requests() map[string]any {
 // TestOtherGatewayGetsNothing asks every method, but for the few that name nothing, with the certificate of another gateway.
 func TestOtherGatewayGetsNothing(t *testing.T) {
 	e := newEstate(t)
-	other, ctx := e.clientAs(e.ca.issue(roleGateway, "gb")), t.Context()
+	other, ctx := e.clientAs(e.ca.Issue(rights.Gateway, "gb")), t.Context()
 	open := []string{"Status", "Lead", "Placement", "Transfer", "Scrub", "Scrubbed", "Pins"}
 	for _, method := range served(t, e.nodes["n1"]) {
 		if slices.Contains(open, path.Base(method)) {
@@ -167,7 +171,7 @@ func TestOtherGatewayGetsNothing(t *testing.T) {
 			t.Errorf("%s: %v; want a refusal that is in the audit log", method, err)
 		}
 	}
-	_, err := rpc.NewProviderClient(other).Disks(forward(ctx), &rpc.DisksRequest{})
+	_, err := rpc.NewProviderClient(other).Disks(port.Forward(ctx), &rpc.DisksRequest{})
 	wantErr(t, err, rpc.ErrDenied)
 	for cl, want := range map[*rpc.Client]int{other: 0, e.gw.cl: 4} {
 		status, err1 := rpc.NewProviderClient(cl).Status(ctx, &rpc.StatusRequest{})
@@ -210,15 +214,15 @@ func TestEveryChangeIsAudited(t *testing.T) {
 func TestWhoMayTakeAGroup(t *testing.T) {
 	const open = "Provider/OpenSession"
 	e := newEstate(t)
-	standby, operator := e.clientAs(e.ca.issue(roleGateway, "standby")), e.operator()
+	standby, operator := e.clientAs(e.ca.Issue(rights.Gateway, "standby")), e.operator()
 	busy := e.gateway()
-	busy.cl, busy.term = e.clientAs(e.ca.issue(roleGateway, "busy")), 1
+	busy.cl, busy.term = e.clientAs(e.ca.Issue(rights.Gateway, "busy")), 1
 	wantErr(t, e.ask(busy.cl, open, &rpc.OpenSessionRequest{Group: busy.group.UUID[:], Gateway: busy.id[:], GatewayName: "busy"}), nil)
 	busy.commit("")
 
 	asked := make(chan error, 1)
 	go func() { asked <- e.ask(standby, open, e.take("standby")) }()
-	for len(asked) == 0 && sleep(t.Context(), 100*time.Millisecond) {
+	for len(asked) == 0 && backoff.Sleep(t.Context(), 100*time.Millisecond) == nil {
 		wantErr(t, e.ask(e.gw.cl, "Provider/Status", nil), nil)
 	}
 	wantErr(t, <-asked, rpc.ErrDenied) // its holder runs
@@ -237,11 +241,11 @@ func TestWhoMayTakeAGroup(t *testing.T) {
 			t.Errorf("%s by the gateway that has held the group: %v, want %v", method, err, want)
 		}
 	}
-	eventually(t, "holders are agreed on", func() bool { return len(view(e.nodes["n1"].fsm, (*meta.State).HoldersToAgree)) == 0 })
+	eventually(t, "holders are agreed on", func() bool { return len(consensus.View(e.nodes["n1"].raft, (*meta.State).HoldersToAgree)) == 0 })
 	wantErr(t, e.ask(operator, "Rights/Grant", &rpc.GrantRequest{Group: e.gw.group.UUID[:], Gateway: "busy"}), nil)
 	wantErr(t, e.ask(busy.cl, open, e.take("busy")), nil)
 	wantErr(t, e.ask(operator, "Rights/Grant", &rpc.GrantRequest{Group: e.gw.group.UUID[:], Gateway: "gw", Withdraw: true}), nil)
 	wantErr(t, e.ask(e.gw.cl, open, e.take("gw")), rpc.ErrDenied)
 }
 
-func (c *testCluster) operator() *rpc.Client { return c.clientAs(c.ca.issue(roleOperator, "op")) }
+func (c *testCluster) operator() *rpc.Client { return c.clientAs(c.ca.Issue(rights.Operator, "op")) }

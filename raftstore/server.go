@@ -1,29 +1,18 @@
 package raftstore
 
 import (
-	"context"
-	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
-	"runtime/debug"
-	"slices"
 	"time"
 
-	"github.com/weirstor/weir/raftstore/packs"
-	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/raftstore/peer"
-	"github.com/weirstor/weir/raftstore/replica"
-	"github.com/weirstor/weir/raftstore/room"
-	"github.com/weirstor/weir/replicate/lend"
-	"github.com/weirstor/weir/replicate/pack"
-	"github.com/weirstor/weir/replicate/rpc"
-	"github.com/weirstor/weir/target"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
-	grpcpeer "google.golang.org/grpc/peer"
-	"google.golang.org/grpc/status"
+
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/members"
+	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 const (
@@ -33,165 +22,93 @@ const (
 	stopTimeout        = time.Second
 )
 
-// server answers the calls of others.
-type server struct {
-	rpc.UnimplementedProviderServer
-	rpc.UnimplementedPointsServer
-	rpc.UnimplementedClonesServer
-	rpc.UnimplementedClusterServer
-	rpc.UnimplementedLendingServer
-	peer.UnimplementedPeerServer
-	*Node
+// services are the parts that answer calls about groups.
+type services struct {
+	wire     *packService
+	sessions *sessionService
+	lending  *lendingService
+	points   *pointService
+	reads    *readService
+	locks    *lockService
+	disks    *diskService
+	scrubs   *scrubService
+	clones   *cloneService
+	status   *statusService
 }
 
-var (
-	_ rpc.ProviderServer = (*server)(nil)
-	_ rpc.PointsServer   = (*server)(nil)
-	_ rpc.ClonesServer   = (*server)(nil)
-	_ rpc.ClusterServer  = (*server)(nil)
-	_ rpc.BulkServer     = (*server)(nil)
-	_ rpc.LendingServer  = (*server)(nil)
-	_ peer.PeerServer    = (*server)(nil)
-)
+func (n *Node) newServices() (s services) {
+	o, m, st := &n.opt, n.members, n.store
+	s.wire = &packService{ctx: n.ctx, wg: &n.wg, raft: n.raft, peers: n.peers, packs: st.packs, removal: st.removal, fault: o.fault, log: n.log,
+		acks: newAckCache(), sending: newSending()}
+	s.sessions = &sessionService{raft: n.raft, levels: m.Levels, wire: s.wire, now: o.Now, fault: o.fault, log: n.log}
+	s.lending = &lendingService{raft: n.raft, copies: st.copies, wire: s.wire, lenders: newLenders(), lending: o.Lending, encrypted: st.keys != nil}
+	s.points = &pointService{raft: n.raft, reports: m.Reports, levels: m.Levels, store: st}
+	s.reads = &readService{raft: n.raft, copies: st.copies, remote: st.remote, log: n.log}
+	s.locks = &lockService{raft: n.raft, reports: m.Reports, levels: m.Levels, reads: s.reads, inBucket: st.shared != nil}
+	s.disks = &diskService{raft: n.raft, peers: n.peers, copies: st.copies, log: n.log}
+	s.scrubs = &scrubService{ctx: n.ctx, raft: n.raft, peers: n.peers, copies: st.copies, now: o.Now, log: n.log,
+		scrubs: openScrubs(n.folder.Path("scrubs"), o.ScrubEvery, o.Now, n.log)}
+	s.clones = &cloneService{raft: n.raft, peers: n.peers, clones: o.Clones}
+	s.status = &statusService{raft: n.raft, reports: m.Reports, copies: st.copies, contacts: n.contacts, reunion: n.raft.Reunion}
+	return s
+}
 
-func (n *Node) serve() {
-	opts := append(rpc.ServerOptions(),
-		grpc.Creds(shaken{credentials.NewTLS(n.opt.TLS)}),
+// serve answers gRPC. A service of the protocol is put together of the parts that have its methods; one that lacks any does not compile.
+func (n *Node) serve(report *reporter, objects *objectKeeper) {
+	s, m := n.services, n.members
+	g := &gate{ctx: n.ctx, raft: n.raft, admission: m.Admission, reports: m.Reports, levels: m.Levels, clones: s.clones, audit: n.opt.Audit, log: n.log}
+	n.server = grpc.NewServer(append(rpc.ServerOptions(),
+		grpc.Creds(port.Credentials{TransportCredentials: credentials.NewTLS(n.opt.TLS)}),
 		grpc.MaxConcurrentStreams(callsAtOncePerConn),
-		grpc.UnaryInterceptor(n.intercept),
+		grpc.UnaryInterceptor(g.intercept),
 		grpc.WaitForHandlers(true),
-	)
-	n.server = grpc.NewServer(opts...)
-	s := &server{Node: n}
-	rpc.RegisterProviderServer(n.server, s)
-	rpc.RegisterPointsServer(n.server, s)
-	rpc.RegisterClonesServer(n.server, s)
-	rpc.RegisterClusterServer(n.server, s)
-	rpc.RegisterBulkServer(n.server, s)
-	rpc.RegisterLendingServer(n.server, s)
-	rpc.RegisterRightsServer(n.server, rightsServer{s: s})
-	peer.RegisterPeerServer(n.server, s)
-	n.wg.Add(1)
-	go func() {
-		defer n.wg.Done()
-		if err := n.server.Serve(n.port.rpc); err != nil && !errors.Is(err, net.ErrClosed) && !errors.Is(err, grpc.ErrServerStopped) {
+	)...)
+	rpc.RegisterProviderServer(n.server, struct {
+		rpc.UnsafeProviderServer
+		*sessionService
+		*packService
+		*pointService
+		*readService
+		*diskService
+		*statusService
+		*members.Membership
+	}{nil, s.sessions, s.wire, s.points, s.reads, s.disks, s.status, m.Membership})
+	rpc.RegisterPointsServer(n.server, struct {
+		rpc.UnsafePointsServer
+		*pointService
+		*lockService
+		*diskService
+		*scrubService
+	}{nil, s.points, s.locks, s.disks, s.scrubs})
+	rpc.RegisterClusterServer(n.server, struct {
+		rpc.UnsafeClusterServer
+		*members.Membership
+		*members.Enrolment
+	}{nil, m.Membership, m.Enrolment})
+	peer.RegisterPeerServer(n.server, struct {
+		peer.UnsafePeerServer
+		*packService
+		*reporter
+		*objectKeeper
+		*members.Enrolment
+		*consensus.Reunion
+	}{nil, s.wire, report, objects, m.Enrolment, n.raft.Reunion})
+	rpc.RegisterClonesServer(n.server, s.clones)
+	rpc.RegisterLendingServer(n.server, s.lending)
+	rpc.RegisterBulkServer(n.server, s.wire)
+	rpc.RegisterRightsServer(n.server, m.Rights)
+	n.wg.Go(func() {
+		if err := n.server.Serve(n.port.RPC); err != nil && !errors.Is(err, net.ErrClosed) && !errors.Is(err, grpc.ErrServerStopped) {
 			n.log.Error("serving", "err", err)
 		}
-	}()
-	n.wg.Add(1)
-	go n.serveNewcomers(s)
-	n.wg.Go(func() { serveRenewals(n) })
+	})
 }
 
 func (n *Node) stopServing() {
 	if n.server == nil {
 		return
 	}
-	_ = n.port.join.Close() // nothing is lost: a newcomer asks again
-	_ = n.port.renew.Close()
 	timer := time.AfterFunc(stopTimeout, n.server.Stop)
 	defer timer.Stop()
 	n.server.GracefulStop()
-}
-
-type callerKey struct{}
-
-// caller returns who makes the call.
-func caller(ctx context.Context) identity {
-	id, _ := ctx.Value(callerKey{}).(identity)
-	return id
-}
-
-func requireNode(ctx context.Context) error {
-	if id := caller(ctx); id.role != roleNode {
-		return fmt.Errorf("%w: this call is for nodes, the caller is %s %s", rpc.ErrBadRequest, id.role, id.name)
-	}
-	return nil
-}
-
-// intercept surrounds every call: who calls and whether they may, for how long at most, what its error means, and no panic gets out.
-func (n *Node) intercept(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (reply any, err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			n.log.Error("call panicked", "method", info.FullMethod, "panic", r, "stack", string(debug.Stack()))
-			reply, err = nil, rpc.ToStatus(fmt.Errorf("%s failed inside node %s", info.FullMethod, n.opt.Name))
-		}
-	}()
-	id, err := callerOf(ctx)
-	if err != nil {
-		return nil, rpc.ToStatus(fmt.Errorf("%w: %w", rpc.ErrBadRequest, err))
-	}
-	ctx, cancel := context.WithCancel(context.WithValue(ctx, callerKey{}, id))
-	defer cancel()
-	defer context.AfterFunc(n.ctx, cancel)()
-	if _, ok := ctx.Deadline(); !ok {
-		limit := callTimeout
-		if slices.Contains([]string{rpc.Provider_WaitPoint_FullMethodName, rpc.Provider_VerifyDisk_FullMethodName,
-			rpc.Points_RepairDisk_FullMethodName}, info.FullMethod) {
-			limit = waitTimeout
-		}
-		var done context.CancelFunc
-		ctx, done = context.WithTimeout(ctx, limit)
-		defer done()
-	}
-	reply, err = gate{&server{Node: n}}.pass(ctx, info.FullMethod, req, handle)
-	rpc.TellBook(ctx, n.addresses)
-	if err != nil {
-		return nil, n.statusOf(err)
-	}
-	return reply, nil
-}
-
-// statusOf is rpc.ToStatus for what calls return, those included that end because the node or the caller does.
-func (n *Node) statusOf(err error) error {
-	if n.ctx.Err() != nil && errors.Is(err, context.Canceled) {
-		return status.Errorf(codes.Unavailable, "node %s is closing", n.opt.Name)
-	}
-	st := rpc.ToStatus(translate(err))
-	if status.Code(st) == codes.Internal && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)) {
-		return status.FromContextError(err).Err()
-	}
-	return st
-}
-
-func callerOf(ctx context.Context) (identity, error) {
-	p, ok := grpcpeer.FromContext(ctx)
-	if !ok {
-		return identity{}, errors.New("call without a peer")
-	}
-	info, ok := p.AuthInfo.(credentials.TLSInfo)
-	if !ok {
-		return identity{}, errors.New("call without TLS")
-	}
-	return peerIdentity(tls.ConnectionState(info.State))
-}
-
-// translate gives errors of the rooms below the meaning that callers know.
-func translate(err error) error {
-	var medium *target.MediumError // of what is stored here, even when a pack that does not check is the reason
-	if errors.As(err, &medium) && !errors.Is(err, rpc.ErrDamaged) {
-		return fmt.Errorf("%w: %w", rpc.ErrDamaged, err)
-	}
-	for _, t := range []struct{ from, to error }{
-		{packs.ErrFull, rpc.ErrFull},
-		{storepack.ErrFull, rpc.ErrFull},
-		{room.ErrFull, rpc.ErrFull},
-		{packs.ErrNotFound, rpc.ErrUnknown},
-		{packs.ErrDamaged, rpc.ErrDamaged},
-		{lend.ErrBad, rpc.ErrBadRequest},
-		{pack.ErrCorrupt, rpc.ErrBadRequest},
-		{pack.ErrTruncated, rpc.ErrBadRequest},
-		{pack.ErrVersion, rpc.ErrBadRequest},
-		{replica.ErrNotIngested, rpc.ErrNotIngested},
-		{replica.ErrMismatch, rpc.ErrDamaged},
-		{replica.ErrNoVolume, rpc.ErrUnknown},
-		{replica.ErrNoDisk, rpc.ErrUnknown},
-		{replica.ErrClosed, rpc.ErrNotIngested},
-		{target.ErrOutOfRange, rpc.ErrBadRequest},
-	} {
-		if errors.Is(err, t.from) && !errors.Is(err, t.to) {
-			return fmt.Errorf("%w: %w", t.to, err)
-		}
-	}
-	return err
 }

@@ -8,9 +8,12 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/enroll"
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -20,13 +23,13 @@ func TestRemoveNeedsTheOthers(t *testing.T) {
 	g := c.gateway()
 	g.mustOpen()
 	g.commit("")
-	c.settled()
+	c.balanced()
 	leader := c.leader()
 	others := slices.DeleteFunc([]string{"n1", "n2", "n3"}, func(n string) bool { return n == leader })
 	goes, lags := others[0], others[1]
 	contents[lags].stop(true)
 	g.commit("")
-	calls := rpc.NewProviderClient(c.clientAs(c.ca.issue(roleOperator, "op")))
+	calls := rpc.NewProviderClient(c.clientAs(c.ca.Issue(rights.Operator, "op")))
 	_, err := calls.Remove(t.Context(), &rpc.RemoveRequest{Name: goes})
 	if !errors.Is(err, rpc.ErrInUse) || !strings.Contains(err.Error(), "point 2 of group grp is whole on 1 nodes") || !strings.Contains(err.Error(), lags+" ") {
 		t.Fatalf("a member that is needed may go: %v", err)
@@ -48,7 +51,7 @@ func TestForcedRemoval(t *testing.T) {
 		content.stop(name != goes)
 	}
 	g.commit("")
-	calls := rpc.NewProviderClient(c.clientAs(c.ca.issue(roleOperator, "op")))
+	calls := rpc.NewProviderClient(c.clientAs(c.ca.Issue(rights.Operator, "op")))
 	if _, err := calls.Remove(t.Context(), &rpc.RemoveRequest{Name: goes, Force: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -60,11 +63,11 @@ func TestRefusedNodePutsNobodyOut(t *testing.T) {
 	c := startCluster(t, 3)
 	n := c.nodes[c.leader()]
 	victim := c.follower()
-	before := n.members()
-	other := slices.IndexFunc(before, func(m raft.Server) bool { return memberName(m) != victim })
-	err := n.admit(meta.Node{Name: victim, ID: victim + "/" + ident.NewUUID().String(), Address: string(before[other].Address)})
+	before := n.raft.Members()
+	other := slices.IndexFunc(before, func(m raft.Server) bool { return port.NodeName(m) != victim })
+	err := n.members.Membership.Admit(meta.Node{Name: victim, ID: victim + "/" + ident.NewUUID().String(), Address: string(before[other].Address)})
 	wantErr(t, err, rpc.ErrExists)
-	if after := n.members(); !slices.Equal(before, after) {
+	if after := n.raft.Members(); !slices.Equal(before, after) {
 		t.Errorf("the members were %v, and are %v", before, after)
 	}
 }
@@ -77,12 +80,12 @@ func TestTokenForNobody(t *testing.T) {
 	open, named := c.token("node", "", time.Minute), c.token("node", reboots, time.Minute)
 	id := c.nodes[reboots].ID()
 	c.stop(reboots)
-	eventually(t, "the leader notices", func() bool { return !n.house.answers(id) })
-	_, err := enroll.Enroll(t.Context(), open, reboots, c.ca.newKey())
+	eventually(t, "the leader notices", func() bool { return !n.members.Reports.Answers(id) })
+	_, err := enroll.Enroll(t.Context(), open, reboots, c.ca.NewKey())
 	if !errors.Is(err, enroll.ErrRefused) || !strings.Contains(err.Error(), "--name "+reboots) {
 		t.Errorf("a machine became %s by a token for anybody: %v", reboots, err)
 	}
-	if _, err := enroll.Enroll(t.Context(), named, reboots, c.ca.newKey()); err != nil {
+	if _, err := enroll.Enroll(t.Context(), named, reboots, c.ca.NewKey()); err != nil {
 		t.Errorf("a token for %s: %v", reboots, err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/pack"
 )
@@ -12,8 +13,6 @@ const (
 	// strayAge is how long a pack that no point needs is left alone: a gateway may be about to commit it. One that
 	// takes longer is asked to send the pack again.
 	strayAge = time.Hour
-	// straysPerReport bounds the packs that one report names; the rest comes with later ones.
-	straysPerReport = 4096
 )
 
 // strays finds wire packs that no point needs: put and never committed, or left over when a deletion was passed over.
@@ -49,11 +48,11 @@ func (s *strays) find(have []pack.Ref, needed func(pack.ID) bool, now time.Time,
 }
 
 // strayPacks lists this node's strays for the leader.
-func (n *Node) strayPacks() []pack.ID {
+func (rp *reporter) strayPacks() []pack.ID {
 	var old []pack.ID
-	have := n.packs.List()
-	n.fsm.read(func(st *meta.State) {
-		old = n.strays.find(have, st.Referenced, time.Now(), n.opt.strayAge, straysPerReport)
+	have := rp.store.packs.List()
+	rp.raft.Read(func(st *meta.State) {
+		old = rp.strays.find(have, st.Referenced, time.Now(), rp.strayAge, members.StraysPerReport)
 	})
 	return old
 }

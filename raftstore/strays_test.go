@@ -49,7 +49,7 @@ func TestStraysAreCollected(t *testing.T) {
 	}
 	eventually(t, "the stray is gone everywhere", func() bool {
 		for _, n := range c.nodes {
-			if n.packs.Has(p.ID) {
+			if n.store.packs.Has(p.ID) {
 				return false
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
 )
 
 // partsOfFolder are what a node can lose of its folder, each by itself.
@@ -25,9 +26,9 @@ func (n *Node) has(p ident.Point) bool {
 // snapshotAll has a node keep what was agreed on in a snapshot alone.
 func snapshotAll(t *testing.T, n *Node) {
 	t.Helper()
-	rc := n.raft.ReloadableConfig()
+	rc := n.raft.Core().ReloadableConfig()
 	rc.TrailingLogs = 0
-	if err := errors.Join(n.raft.ReloadConfig(rc), n.raft.Snapshot().Error()); err != nil {
+	if err := errors.Join(n.raft.Core().ReloadConfig(rc), n.raft.Core().Snapshot().Error()); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -71,7 +72,7 @@ func TestLostPart(t *testing.T) {
 		w.sameEverywhere(c, w.epoch(""))
 		eventually(t, part+" lost: all three vote, and hold the group", func() bool {
 			replicas, joining := c.replicas(w.group)
-			return len(c.nodes[c.leader()].voters()) == 3 && len(replicas) == 3 && len(joining) == 0
+			return len(c.nodes[c.leader()].raft.Voters()) == 3 && len(replicas) == 3 && len(joining) == 0
 		})
 	}
 }
@@ -99,7 +100,7 @@ func (c *testCluster) putBack(name, before string, inPlace bool) {
 		c.t.Fatal(err)
 	}
 	if inPlace {
-		if err := os.Remove(filepath.Join(dir, placeFile)); err != nil { // which says that it is a copy
+		if err := os.Remove(filepath.Join(dir, consensus.OriginFile)); err != nil { // which says that it is a copy
 			c.t.Fatal(err)
 		}
 	}
@@ -132,10 +133,10 @@ func TestFolderPutBack(t *testing.T) {
 		if inPlace {
 			c.leader()
 			n = c.open(whole)
-			eventually(t, "the node with the point follows no more", func() bool { return errors.Is(n.Err(), errParted) })
+			eventually(t, "the node with the point follows no more", func() bool { return errors.Is(n.Err(), consensus.ErrParted) })
 			c.stop(whole)
 			n = c.open(whole)
-			eventually(t, "nor after a restart", func() bool { return errors.Is(n.Err(), errParted) })
+			eventually(t, "nor after a restart", func() bool { return errors.Is(n.Err(), consensus.ErrParted) })
 			c.close()
 			clear(c.nodes)
 			if out, err := c.recover(whole, true); err != nil || len(out.Groups) != 1 || out.Groups[0].Head != point {
@@ -143,13 +144,13 @@ func TestFolderPutBack(t *testing.T) {
 			}
 			continue
 		}
-		eventually(t, "the others are asked", func() bool { n.doubt.mu.Lock(); defer n.doubt.mu.Unlock(); return len(n.doubt.said) > 0 })
+		eventually(t, "the others are asked", func() bool { _, heard := n.raft.Abstains(); return heard > 0 })
 		time.Sleep(2 * time.Second) // so that they elect one of them, if they can
 		c.open(whole)
 		c.leader()
 		eventually(t, "all nodes have the point, and vote", func() bool {
 			for _, n := range c.nodes {
-				if !n.has(point) || n.doubt.is() {
+				if abstains, _ := n.raft.Abstains(); abstains || !n.has(point) {
 					return false
 				}
 			}

@@ -71,7 +71,7 @@ func TestCommitWalk(t *testing.T) {
 		}
 		points++
 		for name, n := range c.nodes {
-			eventually(t, name+" has the point", func() bool { return n.copies.Verified(g.group) == next.Point() })
+			eventually(t, name+" has the point", func() bool { return n.store.copies.Verified(g.group) == next.Point() })
 		}
 		if n := len(g.points()); n != points {
 			t.Fatalf("%d points, want %d", n, points)

@@ -7,6 +7,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // Version is the first byte of an encoded command; the second is its kind.
@@ -339,4 +340,12 @@ func codePoint(c *coder, p *ident.Point) {
 	c.uvarint(&end)
 	p.End = ident.Seq(end)
 	c.fixed(p.Digest[:])
+}
+
+// CheckText refuses a text that no command could carry.
+func CheckText(what, s string) error {
+	if len(s) > MaxTextBytes {
+		return fmt.Errorf("%w: %s of %d bytes, at most %d", rpc.ErrBadRequest, what, len(s), MaxTextBytes)
+	}
+	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/pack"
 )
 
 // ToUUID reads the 16 bytes of a UUID field.
@@ -40,4 +41,21 @@ func ToPoint(m *Point) (ident.Point, error) {
 	}
 	copy(p.Digest[:], m.GetDigest())
 	return p, nil
+}
+
+// ToGroup reads the ID of a group.
+func ToGroup(b []byte) (ident.GroupID, error) {
+	u, err := ToUUID(b)
+	if err != nil {
+		return ident.GroupID{}, fmt.Errorf("group: %w", err)
+	}
+	return ident.GroupID{UUID: u}, nil
+}
+
+// ToPackID reads the ID of a pack.
+func ToPackID(b []byte) (pack.ID, error) {
+	if len(b) != len(pack.ID{}) || b[0] != pack.AlgSHA256 {
+		return pack.ID{}, fmt.Errorf("%w: pack ID of %d bytes", ErrBadRequest, len(b))
+	}
+	return pack.ID(b), nil
 }

@@ -1,0 +1,161 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// acksRounds is how often acknowledgements are gathered anew because packs were deleted meanwhile.
+const acksRounds = 4
+
+// Commit implements rpc.ProviderServer.
+func (s *sessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc.CommitReply, error) {
+	arrived := s.now().UnixNano()
+	c, err := chain.DecodeCommit(r.GetCommit())
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
+	}
+	if group, err := rpc.ToGroup(r.GetGroup()); err != nil || group != c.Group {
+		return nil, fmt.Errorf("%w: commit of group %s sent for %x", rpc.ErrBadRequest, c.Group, r.GetGroup())
+	}
+	if err := s.raft.RequireLeader(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.fault(stepReceived); err != nil {
+		return nil, err
+	}
+	made, repeat, err := s.check(r.GetTerm(), c)
+	if err != nil {
+		return nil, err
+	}
+	if !repeat {
+		p, err := consensus.Try(s.raft, func(st *meta.State) (replicaNodes, error) { return replicasOf(st, c.Group) })
+		if err != nil {
+			return nil, err
+		}
+		spent, err := s.putInline(ctx, p, c, r)
+		if err != nil {
+			return nil, err
+		}
+		if err := s.fault(stepPut); err != nil {
+			return nil, err
+		}
+		began := time.Now()
+		shift := consensus.View(s.raft, func(st *meta.State) int64 { return st.ShiftFor(c.Group, c.Time, r.GetClock(), arrived) })
+		made, err = s.commit(ctx, r.GetTerm(), c, r.GetCommit(), shift)
+		if errors.Is(err, rpc.ErrMissing) {
+			made, err = s.madeAnyway(r.GetTerm(), c, err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		spent.Add(s.agreed(time.Since(began)))
+		rpc.SetSpent(ctx, spent)
+		s.wire.committed(c.Packs)
+	}
+	if err := s.fault(stepCommitted); err != nil {
+		return nil, err
+	}
+	return &rpc.CommitReply{Point: rpc.FromPoint(made.Point), Number: made.Number}, nil
+}
+
+// check tells what the State says of a commit; see meta.State.Check.
+func (s *sessionService) check(term uint64, c *chain.Commit) (made meta.Entry, repeat bool, err error) {
+	s.raft.Read(func(st *meta.State) { made, repeat, err = st.Check(term, c) })
+	return made, repeat, s.raft.Refusal(err)
+}
+
+// madeAnyway returns the point that c has made all the same, or missing, an rpc.ErrMissing. A gateway that is told so packages
+// anew, and must know that no earlier attempt of the commit, whose answer was lost, is still under way: it would be agreed
+// on beside the new one, and the group's history would have parted from the gateway's.
+func (s *sessionService) madeAnyway(term uint64, c *chain.Commit, missing error) (meta.Entry, error) {
+	if err := s.raft.Barrier(); err != nil {
+		s.log.Info("a commit that lacks packs may be under way", "point", c.Point(), "err", err)
+		return meta.Entry{}, s.raft.NotLeader()
+	}
+	made, repeat, err := s.check(term, c)
+	if err == nil && !repeat {
+		err = missing
+	}
+	return made, err
+}
+
+// agreed says what the time that it took to agree was waited for: other nodes, or the disk of the only one.
+func (s *sessionService) agreed(took time.Duration) rpc.Spent {
+	alone := false
+	s.raft.Read(func(st *meta.State) { alone = len(st.Nodes()) == 1 })
+	if alone {
+		return rpc.Spent{Disk: took}
+	}
+	return rpc.Spent{Quorum: took}
+}
+
+// putInline brings the packs that came with the commit to a quorum, and tells what was waited for.
+func (s *sessionService) putInline(ctx context.Context, p replicaNodes, c *chain.Commit, r *rpc.CommitRequest) (rpc.Spent, error) {
+	named := make(map[pack.ID]bool, len(c.Packs))
+	for _, ref := range c.Packs {
+		named[ref.ID] = true
+	}
+	ids := make([]pack.ID, len(r.GetPacks()))
+	for i, b := range r.GetPacks() {
+		if ids[i] = pack.Sum(b); !named[ids[i]] {
+			return rpc.Spent{}, fmt.Errorf("%w: pack %s came with a commit that does not name it", rpc.ErrBadRequest, ids[i])
+		}
+	}
+	type put struct {
+		spent rpc.Spent
+		err   error
+	}
+	puts := make(chan put, len(ids))
+	for i, id := range ids {
+		b := r.GetPacks()[i]
+		go func() {
+			_, spent, err := s.wire.spread(ctx, p, &rpc.PutPackRequest{Group: c.Group, Term: r.GetTerm(), ID: id, Data: b})
+			puts <- put{spent, err}
+		}()
+	}
+	var err error
+	var longest rpc.Spent // they run side by side
+	for range ids {
+		one := <-puts
+		err = errors.Join(err, one.err)
+		if one.spent.Disk+one.spent.Quorum > longest.Disk+longest.Quorum {
+			longest = one.spent
+		}
+	}
+	return longest, err
+}
+
+// commit gathers the acknowledgements of c's packs and has it agreed on.
+func (s *sessionService) commit(ctx context.Context, term uint64, c *chain.Commit, data []byte, shift int64) (meta.Entry, error) {
+	for round := 1; ; round++ {
+		t, err := s.wire.gather(ctx, c)
+		if err != nil {
+			return meta.Entry{}, err
+		}
+		if err := s.fault(stepCounted); err != nil {
+			return meta.Entry{}, err
+		}
+		r, err := s.raft.Propose(shifted(meta.Commit{Group: c.Group, Term: term, Data: data, Acks: t.acks, Masks: t.compact()}, shift))
+		if errors.Is(err, meta.ErrOldAcks) && round < acksRounds {
+			continue
+		}
+		return r.Point, err
+	}
+}
+
+// shifted returns the command for a commit whose time is to be corrected by so many nanoseconds.
+func shifted(c meta.Commit, shift int64) meta.Command {
+	if shift == 0 {
+		return &c
+	}
+	return &meta.ShiftedCommit{Commit: c, Shift: shift}
+}

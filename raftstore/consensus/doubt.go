@@ -1,0 +1,190 @@
+package consensus
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/hashicorp/raft"
+	"golang.org/x/sys/unix"
+)
+
+// OriginFile says when it was made itself. A copy was made at another time, which nobody can set: so a folder that was copied, or put back from a
+// backup, is known as such. Without the file, or on a file system that does not know the time, nothing is noticed.
+const OriginFile = "raft/place"
+
+// bornAt returns when a file was made; "": the file system does not say.
+func bornAt(path string) (string, error) {
+	var st unix.Statx_t
+	if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME, &st); err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	if st.Mask&unix.STATX_BTIME == 0 {
+		return "", nil
+	}
+	return fmt.Sprintf("%d.%09d", st.Btime.Sec, st.Btime.Nsec), nil
+}
+
+// copied reports whether the folder is a copy of the one in which the node last ran.
+func copied(path string) (bool, error) {
+	b, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	born, err := bornAt(path)
+	said := strings.TrimSpace(string(b))
+	return born != "" && said != "" && said != born, err
+}
+
+// markOriginal makes this the folder in which the node runs. Cut off, it leaves a file that says nothing.
+func markOriginal(path string) error {
+	if err := removeIfThere(path); err != nil {
+		return err
+	}
+	f, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	born, err := bornAt(path)
+	if err == nil {
+		_, err = f.WriteString(born + "\n")
+	}
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// doubt keeps a node from voting as long as its folder may be an earlier state of it: it may have voted, and stored entries, that it does not
+// know of. It ends when the node has what a leader names as committed, whom others have elected. Where there is no leader, all other voters are
+// asked, and whoever has the newest log of all may be voted for.
+type doubt struct {
+	mu   sync.Mutex
+	on   bool
+	said map[raft.ServerID]logEnd
+}
+
+// logEnd is the last entry of a log.
+type logEnd struct{ term, index uint64 }
+
+func (e logEnd) before(o logEnd) bool {
+	return e.term < o.term || e.term == o.term && e.index < o.index
+}
+
+var errDoubt = errors.New("this node's folder was copied or put back, and may be older than what the node has promised: " +
+	"it votes again when it has heard from a leader, or from all other voters")
+
+// begin reports whether there is reason for doubt.
+func (d *doubt) begin(path string) (bool, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var err error
+	if d.on, err = copied(path); err != nil || d.on {
+		return d.on, err
+	}
+	if _, err = os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		err = markOriginal(path)
+	}
+	return false, err
+}
+
+func (d *doubt) is() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.on
+}
+
+// heard takes note of where another voter's log ends.
+func (d *doubt) heard(id raft.ServerID, end logEnd) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.on || end == (logEnd{}) {
+		return
+	}
+	if d.said == nil {
+		d.said = map[raft.ServerID]logEnd{}
+	}
+	d.said[id] = end
+}
+
+// allows returns nil when a log that ends so may win by this node's vote.
+func (d *doubt) allows(end logEnd, others []raft.Server) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.on {
+		return nil
+	}
+	for _, o := range others {
+		said, ok := d.said[o.ID]
+		if !ok {
+			return fmt.Errorf("%w; %s has not answered", errDoubt, o.ID)
+		}
+		if end.before(said) {
+			return fmt.Errorf("%w; %s has a newer log", errDoubt, o.ID)
+		}
+	}
+	return nil
+}
+
+// end says that the node is at the present.
+func (d *doubt) end(path string) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.on {
+		return nil
+	}
+	err := markOriginal(path)
+	d.on = err != nil
+	return err
+}
+
+// mayElect returns why this node can not have a part in the election of one whose log ends so.
+func (s *Server) mayElect(term, index uint64) error {
+	if !s.doubt.is() {
+		return nil
+	}
+	r := s.where.raft.Load()
+	if r == nil {
+		return errDoubt
+	}
+	f := r.GetConfiguration()
+	if err := f.Error(); err != nil {
+		return err
+	}
+	var others []raft.Server
+	for _, m := range f.Configuration().Servers {
+		if m.Suffrage == raft.Voter && m.ID != raft.ServerID(s.ID()) {
+			others = append(others, m)
+		}
+	}
+	return s.doubt.allows(logEnd{term, index}, others)
+}
+
+// logEnd returns where this node's log ends.
+func (s *Server) logEnd() logEnd {
+	r := s.where.raft.Load()
+	if r == nil {
+		return logEnd{}
+	}
+	stats := r.Stats()
+	number := func(key string) uint64 {
+		v, _ := strconv.ParseUint(stats[key], 10, 64) // Raft's own numbers
+		return v
+	}
+	log, snapshot := logEnd{number("last_log_term"), number("last_log_index")}, logEnd{number("last_snapshot_term"), number("last_snapshot_index")}
+	if log.before(snapshot) {
+		return snapshot
+	}
+	return log
+}
+
+// Abstains reports whether the node does not vote for doubt of its folder, and how many others have told it where their logs end.
+func (s *Server) Abstains() (abstains bool, heard int) {
+	s.doubt.mu.Lock()
+	defer s.doubt.mu.Unlock()
+	return s.doubt.on, len(s.doubt.said)
+}

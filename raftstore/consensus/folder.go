@@ -1,0 +1,146 @@
+package consensus
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/port"
+)
+
+// IdentityFile is where a data folder says who it is.
+const IdentityFile = "node.json"
+
+var errIdentityDamaged = errors.New("the file that says who the node is is damaged")
+
+// Folder is the data folder of a node, locked against other processes. It knows whose it is, and where Raft keeps its files.
+type Folder struct {
+	Identity FolderIdentity // gets another ID, before Raft runs, when the votes are lost
+
+	dir   string
+	fresh bool // this start has made the identity
+	lock  *os.File
+	log   *slog.Logger
+}
+
+// OpenFolder locks a folder for the node with a certificate, and makes it that node's if it is nobody's. ErrNameless, unless
+// aside says that Raft's files are to be put aside then.
+func OpenFolder(dir string, self port.Identity, aside bool, log *slog.Logger) (*Folder, error) {
+	cluster, err := ident.ParseUUID(self.Cluster)
+	if err != nil {
+		return nil, fmt.Errorf("cluster in the node's certificate: %w", err)
+	}
+	d := &Folder{dir: dir, log: log}
+	if d.lock, err = LockFolder(dir); err != nil {
+		return nil, err
+	}
+	identify := func() (err error) {
+		d.Identity, d.fresh, err = openIdentity(dir, self.Name, ident.ClusterID{UUID: cluster}, log)
+		return err
+	}
+	if err = identify(); errors.Is(err, ErrNameless) && aside {
+		if err = errors.Join(d.putRaftAside(), removeIfThere(d.Path(IdentityFile))); err == nil {
+			err = identify()
+		}
+	}
+	if err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
+	return d, nil
+}
+
+// Path returns where a file of the folder lies.
+func (d *Folder) Path(name string) string { return filepath.Join(d.dir, name) }
+
+// Close lets another process have the folder.
+func (d *Folder) Close() error { return d.lock.Close() }
+
+// FolderIdentity is the identity of a data folder.
+type FolderIdentity struct {
+	ID      ident.UUID      `json:"id"`
+	Name    string          `json:"name"`
+	Cluster ident.ClusterID `json:"cluster"`
+}
+
+// Server is the Raft ID of the node in this folder.
+func (f FolderIdentity) Server() string { return f.Name + "/" + f.ID.String() }
+
+// ReadIdentity reads the folder's identity. Errors: fs.ErrNotExist, errIdentityDamaged.
+func ReadIdentity(dir string) (f FolderIdentity, err error) {
+	path := filepath.Join(dir, IdentityFile)
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return f, err
+	}
+	if err = json.Unmarshal(b, &f); err == nil && f.ID.IsZero() {
+		err = errors.New("it names no node")
+	}
+	if err != nil {
+		return FolderIdentity{}, fmt.Errorf("%w: %s: %w", errIdentityDamaged, path, err)
+	}
+	return f, nil
+}
+
+// openIdentity reads the folder's identity, or gives it one, durably; fresh: it had none. Where the file is lost or damaged, what Raft keeps
+// beside its votes says who the folder is; errNameless when that does not either.
+func openIdentity(dir, name string, cluster ident.ClusterID, log *slog.Logger) (f FolderIdentity, fresh bool, err error) {
+	path := filepath.Join(dir, IdentityFile)
+	f, lost := ReadIdentity(dir)
+	if lost != nil {
+		if f, err = folderOfRaft(dir, lost, log); err != nil {
+			return FolderIdentity{}, false, err
+		}
+		if fresh = f.ID.IsZero(); fresh {
+			f = FolderIdentity{ID: ident.NewUUID(), Name: name, Cluster: cluster}
+		} else {
+			log.Warn("the file that says who this node is was made again of what Raft's log has", "file", path, "err", lost)
+		}
+	}
+	if f.Name != name || f.Cluster != cluster {
+		return FolderIdentity{}, false, fmt.Errorf("%w: %s is the folder of node %q of cluster %s, this is %q of %s",
+			port.ErrOptions, dir, f.Name, f.Cluster, name, cluster)
+	}
+	if lost == nil {
+		return f, false, nil
+	}
+	return f, fresh, WriteIdentity(dir, f)
+}
+
+// WriteIdentity makes f the folder's identity, durably.
+func WriteIdentity(dir string, f FolderIdentity) error {
+	b, err := json.Marshal(f)
+	if err != nil {
+		return err
+	}
+	return durable.Replace(filepath.Join(dir, IdentityFile), append(b, '\n'))
+}
+
+// LockFolder keeps a second process out of the folder until the file is closed.
+func LockFolder(dir string) (*os.File, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s is in use by another process: %w", dir, err), f.Close())
+	}
+	return f, nil
+}
+
+func removeIfThere(path string) error {
+	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}

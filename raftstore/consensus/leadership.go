@@ -1,0 +1,199 @@
+package consensus
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// leadership does what falls to the leader, while this node is it.
+type leadership struct {
+	server *Server
+	wg     sync.WaitGroup
+
+	mu      sync.Mutex
+	led     bool          // all that earlier leaders agreed on is applied here
+	changed chan struct{} // closed when led changes
+	end     chan struct{}
+}
+
+const leaderRetryDelay = 100 * time.Millisecond
+
+// stop ends the leader's work. It must be called before Raft is shut down.
+func (l *leadership) stop() {
+	close(l.end)
+	l.wg.Wait()
+}
+
+func (l *leadership) run() {
+	cancel, done := func() {}, make(chan struct{})
+	close(done)
+	for {
+		select {
+		case leads := <-l.server.core.LeaderCh():
+			cancel()
+			<-done
+			l.set(false)
+			if leads {
+				var ctx context.Context
+				ctx, cancel = context.WithCancel(context.Background())
+				done = make(chan struct{})
+				go func() {
+					defer close(done)
+					l.lead(ctx)
+				}()
+			}
+		case <-l.end:
+			cancel()
+			<-done
+			l.set(false)
+			return
+		}
+	}
+}
+
+// lead takes office, then keeps house until ctx ends.
+func (l *leadership) lead(ctx context.Context) {
+	for {
+		err := l.server.takeOffice()
+		if err == nil {
+			break
+		}
+		l.server.log.Info("taking the lead", "err", err)
+		if backoff.Sleep(ctx, leaderRetryDelay) != nil {
+			return
+		}
+	}
+	if ctx.Err() != nil {
+		return
+	}
+	l.set(true)
+	l.server.log.Info("leading the cluster")
+	l.server.hooks.Lead(ctx)
+}
+
+func (l *leadership) set(led bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.led != led {
+		l.led = led
+		close(l.changed)
+		l.changed = make(chan struct{})
+	}
+}
+
+func (l *leadership) ready() bool {
+	l.mu.Lock()
+	led := l.led
+	l.mu.Unlock()
+	return led && l.server.Elected()
+}
+
+// takeOffice applies everything that was agreed before, and has the node do what a new leader does first.
+func (s *Server) takeOffice() error {
+	if err := s.Barrier(); err != nil {
+		return fmt.Errorf("catching up: %w", err)
+	}
+	s.present.lead()
+	s.fsm.deliver()
+	s.trustFolder()
+	return s.hooks.TakeOffice()
+}
+
+// RequireLeader returns nil on the leader, once it may answer, and NotLeader elsewhere.
+func (s *Server) RequireLeader(ctx context.Context) error {
+	for {
+		s.lead.mu.Lock()
+		led, changed := s.lead.led, s.lead.changed
+		s.lead.mu.Unlock()
+		if !s.Elected() {
+			return s.NotLeader()
+		}
+		if led {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-time.After(leaderRetryDelay): // look again whether Raft still says so
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// Refusal returns err, which the State here gave as the reason for a refusal, if this node leads still. One that stood still
+// while others went on would refuse by what has long changed; and a gateway that is told that it was replaced, or that its
+// history is another one, takes no writes until an operator decides.
+func (s *Server) Refusal(err error) error {
+	if err != nil && s.core.VerifyLeader().Error() != nil {
+		return s.NotLeader()
+	}
+	return err
+}
+
+// NotLeader is the error that sends a caller to the leader.
+func (s *Server) NotLeader() error {
+	addr := s.LeaderAddress()
+	if addr == s.Address() {
+		addr = ""
+	}
+	return &rpc.NotLeader{Address: addr}
+}
+
+// Propose has cmd agreed on and returns what the State made of it. After NotLeader it is unknown whether cmd took
+// effect; commands may be proposed again.
+func (s *Server) Propose(cmd meta.Command) (meta.Result, error) {
+	f := s.core.Apply(meta.Encode(cmd), ProposeTimeout)
+	if err := s.hooks.Proposed(cmd.Kind()); err != nil {
+		return meta.Result{}, err
+	}
+	if err := f.Error(); err != nil {
+		if errors.Is(err, raft.ErrEnqueueTimeout) {
+			return meta.Result{}, fmt.Errorf("%w: %w", rpc.ErrNoQuorum, err)
+		}
+		s.log.Debug("proposal failed", "kind", cmd.Kind(), "err", err)
+		return meta.Result{}, s.NotLeader()
+	}
+	r, ok := f.Response().(meta.Result)
+	if !ok {
+		return meta.Result{}, fmt.Errorf("answer to a proposal is a %T", f.Response())
+	}
+	return r, r.Err
+}
+
+// Consistent returns nil when what this node has applied is all that was agreed on, and it may say so.
+func (s *Server) Consistent(ctx context.Context) error {
+	if err := s.RequireLeader(ctx); err != nil {
+		return err
+	}
+	if err := s.core.VerifyLeader().Error(); err != nil {
+		return s.NotLeader()
+	}
+	return nil
+}
+
+// Leading reports whether this node leads the cluster and is ready to.
+func (s *Server) Leading() bool { return s.lead.ready() }
+
+// LeaderAddress returns where the leader answers, "" while none is known.
+func (s *Server) LeaderAddress() string {
+	if !s.Running() {
+		return ""
+	}
+	addr, _ := s.core.LeaderWithID()
+	return string(addr)
+}
+
+// Elected reports whether Raft has this node as the leader, ready or not.
+func (s *Server) Elected() bool { return s.Running() && s.core.State() == raft.Leader }
+
+// Barrier returns when all that was proposed before is applied.
+func (s *Server) Barrier() error { return s.core.Barrier(ProposeTimeout).Error() }

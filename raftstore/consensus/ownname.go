@@ -1,0 +1,88 @@
+package consensus
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/raftdisk"
+)
+
+// identityKey is where Raft's stable store has the folder's identity, beside the votes that were given under it: node.json can be made
+// again of it, and nobody votes a second time under another name.
+var identityKey = []byte("WeirIdentity")
+
+// ErrNameless says that a folder has a cluster's log and does not know which of its members it is. As a new node it would wait for a
+// leader for ever, or vote twice.
+var ErrNameless = errors.New("the folder does not say any more which node it is; " + raftdisk.Advice)
+
+// keepIdentity has Raft's stable store remember who the folder is.
+func keepIdentity(stable raft.StableStore, f FolderIdentity) error {
+	b, err := stable.Get(identityKey)
+	if err != nil {
+		return err
+	}
+	if len(b) == 0 {
+		if b, err = json.Marshal(f); err != nil {
+			return err
+		}
+		return stable.Set(identityKey, b)
+	}
+	var kept FolderIdentity
+	if err := json.Unmarshal(b, &kept); err != nil {
+		return fmt.Errorf("identity in Raft's log: %w", err)
+	}
+	if kept != f {
+		return fmt.Errorf("%w: Raft's log is of node %s, %s says %s: without the file the node is the one of the log",
+			port.ErrOptions, kept.Server(), IdentityFile, f.Server())
+	}
+	return nil
+}
+
+// folderOfRaft returns who a folder is whose file does not say so, for the reason lost. The zero folder: a new one.
+func folderOfRaft(dir string, lost error, log *slog.Logger) (f FolderIdentity, err error) {
+	if !errors.Is(lost, fs.ErrNotExist) && !errors.Is(lost, errIdentityDamaged) {
+		return f, lost
+	}
+	path := filepath.Join(dir, "raft")
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && errors.Is(lost, fs.ErrNotExist) {
+		return f, nil
+	}
+	wal, err := raftdisk.Open(raftdisk.Options{Dir: filepath.Join(path, "log"), Logger: raftLogger(log)})
+	if err != nil {
+		return f, fmt.Errorf("%w: %w", ErrNameless, errors.Join(lost, err))
+	}
+	defer func() { err = errors.Join(err, wal.Close()) }()
+	b, err := wal.Get(identityKey)
+	if err != nil {
+		return f, err
+	}
+	if len(b) > 0 {
+		return f, json.Unmarshal(b, &f)
+	}
+	snaps, err := raft.NewFileSnapshotStoreWithLogger(path, snapshotsKept, raftLogger(log))
+	if err != nil {
+		return f, err
+	}
+	there, err := agreed(wal, snaps)
+	if err == nil && (there || errors.Is(lost, errIdentityDamaged)) {
+		err = fmt.Errorf("%w: %w", ErrNameless, lost)
+	}
+	return f, err
+}
+
+// knownToItself returns errNameless where the log is of a cluster with one member, which has this node's name and is another folder:
+// an earlier build gave this one a new identity when its file was lost.
+func (s *Server) knownToItself() error {
+	if all := s.Members(); len(all) == 1 && port.NodeName(all[0]) == s.Name() && all[0].ID != raft.ServerID(s.ID()) && s.opt.Bootstrap {
+		return fmt.Errorf("%w: its cluster knows %s alone, %s says %s", ErrNameless, all[0].ID, s.folder.Path(IdentityFile), s.ID())
+	}
+	return nil
+}

@@ -1,0 +1,59 @@
+package consensus
+
+import (
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// TestPresent walks what a leader may send to a node that is behind.
+func TestPresent(t *testing.T) {
+	entries := func(from uint64, terms ...uint64) *raft.AppendEntriesRequest {
+		m := &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: from - 1, PrevLogTerm: terms[0]}
+		for i, term := range terms[1:] {
+			m.Entries = append(m.Entries, &raft.Log{Index: from + uint64(i), Term: term})
+		}
+		return m
+	}
+	commit := func(m *raft.AppendEntriesRequest, index uint64) *raft.AppendEntriesRequest {
+		m.LeaderCommitIndex = index
+		return m
+	}
+	for name, tc := range map[string]struct {
+		reached bool
+		sent    *raft.AppendEntriesRequest
+		wants   uint64
+		still   bool // it is at the present
+	}{
+		"a new leader knows nothing":             {sent: entries(10, 4, 5)},
+		"it names an entry of an earlier leader": {sent: commit(entries(10, 4, 5), 9)},
+		"it names one of its own":                {sent: commit(entries(10, 5), 9), wants: 9},
+		"it names one that it sends":             {sent: commit(entries(10, 4, 4, 5), 11), wants: 11},
+		"it names one that comes later":          {sent: commit(entries(10, 4, 5), 900)},
+		"at the present, nothing new":            {reached: true, sent: commit(entries(10, 5), 9), still: true},
+		"at the present, an entry":               {reached: true, sent: commit(entries(10, 5, 5), 9), still: true},
+		"more was agreed on than is sent":        {reached: true, sent: commit(entries(10, 5, 5), 900)},
+	} {
+		p := newPresent()
+		p.reached = tc.reached
+		p.hear(tc.sent, nil)
+		if p.wants() != tc.wants || p.is() != tc.still {
+			t.Errorf("%s: wants %d, present %v", name, p.wants(), p.is())
+		}
+	}
+	p := newPresent()
+	p.reached, p.heard = true, time.Now().Add(-2*absentAfter)
+	p.hear(commit(entries(10, 5), 9), nil)
+	if p.is() || p.wants() > 0 {
+		t.Error("after an absence, a request that may have waited is taken for the present")
+	}
+	p.fresh = time.Now()
+	p.hear(commit(entries(10, 5), 9), nil)
+	if p.reach(8); p.is() {
+		t.Error("the present is reached before its last entry")
+	}
+	if p.reach(9); !p.is() {
+		t.Error("the present is not reached")
+	}
+}

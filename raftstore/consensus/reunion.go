@@ -1,0 +1,172 @@
+package consensus
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+const (
+	reunionInterval = time.Second
+	hereTimeout     = 3 * time.Second
+	// lostAfter is how long a node finds no leader before its log says what can be done.
+	lostAfter = 30 * time.Second
+)
+
+// Reunion finds the other nodes while no leader speaks to this one: after a move to other addresses, or to learn that it was removed.
+// Its Server owns it.
+type Reunion struct {
+	raft    *Server
+	removed atomic.Bool // see checkMembership
+}
+
+// Here implements peer.PeerServer.
+func (re *Reunion) Here(ctx context.Context, r *peer.HereRequest) (*peer.HereReply, error) {
+	id := raft.ServerID(r.GetId())
+	for _, t := range []string{r.GetId(), r.GetAddress()} {
+		if err := meta.CheckText("field of a node", t); err != nil {
+			return nil, err
+		}
+	}
+	if who := port.Caller(ctx); who.Name != port.NodeName(raft.Server{ID: id}) {
+		return nil, fmt.Errorf("%w: node %s says where %q is", rpc.ErrBadRequest, who.Name, id)
+	}
+	re.raft.where.record(id, raft.ServerAddress(r.GetAddress()))
+	end := re.raft.logEnd()
+	return &peer.HereReply{Id: re.raft.ID(), Address: re.raft.Address(), Addresses: re.raft.Addresses(), LastTerm: end.term, LastIndex: end.index}, nil
+}
+
+// reunite tells the other nodes where this one is, and asks where they are, whenever it has no leader or the
+// configuration has it elsewhere. It runs as long as the node.
+func (re *Reunion) reunite() {
+	lost, said := time.Now(), false
+	for {
+		re.checkMembership()
+		switch {
+		case re.connected(), re.Removed():
+			lost, said = time.Now(), false
+		default:
+			re.tellWhere()
+			if !said && time.Since(lost) > lostAfter {
+				said = true
+				re.raft.log.Warn("this node finds no leader: if the others have moved, start it with --join HOST:PORT of one that runs", "asked", re.candidates())
+				if abstains, heard := re.raft.Abstains(); abstains {
+					re.raft.log.Warn("it does not vote either: if a node that does not answer is gone for good, and this folder is the newest state of "+
+						"this node, stop it, remove the file and start it again", "file", re.raft.folder.Path(OriginFile), "answered", heard, "err", errDoubt)
+				}
+			}
+		}
+		if backoff.Sleep(re.raft.ctx, reunionInterval) != nil {
+			return
+		}
+	}
+}
+
+// connected reports whether the cluster works and has this node where it is; also of one that is no member.
+func (re *Reunion) connected() bool {
+	m, ok := re.raft.where.member(raft.ServerID(re.raft.ID()))
+	return !ok || m.Address == raft.ServerAddress(re.raft.Address()) && re.raft.LeaderAddress() != ""
+}
+
+// candidates lists where other nodes may answer.
+func (re *Reunion) candidates() []string {
+	l := slices.Concat(re.raft.opt.Join, re.raft.where.heard())
+	for _, m := range re.raft.Members() {
+		l = append(l, string(m.Address))
+	}
+	slices.Sort(l)
+	return slices.DeleteFunc(slices.Compact(l), func(a string) bool { return a == re.raft.Address() })
+}
+
+// tellWhere asks all places where other nodes may be.
+func (re *Reunion) tellWhere() {
+	ctx, cancel := context.WithTimeout(re.raft.ctx, hereTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, addr := range re.candidates() {
+		wg.Go(func() {
+			if err := re.tell(ctx, addr); err != nil {
+				re.raft.log.Debug("nobody of this cluster answers", "at", addr, "err", err)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+func (re *Reunion) tell(ctx context.Context, addr string) error {
+	cc, err := rpc.DialNode(addr, re.raft.opt.TLS, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = cc.Close() }() // nothing is left to do on it
+	r, err := peer.NewPeerClient(cc).Here(ctx, &peer.HereRequest{Id: re.raft.ID(), Address: re.raft.Address()})
+	if err != nil {
+		return err
+	}
+	re.raft.where.record(raft.ServerID(r.GetId()), raft.ServerAddress(r.GetAddress()))
+	re.raft.where.hint(r.GetAddresses())
+	re.raft.doubt.heard(raft.ServerID(r.GetId()), logEnd{r.GetLastTerm(), r.GetLastIndex()})
+	return nil
+}
+
+// Removed reports whether the cluster has said that this node is no member any more.
+func (re *Reunion) Removed() bool { return re.removed.Load() && re.raft.LeaderAddress() == "" }
+
+// checkMembership asks the others, while no leader speaks to this node, whether it is still one of them: Raft tells nothing to a
+// server that was removed in its absence.
+func (re *Reunion) checkMembership() {
+	if re.raft.LeaderAddress() != "" {
+		re.removed.Store(false)
+		return
+	}
+	ctx, cancel := context.WithTimeout(re.raft.ctx, hereTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, addr := range re.candidates() {
+		wg.Go(func() {
+			if !re.removed.Load() && re.disownedAt(ctx, addr) {
+				re.NoteRemoved(addr)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// NoteRemoved takes the word of the node at addr that this one is no member.
+func (re *Reunion) NoteRemoved(addr string) {
+	if !re.removed.Swap(true) {
+		re.raft.log.Warn("this node was removed from its cluster; weir status says what to do", "told_by", addr)
+	}
+}
+
+// disownedAt reports whether the node at addr refuses this one's certificate, or leads a cluster without it. A node that has never
+// been a member is only waiting to become one.
+func (re *Reunion) disownedAt(ctx context.Context, addr string) bool {
+	cc, err := rpc.DialNode(addr, re.raft.opt.TLS, nil)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = cc.Close() }() // nothing is left to do on it
+	wasMember := len(re.raft.Members()) > 0
+	lead, err := rpc.NewClusterClient(cc).Lead(ctx, &rpc.LeadRequest{})
+	if !lead.GetLeading() || !wasMember {
+		return errors.Is(rpc.FromStatus(err), rpc.ErrRevoked)
+	}
+	st, err := rpc.NewProviderClient(cc).Status(ctx, &rpc.StatusRequest{})
+	if err != nil { // a removed node may still ask who leads, in order to join again
+		return errors.Is(rpc.FromStatus(err), rpc.ErrRevoked)
+	}
+	return !slices.ContainsFunc(st.GetNodes(), func(m *rpc.NodeStatus) bool { return m.GetId() == re.raft.ID() })
+}

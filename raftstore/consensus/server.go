@@ -1,0 +1,222 @@
+package consensus
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/raftdisk"
+)
+
+// How Raft keeps time. A node that hears nothing for a second stands for election; that is long enough for a machine
+// that is busy compressing.
+const (
+	heartbeatTimeout = time.Second
+	ElectionTimeout  = time.Second
+	leaseTimeout     = time.Second
+	commitTimeout    = 50 * time.Millisecond
+	ProposeTimeout   = 5 * time.Second
+
+	snapshotsKept     = 2
+	snapshotThreshold = 8192
+	snapshotInterval  = 30 * time.Second
+	trailingLogs      = 4096
+	AppendEntriesMax  = 256
+)
+
+// Options configure a Server.
+type Options struct {
+	Identity     port.Identity // in the node's certificate
+	Address      string        // HOST:PORT at which others reach it
+	TLS          *tls.Config
+	Bootstrap    bool          // found a cluster if the folder has none
+	Join         []string      // HOST:PORT of members
+	SegmentBytes int           // of the log
+	Spare        bool          // keep room back for the log
+	Stall        time.Duration // how long a peer may be silent in the middle of a request
+	Logger       *slog.Logger
+}
+
+// Hooks are all that a Server calls of the rest of the node. None is nil.
+type Hooks struct {
+	Observer   Observer
+	Admit      func(*port.Conn) error // whether a peer may speak Raft
+	Empty      func() bool            // whether the node stores no point
+	TakeOffice func() error           // before a new leader answers; tried until it succeeds
+	Lead       func(context.Context)  // runs as long as the node leads
+	Proposed   func(meta.Kind) error  // when Raft has a command; an error is what Propose returns
+}
+
+// Server is this node as a server of Raft. It guards the State: read it by View, Try, Read and Wait, change it by Propose.
+// Its owner calls New, Start and Close. Until Start the State is empty and no leader is known.
+type Server struct {
+	Reunion *Reunion
+
+	ctx    context.Context
+	opt    Options
+	hooks  Hooks
+	log    *slog.Logger
+	folder *Folder
+	port   *port.Port
+	began  time.Time
+
+	fsm       *fsm
+	present   *present
+	doubt     doubt
+	wal       *raftdisk.Store
+	stream    *port.RaftStream
+	where     *whereabouts
+	transport *hearing
+	core      *raft.Raft
+	started   atomic.Bool // the fields above are set
+	lead      *leadership
+	wg        sync.WaitGroup
+}
+
+// New returns a Server that does not speak yet. What it does in the background ends with ctx.
+func New(ctx context.Context, f *Folder, p *port.Port, opt Options) *Server {
+	s := &Server{ctx: ctx, opt: opt, log: opt.Logger, folder: f, port: p, began: time.Now(), present: newPresent()}
+	s.fsm = &fsm{present: s.present, state: meta.New(), changed: make(chan struct{})}
+	s.fsm.roster.Store(&meta.Roster{})
+	s.Reunion = &Reunion{raft: s}
+	s.lead = &leadership{server: s, changed: make(chan struct{}), end: make(chan struct{})}
+	return s
+}
+
+// Start opens log and snapshots, and takes part in Raft.
+func (s *Server) Start(h Hooks) error {
+	s.hooks = h
+	if err := s.openRaft(); err != nil {
+		return err
+	}
+	s.lead.wg.Go(s.lead.run)
+	s.wg.Go(s.keepNotes)
+	s.wg.Go(s.keepPresent)
+	s.wg.Go(s.Reunion.reunite)
+	return nil
+}
+
+// Close returns when nothing is applied any more. The context must have ended.
+func (s *Server) Close() (err error) {
+	s.wg.Wait()
+	s.lead.stop()
+	if s.core != nil {
+		s.wal.Leave() // only a term waits for room on a full disk
+		stopped := s.core.Shutdown()
+		s.stream.Shut() // Raft waits for its goroutines, and those for peers that may never answer
+		err = stopped.Error()
+	}
+	if s.transport != nil {
+		s.transport.stop()
+		s.transport.CloseStreams()
+		err = errors.Join(err, s.transport.Close())
+	}
+	if s.wal != nil {
+		err = errors.Join(err, s.wal.Close())
+	}
+	return err
+}
+
+// Running reports whether Start has succeeded.
+func (s *Server) Running() bool { return s.started.Load() }
+
+// Identity returns what the node's certificate says.
+func (s *Server) Identity() port.Identity { return s.opt.Identity }
+
+// FolderID returns the UUID of the data folder.
+func (s *Server) FolderID() ident.UUID { return s.folder.Identity.ID }
+
+func (s *Server) raftConfig() *raft.Config {
+	c := raft.DefaultConfig()
+	c.LocalID = raft.ServerID(s.folder.Identity.Server())
+	c.Logger = raftLogger(s.log)
+	c.HeartbeatTimeout, c.ElectionTimeout = heartbeatTimeout, ElectionTimeout
+	c.LeaderLeaseTimeout, c.CommitTimeout = leaseTimeout, commitTimeout
+	c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = snapshotThreshold, snapshotInterval, trailingLogs
+	c.MaxAppendEntries = AppendEntriesMax
+	c.BatchApplyCh = true
+	c.NoLegacyTelemetry = true
+	return c
+}
+
+func (s *Server) openRaft() error {
+	if err := s.openLog(); err != nil {
+		return err
+	}
+	if doubtful, err := s.doubt.begin(s.folder.Path(OriginFile)); err != nil {
+		return err
+	} else if doubtful {
+		s.log.Warn("a reason not to vote yet", "err", errDoubt)
+	}
+	conf := s.raftConfig()
+	s.port.AnswerAs(conf.LocalID)
+	snaps, err := raft.NewFileSnapshotStoreWithLogger(s.folder.Path("raft"), snapshotsKept, conf.Logger)
+	if err != nil {
+		return fmt.Errorf("raft snapshots: %w", err)
+	}
+	s.stream = port.NewRaftStream(s.port.Raft, s.opt.TLS, s.Address(), s.opt.Stall, s.hooks.Admit)
+	s.where = openWhereabouts(s.folder.Path("whereabouts.json"), conf.LocalID, raft.ServerAddress(s.Address()), s.log)
+	s.transport = hear(s, port.NewRaftTransport(s.stream, s.where, conf.Logger))
+	s.fsm.observer, s.fsm.log = s.hooks.Observer, s.wal
+	if kept, err := snaps.List(); err == nil && len(kept) > 0 { // the newest first
+		s.fsm.installing.Store(kept[0].Index)
+	}
+	if s.opt.Bootstrap {
+		if err := s.found(conf, snaps); err != nil {
+			return fmt.Errorf("found a cluster: %w", err)
+		}
+	}
+	if s.core, err = raft.NewRaft(conf, s.fsm, s.wal, s.wal, snaps, s.transport); err != nil {
+		return err
+	}
+	if err := s.knownToItself(); err != nil {
+		return err
+	}
+	s.wal.Begin()
+	s.where.raft.Store(s.core)
+	s.started.Store(true)
+	return nil
+}
+
+// Name returns the node's name.
+func (s *Server) Name() string { return s.opt.Identity.Name }
+
+// ID returns the node's server ID, which holds the UUID of its data folder.
+func (s *Server) ID() string { return s.folder.Identity.Server() }
+
+// Address is where the node answers Raft and RPC, HOST:PORT as others reach it.
+func (s *Server) Address() string { return s.opt.Address }
+
+// Cluster returns the cluster that the node's certificate belongs to.
+func (s *Server) Cluster() ident.ClusterID { return s.folder.Identity.Cluster }
+
+// WaitReady returns when the cluster is founded, this node is a member of it and knows its leader.
+func (s *Server) WaitReady(ctx context.Context) error {
+	err := s.Wait(ctx, func(st *meta.State) (bool, error) {
+		self, ok := st.Node(s.Name())
+		return !st.Cluster().IsZero() && ok && self.ID == s.ID(), nil
+	})
+	if err != nil {
+		return fmt.Errorf("waiting until node %s is a member of the cluster: %w", s.Name(), err)
+	}
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for s.LeaderAddress() == "" {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return fmt.Errorf("waiting for a leader: %w", ctx.Err())
+		}
+	}
+	return nil
+}

@@ -1,0 +1,249 @@
+package raftstore
+
+import (
+	"log/slog"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica"
+)
+
+// herald carries what was agreed to this node's copy of groups. Agreed and Restored collect while the State is locked; take and tell hand
+// over afterwards.
+//
+// A node that starts, or was away, hears the past: the State is as it was, then command by command as it became. Until that is over the copies
+// are told nothing but what objects there are. A disk that was detached meanwhile would be written to otherwise, and points that are
+// younger than the State would be taken for deleted.
+type herald struct {
+	node    string
+	log     *slog.Logger
+	removal *wireRemoval
+	content follower
+
+	state     *meta.State
+	entries   []replica.Entry
+	changed   map[ident.GroupID]bool
+	forgotten []meta.Forgotten
+	disks     bool
+	following map[ident.GroupID]bool
+	objects   objectNews
+	swept     bool // copies of groups that this node left before it started are gone
+}
+
+// news is what the copies are told at a time, in this order: disks are let go before there are newer points for them.
+type news struct {
+	objects   objectNews
+	disks     []replica.DiskSpec
+	setDisks  bool
+	entries   []replica.Entry
+	kept      map[ident.GroupID][]replica.Entry
+	forgotten []meta.Forgotten
+}
+
+func newHerald(node string, r *wireRemoval, c follower, log *slog.Logger) *herald {
+	return &herald{
+		node: node, log: log, removal: r, content: c, state: meta.New(),
+		changed: make(map[ident.GroupID]bool), following: make(map[ident.GroupID]bool), disks: true,
+	}
+}
+
+// Agreed implements consensus.Observer.
+func (l *herald) Agreed(s *meta.State, index uint64, r meta.Result) {
+	l.state = s
+	if r.Commit != nil && l.following[r.Commit.Group] {
+		l.entries = append(l.entries, replica.Entry{Number: r.Point.Number, Commit: r.Commit})
+	}
+	for _, g := range r.Changed {
+		l.changed[g] = true
+		if l.follows(g) && !l.following[g] {
+			l.start(g)
+		}
+	}
+	for _, f := range r.Forgotten {
+		if l.following[f.Group] {
+			l.forgotten = append(l.forgotten, f)
+		}
+	}
+	l.disks = l.disks || r.Disks
+	l.objects.agreed(s, r)
+	if len(r.Freed) > 0 {
+		l.removal.delete(index, r.Freed)
+	}
+}
+
+func (l *herald) follows(g ident.GroupID) bool { return l.state.Follows(l.node, g) }
+
+// start begins to follow a group: from what may still have wire packs on.
+func (l *herald) start(g ident.GroupID) {
+	l.following[g] = true
+	l.changed[g] = true
+	chain, err := l.state.Chain(g)
+	if err != nil {
+		l.log.Error("group to follow is unknown", "group", g, "err", err)
+		return
+	}
+	l.entries = append(l.entries, l.decode(chain)...)
+}
+
+// Restored implements consensus.Observer.
+func (l *herald) Restored(s *meta.State) {
+	l.state = s
+	l.removal.skip(s.Freed())
+	l.objects.restored(s)
+	l.entries, l.forgotten = nil, nil
+	for g := range l.following {
+		l.changed[g] = true
+	}
+	for _, g := range s.Groups() {
+		if l.follows(g.ID) {
+			l.start(g.ID)
+		}
+	}
+	l.disks = true
+}
+
+func (l *herald) decode(entries []meta.Entry) []replica.Entry {
+	out := make([]replica.Entry, 0, len(entries))
+	for _, e := range entries {
+		c, err := e.Commit()
+		if err != nil {
+			l.log.Error("commit of a point does not decode", "point", e.Point, "err", err)
+			continue
+		}
+		out = append(out, replica.Entry{Number: e.Number, Commit: c})
+	}
+	return out
+}
+
+// take returns what the copies may know now.
+func (l *herald) take(present bool) news {
+	n := news{objects: l.objects}
+	l.objects = objectNews{}
+	if !present {
+		return n
+	}
+	if n.setDisks = l.disks; l.disks {
+		n.disks = l.ownDisks()
+	}
+	n.entries, n.forgotten, n.kept = l.entries, l.forgotten, make(map[ident.GroupID][]replica.Entry, len(l.changed))
+	for g := range l.changed {
+		l.reconcile(g, n.kept)
+	}
+	l.sweep(n.kept)
+	l.disks, l.entries, l.forgotten = false, nil, nil
+	clear(l.changed)
+	return n
+}
+
+func (l *herald) tell(n news) {
+	n.objects.deliver(l.content)
+	if n.setDisks {
+		l.content.SetDisks(n.disks)
+	}
+	for _, e := range n.entries {
+		l.content.Advance(e)
+	}
+	for g, kept := range n.kept {
+		l.content.Reconcile(g, kept)
+	}
+	for _, f := range n.forgotten {
+		l.content.Forget(f.Group, f.Numbers...)
+	}
+}
+
+// reconcile finds which points of a group are kept; of a group that is not followed any more, none.
+func (l *herald) reconcile(g ident.GroupID, kept map[ident.GroupID][]replica.Entry) {
+	if !l.follows(g) {
+		if l.following[g] {
+			delete(l.following, g)
+			kept[g] = nil
+		}
+		return
+	}
+	history, err := l.state.History(g)
+	if err != nil {
+		l.log.Error("points of a followed group", "group", g, "err", err)
+		return
+	}
+	numbers := history.Numbers()
+	kept[g] = make([]replica.Entry, len(numbers))
+	for i, n := range numbers {
+		kept[g][i] = replica.Entry{Number: n, From: history}
+	}
+}
+
+// sweep has the copies forget, once, the groups that this node left without their hearing of it: it was stopped before. Those that
+// the State does not know stay.
+func (l *herald) sweep(kept map[ident.GroupID][]replica.Entry) {
+	c, ok := l.content.(interface{ Groups() []ident.GroupID })
+	if l.swept || !ok {
+		return
+	}
+	l.swept = true
+	for _, g := range c.Groups() {
+		if _, err := l.state.Group(g); err == nil && !l.follows(g) {
+			kept[g] = nil
+		}
+	}
+}
+
+func (l *herald) ownDisks() []replica.DiskSpec {
+	var specs []replica.DiskSpec
+	for _, d := range l.state.Disks() {
+		if d.Node == l.node {
+			specs = append(specs, diskSpec(d))
+		}
+	}
+	return specs
+}
+
+// Take implements consensus.Observer.
+func (l *herald) Take(present bool) (tell func()) {
+	n := l.take(present)
+	return func() { l.tell(n) }
+}
+
+// objectNews is what was agreed on objects of the bucket and not told to the node's copy yet.
+type objectNews struct {
+	all     bool // changed is everything
+	changed []replica.SharedObject
+	gone    []uint32
+}
+
+func sharedObject(o meta.Object) replica.SharedObject {
+	return replica.SharedObject{Group: o.Group, Condemned: o.Condemned, Object: storepack.Object{
+		Pack: o.Number | storepack.Shared, ID: o.ID, Size: o.Size, Catalogue: o.Catalogue, Newest: o.Newest}}
+}
+
+func (w *objectNews) agreed(s *meta.State, r meta.Result) {
+	if r.Object.Number != 0 && !r.Repeat {
+		w.changed = append(w.changed, sharedObject(r.Object))
+	}
+	for _, no := range r.Marked {
+		if o, ok := s.Object(no); ok {
+			w.changed = append(w.changed, sharedObject(o))
+		} else {
+			w.gone = append(w.gone, no|storepack.Shared)
+		}
+	}
+}
+
+func (w *objectNews) restored(s *meta.State) {
+	*w = objectNews{all: true}
+	for _, o := range s.Objects() {
+		w.changed = append(w.changed, sharedObject(o))
+	}
+}
+
+func (w *objectNews) deliver(to follower) {
+	c, ok := to.(sharedCopies)
+	switch {
+	case !ok:
+	case w.all:
+		c.SetObjects(w.changed)
+	case len(w.changed)+len(w.gone) > 0:
+		c.ChangeObjects(w.changed, w.gone)
+	}
+	*w = objectNews{}
+}

@@ -1,0 +1,149 @@
+package raftstore
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/members"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// Housekeeping is done at most once in houseInterval, for all groups together.
+const (
+	houseInterval   = time.Second
+	deletesPerEntry = 4096
+	trimsPerRound   = 8 // while more points are to be deleted than fit an entry
+	// lagMax is how many points a replica may be behind before wire packs are released without it. It takes the
+	// content from another replica then.
+	lagMax = 1024
+	// promotionLag is how many points a node that joins a group may be behind when it becomes a replica.
+	promotionLag = 2
+	// movesMax bounds the Raft entries of one round.
+	movesMax = 64
+)
+
+// housekeeper does a round each second while the node leads: retention, release of wire packs, clocks of locks, moves of replicas.
+// What it remembers ends with the lead.
+type housekeeper struct {
+	raft       *consensus.Server
+	membership *members.Membership
+	reports    *members.Reports
+	log        *slog.Logger
+	objects    *objectKeeper
+}
+
+// releasable returns the number up to which a group's wire packs are not needed any more: all that hold or join it have
+// verified it, or a quorum has and the others are far behind.
+func (h *housekeeper) releasable(g meta.Group, nodes map[string]string) uint64 {
+	quorum := h.reports.QuorumVerified(g.ID, g.Replicas, nodes)
+	all := quorum
+	for _, name := range slices.Concat(g.Replicas, g.Joining) {
+		all = min(all, h.reports.Verified(nodes[name], g.ID))
+	}
+	if g.Number > lagMax {
+		return max(all, min(quorum, g.Number-lagMax))
+	}
+	return all
+}
+
+// run runs while this node leads.
+func (h *housekeeper) run(ctx context.Context) {
+	defer h.objects.keepBucket(ctx)()
+	locks, turns := &lockClock{}, thinning{}
+	for backoff.Sleep(ctx, houseInterval) == nil {
+		h.membership.Tend(ctx)
+		if err := h.trim(ctx, turns); err != nil {
+			h.log.Info("housekeeping", "err", err)
+		}
+		cmds := consensus.View(h.raft, func(s *meta.State) []meta.Command {
+			return append(locks.tick(s, time.Now(), h.reports.Stored), adoptions(s, h.reports.Last)...)
+		})
+		cmds = append(cmds, h.moves()...)
+		cmds = append(cmds, h.objects.markObjects()...)
+		if drop := h.reports.TakeStrays(); len(drop.Packs) > 0 {
+			cmds = append(cmds, drop)
+		}
+		for _, cmd := range cmds {
+			if ctx.Err() != nil {
+				return
+			}
+			if _, err := h.raft.Propose(cmd); err != nil {
+				h.log.Info("housekeeping", "kind", cmd.Kind(), "err", err)
+				break
+			}
+		}
+	}
+}
+
+// trim deletes and releases what can be, as far as it comes in one round.
+func (h *housekeeper) trim(ctx context.Context, turns thinning) error {
+	for range trimsPerRound {
+		cmd, more := h.planTrim(turns)
+		if len(cmd.Groups) == 0 || ctx.Err() != nil {
+			return nil
+		}
+		if _, err := h.raft.Propose(cmd); err != nil || !more {
+			return err
+		}
+	}
+	return nil
+}
+
+// moves carries groups on to the nodes that they should be on: a node that has taken in a group becomes a replica of it,
+// and a replica too many leaves once the others hold what it held. A new replica may lack the last points: their wire
+// packs are on a quorum of the others.
+func (h *housekeeper) moves() []meta.Command {
+	var cmds []meta.Command
+	h.raft.Read(func(s *meta.State) {
+		nodes := members.NodeIDs(s)
+		for _, g := range s.Groups() {
+			if len(cmds) == movesMax {
+				return
+			}
+			if p := h.move(s, g, nodes); p != nil {
+				cmds = append(cmds, p)
+			}
+		}
+	})
+	return cmds
+}
+
+func (h *housekeeper) move(s *meta.State, g meta.Group, nodes map[string]string) *meta.Place {
+	if p := s.Relief(g.ID); p != nil {
+		if h.reports.QuorumVerified(g.ID, p.After, nodes) < g.Placed {
+			return nil
+		}
+		return p
+	}
+	for _, name := range g.Joining {
+		if at := h.reports.Verified(nodes[name], g.ID); at >= g.Released && at+promotionLag >= g.Number {
+			return s.Promotion(g.ID, name)
+		}
+	}
+	return nil
+}
+
+// planTrim decides what can be deleted and released; more says that not all of that fitted the entry.
+func (h *housekeeper) planTrim(turns thinning) (cmd *meta.Trim, more bool) {
+	cmd = &meta.Trim{}
+	budget := deletesPerEntry
+	h.raft.Read(func(s *meta.State) {
+		nodes := members.NodeIDs(s)
+		for _, g := range s.Groups() {
+			t := meta.TrimGroup{Group: g.ID}
+			if r := h.releasable(g, nodes); r > g.Released {
+				t.Release = r
+			}
+			t.Delete = turns.excess(s, g, budget, func(number uint64) bool { return h.reports.Shown(g.ID, number) })
+			budget -= len(t.Delete)
+			if t.Release > 0 || len(t.Delete) > 0 {
+				cmd.Groups = append(cmd.Groups, t)
+			}
+		}
+	})
+	return cmd, budget == 0
+}

@@ -1,0 +1,150 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"google.golang.org/grpc"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+func (h *Reports) Collect(ctx context.Context) {
+	nodes := consensus.View(h.raft, (*meta.State).Nodes)
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	got := make(map[string]Report, len(nodes))
+	addrs := make(map[string]bool, len(nodes))
+	for _, node := range nodes {
+		addrs[node.Address] = true
+		wg.Add(1)
+		go func() {
+			defer wg.Done()
+			r, err := h.reportOf(ctx, node)
+			if err != nil {
+				h.log.Debug("report", "of", node.Name, "err", err)
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			got[node.ID] = readReport(r)
+		}()
+	}
+	wg.Wait()
+	h.Replace(got, nodes)
+	h.heard(nodes, func(id string) bool { _, ok := got[id]; return ok }, h.clock())
+	h.peers.Keep(addrs)
+}
+
+// meet asks the members that have not reported to this leader yet; those that do not answer now are not known.
+func (h *Reports) meet(ctx context.Context) {
+	unknown := slices.ContainsFunc(consensus.View(h.raft, (*meta.State).Nodes), func(node meta.Node) bool {
+		_, known := h.LevelOf(node.ID)
+		return !known
+	})
+	if unknown {
+		h.Collect(ctx)
+	}
+}
+
+// reportOf asks a node, this one too, for its report. The two tell each other which gateways they have heard.
+func (h *Reports) reportOf(ctx context.Context, node meta.Node) (*peer.ReportReply, error) {
+	if node.ID == h.raft.ID() {
+		return h.report(), nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, port.PeerStatusTimeout)
+	defer cancel()
+	return port.Call(ctx, h.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*peer.ReportReply, error) {
+		r, err := peer.NewPeerClient(cc).Report(ctx, &peer.ReportRequest{Calls: FromCalls(h.contacts.Calls())})
+		h.contacts.Merge(ToCalls(r.GetCalls()))
+		return r, err
+	})
+}
+
+// NodeStatus describes the members, and returns the report of each, nil of those that do not answer.
+func (h *Reports) NodeStatus(ctx context.Context, leader string) ([]*rpc.NodeStatus, []*peer.ReportReply) {
+	voters := make(map[string]bool)
+	for _, v := range h.raft.Voters() {
+		voters[string(v.ID)] = true
+	}
+	nodes := consensus.View(h.raft, (*meta.State).Nodes)
+	out := make([]*rpc.NodeStatus, len(nodes))
+	reports := make([]*peer.ReportReply, len(nodes))
+	var wg sync.WaitGroup
+	for i, node := range nodes {
+		out[i] = &rpc.NodeStatus{
+			Name: node.Name, Id: node.ID, Address: node.Address, Voter: voters[node.ID], Leader: node.Name == leader,
+		}
+		wg.Add(1)
+		go func() {
+			defer wg.Done()
+			rep, err := h.reportOf(ctx, node)
+			if leader == "" && errors.Is(err, rpc.ErrRevoked) {
+				h.reunion.NoteRemoved(node.Address)
+			}
+			if err != nil {
+				out[i].Error = err.Error()
+				return
+			}
+			reports[i] = rep
+			out[i].Reachable, out[i].Packs, out[i].PackBytes = true, rep.GetPacks(), rep.GetPackBytes()
+			out[i].DiskBytes, out[i].FreeBytes = rep.GetDiskBytes(), rep.GetFreeBytes()
+			out[i].Full, out[i].BucketError, out[i].BucketAdvice = rep.GetFull(), rep.GetBucketError(), rep.GetBucketAdvice()
+		}()
+	}
+	wg.Wait()
+	return out, reports
+}
+
+func readReport(r *peer.ReportReply) Report {
+	out := Report{
+		verified: make(map[ident.GroupID]uint64), shown: make(map[ident.GroupID][]uint64),
+		level: r.GetLevel(), format: max(r.GetWireFormat(), 1), objects: readObjects(r),
+		Stored: MostStored([]*peer.ReportReply{r}), DiskBytes: r.GetDiskBytes(), FreeBytes: r.GetFreeBytes(), PackBytes: r.GetPackBytes(),
+		keepLastSet: r.GetKeepLastSet(),
+	}
+	for _, g := range r.GetGroups() {
+		u, err := rpc.ToUUID(g.GetGroup())
+		if err != nil {
+			continue
+		}
+		id := ident.GroupID{UUID: u}
+		out.verified[id], out.shown[id] = g.GetVerified(), g.GetPinned()
+	}
+	for _, b := range r.GetStrays() {
+		if id, err := rpc.ToPackID(b); err == nil && len(out.strays) < StraysPerReport {
+			out.strays = append(out.strays, id)
+		}
+	}
+	return out
+}
+
+func readObjects(r *peer.ReportReply) ObjectReport {
+	sorted := func(l []uint32) []uint32 {
+		l = slices.Clone(l[:min(len(l), ObjectsPerReport)])
+		slices.Sort(l)
+		return l
+	}
+	return ObjectReport{sorted(r.GetDeadObjects()), sorted(r.GetConfirmedObjects()), sorted(r.GetNeededObjects())}
+}
+
+// MostStored returns what each group holds on the node that holds most of it.
+func MostStored(reports []*peer.ReportReply) map[ident.GroupID]uint64 {
+	held := make(map[ident.GroupID]uint64)
+	for _, r := range reports {
+		for _, g := range r.GetGroups() {
+			if id, err := rpc.ToUUID(g.GetGroup()); err == nil {
+				group := ident.GroupID{UUID: id}
+				held[group] = max(held[group], g.GetHeld())
+			}
+		}
+	}
+	return held
+}

@@ -1,0 +1,153 @@
+package members
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Join implements rpc.ProviderServer.
+func (ms *Membership) Join(ctx context.Context, r *rpc.JoinRequest) (*rpc.JoinReply, error) {
+	node := meta.Node{Name: r.GetName(), ID: r.GetId(), Address: r.GetAddress()}
+	if id := port.Caller(ctx); id.Name != node.Name {
+		return nil, fmt.Errorf("%w: node %s asks to join as %q", rpc.ErrBadRequest, id.Name, node.Name)
+	}
+	for _, t := range []string{node.Name, node.ID, node.Address} {
+		if err := meta.CheckText("field of a node", t); err != nil {
+			return nil, err
+		}
+	}
+	if port.NodeName(raft.Server{ID: raft.ServerID(node.ID)}) != node.Name || node.Address == "" {
+		return nil, fmt.Errorf("%w: node %q with ID %q at %q", rpc.ErrBadRequest, node.Name, node.ID, node.Address)
+	}
+	if err := ms.raft.RequireLeader(ctx); err != nil {
+		return nil, err
+	}
+	if need := consensus.View(ms.raft, (*meta.State).Level); r.GetLevel() < need { // it would count for the majority, and apply nothing
+		return nil, fmt.Errorf("%w: node %s asks to join, and does not apply level %d of the metadata", rpc.ErrTooOld, node.Name, need)
+	}
+	if err := ms.registrar.Replacing(ctx, node, port.Caller(ctx).Key); err != nil {
+		return nil, err
+	}
+	if err := ms.Admit(node); err != nil {
+		return nil, err
+	}
+	if err := ms.registrar.joining(ctx, port.Caller(ctx).Key); err != nil {
+		return nil, err
+	}
+	ms.log.Info("node admitted", "name", node.Name, "id", node.ID, "address", node.Address)
+	cluster := ms.raft.Cluster()
+	return &rpc.JoinReply{Cluster: cluster.UUID[:]}, nil
+}
+
+// Remove implements rpc.ProviderServer.
+func (ms *Membership) Remove(ctx context.Context, r *rpc.RemoveRequest) (*rpc.RemoveReply, error) {
+	if err := ms.raft.RequireLeader(ctx); err != nil {
+		return nil, err
+	}
+	if !r.GetForce() {
+		if err := ms.spared(ctx, r.GetName()); err != nil {
+			return nil, err
+		}
+	}
+	if err := ms.Expel(r.GetName()); err != nil {
+		return nil, err
+	}
+	ms.log.Info("node removed", "name", r.GetName())
+	return &rpc.RemoveReply{}, nil
+}
+
+// Lead implements rpc.ClusterServer.
+func (ms *Membership) Lead(context.Context, *rpc.LeadRequest) (*rpc.LeadReply, error) {
+	return &rpc.LeadReply{Leading: ms.raft.Leading(), Address: ms.raft.LeaderAddress()}, nil
+}
+
+// Replace implements rpc.ClusterServer.
+func (ms *Membership) Replace(ctx context.Context, r *rpc.ReplaceRequest) (*rpc.ReplaceReply, error) {
+	if err := ms.raft.RequireLeader(ctx); err != nil {
+		return nil, err
+	}
+	node, ok := consensus.Try(ms.raft, func(st *meta.State) (meta.Node, bool) { return st.Node(r.GetName()) })
+	if !ok {
+		return nil, fmt.Errorf("%w: node %q", rpc.ErrUnknown, r.GetName())
+	}
+	ms.reports.meet(ctx) // a leader that has just begun knows nobody who answers
+	if !r.GetForce() && (node.ID == ms.raft.ID() || ms.reports.Answers(node.ID)) {
+		return nil, fmt.Errorf("%w: node %s answers; stop it first, or remove it with weir cluster remove", rpc.ErrInUse, node.Name)
+	}
+	if !r.GetForce() {
+		if err := ms.spared(ctx, node.Name); err != nil {
+			return nil, err
+		}
+	}
+	if err := ms.Expel(node.Name); err != nil {
+		return nil, err
+	}
+	ms.log.Info("node replaced", "name", node.Name)
+	return &rpc.ReplaceReply{Moving: uint64(len(ms.Moving()))}, nil
+}
+
+// Moving lists the groups that are not yet on the nodes on which they should be.
+func (ms *Membership) Moving() []meta.Group {
+	return consensus.View(ms.raft, func(s *meta.State) []meta.Group {
+		return slices.DeleteFunc(s.Groups(), func(g meta.Group) bool {
+			return len(g.Joining) == 0 && len(g.Replicas) == len(s.Ideal(g.ID))
+		})
+	})
+}
+
+// Placement implements rpc.ClusterServer.
+func (ms *Membership) Placement(ctx context.Context, _ *rpc.PlacementRequest) (*rpc.PlacementReply, error) {
+	if err := ms.raft.Consistent(ctx); err != nil {
+		return nil, err
+	}
+	replicas, groups := consensus.Try(ms.raft, func(st *meta.State) (uint32, int) { return st.Replicas(), st.GroupCount() })
+	r := &rpc.PlacementReply{Replicas: replicas, Groups: uint64(groups)}
+	for _, g := range ms.Moving() {
+		r.Moving = append(r.Moving, &rpc.PlacementGroup{Group: g.ID.UUID[:], Name: g.Name, Replicas: g.Replicas, Joining: g.Joining})
+	}
+	return r, nil
+}
+
+// Autopilot implements rpc.ClusterServer.
+func (ms *Membership) Autopilot(ctx context.Context, r *rpc.AutopilotRequest) (*rpc.AutopilotReply, error) {
+	if set := r.GetSet(); set != nil {
+		if err := ms.raft.RequireLeader(ctx); err != nil {
+			return nil, err
+		}
+		if err := ms.levels.RequireLevel(ctx, levelTokens); err != nil {
+			return nil, err
+		}
+		cmd := &meta.SetAutopilot{Autopilot: meta.Autopilot{Cleanup: set.GetCleanup(), Grace: time.Duration(set.GetGrace()), Keep: set.GetKeep()}}
+		if _, err := ms.raft.Propose(cmd); err != nil {
+			return nil, err
+		}
+	}
+	if err := ms.raft.Consistent(ctx); err != nil {
+		return nil, err
+	}
+	a := consensus.View(ms.raft, (*meta.State).Autopilot)
+	return &rpc.AutopilotReply{Settings: &rpc.AutopilotSettings{Cleanup: a.Cleanup, Grace: int64(a.Grace), Keep: a.Keep}}, nil
+}
+
+// ApplyReplicationFactor makes Options.ReplicationFactor that of a cluster which this node leads alone, so that one that was founded
+// with a single copy can grow. It is agreed on return.
+func (ms *Membership) ApplyReplicationFactor(ctx context.Context) error {
+	if err := ms.raft.RequireLeader(ctx); err != nil {
+		return err
+	}
+	want := uint32(ms.opt.ReplicationFactor)
+	if consensus.View(ms.raft, (*meta.State).Replicas) == want {
+		return nil
+	}
+	_, err := ms.raft.Propose(&meta.SetReplicas{Replicas: want})
+	return err
+}

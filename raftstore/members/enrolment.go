@@ -1,0 +1,210 @@
+package members
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/raftstore/enroll"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Enrolment gives out tokens, certificates for tokens, and later ends for certificates. What it has to remember is in the State.
+type Enrolment struct {
+	ctx       context.Context // ends with the node
+	opt       *Options
+	raft      *consensus.Server
+	port      *port.Port
+	peers     *port.Peers
+	admission *Admission
+	registrar *registrar
+	reports   *Reports
+	levels    *Levels
+	log       *slog.Logger
+
+	wg sync.WaitGroup // of newcomers that are being answered
+}
+
+// Authority signs certificates of the cluster. Its methods are safe for concurrent use.
+type Authority interface {
+	// Sign issues a certificate for the public key in a PKCS #10 request; nothing else in that counts. DER.
+	Sign(csr []byte, role, name string) ([]byte, error)
+	// Key returns the authority's private key, PKCS #8: nodes that are admitted by token get it, so that tokens are of
+	// use as long as one of them lives.
+	Key() ([]byte, error)
+}
+
+// signTimeout bounds the question to one node that may have the authority's key.
+const signTimeout = 5 * time.Second
+
+// errNoAuthority says that tokens can not be used in a cluster.
+var errNoAuthority = fmt.Errorf("%w: no node that answers has the key of the authority; "+
+	"issue certificates where it is kept, with weir cert issue, or copy ca.key into the certificates of a node and start it anew", rpc.ErrToken)
+
+// Enroll implements peer.PeerServer.
+func (e *Enrolment) Enroll(ctx context.Context, r *peer.EnrollRequest) (*peer.EnrollReply, error) {
+	if len(r.GetSecret()) != enroll.SecretBytes {
+		return nil, fmt.Errorf("%w: secret of %d bytes", rpc.ErrBadRequest, len(r.GetSecret()))
+	}
+	if err := errors.Join(meta.CheckText("role", r.GetRole()), meta.CheckText("name", r.GetName())); err != nil {
+		return nil, err
+	}
+	key, err := keyOf(r.GetCsr())
+	if err != nil {
+		return nil, err
+	}
+	if err := e.raft.RequireLeader(ctx); err != nil {
+		return nil, err
+	}
+	if err := e.levels.RequireLevel(ctx, levelTokens); err != nil {
+		return nil, err
+	}
+	hash := meta.TokenHash(enroll.Hash(r.GetSecret()))
+	newcomer := meta.Key{Hash: key, Bearer: meta.Bearer{Role: r.GetRole(), Name: r.GetName()}, Issued: e.opt.Now().Unix()}
+	if err := e.mayEnroll(ctx, hash, newcomer); err != nil {
+		return nil, err
+	}
+	use := &meta.UseToken{Hash: hash, Role: r.GetRole(), Name: r.GetName(), Key: key, Now: e.opt.Now().UnixNano()}
+	if _, err := e.raft.Propose(use); err != nil {
+		return nil, err
+	}
+	if err := e.registrar.Enrolled(ctx, newcomer); err != nil {
+		return nil, err
+	}
+	signed, err := e.signSomewhere(ctx, hash, r.GetCsr())
+	if err != nil {
+		return nil, err
+	}
+	e.log.Info("admitted by token", "token", hash, "role", r.GetRole(), "name", r.GetName())
+	return &peer.EnrollReply{Certificate: signed.GetCertificate(), Key: signed.GetKey(), Addresses: e.raft.Addresses()}, nil
+}
+
+// mayEnroll keeps a newcomer from taking the place of another machine, and a key that was ended from coming back by the token
+// that it once used. Nothing is told to who has no token.
+func (e *Enrolment) mayEnroll(ctx context.Context, hash meta.TokenHash, k meta.Key) error {
+	token, ok := consensus.Try(e.raft, func(st *meta.State) (meta.Token, bool) { return st.Token(hash) })
+	have, listed := e.registrar.Roster().Find(k)
+	switch {
+	case ok && listed && have.Standing != meta.Accepted:
+		return fmt.Errorf("%w: the key of this machine was revoked; move its folder of certificates away, and join again", rpc.ErrToken)
+	case !ok || token.Used():
+		return nil
+	case k.Role == rights.Node:
+		return e.freeForNode(ctx, k.Name, token)
+	case k.Role == rights.Gateway && token.Name == "":
+		return e.freeForGateway(ctx, k.Name)
+	}
+	return nil
+}
+
+// freeForNode refuses the name of a member that answers, and without a token for that name of one that may only be starting.
+func (e *Enrolment) freeForNode(ctx context.Context, name string, token meta.Token) error {
+	known, err := e.raft.Node(name)
+	if err != nil {
+		return nil
+	}
+	if _, err := e.reports.reportOf(ctx, known); err == nil {
+		return fmt.Errorf("%w: node %s is a member of the cluster and answers; take another name, or stop it first if it is to be replaced",
+			rpc.ErrExists, name)
+	}
+	if token.Name == "" {
+		return fmt.Errorf("%w: node %s is a member of the cluster that does not answer now; a machine that takes its place needs a token "+
+			"for that name (weir cluster token --name %s)", rpc.ErrExists, name, name)
+	}
+	return nil
+}
+
+// freeForGateway refuses a name that opens a group which is in use: groups belong to names.
+func (e *Enrolment) freeForGateway(ctx context.Context, name string) error {
+	for _, g := range consensus.View(e.raft, func(s *meta.State) []meta.Group { return s.HeldBy(name) }) {
+		if e.reports.Contact(ctx, g.GatewayName).State == contact.Heard {
+			return fmt.Errorf("%w: the name %s opens group %s, whose gateway runs; take another name, or a token for that one "+
+				"(weir cluster token --role gateway --name %s)", rpc.ErrExists, name, rights.Title(g), name)
+		}
+	}
+	return nil
+}
+
+// signSomewhere has the certificate of an admitted machine issued, here or at another node.
+func (e *Enrolment) signSomewhere(ctx context.Context, hash meta.TokenHash, csr []byte) (*peer.SignReply, error) {
+	req := &peer.SignRequest{Hash: hash[:], Csr: csr}
+	if e.opt.Authority != nil {
+		return e.Sign(ctx, req)
+	}
+	err := errNoAuthority
+	for _, node := range consensus.View(e.raft, (*meta.State).Nodes) {
+		if node.ID == e.raft.ID() {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(ctx, signTimeout)
+		reply, failed := port.Call(ctx, e.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*peer.SignReply, error) {
+			return peer.NewPeerClient(cc).Sign(ctx, req)
+		})
+		cancel()
+		if failed == nil {
+			return reply, nil
+		}
+		e.log.Debug("signing", "at", node.Name, "err", failed)
+	}
+	return nil, err
+}
+
+// Sign implements peer.PeerServer. What is signed stands in the State: a token that was used with this very key.
+func (e *Enrolment) Sign(ctx context.Context, r *peer.SignRequest) (*peer.SignReply, error) {
+	if e.opt.Authority == nil {
+		return nil, errNoAuthority
+	}
+	if len(r.GetHash()) != len(meta.TokenHash{}) {
+		return nil, fmt.Errorf("%w: hash of %d bytes", rpc.ErrBadRequest, len(r.GetHash()))
+	}
+	key, err := keyOf(r.GetCsr())
+	if err != nil {
+		return nil, err
+	}
+	var t meta.Token
+	err = e.raft.Wait(ctx, func(st *meta.State) (bool, error) {
+		var ok bool
+		t, ok = st.Token(meta.TokenHash(r.GetHash()))
+		return ok && t.Used(), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if t.Key != key {
+		return nil, fmt.Errorf("%w: it was used with another key", rpc.ErrToken)
+	}
+	cert, err := e.opt.Authority.Sign(r.GetCsr(), t.Role, t.Bearer)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
+	}
+	reply := &peer.SignReply{Certificate: cert}
+	if t.Role == rights.Node {
+		reply.Key, err = e.opt.Authority.Key()
+	}
+	return reply, err
+}
+
+// keyOf returns the SHA-256 of the public key in a request whose signature proves that the private one is there.
+func keyOf(csr []byte) ([sha256.Size]byte, error) {
+	r, err := x509.ParseCertificateRequest(csr)
+	if err == nil {
+		err = r.CheckSignature()
+	}
+	if err != nil {
+		return [sha256.Size]byte{}, fmt.Errorf("%w: certificate request: %w", rpc.ErrBadRequest, err)
+	}
+	return sha256.Sum256(r.RawSubjectPublicKeyInfo), nil
+}

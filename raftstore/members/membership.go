@@ -1,0 +1,208 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// votersMax is how many members vote; further ones only follow.
+const votersMax = 5
+
+// joinTimeout bounds one attempt to join; where to ask may be known better at the next.
+const joinTimeout = 10 * time.Second
+
+// Membership makes nodes members and ends that, and passes votes and the lead on. It alone changes Raft's configuration. A node goes
+//
+//	stranger -admit-> follower <-passVotes-> voter -expel-> removed
+type Membership struct {
+	ctx       context.Context // ends with the node
+	opt       *Options
+	raft      *consensus.Server
+	reports   *Reports
+	levels    *Levels
+	registrar *registrar
+	log       *slog.Logger
+
+	transfers transfers // of the lead
+}
+
+// Enter brings a node that has just started into the cluster. A sole voter elects itself at once; a new node asks to
+// join; a node whose address has changed says so.
+func (ms *Membership) Enter() {
+	members := ms.raft.Members()
+	self := slices.IndexFunc(members, func(s raft.Server) bool { return s.ID == raft.ServerID(ms.raft.ID()) })
+	if self >= 0 && len(members) == 1 {
+		ms.raft.ElectSelf()
+		return
+	}
+	if self >= 0 && members[self].Address == raft.ServerAddress(ms.raft.Address()) {
+		return
+	}
+	targets := slices.Clone(ms.opt.Join)
+	for i, m := range members {
+		if i != self {
+			targets = append(targets, string(m.Address))
+		}
+	}
+	if self < 0 && (len(members) > 0 || len(ms.opt.Join) == 0) {
+		return // removed, or waiting to be made a member
+	}
+	ms.join(targets)
+}
+
+// join asks the members at targets for membership until it is granted.
+func (ms *Membership) join(targets []string) {
+	c, err := rpc.Dial(rpc.ClientOptions{Addresses: targets, TLS: ms.opt.TLS})
+	if err != nil {
+		ms.log.Error("joining", "err", err)
+		return
+	}
+	defer func() { _ = c.Close() }() // nothing is left to do on it
+	for ms.ctx.Err() == nil {
+		for _, a := range ms.raft.HeardAt() {
+			c.Learn(a)
+		}
+		ctx, cancel := context.WithTimeout(ms.ctx, joinTimeout)
+		_, err := rpc.NewProviderClient(c).Join(ctx, &rpc.JoinRequest{Level: Level, Id: ms.raft.ID(), Name: ms.raft.Name(), Address: ms.raft.Address()})
+		cancel()
+		if err == nil {
+			ms.log.Info("joined the cluster", "through", targets)
+			return
+		}
+		ms.log.Warn("joining", "through", targets, "err", err)
+		if backoff.Sleep(ms.ctx, time.Second) != nil {
+			return
+		}
+	}
+}
+
+// Admit makes a node a member at its address, in Raft and in the State. A node of the same name with another ID is put
+// out first: its disk is gone. Nothing changes when the State would refuse the node.
+func (ms *Membership) Admit(node meta.Node) error {
+	if err := consensus.View(ms.raft, func(s *meta.State) error { return s.MayBe(node) }); err != nil {
+		return err
+	}
+	members := ms.raft.Members()
+	voters := 0
+	for _, m := range members {
+		if m.Suffrage == raft.Voter {
+			voters++
+		}
+		if port.NodeName(m) == node.Name && m.ID != raft.ServerID(node.ID) {
+			if err := ms.raft.Core().RemoveServer(m.ID, 0, consensus.ProposeTimeout).Error(); err != nil {
+				return fmt.Errorf("%w: putting out %s: %w", rpc.ErrNoQuorum, m.ID, err)
+			}
+			voters--
+		}
+	}
+	if err := ms.admitToRaft(node, members, voters); err != nil {
+		return err
+	}
+	known, ok := consensus.Try(ms.raft, func(s *meta.State) (meta.Node, bool) { return s.Node(node.Name) })
+	if ok && known == node {
+		return nil
+	}
+	_, err := ms.raft.Propose(&meta.SetNode{Node: node})
+	return err
+}
+
+func (ms *Membership) admitToRaft(node meta.Node, members []raft.Server, voters int) error {
+	id, addr := raft.ServerID(node.ID), raft.ServerAddress(node.Address)
+	for _, m := range members {
+		if m.ID == id && m.Address == addr {
+			return nil
+		}
+	}
+	i := slices.IndexFunc(members, func(m raft.Server) bool { return m.ID == id })
+	add := ms.raft.Core().AddNonvoter
+	if i >= 0 && members[i].Suffrage == raft.Voter || voters < votersMax {
+		add = ms.raft.Core().AddVoter
+	}
+	resume := func() {}
+	if i >= 0 && node.ID != ms.raft.ID() {
+		resume = ms.raft.Quiet(node)
+	}
+	f := add(id, addr, 0, consensus.ProposeTimeout)
+	resume()
+	if err := f.Error(); err != nil {
+		return fmt.Errorf("%w: admitting %s: %w", rpc.ErrNoQuorum, node.ID, err)
+	}
+	return nil
+}
+
+// Expel ends a node's membership, and its certificate. Called again after a failure it finishes what is left.
+func (ms *Membership) Expel(name string) error {
+	if name == ms.raft.Name() {
+		if len(ms.raft.Voters()) == 1 {
+			return fmt.Errorf("%w: node %s is the only one of its cluster that votes; let another join before it is removed", rpc.ErrInUse, name)
+		}
+		ms.HandOver()
+		return ms.raft.NotLeader() // the caller asks the next leader
+	}
+	found := false
+	if _, ok := consensus.Try(ms.raft, func(s *meta.State) (meta.Node, bool) { return s.Node(name) }); ok {
+		found = true
+		if _, err := ms.raft.Propose(&meta.RemoveNode{Name: name}); err != nil {
+			return err
+		}
+	}
+	for _, m := range ms.raft.Members() {
+		if port.NodeName(m) != name {
+			continue
+		}
+		found = true
+		if err := ms.registrar.removed(name); err != nil {
+			return err
+		}
+		if err := ms.raft.Core().RemoveServer(m.ID, 0, consensus.ProposeTimeout).Error(); err != nil {
+			return fmt.Errorf("%w: removing %s: %w", rpc.ErrNoQuorum, m.ID, err)
+		}
+	}
+	if !found {
+		return fmt.Errorf("%w: node %q", rpc.ErrUnknown, name)
+	}
+	return nil
+}
+
+// Establish founds the cluster if nobody has, and makes this node known at its present address. For a node that has just been elected.
+func (ms *Membership) Establish() error {
+	founded := consensus.View(ms.raft, func(s *meta.State) bool { return !s.Cluster().IsZero() })
+	if !founded {
+		_, err := ms.raft.Propose(&meta.Init{
+			Cluster: ms.raft.Cluster(), Replicas: uint32(ms.opt.ReplicationFactor), KeepLast: uint32(ms.opt.KeepLast),
+		})
+		if err != nil && !errors.Is(err, rpc.ErrExists) {
+			return fmt.Errorf("founding the cluster: %w", err)
+		}
+	}
+	if err := ms.Admit(meta.Node{Name: ms.raft.Name(), ID: ms.raft.ID(), Address: ms.raft.Address()}); err != nil {
+		return err
+	}
+	if len(consensus.View(ms.raft, (*meta.State).Nodes)) > 1 {
+		return nil // the others have to report first
+	}
+	return ms.levels.upgrade()
+}
+
+// Tend is the members' part of a round of housekeeping: their reports, votes, keys, those that are gone, and their level.
+func (ms *Membership) Tend(ctx context.Context) {
+	ms.reports.Collect(ctx)
+	if err := errors.Join(ms.passVotes(), ms.registrar.keep(ctx), ms.CleanUp()); err != nil {
+		ms.log.Info("housekeeping", "err", err)
+	}
+	if err := ms.levels.upgrade(); err != nil {
+		ms.log.Debug("housekeeping", "err", err)
+	}
+}

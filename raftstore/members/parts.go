@@ -1,0 +1,66 @@
+package members
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"log/slog"
+	"time"
+
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Options say how a node takes part. raftstore.Options describes those that it has too.
+type Options struct {
+	TLS               *tls.Config
+	Join              []string
+	ReplicationFactor int
+	KeepLast          int
+	KeepLastSet       bool // KeepLast was given
+	VoterGoneAfter    time.Duration
+
+	AuthorityCertificate []byte
+	Authority            Authority
+	Renew                func(*x509.Certificate) ([]byte, error)
+	Issued               func() []*x509.Certificate
+	Noted                meta.Roster // as the node knew it when it stopped
+
+	Report   func() *peer.ReportReply // of this node
+	Contacts *contact.Book
+	Audit    port.Audit
+	Now      func() time.Time // the wall clock
+	Clock    func() time.Time // a monotonic one
+	Logger   *slog.Logger
+}
+
+// Parts are those of this package, wired to each other. The node owns them, and hands each on to who needs it.
+type Parts struct {
+	Reports    *Reports
+	Levels     *Levels
+	Membership *Membership
+	Admission  *Admission
+	Registrar  *registrar
+	Enrolment  *Enrolment
+	Rights     rpc.RightsServer
+}
+
+// New starts nothing. What the parts do ends with ctx.
+func New(ctx context.Context, s *consensus.Server, at *port.Port, others *port.Peers, opt Options) *Parts {
+	log := opt.Logger
+	p := &Parts{}
+	p.Reports = &Reports{raft: s, peers: others, contacts: opt.Contacts, reunion: s.Reunion, report: opt.Report, clock: opt.Clock, log: log}
+	p.Levels = &Levels{raft: s, reports: p.Reports, keepLastSet: opt.KeepLastSet}
+	p.Admission = &Admission{raft: s, audit: opt.Audit, noted: opt.Noted, excused: map[meta.KeyHash]time.Time{}}
+	p.Registrar = &registrar{ctx: ctx, opt: &opt, raft: s, peers: others, admission: p.Admission, levels: p.Levels, log: log}
+	p.Admission.registrar = p.Registrar
+	p.Membership = &Membership{ctx: ctx, opt: &opt, raft: s, reports: p.Reports, levels: p.Levels, registrar: p.Registrar, log: log}
+	p.Enrolment = &Enrolment{ctx: ctx, opt: &opt, raft: s, port: at, peers: others, admission: p.Admission, registrar: p.Registrar,
+		reports: p.Reports, levels: p.Levels, log: log}
+	p.Rights = rightsServer{raft: s, admission: p.Admission, registrar: p.Registrar, membership: p.Membership, levels: p.Levels, log: log}
+	return p
+}

@@ -1,0 +1,246 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+const (
+	// RejoinTime is how long a node that was removed may join again with the same key, as one does that is emptied.
+	RejoinTime = time.Hour
+	// lookForEvery is how often callers with unknown keys can have the members asked.
+	lookForEvery = time.Second
+)
+
+// registrar changes the cluster's roster, at the leader. Safe for concurrent use.
+type registrar struct {
+	ctx       context.Context // ends with the node
+	opt       *Options
+	raft      *consensus.Server
+	peers     *port.Peers
+	admission *Admission
+	levels    *Levels
+	log       *slog.Logger
+
+	mu     sync.Mutex // from the look at the roster until its change is agreed on
+	looked time.Time
+}
+
+// census is every key that the cluster knows of.
+type census struct {
+	keys      []meta.Key
+	authority bool // cluster nodes have the authority's key
+}
+
+// own is this node's part of a census.
+func (r *registrar) own() census {
+	c := census{keys: append(r.admission.seen.list(), r.raft.Identity().Key), authority: r.opt.Authority != nil}
+	if r.opt.Issued != nil {
+		for _, cert := range r.opt.Issued() {
+			if id, err := port.IdentityOf(cert); err == nil {
+				c.keys = append(c.keys, id.Key)
+			}
+		}
+	}
+	return c
+}
+
+// count puts the roster together with what the members that answer have seen and issued.
+func (r *registrar) count(ctx context.Context) census {
+	ctx, cancel := context.WithTimeout(ctx, port.PeerStatusTimeout)
+	defer cancel()
+	nodes := consensus.View(r.raft, (*meta.State).Nodes)
+	replies := make([]*rpc.KeysReply, len(nodes))
+	var wg sync.WaitGroup
+	for i, node := range nodes {
+		if node.ID == r.raft.ID() {
+			continue
+		}
+		wg.Go(func() { // one that does not answer is asked again when a key that it knows calls
+			replies[i], _ = port.Call(ctx, r.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.KeysReply, error) {
+				return rpc.NewRightsClient(cc).Keys(ctx, &rpc.KeysRequest{})
+			})
+		})
+	}
+	wg.Wait()
+	c := r.own()
+	for _, reply := range replies {
+		c.keys, c.authority = append(c.keys, toKeys(reply.GetKeys())...), c.authority || reply.GetAuthority()
+	}
+	roster := r.Roster()
+	c.keys = roster.With(&meta.SetKeys{Keys: unlisted(roster, c.keys)}).Keys()
+	return c
+}
+
+func (r *registrar) Roster() meta.Roster { return consensus.View(r.raft, (*meta.State).Roster) }
+
+// unlisted returns the keys that a roster lacks, with the standing that it gives them.
+func unlisted(roster meta.Roster, keys []meta.Key) (out []meta.Key) {
+	for _, k := range keys {
+		if k, listed := roster.Find(k); !listed {
+			out = append(out, k)
+		}
+	}
+	return out
+}
+
+// setLocked has agreed on what cmd changes. rpc.ErrTooOld while a member is of an earlier build.
+func (r *registrar) setLocked(ctx context.Context, cmd *meta.SetKeys) error {
+	roster := r.Roster()
+	cmd.Keys = slices.DeleteFunc(cmd.Keys, func(k meta.Key) bool {
+		have, listed := roster.Find(k)
+		return listed && have == k
+	})
+	if len(cmd.Keys) == 0 && len(cmd.Bans) == 0 && (cmd.Leaked == meta.KeyHash{} || roster.Closed(cmd.Leaked)) {
+		return nil
+	}
+	if err := r.levels.RequireUpgrade(ctx); err != nil {
+		return err
+	}
+	_, err := r.raft.Propose(cmd)
+	return err
+}
+
+// LookFor lists the keys that members have seen or issued: one of them may be that of a caller.
+func (r *registrar) LookFor(ctx context.Context) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.looked) < lookForEvery {
+		return nil
+	}
+	defer func() { r.looked = time.Now() }()
+	return r.setLocked(ctx, &meta.SetKeys{Keys: r.count(ctx).keys})
+}
+
+// Enrolled takes in the key of a machine that has shown a token.
+func (r *registrar) Enrolled(ctx context.Context, k meta.Key) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.Upgraded() {
+		return nil // nothing is closed, and the key is listed when it calls
+	}
+	return r.setLocked(ctx, &meta.SetKeys{Keys: []meta.Key{k}})
+}
+
+// End gives all keys of a bearer a standing. When that is a node, and nodes have the authority's key, it can sign itself
+// others: so the roster is closed, with all keys that are known by now.
+func (r *registrar) End(ctx context.Context, b meta.Bearer, to meta.Standing) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c, now := r.count(ctx), r.opt.Now().Unix()
+	cmd := &meta.SetKeys{Keys: c.keys}
+	if b.Role == rights.Node {
+		cmd.Leaked = r.leaked(c)
+	}
+	for i, k := range cmd.Keys {
+		if k.Bearer == b && k.Standing < to {
+			cmd.Keys[i].Standing, cmd.Keys[i].Since = to, now
+		}
+	}
+	if to == meta.Revoked {
+		cmd.Bans = []meta.Ban{{Bearer: b, Before: now}}
+	}
+	return r.setLocked(ctx, cmd)
+}
+
+// leaked is the authority whose key a node that leaves may take along; zero where that is kept offline.
+func (r *registrar) leaked(c census) meta.KeyHash {
+	if !c.authority {
+		return meta.KeyHash{}
+	}
+	return r.raft.Identity().Issuer
+}
+
+// removed ends the keys of a node that is being removed.
+func (r *registrar) removed(name string) error {
+	return r.unlessTooOld(name, r.End(r.ctx, meta.Bearer{Role: rights.Node, Name: name}, meta.Removed))
+}
+
+// Replacing marks the other keys of a member as removed before node, with the key k, takes its place. They count while the name is a
+// member's, so an admission that fails locks nobody out; and joining finds the mark at any later attempt, under any leader.
+func (r *registrar) Replacing(ctx context.Context, node meta.Node, k meta.Key) error {
+	if before, _ := r.raft.Node(node.Name); before.ID == "" || before.ID == node.ID {
+		return nil
+	}
+	if err := consensus.View(r.raft, func(s *meta.State) error { return s.MayBe(node) }); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	cmd := &meta.SetKeys{Keys: r.count(ctx).keys}
+	for i, o := range cmd.Keys {
+		if o.Bearer == k.Bearer && o.Hash != k.Hash && o.Standing == meta.Accepted {
+			cmd.Keys[i].Standing, cmd.Keys[i].Since = meta.Removed, r.opt.Now().Unix()
+		}
+	}
+	return r.unlessTooOld(k.Name, r.setLocked(ctx, cmd))
+}
+
+// joining makes k the only key of its node, if that takes the place of another machine or comes back after its removal.
+func (r *registrar) joining(ctx context.Context, k meta.Key) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	removed := slices.ContainsFunc(r.Roster().Keys(), func(o meta.Key) bool { return o.Bearer == k.Bearer && o.Standing == meta.Removed })
+	if !removed {
+		return nil
+	}
+	c := r.count(ctx)
+	cmd := &meta.SetKeys{Keys: c.keys}
+	for i, o := range cmd.Keys {
+		if o.Hash == k.Hash {
+			cmd.Keys[i] = k
+		} else if o.Bearer == k.Bearer && o.Standing != meta.Revoked {
+			cmd.Keys[i].Standing, cmd.Keys[i].Since, cmd.Leaked = meta.Revoked, r.opt.Now().Unix(), r.leaked(c)
+		}
+	}
+	return r.unlessTooOld(k.Name, r.setLocked(ctx, cmd))
+}
+
+// unlessTooOld lets members change in a cluster that is being updated.
+func (r *registrar) unlessTooOld(name string, err error) error {
+	if errors.Is(err, rpc.ErrTooOld) {
+		r.log.Warn("the certificate of a machine that has left was not ended; run weir cluster revoke when all nodes are updated", "name", name, "err", err)
+		return nil
+	}
+	return err
+}
+
+// keep is the registrar's part of housekeeping: it revokes the keys of removed nodes whose time is over, lists those that have
+// called, and has agreed on who has held groups.
+func (r *registrar) keep(ctx context.Context) error {
+	if !r.Upgraded() || !r.mu.TryLock() {
+		return nil
+	}
+	defer r.mu.Unlock()
+	roster := r.Roster()
+	cmd := &meta.SetKeys{Keys: unlisted(roster, r.admission.seen.list())}
+	for _, k := range roster.Keys() {
+		if k.Standing == meta.Removed && r.opt.Now().Sub(time.Unix(k.Since, 0)) > RejoinTime && !r.admission.known(k.Bearer) {
+			k.Standing = meta.Revoked
+			cmd.Keys = append(cmd.Keys, k)
+		}
+	}
+	if err := r.setLocked(ctx, cmd); err != nil {
+		return err
+	}
+	for _, cmd := range consensus.View(r.raft, (*meta.State).HoldersToAgree) {
+		if _, err := r.raft.Propose(cmd); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *registrar) Upgraded() bool { return consensus.View(r.raft, (*meta.State).Level) >= LevelLocks }

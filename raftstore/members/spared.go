@@ -1,0 +1,84 @@
+package members
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+const (
+	// sparedTimeout is how long the others get to take in what was committed before a member is asked to leave.
+	sparedTimeout = 8 * time.Second
+	sparedDelay   = 100 * time.Millisecond
+)
+
+// spared returns nil once a quorum of each group's replicas, or all that are left, have verified what is committed now
+// without the member called name, and the reason for which its removal would let the loss of another node lose points
+// otherwise (G4).
+func (ms *Membership) spared(ctx context.Context, name string) error {
+	newest := ms.newestOf(name)
+	for until := time.Now().Add(sparedTimeout); ; {
+		ms.reports.Collect(ms.ctx) // a look that the caller's end cuts off would have nobody answer
+		err := ms.lacking(name, newest)
+		if err == nil || time.Now().After(until) || backoff.Sleep(ctx, sparedDelay) != nil {
+			return err
+		}
+	}
+}
+
+// newestOf returns the newest point of each group that a member holds.
+func (ms *Membership) newestOf(name string) map[ident.GroupID]uint64 {
+	newest := map[ident.GroupID]uint64{}
+	ms.raft.Read(func(s *meta.State) {
+		for _, g := range s.Groups() {
+			if g.Points > 0 && slices.Contains(g.Replicas, name) {
+				newest[g.ID] = g.Number
+			}
+		}
+	})
+	return newest
+}
+
+// lacking names the first group of which too few replicas but the member called name have a point.
+func (ms *Membership) lacking(name string, newest map[ident.GroupID]uint64) (err error) {
+	ms.raft.Read(func(s *meta.State) {
+		nodes := NodeIDs(s)
+		for _, g := range s.Groups() {
+			number, held := newest[g.ID]
+			if err != nil || !held || !slices.Contains(g.Replicas, name) {
+				continue
+			}
+			err = ms.lackingOf(g, name, number, nodes)
+		}
+	})
+	return err
+}
+
+func (ms *Membership) lackingOf(g meta.Group, name string, number uint64, nodes map[string]string) error {
+	have, others := 0, []string(nil)
+	for _, other := range g.Replicas {
+		id := nodes[other]
+		switch at := ms.reports.Verified(id, g.ID); {
+		case other == name:
+		case !ms.reports.Answers(id):
+			others = append(others, other+" does not answer")
+		case at < number:
+			others = append(others, fmt.Sprintf("%s has taken in point %d", other, at))
+		default:
+			have++
+		}
+	}
+	need := min(meta.Quorum(len(g.Replicas)), len(g.Replicas)-1)
+	if have >= need {
+		return nil
+	}
+	return fmt.Errorf("%w: without node %s point %d of group %s is whole on %d nodes, and has to be on %d (%s); wait until they have it, "+
+		"or force it: the loss of one more node can lose committed points then", rpc.ErrInUse, name, number, g.Name, have, need, strings.Join(others, ", "))
+}

@@ -1,0 +1,68 @@
+package port
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+
+	"google.golang.org/grpc/credentials"
+	grpcpeer "google.golang.org/grpc/peer"
+
+	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+type callerKey struct{}
+
+// Caller returns who makes the call.
+func Caller(ctx context.Context) Identity {
+	id, _ := ctx.Value(callerKey{}).(Identity)
+	return id
+}
+
+// Identify returns the context of a gRPC call, in which Caller finds who makes it.
+func Identify(ctx context.Context) (context.Context, error) {
+	id, err := callerOf(ctx)
+	return context.WithValue(ctx, callerKey{}, id), err
+}
+
+func callerOf(ctx context.Context) (Identity, error) {
+	p, ok := grpcpeer.FromContext(ctx)
+	if !ok {
+		return Identity{}, errors.New("call without a peer")
+	}
+	info, ok := p.AuthInfo.(credentials.TLSInfo)
+	if !ok {
+		return Identity{}, errors.New("call without TLS")
+	}
+	return peerIdentity(tls.ConnectionState(info.State))
+}
+
+func RequireNode(ctx context.Context) error {
+	if id := Caller(ctx); id.Role != rights.Node {
+		return fmt.Errorf("%w: this call is for nodes, the caller is %s %s", rpc.ErrBadRequest, id.Role, id.Name)
+	}
+	return nil
+}
+
+// Credentials are transport credentials for connections that have their TLS handshake behind them.
+type Credentials struct {
+	credentials.TransportCredentials
+}
+
+func (Credentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	t, ok := conn.(*Conn)
+	if !ok {
+		return nil, nil, fmt.Errorf("connection of type %T did not come through the port", conn)
+	}
+	return conn, credentials.TLSInfo{
+		State:          t.ConnectionState(),
+		CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity},
+	}, nil
+}
+
+func (s Credentials) Clone() credentials.TransportCredentials {
+	return Credentials{s.TransportCredentials.Clone()}
+}

@@ -1,0 +1,141 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/members"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// sessionService gives gateways their terms, and makes points of their commits. It guards each group's turn to change its owner.
+type sessionService struct {
+	raft   *consensus.Server
+	levels *members.Levels
+	wire   *packService
+	now    func() time.Time
+	fault  func(step) error
+	log    *slog.Logger
+
+	opening groupLocks // from the look at whom a group belongs to until it belongs to somebody else
+}
+
+func (s *sessionService) OpenSession(ctx context.Context, r *rpc.OpenSessionRequest) (*rpc.OpenSessionReply, error) {
+	cmd, err := openCommand(r)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.raft.RequireLeader(ctx); err != nil {
+		return nil, err
+	}
+	granted, err := s.grant(ctx, cmd, r)
+	if err != nil {
+		return nil, err
+	}
+	head, err := consensus.Try(s.raft, func(st *meta.State) (meta.Entry, error) { return st.Head(cmd.Group) })
+	if err != nil {
+		return nil, err
+	}
+	cluster := s.raft.Cluster()
+	reply := &rpc.OpenSessionReply{
+		Cluster: cluster.UUID[:], Term: granted.Term, Head: rpc.FromPoint(head.Point), FormatMax: s.levels.GroupFormat(ctx),
+	}
+	if !head.Point.IsZero() {
+		c, err := head.Commit()
+		if err != nil {
+			return nil, fmt.Errorf("head of group %s: %w", cmd.Group, err)
+		}
+		reply.Volumes = fromVolumes(c.Volumes)
+	}
+	s.log.Info("session opened", "group", cmd.Group, "gateway", cmd.GatewayName, "term", granted.Term,
+		"head", head.Point, "takeover", cmd.Takeover)
+	return reply, nil
+}
+
+// grant gives a gateway a term of its own, if it may have one. Only the leader does, for each group one at a time, so that nobody
+// takes it between the look at it and the grant.
+func (s *sessionService) grant(ctx context.Context, cmd *meta.OpenSession, r *rpc.OpenSessionRequest) (meta.Result, error) {
+	defer s.opening.lock(cmd.Group)()
+	if err := s.checkOwner(cmd, r); err != nil {
+		return meta.Result{}, err
+	}
+	if err := stillAllowed(ctx); err != nil {
+		return meta.Result{}, err
+	}
+	if err := s.welcome(cmd, r); err != nil {
+		return meta.Result{}, err
+	}
+	return s.raft.Propose(cmd)
+}
+
+// checkOwner refuses to take a group from another gateway than the caller means: rpc.ErrOwned.
+func (s *sessionService) checkOwner(cmd *meta.OpenSession, r *rpc.OpenSessionRequest) error {
+	if len(r.GetHolder()) == 0 {
+		return nil
+	}
+	want, err := rpc.ToUUID(r.GetHolder())
+	if err != nil {
+		return fmt.Errorf("holder: %w", err)
+	}
+	if err := s.raft.Barrier(); err != nil { // a grant whose outcome was not known may have been agreed on
+		return s.raft.NotLeader()
+	}
+	have, name := consensus.Try(s.raft, func(st *meta.State) (ident.UUID, string) { return st.Holder(cmd.Group) })
+	if !have.IsZero() && have != want && have != cmd.Gateway { // nobody's, or its own: an answer was lost
+		return fmt.Errorf("%w: group %s belongs to %s (%s), not to %s any more", rpc.ErrOwned, cmd.Group, name, have, want)
+	}
+	return nil
+}
+
+// welcome refuses a gateway whose history is not the group's, before a term is granted to it: whoever holds the group
+// goes on.
+func (s *sessionService) welcome(cmd *meta.OpenSession, r *rpc.OpenSessionRequest) error {
+	known, err := rpc.ToPoint(r.GetKnownHead())
+	if err != nil {
+		return fmt.Errorf("known head: %w", err)
+	}
+	sent, err := rpc.ToPoint(r.GetSent())
+	if err != nil {
+		return fmt.Errorf("sent point: %w", err)
+	}
+	s.raft.Read(func(st *meta.State) {
+		if err = st.MayOpen(cmd); err == nil && !r.GetReplace() {
+			err = st.MayContinue(cmd, known, sent, r.GetApart(), r.GetTerm())
+		}
+		if _, unknown := st.Group(cmd.Group); err == nil && unknown != nil && st.GroupCount() >= rpc.MaxGroups {
+			err = fmt.Errorf("%w: a cluster has at most %d groups", rpc.ErrFull, rpc.MaxGroups)
+		}
+		if errors.Is(err, rpc.ErrOwned) && st.Forgot(cmd, r.GetTerm()) {
+			err = fmt.Errorf("%w: this gateway had session %d; now %v", rpc.ErrForgotten, r.GetTerm(), err)
+		}
+	})
+	return s.raft.Refusal(err)
+}
+
+func openCommand(r *rpc.OpenSessionRequest) (*meta.OpenSession, error) {
+	cmd := &meta.OpenSession{GroupName: r.GetGroupName(), GatewayName: r.GetGatewayName(), Takeover: r.GetTakeover()}
+	var err error
+	if cmd.Group, err = rpc.ToGroup(r.GetGroup()); err != nil {
+		return nil, err
+	}
+	if cmd.Gateway, err = rpc.ToUUID(r.GetGateway()); err != nil {
+		return nil, fmt.Errorf("gateway: %w", err)
+	}
+	if len(r.GetCluster()) > 0 {
+		u, err := rpc.ToUUID(r.GetCluster())
+		if err != nil {
+			return nil, fmt.Errorf("cluster: %w", err)
+		}
+		cmd.Cluster = ident.ClusterID{UUID: u}
+	}
+	if err := meta.CheckText("group name", cmd.GroupName); err != nil {
+		return nil, err
+	}
+	return cmd, meta.CheckText("gateway name", cmd.GatewayName)
+}

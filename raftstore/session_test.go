@@ -1,0 +1,60 @@
+package raftstore
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// TestTakenFromOneGateway: of many gateways that take a group from the same one at once, one gets it; it may ask again when the answer
+// was lost, and the others are told whose the group is.
+func TestTakenFromOneGateway(t *testing.T) {
+	c := startCluster(t, 3)
+	first := c.gateway()
+	first.mustOpen()
+	first.commit("")
+	calls := rpc.NewProviderClient(first.cl)
+	take := func(id ident.UUID) error {
+		_, err := calls.OpenSession(first.ctx(), &rpc.OpenSessionRequest{
+			Group: first.group.UUID[:], Gateway: id[:], GatewayName: "gw", Takeover: true, Replace: true, Holder: first.id[:],
+		})
+		return err
+	}
+	var wg sync.WaitGroup
+	var winner atomic.Pointer[ident.UUID]
+	for range 16 {
+		wg.Go(func() {
+			id := ident.NewUUID()
+			switch err := take(id); {
+			case err == nil && !winner.CompareAndSwap(nil, &id):
+				t.Errorf("%s and %s both took the group from one gateway", id, winner.Load())
+			case err != nil && !errors.Is(err, rpc.ErrOwned):
+				t.Error(err)
+			}
+		})
+	}
+	wg.Wait()
+	if winner.Load() == nil {
+		t.Fatal("nobody got the group")
+	}
+	if err := take(*winner.Load()); err != nil {
+		t.Errorf("the same gateway again: %v", err)
+	}
+}
+
+// TestOpeningWaitsForItsOwnGroup: while a session of one group is being opened, however long that takes, those of others are.
+func TestOpeningWaitsForItsOwnGroup(t *testing.T) {
+	c := startCluster(t, 1)
+	slow, other := c.gateway(), c.gateway()
+	unlock := c.nodes["n1"].services.sessions.opening.lock(slow.group)
+	other.mustOpen()
+	unlock()
+	slow.mustOpen()
+	if n := len(c.nodes["n1"].services.sessions.opening.locks); n != 0 {
+		t.Errorf("%d locks are left", n)
+	}
+}
