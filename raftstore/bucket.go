@@ -111,7 +111,7 @@ func (p *sharedPacks) identity(ctx context.Context) (ident.UUID, error) {
 	if consensus.View(p.raft, (*meta.State).Cluster).IsZero() {
 		return ident.UUID{}, fmt.Errorf("%w: this node does not know yet what the cluster has agreed on", rpc.ErrNoQuorum)
 	}
-	agreed := consensus.View(p.raft, (*meta.State).Bucket)
+	agreed := consensus.View(p.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() })
 	p.mu.Lock()
 	id := p.id
 	p.mu.Unlock()
@@ -165,13 +165,13 @@ func (p *sharedPacks) name(ctx context.Context) error {
 	p.mu.Lock()
 	known := !p.id.IsZero()
 	p.mu.Unlock()
-	if known || !consensus.View(p.raft, (*meta.State).Bucket).IsZero() {
+	if known || !consensus.View(p.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() }).IsZero() {
 		return nil
 	}
 	if err := errors.Join(p.forgotten(ctx), p.raft.Consistent(ctx)); err != nil {
 		return err
 	}
-	id, err := p.Bucket.Identity(ctx, consensus.View(p.raft, (*meta.State).Bucket).IsZero())
+	id, err := p.Bucket.Identity(ctx, consensus.View(p.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() }).IsZero())
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.id = id

@@ -41,7 +41,7 @@ func (c *testCluster) inBucket() {
 }
 
 func (c *testCluster) objects() []meta.Object {
-	return consensus.View(c.nodes[c.leader()].raft, (*meta.State).Objects)
+	return consensus.View(c.nodes[c.leader()].raft, func(st *meta.State) []meta.Object { return st.Objects.All() })
 }
 
 // TestBucket keeps the packs of three nodes in a bucket, loses a node with its disk, and puts another in its place: every
@@ -183,7 +183,9 @@ func TestOtherBucket(t *testing.T) {
 	opt.Bucket.client = other
 	c.openWith(wrong, opt)
 	n := c.nodes[wrong]
-	eventually(t, "the node knows of the cluster's bucket", func() bool { return !consensus.View(n.raft, (*meta.State).Bucket).IsZero() })
+	eventually(t, "the node knows of the cluster's bucket", func() bool {
+		return !consensus.View(n.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() }).IsZero()
+	})
 	if err := n.ProbeBucket(t.Context()); !errors.Is(err, errOtherBucket) {
 		t.Errorf("probe of another bucket: %v", err)
 	}

@@ -81,7 +81,7 @@ func TestBucketServer(t *testing.T) {
 	w.sameEverywhere(c, all.Point())
 	c.inBucket()
 	eventually(t, "space is freed in the bucket", func() bool {
-		known := consensus.View(c.nodes[c.leader()].raft, (*meta.State).Objects)
+		known := consensus.View(c.nodes[c.leader()].raft, func(st *meta.State) []meta.Object { return st.Objects.All() })
 		return known[0].Newest >= 8 && len(s.Objects("/packs/")) == len(known)
 	})
 	w.sameEverywhere(c, w.epoch(""))

@@ -107,7 +107,7 @@ func (s *store) BucketUse() *BucketUse {
 		u.Waiting, u.Untold = c.LocalBytes(), c.Untold()
 	}
 	s.raft.Read(func(st *meta.State) {
-		for _, o := range st.Objects() {
+		for _, o := range st.Objects.All() {
 			u.Objects++
 			u.Bytes += int64(o.Size)
 		}

@@ -37,7 +37,7 @@ func (s *sessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 		return nil, err
 	}
 	if !repeat {
-		p, err := consensus.Try(s.raft, func(st *meta.State) (replicaNodes, error) { return replicasOf(st, c.Group) })
+		p, err := consensus.Try(s.raft, func(st *meta.State) (meta.Replicas, error) { return st.ReplicasOf(c.Group) })
 		if err != nil {
 			return nil, err
 		}
@@ -91,7 +91,7 @@ func (s *sessionService) madeAnyway(term uint64, c *chain.Commit, missing error)
 // agreed says what the time that it took to agree was waited for: other nodes, or the disk of the only one.
 func (s *sessionService) agreed(took time.Duration) rpc.Spent {
 	alone := false
-	s.raft.Read(func(st *meta.State) { alone = len(st.Nodes()) == 1 })
+	s.raft.Read(func(st *meta.State) { alone = len(st.Members.All()) == 1 })
 	if alone {
 		return rpc.Spent{Disk: took}
 	}
@@ -99,7 +99,7 @@ func (s *sessionService) agreed(took time.Duration) rpc.Spent {
 }
 
 // putInline brings the packs that came with the commit to a quorum, and tells what was waited for.
-func (s *sessionService) putInline(ctx context.Context, p replicaNodes, c *chain.Commit, r *rpc.CommitRequest) (rpc.Spent, error) {
+func (s *sessionService) putInline(ctx context.Context, p meta.Replicas, c *chain.Commit, r *rpc.CommitRequest) (rpc.Spent, error) {
 	named := make(map[pack.ID]bool, len(c.Packs))
 	for _, ref := range c.Packs {
 		named[ref.ID] = true
@@ -144,7 +144,8 @@ func (s *sessionService) commit(ctx context.Context, term uint64, c *chain.Commi
 		if err := s.fault(stepCounted); err != nil {
 			return meta.Entry{}, err
 		}
-		r, err := s.raft.Propose(shifted(meta.Commit{Group: c.Group, Term: term, Data: data, Acks: t.acks, Masks: t.compact()}, shift))
+		acks, masks := t.Proof()
+		r, err := s.raft.Propose(shifted(meta.Commit{Group: c.Group, Term: term, Data: data, Acks: acks, Masks: masks}, shift))
 		if errors.Is(err, meta.ErrOldAcks) && round < acksRounds {
 			continue
 		}

@@ -25,7 +25,7 @@ func (s *diskService) RemoveDisk(ctx context.Context, r *rpc.RemoveDiskRequest) 
 	if err := s.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
-	d, there := consensus.Try(s.raft, func(st *meta.State) (meta.Disk, bool) { return st.Disk(id) })
+	d, there := consensus.Try(s.raft, func(st *meta.State) (meta.Disk, bool) { return st.Disks.Get(id) })
 	if was := r.GetWas(); !there && was != nil {
 		return &rpc.RemoveDiskReply{Still: s.stillAt(ctx, meta.Disk{ID: id, Node: was.GetNode(), Place: was.GetPlace()}, true)}, nil
 	}
@@ -71,7 +71,7 @@ const letGoMax = 20 * time.Second
 // stillAt waits until the node of a disk that was removed has let go of it, and says why it may not have, or that it left the disk
 // between two points; again: that was said before. A node that was removed from the cluster writes no more.
 func (s *diskService) stillAt(ctx context.Context, d meta.Disk, again bool) string {
-	if _, member := consensus.Try(s.raft, func(st *meta.State) (meta.Node, bool) { return st.Node(d.Node) }); !member {
+	if _, member := consensus.Try(s.raft, func(st *meta.State) (meta.Node, bool) { return st.Members.Named(d.Node) }); !member {
 		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, letGoMax)

@@ -67,7 +67,7 @@ func (s *diskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.Disk
 	}
 	var disks []meta.Disk
 	others := make(map[string]bool)
-	for _, d := range consensus.View(s.raft, (*meta.State).Disks) {
+	for _, d := range consensus.View(s.raft, func(st *meta.State) []meta.Disk { return st.Disks.All() }) {
 		if !group.IsZero() && d.Group != group || port.Forwarded(ctx) && d.Node != s.raft.Name() {
 			continue
 		}
@@ -194,7 +194,7 @@ func atDisk[Rep any](ctx context.Context, s *diskService, id []byte, ask func(co
 	if err != nil {
 		return nil, fmt.Errorf("disk: %w", err)
 	}
-	d, ok := consensus.Try(s.raft, func(st *meta.State) (meta.Disk, bool) { return st.Disk(uuid) })
+	d, ok := consensus.Try(s.raft, func(st *meta.State) (meta.Disk, bool) { return st.Disks.Get(uuid) })
 	switch {
 	case !ok:
 		return nil, fmt.Errorf("%w: disk %s", rpc.ErrUnknown, uuid)

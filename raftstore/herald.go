@@ -78,18 +78,14 @@ func (l *herald) follows(g ident.GroupID) bool { return l.state.Follows(l.node, 
 func (l *herald) start(g ident.GroupID) {
 	l.following[g] = true
 	l.changed[g] = true
-	chain, err := l.state.Chain(g)
-	if err != nil {
-		l.log.Error("group to follow is unknown", "group", g, "err", err)
-		return
-	}
+	chain := l.state.PointsOf(g).Chain()
 	l.entries = append(l.entries, l.decode(chain)...)
 }
 
 // Restored implements consensus.Observer.
 func (l *herald) Restored(s *meta.State) {
 	l.state = s
-	l.removal.skip(s.Freed())
+	l.removal.skip(s.Packs.Freed())
 	l.objects.restored(s)
 	l.entries, l.forgotten = nil, nil
 	for g := range l.following {
@@ -161,11 +157,7 @@ func (l *herald) reconcile(g ident.GroupID, kept map[ident.GroupID][]replica.Ent
 		}
 		return
 	}
-	history, err := l.state.History(g)
-	if err != nil {
-		l.log.Error("points of a followed group", "group", g, "err", err)
-		return
-	}
+	history := l.state.PointsOf(g).History()
 	numbers := history.Numbers()
 	kept[g] = make([]replica.Entry, len(numbers))
 	for i, n := range numbers {
@@ -190,7 +182,7 @@ func (l *herald) sweep(kept map[ident.GroupID][]replica.Entry) {
 
 func (l *herald) ownDisks() []replica.DiskSpec {
 	var specs []replica.DiskSpec
-	for _, d := range l.state.Disks() {
+	for _, d := range l.state.Disks.All() {
 		if d.Node == l.node {
 			specs = append(specs, diskSpec(d))
 		}
@@ -221,7 +213,7 @@ func (w *objectNews) agreed(s *meta.State, r meta.Result) {
 		w.changed = append(w.changed, sharedObject(r.Object))
 	}
 	for _, no := range r.Marked {
-		if o, ok := s.Object(no); ok {
+		if o, ok := s.Objects.Numbered(no); ok {
 			w.changed = append(w.changed, sharedObject(o))
 		} else {
 			w.gone = append(w.gone, no|storepack.Shared)
@@ -231,7 +223,7 @@ func (w *objectNews) agreed(s *meta.State, r meta.Result) {
 
 func (w *objectNews) restored(s *meta.State) {
 	*w = objectNews{all: true}
-	for _, o := range s.Objects() {
+	for _, o := range s.Objects.All() {
 		w.changed = append(w.changed, sharedObject(o))
 	}
 }

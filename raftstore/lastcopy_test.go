@@ -85,7 +85,7 @@ func TestAutopilotLastCopy(t *testing.T) {
 	delete(c.addrs, dead)
 	eventually(t, "the leader notices", func() bool { return !n.members.Reports.Answers(id) })
 	known := func() bool {
-		_, ok := consensus.Try(n.raft, func(s *meta.State) (meta.Node, bool) { return s.Node(dead) })
+		_, ok := consensus.Try(n.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(dead) })
 		return ok
 	}
 	for range 3 {

@@ -66,7 +66,7 @@ func (s *lockService) SetLock(ctx context.Context, r *rpc.SetLockRequest) (*rpc.
 			return nil, err
 		}
 	}
-	reply.LockedPoints = consensus.View(s.raft, func(st *meta.State) uint32 { return uint32(len(st.Locked(id))) })
+	reply.LockedPoints = consensus.View(s.raft, func(st *meta.State) uint32 { return uint32(len(st.PointsOf(id).Locked())) })
 	return reply, nil
 }
 

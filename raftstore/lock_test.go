@@ -129,7 +129,7 @@ func TestLockClockCountsOnlyWhatItSaw(t *testing.T) {
 	pass(5 * time.Hour)
 	clock, now = lockClock{}, now.Add(100*time.Hour) // another leader, after the cluster stood still
 	pass(5 * time.Hour)
-	if left := m.s.LockedFor(m.g.group, 1); left < 62*time.Hour || left > 62*time.Hour+2*tickInterval {
+	if left := m.s.PointsOf(m.g.group).LockedFor(1); left < 62*time.Hour || left > 62*time.Hour+2*tickInterval {
 		t.Errorf("after 10 of 72 hours %v are left", left)
 	}
 }

@@ -58,7 +58,7 @@ func TestTransfer(t *testing.T) {
 // idOf is the server ID of a node, alive or not.
 func (c *testCluster) idOf(name string) string {
 	c.t.Helper()
-	node, _ := consensus.Try(c.nodes[c.leader()].raft, func(s *meta.State) (meta.Node, bool) { return s.Node(name) })
+	node, _ := consensus.Try(c.nodes[c.leader()].raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(name) })
 	return node.ID
 }
 
@@ -136,7 +136,7 @@ func TestRebalance(t *testing.T) {
 	moved := 0
 	for id, old := range before {
 		now := after[id]
-		ideal := consensus.View(c.nodes[c.leader()].raft, func(s *meta.State) []string { return s.Ideal(id) })
+		ideal := consensus.View(c.nodes[c.leader()].raft, func(s *meta.State) []string { return s.Members.Ideal(id) })
 		if slices.Contains(ideal, "n5") == slices.Equal(old, now) {
 			t.Errorf("group on %v, was on %v, should be on %v", now, old, ideal)
 		}
@@ -194,7 +194,7 @@ func TestAutopilot(t *testing.T) {
 	n := c.nodes[leader]
 	eventually(t, "the dead node is removed", func() bool {
 		c.ahead.Add(int64(2 * meta.GraceMin))
-		_, known := consensus.Try(n.raft, func(s *meta.State) (meta.Node, bool) { return s.Node(dead) })
+		_, known := consensus.Try(n.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(dead) })
 		return !known
 	})
 	c.balanced()
@@ -207,7 +207,7 @@ func TestAutopilot(t *testing.T) {
 	if err := n.members.Membership.CleanUp(); err != nil {
 		t.Error(err)
 	}
-	if _, known := consensus.Try(n.raft, func(s *meta.State) (meta.Node, bool) { return s.Node(second) }); !known {
+	if _, known := consensus.Try(n.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(second) }); !known {
 		t.Error("with two nodes left the third was removed")
 	}
 }

@@ -113,7 +113,7 @@ func TestNewAddress(t *testing.T) {
 		node := c.nodes[moved]
 		eventually(t, "the others know the new address", func() bool {
 			for _, o := range c.nodes {
-				known, _ := consensus.Try(o.raft, func(s *meta.State) (meta.Node, bool) { return s.Node(moved) })
+				known, _ := consensus.Try(o.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(moved) })
 				if known.Address != node.Address() {
 					return false
 				}
@@ -202,7 +202,7 @@ func TestSnapshotTravels(t *testing.T) {
 	var states [][]byte
 	for _, n := range c.nodes {
 		eventually(t, "all have applied the same", func() bool {
-			return consensus.View(n.raft, func(s *meta.State) bool { h, err := s.Head(w.group); return err == nil && h.Point == head })
+			return consensus.View(n.raft, func(s *meta.State) bool { return s.PointsOf(w.group).Head().Point == head })
 		})
 	}
 	eventually(t, "equal states", func() bool {

@@ -121,12 +121,12 @@ func (k *objectKeeper) unanimous(s *meta.State, pick func(members.ObjectReport) 
 	any, by := k.reports.ObjectsSaid(pick)
 	var out []meta.Object
 	for _, no := range any {
-		o, ok := s.Object(no)
+		o, ok := s.Objects.Numbered(no)
 		if !ok || !fits(o) {
 			continue
 		}
 		all := true
-		for _, node := range s.Nodes() {
+		for _, node := range s.Members.All() {
 			if s.Follows(node.Name, o.Group) && !contains(by[node.ID], no) {
 				all = false
 			}
@@ -148,7 +148,7 @@ func (k *objectKeeper) markObjects() []meta.Command {
 		}
 		needed, _ := k.reports.ObjectsSaid(func(r members.ObjectReport) []uint32 { return r.Needed })
 		for _, no := range needed {
-			if o, ok := s.Object(no); ok && o.Condemned {
+			if o, ok := s.Objects.Numbered(no); ok && o.Condemned {
 				spare.Numbers = append(spare.Numbers, no)
 			}
 		}
@@ -238,7 +238,7 @@ func (k *objectKeeper) deleteStrays(ctx context.Context) error {
 	}
 	ban := &meta.BanObjects{}
 	err := k.shared.List(ctx, func(f bucket.Found) error {
-		if f.Age < k.bucket.strayAge || consensus.View(k.raft, func(s *meta.State) bool { return s.KnowsObject(f.ID) }) {
+		if f.Age < k.bucket.strayAge || consensus.View(k.raft, func(s *meta.State) bool { return s.Objects.Knows(f.ID) }) {
 			return nil
 		}
 		if ban.IDs = append(ban.IDs, f.ID); len(ban.IDs) == objectsPerRound {

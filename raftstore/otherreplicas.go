@@ -35,11 +35,11 @@ func elsewhere[Rep any](ctx context.Context, r *otherReplicas, p ident.Point, wh
 	ask func(context.Context, rpc.ProviderClient) (Rep, error),
 ) (Rep, error) {
 	var none Rep
-	at, err := consensus.Try(r.raft, func(st *meta.State) (replicaNodes, error) { return replicasOf(st, p.Group) })
+	at, err := consensus.Try(r.raft, func(st *meta.State) (meta.Replicas, error) { return st.ReplicasOf(p.Group) })
 	if err != nil {
 		return none, err
 	}
-	for _, node := range at.nodes {
+	for _, node := range at {
 		if node.ID == r.raft.ID() {
 			continue
 		}
@@ -86,12 +86,12 @@ func (r *otherReplicas) Extents(ctx context.Context, p ident.Point, v ident.Volu
 // fetch gets a wire pack from another node that has it. When none of the group's replicas can be asked now, the error
 // is theirs; when all were asked and none has it, packs.ErrNotFound.
 func (r *otherReplicas) fetch(ctx context.Context, group ident.GroupID, id pack.ID) ([]byte, error) {
-	p, err := consensus.Try(r.raft, func(s *meta.State) (replicaNodes, error) { return replicasOf(s, group) })
+	p, err := consensus.Try(r.raft, func(s *meta.State) (meta.Replicas, error) { return s.ReplicasOf(group) })
 	if err != nil {
 		return nil, err
 	}
 	var errs []error
-	for _, from := range p.nodes {
+	for _, from := range p {
 		if from.ID == r.raft.ID() {
 			continue
 		}

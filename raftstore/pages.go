@@ -91,7 +91,7 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 	}
 	p.reply.Newest = g.Number
 	if p.ask.GetCalled() != "" {
-		e, err := st.Called(id, p.ask.GetCalled())
+		e, err := st.PointsOf(id).Called(p.ask.GetCalled())
 		if errors.Is(err, rpc.ErrUnknown) {
 			return nil
 		}
@@ -101,7 +101,7 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 		return err
 	}
 	if p.ask.GetOutline() {
-		points, named, err := st.Outline(id, outlinePoints, outlineNames)
+		points, named := st.PointsOf(id).Outline(outlinePoints, outlineNames)
 		p.reply.Kept, p.reply.Named = uint64(g.Points), uint64(named)
 		for i := 0; i < len(points) && err == nil; i++ {
 			_, err = p.put(st, points[i], verified)
@@ -110,7 +110,7 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 	}
 	first := len(p.reply.Points)
 	var failed error
-	err = st.Back(id, p.ask.GetBefore(), func(e meta.Entry) bool {
+	st.PointsOf(id).Back(p.ask.GetBefore(), func(e meta.Entry) bool {
 		if p.limit > 0 && len(p.reply.Points)-first == p.limit {
 			p.reply.More = true
 			return false
@@ -120,7 +120,7 @@ func (p *page) add(st *meta.State, id ident.GroupID, verified uint64) error {
 		return fits && failed == nil
 	})
 	slices.Reverse(p.reply.Points[first:])
-	return errors.Join(err, failed)
+	return failed
 }
 
 // put adds a point if it fits. The first one always does: a point has at most some thousand volumes.
@@ -130,7 +130,7 @@ func (p *page) put(st *meta.State, e meta.Entry, verified uint64) (fits bool, er
 		return false, err
 	}
 	info.Verified = e.Number <= verified
-	info.LockedSeconds = uint64(st.LockedFor(e.Point.Group, e.Number).Seconds())
+	info.LockedSeconds = uint64(st.PointsOf(e.Point.Group).LockedFor(e.Number).Seconds())
 	if p.ask.GetBrief() {
 		info.Volumes = nil
 	}

@@ -41,7 +41,7 @@ func manyPoints(t *testing.T, volumes, points int) (*meta.State, ident.GroupID) 
 		if i%100 == 0 {
 			c.Name = fmt.Sprintf("point-%d", i)
 		}
-		head = apply(&meta.Commit{Group: g, Term: term, Data: c.Encode(), Acks: []meta.Ack{{Node: "a/1", Freed: st.Freed()}}}).Point.Point
+		head = apply(&meta.Commit{Group: g, Term: term, Data: c.Encode(), Acks: []meta.Ack{{Node: "a/1", Freed: st.Packs.Freed()}}}).Point.Point
 	}
 	return st, g
 }

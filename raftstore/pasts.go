@@ -88,7 +88,7 @@ func (p *pasts) add(ctx context.Context, g ident.GroupID) error {
 	}
 	p.told = append(p.told, s)
 	p.index = append(p.index, index.Past{Group: g, In: r, Catalogues: func(f func(uint32, *storepack.Catalogue) error) error {
-		return p.catalogues(ctx, s.ObjectsOf(g), f)
+		return p.catalogues(ctx, s.Objects.Of(g), f)
 	}})
 	return nil
 }

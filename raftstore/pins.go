@@ -43,7 +43,7 @@ func (s *pointService) RemovePin(ctx context.Context, r *rpc.RemovePinRequest) (
 		return nil, err
 	}
 	me := port.Owner(port.Caller(ctx))
-	for _, p := range consensus.View(s.raft, (*meta.State).Pins) {
+	for _, p := range consensus.View(s.raft, func(st *meta.State) []meta.Pin { return st.Pins.All() }) {
 		if p.ID == id && p.Owner != me && !r.GetForce() {
 			return nil, fmt.Errorf("%w: pin %s belongs to %s", rpc.ErrInUse, id, p.Owner)
 		}
@@ -59,7 +59,7 @@ func (s *pointService) Pins(ctx context.Context, r *rpc.PinsRequest) (*rpc.PinsR
 	}
 	me := port.Owner(port.Caller(ctx))
 	reply := &rpc.PinsReply{}
-	for _, p := range consensus.View(s.raft, (*meta.State).Pins) {
+	for _, p := range consensus.View(s.raft, func(st *meta.State) []meta.Pin { return st.Pins.All() }) {
 		if r.GetOwn() && p.Owner != me {
 			continue
 		}

@@ -160,7 +160,7 @@ func TestQuotaTakesLevel(t *testing.T) {
 	g.mustOpen()
 	leader := c.nodes[c.leader()]
 	eventually(t, "all nodes have reported", func() bool {
-		for _, node := range consensus.View(leader.raft, (*meta.State).Nodes) {
+		for _, node := range leader.raft.Nodes() {
 			if _, ok := leader.members.Reports.LevelOf(node.ID); !ok {
 				return false
 			}

@@ -52,7 +52,7 @@ func Recover(ctx context.Context, opt Options, aside bool, report func(done, of 
 		return out, errors.Join(err, fmt.Errorf("%w: %s", ErrRaftThere, f.Path("raft")))
 	}
 	known := f.Notes()
-	if !opt.Bucket.set() && slices.ContainsFunc(known, func(s *meta.State) bool { return !s.Bucket().IsZero() }) {
+	if !opt.Bucket.set() && slices.ContainsFunc(known, func(s *meta.State) bool { return !s.Objects.Bucket().IsZero() }) {
 		return out, ErrBucketNeeded
 	}
 	r, err := openRemains(ctx, opt.DataDir, f.Identity, opt.Encryption, opt.Bucket, opt.Logger)

@@ -41,10 +41,7 @@ func (c *testCluster) recover(name string, aside bool) (Recovered, error) {
 // reads compares every point that is kept with what it must be, and returns how many there are.
 func (w *writer) reads(n *Node, kept map[ident.Point][]byte) int {
 	w.t.Helper()
-	all, err := consensus.Try(n.raft, func(s *meta.State) ([]meta.Entry, error) { return s.Points(w.group, 0) })
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	all := consensus.View(n.raft, func(s *meta.State) []meta.Entry { return s.PointsOf(w.group).List(0) })
 	for _, e := range all {
 		if got, err := w.read(n, e.Point); err != nil || !bytes.Equal(got, kept[e.Point]) {
 			w.t.Fatalf("content differs at point %d: %v", e.Number, err)
@@ -102,7 +99,7 @@ func TestRecover(t *testing.T) {
 			t.Errorf("the newest point has the number %d, %v", e.Number, err)
 		}
 		named := 0
-		for _, e := range consensus.View(n.raft, func(s *meta.State) []meta.Entry { all, _ := s.Points(w.group, 0); return all }) {
+		for _, e := range consensus.View(n.raft, func(s *meta.State) []meta.Entry { all := s.PointsOf(w.group).List(0); return all }) {
 			if e.Name == "before-upgrade" {
 				named++
 			}

@@ -63,7 +63,7 @@ func TestOnlyTheLeaderRefusesHistories(t *testing.T) {
 	g.commit("")
 	behind := c.nodes[c.follower()].services.sessions
 	eventually(t, "the follower knows the group", func() bool {
-		return consensus.View(behind.raft, func(s *meta.State) bool { e, err := s.Head(g.group); return err == nil && e.Point == g.head })
+		return consensus.View(behind.raft, func(s *meta.State) bool { return s.PointsOf(g.group).Head().Point == g.head })
 	})
 	later := g.next("").Point()
 	later.Timeline.UUID = ident.NewUUID()
@@ -119,7 +119,7 @@ func TestMissingMeansNotCommitted(t *testing.T) {
 	defer holding.Wait()
 	holding.Go(func() { _, _ = other.send(other.next("")) }) // answered once released
 	eventually(t, "the other group's point holds up Raft", func() bool {
-		return consensus.View(n.raft, func(s *meta.State) bool { e, err := s.Head(other.group); return err == nil && !e.Point.IsZero() })
+		return consensus.View(n.raft, func(s *meta.State) bool { return !s.PointsOf(other.group).Head().Point.IsZero() })
 	})
 	next := g.next("", p)
 	fault := func(at step, do func() error) {

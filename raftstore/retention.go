@@ -60,9 +60,9 @@ func (t thinning) excess(s *meta.State, g meta.Group, limit int, inUse func(uint
 
 // keptOf describes how far the points of a group reach, and its lock. It holds so many bytes.
 func keptOf(s *meta.State, g meta.Group, held uint64) *rpc.Kept {
-	k := &rpc.Kept{Oldest: s.Oldest(g.ID), LockDays: g.LockDays, LockedPoints: uint32(len(s.Locked(g.ID))),
+	k := &rpc.Kept{Oldest: s.PointsOf(g.ID).Oldest(), LockDays: g.LockDays, LockedPoints: uint32(len(s.PointsOf(g.ID).Locked())),
 		OldDefault: g.Origin == meta.RuleOutdated, Adopted: g.Origin == meta.RuleAdopted}
-	k.Growth, _ = s.Growth(g.ID, held)
+	k.Growth, _ = s.PointsOf(g.ID).Growth(held)
 	return k
 }
 

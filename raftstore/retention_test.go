@@ -67,7 +67,7 @@ func TestDefaultRuleReachesBackAWeek(t *testing.T) {
 	for age := time.Duration(0); age < 12*day; age += 10 * time.Minute {
 		m.commit(began.Add(age))
 		m.round()
-		if reach := began.Add(age).Sub(time.Unix(0, m.s.Oldest(m.g.group))); age > 8*day && (reach < 7*day || reach > 8*day) {
+		if reach := began.Add(age).Sub(time.Unix(0, m.s.PointsOf(m.g.group).Oldest())); age > 8*day && (reach < 7*day || reach > 8*day) {
 			t.Fatalf("after %v points reach back %v", age, reach)
 		}
 	}

@@ -4,8 +4,6 @@ import (
 	"net"
 	"testing"
 
-	"github.com/weirstor/weir/raftstore/consensus"
-	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/port"
 )
 
@@ -81,7 +79,7 @@ func (c *testCluster) allAt(n *Node, where map[string]string) bool {
 			return false
 		}
 	}
-	for _, node := range consensus.View(n.raft, (*meta.State).Nodes) {
+	for _, node := range n.raft.Nodes() {
 		if where[node.Name] != node.Address {
 			return false
 		}

@@ -49,7 +49,7 @@ func (s *scrubService) Scrub(ctx context.Context, r *rpc.ScrubRequest) (*rpc.Scr
 
 // ofAllNodes asks for a scrub of each node at once.
 func (s *scrubService) ofAllNodes(ctx context.Context, of func(meta.Node) *rpc.NodeScrub) (*rpc.ScrubReply, error) {
-	nodes := consensus.View(s.raft, (*meta.State).Nodes)
+	nodes := s.raft.Nodes()
 	out := make([]*rpc.NodeScrub, len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {

@@ -38,10 +38,7 @@ func (s *sessionService) OpenSession(ctx context.Context, r *rpc.OpenSessionRequ
 	if err != nil {
 		return nil, err
 	}
-	head, err := consensus.Try(s.raft, func(st *meta.State) (meta.Entry, error) { return st.Head(cmd.Group) })
-	if err != nil {
-		return nil, err
-	}
+	head := consensus.View(s.raft, func(st *meta.State) meta.Entry { return st.PointsOf(cmd.Group).Head() })
 	cluster := s.raft.Cluster()
 	reply := &rpc.OpenSessionReply{
 		Cluster: cluster.UUID[:], Term: granted.Term, Head: rpc.FromPoint(head.Point), FormatMax: s.levels.GroupFormat(ctx),

@@ -80,10 +80,7 @@ func (s *statusService) groupStatus(g meta.Group) (*rpc.GroupStatus, error) {
 	if g.Head.IsZero() {
 		return m, nil
 	}
-	head, err := consensus.Try(s.raft, func(st *meta.State) (meta.Entry, error) { return st.Head(g.ID) })
-	if err != nil {
-		return nil, err
-	}
+	head := consensus.View(s.raft, func(st *meta.State) meta.Entry { return st.PointsOf(g.ID).Head() })
 	c, err := head.Commit()
 	if err != nil {
 		return nil, fmt.Errorf("head of group %s: %w", g.ID, err)

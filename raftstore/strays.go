@@ -52,7 +52,7 @@ func (rp *reporter) strayPacks() []pack.ID {
 	var old []pack.ID
 	have := rp.store.packs.List()
 	rp.raft.Read(func(st *meta.State) {
-		old = rp.strays.find(have, st.Referenced, time.Now(), rp.strayAge, members.StraysPerReport)
+		old = rp.strays.find(have, st.Packs.Referenced, time.Now(), rp.strayAge, members.StraysPerReport)
 	})
 	return old
 }

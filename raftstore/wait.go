@@ -63,7 +63,7 @@ func (s *diskService) waitOwnDisks(ctx context.Context, p ident.Point, disks [][
 func (s *diskService) waitDisks(ctx context.Context, p ident.Point) error {
 	for {
 		var disks []meta.Disk
-		for _, d := range consensus.View(s.raft, (*meta.State).Disks) {
+		for _, d := range consensus.View(s.raft, func(st *meta.State) []meta.Disk { return st.Disks.All() }) {
 			if d.Group == p.Group {
 				disks = append(disks, d)
 			}
@@ -87,7 +87,7 @@ func (s *diskService) waitListed(ctx context.Context, p ident.Point, disks []met
 	watch.Go(func() {
 		err := s.raft.Wait(ctx, func(st *meta.State) (bool, error) {
 			for _, d := range disks {
-				if _, ok := st.Disk(d.ID); !ok {
+				if _, ok := st.Disks.Get(d.ID); !ok {
 					return true, nil
 				}
 			}

@@ -49,39 +49,18 @@ type packService struct {
 	sending *sending
 }
 
-// replicaNodes is where a group lives.
-type replicaNodes struct{ nodes []meta.Node }
-
-// replicasOf returns the placement of a group.
-func replicasOf(s *meta.State, group ident.GroupID) (replicaNodes, error) {
-	g, err := s.Group(group)
-	if err != nil {
-		return replicaNodes{}, err
-	}
-	p := replicaNodes{}
-	for _, name := range g.Replicas {
-		if n, ok := s.Node(name); ok {
-			p.nodes = append(p.nodes, n)
-		}
-	}
-	if len(p.nodes) == 0 {
-		return p, fmt.Errorf("%w: group %s is placed on no node", rpc.ErrNoQuorum, group)
-	}
-	return p, nil
-}
-
 // replicasFor returns the placement of a group for a session term. A node that is behind waits until it knows the term.
-func (s *packService) replicasFor(ctx context.Context, group ident.GroupID, term uint64) (replicaNodes, error) {
+func (s *packService) replicasFor(ctx context.Context, group ident.GroupID, term uint64) (meta.Replicas, error) {
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
-	var p replicaNodes
+	var p meta.Replicas
 	err := s.raft.Wait(ctx, func(st *meta.State) (bool, error) {
 		err := st.CheckTerm(group, term)
 		if errors.Is(err, rpc.ErrUnknown) {
 			return false, nil
 		}
 		if err == nil {
-			p, err = replicasOf(st, group)
+			p, err = st.ReplicasOf(group)
 		}
 		return err == nil, err
 	})
@@ -114,7 +93,7 @@ func (s *packService) PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.
 		return nil, err
 	}
 	check := pack.Open
-	if len(p.nodes) == 1 && p.nodes[0].ID == s.raft.ID() { // storing it checks the content, once
+	if len(p) == 1 && p[0].ID == s.raft.ID() { // storing it checks the content, once
 		check = func(b []byte, _ pack.ID) (pack.Kind, error) { return pack.KindOf(b) }
 	}
 	if _, err := check(r.Data, r.ID); err != nil {
@@ -127,8 +106,8 @@ func (s *packService) PutPack(ctx context.Context, r *rpc.PutPackRequest) (*rpc.
 	rpc.SetSpent(ctx, spent)
 	reply := &rpc.PutPackReply{}
 	for _, a := range acks {
-		i := slices.IndexFunc(p.nodes, func(at meta.Node) bool { return at.ID == a.Node })
-		reply.Nodes = append(reply.Nodes, p.nodes[i].Name)
+		i := slices.IndexFunc(p, func(at meta.Node) bool { return at.ID == a.Node })
+		reply.Nodes = append(reply.Nodes, p[i].Name)
 	}
 	return reply, nil
 }
@@ -141,12 +120,12 @@ type outcome struct {
 
 // spread brings a pack to a group's replicas and returns when a quorum of them has it on stable storage, with their
 // acknowledgements and with what was waited for. What is under way to the others then goes on.
-func (s *packService) spread(ctx context.Context, p replicaNodes, r *rpc.PutPackRequest) (ackList, rpc.Spent, error) {
+func (s *packService) spread(ctx context.Context, p meta.Replicas, r *rpc.PutPackRequest) (ackList, rpc.Spent, error) {
 	began := time.Now()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	results := make(chan outcome, len(p.nodes))
-	for _, to := range p.nodes {
+	results := make(chan outcome, len(p))
+	for _, to := range p {
 		s.wg.Add(1)
 		go func() {
 			defer s.wg.Done()
@@ -159,23 +138,24 @@ func (s *packService) spread(ctx context.Context, p replicaNodes, r *rpc.PutPack
 	}
 	var acks ackList
 	var errs []error
-	var last time.Duration // the disk of the replica that answered last
-	want := meta.Quorum(len(p.nodes))
-	for range p.nodes {
+	var last time.Duration  // the disk of the replica that answered last
+	var have, failed uint64 // sets of replicas
+	for range p {
 		select {
 		case o := <-results:
 			if o.err == nil {
-				acks, last = append(acks, o.ack), o.disk
+				acks, last, have = append(acks, o.ack), o.disk, have|p.Bit(o.ack.Node)
 			} else {
+				failed |= p.Bit(o.ack.Node)
 				errs = append(errs, fmt.Errorf("%s: %w", o.ack.Node, o.err))
 			}
 		case <-ctx.Done():
 			return nil, rpc.Spent{}, ctx.Err()
 		}
-		if len(acks) == want {
+		if p.Enough(have) {
 			return acks, waited(time.Since(began), last), nil
 		}
-		if len(p.nodes)-len(errs) < want {
+		if !p.Enough(^failed) {
 			break
 		}
 	}
@@ -265,7 +245,7 @@ func (s *packService) Has(ctx context.Context, r *peer.HasRequest) (*peer.HasRep
 
 // ask finds out which replicas hold the packs that t misses, and enters it in t. It returns as soon as each pack is
 // known to be on a quorum, or all nodes have answered or failed.
-func (s *packService) ask(ctx context.Context, refs []pack.Ref, t *tally) {
+func (s *packService) ask(ctx context.Context, refs []pack.Ref, t *meta.Tally) {
 	type answer struct {
 		node  meta.Node
 		have  []bool
@@ -274,17 +254,17 @@ func (s *packService) ask(ctx context.Context, refs []pack.Ref, t *tally) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	want := t.missing()
-	answers := make(chan answer, len(t.nodes))
-	for _, node := range t.nodes {
+	want := t.Missing()
+	answers := make(chan answer, len(t.Replicas))
+	for _, node := range t.Replicas {
 		s.wg.Add(1)
 		go func() {
 			defer s.wg.Done()
-			have, freed, err := s.askNode(ctx, node, refs, want, t.floorMax())
+			have, freed, err := s.askNode(ctx, node, refs, want, t.Floor())
 			answers <- answer{node, have, freed, err}
 		}()
 	}
-	for range t.nodes {
+	for range t.Replicas {
 		a := <-answers
 		if a.err != nil {
 			s.log.Debug("asking for packs", "at", a.node.Name, "err", a.err)
@@ -292,10 +272,10 @@ func (s *packService) ask(ctx context.Context, refs []pack.Ref, t *tally) {
 		}
 		for i, have := range a.have {
 			if have {
-				t.count(want[i], ackList{{Node: a.node.ID, Freed: a.freed}})
+				t.Count(want[i], meta.Ack{Node: a.node.ID, Freed: a.freed})
 			}
 		}
-		if len(t.missing()) == 0 {
+		if len(t.Missing()) == 0 {
 			return
 		}
 	}
@@ -353,31 +333,31 @@ func (s *packService) HavePacks(ctx context.Context, r *rpc.HavePacksRequest) (*
 	if _, err := s.replicasFor(ctx, group, r.GetTerm()); err != nil || len(refs) == 0 {
 		return &rpc.HavePacksReply{}, err
 	}
-	t, err := consensus.Try(s.raft, func(st *meta.State) (*tally, error) { return newTally(st, group, refs) })
+	t, err := consensus.Try(s.raft, func(st *meta.State) (*meta.Tally, error) { return st.Tally(group, refs) })
 	if err != nil {
 		return nil, err
 	}
 	s.ask(ctx, refs, t)
 	reply := &rpc.HavePacksReply{}
-	for _, i := range t.missing() {
+	for _, i := range t.Missing() {
 		reply.Missing = append(reply.Missing, uint32(i))
 	}
 	return reply, nil
 }
 
 // gather finds out which replicas have the packs of a commit; rpc.ErrMissing when those of one are no quorum.
-func (s *packService) gather(ctx context.Context, c *chain.Commit) (*tally, error) {
-	t, err := consensus.Try(s.raft, func(st *meta.State) (*tally, error) { return newTally(st, c.Group, c.Packs) })
+func (s *packService) gather(ctx context.Context, c *chain.Commit) (*meta.Tally, error) {
+	t, err := consensus.Try(s.raft, func(st *meta.State) (*meta.Tally, error) { return st.Tally(c.Group, c.Packs) })
 	if err != nil {
 		return nil, err
 	}
 	for i, ref := range c.Packs {
-		t.count(i, s.acks.get(ref.ID))
+		t.Count(i, s.acks.get(ref.ID)...)
 	}
-	if len(t.missing()) > 0 {
+	if len(t.Missing()) > 0 {
 		s.ask(ctx, c.Packs, t)
 	}
-	if missing := t.missing(); len(missing) > 0 {
+	if missing := t.Missing(); len(missing) > 0 {
 		return nil, fmt.Errorf("%w: %d of %d packs, first is %s", rpc.ErrMissing, len(missing), len(c.Packs), c.Packs[missing[0]].ID)
 	}
 	return t, nil

@@ -33,7 +33,7 @@ func (s *Server) Voters() []raft.Server {
 
 // Node returns the member with a name, or rpc.ErrUnknown.
 func (s *Server) Node(name string) (meta.Node, error) {
-	node, ok := Try(s, func(st *meta.State) (meta.Node, bool) { return st.Node(name) })
+	node, ok := Try(s, func(st *meta.State) (meta.Node, bool) { return st.Members.Named(name) })
 	if !ok {
 		return node, fmt.Errorf("%w: node %q", rpc.ErrUnknown, name)
 	}
@@ -43,7 +43,7 @@ func (s *Server) Node(name string) (meta.Node, error) {
 // Addresses lists where the members answer, this one first.
 func (s *Server) Addresses() []string {
 	l := []string{s.Address()}
-	for _, node := range View(s, (*meta.State).Nodes) {
+	for _, node := range s.Nodes() {
 		if node.ID != s.ID() {
 			l = append(l, string(s.where.of(raft.ServerID(node.ID), raft.ServerAddress(node.Address))))
 		}
@@ -98,3 +98,8 @@ func (s *Server) HeardAt() []string { return s.where.heard() }
 
 // Core returns Raft itself, for package members, which changes its configuration.
 func (s *Server) Core() *raft.Raft { return s.core }
+
+// Nodes lists the members that the State has.
+func (s *Server) Nodes() []meta.Node {
+	return View(s, func(st *meta.State) []meta.Node { return st.Members.All() })
+}

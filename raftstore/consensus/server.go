@@ -203,7 +203,7 @@ func (s *Server) Cluster() ident.ClusterID { return s.folder.Identity.Cluster }
 // WaitReady returns when the cluster is founded, this node is a member of it and knows its leader.
 func (s *Server) WaitReady(ctx context.Context) error {
 	err := s.Wait(ctx, func(st *meta.State) (bool, error) {
-		self, ok := st.Node(s.Name())
+		self, ok := st.Members.Named(s.Name())
 		return !st.Cluster().IsZero() && ok && self.ID == s.ID(), nil
 	})
 	if err != nil {

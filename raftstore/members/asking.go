@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/peer"
 	"github.com/weirstor/weir/raftstore/port"
@@ -17,7 +16,7 @@ import (
 )
 
 func (h *Reports) Collect(ctx context.Context) {
-	nodes := consensus.View(h.raft, (*meta.State).Nodes)
+	nodes := h.raft.Nodes()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	got := make(map[string]Report, len(nodes))
@@ -45,7 +44,7 @@ func (h *Reports) Collect(ctx context.Context) {
 
 // meet asks the members that have not reported to this leader yet; those that do not answer now are not known.
 func (h *Reports) meet(ctx context.Context) {
-	unknown := slices.ContainsFunc(consensus.View(h.raft, (*meta.State).Nodes), func(node meta.Node) bool {
+	unknown := slices.ContainsFunc(h.raft.Nodes(), func(node meta.Node) bool {
 		_, known := h.LevelOf(node.ID)
 		return !known
 	})
@@ -74,7 +73,7 @@ func (h *Reports) NodeStatus(ctx context.Context, leader string) ([]*rpc.NodeSta
 	for _, v := range h.raft.Voters() {
 		voters[string(v.ID)] = true
 	}
-	nodes := consensus.View(h.raft, (*meta.State).Nodes)
+	nodes := h.raft.Nodes()
 	out := make([]*rpc.NodeStatus, len(nodes))
 	reports := make([]*peer.ReportReply, len(nodes))
 	var wg sync.WaitGroup

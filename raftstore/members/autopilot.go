@@ -35,7 +35,7 @@ func nextCleanup(a meta.Autopilot, nodes []meta.Node, silent func(id string) tim
 
 // CleanUp removes one member that is gone, if the operator wants that. What it held moves to the others.
 func (ms *Membership) CleanUp() error {
-	settings, nodes := consensus.Try(ms.raft, func(s *meta.State) (meta.Autopilot, []meta.Node) { return s.Autopilot(), s.Nodes() })
+	settings, nodes := consensus.Try(ms.raft, func(s *meta.State) (meta.Autopilot, []meta.Node) { return s.Members.Autopilot(), s.Members.All() })
 	now := ms.reports.clock()
 	gone := nextCleanup(settings, nodes, func(id string) time.Duration { return ms.reports.silence(id, now) }, ms.spare)
 	if gone == "" {

@@ -75,7 +75,7 @@ func (ms *Membership) Replace(ctx context.Context, r *rpc.ReplaceRequest) (*rpc.
 	if err := ms.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
-	node, ok := consensus.Try(ms.raft, func(st *meta.State) (meta.Node, bool) { return st.Node(r.GetName()) })
+	node, ok := consensus.Try(ms.raft, func(st *meta.State) (meta.Node, bool) { return st.Members.Named(r.GetName()) })
 	if !ok {
 		return nil, fmt.Errorf("%w: node %q", rpc.ErrUnknown, r.GetName())
 	}
@@ -99,7 +99,7 @@ func (ms *Membership) Replace(ctx context.Context, r *rpc.ReplaceRequest) (*rpc.
 func (ms *Membership) Moving() []meta.Group {
 	return consensus.View(ms.raft, func(s *meta.State) []meta.Group {
 		return slices.DeleteFunc(s.Groups(), func(g meta.Group) bool {
-			return len(g.Joining) == 0 && len(g.Replicas) == len(s.Ideal(g.ID))
+			return len(g.Joining) == 0 && len(g.Replicas) == len(s.Members.Ideal(g.ID))
 		})
 	})
 }
@@ -109,7 +109,7 @@ func (ms *Membership) Placement(ctx context.Context, _ *rpc.PlacementRequest) (*
 	if err := ms.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
-	replicas, groups := consensus.Try(ms.raft, func(st *meta.State) (uint32, int) { return st.Replicas(), st.GroupCount() })
+	replicas, groups := consensus.Try(ms.raft, func(st *meta.State) (uint32, int) { return st.Members.Replicas(), st.GroupCount() })
 	r := &rpc.PlacementReply{Replicas: replicas, Groups: uint64(groups)}
 	for _, g := range ms.Moving() {
 		r.Moving = append(r.Moving, &rpc.PlacementGroup{Group: g.ID.UUID[:], Name: g.Name, Replicas: g.Replicas, Joining: g.Joining})
@@ -134,7 +134,7 @@ func (ms *Membership) Autopilot(ctx context.Context, r *rpc.AutopilotRequest) (*
 	if err := ms.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
-	a := consensus.View(ms.raft, (*meta.State).Autopilot)
+	a := consensus.View(ms.raft, func(st *meta.State) meta.Autopilot { return st.Members.Autopilot() })
 	return &rpc.AutopilotReply{Settings: &rpc.AutopilotSettings{Cleanup: a.Cleanup, Grace: int64(a.Grace), Keep: a.Keep}}, nil
 }
 
@@ -145,7 +145,7 @@ func (ms *Membership) ApplyReplicationFactor(ctx context.Context) error {
 		return err
 	}
 	want := uint32(ms.opt.ReplicationFactor)
-	if consensus.View(ms.raft, (*meta.State).Replicas) == want {
+	if consensus.View(ms.raft, func(st *meta.State) uint32 { return st.Members.Replicas() }) == want {
 		return nil
 	}
 	_, err := ms.raft.Propose(&meta.SetReplicas{Replicas: want})

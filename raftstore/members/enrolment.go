@@ -95,7 +95,7 @@ func (e *Enrolment) Enroll(ctx context.Context, r *peer.EnrollRequest) (*peer.En
 // mayEnroll keeps a newcomer from taking the place of another machine, and a key that was ended from coming back by the token
 // that it once used. Nothing is told to who has no token.
 func (e *Enrolment) mayEnroll(ctx context.Context, hash meta.TokenHash, k meta.Key) error {
-	token, ok := consensus.Try(e.raft, func(st *meta.State) (meta.Token, bool) { return st.Token(hash) })
+	token, ok := consensus.Try(e.raft, func(st *meta.State) (meta.Token, bool) { return st.Tokens.Get(hash) })
 	have, listed := e.registrar.Roster().Find(k)
 	switch {
 	case ok && listed && have.Standing != meta.Accepted:
@@ -145,7 +145,7 @@ func (e *Enrolment) signSomewhere(ctx context.Context, hash meta.TokenHash, csr 
 		return e.Sign(ctx, req)
 	}
 	err := errNoAuthority
-	for _, node := range consensus.View(e.raft, (*meta.State).Nodes) {
+	for _, node := range e.raft.Nodes() {
 		if node.ID == e.raft.ID() {
 			continue
 		}
@@ -177,7 +177,7 @@ func (e *Enrolment) Sign(ctx context.Context, r *peer.SignRequest) (*peer.SignRe
 	var t meta.Token
 	err = e.raft.Wait(ctx, func(st *meta.State) (bool, error) {
 		var ok bool
-		t, ok = st.Token(meta.TokenHash(r.GetHash()))
+		t, ok = st.Tokens.Get(meta.TokenHash(r.GetHash()))
 		return ok && t.Used(), nil
 	})
 	if err != nil {

@@ -35,7 +35,7 @@ type Levels struct {
 // RequireLevel refuses what a member that answers could not apply.
 func (l *Levels) RequireLevel(ctx context.Context, want uint32) error {
 	l.reports.meet(ctx)
-	for _, node := range consensus.View(l.raft, (*meta.State).Nodes) {
+	for _, node := range l.raft.Nodes() {
 		if have, ok := l.reports.LevelOf(node.ID); ok && node.ID != l.raft.ID() && have < want {
 			return fmt.Errorf("%w: node %s applies level %d of the metadata, this takes level %d", rpc.ErrTooOld, node.Name, have, want)
 		}
@@ -48,7 +48,7 @@ func (l *Levels) RequireLevel(ctx context.Context, want uint32) error {
 func (l *Levels) GroupFormat(ctx context.Context) uint32 {
 	l.reports.meet(ctx)
 	format := uint32(FormatMax)
-	for _, node := range consensus.View(l.raft, (*meta.State).Nodes) {
+	for _, node := range l.raft.Nodes() {
 		if have, ok := l.reports.formatOf(node.ID); ok && node.ID != l.raft.ID() {
 			format = min(format, have)
 		}
@@ -69,7 +69,7 @@ func (l *Levels) upgrade() error {
 		return nil
 	}
 	chosen := l.keepLastSet || consensus.View(l.raft, (*meta.State).DefaultRule) != meta.Rule{Last: OldKeepLast}
-	for _, node := range consensus.View(l.raft, (*meta.State).Nodes) {
+	for _, node := range l.raft.Nodes() {
 		r := l.reports.Last(node.ID)
 		if node.ID != l.raft.ID() && (r.level < Level || l.reports.Silent(node.ID)) {
 			return fmt.Errorf("%w: node %s has not said that it applies level %d of the metadata", rpc.ErrTooOld, node.Name, Level)

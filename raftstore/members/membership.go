@@ -110,7 +110,7 @@ func (ms *Membership) Admit(node meta.Node) error {
 	if err := ms.admitToRaft(node, members, voters); err != nil {
 		return err
 	}
-	known, ok := consensus.Try(ms.raft, func(s *meta.State) (meta.Node, bool) { return s.Node(node.Name) })
+	known, ok := consensus.Try(ms.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(node.Name) })
 	if ok && known == node {
 		return nil
 	}
@@ -152,7 +152,7 @@ func (ms *Membership) Expel(name string) error {
 		return ms.raft.NotLeader() // the caller asks the next leader
 	}
 	found := false
-	if _, ok := consensus.Try(ms.raft, func(s *meta.State) (meta.Node, bool) { return s.Node(name) }); ok {
+	if _, ok := consensus.Try(ms.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(name) }); ok {
 		found = true
 		if _, err := ms.raft.Propose(&meta.RemoveNode{Name: name}); err != nil {
 			return err
@@ -190,7 +190,7 @@ func (ms *Membership) Establish() error {
 	if err := ms.Admit(meta.Node{Name: ms.raft.Name(), ID: ms.raft.ID(), Address: ms.raft.Address()}); err != nil {
 		return err
 	}
-	if len(consensus.View(ms.raft, (*meta.State).Nodes)) > 1 {
+	if len(ms.raft.Nodes()) > 1 {
 		return nil // the others have to report first
 	}
 	return ms.levels.upgrade()

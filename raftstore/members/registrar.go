@@ -61,7 +61,7 @@ func (r *registrar) own() census {
 func (r *registrar) count(ctx context.Context) census {
 	ctx, cancel := context.WithTimeout(ctx, port.PeerStatusTimeout)
 	defer cancel()
-	nodes := consensus.View(r.raft, (*meta.State).Nodes)
+	nodes := r.raft.Nodes()
 	replies := make([]*rpc.KeysReply, len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {

@@ -219,7 +219,7 @@ type ObjectReport struct{ Dead, Confirmed, Needed []uint32 }
 // NodeIDs maps the names of the members to their server IDs.
 func NodeIDs(s *meta.State) map[string]string {
 	ids := make(map[string]string)
-	for _, node := range s.Nodes() {
+	for _, node := range s.Members.All() {
 		ids[node.Name] = node.ID
 	}
 	return ids

@@ -58,7 +58,7 @@ func (e *Enrolment) Tokens(ctx context.Context, _ *rpc.TokensRequest) (*rpc.Toke
 		return nil, err
 	}
 	r := &rpc.TokensReply{}
-	for _, t := range consensus.View(e.raft, (*meta.State).Tokens) {
+	for _, t := range consensus.View(e.raft, func(st *meta.State) []meta.Token { return st.Tokens.All() }) {
 		r.Tokens = append(r.Tokens, &rpc.TokenStatus{
 			Id: t.Hash.String(), Role: t.Role, Name: t.Name, Issuer: t.Issuer, Expires: t.Expires, Bearer: t.Bearer,
 		})
@@ -71,7 +71,7 @@ func (e *Enrolment) RemoveToken(ctx context.Context, r *rpc.RemoveTokenRequest) 
 	if err := e.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
-	t, err := consensus.Try(e.raft, func(st *meta.State) (meta.Token, error) { return st.FindToken(r.GetId()) })
+	t, err := consensus.Try(e.raft, func(st *meta.State) (meta.Token, error) { return st.Tokens.Find(r.GetId()) })
 	if err != nil {
 		return nil, err
 	}

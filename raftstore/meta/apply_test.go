@@ -119,7 +119,7 @@ func TestAcknowledgements(t *testing.T) {
 	c := newCluster(t, 4)
 	c.open(1, 1)
 	g, _ := c.s.Group(groupID(1))
-	ack := func(replica int) Ack { return Ack{Node: g.Replicas[replica] + "/1", Freed: c.s.Freed()} }
+	ack := func(replica int) Ack { return Ack{Node: g.Replicas[replica] + "/1", Freed: c.s.Packs.Freed()} }
 	stranger := Ack{Node: "z/1"}
 	for _, step := range []struct {
 		name  string
@@ -156,7 +156,7 @@ func TestAcknowledgementsBeforeADeletion(t *testing.T) {
 	c.refused(m, ErrOldAcks)
 	c.must(&DropPacks{Packs: []pack.ID{packID(9)}})
 	for i := range m.Acks {
-		m.Acks[i].Freed = c.s.AckFloor(packID(1))
+		m.Acks[i].Freed = c.s.Packs.AckFloor(packID(1))
 	}
 	c.must(m)
 	for i := range deletionsMax + 1 {
@@ -222,8 +222,8 @@ func TestRetention(t *testing.T) {
 	if len(r.Freed) > 0 {
 		t.Errorf("points that are not released freed %v", r.Freed)
 	}
-	kept, _ := c.s.Points(g, 0)
-	chain, _ := c.s.Chain(g)
+	kept := c.s.PointsOf(g).List(0)
+	chain := c.s.PointsOf(g).Chain()
 	if len(kept) != 5 || len(chain) != 10 {
 		t.Errorf("%d points kept, want 5; chain of %d, want 10", len(kept), len(chain))
 	}
@@ -234,7 +234,7 @@ func TestRetention(t *testing.T) {
 	if len(r.Freed) != 8 {
 		t.Errorf("release freed %d packs, want 8", len(r.Freed))
 	}
-	if chain, _ = c.s.Chain(g); len(chain) != 2 || c.s.Number(made[4].Point) != 0 {
+	if chain = c.s.PointsOf(g).Chain(); len(chain) != 2 || c.s.Number(made[4].Point) != 0 {
 		t.Errorf("after release the chain has %d points, want 2", len(chain))
 	}
 	c.must(&Trim{Groups: []TrimGroup{{Group: g, Release: 5}, {Group: g, Release: 99}}})
@@ -251,7 +251,7 @@ func TestDeletePoints(t *testing.T) {
 	c.must(&NamePoint{Point: a.Point, Name: "n"})
 	c.must(&DeletePoints{Points: []ident.Point{a.Point, a.Point}})
 	c.refused(&DeletePoints{Points: []ident.Point{a.Point}}, rpc.ErrUnknown)
-	if !c.s.Referenced(packID(1)) {
+	if !c.s.Packs.Referenced(packID(1)) {
 		t.Error("pack of a deleted point that is not released counts as unreferenced")
 	}
 	if r := c.must(&Trim{Groups: []TrimGroup{{Group: groupID(1), Release: 1}}}); len(r.Freed) > 0 {
@@ -346,7 +346,7 @@ func TestDisks(t *testing.T) {
 	c.refused(&AddDisk{bad}, rpc.ErrUnknown)
 	bad.Place = ""
 	c.refused(&AddDisk{bad}, rpc.ErrBadRequest)
-	if n := len(c.s.Disks()); n != 2 {
+	if n := len(c.s.Disks.All()); n != 2 {
 		t.Errorf("%d disks, want 2", n)
 	}
 	c.must(&RemoveDisk{ID: id(1)})

@@ -42,18 +42,18 @@ func (m *SetAutopilot) apply(s *State, _ uint64) Result {
 	if a.Keep > MaxNodes {
 		return refuse(rpc.ErrBadRequest, "keep %d of at most %d nodes", a.Keep, MaxNodes)
 	}
-	s.autopilot = a
+	s.Members.autopilot = a
 	return Result{}
 }
 
 // Autopilot returns the settings; Keep is never 0.
-func (s *State) Autopilot() Autopilot {
-	a := s.autopilot
+func (m *Members) Autopilot() Autopilot {
+	a := m.autopilot
 	if a.Grace == 0 {
 		a.Grace = GraceDefault
 	}
 	if a.Keep == 0 {
-		a.Keep = s.replicas
+		a.Keep = m.replicas
 	}
 	return a
 }

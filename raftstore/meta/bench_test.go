@@ -53,7 +53,7 @@ func (s *benchState) epoch() []byte {
 	s.made++
 	return Encode(&Commit{
 		Group: rc.Group, Term: s.terms[n], Data: rc.Encode(), Masks: []uint64{7},
-		Acks: []Ack{{Node: "a/1", Freed: s.s.Freed()}, {Node: "b/1", Freed: s.s.Freed()}, {Node: "c/1", Freed: s.s.Freed()}},
+		Acks: []Ack{{Node: "a/1", Freed: s.s.Packs.Freed()}, {Node: "b/1", Freed: s.s.Packs.Freed()}, {Node: "c/1", Freed: s.s.Packs.Freed()}},
 	})
 }
 

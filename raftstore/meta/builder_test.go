@@ -80,10 +80,7 @@ func (c *cluster) open(g, gateway byte) {
 
 // next returns the commit that comes after a group's head.
 func (c *cluster) next(g byte, packs ...byte) *chain.Commit {
-	head, err := c.s.Head(groupID(g))
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	head := c.s.PointsOf(groupID(g)).Head()
 	end := ident.Seq(10)
 	if !head.Point.IsZero() {
 		end = head.Point.End + 10
@@ -108,8 +105,8 @@ func (c *cluster) command(rc *chain.Commit) *Commit {
 		return m
 	}
 	for _, n := range g.Replicas {
-		node, _ := c.s.Node(n)
-		m.Acks = append(m.Acks, Ack{Node: node.ID, Freed: c.s.Freed()})
+		node, _ := c.s.Members.Named(n)
+		m.Acks = append(m.Acks, Ack{Node: node.ID, Freed: c.s.Packs.Freed()})
 	}
 	if len(rc.Packs) > 0 {
 		m.Masks = []uint64{1<<len(m.Acks) - 1}

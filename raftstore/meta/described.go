@@ -10,8 +10,8 @@ import (
 // its lock, the names, pins and times of its points. With it Remnant goes on as before; without it nobody knows which points were to stay.
 func (s *State) Described() *State {
 	c := New()
-	c.cluster, c.replicas, c.keepLast = s.cluster, s.replicas, s.keepLast
-	c.upgrade, c.pins = s.upgrade, cloneMap(s.pins)
+	c.cluster, c.Members.replicas, c.keepLast = s.cluster, s.Members.replicas, s.keepLast
+	c.upgrade, c.Pins.byID = s.upgrade, cloneMap(s.Pins.byID)
 	c.rules, c.quotas = cloneMap(s.rules), cloneMap(s.quotas)
 	c.roster = s.roster
 	for id, g := range s.groups {

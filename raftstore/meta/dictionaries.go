@@ -57,13 +57,13 @@ func (d *dictionaries) of(number uint64) int {
 }
 
 // remove takes a point out of the group, and its dictionary if that serves no other.
-func (g *group) remove(p stored) {
-	g.points.Delete(p)
-	list, i := g.dictionaries.list, g.dictionaries.of(p.number())
-	if i < 0 || i == len(list)-1 || g.dictionaries.frozen {
+func (ps *Points) remove(p stored) {
+	ps.tree.Delete(p)
+	list, i := ps.dictionaries.list, ps.dictionaries.of(p.number())
+	if i < 0 || i == len(list)-1 || ps.dictionaries.frozen {
 		return
 	}
-	if next, ok := g.points.GetAt(g.from(list[i].from)); !ok || next.number() >= list[i+1].from {
-		g.dictionaries.list = slices.Concat(list[:i], list[i+1:])
+	if next, ok := ps.tree.GetAt(ps.from(list[i].from)); !ok || next.number() >= list[i+1].from {
+		ps.dictionaries.list = slices.Concat(list[:i], list[i+1:])
 	}
 }

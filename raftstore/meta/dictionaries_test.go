@@ -38,10 +38,7 @@ func TestPointsOfManyVolumes(t *testing.T) {
 		t.Errorf("want at most %d", bytesPerPointMax)
 	}
 	g.released = g.numbers
-	history, err := c.s.History(g.id)
-	if err != nil {
-		t.Fatal(err)
-	}
+	history := c.s.PointsOf(g.id).History()
 	clone := c.s.Clone()
 	for _, i := range rnd.Perm(points - 1) {
 		if p, _ := g.find(made[i]); g.sealedAt(p) != int64(i) {

@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"slices"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -17,10 +19,10 @@ func (m *AddDisk) apply(s *State, _ uint64) Result {
 	if _, err := s.group(d.Group); err != nil {
 		return Result{Err: err}
 	}
-	if _, ok := s.nodes[d.Node]; !ok {
+	if _, ok := s.Members.nodes[d.Node]; !ok {
 		return refuse(rpc.ErrUnknown, "node %q", d.Node)
 	}
-	for _, o := range s.disks {
+	for _, o := range s.Disks.byID {
 		if o == d {
 			return Result{}
 		}
@@ -28,18 +30,53 @@ func (m *AddDisk) apply(s *State, _ uint64) Result {
 			return refuse(rpc.ErrExists, "disk %s follows %s at %s:%s", o.ID, o.VolumeName, o.Node, o.Place)
 		}
 	}
-	if len(s.disks) == MaxDisks {
+	if len(s.Disks.byID) == MaxDisks {
 		return refuse(rpc.ErrFull, "%d disks", MaxDisks)
 	}
-	s.disks[d.ID] = d
+	s.Disks.byID[d.ID] = d
 	return Result{Disks: true, Changed: []ident.GroupID{d.Group}}
 }
 
 func (m *RemoveDisk) apply(s *State, _ uint64) Result {
-	d, ok := s.disks[m.ID]
+	d, ok := s.Disks.byID[m.ID]
 	if !ok {
 		return refuse(rpc.ErrUnknown, "disk %s", m.ID)
 	}
-	delete(s.disks, m.ID)
+	delete(s.Disks.byID, m.ID)
 	return Result{Disks: true, Changed: []ident.GroupID{d.Group}}
+}
+
+// Disk is a destination disk that follows a volume.
+type Disk struct {
+	ID         ident.UUID
+	Group      ident.GroupID
+	Volume     ident.VolumeID
+	VolumeName string
+	Node       string // name
+	Kind       string
+	Place      string
+	Policy     string
+}
+
+func (d *Disk) code(c *coder) {
+	c.fixed(d.ID[:])
+	c.fixed(d.Group.UUID[:])
+	c.fixed(d.Volume.UUID[:])
+	for _, s := range []*string{&d.VolumeName, &d.Node, &d.Kind, &d.Place, &d.Policy} {
+		c.text(s, MaxTextBytes)
+	}
+}
+
+// Disks are the standby disks of all groups.
+type Disks struct{ byID map[ident.UUID]Disk }
+
+// All lists the disks by ID.
+func (ds *Disks) All() []Disk {
+	return sorted(ds.byID, func(a, b Disk) int { return slices.Compare(a.ID[:], b.ID[:]) })
+}
+
+// Get returns one disk.
+func (ds *Disks) Get(id ident.UUID) (Disk, bool) {
+	d, ok := ds.byID[id]
+	return d, ok
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -13,20 +12,16 @@ import (
 // History is the kept points of a group at one moment. It decodes a commit only when that is asked for: all of them may be more
 // than memory holds. Safe for concurrent use, also while the State changes.
 type History struct {
-	group  group // what unpack needs of it
+	group  Points // what unpack needs of it
 	points []stored
 }
 
-// History returns the kept points of a group, or ErrUnknown.
-func (s *State) History(id ident.GroupID) (*History, error) {
-	g, err := s.group(id)
-	if err != nil {
-		return nil, err
-	}
+// History returns the kept points.
+func (ps *Points) History() *History {
 	return &History{
-		group:  group{id: g.id, timelines: g.timelines, dictionaries: g.dictionaries},
-		points: slices.DeleteFunc(g.points.Items(), func(p stored) bool { return p.hidden }),
-	}, nil
+		group:  Points{id: ps.id, timelines: ps.timelines, dictionaries: ps.dictionaries},
+		points: slices.DeleteFunc(ps.tree.Items(), func(p stored) bool { return p.hidden }),
+	}
 }
 
 // Numbers are those of the points, ascending.

@@ -84,7 +84,7 @@ func (s *State) advanceLock(g *group, held uint64) {
 	points := slices.DeleteFunc(slices.Clone(l.points), func(p lockedPoint) bool { return l.left(p) == 0 })
 	hasHour := slices.ContainsFunc(points, func(p lockedPoint) bool { return p.since/lockHour == l.clock/lockHour })
 	hasDay := slices.ContainsFunc(points, func(p lockedPoint) bool { return p.daily && p.since/lockDay == l.clock/lockDay })
-	if head, ok := g.points.Max(); ok && !hasHour && g.usable(head) {
+	if head, ok := g.tree.Max(); ok && !hasHour && g.usable(head) {
 		points = append(points, lockedPoint{number: head.number(), since: l.clock, daily: !hasDay, held: held})
 	}
 	if !slices.Equal(points, l.points) {
@@ -94,8 +94,8 @@ func (s *State) advanceLock(g *group, held uint64) {
 }
 
 // usable reports whether a point has a volume whose first sync is complete. The others do not wait for one that was added later.
-func (g *group) usable(p stored) bool {
-	c, err := chain.DecodeCommit([]byte(g.unpack(p).commit))
+func (ps *Points) usable(p stored) bool {
+	c, err := chain.DecodeCommit([]byte(ps.unpack(p).commit))
 	return err == nil && slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool { return !v.Partial })
 }
 
@@ -171,32 +171,24 @@ func (m *Tick) apply(s *State, _ uint64) Result {
 }
 
 // LockedFor returns how long a point stays locked at least; 0: it is not.
-func (s *State) LockedFor(id ident.GroupID, number uint64) time.Duration {
-	if g := s.groups[id]; g != nil {
-		return g.lock.leftOf(number)
-	}
-	return 0
-}
+func (ps *Points) LockedFor(number uint64) time.Duration { return ps.lock.leftOf(number) }
 
-// Locked returns the numbers of the locked points of a group, ascending.
-func (s *State) Locked(id ident.GroupID) (numbers []uint64) {
-	if g := s.groups[id]; g != nil {
-		for _, p := range g.lock.points {
-			numbers = append(numbers, p.number)
-		}
+// Locked returns the numbers of the locked points, ascending.
+func (ps *Points) Locked() (numbers []uint64) {
+	for _, p := range ps.lock.points {
+		numbers = append(numbers, p.number)
 	}
 	return slices.Compact(numbers)
 }
 
 // Growth returns by how many bytes a day a locked group, which holds so many now, has grown during the last day. ok is false until an hour
 // of it is known.
-func (s *State) Growth(id ident.GroupID, held uint64) (perDay uint64, ok bool) {
-	g := s.groups[id]
-	if g == nil || held == 0 {
+func (ps *Points) Growth(held uint64) (perDay uint64, ok bool) {
+	if held == 0 {
 		return 0, false
 	}
-	for _, p := range g.lock.points {
-		if age := g.lock.clock - p.since; p.held > 0 && age >= lockHour && age <= lockDay {
+	for _, p := range ps.lock.points {
+		if age := ps.lock.clock - p.since; p.held > 0 && age >= lockHour && age <= lockDay {
 			return uint64(math.Round(float64(held-min(held, p.held)) * lockDay / float64(age))), true
 		}
 	}

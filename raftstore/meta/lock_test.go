@@ -22,10 +22,7 @@ func upgraded(t testing.TB, r Rule) *cluster {
 func (c *cluster) thinned() []Entry {
 	g := groupID(1)
 	c.must(&Trim{[]TrimGroup{{Group: g, Delete: c.s.Excess(g, MaxListItems, inUseNever), Release: c.s.groups[g].numbers}}})
-	kept, err := c.s.Points(g, 0)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	kept := c.s.PointsOf(g).List(0)
 	return kept
 }
 
@@ -54,10 +51,10 @@ func TestLockedPointStaysForItsTime(t *testing.T) {
 		c.tick(30*time.Minute, uint64(step+1)*1000)
 		c.s = restored(t, snapshotOf(t, c.s))
 	}
-	if n := len(c.s.Locked(g)); n != 48+5 {
+	if n := len(c.s.PointsOf(g).Locked()); n != 48+5 {
 		t.Errorf("%d points are locked, want those of 48 hours and 5 days before", n)
 	}
-	if perDay, ok := c.s.Growth(g, 480_000); !ok || perDay != 48_000 {
+	if perDay, ok := c.s.PointsOf(g).Growth(480_000); !ok || perDay != 48_000 {
 		t.Errorf("grows by %d a day (%v), want 48000", perDay, ok)
 	}
 	c.must(&SetLock{Group: g, Shorten: true})
@@ -75,13 +72,13 @@ func TestLockOfAnIdleGroupDoesNotRunOut(t *testing.T) {
 	c.tick(time.Minute, 0)
 	head := c.commit(1)
 	c.tick(time.Minute, 0)
-	if got := c.s.Locked(g); !slices.Equal(got, []uint64{head.Number}) {
+	if got := c.s.PointsOf(g).Locked(); !slices.Equal(got, []uint64{head.Number}) {
 		t.Errorf("locked are %v, want the first complete point", got)
 	}
 	for range 24 * 10 {
 		c.tick(time.Hour, 0)
 	}
-	if left := c.s.LockedFor(g, head.Number); left != 72*time.Hour {
+	if left := c.s.PointsOf(g).LockedFor(head.Number); left != 72*time.Hour {
 		t.Errorf("the head is locked for %v", left)
 	}
 }
@@ -119,7 +116,7 @@ func TestRemnantKeepsLockPinsAndTimes(t *testing.T) {
 		if !slices.EqualFunc(got, want, func(a, b Entry) bool { return a.Point == b.Point && within(a.Time, b.Time, 1000) }) {
 			t.Errorf("from %s: %d points of %d, or other times", name, len(got), len(want))
 		}
-		if left := s.LockedFor(g, locked.Number); left != 7*24*time.Hour || s.QuotaOf(g) != 99 || s.RuleOf(g) != c.s.RuleOf(g) || s.DefaultRule() != c.s.DefaultRule() {
+		if left := s.PointsOf(g).LockedFor(locked.Number); left != 7*24*time.Hour || s.QuotaOf(g) != 99 || s.RuleOf(g) != c.s.RuleOf(g) || s.DefaultRule() != c.s.DefaultRule() {
 			t.Errorf("from %s: locked for %v, quota %d, rule %+v, default %+v", name, left, s.QuotaOf(g), s.RuleOf(g), s.DefaultRule())
 		}
 	}
@@ -131,7 +128,7 @@ func TestLockedPointIsNotHidden(t *testing.T) {
 	c.must(&SetLock{Group: g, Days: 7, Quota: 1})
 	finds := func(called string, want Entry) {
 		t.Helper()
-		if e, err := c.s.Called(g, called); err != nil || e.Point != want.Point {
+		if e, err := c.s.PointsOf(g).Called(called); err != nil || e.Point != want.Point {
 			t.Errorf("%s is point %d (%v), want %d", called, e.Number, err, want.Number)
 		}
 	}

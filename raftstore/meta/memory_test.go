@@ -37,7 +37,7 @@ func TestMemory(t *testing.T) {
 				c.s.Apply(c.index, Encode(&Trim{Groups: []TrimGroup{{Group: groupID(1), Release: uint64(i + 1)}}}))
 			}
 		}
-		c.s.deletions = deletions{} // of bounded size, whatever the number of packs
+		c.s.Packs.deletions = deletions{} // of bounded size, whatever the number of packs
 		after := heap()
 		if g, _ := c.s.Group(groupID(1)); g.Points != points {
 			t.Fatalf("%d points, want %d", g.Points, points)

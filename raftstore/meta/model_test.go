@@ -6,10 +6,11 @@ import (
 	"slices"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
-	"pgregory.net/rapid"
 )
 
 // modelPoint and modelGroup are what a group is, in the plainest words.
@@ -121,10 +122,7 @@ func (m *machine) CommitAgain(t *rapid.T) {
 	if len(g.points) == 0 {
 		t.Skip("no point")
 	}
-	head, err := m.c.s.Head(groupID(n))
-	if err != nil {
-		t.Fatal(err)
-	}
+	head := m.c.s.PointsOf(groupID(n)).Head()
 	r := m.apply(&Commit{Group: groupID(n), Term: g.term, Data: []byte(head.Data)})
 	if r.Err != nil || !r.Repeat || r.Point != head {
 		t.Fatalf("head again: %+v, %v", r.Point, r.Err)
@@ -215,15 +213,12 @@ func (m *machine) referenced() map[pack.ID]bool {
 func (m *machine) Check(t *rapid.T) {
 	want := m.referenced()
 	for n := range byte(9) {
-		if got := m.c.s.Referenced(packID(n)); got != want[packID(n)] {
+		if got := m.c.s.Packs.Referenced(packID(n)); got != want[packID(n)] {
 			t.Fatalf("pack %d: referenced %v, want %v", n, got, want[packID(n)])
 		}
 	}
 	for n, g := range m.groups {
-		kept, err := m.c.s.Points(groupID(n), 0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		kept := m.c.s.PointsOf(groupID(n)).List(0)
 		var model []modelPoint
 		for _, p := range g.points {
 			if p.kept {

@@ -43,22 +43,22 @@ func (o *Object) code(c *coder) {
 	c.flag(&o.Condemned)
 }
 
-// objects is what the cluster knows of its bucket.
-type objects struct {
+// Objects is what the cluster knows of its bucket.
+type Objects struct {
 	bucket ident.UUID // zero: nothing was ever stored there
 	last   uint32     // highest number given
 	known  objectTable
 	bans   []pack.ID // oldest first; replaced, never changed in place
 }
 
-func (o *objects) clone() objects {
+func (o *Objects) clone() Objects {
 	c := *o
 	c.known = o.known.clone()
 	return c
 }
 
 // codeBucket codes everything but the objects themselves.
-func (o *objects) codeBucket(c *coder) {
+func (o *Objects) codeBucket(c *coder) {
 	c.fixed(o.bucket[:])
 	c.uint32(&o.last)
 	list(c, &o.bans, bansMax, len(pack.ID{}), func(id *pack.ID) { c.fixed(id[:]) })
@@ -113,7 +113,7 @@ func (m *BanObjects) code(c *coder) {
 }
 
 func (m *AddObject) apply(s *State, _ uint64) Result {
-	o, x := &s.objects, m.Object
+	o, x := &s.Objects, m.Object
 	if x.Number != 0 || x.Condemned || m.Bucket.IsZero() || x.Size > pack.MaxBytes || x.Catalogue < pack.HeaderBytes || x.Catalogue >= x.Size {
 		return refuse(rpc.ErrBadRequest, "object %s of %d bytes with its catalogue at %d in bucket %s", x.ID, x.Size, x.Catalogue, m.Bucket)
 	}
@@ -147,11 +147,11 @@ func (m *MarkObjects) apply(s *State, _ uint64) Result {
 		return refuse(rpc.ErrBadRequest, "mark %d of objects", m.Mark)
 	}
 	for _, n := range m.Numbers {
-		x := s.objects.known.numbered(n)
+		x := s.Objects.known.numbered(n)
 		switch {
 		case x == nil:
 		case m.Mark == Drop && x.condemned:
-			s.objects.known.remove(x)
+			s.Objects.known.remove(x)
 		case m.Mark != Drop:
 			x.condemned = m.Mark == Condemn
 		}
@@ -160,10 +160,10 @@ func (m *MarkObjects) apply(s *State, _ uint64) Result {
 }
 
 func (m *BanObjects) apply(s *State, _ uint64) Result {
-	bans := slices.Clone(s.objects.bans)
+	bans := slices.Clone(s.Objects.bans)
 	var r Result
 	for _, id := range m.IDs {
-		if s.objects.known.named(id) != nil {
+		if s.Objects.known.named(id) != nil {
 			continue
 		}
 		r.Banned = append(r.Banned, id)
@@ -171,35 +171,35 @@ func (m *BanObjects) apply(s *State, _ uint64) Result {
 			bans = append(bans, id)
 		}
 	}
-	s.objects.bans = bans[max(0, len(bans)-bansMax):]
+	s.Objects.bans = bans[max(0, len(bans)-bansMax):]
 	return r
 }
 
 // Bucket returns the identity of the bucket that holds the cluster's store packs; zero while none was stored.
-func (s *State) Bucket() ident.UUID { return s.objects.bucket }
+func (o *Objects) Bucket() ident.UUID { return o.bucket }
 
-// Objects lists the store packs in the bucket by number.
-func (s *State) Objects() []Object {
-	return s.objects.known.list(func(*objectRow) bool { return true })
+// All lists the store packs in the bucket by number.
+func (o *Objects) All() []Object {
+	return o.known.list(func(*objectRow) bool { return true })
 }
 
-// ObjectsOf lists the store packs in the bucket that hold content of a group, by number.
-func (s *State) ObjectsOf(g ident.GroupID) []Object {
-	no, ok := s.objects.known.groupNo[g]
+// Of lists the store packs in the bucket that hold content of a group, by number.
+func (o *Objects) Of(g ident.GroupID) []Object {
+	no, ok := o.known.groupNo[g]
 	if !ok {
 		return nil
 	}
-	return s.objects.known.list(func(r *objectRow) bool { return r.group == no })
+	return o.known.list(func(r *objectRow) bool { return r.group == no })
 }
 
-// Object returns a store pack in the bucket.
-func (s *State) Object(number uint32) (Object, bool) {
-	r := s.objects.known.numbered(number)
+// Numbered returns a store pack in the bucket.
+func (o *Objects) Numbered(number uint32) (Object, bool) {
+	r := o.known.numbered(number)
 	if r == nil {
 		return Object{}, false
 	}
-	return s.objects.known.object(r), true
+	return o.known.object(r), true
 }
 
-// KnowsObject reports whether a store pack of the name was agreed on and is not dropped.
-func (s *State) KnowsObject(id pack.ID) bool { return s.objects.known.named(id) != nil }
+// Knows reports whether a store pack of the name was agreed on and is not dropped.
+func (o *Objects) Knows(id pack.ID) bool { return o.known.named(id) != nil }

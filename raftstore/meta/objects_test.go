@@ -26,8 +26,8 @@ func TestObjects(t *testing.T) {
 		return &AddObject{Bucket: id(7), Object: Object{Group: g, ID: packID(n), Size: 1000, Catalogue: 900, Newest: 1}}
 	}
 	first := c.must(add(1)).Object
-	if first.Number != 1 || first.ID != packID(1) || c.s.Bucket() != id(7) {
-		t.Fatalf("first object %+v in bucket %s", first, c.s.Bucket())
+	if first.Number != 1 || first.ID != packID(1) || c.s.Objects.Bucket() != id(7) {
+		t.Fatalf("first object %+v in bucket %s", first, c.s.Objects.Bucket())
 	}
 	if r := c.must(add(1)); !r.Repeat || r.Object != first {
 		t.Errorf("the same object again: %+v", r)
@@ -49,7 +49,7 @@ func TestObjects(t *testing.T) {
 		}
 	}
 	c.must(&MarkObjects{Mark: Drop, Numbers: []uint32{1}})
-	if _, ok := c.s.Object(1); !ok {
+	if _, ok := c.s.Objects.Numbered(1); !ok {
 		t.Error("an object that is not condemned was dropped")
 	}
 	c.must(&MarkObjects{Mark: Condemn, Numbers: []uint32{1, 2, 55}})
@@ -69,12 +69,12 @@ func TestObjects(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Equal(back.Objects(), c.s.Objects()) || back.Bucket() != c.s.Bucket() || !back.KnowsObject(packID(2)) {
-		t.Errorf("after a snapshot %+v, want %+v", back.Objects(), c.s.Objects())
+	if !slices.Equal(back.Objects.All(), c.s.Objects.All()) || back.Objects.Bucket() != c.s.Objects.Bucket() || !back.Objects.Knows(packID(2)) {
+		t.Errorf("after a snapshot %+v, want %+v", back.Objects.All(), c.s.Objects.All())
 	}
 	c.s = back
 	c.must(&MarkObjects{Mark: Drop, Numbers: []uint32{1, 2}})
-	if o := c.s.ObjectsOf(g); len(o) != 1 || o[0].Number != 2 || c.s.KnowsObject(packID(1)) {
+	if o := c.s.Objects.Of(g); len(o) != 1 || o[0].Number != 2 || c.s.Objects.Knows(packID(1)) {
 		t.Errorf("objects at the end: %+v", o)
 	}
 	if n := c.must(add(1)).Object.Number; n != 3 {
@@ -88,7 +88,7 @@ func TestObjects(t *testing.T) {
 		x[1], x[2] = byte(n), byte(n>>8)
 		c.must(&BanObjects{IDs: []pack.ID{x}})
 	}
-	if n := len(c.s.objects.bans); n != bansMax {
+	if n := len(c.s.Objects.bans); n != bansMax {
 		t.Errorf("%d bans are remembered, at most %d", n, bansMax)
 	}
 }

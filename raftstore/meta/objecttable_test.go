@@ -79,13 +79,13 @@ func BenchmarkObjects(b *testing.B) {
 			before := heap()
 			s := New()
 			for i := uint32(1); i <= n; i++ {
-				s.objects.known.add(madeObject(i))
+				s.Objects.known.add(madeObject(i))
 			}
 			bytes := float64(heap()-before) / float64(n)
 			i := uint32(0)
 			for b.Loop() {
 				i = i*1664525 + 1013904223
-				if !s.KnowsObject(madeObject(1 + i%n).ID) {
+				if !s.Objects.Knows(madeObject(1 + i%n).ID) {
 					b.Fatal(i % n)
 				}
 			}

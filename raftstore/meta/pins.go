@@ -10,6 +10,9 @@ import (
 // MaxPins bounds the pins of a cluster.
 const MaxPins = 1 << 16
 
+// Pins are those of all groups.
+type Pins struct{ byID map[ident.UUID]Pin }
+
 // Pin keeps a point, whatever retention says, for somebody who reads it: a clone, or an export.
 type Pin struct {
 	ID    ident.UUID
@@ -43,7 +46,7 @@ func (m *AddPin) apply(s *State, _ uint64) Result {
 	if m.Pin.ID.IsZero() || m.Pin.Owner == "" {
 		return refuse(rpc.ErrBadRequest, "pin %+v", m.Pin)
 	}
-	if have, ok := s.pins[m.Pin.ID]; ok {
+	if have, ok := s.Pins.byID[m.Pin.ID]; ok {
 		if have == m.Pin {
 			return Result{}
 		}
@@ -52,31 +55,31 @@ func (m *AddPin) apply(s *State, _ uint64) Result {
 	if _, err := s.Find(m.Pin.Point); err != nil {
 		return Result{Err: err}
 	}
-	if len(s.pins) == MaxPins {
+	if len(s.Pins.byID) == MaxPins {
 		return refuse(rpc.ErrFull, "%d pins", MaxPins)
 	}
 	s.described++
-	s.pins[m.Pin.ID] = m.Pin
+	s.Pins.byID[m.Pin.ID] = m.Pin
 	return Result{}
 }
 
 func (m *RemovePin) apply(s *State, _ uint64) Result {
-	if _, ok := s.pins[m.ID]; !ok {
+	if _, ok := s.Pins.byID[m.ID]; !ok {
 		return refuse(rpc.ErrUnknown, "pin %s", m.ID)
 	}
 	s.described++
-	delete(s.pins, m.ID)
+	delete(s.Pins.byID, m.ID)
 	return Result{}
 }
 
-// Pins lists the pins by ID.
-func (s *State) Pins() []Pin {
-	return sorted(s.pins, func(a, b Pin) int { return slices.Compare(a.ID[:], b.ID[:]) })
+// All lists the pins by ID.
+func (ps *Pins) All() []Pin {
+	return sorted(ps.byID, func(a, b Pin) int { return slices.Compare(a.ID[:], b.ID[:]) })
 }
 
-// pinOf returns a pin of the point.
-func (s *State) pinOf(p ident.Point) (Pin, bool) {
-	for _, pin := range s.Pins() {
+// of returns a pin of the point.
+func (ps *Pins) of(p ident.Point) (Pin, bool) {
+	for _, pin := range ps.All() {
 		if pin.Point == p {
 			return pin, true
 		}
@@ -87,7 +90,7 @@ func (s *State) pinOf(p ident.Point) (Pin, bool) {
 // pinned returns the numbers of the points of a group that are pinned.
 func (s *State) pinned(id ident.GroupID) map[uint64]bool {
 	var out map[uint64]bool
-	for _, p := range s.pins {
+	for _, p := range s.Pins.byID {
 		if p.Point.Group != id {
 			continue
 		}
@@ -101,9 +104,9 @@ func (s *State) pinned(id ident.GroupID) map[uint64]bool {
 
 // takePins copies those pins of another State that are of kept points of a group.
 func (s *State) takePins(from *State, id ident.GroupID) {
-	for _, p := range from.pins {
+	for _, p := range from.Pins.byID {
 		if p.Point.Group == id && s.Number(p.Point) != 0 {
-			s.pins[p.ID] = p
+			s.Pins.byID[p.ID] = p
 		}
 	}
 }

@@ -6,9 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
-	"pgregory.net/rapid"
 )
 
 func inUseNever(uint64) bool { return false }
@@ -35,7 +36,7 @@ func TestPins(t *testing.T) {
 		t.Errorf("trimmed %+v", r.Forgotten)
 	}
 	b := snapshotOf(t, c.s)
-	if back := restored(t, b); !bytes.Equal(snapshotOf(t, back), b) || len(back.Pins()) != 1 {
+	if back := restored(t, b); !bytes.Equal(snapshotOf(t, back), b) || len(back.Pins.All()) != 1 {
 		t.Error("a snapshot loses the pin")
 	}
 	c.must(&RemovePin{id(7)})
@@ -80,10 +81,7 @@ func TestCalendarRule(t *testing.T) {
 			}
 			drop := c.s.Excess(groupID(1), 100, inUseNever)
 			c.must(&Trim{[]TrimGroup{{Group: groupID(1), Delete: drop}}})
-			kept, err := c.s.Points(groupID(1), 0)
-			if err != nil {
-				t.Fatal(err)
-			}
+			kept := c.s.PointsOf(groupID(1)).List(0)
 			var got []string
 			for _, e := range slices.Backward(kept) {
 				got = append(got, time.Unix(0, e.Time).UTC().Format("2006-01-02 15:04"))
@@ -115,10 +113,7 @@ func TestClockAheadOnce(t *testing.T) {
 		c.at(1, day.AddDate(0, 0, i).Add(2*time.Hour))
 	}
 	c.must(&Trim{[]TrimGroup{{Group: groupID(1), Delete: c.s.Excess(groupID(1), 100, inUseNever)}}})
-	kept, err := c.s.Points(groupID(1), 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	kept := c.s.PointsOf(groupID(1)).List(0)
 	var got []uint64
 	for _, e := range kept {
 		got = append(got, e.Number)

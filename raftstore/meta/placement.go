@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/weirstor/weir/intercept/ident"
 	"github.com/zeebo/xxh3"
+
+	"github.com/weirstor/weir/intercept/ident"
 )
 
 // rank orders nodes by how much a group prefers them (rendezvous hashing, by name so that a node that comes back with
@@ -29,34 +30,18 @@ func rank(group ident.GroupID, names []string) []string {
 	return ranked
 }
 
-// Ideal returns the nodes that a group would be placed on if it were made now.
-func (s *State) Ideal(group ident.GroupID) []string {
-	names := make([]string, 0, len(s.nodes))
-	for n := range s.nodes {
-		names = append(names, n)
-	}
-	ranked := rank(group, names)
-	return ranked[:min(len(ranked), int(s.replicas))]
-}
-
-// Replicas is how many replicas a group has when there are enough nodes.
-func (s *State) Replicas() uint32 { return s.replicas }
-
 // GroupCount is how many groups there are.
 func (s *State) GroupCount() int { return len(s.groups) }
-
-// Quorum is the number of replicas, of n, that must hold a pack before it counts.
-func Quorum(n int) int { return n/2 + 1 }
 
 // fill adjusts all groups to the nodes there are. Nodes that are no members any more leave at once. Nodes that should
 // hold a group and do not yet begin to join it; an empty group they hold at once.
 func (s *State) fill() []ident.GroupID {
 	var changed []ident.GroupID
 	for id, g := range s.groups {
-		gone := func(n string) bool { _, ok := s.nodes[n]; return !ok }
+		gone := func(n string) bool { _, ok := s.Members.nodes[n]; return !ok }
 		replicas := slices.DeleteFunc(slices.Clone(g.replicas), gone)
-		ideal := s.Ideal(id)
-		if g.points.Len() == 0 {
+		ideal := s.Members.Ideal(id)
+		if g.tree.Len() == 0 {
 			replicas = ideal
 		}
 		joining := slices.DeleteFunc(slices.Clone(ideal), func(n string) bool { return slices.Contains(replicas, n) })
@@ -72,7 +57,7 @@ func (s *State) fill() []ident.GroupID {
 // empty takes a node out of the replicas of all groups that have points: its disk is new.
 func (s *State) empty(node string) {
 	for _, g := range s.groups {
-		if g.points.Len() > 0 {
+		if g.tree.Len() > 0 {
 			g.replicas = slices.DeleteFunc(slices.Clone(g.replicas), func(n string) bool { return n == node })
 		}
 	}
@@ -82,7 +67,7 @@ func (s *State) empty(node string) {
 func (s *State) soleReplica(node string) (ident.GroupID, bool) {
 	var held []ident.GroupID
 	for id, g := range s.groups {
-		if g.points.Len() > 0 && slices.Equal(g.replicas, []string{node}) {
+		if g.tree.Len() > 0 && slices.Equal(g.replicas, []string{node}) {
 			held = append(held, id)
 		}
 	}
@@ -97,7 +82,7 @@ func (s *State) soleReplica(node string) (ident.GroupID, bool) {
 // or the group has one replica too many already.
 func (s *State) Promotion(id ident.GroupID, node string) *Place {
 	g := s.groups[id]
-	if g == nil || !slices.Contains(g.joining, node) || len(g.replicas) > int(s.replicas) {
+	if g == nil || !slices.Contains(g.joining, node) || len(g.replicas) > int(s.Members.replicas) {
 		return nil
 	}
 	return &Place{Group: id, Before: g.replicas, After: append(slices.Clone(g.replicas), node)}
@@ -107,7 +92,7 @@ func (s *State) Promotion(id ident.GroupID, node string) *Place {
 // quorum of those that stay has verified Group.Placed: what came later is on a quorum of them anyway.
 func (s *State) Relief(id ident.GroupID) *Place {
 	g := s.groups[id]
-	if g == nil || len(g.replicas) <= int(s.replicas) {
+	if g == nil || len(g.replicas) <= int(s.Members.replicas) {
 		return nil
 	}
 	return &Place{Group: id, Before: g.replicas, After: rank(id, g.replicas)[:len(g.replicas)-1]}
@@ -125,11 +110,11 @@ func (m *Place) apply(s *State, _ uint64) Result {
 	if !slices.Equal(g.replicas, m.Before) {
 		return refuse(errPlaceMoved, "group %s is on %v, not on %v", m.Group, g.replicas, m.Before)
 	}
-	if !slices.ContainsFunc(m.After, func(n string) bool { return slices.Contains(m.Before, n) }) && g.points.Len() > 0 {
+	if !slices.ContainsFunc(m.After, func(n string) bool { return slices.Contains(m.Before, n) }) && g.tree.Len() > 0 {
 		return refuse(errBadPlace, "group %s on %v: none of %v stays", m.Group, m.After, m.Before)
 	}
 	for i, n := range m.After {
-		if _, ok := s.nodes[n]; !ok || slices.Contains(m.After[:i], n) {
+		if _, ok := s.Members.nodes[n]; !ok || slices.Contains(m.After[:i], n) {
 			return refuse(errBadPlace, "group %s on %v", m.Group, m.After)
 		}
 	}
@@ -137,6 +122,6 @@ func (m *Place) apply(s *State, _ uint64) Result {
 		return refuse(errBadPlace, "group %s on no node", m.Group)
 	}
 	g.replicas, g.placed = m.After, g.numbers
-	g.joining = slices.DeleteFunc(s.Ideal(m.Group), func(n string) bool { return slices.Contains(m.After, n) })
+	g.joining = slices.DeleteFunc(s.Members.Ideal(m.Group), func(n string) bool { return slices.Contains(m.After, n) })
 	return Result{Changed: []ident.GroupID{m.Group}}
 }

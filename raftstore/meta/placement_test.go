@@ -86,7 +86,7 @@ func TestRebalance(t *testing.T) {
 			c.must(c.s.Promotion(groupID(g+1), joining[0]))
 		}
 		replicas, _ := c.placed(g + 1)
-		ideal := c.s.Ideal(groupID(g + 1))
+		ideal := c.s.Members.Ideal(groupID(g + 1))
 		slices.Sort(ideal)
 		got := slices.Sorted(slices.Values(replicas))
 		if !slices.Equal(got, ideal) {
@@ -101,7 +101,7 @@ func TestPlaceKeepsContent(t *testing.T) {
 	c.commit(1, 1)
 	before, _ := c.placed(1)
 	var others []string
-	for _, n := range c.s.Nodes() {
+	for _, n := range c.s.Members.All() {
 		if !slices.Contains(before, n.Name) {
 			others = append(others, n.Name)
 		}

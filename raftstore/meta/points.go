@@ -1,157 +1,189 @@
 package meta
 
 import (
-	"math"
+	"crypto/sha256"
+	"fmt"
 	"slices"
 
+	"github.com/tidwall/btree"
+
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/chain"
-	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-func (m *NamePoint) apply(s *State, _ uint64) Result {
-	e, err := s.Find(m.Point)
-	if err != nil {
-		return Result{Err: err}
-	}
-	g := s.groups[m.Point.Group]
-	if e.Name != "" && m.Name != e.Name && g.lock.leftOf(e.Number) > 0 {
-		return refuse(rpc.ErrInUse, "point %q is locked, and its name with it", e.Name)
-	}
-	if m.Name != "" && m.Name != e.Name && g.named(m.Name) {
-		return refuse(rpc.ErrExists, "a point of group %s is called %q", g.id, m.Name)
-	}
-	s.described++
-	g.setName(e.Number, m.Name)
-	return Result{}
+// Points are the points of one group, with their names, times and lock. Slices in it are replaced, never changed in place. A point goes
+//
+//	kept -delete-> hidden -release-> gone
+//	kept -release-> kept without wire packs -delete-> gone
+//
+// Invariant: points in tree order have rising numbers, and rising times unless a leader's clock went back;
+// the head is the last one and is never hidden.
+type Points struct {
+	id           ident.GroupID
+	timelines    []timeline
+	numbers      uint64 // last number given
+	released     uint64 // points up to this number need their wire packs no more
+	head         ident.Point
+	headTime     int64
+	hidden       int // points in the tree that are deleted but not released
+	tree         *btree.BTreeG[stored]
+	dictionaries dictionaries
+	names        map[uint64]string // by number; replaced, never changed in place
+	lock         lock
+	shifts       []shift // by number; appended to, so copies clip it
 }
 
-func (m *SetRetention) apply(s *State, _ uint64) Result {
-	g, err := s.group(m.Group)
-	if err != nil {
-		return Result{Err: err}
-	}
-	s.setRule(g, Rule{Last: m.KeepLast})
-	return Result{}
+func newPoints(id ident.GroupID) Points {
+	return Points{id: id, tree: btree.NewBTreeGOptions(storedLess, btree.Options{NoLocks: true})}
 }
 
-// apply deletes all of the points or, when one is refused, none.
-func (m *DeletePoints) apply(s *State, _ uint64) Result {
-	for _, p := range m.Points {
-		e, err := s.Find(p)
-		if err != nil {
-			return Result{Err: err}
-		}
-		if left := s.LockedFor(p.Group, e.Number); left > 0 {
-			return refuse(rpc.ErrInUse, "point %d is locked for %.0f more hours", p.End, math.Ceil(left.Hours()))
-		}
-		if g := s.groups[p.Group]; g.head == p {
-			return refuse(rpc.ErrInUse, "point %s is the head", p)
-		}
-		if pin, ok := s.pinOf(p); ok {
-			return refuse(rpc.ErrInUse, "point %s is kept by %s of %s", p, pin.Note, pin.Owner)
-		}
+// PointsOf returns the points of a group; one that is not known has none.
+func (s *State) PointsOf(id ident.GroupID) *Points {
+	if g := s.groups[id]; g != nil {
+		return &g.Points
 	}
-	s.described++
-	var r Result
-	for _, p := range m.Points {
-		g := s.groups[p.Group]
-		found, ok := g.find(p)
-		if !ok || found.hidden {
-			continue // listed twice
-		}
-		g.setName(found.number(), "")
-		g.forget(found)
-		r.Forgotten = append(r.Forgotten, Forgotten{g.id, []uint64{found.number()}})
-	}
-	return r
+	return new(newPoints(id))
 }
 
-// forget deletes a point, or hides it while later ones may have to be decoded against it.
-func (g *group) forget(p stored) {
-	if p.number() <= g.released {
-		g.remove(p)
-		return
-	}
-	p.hidden = true
-	g.hidden++
-	g.points.Set(p)
+// timeline is one history of a group. End is the last sequence that was committed on it, set when the next one begins.
+type timeline struct {
+	id  ident.Timeline
+	end ident.Seq
 }
 
-// apply leaves out what has become wrong since the leader decided: groups that are gone, points that got a name.
-func (m *Trim) apply(s *State, _ uint64) Result {
-	var r Result
-	for _, t := range m.Groups {
-		g := s.groups[t.Group]
-		if g == nil {
-			continue
-		}
-		if gone := g.trim(t.Delete, s.protected(g)); len(gone) > 0 {
-			r.Forgotten = append(r.Forgotten, Forgotten{g.id, gone})
-		}
-		s.release(g, t.Release, &r)
-	}
-	return r
+// Entry is one kept point.
+type Entry struct {
+	Point  ident.Point
+	Number uint64
+	Time   int64 // Unix nanoseconds
+	Name   string
+	Data   string // chain.Commit, canonical encoding
 }
 
-// trim deletes the points with the numbers, named and protected ones and the head excepted, and returns those that it
-// deleted.
-func (g *group) trim(numbers []uint64, protected map[uint64]bool) (gone []uint64) {
-	for _, n := range slices.Sorted(slices.Values(numbers)) {
-		p, ok := g.points.GetAt(g.from(n))
-		if ok && p.number() == n && !protected[n] && !p.hidden && g.names[n] == "" && n != g.numbers {
-			g.forget(p)
-			gone = append(gone, n)
+// Commit decodes the commit that made the point.
+func (e Entry) Commit() (*chain.Commit, error) { return chain.DecodeCommit([]byte(e.Data)) }
+
+// append makes c the group's head, with a time.
+func (ps *Points) append(c *chain.Commit, data string, at int64) Entry {
+	if ps.timeline(c.Timeline) < 0 {
+		closed := append([]timeline(nil), ps.timelines...)
+		if n := len(closed); n > 0 {
+			closed[n-1].end = ps.head.End
 		}
+		ps.timelines = append(closed, timeline{id: c.Timeline})
 	}
-	return gone
+	ps.numbers++
+	p := point{
+		timeline: uint32(len(ps.timelines) - 1), end: c.End, number: ps.numbers,
+		time: at, commit: data,
+	}
+	s := ps.pack(p)
+	ps.tree.Set(s)
+	ps.headTime = p.time
+	if c.Name != "" {
+		ps.setName(p.number, ps.freeName(c.Name))
+	}
+	e := ps.entry(s)
+	ps.head = e.Point
+	return e
 }
 
-// release gives up the wire packs of all points up to a number: enough replicas have made store packs of them.
-func (s *State) release(g *group, upTo uint64, r *Result) {
-	if upTo <= g.released || upTo > g.numbers {
-		return
+func (ps *Points) entry(s stored) Entry {
+	p := ps.unpack(s)
+	return Entry{
+		Point: ident.Point{
+			Group: ps.id, Timeline: ps.timelines[p.timeline].id, End: p.end, Digest: sha256.Sum256([]byte(p.commit)),
+		},
+		Number: p.number, Time: p.time, Name: ps.names[p.number], Data: p.commit,
 	}
-	var hidden []stored
-	g.points.Reverse(func(p stored) bool {
-		if p.number() <= g.released {
-			return false
+}
+
+// timeline returns the index of a timeline, -1 when the group never was on it.
+func (ps *Points) timeline(id ident.Timeline) int {
+	return slices.IndexFunc(ps.timelines, func(t timeline) bool { return t.id == id })
+}
+
+// find returns the point with an identity's timeline and end, whatever its digest.
+func (ps *Points) find(p ident.Point) (stored, bool) {
+	i := ps.timeline(p.Timeline)
+	if i < 0 {
+		return stored{}, false
+	}
+	return ps.tree.Get(stored{timeline: uint32(i), end: p.End})
+}
+
+// kept returns the point p if it is kept.
+func (ps *Points) kept(p ident.Point) (Entry, error) {
+	found, ok := ps.find(p)
+	if ok && !found.hidden {
+		if e := ps.entry(found); e.Point == p {
+			return e, nil
 		}
-		if p.number() > upTo {
+	}
+	return Entry{}, fmt.Errorf("%w: point %s", rpc.ErrUnknown, p)
+}
+
+func (ps *Points) setName(number uint64, name string) {
+	names := cloneMap(ps.names)
+	delete(names, number)
+	if name != "" {
+		names[number] = name
+	}
+	ps.names = names
+}
+
+func (ps *Points) named(name string) bool {
+	for _, n := range ps.names {
+		if n == name {
 			return true
 		}
-		s.unreference(g.unpack(p), r)
-		if p.hidden {
-			hidden = append(hidden, p)
+	}
+	return false
+}
+
+// freeName returns name, or the first of name-2, name-3, … that no point of the group has.
+func (ps *Points) freeName(name string) string {
+	free := name
+	for i := 2; ps.named(free); i++ {
+		free = fmt.Sprintf("%s-%d", name, i)
+	}
+	return free
+}
+
+// Head returns the newest point; the zero Entry when there is none.
+func (ps *Points) Head() Entry {
+	p, ok := ps.tree.Max()
+	if !ok {
+		return Entry{}
+	}
+	return ps.entry(p)
+}
+
+// List lists the kept points, oldest first; the newest limit ones only, unless limit is 0.
+func (ps *Points) List(limit int) []Entry {
+	var l []Entry
+	ps.tree.Reverse(func(p stored) bool {
+		if !p.hidden {
+			l = append(l, ps.entry(p))
 		}
+		return limit == 0 || len(l) < limit
+	})
+	slices.Reverse(l)
+	return l
+}
+
+// Chain lists the points, deleted ones too, that may have wire packs: what a replica that follows decodes
+// one after the other. Oldest first.
+func (ps *Points) Chain() []Entry {
+	var l []Entry
+	ps.tree.Reverse(func(p stored) bool {
+		if p.number() <= ps.released {
+			return false
+		}
+		l = append(l, ps.entry(p))
 		return true
 	})
-	g.released = upTo
-	for _, p := range hidden {
-		g.remove(p)
-		g.hidden--
-	}
-}
-
-func (s *State) unreference(p point, r *Result) {
-	c, err := chain.DecodeCommit([]byte(p.commit))
-	if err != nil {
-		return // can not be: apply and Restore have checked it; the packs are kept then
-	}
-	for _, ref := range c.Packs {
-		if s.packs[ref.ID]--; s.packs[ref.ID] == 0 {
-			delete(s.packs, ref.ID)
-			r.Freed = append(r.Freed, ref.ID)
-		}
-	}
-}
-
-func (m *DropPacks) apply(s *State, _ uint64) Result {
-	var free []pack.ID
-	for _, id := range m.Packs {
-		if s.packs[id] == 0 {
-			free = append(free, id)
-		}
-	}
-	return Result{Freed: free}
+	slices.Reverse(l)
+	return l
 }

@@ -18,7 +18,7 @@ func (s *State) Only(id ident.GroupID) (*State, error) {
 		return nil, fmt.Errorf("%w: group %s", rpc.ErrUnknown, id)
 	}
 	c := New()
-	c.cluster, c.replicas, c.keepLast = s.cluster, s.replicas, s.keepLast
+	c.cluster, c.Members.replicas, c.keepLast = s.cluster, s.Members.replicas, s.keepLast
 	c.upgrade, c.roster = s.upgrade, s.roster
 	c.groups[id] = g.clone()
 	c.groups[id].lock = g.lock.anew()
@@ -29,9 +29,9 @@ func (s *State) Only(id ident.GroupID) (*State, error) {
 	if q := s.quotas[id]; q > 0 {
 		c.quotas[id] = q
 	}
-	c.objects.bucket, c.objects.last = s.objects.bucket, s.objects.last|lastRounding
-	for _, o := range s.ObjectsOf(id) {
-		c.objects.known.add(o)
+	c.Objects.bucket, c.Objects.last = s.Objects.bucket, s.Objects.last|lastRounding
+	for _, o := range s.Objects.Of(id) {
+		c.Objects.known.add(o)
 	}
 	return c, nil
 }
@@ -80,8 +80,8 @@ type LeftPoint struct {
 // Nothing follows a volume any more, and nobody has a session: disks may show points that are lost.
 func (r *Remnant) State() (*State, error) {
 	s := New()
-	s.cluster, s.replicas, s.keepLast = r.Cluster, max(r.Replicas, 1), r.KeepLast
-	s.nodes[r.Node.Name] = r.Node
+	s.cluster, s.Members.replicas, s.keepLast = r.Cluster, max(r.Replicas, 1), r.KeepLast
+	s.Members.nodes[r.Node.Name] = r.Node
 	told := map[ident.GroupID]*State{}
 	newest := map[ident.GroupID]uint64{} // numbers that stand in objects
 	var objects []Object
@@ -89,21 +89,21 @@ func (r *Remnant) State() (*State, error) {
 		for id := range t.groups {
 			told[id] = t
 		}
-		for _, o := range t.Objects() {
+		for _, o := range t.Objects.All() {
 			if o.Condemned = false; r.Objects[o.Number] {
 				objects = append(objects, o)
 			}
 			newest[o.Group] = max(newest[o.Group], o.Newest)
-			s.objects.last = max(s.objects.last, t.objects.last)
+			s.Objects.last = max(s.Objects.last, t.Objects.last)
 		}
 	}
 	slices.SortFunc(objects, func(a, b Object) int { return cmp.Compare(a.Number, b.Number) })
 	for _, o := range objects {
-		if !s.objects.known.add(o) {
+		if !s.Objects.known.add(o) {
 			return nil, fmt.Errorf("%w: object %d, %s, is told of twice", rpc.ErrBadRequest, o.Number, o.ID)
 		}
 	}
-	s.objects.bucket = r.Bucket
+	s.Objects.bucket = r.Bucket
 	s.roster = NewestRoster(slices.Concat(r.Told, r.Noted))
 	if s.roster.version > 0 && r.Key != (Key{}) { // nodes that join a closed roster accept only keys that it lists
 		s.roster = s.roster.With(&SetKeys{Keys: []Key{r.Key}})
@@ -185,7 +185,7 @@ func (g *group) finishLeft(known *State, newest uint64) {
 			}
 		}
 		there := map[uint64]bool{}
-		g.points.Scan(func(p stored) bool {
+		g.tree.Scan(func(p stored) bool {
 			there[p.number()] = true
 			return true
 		})

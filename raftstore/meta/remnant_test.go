@@ -25,9 +25,9 @@ func TestRemnant(t *testing.T) {
 		all = append(all, LeftPoint{Group: g, Number: uint64(i + 1), Commit: string(rc.Encode())})
 		c.must(c.command(rc))
 	}
-	points, err := c.s.Points(g, 0)
-	if err != nil || len(points) != 5 {
-		t.Fatal(points, err)
+	points := c.s.PointsOf(g).List(0)
+	if len(points) != 5 {
+		t.Fatal(points)
 	}
 	c.must(&NamePoint{Point: points[2].Point, Name: "second"})
 	for i := range byte(3) {
@@ -43,16 +43,16 @@ func TestRemnant(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	left, err := s.Points(g, 0)
-	if err != nil || len(left) != 3 || left[0].Name != "first" || left[1].Name != "second" || left[2].Point != points[3].Point || left[2].Number != 4 {
-		t.Fatalf("points %+v, %v", left, err)
+	left := s.PointsOf(g).List(0)
+	if len(left) != 3 || left[0].Name != "first" || left[1].Name != "second" || left[2].Point != points[3].Point || left[2].Number != 4 {
+		t.Fatalf("points %+v", left)
 	}
 	info, _ := s.Group(g)
 	if info.Name != "web" || info.Head != points[3].Point || info.Released != info.Number || info.Number <= 5 || !slices.Equal(info.Replicas, []string{"n"}) {
 		t.Errorf("group %+v", info)
 	}
-	if o := s.Objects(); len(o) != 2 || o[1].Number != 3 || s.Bucket() != id(8) {
-		t.Errorf("objects %+v in %s", o, s.Bucket())
+	if o := s.Objects.All(); len(o) != 2 || o[1].Number != 3 || s.Objects.Bucket() != id(8) {
+		t.Errorf("objects %+v in %s", o, s.Objects.Bucket())
 	}
 	if err := s.CheckTerm(g, c.term[g]); !errors.Is(err, rpc.ErrBadRequest) {
 		t.Errorf("the session of before: %v", err)

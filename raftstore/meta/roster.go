@@ -183,7 +183,7 @@ func (m *SetKeys) apply(s *State, _ uint64) Result {
 		return refuse(rpc.ErrFull, "%d keys", MaxKeys)
 	}
 	for _, b := range m.Bans {
-		maps.DeleteFunc(s.tokens, func(_ TokenHash, t Token) bool { return t.Issuer == b.String() })
+		maps.DeleteFunc(s.Tokens.byHash, func(_ TokenHash, t Token) bool { return t.Issuer == b.String() })
 	}
 	s.roster = next
 	s.described++

@@ -150,35 +150,75 @@ func (k *keeper) keeps(at int64) bool {
 
 // sealedAt returns when the gateway sealed a point, by its clock. Before the first Upgrade the times of points only rise: when the
 // clock was once ahead, all that follows has the same hour until that has come.
-func (g *group) sealedAt(s stored) int64 {
-	p, _ := g.unpackStart(s)
+func (ps *Points) sealedAt(s stored) int64 {
+	p, _ := ps.unpackStart(s)
 	const builds = 1 + 16 + 16 // of the byte that is 1 when the commit builds on a point
 	if len(p.commit) > builds && p.commit[builds] == 1 {
 		if at, ok := commitTime(p.commit); ok {
 			return at
 		}
 	}
-	if c, err := chain.DecodeCommit([]byte(g.unpack(s).commit)); err == nil {
+	if c, err := chain.DecodeCommit([]byte(ps.unpack(s).commit)); err == nil {
 		return c.Time
 	}
 	return p.time
 }
 
 // excessByCalendar is ExcessBy for a rule with a calendar: it names the oldest points that the rule does not keep.
-func (g *group) excessByCalendar(r Rule, limit int, pinned func(number uint64) bool) []uint64 {
+func (ps *Points) excessByCalendar(r Rule, limit int, pinned func(number uint64) bool) []uint64 {
 	var drop []uint64 // newest first
 	k := r.keeper()
-	head, _ := g.points.Max()
-	g.points.Reverse(func(p stored) bool {
+	head, _ := ps.tree.Max()
+	ps.tree.Reverse(func(p stored) bool {
 		n := p.number()
-		if p.hidden || g.names[n] != "" {
+		if p.hidden || ps.names[n] != "" {
 			return true
 		}
-		if !k.keeps(g.sealedAt(p)+g.shiftOf(n)) && n != head.number() && !pinned(n) {
+		if !k.keeps(ps.sealedAt(p)+ps.shiftOf(n)) && n != head.number() && !pinned(n) {
 			drop = append(drop, n)
 		}
 		return true
 	})
 	slices.Reverse(drop)
 	return drop[:min(len(drop), limit)]
+}
+
+// Excess returns the numbers of the unnamed points of a group that its retention rule does not keep, oldest first, at most limit of them; points for which inUse is true, pinned and locked ones and the head are left out.
+func (s *State) Excess(id ident.GroupID, limit int, inUse func(number uint64) bool) []uint64 {
+	return s.ExcessBy(id, s.RuleOf(id), limit, inUse)
+}
+
+// ExcessBy is Excess for any rule.
+func (s *State) ExcessBy(id ident.GroupID, r Rule, limit int, inUse func(number uint64) bool) []uint64 {
+	g := s.groups[id]
+	if g == nil || r.IsZero() {
+		return nil
+	}
+	pins := s.protected(g)
+	pinned := func(number uint64) bool { return pins[number] || inUse(number) }
+	if r.calendar() {
+		return g.excessByCalendar(r, limit, pinned)
+	}
+	return g.excessByCount(int(r.Last), limit, pinned)
+}
+
+// excessByCount is ExcessBy for a rule that keeps the last points.
+func (ps *Points) excessByCount(last, limit int, pinned func(number uint64) bool) []uint64 {
+	head, _ := ps.tree.Max()
+	over := ps.tree.Len() - ps.hidden - len(ps.names) - last
+	var l []uint64
+	ps.tree.Scan(func(p stored) bool {
+		if over <= 0 || len(l) == limit {
+			return false
+		}
+		if p.hidden || ps.names[p.number()] != "" {
+			return true
+		}
+		over--
+		if n := p.number(); n != head.number() && !pinned(n) {
+			l = append(l, n)
+		}
+		return true
+	})
+	return l
 }

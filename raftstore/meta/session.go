@@ -13,7 +13,7 @@ func (m *OpenSession) apply(s *State, _ uint64) Result {
 	}
 	g := s.groups[m.Group]
 	if g == nil {
-		g = newGroup(m.Group, m.GroupName, s.keepLast, s.Ideal(m.Group))
+		g = newGroup(m.Group, m.GroupName, s.keepLast, s.Members.Ideal(m.Group))
 		s.groups[m.Group] = g
 		s.setRule(g, s.DefaultRule())
 	}
@@ -44,7 +44,7 @@ func (s *State) MayOpen(m *OpenSession) error {
 	if m.Group.IsZero() || m.Gateway.IsZero() {
 		return fmt.Errorf("%w: session of gateway %s for group %s", rpc.ErrBadRequest, m.Gateway, m.Group)
 	}
-	if s.replicas == 0 || len(s.nodes) == 0 {
+	if s.Members.replicas == 0 || len(s.Members.nodes) == 0 {
 		return fmt.Errorf("%w: the cluster is not founded yet", rpc.ErrNoQuorum)
 	}
 	if !m.Cluster.IsZero() && m.Cluster != s.cluster {

@@ -67,7 +67,7 @@ func (s *State) writeRecords(e *recordWriter) {
 	if s.roster.version > 0 {
 		e.record(recordRoster, s.roster.code)
 	}
-	for _, n := range s.Nodes() {
+	for _, n := range s.Members.All() {
 		e.record(recordNode, n.code)
 	}
 	ids := slices.Collect(maps.Keys(s.groups))
@@ -79,16 +79,16 @@ func (s *State) writeRecords(e *recordWriter) {
 			e.record(recordHolders, g.setHolders().code)
 		}
 		g.writeRetention(e)
-		g.points.Scan(func(kept stored) bool {
+		g.tree.Scan(func(kept stored) bool {
 			p := g.unpack(kept)
 			e.record(recordPoint, p.code)
 			return e.err == nil
 		})
 	}
-	for _, d := range s.Disks() {
+	for _, d := range s.Disks.All() {
 		e.record(recordDisk, d.code)
 	}
-	for _, p := range s.Pins() {
+	for _, p := range s.Pins.All() {
 		e.record(recordPin, p.code)
 	}
 	for _, id := range ids {
@@ -98,16 +98,16 @@ func (s *State) writeRecords(e *recordWriter) {
 			e.record(recordRule, (&SetRule{id, r}).code)
 		}
 	}
-	for _, t := range s.Tokens() {
+	for _, t := range s.Tokens.All() {
 		e.record(recordToken, t.code)
 	}
-	if s.autopilot != (Autopilot{}) {
-		e.record(recordAutopilot, s.autopilot.code)
+	if s.Members.autopilot != (Autopilot{}) {
+		e.record(recordAutopilot, s.Members.autopilot.code)
 	}
-	if !s.objects.bucket.IsZero() || len(s.objects.bans) > 0 {
-		e.record(recordBucket, s.objects.codeBucket)
+	if !s.Objects.bucket.IsZero() || len(s.Objects.bans) > 0 {
+		e.record(recordBucket, s.Objects.codeBucket)
 	}
-	for _, o := range s.Objects() {
+	for _, o := range s.Objects.All() {
 		e.record(recordObject, o.code)
 	}
 	for _, id := range ids {
@@ -132,9 +132,9 @@ func (g *group) writeRetention(e *recordWriter) {
 
 func (s *State) codeCluster(c *coder) {
 	c.fixed(s.cluster.UUID[:])
-	c.uint32(&s.replicas)
+	c.uint32(&s.Members.replicas)
 	c.uint32(&s.keepLast)
-	s.deletions.code(c)
+	s.Packs.deletions.code(c)
 }
 
 func (g *group) code(c *coder) {
@@ -309,7 +309,7 @@ func (b *builder) take(typ byte, c *coder) error {
 	case recordNode:
 		var n Node
 		n.code(c)
-		b.s.nodes[n.Name] = n
+		b.s.Members.nodes[n.Name] = n
 	case recordGroup:
 		b.finish()
 		b.g = newGroup(ident.GroupID{}, "", 0, nil)
@@ -326,11 +326,11 @@ func (b *builder) take(typ byte, c *coder) error {
 	case recordDisk:
 		var d Disk
 		d.code(c)
-		b.s.disks[d.ID] = d
+		b.s.Disks.byID[d.ID] = d
 	case recordPin:
 		var p Pin
 		p.code(c)
-		b.s.pins[p.ID] = p
+		b.s.Pins.byID[p.ID] = p
 	case recordRule:
 		var r SetRule
 		r.code(c)
@@ -338,15 +338,15 @@ func (b *builder) take(typ byte, c *coder) error {
 	case recordToken:
 		var t Token
 		t.code(c)
-		b.s.tokens[t.Hash] = t
+		b.s.Tokens.byHash[t.Hash] = t
 	case recordAutopilot:
-		b.s.autopilot.code(c)
+		b.s.Members.autopilot.code(c)
 	case recordBucket:
-		b.s.objects.codeBucket(c)
+		b.s.Objects.codeBucket(c)
 	case recordObject:
 		var o Object
 		o.code(c)
-		if c.err == nil && !b.s.objects.known.add(o) {
+		if c.err == nil && !b.s.Objects.known.add(o) {
 			c.fail("object %d, %s, behind others or twice", o.Number, o.ID)
 		}
 	case recordQuota:
@@ -399,14 +399,12 @@ func (b *builder) point(p point) error {
 		return fmt.Errorf("%w: point %d: %w", ErrBadEncoding, p.number, err)
 	}
 	if p.number > b.g.released {
-		for _, ref := range c.Packs {
-			b.s.packs[ref.ID]++
-		}
+		b.s.Packs.reference(c)
 	}
 	if p.hidden {
 		b.g.hidden++
 	}
-	b.g.points.Set(b.g.pack(p))
+	b.g.tree.Set(b.g.pack(p))
 	return nil
 }
 
@@ -415,7 +413,7 @@ func (b *builder) finish() {
 	if b.g == nil {
 		return
 	}
-	if p, ok := b.g.points.Max(); ok {
+	if p, ok := b.g.tree.Max(); ok {
 		e := b.g.entry(p)
 		b.g.head, b.g.headTime = e.Point, e.Time
 	}

@@ -52,8 +52,8 @@ func storedLess(a, b stored) bool {
 }
 
 // commitHead returns the head that a commit of the group on a timeline has, for a version of its encoding.
-func (g *group) commitHead(version byte, t uint32) []byte {
-	id, tl := g.id.UUID, g.timelines[t].id.UUID
+func (ps *Points) commitHead(version byte, t uint32) []byte {
+	id, tl := ps.id.UUID, ps.timelines[t].id.UUID
 	b := append(make([]byte, 0, commitHeadBytes), version)
 	b = append(append(b, id[:]...), tl[:]...)
 	return append(append(append(b, 1), id[:]...), tl[:]...)
@@ -63,33 +63,33 @@ func (g *group) commitHead(version byte, t uint32) []byte {
 const commitHeadVersion = 1
 
 // pack returns p as it is kept. What can not be told again from a short form is kept whole.
-func (g *group) pack(p point) stored {
+func (ps *Points) pack(p point) stored {
 	s := stored{end: p.end, timeline: p.timeline, hidden: p.hidden}
 	form, time, commit := byte(formWhole), p.time, p.commit
-	if at, ok := commitTime(commit); ok && bytes.Equal(g.commitHead(commitHeadVersion, p.timeline), []byte(commit[:commitHeadBytes])) {
+	if at, ok := commitTime(commit); ok && bytes.Equal(ps.commitHead(commitHeadVersion, p.timeline), []byte(commit[:commitHeadBytes])) {
 		form, time, commit = formShort, time-at, commit[commitHeadBytes:]
 	}
-	if last, ok := g.points.Max(); ok && (p.number <= last.number() || !storedLess(last, s)) {
-		g.dictionaries.frozen = true
+	if last, ok := ps.tree.Max(); ok && (p.number <= last.number() || !storedLess(last, s)) {
+		ps.dictionaries.frozen = true
 	}
-	if len(commit) >= compressFrom && !g.dictionaries.frozen {
-		form, commit = form|formCompressed, commit[:plainBytes]+string(g.dictionaries.compress(p.number, []byte(commit[plainBytes:])))
+	if len(commit) >= compressFrom && !ps.dictionaries.frozen {
+		form, commit = form|formCompressed, commit[:plainBytes]+string(ps.dictionaries.compress(p.number, []byte(commit[plainBytes:])))
 	}
 	s.data = string(binary.AppendVarint(append(binary.AppendUvarint(nil, p.number), form), time)) + commit
 	return s
 }
 
 // unpack is the reverse of pack.
-func (g *group) unpack(s stored) point {
-	p, compressed := g.unpackStart(s)
+func (ps *Points) unpack(s stored) point {
+	p, compressed := ps.unpackStart(s)
 	if compressed != "" {
-		p.commit += string(g.dictionaries.expand(p.number, compressed))
+		p.commit += string(ps.dictionaries.expand(p.number, compressed))
 	}
 	return p
 }
 
 // unpackStart is unpack for those who need the commit up to its time only; what it leaves out is in compressed.
-func (g *group) unpackStart(s stored) (p point, compressed string) {
+func (ps *Points) unpackStart(s stored) (p point, compressed string) {
 	p = point{end: s.end, timeline: s.timeline, hidden: s.hidden}
 	b := []byte(s.data[:min(len(s.data), 2*binary.MaxVarintLen64+1)])
 	number, n := binary.Uvarint(b)
@@ -100,7 +100,7 @@ func (g *group) unpackStart(s stored) (p point, compressed string) {
 		p.commit, compressed = p.commit[:plainBytes], p.commit[plainBytes:]
 	}
 	if form&formShort != 0 {
-		p.commit = string(g.commitHead(commitHeadVersion, s.timeline)) + p.commit
+		p.commit = string(ps.commitHead(commitHeadVersion, s.timeline)) + p.commit
 		at, _ := commitTime(p.commit)
 		p.time += at
 	}

@@ -3,8 +3,9 @@ package meta
 import (
 	"testing"
 
-	"github.com/weirstor/weir/intercept/ident"
 	"pgregory.net/rapid"
+
+	"github.com/weirstor/weir/intercept/ident"
 )
 
 // TestStored packs points of every shape and unpacks them.
@@ -22,7 +23,7 @@ func TestStored(t *testing.T) {
 			rc.Name = rapid.StringN(0, 20, 40).Draw(rt, "name")
 			data := string(rc.Encode())
 			g.append(rc, data, max(g.headTime+1, rc.Time))
-			last, _ := g.points.Max()
+			last, _ := g.tree.Max()
 			p := g.unpack(last)
 			if p.commit != data || p.number != g.numbers || p.time != g.headTime || last.number() != g.numbers {
 				rt.Fatalf("point %d, time %d came back as %+v, want commit %x", g.numbers, g.headTime, p, data)

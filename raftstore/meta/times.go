@@ -74,30 +74,30 @@ func (s *shift) code(c *coder) {
 }
 
 // shiftIndex returns the place of the shift that holds for a point; -1: none does.
-func (g *group) shiftIndex(number uint64) int {
-	return sort.Search(len(g.shifts), func(i int) bool { return g.shifts[i].from > number }) - 1
+func (ps *Points) shiftIndex(number uint64) int {
+	return sort.Search(len(ps.shifts), func(i int) bool { return ps.shifts[i].from > number }) - 1
 }
 
-func (g *group) shiftOf(number uint64) int64 {
-	if i := g.shiftIndex(number); i >= 0 {
-		return g.shifts[i].by
+func (ps *Points) shiftOf(number uint64) int64 {
+	if i := ps.shiftIndex(number); i >= 0 {
+		return ps.shifts[i].by
 	}
 	return 0
 }
 
 // dropShifts forgets the shifts that hold for no point any more. It waits until they outnumber the points by far, so that it costs little for each.
-func (g *group) dropShifts() {
-	if len(g.shifts) <= 2*g.points.Len() {
+func (ps *Points) dropShifts() {
+	if len(ps.shifts) <= 2*ps.tree.Len() {
 		return
 	}
 	var used []shift
-	g.points.Scan(func(p stored) bool {
-		if i := g.shiftIndex(p.number()); i >= 0 {
-			used = append(used, g.shifts[i])
+	ps.tree.Scan(func(p stored) bool {
+		if i := ps.shiftIndex(p.number()); i >= 0 {
+			used = append(used, ps.shifts[i])
 		}
 		return true
 	})
-	g.shifts = slices.Compact(used)
+	ps.shifts = slices.Compact(used)
 }
 
 // nextTime returns the time of the next point of a group, whose commit says sealed.
@@ -109,19 +109,15 @@ func (s *State) nextTime(g *group, sealed int64) int64 {
 	return max(at, g.headTime+1)
 }
 
-// Oldest returns the time of the oldest kept point of a group that has no name, or of the head if all have one: from there on the
+// Oldest returns the time of the oldest kept point that has no name, or of the head if all have one: from there on the
 // rule has kept points. Unix nanoseconds; 0: there is no point.
-func (s *State) Oldest(id ident.GroupID) int64 {
-	g := s.groups[id]
-	if g == nil {
-		return 0
-	}
-	at := g.headTime
-	g.points.Scan(func(p stored) bool {
-		if p.hidden || g.names[p.number()] != "" {
+func (ps *Points) Oldest() int64 {
+	at := ps.headTime
+	ps.tree.Scan(func(p stored) bool {
+		if p.hidden || ps.names[p.number()] != "" {
 			return true
 		}
-		start, _ := g.unpackStart(p)
+		start, _ := ps.unpackStart(p)
 		at = start.time
 		return false
 	})

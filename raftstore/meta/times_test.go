@@ -5,8 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstor/weir/replicate/rpc"
 	"pgregory.net/rapid"
+
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -40,8 +41,8 @@ func TestGatewayMakesNoHours(t *testing.T) {
 				rt.Fatal("the point of an hour is gone")
 			}
 		}
-		if g := c.s.groups[groupID(1)]; len(g.shifts) > 2*g.points.Len()+1 {
-			rt.Fatalf("%d shifts for %d points", len(g.shifts), g.points.Len())
+		if g := c.s.groups[groupID(1)]; len(g.shifts) > 2*g.tree.Len()+1 {
+			rt.Fatalf("%d shifts for %d points", len(g.shifts), g.tree.Len())
 		}
 	})
 }

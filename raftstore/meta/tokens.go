@@ -16,6 +16,9 @@ const MaxTokens = 1024
 // tokenKept is how long a token is remembered after its end, so that whoever comes late is told why it is refused.
 const tokenKept = 24 * time.Hour
 
+// Tokens are those that the cluster remembers.
+type Tokens struct{ byHash map[TokenHash]Token }
+
 // TokenHash is the SHA-256 of a token's secret. The secret itself is known to its bearer alone.
 type TokenHash [32]byte
 
@@ -89,27 +92,27 @@ func (m *AddToken) apply(s *State, _ uint64) Result {
 	if t.Role == "" || t.Used() || t.Expires <= m.Now {
 		return refuse(rpc.ErrBadRequest, "token for role %q that ends %s", t.Role, at(t.Expires))
 	}
-	s.forgetTokens(m.Now)
-	if _, ok := s.tokens[t.Hash]; ok {
+	s.Tokens.forget(m.Now)
+	if _, ok := s.Tokens.byHash[t.Hash]; ok {
 		return refuse(rpc.ErrExists, "token %s", t.Hash)
 	}
-	if len(s.tokens) == MaxTokens {
+	if len(s.Tokens.byHash) == MaxTokens {
 		return refuse(rpc.ErrFull, "%d tokens; revoke some", MaxTokens)
 	}
-	s.tokens[t.Hash] = t
+	s.Tokens.byHash[t.Hash] = t
 	return Result{}
 }
 
-func (s *State) forgetTokens(now int64) {
-	for h, t := range s.tokens {
+func (ts *Tokens) forget(now int64) {
+	for h, t := range ts.byHash {
 		if t.Expires < now-int64(tokenKept) {
-			delete(s.tokens, h)
+			delete(ts.byHash, h)
 		}
 	}
 }
 
 func (m *UseToken) apply(s *State, _ uint64) Result {
-	t, ok := s.tokens[m.Hash]
+	t, ok := s.Tokens.byHash[m.Hash]
 	switch {
 	case !ok:
 		return refuse(rpc.ErrToken, "this cluster has not issued it, or it was revoked")
@@ -125,32 +128,32 @@ func (m *UseToken) apply(s *State, _ uint64) Result {
 		return refuse(rpc.ErrToken, "it is for %s %q, this is %q", t.Role, t.Name, m.Name)
 	}
 	t.Bearer, t.Key = m.Name, m.Key
-	s.tokens[m.Hash] = t
+	s.Tokens.byHash[m.Hash] = t
 	return Result{}
 }
 
 func (m *RemoveToken) apply(s *State, _ uint64) Result {
-	if _, ok := s.tokens[m.Hash]; !ok {
+	if _, ok := s.Tokens.byHash[m.Hash]; !ok {
 		return refuse(rpc.ErrUnknown, "token %s", m.Hash)
 	}
-	delete(s.tokens, m.Hash)
+	delete(s.Tokens.byHash, m.Hash)
 	return Result{}
 }
 
 // at is a time as people read it, in the zone of every node alike.
 func at(unixNano int64) string { return time.Unix(0, unixNano).UTC().Format(time.RFC3339) }
 
-// Tokens lists the tokens that are remembered, those that end first first.
-func (s *State) Tokens() []Token {
-	return sorted(s.tokens, func(a, b Token) int {
+// All lists the tokens that are remembered, those that end first first.
+func (ts *Tokens) All() []Token {
+	return sorted(ts.byHash, func(a, b Token) int {
 		return cmp.Or(cmp.Compare(a.Expires, b.Expires), slices.Compare(a.Hash[:], b.Hash[:]))
 	})
 }
 
-// FindToken returns the token whose hash begins with the hexadecimal digits id.
-func (s *State) FindToken(id string) (Token, error) {
+// Find returns the token whose hash begins with the hexadecimal digits id.
+func (ts *Tokens) Find(id string) (Token, error) {
 	var found []Token
-	for _, t := range s.Tokens() {
+	for _, t := range ts.All() {
 		if id != "" && len(id) <= 2*len(t.Hash) && hex.EncodeToString(t.Hash[:])[:len(id)] == id {
 			found = append(found, t)
 		}
@@ -161,8 +164,8 @@ func (s *State) FindToken(id string) (Token, error) {
 	return found[0], nil
 }
 
-// Token returns one token.
-func (s *State) Token(h TokenHash) (Token, bool) {
-	t, ok := s.tokens[h]
+// Get returns one token.
+func (ts *Tokens) Get(h TokenHash) (Token, bool) {
+	t, ok := ts.byHash[h]
 	return t, ok
 }

@@ -50,16 +50,16 @@ func TestTokens(t *testing.T) {
 			t.Errorf("use %d: %v, want success %v", i, err, tc.ok)
 		}
 	}
-	if _, err := c.s.FindToken(any.String()); err != nil {
+	if _, err := c.s.Tokens.Find(any.String()); err != nil {
 		t.Error(err)
 	}
-	if _, err := c.s.FindToken(""); !errors.Is(err, rpc.ErrUnknown) {
+	if _, err := c.s.Tokens.Find(""); !errors.Is(err, rpc.ErrUnknown) {
 		t.Errorf("no ID: %v", err)
 	}
 	c.must(&SetAutopilot{Autopilot{Cleanup: true, Grace: time.Hour, Keep: 5}})
 	again, err := Restore(bytes.NewReader(snapshotOf(t, c.s)))
-	if err != nil || fmt.Sprint(again.Tokens()) != fmt.Sprint(c.s.Tokens()) || again.Autopilot() != c.s.Autopilot() {
-		t.Errorf("after a snapshot: %v, %v, %v", again.Tokens(), again.Autopilot(), err)
+	if err != nil || fmt.Sprint(again.Tokens.All()) != fmt.Sprint(c.s.Tokens.All()) || again.Members.Autopilot() != c.s.Members.Autopilot() {
+		t.Errorf("after a snapshot: %v, %v, %v", again.Tokens.All(), again.Members.Autopilot(), err)
 	}
 	c.must(&RemoveToken{Hash: any})
 	if err := use(any, "node", "n", 1, 0); !errors.Is(err, rpc.ErrToken) {
@@ -86,7 +86,7 @@ func TestTokensAreForgotten(t *testing.T) {
 	if err := add(0, tokenNow); !errors.Is(err, rpc.ErrExists) {
 		t.Errorf("the same again: %v", err)
 	}
-	if err := add(MaxTokens, tokenNow+int64(25*time.Hour)); err != nil || len(c.s.Tokens()) != 1 {
-		t.Errorf("a day later: %v, %d tokens", err, len(c.s.Tokens()))
+	if err := add(MaxTokens, tokenNow+int64(25*time.Hour)); err != nil || len(c.s.Tokens.All()) != 1 {
+		t.Errorf("a day later: %v, %d tokens", err, len(c.s.Tokens.All()))
 	}
 }

@@ -98,7 +98,7 @@ func readsOnly(_ *meta.State, c Call) error {
 // server that runs on a clone.
 func mayUnpin(s *meta.State, c Call) error {
 	id := c.Request.(*rpc.RemovePinRequest).GetId()
-	for _, p := range s.Pins() {
+	for _, p := range s.Pins.All() {
 		if string(p.ID[:]) != string(id) {
 			continue
 		}

@@ -60,7 +60,7 @@ func theDisk(s *meta.State, c Call) ([][]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("disk: %w", err)
 	}
-	d, ok := s.Disk(id)
+	d, ok := s.Disks.Get(id)
 	if !ok {
 		return nil, ErrNoObject
 	}

@@ -80,10 +80,7 @@ func notTaken(r *rpc.OpenSessionRequest, g meta.Group, why string) error {
 
 // partial reports whether the holder has the only whole copy of a volume. Other gateways can not see that: Narrow hides the volumes.
 func partial(s *meta.State, g meta.Group) bool {
-	head, err := s.Head(g.ID)
-	if err != nil {
-		return false
-	}
+	head := s.PointsOf(g.ID).Head()
 	c, err := head.Commit()
 	if err != nil {
 		return false // there is no point yet

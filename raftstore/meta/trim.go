@@ -1,0 +1,132 @@
+package meta
+
+import (
+	"math"
+	"slices"
+
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+func (m *NamePoint) apply(s *State, _ uint64) Result {
+	e, err := s.Find(m.Point)
+	if err != nil {
+		return Result{Err: err}
+	}
+	g := s.groups[m.Point.Group]
+	if e.Name != "" && m.Name != e.Name && g.lock.leftOf(e.Number) > 0 {
+		return refuse(rpc.ErrInUse, "point %q is locked, and its name with it", e.Name)
+	}
+	if m.Name != "" && m.Name != e.Name && g.named(m.Name) {
+		return refuse(rpc.ErrExists, "a point of group %s is called %q", g.id, m.Name)
+	}
+	s.described++
+	g.setName(e.Number, m.Name)
+	return Result{}
+}
+
+func (m *SetRetention) apply(s *State, _ uint64) Result {
+	g, err := s.group(m.Group)
+	if err != nil {
+		return Result{Err: err}
+	}
+	s.setRule(g, Rule{Last: m.KeepLast})
+	return Result{}
+}
+
+// apply deletes all of the points or, when one is refused, none.
+func (m *DeletePoints) apply(s *State, _ uint64) Result {
+	for _, p := range m.Points {
+		e, err := s.Find(p)
+		if err != nil {
+			return Result{Err: err}
+		}
+		if left := s.PointsOf(p.Group).LockedFor(e.Number); left > 0 {
+			return refuse(rpc.ErrInUse, "point %d is locked for %.0f more hours", p.End, math.Ceil(left.Hours()))
+		}
+		if g := s.groups[p.Group]; g.head == p {
+			return refuse(rpc.ErrInUse, "point %s is the head", p)
+		}
+		if pin, ok := s.Pins.of(p); ok {
+			return refuse(rpc.ErrInUse, "point %s is kept by %s of %s", p, pin.Note, pin.Owner)
+		}
+	}
+	s.described++
+	var r Result
+	for _, p := range m.Points {
+		g := s.groups[p.Group]
+		found, ok := g.find(p)
+		if !ok || found.hidden {
+			continue // listed twice
+		}
+		g.setName(found.number(), "")
+		g.forget(found)
+		r.Forgotten = append(r.Forgotten, Forgotten{g.id, []uint64{found.number()}})
+	}
+	return r
+}
+
+// forget deletes a point, or hides it while later ones may have to be decoded against it.
+func (ps *Points) forget(p stored) {
+	if p.number() <= ps.released {
+		ps.remove(p)
+		return
+	}
+	p.hidden = true
+	ps.hidden++
+	ps.tree.Set(p)
+}
+
+// apply leaves out what has become wrong since the leader decided: groups that are gone, points that got a name.
+func (m *Trim) apply(s *State, _ uint64) Result {
+	var r Result
+	for _, t := range m.Groups {
+		g := s.groups[t.Group]
+		if g == nil {
+			continue
+		}
+		if gone := g.trim(t.Delete, s.protected(g)); len(gone) > 0 {
+			r.Forgotten = append(r.Forgotten, Forgotten{g.id, gone})
+		}
+		s.release(g, t.Release, &r)
+	}
+	return r
+}
+
+// trim deletes the points with the numbers, named and protected ones and the head excepted, and returns those that it
+// deleted.
+func (ps *Points) trim(numbers []uint64, protected map[uint64]bool) (gone []uint64) {
+	for _, n := range slices.Sorted(slices.Values(numbers)) {
+		p, ok := ps.tree.GetAt(ps.from(n))
+		if ok && p.number() == n && !protected[n] && !p.hidden && ps.names[n] == "" && n != ps.numbers {
+			ps.forget(p)
+			gone = append(gone, n)
+		}
+	}
+	return gone
+}
+
+// release gives up the wire packs of all points up to a number: enough replicas have made store packs of them.
+func (s *State) release(g *group, upTo uint64, r *Result) {
+	if upTo <= g.released || upTo > g.numbers {
+		return
+	}
+	var hidden []stored
+	g.tree.Reverse(func(p stored) bool {
+		if p.number() <= g.released {
+			return false
+		}
+		if p.number() > upTo {
+			return true
+		}
+		s.Packs.unreference(g.unpack(p), r)
+		if p.hidden {
+			hidden = append(hidden, p)
+		}
+		return true
+	})
+	g.released = upTo
+	for _, p := range hidden {
+		g.remove(p)
+		g.hidden--
+	}
+}
