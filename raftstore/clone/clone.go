@@ -6,8 +6,6 @@ import (
 	"io"
 	"path/filepath"
 
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
-
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 )
@@ -97,11 +95,11 @@ func (f files) create(v *Volume, base Base) (*overlay, error) {
 	if err != nil {
 		return nil, err
 	}
-	m, err := createMap(f.fs, f.maps(v), f.header(v), roaring64.New())
+	m, err := createMap(f.fs, f.maps(v), f.header(v), new(blockSet))
 	if err != nil {
 		return nil, errors.Join(err, data.Close())
 	}
-	return newOverlay(base, v.Size, data, m, roaring64.New()), nil
+	return newOverlay(base, v.Size, data, m, new(blockSet)), nil
 }
 
 func (f files) header(v *Volume) header {

@@ -10,6 +10,7 @@ import (
 // Steps in which a clone is filled.
 const (
 	fillRange = 1 << 30   // of the base described at a time, bytes
+	fillHole  = 1 << 40   // the same at most, after ranges without data
 	fillBytes = 1 << 20   // content read at a time
 	fillFlush = 256 << 20 // content between two flushes, so that a fill that was cut off goes on near where it was
 )
@@ -25,9 +26,12 @@ func (d *Device) Fill(ctx context.Context, done func(bytes, size int64)) error {
 	}
 	leave()
 	f := filler{d: d, o: d.over, done: done}
-	for off := int64(0); off < d.spec.Size; off += fillRange {
-		if err := f.fill(ctx, off, min(off+fillRange, d.spec.Size)); err != nil {
+	for off, n := int64(0), int64(fillRange); off < d.spec.Size; {
+		if err := f.fill(ctx, off, min(off+n, d.spec.Size)); err != nil {
 			return fmt.Errorf("fill %s: %w", d.name, err)
+		}
+		if off, n = off+n, min(4*n, fillHole); f.busy {
+			n, f.busy = fillRange, false
 		}
 	}
 	return d.Flush()
@@ -41,6 +45,7 @@ type filler struct {
 	o     *overlay
 	done  func(bytes, size int64)
 	bytes int64 // since the last flush
+	busy  bool  // the range had data
 }
 
 // fill copies the absent parts of [off, end).
@@ -55,11 +60,15 @@ func (f *filler) fill(ctx context.Context, off, end int64) error {
 			}
 		}
 		off = stop
-		if f.done != nil {
-			f.done(f.o.presentBytes(), f.d.spec.Size)
-		}
+		f.report()
 	}
 	return nil
+}
+
+func (f *filler) report() {
+	if f.done != nil {
+		f.done(f.o.presentBytes(), f.d.spec.Size)
+	}
 }
 
 // absent copies [off, end), all of which was absent a moment ago.
@@ -73,17 +82,27 @@ func (f *filler) absent(ctx context.Context, off, end int64) error {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			n := min(e.Off+e.Len-at, fillBytes)
-			if e.Kind != target.Data {
-				n = min(e.Off+e.Len-at, zeroStep)
-			}
-			if err := f.step(at, n, e.Kind == target.Data); err != nil {
+			n, data := f.next(at, e)
+			if err := f.step(at, n, data); err != nil {
 				return err
 			}
 			at += n
 		}
 	}
 	return nil
+}
+
+// next returns the length of the step from at on within e, and whether the base has to be read for it. It has for a block that e
+// covers in part.
+func (f *filler) next(at int64, e target.Extent) (n int64, data bool) {
+	n = e.Off + e.Len - at
+	switch {
+	case e.Kind == target.Data:
+		return min(n, fillBytes), true
+	case at%BlockBytes != 0 || n < BlockBytes:
+		return min(n, BlockBytes-at%BlockBytes), true
+	}
+	return f.o.zeroable(at, n-n%BlockBytes), false
 }
 
 // step copies whole blocks: of a base that describes parts of blocks, the block is copied with its first part.
@@ -95,18 +114,20 @@ func (f *filler) step(off, n int64, data bool) error {
 	defer leave()
 	first := uint64(off / BlockBytes)
 	count := blockCount(off+n) - first
-	if off%BlockBytes != 0 || (off+n)%BlockBytes != 0 && off+n != f.o.size {
-		data = true
+	if data || n <= zeroStep { // a longer step is a hole on both sides, which costs nothing to do again
+		f.bytes += n
 	}
+	f.busy = f.busy || data
 	if !data {
 		err = f.o.fillZero(first, count)
 	} else {
 		err = f.o.fillData(first, count)
 	}
-	if f.bytes += n; err != nil || f.bytes < fillFlush {
+	if err != nil || f.bytes < fillFlush {
 		return err
 	}
 	f.bytes = 0
+	f.report()
 	return f.o.flush()
 }
 

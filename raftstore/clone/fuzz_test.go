@@ -7,15 +7,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
-
 	"github.com/weirstor/weir/intercept/ident"
 )
 
 // sampleMap is a map with every kind of record.
 func sampleMap() []byte {
 	h := header{clone: cloneID, volume: volumeID, incarnation: ident.UUID{3}, size: size}
-	set := roaring64.BitmapOf(1, 2, 3, 9)
+	set := blocksOf(1, 2, 3, 9)
 	b := appendCheckpoint(h.encode(), h.seed(), set)
 	for _, r := range []record{dataRecord(4, make([]byte, 5000)), zeroRecord(10, 3), {kind: recordCommit, first: uint64(len(b))}} {
 		b = appendRecord(b, h.seed(), int64(len(b)), r)
@@ -43,15 +41,15 @@ func FuzzRecords(f *testing.F) {
 	f.Add(byte(recordData), uint64(1), []byte{1, 2, 3, 4}, byte(recordCommit), uint64(80), []byte{})
 	f.Fuzz(func(t *testing.T, k1 byte, f1 uint64, b1 []byte, k2 byte, f2 uint64, b2 []byte) {
 		h := header{clone: cloneID, volume: volumeID, incarnation: ident.UUID{3}, size: size}
-		b := appendCheckpoint(h.encode(), h.seed(), roaring64.New())
+		b := appendCheckpoint(h.encode(), h.seed(), new(blockSet))
 		b = appendRecord(b, h.seed(), int64(len(b)), record{k1, f1, b1})
 		b = appendRecord(b, h.seed(), int64(len(b)), record{k2, f2, b2})
 		r, err := replay(b, &h)
 		if err != nil && !errors.Is(err, ErrDamaged) {
 			t.Errorf("error is %v", err)
 		}
-		if err == nil && r.committed.GetCardinality() > blockCount(size) {
-			t.Errorf("%d blocks of %d", r.committed.GetCardinality(), blockCount(size))
+		if err == nil && r.committed.count() > blockCount(size) {
+			t.Errorf("%d blocks of %d", r.committed.count(), blockCount(size))
 		}
 	})
 }
@@ -74,7 +72,7 @@ func FuzzSpec(f *testing.F) {
 // TestMapDamage flips every bit group of a map that was made durable: what is not noticed changes nothing.
 func TestMapDamage(t *testing.T) {
 	h := header{clone: cloneID, volume: volumeID, incarnation: ident.UUID{3}, size: size}
-	b := appendCheckpoint(h.encode(), h.seed(), roaring64.BitmapOf(1, 2, 3, 9))
+	b := appendCheckpoint(h.encode(), h.seed(), blocksOf(1, 2, 3, 9))
 	for i := range b {
 		bad := append([]byte(nil), b...)
 		bad[i] ^= 0x11
@@ -83,7 +81,7 @@ func TestMapDamage(t *testing.T) {
 		if err == nil {
 			r, err = replay(bad, h)
 		}
-		if err == nil && r.committed.GetCardinality() != 4 {
+		if err == nil && r.committed.count() != 4 {
 			t.Errorf("damage at %d loses blocks", i)
 		}
 		if err != nil && !errors.Is(err, ErrDamaged) {

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
-
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/crc32c"
 )
@@ -131,7 +129,7 @@ func zeroRecord(first, count uint64) record {
 const runsBytes = 256 << 10
 
 // appendCheckpoint appends records that tell of all blocks of set, and that they are durable. b is the file so far.
-func appendCheckpoint(b []byte, seed uint32, set *roaring64.Bitmap) []byte {
+func appendCheckpoint(b []byte, seed uint32, set *blockSet) []byte {
 	var body []byte
 	first, last := uint64(0), uint64(0) // of the body; end of its last run
 	put := func() {
@@ -140,7 +138,7 @@ func appendCheckpoint(b []byte, seed uint32, set *roaring64.Bitmap) []byte {
 			body = nil
 		}
 	}
-	eachRun(set, func(at, count uint64) {
+	set.each(func(at, count uint64) {
 		if len(body) >= runsBytes {
 			put()
 		}
@@ -153,23 +151,4 @@ func appendCheckpoint(b []byte, seed uint32, set *roaring64.Bitmap) []byte {
 	put()
 	b = appendRecord(b, seed, int64(len(b)), record{kind: recordCommit, first: uint64(len(b))})
 	return appendRecord(b, seed, int64(len(b)), record{kind: recordDurable, first: uint64(len(b))})
-}
-
-// eachRun calls f with the runs of set in order.
-func eachRun(set *roaring64.Bitmap, f func(first, count uint64)) {
-	first, count := uint64(0), uint64(0)
-	for it := set.Iterator(); it.HasNext(); {
-		b := it.Next()
-		if count > 0 && b == first+count {
-			count++
-			continue
-		}
-		if count > 0 {
-			f(first, count)
-		}
-		first, count = b, 1
-	}
-	if count > 0 {
-		f(first, count)
-	}
 }

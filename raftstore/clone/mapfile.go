@@ -7,8 +7,6 @@ import (
 	"io/fs"
 	"sync"
 
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
-
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
@@ -42,7 +40,7 @@ type mapFile struct {
 }
 
 // createMap writes a map of the blocks of set in place of the file name, if there is one. It is durable on return.
-func createMap(fsys vfs.FS, name string, head header, set *roaring64.Bitmap) (*mapFile, error) {
+func createMap(fsys vfs.FS, name string, head header, set *blockSet) (*mapFile, error) {
 	m := &mapFile{fs: fsys, name: name, head: head, longBytes: longBytes}
 	if err := m.rewrite(set); err != nil {
 		return nil, err
@@ -149,7 +147,7 @@ func (m *mapFile) long() bool {
 }
 
 // rewrite replaces the file by one that tells of the blocks of set, durably. Nothing is appended meanwhile.
-func (m *mapFile) rewrite(set *roaring64.Bitmap) error {
+func (m *mapFile) rewrite(set *blockSet) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	head := m.head

@@ -6,8 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
-
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
 )
@@ -42,9 +40,9 @@ type overlay struct {
 	rows rows         // per region: one change at a time
 
 	mu       sync.RWMutex
-	present  *roaring64.Bitmap // open or committed
-	open     *roaring64.Bitmap // written since the last flush made its cut
-	flushing *roaring64.Bitmap // open before that cut, not committed yet
+	present  *blockSet // open or committed
+	open     *blockSet // written since the last flush made its cut
+	flushing *blockSet // open before that cut, not committed yet
 
 	flushMu  sync.Mutex
 	arrivals atomic.Uint64 // flushes asked for
@@ -54,9 +52,9 @@ type overlay struct {
 	closed   bool        // guarded by life
 }
 
-func newOverlay(base Base, size int64, data vfs.File, maps *mapFile, present *roaring64.Bitmap) *overlay {
+func newOverlay(base Base, size int64, data vfs.File, maps *mapFile, present *blockSet) *overlay {
 	return &overlay{base: base, size: size, data: data, maps: maps, present: present,
-		open: roaring64.New(), flushing: roaring64.New()}
+		open: new(blockSet), flushing: new(blockSet)}
 }
 
 // class is the state of a block.
@@ -68,41 +66,28 @@ const (
 	committed
 )
 
-// classify returns the state of block first and how many blocks from it on, up to last, have it too.
+// classify returns the state of block first and a number of blocks from it on, up to last, that have it too.
 func (o *overlay) classify(first, last uint64) (class, uint64) {
 	o.mu.RLock()
 	defer o.mu.RUnlock()
-	c, n := o.classLocked(first), uint64(1)
-	if c == absent {
-		it := o.present.Iterator()
-		it.AdvanceIfNeeded(first)
-		if !it.HasNext() {
-			return c, last - first + 1
+	in, n := o.present.run(first, last-first+1)
+	if !in {
+		return absent, n
+	}
+	for _, set := range []*blockSet{o.open, o.flushing} {
+		if in, n = set.run(first, n); in {
+			return open, n
 		}
-		return c, min(it.PeekNext(), last+1) - first
 	}
-	for first+n <= last && o.classLocked(first+n) == c {
-		n++
-	}
-	return c, n
-}
-
-func (o *overlay) classLocked(b uint64) class {
-	switch {
-	case !o.present.Contains(b):
-		return absent
-	case o.open.Contains(b) || o.flushing.Contains(b):
-		return open
-	}
-	return committed
+	return committed, n
 }
 
 // add makes absent blocks open.
 func (o *overlay) add(first, count uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.present.AddRange(first, first+count)
-	o.open.AddRange(first, first+count)
+	o.present.add(first, count)
+	o.open.add(first, count)
 }
 
 // read fills p with the content at off.
@@ -154,14 +139,14 @@ func (o *overlay) latched() error {
 func (o *overlay) presentBytes() int64 {
 	o.mu.RLock()
 	defer o.mu.RUnlock()
-	return min(int64(o.present.GetCardinality())*BlockBytes, o.size)
+	return min(int64(o.present.count())*BlockBytes, o.size)
 }
 
 // complete reports whether every block is committed.
 func (o *overlay) complete() bool {
 	o.mu.RLock()
 	defer o.mu.RUnlock()
-	return o.present.GetCardinality() == blockCount(o.size) && o.open.IsEmpty() && o.flushing.IsEmpty()
+	return o.present.count() == blockCount(o.size) && o.open.count() == 0 && o.flushing.count() == 0
 }
 
 // flush returns when everything acknowledged before the call is on stable storage. Flushes that wait for one another
@@ -192,8 +177,8 @@ func (o *overlay) commit() error {
 	}
 	if err := o.maps.commit(cut); err != nil {
 		o.mu.Lock()
-		o.open.Or(o.flushing)
-		o.flushing = roaring64.New()
+		o.flushing.each(o.open.add)
+		o.flushing = new(blockSet)
 		o.mu.Unlock()
 		if vfs.IsNoSpace(err) {
 			return fmt.Errorf("%w: flush: %w", target.ErrNoSpace, err)
@@ -201,7 +186,7 @@ func (o *overlay) commit() error {
 		return o.fail(err)
 	}
 	o.mu.Lock()
-	o.flushing = roaring64.New()
+	o.flushing = new(blockSet)
 	o.mu.Unlock()
 	if o.maps.long() {
 		return o.rewrite()
@@ -234,6 +219,6 @@ func (o *overlay) rewrite() error {
 		}
 		return o.fail(err)
 	}
-	o.open, o.flushing = roaring64.New(), roaring64.New()
+	o.open, o.flushing = new(blockSet), new(blockSet)
 	return nil
 }

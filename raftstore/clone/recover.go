@@ -6,8 +6,6 @@ import (
 	"io"
 	"slices"
 
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
-
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
@@ -48,14 +46,14 @@ type recovery struct {
 }
 
 func (k *recovery) run() error {
-	found := roaring64.New()
+	found := new(blockSet)
 	for b, sums := range k.r.sums {
 		p, err := k.block(b)
 		if err != nil {
 			return err
 		}
 		if slices.Contains(sums, crc32c.Sum(p)) {
-			found.Add(b)
+			found.add(b, 1)
 		}
 	}
 	for _, z := range k.r.zeroes {
@@ -63,7 +61,7 @@ func (k *recovery) run() error {
 			return err
 		}
 	}
-	k.r.committed.Or(found)
+	found.each(k.r.committed.add)
 	return nil
 }
 
@@ -78,18 +76,18 @@ func (k *recovery) block(b uint64) ([]byte, error) {
 }
 
 // zeroRun adds the blocks of a run that are zero.
-func (k *recovery) zeroRun(z run, found *roaring64.Bitmap) error {
-	for b := z.first; b < z.first+z.count; {
+func (k *recovery) zeroRun(z leaf.Run, found *blockSet) error {
+	for b := z.First; b < z.First+z.Count; {
 		next, err := k.data.NextData(int64(b) * BlockBytes)
 		switch {
 		case errors.Is(err, io.EOF):
-			found.AddRange(b, z.first+z.count)
+			found.add(b, z.First+z.Count-b)
 			return nil
 		case err != nil:
 			return fmt.Errorf("content of a clone: %w", err)
 		}
-		if data := min(uint64(next)/BlockBytes, z.first+z.count); data > b {
-			found.AddRange(b, data)
+		if data := min(uint64(next)/BlockBytes, z.First+z.Count); data > b {
+			found.add(b, data-b)
 			b = data
 			continue
 		}
@@ -98,7 +96,7 @@ func (k *recovery) zeroRun(z run, found *roaring64.Bitmap) error {
 			return err
 		}
 		if leaf.IsZero(p) {
-			found.Add(b)
+			found.add(b, 1)
 		}
 		b++
 	}

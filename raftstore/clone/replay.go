@@ -4,17 +4,14 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
+	"github.com/weirstor/weir/intercept/leaf"
 )
-
-// run is count blocks from block first on.
-type run struct{ first, count uint64 }
 
 // replayed is what a map says.
 type replayed struct {
-	committed *roaring64.Bitmap   // blocks that are in the data file for certain
+	committed *blockSet           // blocks that are in the data file for certain
 	sums      map[uint64][]uint32 // others that were written: checksums of which one must be that of the content
-	zeroes    []run               // others that were made zero
+	zeroes    []leaf.Run          // others that were made zero
 }
 
 // replay reads the records of a map file b whose header is h. What stands after the last commit may be cut off
@@ -44,7 +41,7 @@ func replay(b []byte, h *header) (*replayed, error) {
 	if commit < 0 || confirmed(b, seed, at) {
 		return nil, fmt.Errorf("%w: bad record at %d of a map of %d bytes", ErrDamaged, at, len(b))
 	}
-	s := &replayed{committed: roaring64.New(), sums: make(map[uint64][]uint32)}
+	s := &replayed{committed: new(blockSet), sums: make(map[uint64][]uint32)}
 	blocks := blockCount(h.size)
 	for _, e := range list {
 		if err := s.take(e.record, e.at < commit, blocks); err != nil {
@@ -80,7 +77,7 @@ func (s *replayed) take(r record, committed bool, blocks uint64) error {
 			return fmt.Errorf("%w: checksums of %d bytes (%v)", ErrDamaged, len(r.body), err)
 		}
 		if committed {
-			s.committed.AddRange(r.first, r.first+n)
+			s.committed.add(r.first, n)
 			return nil
 		}
 		for i := range n {
@@ -95,9 +92,9 @@ func (s *replayed) take(r record, committed bool, blocks uint64) error {
 			return err
 		}
 		if committed {
-			s.committed.AddRange(r.first, r.first+n)
+			s.committed.add(r.first, n)
 		} else {
-			s.zeroes = append(s.zeroes, run{r.first, n})
+			s.zeroes = append(s.zeroes, leaf.Run{First: r.first, Count: n})
 		}
 	case recordCommit, recordDurable:
 	default:
@@ -120,7 +117,7 @@ func (s *replayed) takeRuns(r record, blocks uint64) error {
 		if err := inside(at+gap, count, blocks); err != nil {
 			return err
 		}
-		s.committed.AddRange(at+gap, at+gap+count)
+		s.committed.add(at+gap, count)
 		at, b = at+gap+count, b[n+k:]
 	}
 	return nil

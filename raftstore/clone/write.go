@@ -2,6 +2,7 @@ package clone
 
 import (
 	"errors"
+	"io"
 
 	"github.com/weirstor/weir/target"
 )
@@ -151,6 +152,22 @@ func (o *overlay) note(r record) error {
 // zeroStep is how much is made zero at a time.
 const zeroStep = 1 << 30
 
+// zeroable returns how many of the n bytes at off are made zero in one step, which hosts wait for: all that are a hole in the data file
+// already, else zeroStep.
+func (o *overlay) zeroable(off, n int64) int64 {
+	if n <= zeroStep {
+		return n
+	}
+	next, err := o.data.NextData(off)
+	switch {
+	case errors.Is(err, io.EOF):
+		return n
+	case err != nil:
+		return zeroStep
+	}
+	return min(n, max(zeroStep, next/BlockBytes*BlockBytes-off))
+}
+
 var zeroes [1 << 20]byte
 
 // zero makes [off, off+n) read as zeroes; allocated says that the space must stay.
@@ -166,6 +183,9 @@ func (o *overlay) zero(off, n int64, allocated bool) error {
 			continue
 		}
 		part := min(end-off, zeroStep)
+		if !allocated {
+			part = o.zeroable(off, end-off)
+		}
 		if off+part != o.size {
 			part -= part % BlockBytes
 		}

@@ -1,0 +1,93 @@
+package clone
+
+import (
+	"math"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+	"github.com/tidwall/btree"
+
+	"github.com/weirstor/weir/intercept/leaf"
+)
+
+// longRun is from how many blocks on a run is kept as one: 1 MiB.
+const longRun = 256
+
+// blockSet is a set of blocks in which a long run costs the same whatever its length, and scattered blocks two bytes each at most.
+// The zero value is empty. Several may read it at a time.
+type blockSet struct {
+	long   btree.Map[uint64, uint64] // first block by end; runs that do not touch
+	inLong uint64                    // blocks
+	short  roaring64.Bitmap          // all others
+}
+
+func (s *blockSet) count() uint64 { return s.inLong + s.short.GetCardinality() }
+
+// longFrom returns the first long run that ends at b or later; one at the end of all blocks if there is none.
+func (s *blockSet) longFrom(b uint64) (first, end uint64) {
+	first, end = math.MaxUint64, math.MaxUint64
+	s.long.Ascend(b, func(e, f uint64) bool {
+		first, end = f, e
+		return false
+	})
+	return first, end
+}
+
+func (s *blockSet) add(first, count uint64) {
+	end := first + count
+	f, e := s.longFrom(first)
+	if count < longRun && f > end {
+		s.short.AddRange(first, end)
+		return
+	}
+	s.short.RemoveRange(first, end)
+	for ; f <= end; f, e = s.longFrom(first) {
+		s.long.Delete(e)
+		s.inLong -= e - f
+		first, end = min(first, f), max(end, e)
+	}
+	s.long.Set(end, first)
+	s.inLong += end - first
+}
+
+// run reports whether block first is in the set, and of how many blocks from it on, 1 to limit, the same is known.
+func (s *blockSet) run(first, limit uint64) (in bool, n uint64) {
+	f, e := s.longFrom(first + 1)
+	if f <= first {
+		return true, min(e-first, limit)
+	}
+	for n < limit && s.short.Contains(first+n) {
+		n++
+	}
+	if n > 0 || limit == 1 {
+		return n > 0, max(n, 1)
+	}
+	it := s.short.Iterator()
+	if it.AdvanceIfNeeded(first); it.HasNext() {
+		f = min(f, it.PeekNext())
+	}
+	return false, min(f-first, limit)
+}
+
+// each calls f with the runs of the set in order.
+func (s *blockSet) each(f func(first, count uint64)) {
+	var run leaf.Run
+	put := func(first, count uint64) {
+		if first != run.First+run.Count {
+			if run.Count > 0 {
+				f(run.First, run.Count)
+			}
+			run = leaf.Run{First: first}
+		}
+		run.Count += count
+	}
+	short := s.short.Iterator()
+	upTo := func(end, first uint64) bool {
+		for short.HasNext() && short.PeekNext() < first {
+			put(short.Next(), 1)
+		}
+		put(first, end-first)
+		return true
+	}
+	s.long.Scan(upTo)
+	upTo(math.MaxUint64, math.MaxUint64)
+}
