@@ -7,6 +7,7 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
 )
 
 // ErrGone says that the node does not store a point any more.
@@ -60,9 +61,8 @@ type Backing interface {
 	// Size is the size in bytes.
 	Size() (int64, error)
 
-	// Data returns the first range at or after off that may have anything but zeroes, and off < start ≤ end = size
-	// where there is none.
-	Data(off int64) (start, end int64, err error)
+	// Data calls f with the parts of r, ascending, that may have anything but zeroes, until f returns an error.
+	Data(r target.Range, f func(target.Range) error) error
 }
 
 // movable is a Backing that can tell whether its place has something else by now, or nothing: whoever took it away may use it.

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"context"
+	"sync"
 
 	"github.com/weirstor/weir/intercept/leaf"
 )
@@ -9,11 +10,19 @@ import (
 // copier reads, compares and writes the blocks of a disk, in steps between which more urgent disks go first. It decides nothing. It
 // belongs to a Disk, which uses it with its work locked; it calls the Backing and the Content of points, and counts on the board.
 type copier struct {
-	backing   Backing
+	backing   *patient
 	board     *board
 	job       *job            // of the work under way
 	finishing context.Context // of Disk.begin: for a change that is under way
-	buf       []byte          // of write
+}
+
+// steps are buffers for one step, so that a disk at rest has none.
+var steps = sync.Pool{New: func() any { return new([stepBlocks * leaf.BlockSize]byte) }}
+
+// withBuffer lends a buffer of n bytes, at most those of a step, until done is called.
+func withBuffer(n int64) (b []byte, done func()) {
+	buf := steps.Get().(*[stepBlocks * leaf.BlockSize]byte)
+	return buf[:n], func() { steps.Put(buf) }
 }
 
 // stepBlocks is how many blocks are read, compared or written at a time: 1 MiB.
@@ -39,10 +48,8 @@ func (k *copier) write(to Content, first, count uint64, bridges runs) error {
 	if n <= 0 {
 		return nil
 	}
-	if int64(cap(k.buf)) < n {
-		k.buf = make([]byte, stepBlocks*leaf.BlockSize)
-	}
-	b := k.buf[:n]
+	b, done := withBuffer(n)
+	defer done()
 	if err := k.gather(to, first, b, bridges); err != nil {
 		return err
 	}
@@ -80,61 +87,10 @@ func clip(data []byte, block uint64, size int64) []byte {
 	return data[:max(0, min(int64(len(data)), size-int64(block)*leaf.BlockSize))]
 }
 
-// content returns the blocks of the disk that are not zero.
-func (k *copier) content(ctx context.Context) (runs, error) {
-	var out runs
-	buf := make([]byte, stepBlocks*leaf.BlockSize)
-	for off := int64(0); ; {
-		start, end, err := k.backing.Data(off)
-		if err != nil || start >= end {
-			return out, err
-		}
-		for off = start / leaf.BlockSize * leaf.BlockSize; off < end; off += int64(len(buf)) {
-			if err := k.job.step(ctx); err != nil {
-				return nil, err
-			}
-			if err := k.backing.ReadAt(buf, off); err != nil {
-				return nil, err
-			}
-			for i := 0; i < stepBlocks; i++ {
-				block := uint64(off/leaf.BlockSize) + uint64(i)
-				if !leaf.IsZero(buf[i*leaf.BlockSize:(i+1)*leaf.BlockSize]) && !out.has(block) {
-					out.add(block)
-				}
-			}
-		}
-	}
-}
-
-// occupied returns the blocks, in whole steps, where a point or the disk may have anything but zeroes.
-func (k *copier) occupied(ctx context.Context, v Volume, c Content) (runs, error) {
-	total := uint64((c.Size() + leaf.BlockSize - 1) / leaf.BlockSize)
-	var all runs
-	add := func(first, count uint64) error {
-		from, to := first/stepBlocks*stepBlocks, min(total, (first+count+stepBlocks-1)/stepBlocks*stepBlocks)
-		if r := (leaf.Run{First: from, Count: to - from}); from < to && (len(all) == 0 || all[len(all)-1] != r) {
-			all = append(all, r)
-		}
-		return ctx.Err()
-	}
-	err := v.Changed(nil, c, add)
-	for off := int64(0); off < c.Size() && err == nil; {
-		var start int64
-		if start, off, err = k.backing.Data(off); err != nil || start >= off {
-			break
-		}
-		err = add(uint64(start/leaf.BlockSize), uint64((off-1)/leaf.BlockSize-start/leaf.BlockSize+1))
-	}
-	return all.union(nil), err
-}
-
-// walk calls f with the blocks of a point and the leaf that the disk has there, but for holes of both.
-func (k *copier) walk(ctx context.Context, v Volume, c Content, f func(block uint64, want BlockInfo, got leaf.Leaf)) error {
-	blocks, err := k.occupied(ctx, v, c)
-	if err != nil {
-		return err
-	}
-	buf := make([]byte, stepBlocks*leaf.BlockSize)
+// walk calls f with blocks of a point and the leaf that the disk has there.
+func (k *copier) walk(ctx context.Context, blocks runs, c Content, f func(block uint64, want BlockInfo, got leaf.Leaf)) error {
+	buf, done := withBuffer(stepBlocks * leaf.BlockSize)
+	defer done()
 	var want [stepBlocks]BlockInfo
 	return blocks.pieces(stepBlocks, func(first, n uint64) error {
 		if err := k.job.step(ctx); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
 )
 
 // follow is the state machine of a disk. The state is what its sidecar says:
@@ -63,16 +64,28 @@ func (d *Disk) follow(ctx context.Context, v Volume) error {
 func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
 	d.board.set(func(s *Status) { s.State = Checking })
 	d.watch.fresh()
-	var blocks runs
-	if !d.created {
-		var err error
-		if blocks, err = d.copier.content(ctx); err != nil {
-			return err
-		}
-	}
 	size, err := d.backing.Size()
 	if err != nil {
 		return err
+	}
+	if d.spec.Kind == Block && d.spec.Policy == Resync && size >= newest.Size() {
+		// A device tells of no holes, but can be given some: what it has is to go anyway. After a crash it is adopted again.
+		data, err := ofPoint(ctx, v, newest)
+		if err != nil {
+			return err
+		}
+		if d.copier.blankAround(ctx, data, newest.Size()) {
+			if err := d.backing.Sync(); err != nil { // before a sidecar says which blocks are left to write
+				return err
+			}
+			return d.resyncWithin(ctx, newest, data)
+		}
+	}
+	var blocks runs
+	if !d.created {
+		if blocks, err = d.copier.content(ctx, size, d.spec.Policy == Refuse); err != nil {
+			return err
+		}
 	}
 	switch {
 	case len(blocks) == 0:
@@ -178,7 +191,7 @@ func (d *Disk) grow(size int64) error {
 		return err
 	}
 	if old := d.side.From.Size; d.side.From.Known && old < size {
-		return d.backing.Zero(old, size-old)
+		return d.backing.Data(target.Range{Off: old, Len: size - old}, func(r target.Range) error { return d.backing.Zero(r.Off, r.Len) })
 	}
 	return nil
 }
@@ -224,9 +237,18 @@ func (d *Disk) redo(ctx context.Context, v Volume, newest Content) error {
 // policy says so.
 func (d *Disk) resync(ctx context.Context, v Volume, to Content) error {
 	d.board.set(func(s *Status) { s.State, s.Target = Checking, to.Point() })
-	p := &plan{}
 	d.watch.fresh()
-	err := d.copier.walk(ctx, v, to, func(block uint64, want BlockInfo, got leaf.Leaf) {
+	blocks, err := d.copier.occupied(ctx, v, to)
+	if err != nil {
+		return err
+	}
+	return d.resyncWithin(ctx, to, blocks)
+}
+
+// resyncWithin is resync for a disk that is known to be the point outside of blocks.
+func (d *Disk) resyncWithin(ctx context.Context, to Content, blocks runs) error {
+	p := &plan{}
+	err := d.copier.walk(ctx, blocks, to, func(block uint64, want BlockInfo, got leaf.Leaf) {
 		if want.Leaf != got {
 			p.add(block, want.Class)
 		}

@@ -10,10 +10,12 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"go.uber.org/goleak"
+
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"go.uber.org/goleak"
+	"github.com/weirstor/weir/target"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -227,9 +229,12 @@ func (p *platter) Size() (int64, error) {
 	return int64(len(p.content)), nil
 }
 
-func (p *platter) Data(off int64) (start, end int64, err error) {
-	n, err := p.Size()
-	return min(off, n), n, err
+func (p *platter) Data(r target.Range, f func(target.Range) error) error {
+	n, _ := p.Size()
+	if r.Len = min(r.Len, n-r.Off); r.Len <= 0 {
+		return nil
+	}
+	return f(r)
 }
 
 // crash returns what is left after a power loss: what was synced, and any part of the sectors written since.

@@ -7,6 +7,7 @@ import (
 	"net"
 
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
@@ -120,6 +121,22 @@ func (e *export) Grow(size int64) error {
 	return nil
 }
 
-func (e *export) Data(off int64) (start, end int64, err error) {
-	return min(off, e.size()), e.size(), nil
+// Data goes by the server's block status. Only NBD_STATE_ZERO says what a range reads as: a hole without it may show a backing file
+// (proto.md, "base:allocation metadata context"). What a server can not tell is data; if it has failed, reading finds out.
+func (e *export) Data(r target.Range, f func(target.Range) error) error {
+	for off, end := r.Off, min(r.Off+r.Len, e.size()); off < end; {
+		list, err := e.c.BlockStatus(off, end-off)
+		if err != nil {
+			return f(target.Range{Off: off, Len: end - off})
+		}
+		for _, x := range list {
+			if x.Flags&client.ExtentZero == 0 {
+				if err := f(target.Range{Off: off, Len: x.Len}); err != nil {
+					return err
+				}
+			}
+			off += x.Len
+		}
+	}
+	return nil
 }

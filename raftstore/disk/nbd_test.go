@@ -59,7 +59,7 @@ func freePort(t *testing.T) int {
 	return l.Addr().(*net.TCPAddr).Port
 }
 
-// TestQcow2 has a disk after qemu-nbd follow a volume, through a restart of qemu-nbd.
+// TestQcow2 has a disk served by qemu-nbd follow a volume, through a restart of qemu-nbd.
 func TestQcow2(t *testing.T) {
 	needTools(t, "qemu-nbd", "qemu-img")
 	const size = 1 << 20

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"sync/atomic"
 	"time"
+
+	"github.com/weirstor/weir/target"
 )
 
 // answerMax is how long a disk may take to answer before it is said to have failed. Nothing is given up by that: what was sent to
@@ -57,9 +59,22 @@ func (p *patient) Size() (int64, error) {
 	return p.b.Size()
 }
 
-func (p *patient) Data(off int64) (start, end int64, err error) {
+// Data counts each part as an answer.
+func (p *patient) Data(r target.Range, f func(target.Range) error) error {
 	defer asking(p.since)()
-	return p.b.Data(off)
+	return p.b.Data(r, func(part target.Range) error {
+		p.since.Store(0)
+		err := f(part)
+		asking(p.since)
+		return err
+	})
+}
+
+// blank implements blanker.
+func (p *patient) blank(off, n int64) bool {
+	defer asking(p.since)()
+	b, ok := p.b.(blanker)
+	return ok && b.blank(off, n)
 }
 
 func (p *patient) Close() error { return p.b.Close() }

@@ -2,9 +2,11 @@ package disk
 
 import (
 	"context"
+	"slices"
 
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
 )
 
 // bridgeBlocksMax is how many blocks that stay as they are may be written together with those before and after them: writing 16 KiB
@@ -36,7 +38,7 @@ func (p *plan) written() runs {
 
 // difference finds the blocks in which two points differ and checks that the disk has there what from has.
 func (k *copier) difference(ctx context.Context, v Volume, from, to Content) (*plan, error) {
-	c := &comparison{k: k, from: from, to: to, plan: &plan{}, buf: make([]byte, stepBlocks*leaf.BlockSize)}
+	c := &comparison{k: k, from: from, to: to, plan: &plan{}}
 	k.job.become(urgencyOf(0))
 	err := v.Changed(from, to, func(first, count uint64) error {
 		return runs{{First: first, Count: count}}.pieces(stepBlocks, func(first, count uint64) error { return c.add(ctx, first, count) })
@@ -55,7 +57,7 @@ type comparison struct {
 	found    uint64   // blocks of plan
 	window   leaf.Run // not compared yet
 	was, is  [stepBlocks]BlockInfo
-	buf      []byte
+	dense    bool // the disk has shown zeroes that are no hole: it is not asked for holes again
 }
 
 // add has blocks compared; they come in ascending order.
@@ -121,8 +123,9 @@ func stretchOf(was, is []BlockInfo) int {
 
 // compare adds blocks to the plan, with what the disk has there.
 func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
-	b := c.buf[:len(is)*leaf.BlockSize]
-	if err := c.k.backing.ReadAt(b, int64(first)*leaf.BlockSize); err != nil {
+	b, done := withBuffer(int64(len(is)) * leaf.BlockSize)
+	defer done()
+	if err := c.read(b, int64(first)*leaf.BlockSize, was); err != nil {
 		return err
 	}
 	before := urgencyOf(c.found)
@@ -145,6 +148,26 @@ func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 		}
 	}
 	return nil
+}
+
+// holeBytesMin is from what length on it costs less to ask whether a range is a hole than to read it.
+const holeBytesMin = 64 << 10
+
+// read fills b from the disk. Where that should be blank a hole is not read, which would fill the page cache with zeroes.
+func (c *comparison) read(b []byte, off int64, was []BlockInfo) error {
+	if !c.dense && len(b) >= holeBytesMin && !slices.ContainsFunc(was, func(k BlockInfo) bool { return k.Leaf != 0 }) {
+		data := int64(0)
+		err := c.k.backing.Data(target.Range{Off: off, Len: int64(len(b))}, func(r target.Range) error {
+			data += r.Len
+			return nil
+		})
+		if err != nil || data == 0 {
+			clear(b)
+			return err
+		}
+		c.dense = data == int64(len(b))
+	}
+	return c.k.backing.ReadAt(b, off)
 }
 
 // gather fills b with the blocks from first on: the bridges with what the disk has there, where that is still what the point has, all

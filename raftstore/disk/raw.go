@@ -9,10 +9,12 @@ import (
 	"os"
 	"path/filepath"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/leaf"
 	intercept "github.com/weirstor/weir/intercept/vfs"
-	"golang.org/x/sys/unix"
+	"github.com/weirstor/weir/target"
 )
 
 // OpenBacking opens raw files, block devices and exports of NBD servers.
@@ -142,13 +144,15 @@ func (b *file) WriteAt(p []byte, off int64) error {
 // writebackBytes is how much is written before the disk is asked to begin with it.
 const writebackBytes = 8 << 20
 
-// Zero makes a hole where the file system can, and writes zeroes where it can not.
+// blank implements blanker. A device does it only if it promises zeroes, which a discard does not (fallocate(2)).
+func (b *file) blank(off, n int64) bool {
+	return unix.Fallocate(int(b.f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, off, n) == nil
+}
+
+// Zero makes a hole where the file system or device can, and writes zeroes where it can not.
 func (b *file) Zero(off, n int64) error {
-	mode := uint32(unix.FALLOC_FL_PUNCH_HOLE | unix.FALLOC_FL_KEEP_SIZE)
-	if b.block {
-		mode = unix.FALLOC_FL_ZERO_RANGE | unix.FALLOC_FL_KEEP_SIZE
-	}
-	if n == 0 || unix.Fallocate(int(b.f.Fd()), mode, off, n) == nil {
+	if n == 0 || b.blank(off, n) ||
+		b.block && unix.Fallocate(int(b.f.Fd()), unix.FALLOC_FL_ZERO_RANGE|unix.FALLOC_FL_KEEP_SIZE, off, n) == nil {
 		return nil
 	}
 	zeroes := make([]byte, min(n, 256*leaf.BlockSize))
@@ -193,23 +197,32 @@ func (b *file) Grow(size int64) error {
 	return nil
 }
 
-func (b *file) Data(off int64) (start, end int64, err error) {
+func (b *file) Data(r target.Range, f func(target.Range) error) error {
 	size, err := b.Size()
-	if err != nil || off >= size {
-		return size, size, err
+	for off, end := r.Off, min(r.Off+r.Len, size); off < end && err == nil; {
+		var start int64
+		if start, off = b.nextData(off, end); start < off {
+			err = f(target.Range{Off: start, Len: off - start})
+		}
 	}
+	return err
+}
+
+// nextData returns the first data from off to end; end, end if there is none. Linux does not tell which ranges of a device are
+// mapped, nor do all file systems have holes: all of it may be data then.
+func (b *file) nextData(off, end int64) (from, to int64) {
 	if b.block {
-		return off, size, nil
+		return off, end
 	}
-	start, err = b.f.Seek(off, unix.SEEK_DATA)
-	if errors.Is(err, unix.ENXIO) {
-		return size, size, nil
+	from, err := b.f.Seek(off, unix.SEEK_DATA)
+	switch {
+	case errors.Is(err, unix.ENXIO), err == nil && from >= end:
+		return end, end
+	case err != nil:
+		return off, end
 	}
-	if err != nil {
-		return off, size, nil // a file system without holes: all of it may be data
+	if to, err = b.f.Seek(from, unix.SEEK_HOLE); err != nil || to <= from {
+		return from, end
 	}
-	if end, err = b.f.Seek(start, unix.SEEK_HOLE); err != nil {
-		end = size
-	}
-	return start, end, nil
+	return from, min(to, end)
 }

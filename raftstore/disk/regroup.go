@@ -16,7 +16,11 @@ func (d *Disk) regroup(ctx context.Context, v Volume, to Content) error {
 	was, p := d.side.From, &plan{}
 	var state leaf.State
 	d.watch.fresh()
-	err := d.copier.walk(ctx, v, to, func(block uint64, want BlockInfo, got leaf.Leaf) {
+	blocks, err := d.copier.occupied(ctx, v, to)
+	if err != nil {
+		return err
+	}
+	err = d.copier.walk(ctx, blocks, to, func(block uint64, want BlockInfo, got leaf.Leaf) {
 		if int64(block)*leaf.BlockSize < was.Size {
 			state = state.Replace(d.spec.Volume, block, 0, got)
 		}

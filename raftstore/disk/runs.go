@@ -87,11 +87,6 @@ func (r runs) pieces(n uint64, f func(first, count uint64) error) error {
 	return nil
 }
 
-// has reports whether the last run has the block already: two extents can share one.
-func (r runs) has(block uint64) bool {
-	return len(r) > 0 && block < r[len(r)-1].First+r[len(r)-1].Count
-}
-
 // Ranges of a status or report.
 func appendRange(list []target.Extent, off, n int64) []target.Extent {
 	if k := len(list) - 1; k >= 0 && list[k].Off+list[k].Len == off {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
 )
 
 func drawRuns(t *rapid.T) runs {
@@ -151,16 +152,13 @@ func TestRawFile(t *testing.T) {
 	if !bytes.Equal(got[:1<<20], want) || !bytes.Equal(got[1<<20:], make([]byte, 512)) {
 		t.Error("content differs")
 	}
-	for off := int64(0); ; {
-		start, end, err := b.Data(off)
-		must(err)
-		if !bytes.Equal(want[off:start], make([]byte, start-off)) {
-			t.Errorf("data between %d and %d is not told", off, start)
-		}
-		if start == end {
-			break
-		}
-		off = end
+	untold := bytes.Clone(want)
+	must(b.Data(target.Range{Len: 1 << 40}, func(r target.Range) error {
+		clear(untold[r.Off : r.Off+r.Len])
+		return nil
+	}))
+	if !leaf.IsZero(untold) {
+		t.Error("there is data that is not told")
 	}
 	must(b.Close())
 	b, created, err = OpenBacking(t.Context(), spec, true)

@@ -69,8 +69,12 @@ func (d *Disk) compareAll(ctx context.Context, v Volume) (Content, Report, *plan
 	if err != nil {
 		return nil, Report{}, nil, err
 	}
-	r, p := Report{Point: c.Point(), Blocks: uint64((c.Size() + leaf.BlockSize - 1) / leaf.BlockSize), StateWant: c.State()}, &plan{}
-	err = d.copier.walk(ctx, v, c, func(block uint64, want BlockInfo, got leaf.Leaf) {
+	blocks, err := d.copier.occupied(ctx, v, c)
+	if err != nil {
+		return nil, Report{}, nil, err
+	}
+	r, p := Report{Point: c.Point(), Blocks: blockCount(c.Size()), StateWant: c.State()}, &plan{}
+	err = d.copier.walk(ctx, blocks, c, func(block uint64, want BlockInfo, got leaf.Leaf) {
 		r.StateGot = r.StateGot.Replace(d.spec.Volume, block, 0, got)
 		if want.Leaf != got {
 			off := int64(block) * leaf.BlockSize

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/target"
 )
 
 // hangs is a backing whose reads wait until it is closed, as for a server that does not answer.
@@ -25,8 +26,8 @@ func (h *hangs) ReadAt([]byte, int64) error {
 	return errors.New("closed")
 }
 
-func (h *hangs) Data(int64) (start, end int64, err error) { return 0, 1 << 20, nil }
-func (h *hangs) Size() (int64, error)                     { return 1 << 20, nil }
+func (h *hangs) Data(target.Range, func(target.Range) error) error { return nil }
+func (h *hangs) Size() (int64, error)                              { return 1 << 20, nil }
 
 func (h *hangs) Close() error {
 	h.once.Do(func() { close(h.ended) })

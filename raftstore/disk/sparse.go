@@ -1,0 +1,116 @@
+package disk
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
+)
+
+// addSteps adds the steps that blocks lie in, up to block total; calls ascend.
+func (r *runs) addSteps(first, count, total uint64) {
+	from, to := first/stepBlocks*stepBlocks, min(total, (first+count+stepBlocks-1)/stepBlocks*stepBlocks)
+	switch n := len(*r); {
+	case from >= to:
+	case n > 0 && from <= (*r)[n-1].First+(*r)[n-1].Count:
+		(*r)[n-1].Count = to - (*r)[n-1].First
+	default:
+		*r = append(*r, leaf.Run{First: from, Count: to - from})
+	}
+}
+
+func blockCount(size int64) uint64 { return uint64((size + leaf.BlockSize - 1) / leaf.BlockSize) }
+
+// ofPoint returns the blocks, in whole steps, where a point may have anything but zeroes.
+func ofPoint(ctx context.Context, v Volume, c Content) (all runs, err error) {
+	err = v.Changed(nil, c, func(first, count uint64) error {
+		all.addSteps(first, count, blockCount(c.Size()))
+		return ctx.Err()
+	})
+	return all, err
+}
+
+// ofDisk is ofPoint for the first size bytes of the disk.
+func (k *copier) ofDisk(ctx context.Context, size int64) (all runs, err error) {
+	err = k.backing.Data(target.Range{Len: size}, func(r target.Range) error {
+		first := uint64(r.Off / leaf.BlockSize)
+		all.addSteps(first, blockCount(r.Off+r.Len)-first, blockCount(size))
+		return ctx.Err()
+	})
+	return all, err
+}
+
+// occupied returns what is to be compared of a point and the disk: all but the holes of both.
+func (k *copier) occupied(ctx context.Context, v Volume, c Content) (runs, error) {
+	point, err := ofPoint(ctx, v, c)
+	if err != nil {
+		return nil, err
+	}
+	disk, err := k.ofDisk(ctx, c.Size())
+	return point.union(disk), err
+}
+
+// content returns the blocks of a disk of size bytes that are not zero; without all, only the first ones.
+func (k *copier) content(ctx context.Context, size int64, all bool) (out runs, err error) {
+	blocks, err := k.ofDisk(ctx, size)
+	if err != nil {
+		return nil, err
+	}
+	buf, done := withBuffer(stepBlocks * leaf.BlockSize)
+	defer done()
+	enough := errors.New("enough")
+	err = blocks.pieces(stepBlocks, func(first, n uint64) error {
+		if !all && len(out) > 0 {
+			return enough
+		}
+		if err := k.job.step(ctx); err != nil {
+			return err
+		}
+		if err := k.backing.ReadAt(buf[:n*leaf.BlockSize], int64(first)*leaf.BlockSize); err != nil {
+			return err
+		}
+		for i := range n {
+			if !leaf.IsZero(buf[i*leaf.BlockSize : (i+1)*leaf.BlockSize]) {
+				out.add(first + i)
+			}
+		}
+		return nil
+	})
+	if errors.Is(err, enough) {
+		err = nil
+	}
+	return out, err
+}
+
+// blanker is a Backing that may be able to make a range read as zeroes without being sent them; blank reports whether it has.
+type blanker interface{ blank(off, n int64) bool }
+
+// A call to blank can not be ended, and some devices write the zeroes themselves. So calls begin with blankBytesMin, and are twice as
+// long as the one before while that has taken less than blankTime.
+const (
+	blankBytesMin = 256 << 20
+	blankTime     = time.Second
+)
+
+// blankAround makes the first size bytes of the disk zero, but for the blocks of keep. It reports whether the disk could.
+func (k *copier) blankAround(ctx context.Context, keep runs, size int64) bool {
+	off, step := int64(0), int64(blankBytesMin)
+	for _, r := range append(slices.Clip(keep), leaf.Run{First: blockCount(size)}) {
+		for end := min(int64(r.First)*leaf.BlockSize, size); off < end; {
+			n, began := min(step, end-off), time.Now()
+			if ctx.Err() != nil || !k.backing.blank(off, n) {
+				return false
+			}
+			if off += n; time.Since(began) >= blankTime {
+				step = blankBytesMin
+			} else if n == step {
+				step *= 2
+			}
+		}
+		off = int64(r.First+r.Count) * leaf.BlockSize
+	}
+	return true
+}
