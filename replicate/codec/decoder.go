@@ -27,6 +27,9 @@ type Target struct {
 	// Leaf, if not nil, is told before Emit of each leaf block that chunks touch, in order: its index, and its leaf
 	// before and after. So the state hash needs no second look at the content.
 	Leaf func(v ident.VolumeID, index uint64, before, after leaf.Leaf) error
+	// Parallel, if not nil, decompresses the frames of a pack side by side, each in memory of its own. All else is still called in order,
+	// by the goroutine of Decode.
+	Parallel Parallel
 }
 
 // Packs returns a reader of the given packs, for Decode.
@@ -136,9 +139,12 @@ func (d *decoder) pack(ctx context.Context, b []byte) error {
 	if kind != pack.Wire {
 		return corrupt("a %v pack", kind)
 	}
+	if d.to.Parallel != nil && d.to.Parallel.Size() > 1 && !pack.IsShort(b) {
+		return d.together(ctx, b)
+	}
 	return pack.Frames(b, func(f pack.Frame) error {
-		if f.Type < oldestFrameType || f.Type > FrameType {
-			return fmt.Errorf("%w: frame type %d at %d, this build reads %d to %d", ErrVersion, f.Type, f.At, oldestFrameType, FrameType)
+		if err := readable(f); err != nil {
+			return err
 		}
 		if pack.IsShort(b) {
 			if f.Type < shortFrameType {
@@ -151,6 +157,14 @@ func (d *decoder) pack(ctx context.Context, b []byte) error {
 		}
 		return nil
 	})
+}
+
+// readable refuses a frame of a type that this build does not know.
+func readable(f pack.Frame) error {
+	if f.Type < oldestFrameType || f.Type > FrameType {
+		return fmt.Errorf("%w: frame type %d at %d, this build reads %d to %d", ErrVersion, f.Type, f.At, oldestFrameType, FrameType)
+	}
+	return nil
 }
 
 // frameOf decodes one frame.

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -166,6 +167,12 @@ func checkHostileFrame(t testing.TB, old, new, b []byte) {
 	err := Decode(context.Background(), Packs(b), target(old, int64(len(new)), &chunks))
 	if err != nil && !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrBaseMismatch) {
 		t.Fatalf("error is %v", err)
+	}
+	var same []Chunk
+	to := target(old, int64(len(new)), &same)
+	to.Parallel = backwards{}
+	if other := Decode(context.Background(), Packs(b), to); (other == nil) != (err == nil) || err == nil && !reflect.DeepEqual(same, chunks) {
+		t.Fatalf("side by side %d chunks and %v, else %d and %v", len(same), other, len(chunks), err)
 	}
 	for _, c := range chunks {
 		if c.Unchanged {
