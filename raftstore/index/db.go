@@ -1,6 +1,7 @@
 package index
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -16,8 +17,9 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// FormatVersion is the version of keys and values that this build writes and reads.
-const FormatVersion = 1
+// FormatVersion is the newest version that this build reads. An index has version 1 until a frame of storepack.TypeLoose is to be
+// written: builds that could not read one refuse it from then on.
+const FormatVersion = 2
 
 // What opening or a lookup can come back with.
 var (
@@ -28,10 +30,11 @@ var (
 
 // Options configure a DB. The zero value is usable.
 type Options struct {
-	FS         vfs.FS // default: the operating system's
-	CacheBytes int64  // default 32 MiB
-	SpareBytes int64  // kept back in the file DIR.spare, for a disk that runs full
-	Logger     *slog.Logger
+	FS            vfs.FS // default: the operating system's
+	CacheBytes    int64  // default 32 MiB
+	MemTableBytes int64  // default 16 MiB
+	SpareBytes    int64  // kept back in the file DIR.spare, for a disk that runs full
+	Logger        *slog.Logger
 }
 
 // DB is the snapshot index of one node. It reads and writes the entries of slots itself, and owns a part for each other kind of key.
@@ -120,7 +123,7 @@ func (d *DB) options(opt Options) *pebble.Options {
 		Cache:                       d.cache,
 		Comparer:                    comparer,
 		Merger:                      usageMerger,
-		MemTableSize:                memTableBytes,
+		MemTableSize:                uint64(cmp.Or(opt.MemTableBytes, memTableBytes)),
 		MemTableStopWritesThreshold: 4,
 		FormatMajorVersion:          pebble.FormatNewest,
 		Logger:                      quietLogger{opt.Logger},

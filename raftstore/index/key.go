@@ -19,6 +19,7 @@ const (
 	keySlot     = 'v' // volume, slot, ^number: a Slot
 	keyChanged  = 'c' // volume, number, part: slots that a point changed
 	keyPack     = 's' // pack: live and total blocks
+	keyLoose    = 'l' // pack that is to be compressed again
 	keyShared   = 'o' // pack in the bucket whose blocks entries refer to
 	keyVolume   = 'n' // number of a volume: its group and ID, also when no point knows it by the number any more
 	keyPast     = 't' // group: packs in the bucket that its past names, as the bucket tells it

@@ -465,3 +465,20 @@ func TestKeys(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestVersionOfLooseFrames: older builds can open an index until loose frames are allowed, and no power loss takes that back.
+func TestVersionOfLooseFrames(t *testing.T) {
+	fs := vfs.NewCrashableMem()
+	for _, want := range []uint32{1, 2} {
+		db := openDB(t, fs)
+		_, err := db.Volumes.NewNumber()
+		v, getErr := db.get([]byte{keyFormat})
+		if err = errors.Join(err, getErr, db.AllowLoose()); err != nil || binary.LittleEndian.Uint32(v) != want {
+			t.Errorf("format record %x, %v, want version %d", v, err, want)
+		}
+		fs = fs.CrashClone(vfs.CrashCloneCfg{})
+		if err := db.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

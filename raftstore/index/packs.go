@@ -2,6 +2,7 @@ package index
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -162,7 +163,7 @@ func (p *Packs) Forget(no uint32) error {
 	p.mu.Lock()
 	delete(p.usage, no)
 	p.mu.Unlock()
-	if err := p.kv.db.Delete(packKey(no), pebble.NoSync); err != nil {
+	if err := errors.Join(p.kv.db.Delete(looseKey(no), pebble.NoSync), p.kv.db.Delete(packKey(no), pebble.NoSync)); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
 	return nil
@@ -177,4 +178,26 @@ func (p *Packs) load() error {
 		p.usage[binary.BigEndian.Uint32(k[1:])] = u
 		return err
 	})
+}
+
+func looseKey(no uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyLoose}, no) }
+
+// PutLoose notes, until Forget, that a pack was written in a hurry. It is durable with whatever is committed next.
+func (p *Packs) PutLoose(no uint32) error {
+	if err := p.kv.db.Set(looseKey(no), nil, pebble.NoSync); err != nil {
+		return fmt.Errorf("snapshot index: %w", err)
+	}
+	return nil
+}
+
+// Loose returns the packs of PutLoose, ascending.
+func (p *Packs) Loose() (packs []uint32, err error) {
+	err = p.kv.scan([]byte{keyLoose}, func(k, _ []byte) error {
+		if len(k) != 5 {
+			return fmt.Errorf("%w: %x is not the key of a pack", ErrDamaged, k)
+		}
+		packs = append(packs, binary.BigEndian.Uint32(k[1:]))
+		return nil
+	})
+	return packs, err
 }

@@ -71,6 +71,7 @@ type rebuild struct {
 	records map[ident.GroupID]map[uint64]*Point // by number; of forgotten points too
 	good    map[ident.GroupID]map[uint64]bool   // numbers of points whose content is whole
 	blocks  map[uint32]int64                    // blocks with content in a pack
+	loose   uint32                              // the last pack that was noted as loose
 	highest uint32                              // volume number
 	told    map[ident.GroupID]uint64            // number of the newest point that a past tells of; what packs say up to it does not count
 	wanted  map[ident.GroupID]map[uint64]map[ident.VolumeID]leaf.State
@@ -161,6 +162,12 @@ func (r *rebuild) frame(ref storepack.Ref, typ uint8, payload []byte) error {
 	h, err := storepack.ParseHead(payload)
 	if err != nil {
 		return err
+	}
+	if typ == storepack.TypeLoose && r.loose != ref.Pack {
+		r.loose = ref.Pack
+		if err := errors.Join(r.d.AllowLoose(), r.d.Packs.PutLoose(ref.Pack)); err != nil {
+			return err
+		}
 	}
 	r.blocks[ref.Pack] += int64(len(h.Blocks))
 	r.highest = max(r.highest, h.Volume)

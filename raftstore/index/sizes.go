@@ -20,7 +20,7 @@ type Size struct {
 
 // born counts blocks, fresh of which were written with so many bytes; what a history takes up again counts as the mean.
 func (h *Size) born(blocks, fresh, bytes int64) {
-	h.Bytes += bytes + h.share(blocks-fresh)
+	h.Bytes = max(0, h.Bytes+bytes+h.share(blocks-fresh))
 	h.Blocks += blocks
 }
 
@@ -193,3 +193,6 @@ func (c *Count) volume(ctx context.Context, volume uint32, f func(pack uint32)) 
 	}
 	return c.r.failed()
 }
+
+// Shrunk takes note that blocks of a group take so many bytes less, since they were compressed again.
+func (s *Sizes) Shrunk(g ident.GroupID, bytes int64) { s.apply(g, sizeDelta{bytes: -bytes}) }

@@ -19,6 +19,7 @@ type Volumes struct {
 	kv *kv
 
 	mu         sync.Mutex
+	version    uint32          // of the format, which shares its record with leased
 	last       uint32          // the last number given out
 	leased     uint32          // numbers up to here are durably taken
 	named      map[uint32]bool // numbers that nameVolumes has noted
@@ -71,14 +72,15 @@ func (t *Volumes) checkFormat() error {
 	v, err := t.kv.get([]byte{keyFormat})
 	switch {
 	case errors.Is(err, pebble.ErrNotFound):
+		t.version = 1
 		return t.putFormat(0)
 	case err != nil:
 		return err
 	case len(v) != 8:
 		return fmt.Errorf("%w: format record of %d bytes", ErrDamaged, len(v))
 	}
-	if got := binary.LittleEndian.Uint32(v); got != FormatVersion {
-		return fmt.Errorf("%w: %d, this build reads %d", ErrVersion, got, FormatVersion)
+	if t.version = binary.LittleEndian.Uint32(v); t.version < 1 || t.version > FormatVersion {
+		return fmt.Errorf("%w: %d, this build reads 1 to %d", ErrVersion, t.version, FormatVersion)
 	}
 	t.leased = binary.LittleEndian.Uint32(v[4:])
 	t.last = t.leased
@@ -86,12 +88,30 @@ func (t *Volumes) checkFormat() error {
 }
 
 func (t *Volumes) putFormat(leased uint32) error {
-	v := binary.LittleEndian.AppendUint32(nil, FormatVersion)
+	v := binary.LittleEndian.AppendUint32(nil, t.version)
 	v = binary.LittleEndian.AppendUint32(v, leased)
 	if err := t.kv.db.Set([]byte{keyFormat}, v, pebble.Sync); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
 	return t.kv.lost()
+}
+
+// AllowLoose raises the version of the format, durably, so that frames of storepack.TypeLoose may be written.
+func (d *DB) AllowLoose() error { return d.Volumes.raiseFormat() }
+
+func (t *Volumes) raiseFormat() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	was := t.version
+	if was == FormatVersion {
+		return nil
+	}
+	t.version = FormatVersion
+	err := t.putFormat(t.leased)
+	if err != nil {
+		t.version = was
+	}
+	return err
 }
 
 // volumeLease is how many volume numbers are taken with one durable write.
@@ -118,31 +138,60 @@ func (t *Volumes) Fresh() bool {
 	return t.leased == 0
 }
 
-// OfPoints calls f with every volume of every point, those being forgotten included; a volume comes once for each of its points.
-func (t *Volumes) OfPoints(f func(g ident.GroupID, v Volume)) error {
-	return t.volumesAt([]byte{keyPoint}, f)
-}
-
-// OfGroup calls f with every volume of a group, as OfPoints and Names do.
-func (t *Volumes) OfGroup(g ident.GroupID, f func(v Volume)) error {
-	return errors.Join(t.volumesAt(pointKey(g, 0)[:17], func(_ ident.GroupID, v Volume) { f(v) }), t.Names(func(of ident.GroupID, v Volume) {
-		if of == g {
-			f(v)
-		}
-	}))
-}
-
-// volumesAt calls f with every volume of the points whose keys begin with prefix.
-func (t *Volumes) volumesAt(prefix []byte, f func(g ident.GroupID, v Volume)) error {
-	return t.kv.scan(prefix, func(_, value []byte) error {
+// All calls f once with each number that a volume has had, and whether it has entries, which go with its last point. The records of
+// points are read only while there are entries that Names does not explain.
+func (t *Volumes) All(f func(g ident.GroupID, v Volume, entries bool)) error {
+	left, err := t.withEntries()
+	if err != nil {
+		return err
+	}
+	tell := func(g ident.GroupID, v Volume) {
+		f(g, v, left[v.Number])
+		delete(left, v.Number)
+	}
+	if err := t.Names(tell); err != nil || len(left) == 0 {
+		return err
+	}
+	return t.kv.scan([]byte{keyPoint}, func(_, value []byte) error {
 		p, err := DecodePoint(value)
 		if err != nil {
 			return err
 		}
 		for _, v := range p.Volumes {
-			f(p.Group, v)
+			if left[v.Number] {
+				tell(p.Group, v)
+			}
 		}
 		return nil
+	})
+}
+
+// withEntries finds the numbers that entries have, one seek for each.
+func (t *Volumes) withEntries() (map[uint32]bool, error) {
+	it, err := t.kv.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keySlot}, UpperBound: []byte{keySlot + 1}})
+	if err != nil {
+		return nil, fmt.Errorf("snapshot index: %w", err)
+	}
+	found := map[uint32]bool{}
+	for ok := it.First(); ok; ok = it.SeekGE(after(it.Key()[:5])) {
+		volume, _, _, err := parseSlotKey(it.Key())
+		if err != nil {
+			return nil, errors.Join(err, it.Close())
+		}
+		found[volume] = true
+	}
+	if err := errors.Join(it.Error(), it.Close()); err != nil {
+		return nil, fmt.Errorf("snapshot index: %w", err)
+	}
+	return found, nil
+}
+
+// OfGroup is All for one group.
+func (t *Volumes) OfGroup(g ident.GroupID, f func(v Volume)) error {
+	return t.All(func(of ident.GroupID, v Volume, _ bool) {
+		if of == g {
+			f(v)
+		}
 	})
 }
 

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
+
+	"github.com/zeebo/xxh3"
 
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/replicate/pack"
@@ -14,21 +17,34 @@ import (
 // Get returns the whole pack, checked against its ID; the caller owns the bytes. Errors: ErrNotFound, or ErrDamaged
 // with what is wrong, after which Has denies the pack and Put replaces it.
 func (s *Store) Get(id pack.ID) ([]byte, error) {
-	b, e, err := s.stored(id)
+	b, e, err := s.stored(nil, id)
 	if err != nil {
 		return nil, err
 	}
 	return s.content(id, b, e)
 }
 
-// stored returns the bytes that are stored for the pack, unchecked.
-func (s *Store) stored(id pack.ID) ([]byte, entry, error) {
+// Read is Get for the node's own use, into buf if that is large enough. A pack that Put has checked against its ID since Open is
+// compared with the checksum that it had then, which finds the same damage at a tenth of the cost.
+func (s *Store) Read(buf []byte, id pack.ID) ([]byte, error) {
+	b, e, err := s.stored(buf, id)
+	if err != nil {
+		return nil, err
+	}
+	if !e.encrypted && e.sum != 0 && xxh3.Hash(b) == e.sum {
+		return b, nil
+	}
+	return s.content(id, b, e)
+}
+
+// stored returns the bytes that are stored for the pack, unchecked, in buf if that is large enough.
+func (s *Store) stored(buf []byte, id pack.ID) ([]byte, entry, error) {
 	o, err := s.open(id)
 	if err != nil {
 		return nil, entry{}, err
 	}
 	defer o.release()
-	b := make([]byte, o.size)
+	b := slices.Grow(buf[:0], int(o.size))[:o.size]
 	if _, err := io.ReadFull(io.NewSectionReader(o, 0, int64(o.size)), b); err != nil {
 		return nil, o.entry, s.damaged(id, o.entry, err)
 	}

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -58,6 +60,7 @@ type entry struct {
 	location  location // in the landing log; zero: the pack has a file of its own
 	encrypted bool     // stored as package keys has encrypted it
 	damaged   bool     // found wrong when read; the next Put replaces it
+	sum       uint64   // XXH3 of the pack, when Put has checked it against its ID since Open; 0: not known
 }
 
 // encryptedSuffix ends the name of a file that has an encrypted pack.
@@ -230,6 +233,7 @@ func (s *Store) Put(group ident.GroupID, id pack.ID, b []byte) error {
 		}
 		return fmt.Errorf("put pack %s: %w", id, err)
 	}
+	e.sum = xxh3.Hash(b)
 	s.enter(id, e)
 	return nil
 }

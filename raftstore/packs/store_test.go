@@ -348,3 +348,24 @@ func checkCrashes(t *testing.T, crashes []durabletest.Crash) {
 		}
 	}
 }
+
+// TestReadFindsDamage changes a pack on the disk after Put has checked it.
+func TestReadFindsDamage(t *testing.T) {
+	fs := vfs.NewMem()
+	s := open(t, fs, Options{})
+	p := makePack(t, string(make([]byte, landedBytesMax)))
+	if err := s.Put(group, p.ID, p.Bytes); err != nil {
+		t.Fatal(err)
+	}
+	b, err := s.Read(nil, p.ID)
+	if err != nil || !bytes.Equal(b, p.Bytes) {
+		t.Fatalf("other bytes, or %v", err)
+	}
+	b[len(b)/2]++
+	if err := durable.WriteFile(fs, s.file(p.ID, false), "changed", b); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Read(b, p.ID); !errors.Is(err, ErrDamaged) || s.Has(p.ID) {
+		t.Errorf("got %v, want ErrDamaged and a pack that is fetched again", err)
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/target"
@@ -34,11 +35,14 @@ type assembly struct {
 	volumes map[ident.VolumeID]*newVolume
 	order   []*newVolume // by number
 	bytes   int64        // of changed blocks in memory
-	flushed bool         // entries were written that lookups at the new point find
 
 	book    *bucketBook // what the bucket has already; nil: nothing is known of it
-	builder storepack.Builder
-	waiting []pendingSlot
+	lane    lane
+	changes int64 // bytes of chunks so far
+	crew    *crew // nil in the small lane
+	hurry   bool  // frames are compressed loosely
+	sealer  *keys.Sealer
+	parcels []*parcel // not stored yet; the last one is being filled
 	batches []storepack.Batch
 }
 
@@ -63,10 +67,13 @@ type newBlock struct {
 }
 
 // newAssembly begins the intake of a point on top of base; newest is the group's newest point.
-func (in *ingester) newAssembly(e Entry, p ident.Point, base, newest *stored) (*assembly, error) {
-	a := &assembly{s: in.s, e: e, point: p, base: base, volumes: map[ident.VolumeID]*newVolume{}}
+func (in *ingester) newAssembly(l lane, e Entry, p ident.Point, base, newest *stored) (*assembly, error) {
+	a := &assembly{s: in.s, lane: l, e: e, point: p, base: base, volumes: map[ident.VolumeID]*newVolume{}}
+	if l == large {
+		a.crew = in.crew
+	}
 	var err error
-	if a.builder.Sealer, err = in.s.opt.Keys.Sealer(in.s.ctx, p.Group); err != nil {
+	if a.sealer, err = in.s.opt.Keys.Sealer(in.s.ctx, p.Group); err != nil {
 		return nil, err
 	}
 	if a.intake, err = in.s.index.Begin(p.Group, e.Number); err != nil {
@@ -165,6 +172,9 @@ func (a *assembly) emit(c codec.Chunk) error {
 	if c.Unchanged {
 		return nil
 	}
+	if a.changes += c.Len; a.lane == small && a.changes > smallChangeBytes {
+		return errLarge
+	}
 	v.touched.add(c.Off, c.Len)
 	if c.Zero {
 		return a.zero(v, c)
@@ -179,7 +189,7 @@ func (a *assembly) emit(c codec.Chunk) error {
 		if err != nil {
 			return err
 		}
-		a.fill(b)
+		a.fill(b, n == leaf.BlockSize)
 		copy(b.data[at:], data[:n])
 		b.class = max(b.class, c.Class)
 		off, data = off+int64(n), data[n:]
@@ -198,11 +208,13 @@ func (a *assembly) relieve() error {
 	return a.flush()
 }
 
-// fill gives a block of zeroes a buffer.
-func (a *assembly) fill(b *newBlock) {
+// fill gives a block of zeroes a buffer; whole says that all of it is about to be written.
+func (a *assembly) fill(b *newBlock, whole bool) {
 	if b.data == nil {
 		b.data = blocks.Get().(*[leaf.BlockSize]byte)
-		clear(b.data[:])
+		if !whole {
+			clear(b.data[:])
+		}
 		a.bytes += leaf.BlockSize
 	}
 }
@@ -224,7 +236,7 @@ func (a *assembly) block(v *newVolume, i uint64, fresh bool) (*newBlock, error) 
 			if err != nil {
 				return nil, medium(int64(i)*leaf.BlockSize, leaf.BlockSize, err)
 			}
-			a.fill(b)
+			a.fill(b, true)
 			copy(b.data[:], data)
 		}
 	}
@@ -297,6 +309,9 @@ func (a *assembly) zeroBlocks(v *newVolume, first, last uint64) error {
 				a.bytes += blockCost
 			}
 		}
+		if err := a.relieve(); err != nil {
+			return err
+		}
 	}
 	if err != nil {
 		return err
@@ -318,7 +333,6 @@ func (a *assembly) flush() error {
 	if err := a.intake.Flush(); err != nil {
 		return err
 	}
-	a.flushed = true
 	if err := a.reader.Close(); err != nil {
 		return err
 	}

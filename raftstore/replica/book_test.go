@@ -111,7 +111,7 @@ func TestJoinFromBucket(t *testing.T) {
 		}
 		p.indexed(b)
 		b.checkCounts(8)
-		q := src.encrypts(1)[0]
+		q := src.seals(1)[0]
 		for _, n := range []*node{a, b} {
 			n.Advance(q.entry)
 			n.wait(q, false)

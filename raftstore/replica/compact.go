@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/target/backoff"
@@ -43,13 +44,20 @@ func (c *compactor) signal() {
 // run works until the set is closed.
 func (c *compactor) run() {
 	c.s.opt.lowerPriority()
+	var again <-chan time.Time
 	for {
 		select {
 		case <-c.s.ctx.Done():
 			return
 		case <-c.wake:
+		case <-again:
 		}
-		if err := c.round(c.s.ctx); err != nil && c.s.ctx.Err() == nil {
+		err := c.round(c.s.ctx)
+		wait, repackErr := c.repack(c.s.ctx)
+		if again = nil; wait > 0 {
+			again = time.After(wait)
+		}
+		if err = errors.Join(err, repackErr); err != nil && c.s.ctx.Err() == nil {
 			c.s.opt.Logger.Error("replica: compact store packs", "err", err)
 		}
 	}
@@ -57,7 +65,11 @@ func (c *compactor) run() {
 
 // round empties every pack that is mostly dead, at the pace of Options.CompactBytesPerSec.
 func (c *compactor) round(ctx context.Context) error {
-	victims := c.victims()
+	return c.emptyAll(ctx, c.victims(), func() bool { return true })
+}
+
+// emptyAll empties packs as long as goOn says so.
+func (c *compactor) emptyAll(ctx context.Context, victims []uint32, goOn func() bool) error {
 	if len(victims) == 0 {
 		return nil
 	}
@@ -75,7 +87,7 @@ func (c *compactor) round(ctx context.Context) error {
 			c.left[no] = live
 		}
 		errs = append(errs, c.deleter.deleteDead())
-		if !pause(ctx, sizes[no], c.s.opt.CompactBytesPerSec) {
+		if !pause(ctx, sizes[no], c.s.opt.CompactBytesPerSec) || !goOn() {
 			break
 		}
 	}
@@ -143,8 +155,8 @@ func (c *compactor) emptyGroup(g *group, numbers map[uint32][]uint32, frames []f
 	if err != nil {
 		return err
 	}
-	e := &emptying{s: c.s, m: m, numbers: numbers}
-	e.builder.Sealer, e.builder.Frees = sealer, true
+	e := &emptying{s: c.s, group: g.id, m: m, numbers: numbers}
+	e.builder.Sealer, e.builder.Frees, e.builder.Bulk = sealer, true, true
 	for i := range frames {
 		if err = e.frame(&frames[i]); err != nil {
 			break
@@ -163,6 +175,8 @@ type emptying struct {
 	numbers map[uint32][]uint32
 	builder storepack.Builder
 	moves   []slotMove
+	group   ident.GroupID
+	took    int64 // bytes, by the blocks of moves where they were
 
 	volume uint32 // of the frame that is being built, its point and last slot
 	point  uint64
@@ -280,6 +294,7 @@ func (e *emptying) add(f *frameAt, c storepack.SlotChange, first uint8, n needed
 	}
 	move.position = e.builder.Add(c.Slot, blocks)
 	e.slot = c.Slot
+	e.took += int64(f.ref.Len) * int64(len(move.blocks)) / int64(max(1, len(f.head.Blocks)))
 	e.moves = append(e.moves, move)
 }
 
@@ -320,6 +335,12 @@ func (e *emptying) flush() error {
 	e.moves = e.moves[:0]
 	for _, r := range refs {
 		e.s.rewritten.Add(int64(r.Len))
+		e.took -= int64(r.Len)
 	}
-	return e.m.Commit()
+	if err := e.m.Commit(); err != nil {
+		return err
+	}
+	e.s.index.Sizes.Shrunk(e.group, max(0, e.took))
+	e.took = 0
+	return nil
 }

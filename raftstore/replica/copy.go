@@ -29,7 +29,7 @@ func (in *ingester) copyPoint(ctx context.Context, g *group, t *turn, e Entry, p
 		return nil, err
 	}
 	defer book.release()
-	a, err := in.newAssembly(e, p, newest, newest)
+	a, err := in.newAssembly(t.lane, e, p, newest, newest)
 	if err != nil {
 		return nil, err
 	}

@@ -6,9 +6,11 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // disks are the standby disks of a node. The Set owns them; they own a follower for each disk. They read points from the stores, have
@@ -244,4 +246,40 @@ func (t *disks) reached(disks []ident.UUID, number uint64) (bool, error) {
 		}
 	}
 	return true, nil
+}
+
+// lookEvery is between two looks whether a disk is still what it was.
+const lookEvery = 2 * time.Second
+
+// watch looks at all disks now and then, until the set is closed. A follower sleeps as long as its disk has nothing to do.
+func (t *disks) watch() {
+	for backoff.Sleep(t.s.ctx, lookEvery) == nil {
+		t.mu.Lock()
+		all := slices.Collect(maps.Values(t.byID))
+		t.mu.Unlock()
+		t.look(all)
+	}
+}
+
+// look has disks looked at side by side. One whose file system does not answer is left behind.
+func (t *disks) look(all []*follower) {
+	var wg sync.WaitGroup
+	for _, f := range all {
+		wg.Go(func() {
+			if f.d.Look() {
+				f.nudge()
+			}
+		})
+	}
+	looked := make(chan struct{})
+	go func() {
+		defer close(looked)
+		wg.Wait()
+	}()
+	enough := time.NewTimer(lookMax)
+	defer enough.Stop()
+	select {
+	case <-looked:
+	case <-enough.C:
+	}
 }

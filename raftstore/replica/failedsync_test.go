@@ -24,7 +24,7 @@ func TestPowerLossAfterFailedSync(t *testing.T) {
 	t.Logf("seed %d", seed)
 	src := newSource(t, seed)
 	src.addVolume(300 << 10)
-	points := src.encrypts(8)
+	points := src.seals(8)
 	d := &durabletest.Disk{Mem: disk.NewMem(seed)}
 	var mu sync.Mutex
 	var ends []failedSync

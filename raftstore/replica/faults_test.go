@@ -76,8 +76,8 @@ func (n *node) failing(src *source, want error) error {
 	}
 }
 
-// encrypts makes k points of random changes.
-func (s *source) encrypts(k int) []*sourcePoint {
+// seals makes k points of random changes.
+func (s *source) seals(k int) []*sourcePoint {
 	var out []*sourcePoint
 	for range k {
 		s.mutate(6)
@@ -92,7 +92,7 @@ func TestCatchUp(t *testing.T) {
 	v := src.addVolume(3<<20 + 512)
 	a := newNode(t, vfs.NewMem(), src, nil)
 	b := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = &peer{a}; o.assemblyBytes = 100 << 10 })
-	for _, p := range src.encrypts(3) {
+	for _, p := range src.seals(3) {
 		a.Advance(p.entry)
 		b.Advance(p.entry)
 	}
@@ -100,7 +100,7 @@ func TestCatchUp(t *testing.T) {
 	v.grow(4<<20 + 1024)
 	src.addVolume(100 << 10)
 	v.zero(1<<20, 1<<20)
-	for _, p := range src.encrypts(4) {
+	for _, p := range src.seals(4) {
 		a.Advance(p.entry)
 	}
 	last := src.points[6]
@@ -124,7 +124,7 @@ func TestGoneWithoutPeer(t *testing.T) {
 	src.addVolume(1 << 20)
 	other := &peer{}
 	n := newNode(t, vfs.NewMem(), src, func(o *Options) { o.Peer = other })
-	p := src.encrypts(1)[0]
+	p := src.seals(1)[0]
 	saved := src.packs.all()
 	src.packs.forget()
 	n.Advance(p.entry)
@@ -168,7 +168,7 @@ func TestMismatch(t *testing.T) {
 				return codec.Decode(ctx, read, to)
 			}
 		})
-		first := src.encrypts(1)[0]
+		first := src.seals(1)[0]
 		n.Advance(first.entry)
 		n.wait(first, false)
 		before := n.Usage()
@@ -202,10 +202,10 @@ func TestShrunkVolume(t *testing.T) {
 	src := newSource(t, 34)
 	src.addVolume(1 << 20)
 	n := newNode(t, vfs.NewMem(), src, nil)
-	p := src.encrypts(1)[0]
+	p := src.seals(1)[0]
 	n.Advance(p.entry)
 	n.wait(p, false)
-	q := src.encrypts(1)[0]
+	q := src.seals(1)[0]
 	c := *q.entry.Commit
 	c.Volumes = append([]chain.VolumeState(nil), c.Volumes...)
 	c.Volumes[0].Size = 512
@@ -257,7 +257,7 @@ func TestRefusals(t *testing.T) {
 	src := newSource(t, 36)
 	src.addVolume(1 << 20)
 	n := newNode(t, vfs.NewMem(), src, nil)
-	p := src.encrypts(1)[0]
+	p := src.seals(1)[0]
 	n.Advance(p.entry)
 	n.wait(p, false)
 	q, err := n.Point(p.point)

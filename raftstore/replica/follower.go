@@ -27,9 +27,6 @@ type follower struct {
 	pinned  atomic.Bool   // the points that the disk needs are kept
 }
 
-// lookEvery is between two looks whether a disk is still what it was.
-const lookEvery = 2 * time.Second
-
 // run follows until it is cancelled.
 func (f *follower) run(ctx context.Context) {
 	defer close(f.done)
@@ -39,8 +36,6 @@ func (f *follower) run(ctx context.Context) {
 	}
 	wait := retryMin
 	var again <-chan time.Time
-	look := time.NewTicker(lookEvery)
-	defer look.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -49,10 +44,6 @@ func (f *follower) run(ctx context.Context) {
 			return
 		case <-f.wake:
 		case <-again:
-		case <-look.C:
-			if !f.d.Look() {
-				continue
-			}
 		}
 		err := f.d.Follow(ctx, &volume{f: f})
 		f.g.pin(f.d.Spec().ID, f.d.Needs())

@@ -68,6 +68,7 @@ type group struct {
 
 	mu      sync.Mutex
 	queue   []Entry                 // not taken in, in order of number
+	waited  bool                    // queue[0] has had to wait for the point before it
 	newest  *stored                 // nil: nothing taken in yet
 	err     error                   // what keeps queue[0] from being taken in
 	wait    time.Duration           // until the next try, while err is set
@@ -155,7 +156,7 @@ func (g *group) ingested(e Entry, p *stored) (more bool) {
 	if len(g.queue) == 0 {
 		g.queue = nil
 	}
-	g.err, g.wait = nil, 0
+	g.err, g.wait, g.waited = nil, 0, len(g.queue) > 0
 	g.tellLocked()
 	more = len(g.queue) > 0 || len(g.unkept) > 0
 	g.mu.Unlock()
@@ -203,4 +204,11 @@ func (g *group) unpin(id ident.UUID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	delete(g.pins, id)
+}
+
+// lags reports whether points come faster than they are taken in.
+func (g *group) lags() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.waited || len(g.queue) > 1
 }

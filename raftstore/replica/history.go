@@ -1,7 +1,10 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -55,10 +58,7 @@ func (v *volume) Changed(from, to disk.Content, f func(first, count uint64) erro
 	if o == nil {
 		return t.view.runs(f)
 	}
-	if o.view.volume != t.view.volume || o.view.number > t.view.number {
-		return f(0, blockCount(max(o.view.size, t.view.size)))
-	}
-	slots, err := v.f.s.index.Changed(t.view.volume, o.view.number, t.view.number)
+	slots, err := t.view.differing(&o.view)
 	if err != nil {
 		return err
 	}
@@ -114,4 +114,18 @@ func (c *content) Blocks(first uint64, out []disk.BlockInfo) error {
 		out[i] = disk.BlockInfo{Leaf: b[i].Leaf, Class: b[i].Class}
 	}
 	return nil
+}
+
+// differing returns slots outside of which w is what it was at from. Where no list of changes leads from there, as when the volume has
+// left its group and come back, these are all that have content in either.
+func (w *view) differing(from *view) (*roaring64.Bitmap, error) {
+	if from.volume == w.volume && from.number <= w.number {
+		return w.s.index.Changed(w.volume, from.number, w.number)
+	}
+	slots := roaring64.New()
+	add := func(first, count uint64) error {
+		slots.AddRange(first/index.SlotBlocks, (first+count)/index.SlotBlocks)
+		return nil
+	}
+	return slots, errors.Join(from.runs(add), w.runs(add))
 }

@@ -1,10 +1,12 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/index"
@@ -21,7 +23,26 @@ import (
 type ingester struct {
 	s      *stores
 	shared *shared // nil: there is no bucket
+	crew   *crew
 }
+
+// A point is small up to so many bytes of wire packs, and of changes.
+const (
+	smallWireBytes   = 2 << 20
+	smallChangeBytes = 4 << 20
+)
+
+// A point is stored in a hurry from hurryWireBytes of wire packs on, and from lagWireBytes on while its group lags: compressing well is
+// half of a node's work. The compactor makes up for it.
+const (
+	lagWireBytes   = 4 << 20
+	hurryWireBytes = 16 << 20
+)
+
+// errLarge ends the work at a point in the small lane. Nothing of it stays.
+var errLarge = errors.New("the point is large")
+
+var packBuffers = sync.Pool{New: func() any { return new([pack.MaxBytes]byte) }}
 
 // errGone says that a point can not be decoded because what it builds on, or its wire packs, can not be had any more.
 var errGone = errors.New("can not be decoded here any more")
@@ -42,12 +63,15 @@ func (in *ingester) ingest(ctx context.Context, g *group, t *turn, e Entry, newe
 	base, err := in.baseOf(e.Commit, newest)
 	if err == nil {
 		var h *stored
-		if h, err = in.decode(ctx, t, e, p, base, newest); err == nil {
+		if h, err = in.decode(ctx, g, t, e, p, base, newest); err == nil {
 			return h, nil
 		}
 	}
 	if in.s.opt.Peer == nil || ctx.Err() != nil || !repairable(err) {
 		return nil, err
+	}
+	if t.lane == small {
+		return nil, errLarge // nobody knows how much the peer has to send
 	}
 	in.s.opt.Logger.Info("replica: copying a point from a peer", "point", p, "because", err)
 	h, copyErr := in.copyPoint(ctx, g, t, e, p, newest)
@@ -85,18 +109,32 @@ func (in *ingester) baseOf(c *chain.Commit, newest *stored) (*stored, error) {
 }
 
 // decode takes in a point from its wire packs.
-func (in *ingester) decode(ctx context.Context, t *turn, e Entry, p ident.Point, base, newest *stored) (*stored, error) {
-	a, err := in.newAssembly(e, p, base, newest)
+func (in *ingester) decode(ctx context.Context, g *group, t *turn, e Entry, p ident.Point, base, newest *stored) (*stored, error) {
+	wire := int64(0)
+	for _, ref := range e.Commit.Packs {
+		wire += int64(ref.Size)
+	}
+	var buf []byte
+	if wire > smallWireBytes {
+		if t.lane == small {
+			return nil, errLarge
+		}
+		room := packBuffers.Get().(*[pack.MaxBytes]byte)
+		defer packBuffers.Put(room)
+		buf = room[:]
+	}
+	a, err := in.newAssembly(t.lane, e, p, base, newest)
 	if err != nil {
 		return nil, err
 	}
+	a.hurry = wire >= cmp.Or(in.s.opt.hurryWireBytes, hurryWireBytes) || wire >= lagWireBytes && g.lags()
 	read := func(i int) ([]byte, error) {
 		if i >= len(e.Commit.Packs) {
 			return nil, io.EOF
 		}
-		return in.wirePack(ctx, p.Group, e.Commit.Packs[i].ID)
+		return in.wirePack(ctx, buf, p.Group, e.Commit.Packs[i].ID)
 	}
-	err = in.s.opt.Decode(ctx, read, codec.Target{Old: a.old, Size: a.size, Volumes: e.Commit.VolumeIDs(), Emit: a.emit})
+	err = in.s.opt.Decode(ctx, read, codec.Target{Old: a.old, Size: a.size, Volumes: e.Commit.VolumeIDs(), Emit: a.emit, Parallel: a.crew})
 	if err == nil {
 		err = a.write()
 	}
@@ -109,9 +147,9 @@ func (in *ingester) decode(ctx context.Context, t *turn, e Entry, p ident.Point,
 	return a.commit(t)
 }
 
-// wirePack returns a wire pack from the node's store or, after fetching and keeping it, from elsewhere.
-func (in *ingester) wirePack(ctx context.Context, g ident.GroupID, id pack.ID) ([]byte, error) {
-	b, err := in.s.opt.Packs.Get(id)
+// wirePack returns a wire pack from the node's store or, after fetching and keeping it, from elsewhere. It may use buf.
+func (in *ingester) wirePack(ctx context.Context, buf []byte, g ident.GroupID, id pack.ID) ([]byte, error) {
+	b, err := in.s.opt.Packs.Read(buf, id)
 	if err == nil {
 		return b, nil
 	}

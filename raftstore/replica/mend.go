@@ -37,16 +37,11 @@ func (k *scrub) mend(id ident.GroupID, v ident.VolumeID, off int64, content []by
 	if err != nil {
 		return 0, err
 	}
-	o, err := k.s.owners()
+	_, all, err := k.s.volumesOf(id)
 	if err != nil {
 		return 0, err
 	}
-	var numbers []uint32
-	for n, of := range o.volumes {
-		if of == (volumeOf{id, v}) {
-			numbers = append(numbers, n)
-		}
-	}
+	numbers := all[v]
 	if len(numbers) == 0 {
 		return 0, fmt.Errorf("%w: %s", ErrNoVolume, v)
 	}

@@ -37,16 +37,16 @@ type Options struct {
 	OpenBacking disk.OpenBackingFunc // default disk.OpenBacking
 	FS          vfs.FS               // default: the operating system's
 	Logger      *slog.Logger         // default: discard
-	Workers     int                  // points decoded at once, over all groups; default GOMAXPROCS
+	Workers     int                  // cores that take points in; default GOMAXPROCS
 	Nice        int                  // above 0: workers and followers of disks run on threads of their own with this niceness
 	MemoryBytes int64                // for caches, index and points that are being taken in; default 256 MiB, at least 64 MiB
 
-	ReserveBytes       int64 // space of the file system that new points leave free
-	CompactBytesPerSec int64 // pace at which store packs that are mostly dead are emptied; default 32 MiB/s
+	ReserveBytes       int64         // space of the file system that new points leave free
+	CompactBytesPerSec int64         // pace at which store packs that are mostly dead are emptied; default 32 MiB/s
+	RepackAfter        time.Duration // without hurry, before what was stored in a hurry is compressed again; default 30 s
 
-	// Shares of MemoryBytes; tests make them small.
-	assemblyBytes   int64 // changed blocks of one point
-	frameCacheBytes int64
+	shares
+	hurryWireBytes int64 // for tests
 }
 
 func (o *Options) fill() {
@@ -74,9 +74,8 @@ func (o *Options) fill() {
 	if o.CompactBytesPerSec <= 0 {
 		o.CompactBytesPerSec = 32 << 20
 	}
-	o.MemoryBytes = max(cmp.Or(o.MemoryBytes, 256<<20), 64<<20)
-	o.assemblyBytes = cmp.Or(o.assemblyBytes, o.MemoryBytes/4/int64(o.Workers))
-	o.frameCacheBytes = cmp.Or(o.frameCacheBytes, o.MemoryBytes/8)
+	o.divide(o.MemoryBytes, o.Workers)
+	o.RepackAfter = cmp.Or(o.RepackAfter, 30*time.Second)
 }
 
 // lowerPriority gives the goroutine a thread with the niceness of the options. The thread ends with the goroutine, so

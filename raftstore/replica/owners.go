@@ -25,19 +25,15 @@ type volumeOf struct {
 func (s *stores) owners() (*owners, error) {
 	o := &owners{s: s, volumes: map[uint32]volumeOf{}}
 	same := map[volumeOf][]uint32{}
-	add := func(g ident.GroupID, v index.Volume) {
-		if _, known := o.volumes[v.Number]; !known {
+	err := s.index.Volumes.All(func(g ident.GroupID, v index.Volume, entries bool) {
+		// All blocks go to the bucket. Without one, frames under numbers that no point has stay where they are: to make the index anew
+		// takes the records beside them.
+		if entries || s.opt.Shared != nil {
 			of := volumeOf{g, v.ID}
 			o.volumes[v.Number] = of
 			same[of] = append(same[of], v.Number)
 		}
-	}
-	err := s.index.Volumes.OfPoints(add)
-	if s.opt.Shared != nil {
-		// All blocks go to the bucket. Without one, frames under numbers that no point has stay where they are: to make the index anew
-		// takes the records beside them.
-		err = errors.Join(err, s.index.Volumes.Names(add))
-	}
+	})
 	o.numbers = map[ident.GroupID]map[uint32][]uint32{}
 	for of, numbers := range same {
 		if o.numbers[of.group] == nil {

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/weirstor/weir/raftstore/disk"
@@ -104,27 +103,4 @@ func (t *disks) close() error {
 		}
 	}
 	return nil
-}
-
-// look has disks looked at side by side. One whose file system does not answer is left behind.
-func (t *disks) look(all []*follower) {
-	var wg sync.WaitGroup
-	for _, f := range all {
-		wg.Go(func() {
-			if f.d.Look() {
-				f.nudge()
-			}
-		})
-	}
-	looked := make(chan struct{})
-	go func() {
-		defer close(looked)
-		wg.Wait()
-	}()
-	enough := time.NewTimer(lookMax)
-	defer enough.Stop()
-	select {
-	case <-looked:
-	case <-enough.C:
-	}
 }

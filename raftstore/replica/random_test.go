@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"pgregory.net/rapid"
@@ -33,10 +34,10 @@ func (n *node) awaitIdle() {
 		runtime.Gosched()
 	}
 	q := n.Set.sched
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	for len(q.ready) > 0 || len(q.busy) > 0 {
-		q.wake.Wait()
+	for idle := false; !idle; time.Sleep(100 * time.Microsecond) {
+		q.mu.Lock()
+		idle = len(q.queued)+len(q.busy) == 0
+		q.mu.Unlock()
 	}
 }
 
@@ -144,7 +145,7 @@ func TestReconcileWithOldNews(t *testing.T) {
 	src := newSource(t, 12)
 	src.addVolume(1 << 20)
 	n := newNode(t, vfs.NewMem(), src, nil)
-	for _, p := range src.encrypts(6) {
+	for _, p := range src.seals(6) {
 		n.Advance(p.entry)
 		n.wait(p, false)
 	}
@@ -178,7 +179,7 @@ func TestDeletedBeforeTakenIn(t *testing.T) {
 			return codec.Decode(ctx, read, to)
 		}
 	})
-	for _, p := range src.encrypts(5) {
+	for _, p := range src.seals(5) {
 		n.Advance(p.entry)
 	}
 	last := src.points[4]
@@ -316,7 +317,7 @@ func TestLeavingCutOff(t *testing.T) {
 	src := newSource(t, 22)
 	src.addVolume(1 << 20)
 	n := newNode(t, vfs.NewMem(), src, nil)
-	first := src.encrypts(1)[0]
+	first := src.seals(1)[0]
 	n.Advance(first.entry)
 	n.wait(first, false)
 	n.close()
@@ -344,7 +345,7 @@ func TestLeavingCutOff(t *testing.T) {
 		n.awaitIdle()
 		n.check(last)
 		n.check(first)
-		src.encrypts(1)
+		src.seals(1)
 	}
 	n.Reconcile(src.group, nil)
 	n.awaitIdle()

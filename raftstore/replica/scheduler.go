@@ -1,15 +1,21 @@
 package replica
 
-import (
-	"sync"
+import "sync"
+
+// lane is a queue of groups with workers of its own, so that a small point never waits for the large ones of other groups.
+type lane int
+
+const (
+	small lane = iota // where all work begins
+	large             // where a group goes for one point, when that has turned out to be large
+	lanes
 )
 
-// scheduler hands groups that have work to workers, each to one at a time, in turn. wake is broadcast whenever one of
-// the fields changes.
+// scheduler hands groups that have work to workers, each to one at a time, in turn. The Set owns it; it calls nothing.
 type scheduler struct {
 	mu     sync.Mutex
-	wake   sync.Cond
-	ready  []*group
+	wake   [lanes]sync.Cond
+	ready  [lanes][]*group
 	queued map[*group]bool // in ready
 	busy   map[*group]bool // with a worker; true: it has got more work meanwhile
 	closed bool
@@ -17,7 +23,9 @@ type scheduler struct {
 
 func newScheduler() *scheduler {
 	q := &scheduler{queued: map[*group]bool{}, busy: map[*group]bool{}}
-	q.wake.L = &q.mu
+	for l := range lanes {
+		q.wake[l].L = &q.mu
+	}
 	return q
 }
 
@@ -29,50 +37,51 @@ func (q *scheduler) add(g *group) {
 		q.busy[g] = true
 		return
 	}
-	q.pushLocked(g)
+	q.pushLocked(g, small)
 }
 
-func (q *scheduler) pushLocked(g *group) {
+func (q *scheduler) pushLocked(g *group, l lane) {
 	if q.closed || q.queued[g] {
 		return
 	}
 	q.queued[g] = true
-	q.ready = append(q.ready, g)
-	q.wake.Broadcast()
+	q.ready[l] = append(q.ready[l], g)
+	q.wake[l].Signal()
 }
 
 // next waits for a group with work; nil when the scheduler is closed.
-func (q *scheduler) next() *group {
+func (q *scheduler) next(l lane) *group {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for len(q.ready) == 0 && !q.closed {
-		q.wake.Wait()
+	for len(q.ready[l]) == 0 && !q.closed {
+		q.wake[l].Wait()
 	}
 	if q.closed {
 		return nil
 	}
-	g := q.ready[0]
-	q.ready = q.ready[1:]
+	g := q.ready[l][0]
+	q.ready[l] = q.ready[l][1:]
 	delete(q.queued, g)
 	q.busy[g] = false
 	return g
 }
 
-// done ends a worker's turn with g.
-func (q *scheduler) done(g *group, more bool) {
+// done ends a worker's turn with g; with more, g goes to the end of the lane.
+func (q *scheduler) done(g *group, more bool, l lane) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	more = more || q.busy[g]
 	delete(q.busy, g)
 	if more {
-		q.pushLocked(g)
+		q.pushLocked(g, l)
 	}
-	q.wake.Broadcast()
 }
 
 func (q *scheduler) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	q.wake.Broadcast()
+	for l := range lanes {
+		q.wake[l].Broadcast()
+	}
 }

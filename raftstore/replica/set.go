@@ -95,15 +95,27 @@ func (s *Set) load() error {
 
 // start begins the goroutines of the parts.
 func (s *Set) start() {
-	w := &workers{s: s.stores, sched: s.sched, turns: make(chan struct{}, s.stores.opt.Workers), ingested: s.disks.wake,
-		ingester:  &ingester{s: s.stores, shared: s.shared},
+	opt := &s.stores.opt
+	c := &crew{size: opt.crew, jobs: make(chan func())}
+	for range c.size - 1 {
+		s.wg.Go(func() {
+			opt.lowerPriority()
+			c.help(s.stores.ctx)
+		})
+	}
+	w := &workers{s: s.stores, sched: s.sched, turns: make(chan struct{}, opt.smallPoints), ingested: s.disks.wake,
+		ingester: &ingester{s: s.stores, shared: s.shared, crew: c}, compactor: s.compactor,
 		forgetter: &forgetter{s: s.stores, disksKnown: s.disks.knownOf, compactor: s.compactor, deleter: s.deleter}}
-	for range s.stores.opt.Workers * waitersPerWorker {
-		s.wg.Go(w.work)
+	for range opt.smallPoints * waitersPerWorker {
+		s.wg.Go(func() { w.work(small) })
+	}
+	for range opt.largePoints {
+		s.wg.Go(func() { w.work(large) })
 	}
 	s.wg.Go(s.compactor.run)
 	s.wg.Go(s.counter.run)
 	s.wg.Go(s.disks.run)
+	s.wg.Go(s.disks.watch)
 	if s.shared != nil {
 		s.wg.Go((&indexer{s: s.stores, h: s.shared, groups: s.groups, compactor: s.compactor, deleter: s.deleter}).run)
 		s.wg.Go(newLifter(s.shared, s.groups, s.deleter).run)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/durable"
@@ -20,9 +21,10 @@ type stores struct {
 	index *index.DB
 	store *storepack.Store
 
-	written   atomic.Int64 // bytes of frames of new points, since Open
-	rewritten atomic.Int64 // bytes of frames that were written again, since Open
-	used      sync.Once    // noteIndexUsed
+	written   atomic.Int64              // bytes of frames of new points, since Open
+	rewritten atomic.Int64              // bytes of frames that were written again, since Open
+	hurried   atomic.Pointer[time.Time] // when frames were last built in a hurry; nil: not since Open
+	used      sync.Once                 // noteIndexUsed
 }
 
 func (s *stores) path(elem ...string) string {
@@ -45,7 +47,8 @@ func (s *stores) open(remote storepack.Remote) error {
 		return err
 	}
 	s.index, err = index.Open(s.path("index"), index.Options{
-		FS: s.opt.FS, CacheBytes: s.opt.MemoryBytes / 8, SpareBytes: spareOf(s.opt.ReserveBytes), Logger: s.opt.Logger})
+		FS: s.opt.FS, CacheBytes: s.opt.indexCacheBytes, MemTableBytes: s.opt.memTableBytes,
+		SpareBytes: spareOf(s.opt.ReserveBytes), Logger: s.opt.Logger})
 	if err != nil {
 		if !errors.Is(err, index.ErrFull) {
 			err = fmt.Errorf("%w; weir provider index rebuild makes a damaged one anew", err)

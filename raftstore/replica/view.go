@@ -150,10 +150,12 @@ func (s *stores) readRun(slot *index.Slot, p []byte, at int, framed bool) int {
 		leaves[n] = blocks[n].Leaf
 		n++
 	}
-	if n == 0 || !s.store.ReadBlocks(blocks[0].Loc.Ref, int(blocks[0].Loc.Block), leaves[:n], p) {
-		return 0
+	loc := blocks[0].Loc
+	if n > 0 && s.store.ReadBlocks(loc.Ref, int(loc.Block), leaves[:n], p) ||
+		n == storepack.FrameBlocksMax && s.store.ReadWhole(loc.Ref, leaves[:n], p) {
+		return n * leaf.BlockSize
 	}
-	return n * leaf.BlockSize
+	return 0
 }
 
 // leaves sets out[i] to the entry of block first+i.

@@ -1,36 +1,41 @@
 package replica
 
-import "github.com/weirstor/weir/intercept/ident"
+import (
+	"errors"
+
+	"github.com/weirstor/weir/intercept/ident"
+)
 
 // workers take groups from the scheduler, and have the forgetter and the ingester do one step for each. The Set owns them and their
 // goroutines. They guard nothing: a step runs with the work of its group locked.
 type workers struct {
 	s         *stores
 	sched     *scheduler
-	turns     chan struct{} // has one for each group that is worked on
+	turns     chan struct{} // has one for each group that is worked on in the small lane
 	ingester  *ingester
 	forgetter *forgetter
+	compactor *compactor
 	ingested  func(ident.GroupID) // tells the disks of a newer point
 }
 
-// work takes groups in turn until the set is closed.
-func (w *workers) work() {
+// work takes the groups of a lane in turn until the set is closed.
+func (w *workers) work(l lane) {
 	w.s.opt.lowerPriority()
-	for g := w.sched.next(); g != nil; g = w.sched.next() {
-		t := w.takeTurn()
-		more := w.step(g, t)
+	for g := w.sched.next(l); g != nil; g = w.sched.next(l) {
+		t := w.takeTurn(l)
+		more, next := w.step(g, t)
 		t.leave()
-		w.sched.done(g, more)
+		w.sched.done(g, more, next)
 	}
 }
 
-// step does one piece of work, for which it has the turn t, and reports whether there is more. One worker at a time is
+// step does one piece of work, for which it has the turn t, and reports whether there is more, and in which lane. One worker at a time is
 // in it.
-func (w *workers) step(g *group, t *turn) (more bool) {
+func (w *workers) step(g *group, t *turn) (more bool, next lane) {
 	g.work.Lock()
 	defer g.work.Unlock()
 	if w.s.ctx.Err() != nil {
-		return false
+		return false, small
 	}
 	if err := w.forgetter.step(g); err != nil {
 		w.s.opt.Logger.Error("replica: forget points", "group", g.id, "err", err)
@@ -42,11 +47,14 @@ func (w *workers) step(g *group, t *turn) (more bool) {
 		if idle {
 			g.closeBook()
 		}
-		return false
+		return false, small
 	}
 	e, base := g.queue[0], g.newest
 	g.mu.Unlock()
 	p, err := w.ingester.ingest(w.s.ctx, g, t, e, base)
+	if errors.Is(err, errLarge) {
+		return true, large
+	}
 	if err == nil {
 		if more = g.ingested(e, p); !more {
 			g.closeBook()
@@ -54,14 +62,17 @@ func (w *workers) step(g *group, t *turn) (more bool) {
 		if p != nil {
 			w.s.noteIndexUsed()
 			w.ingested(g.id)
+			if t.lane == large {
+				w.compactor.signal() // it may have been stored in a hurry
+			}
 		}
-		return more
+		return more, small
 	}
 	g.leaveLostBook()
 	if w.s.ctx.Err() == nil {
 		g.failed(e, err)
 	}
-	return false
+	return false, small
 }
 
 // waitersPerWorker is how many groups, for each that is worked on, may wait until what was written for them is on
@@ -69,12 +80,18 @@ func (w *workers) step(g *group, t *turn) (more bool) {
 const waitersPerWorker = 16
 
 // turn is the right to work on a group. Not safe for concurrent use.
-type turn struct{ turns chan struct{} }
+type turn struct {
+	lane  lane
+	turns chan struct{}
+}
 
-// takeTurn waits until fewer than Options.Workers work.
-func (w *workers) takeTurn() *turn {
+// takeTurn waits until there is memory for another small point. The large lane has no more workers than it has memory for.
+func (w *workers) takeTurn(l lane) *turn {
+	if l == large {
+		return &turn{lane: l}
+	}
 	w.turns <- struct{}{}
-	return &turn{w.turns}
+	return &turn{l, w.turns}
 }
 
 // leave lets another one work, once.

@@ -1,26 +1,16 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"math/bits"
 	"slices"
+	"time"
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
-
-// pendingSlot is a slot that waits for its frame's location.
-type pendingSlot struct {
-	volume   uint32
-	slot     uint64
-	older    index.Slot // at the point before
-	own      *index.Slot
-	now      index.Slot // to be written, its changed blocks without location
-	fresh    uint16     // the changed blocks that have content
-	position storepack.Position
-}
 
 // Frames are appended to store packs in batches of about this many bytes, or for this many slots.
 const (
@@ -35,7 +25,16 @@ func (a *assembly) write() error {
 			return err
 		}
 	}
-	return a.appendFrames()
+	if err := a.storeParcels(); err != nil {
+		return err
+	}
+	for _, v := range a.order {
+		for _, b := range v.blocks {
+			a.release(b)
+		}
+		clear(v.blocks)
+	}
+	return nil
 }
 
 func (a *assembly) writeVolume(v *newVolume) error {
@@ -47,7 +46,6 @@ func (a *assembly) writeVolume(v *newVolume) error {
 		order = append(order, i)
 	}
 	slices.Sort(order)
-	a.builder.Start(v.number, a.e.Number)
 	for len(order) > 0 {
 		slot, n := order[0]/index.SlotBlocks, 1
 		for n < len(order) && order[n]/index.SlotBlocks == slot {
@@ -57,18 +55,11 @@ func (a *assembly) writeVolume(v *newVolume) error {
 			return err
 		}
 		order = order[n:]
-		if a.builder.Len() >= batchBytes || len(a.waiting) >= batchSlots {
-			if err := a.appendFrames(); err != nil {
-				return err
-			}
-			a.builder.Start(v.number, a.e.Number)
-		}
 	}
-	clear(v.blocks)
 	return nil
 }
 
-// writeSlot adds the blocks of one slot that really differ to the builder.
+// writeSlot adds the blocks of one slot that really differ to a parcel.
 func (a *assembly) writeSlot(v *newVolume, slot uint64, order []uint64) error {
 	w := pendingSlot{volume: v.number, slot: slot}
 	at, err := a.reader.Lookup(v.number, slot, a.e.Number, &w.now)
@@ -101,20 +92,22 @@ func (a *assembly) writeSlot(v *newVolume, slot uint64, order []uint64) error {
 			n++
 		}
 	}
-	if n > 0 {
-		w.position = a.builder.Add(slot, changed[:n])
+	if n == 0 && !referred {
+		return nil
 	}
-	if n > 0 || referred {
-		for _, k := range changed[:n] {
-			w.now[k.Index] = index.Block{Leaf: k.Leaf, Class: k.Class}
-			if k.Data != nil {
-				w.fresh |= 1 << k.Index
-			}
-		}
-		a.waiting = append(a.waiting, w)
+	return a.add(&w, changed[:n])
+}
+
+// add puts a slot into a parcel, and stores the parcels when there are enough for the crew.
+func (a *assembly) add(w *pendingSlot, changed []storepack.Block) error {
+	if n := len(a.parcels); n == 0 || a.parcels[n-1].full() {
+		p := parcels.Get().(*parcel)
+		p.builder.Sealer, p.builder.Bulk, p.builder.Hurry = a.sealer, a.lane == large, a.hurry
+		a.parcels = append(a.parcels, p)
 	}
-	for _, i := range order {
-		a.release(v.blocks[i])
+	p := a.parcels[len(a.parcels)-1]
+	if p.add(w, changed); p.full() && len(a.parcels) == 2*a.crew.Size() {
+		return a.storeParcels()
 	}
 	return nil
 }
@@ -156,42 +149,36 @@ func (a *assembly) change(v *newVolume, i uint64, b *newBlock, now *index.Block)
 	return k, true, nil
 }
 
-// appendFrames appends the frames that were built and puts the entries that waited for their locations.
-func (a *assembly) appendFrames() error {
-	if len(a.waiting) == 0 {
-		return nil
-	}
-	var refs []storepack.Ref
-	if !a.builder.Empty() {
-		var batch storepack.Batch
-		var err error
-		if refs, batch, err = a.s.store.Append(&a.builder); err != nil {
+// storeParcels appends the parcels, side by side, and puts their entries.
+func (a *assembly) storeParcels() (err error) {
+	if a.hurry {
+		now := time.Now()
+		a.s.hurried.Store(&now)
+		if err := a.s.index.AllowLoose(); err != nil {
 			return err
 		}
-		a.batches = append(a.batches, batch)
 	}
-	bytes, blocks := int64(0), 0
-	for _, r := range refs {
-		bytes += int64(r.Len)
+	a.crew.Each(len(a.parcels), func(i int) { a.parcels[i].store(a.s.store, a.e.Number) })
+	for _, p := range a.parcels {
+		if p.refs != nil { // also after an error: abort releases it
+			a.batches = append(a.batches, p.batch)
+		}
+		if err = cmp.Or(err, p.err); err == nil {
+			err = a.enter(p)
+		}
+		p.recycle()
 	}
+	a.parcels = nil
+	return err
+}
+
+func (a *assembly) enter(p *parcel) error {
+	bytes, err := p.enter(a.intake)
 	a.s.written.Add(bytes)
-	for i := range a.waiting {
-		w := &a.waiting[i]
-		next := w.position.First
-		blocks += bits.OnesCount16(w.fresh)
-		for j := range w.now {
-			if w.fresh&(1<<j) != 0 {
-				w.now[j].Loc = index.Loc{Ref: refs[w.position.Frame], Block: next}
-				next++
-			}
-		}
-		if err := a.intake.PutSlot(w.volume, w.slot, &w.older, w.own, &w.now); err != nil {
-			return err
-		}
+	if err != nil || !p.batch.Loose {
+		return err
 	}
-	a.waiting = a.waiting[:0]
-	a.intake.Wrote(int64(blocks), bytes)
-	return nil
+	return a.s.index.Packs.PutLoose(p.batch.Pack())
 }
 
 // verify compares the state hash of every volume with the commit's.
@@ -216,8 +203,9 @@ func (a *assembly) commit(t *turn) (*stored, error) {
 		v := a.volumes[a.e.Commit.Volumes[i].Volume]
 		p.Volumes = append(p.Volumes, index.Volume{ID: v.id, Number: v.number, Size: v.size})
 	}
-	a.builder.Record(index.EncodePoint(p))
-	_, batch, err := a.s.store.Append(&a.builder)
+	record := storepack.Builder{Sealer: a.sealer}
+	record.Record(index.EncodePoint(p))
+	_, batch, err := a.s.store.Append(&record)
 	if err == nil {
 		a.batches = append(a.batches, batch)
 		t.leave()

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/replicate/pack"
@@ -76,6 +77,9 @@ func (a *active) sync() error {
 type Batch struct {
 	s *Store
 	a *active
+
+	// Loose says that the frames were built in a hurry, of content that would take clearly less if they were built again.
+	Loose bool
 }
 
 // Pack is the number of the pack that has the batch.
@@ -116,11 +120,15 @@ func (s *Store) Append(b *Builder) ([]Ref, Batch, error) {
 	if err != nil {
 		return nil, Batch{}, fmt.Errorf("append to store packs: %w", err)
 	}
-	batch := Batch{s: s, a: a}
+	batch := Batch{s: s, a: a, Loose: b.saved > len(b.out)/16}
 	if _, err := a.f.WriteAt(b.out, at); err != nil {
 		s.abandon(a)
 		batch.Release()
 		return nil, Batch{}, fmt.Errorf("append %d bytes to store pack %d at %d: %w", len(b.out), a.no, at, full(err))
+	}
+	if fd := a.f.Fd(); b.Bulk && fd != vfs.InvalidFd {
+		// A hint. It does not wait, and so leaves the errors of the disk to Sync.
+		_ = unix.SyncFileRange(int(fd), at, int64(len(b.out)), unix.SYNC_FILE_RANGE_WRITE)
 	}
 	refs := make([]Ref, len(b.refs))
 	for i, r := range b.refs {

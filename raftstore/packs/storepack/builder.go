@@ -2,6 +2,7 @@ package storepack
 
 import (
 	"math/bits"
+	"slices"
 
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -37,6 +38,10 @@ type Builder struct {
 	Bound *Nonce
 	// Frees says that the frames take the place of others, so that a pack can be deleted.
 	Frees bool
+	// Bulk says that the frames are some of very many: they stay out of the cache, and the disk begins to write them at once.
+	Bulk bool
+	// Hurry has frames compressed loosely.
+	Hurry bool
 
 	head      Head
 	data      []byte   // content of the frame being filled
@@ -45,6 +50,7 @@ type Builder struct {
 	out       []byte   // encoded frames
 	frames    []*Frame // decoded frames, for the cache
 	refs      []Ref    // where in out they are; Pack is unset
+	saved     int      // bytes that loose compression has found in them
 }
 
 // Start begins a volume at a point. What was built before must have been taken by Reset or appended.
@@ -103,7 +109,13 @@ func (b *Builder) cut() {
 	b.buf = b.head.append(b.buf[:0])
 	at := len(b.buf)
 	typ, packed := uint8(TypeZstd), false
-	if len(b.data) > 0 {
+	switch {
+	case len(b.data) == 0:
+	case b.Hurry:
+		typ = TypeLoose
+		b.buf, packed = compressLoosely(b.buf, b.data)
+		b.saved += len(b.data) - (len(b.buf) - at)
+	default:
 		b.buf, packed = compress(b.buf, b.data)
 	}
 	if !packed {
@@ -111,9 +123,13 @@ func (b *Builder) cut() {
 		b.buf = append(b.buf[:at], b.data...)
 	}
 	b.append(typ, b.buf)
-	b.frames = append(b.frames, &Frame{Head: b.head, Data: b.data})
-	b.head = Head{Volume: b.head.Volume, Point: b.head.Point}
-	b.data = nil
+	var f *Frame
+	if !b.Bulk {
+		f = &Frame{Head: b.head, Data: slices.Clone(b.data)}
+		b.head.Slots, b.head.Blocks = nil, nil
+	}
+	b.frames = append(b.frames, f)
+	b.head.Slots, b.head.Blocks, b.data = b.head.Slots[:0], b.head.Blocks[:0], b.data[:0]
 }
 
 func (b *Builder) append(typ uint8, payload []byte) {
@@ -133,8 +149,9 @@ func (b *Builder) append(typ uint8, payload []byte) {
 
 // Reset forgets everything that was added.
 func (b *Builder) Reset() {
+	clear(b.frames)
 	b.out, b.frames, b.refs = b.out[:0], b.frames[:0], b.refs[:0]
-	b.head.Slots, b.head.Blocks, b.data = nil, nil, nil
+	b.head.Slots, b.head.Blocks, b.data, b.saved = nil, nil, b.data[:0], 0
 }
 
 // DataBlocks returns the number of data blocks in s.

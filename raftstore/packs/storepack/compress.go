@@ -2,7 +2,12 @@ package storepack
 
 import (
 	"fmt"
+	"slices"
 	"sync"
+
+	"github.com/klauspost/compress/s2"
+
+	"github.com/weirstor/weir/intercept/leaf"
 
 	"github.com/klauspost/compress/zstd"
 )
@@ -32,11 +37,34 @@ func compress(b, data []byte) ([]byte, bool) {
 	return b, len(b)-at <= len(data)-len(data)/8
 }
 
-// decompress returns the content of b, which must be size bytes, at most SlotBytes.
-func decompress(b []byte, size int) ([]byte, error) {
-	out, err := coders().dec.DecodeAll(b, make([]byte, 0, size))
-	if err != nil {
-		return nil, fmt.Errorf("decompress %d bytes to %d: %w", len(b), size, err)
+// compressLoosely is compress at a third of the cost, for a quarter more bytes.
+func compressLoosely(b, data []byte) ([]byte, bool) {
+	b = slices.Grow(b, s2.MaxEncodedLen(len(data)))
+	n := len(s2.Encode(b[len(b):cap(b)], data))
+	return b[:len(b)+n], n <= len(data)-len(data)/8
+}
+
+// expand fills p, at most SlotBytes, with the blocks in the body of a frame of the type, which must be as many.
+func expand(p []byte, typ uint8, body []byte) (err error) {
+	p = slices.Clip(p)
+	switch typ {
+	case TypeRaw:
+	case TypeZstd:
+		body, err = coders().dec.DecodeAll(body, p[:0])
+	case TypeLoose:
+		if n, lenErr := s2.DecodedLen(body); lenErr != nil || n != len(p) {
+			return fmt.Errorf("%w: it does not begin with the length of its blocks, %d", ErrFrame, len(p))
+		}
+		body, err = s2.Decode(p, body)
+	default:
+		return fmt.Errorf("%w: type %d has no blocks", ErrVersion, typ)
 	}
-	return out, nil
+	if err != nil {
+		return fmt.Errorf("%w: decompress to %d bytes: %w", ErrFrame, len(p), err)
+	}
+	if len(body) != len(p) {
+		return fmt.Errorf("%w: %d bytes of content for %d blocks", ErrFrame, len(body), len(p)/leaf.BlockSize)
+	}
+	copy(p, body) // nothing to do where the coder has used p
+	return nil
 }

@@ -1,6 +1,11 @@
 package storepack
 
-import "github.com/weirstor/weir/intercept/leaf"
+import (
+	"slices"
+	"sync"
+
+	"github.com/weirstor/weir/intercept/leaf"
+)
 
 // directBlocksMin is from how many blocks on the length of a frame alone tells that it has them as they are: compressed,
 // FrameBlocksMax blocks take at most seven eighths of their size and the frame's head.
@@ -30,4 +35,24 @@ func (s *Store) ReadBlocks(ref Ref, first int, leaves []leaf.Leaf, p []byte) boo
 		}
 	}
 	return true
+}
+
+var frameBuffers = sync.Pool{New: func() any { return new([FrameBytesMax]byte) }}
+
+// ReadWhole is ReadBlocks for all blocks of a frame, however it is stored. It is decoded straight into p and not cached: who reads
+// whole frames reads very many, once.
+func (s *Store) ReadWhole(ref Ref, leaves []leaf.Leaf, p []byte) bool {
+	if IsShared(ref.Pack) || s.cache.has(ref) {
+		return false
+	}
+	buf := frameBuffers.Get().(*[FrameBytesMax]byte)
+	defer frameBuffers.Put(buf)
+	typ, payload, err := s.readRaw(buf[:], ref)
+	if err != nil {
+		return false
+	}
+	h := Head{Blocks: make([]BlockHead, 0, FrameBlocksMax)}
+	body, err := h.parse(payload)
+	return err == nil && slices.EqualFunc(h.Blocks, leaves, func(k BlockHead, l leaf.Leaf) bool { return k.Leaf == l }) &&
+		expand(p[:len(leaves)*leaf.BlockSize], typ, body) == nil
 }

@@ -98,3 +98,22 @@ func damage(t *testing.T, fs vfs.FS, s *Store, ref Ref, at int64) {
 		t.Fatal(err)
 	}
 }
+
+// TestReadWhole decodes a frame past the cache, unless it is damaged or has other blocks than were asked for.
+func TestReadWhole(t *testing.T) {
+	fs := vfs.NewMem()
+	s := open(t, fs, Options{})
+	defer closeStore(t, s)
+	ref, leaves, content := frameOf(t, s, 16, 300)
+	s.Forget(ref.Pack)
+	buf := make([]byte, SlotBytes)
+	if !s.ReadWhole(ref, leaves, buf) || !bytes.Equal(buf, content) || s.cache.has(ref) {
+		t.Error("the frame was not read, or was cached")
+	}
+	if s.ReadWhole(ref, append(leaves[:15:15], 1), buf) {
+		t.Error("a block with another leaf was read")
+	}
+	if damage(t, fs, s, ref, int64(ref.Len)/2); s.ReadWhole(ref, leaves, buf) {
+		t.Error("a damaged frame was read")
+	}
+}

@@ -28,7 +28,8 @@ const (
 	TypeRaw       = 1 // blocks as they are
 	TypeZstd      = 2 // blocks compressed together
 	TypePoint     = 3 // record of a point whose blocks are all durable; index.Point
-	TypeEncrypted = 4 // one of the above, encrypted by package keys
+	TypeEncrypted = 4 // one of the others, encrypted by package keys
+	TypeLoose     = 7 // blocks compressed together in a hurry; never in an object
 )
 
 // What can be wrong with a frame.
@@ -175,19 +176,9 @@ func DecodeFrame(typ uint8, payload []byte) (*Frame, error) {
 	if err != nil {
 		return nil, err
 	}
-	want := len(f.Blocks) * leaf.BlockSize
-	switch typ {
-	case TypeRaw:
-		f.Data = append([]byte(nil), body...)
-	case TypeZstd:
-		if f.Data, err = decompress(body, want); err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrFrame, err)
-		}
-	default:
-		return nil, fmt.Errorf("%w: type %d holds no blocks", ErrVersion, typ)
-	}
-	if len(f.Data) != want {
-		return nil, fmt.Errorf("%w: %d bytes of content for %d blocks", ErrFrame, len(f.Data), len(f.Blocks))
+	f.Data = make([]byte, len(f.Blocks)*leaf.BlockSize)
+	if err := expand(f.Data, typ, body); err != nil {
+		return nil, err
 	}
 	return f, nil
 }

@@ -186,6 +186,9 @@ func FuzzDecodeFrame(f *testing.F) {
 	b.Add(6, []Block{block(1, 3, leaf.BlockSize)})
 	b.Add(70, []Block{{Index: 15}})
 	b.cut()
+	b.Hurry = true
+	b.Add(71, []Block{block(0, 4, leaf.BlockSize)})
+	b.cut()
 	for _, r := range b.refs {
 		fr, err := pack.ParseFrame(b.out[r.At:], r.At)
 		if err != nil {

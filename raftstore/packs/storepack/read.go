@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -35,7 +36,10 @@ func (s *Store) read(ref Ref) (*Frame, error) {
 
 // ReadRaw returns type and payload of the frame at ref, its checksum checked, opened if it is encrypted. The caller owns the
 // payload. Errors as for Read.
-func (s *Store) ReadRaw(ref Ref) (uint8, []byte, error) {
+func (s *Store) ReadRaw(ref Ref) (uint8, []byte, error) { return s.readRaw(nil, ref) }
+
+// readRaw is ReadRaw, into buf if that is large enough.
+func (s *Store) readRaw(buf []byte, ref Ref) (uint8, []byte, error) {
 	if ref.Len < pack.FrameHeadBytes || ref.Len > pack.MaxBytes {
 		return 0, nil, fmt.Errorf("%w: pack %d at %d: frame of %d bytes", ErrDamaged, ref.Pack, ref.At, ref.Len)
 	}
@@ -44,7 +48,7 @@ func (s *Store) ReadRaw(ref Ref) (uint8, []byte, error) {
 		return 0, nil, err
 	}
 	defer h.release()
-	b := make([]byte, ref.Len)
+	b := slices.Grow(buf[:0], int(ref.Len))[:ref.Len]
 	if _, err := h.f.ReadAt(b, int64(ref.At)); err != nil {
 		return 0, nil, fmt.Errorf("%w: read pack %d at %d+%d: %w", ErrDamaged, ref.Pack, ref.At, ref.Len, err)
 	}

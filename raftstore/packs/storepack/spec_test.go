@@ -35,6 +35,7 @@ func TestSpecification(t *testing.T) {
 		"encryptedHead":  encryptedHead,
 
 		"TypeCatalogue":    TypeCatalogue,
+		"TypeLoose":        TypeLoose,
 		"TypeBound":        TypeBound,
 		"catalogueVersion": catalogueVersion,
 		"catalogueFixed":   catalogueFixed,

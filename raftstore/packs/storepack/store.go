@@ -212,6 +212,16 @@ func (s *Store) FinishPack() error {
 	return s.finishLocked()
 }
 
+// Finish is FinishPack if no is the active pack.
+func (s *Store) Finish(no uint32) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.active == nil || s.active.no != no {
+		return nil
+	}
+	return s.finishLocked()
+}
+
 func (s *Store) finishLocked() error {
 	a := s.active
 	if a == nil {

@@ -1,0 +1,94 @@
+package replica
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/disk"
+)
+
+// BenchmarkFirstSync measures the node's share of a first sync: from wire packs in memory, in epochs of 64 MiB, until a standby disk
+// shows the last one.
+func BenchmarkFirstSync(b *testing.B) {
+	for _, kind := range []string{"programs", "random"} {
+		b.Run(kind, func(b *testing.B) {
+			const size, epoch = 256 << 20, 64 << 20
+			src := newSource(b, 1)
+			content := src.random(size)
+			if kind == "programs" {
+				fillWithFiles(content, "/usr/bin", "/usr/lib")
+			}
+			v := src.addVolume(size)
+			for off := 0; off < size; off += epoch {
+				v.write(int64(off), content[off:off+epoch])
+				src.seal().content = nil
+			}
+			v.content = nil
+			b.SetBytes(size)
+			var spent time.Duration
+			for b.Loop() {
+				spent += firstSync(b, src)
+			}
+			b.ReportMetric(spent.Seconds()*1e9/size/float64(b.N), "cpu-ms/MB")
+		})
+	}
+}
+
+// firstSync gives all points of src to a new node with a disk, and returns the processor time that took.
+func firstSync(b *testing.B, src *source) time.Duration {
+	b.StopTimer()
+	n := newNode(b, nil, src, nil)
+	n.SetDisks([]DiskSpec{{ID: ident.NewUUID(), Group: src.group, Volume: src.volumes[0].id, Kind: disk.Raw,
+		Place: filepath.Join(n.dir, "disk.raw")}})
+	runtime.GC()
+	b.StartTimer()
+	before := processorTime(b)
+	for _, p := range src.points {
+		for _, ref := range p.entry.Commit.Packs {
+			if err := n.opt.Packs.Put(src.group, ref.ID, src.packs.get(ref.ID)); err != nil {
+				b.Fatal(err)
+			}
+		}
+		n.Advance(p.entry)
+	}
+	n.wait(src.points[len(src.points)-1], true)
+	spent := processorTime(b) - before
+	b.StopTimer()
+	b.ReportMetric(float64(n.Usage().PackBytes)/1e6, "MB-stored")
+	n.close()
+	if err := os.RemoveAll(n.dir); err != nil {
+		b.Fatal(err)
+	}
+	b.StartTimer()
+	return spent
+}
+
+func processorTime(tb testing.TB) time.Duration {
+	var u syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
+		tb.Fatal(err)
+	}
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
+// fillWithFiles fills p with the files of folders, as far as there are any that can be read.
+func fillWithFiles(p []byte, folders ...string) {
+	for _, dir := range folders {
+		_ = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+			if len(p) == 0 {
+				return fs.SkipAll
+			}
+			if err == nil && e.Type().IsRegular() {
+				b, _ := os.ReadFile(path)
+				p = p[copy(p, b):]
+			}
+			return nil
+		})
+	}
+}

@@ -1,0 +1,51 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// repackPacks is how many packs are compressed again between two looks for packs that are mostly dead, which free more.
+const repackPacks = 64
+
+// repack empties packs that were written in a hurry, which compresses their blocks well, once there has been no hurry for
+// Options.RepackAfter. It returns when it is to be called again; 0: nothing is left. Blocks that go to a bucket are compressed again
+// on their way.
+func (c *compactor) repack(ctx context.Context) (again time.Duration, err error) {
+	if c.s.opt.Shared != nil {
+		return 0, nil
+	}
+	if wait := c.untilCalm(); wait > 0 {
+		return wait, nil
+	}
+	loose, err := c.s.index.Packs.Loose()
+	if err != nil {
+		return 0, err
+	}
+	var due []uint32
+	for _, no := range loose {
+		live := c.s.index.Packs.Usage(no).Live
+		if live == 0 || live == c.left[no] || c.s.store.Size(no) == 0 || len(due) == repackPacks {
+			continue
+		}
+		if !c.s.store.Closed(no) {
+			err, again = errors.Join(err, c.s.store.Finish(no)), c.s.opt.RepackAfter
+		}
+		if c.s.store.Closed(no) {
+			due = append(due, no)
+		}
+	}
+	if len(due) > 0 {
+		again = time.Millisecond
+	}
+	return again, errors.Join(err, c.emptyAll(ctx, due, func() bool { return c.untilCalm() <= 0 }))
+}
+
+// untilCalm is what is left of Options.RepackAfter.
+func (c *compactor) untilCalm() time.Duration {
+	if last := c.s.hurried.Load(); last != nil {
+		return c.s.opt.RepackAfter - time.Since(*last)
+	}
+	return 0
+}
