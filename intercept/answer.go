@@ -2,7 +2,9 @@ package intercept
 
 import (
 	"fmt"
+	"time"
 
+	"github.com/weirstor/weir/intercept/fair"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -29,14 +31,44 @@ func (v *Volume) SetCached(on bool) error {
 	return nil
 }
 
-// answerable returns when a write that ends at seq may be answered. Only what asked for FUA waits for a commit too, where
-// the mode demands that.
-func (v *Volume) answerable(seq ident.Seq, fua bool) error {
-	if !fua && v.cached.Load() {
-		return nil
+// answerable returns when n bytes of writes that end at seq may be answered: they are as durable as promised, and the host is welcome
+// to write more. hungUp may be nil.
+func (v *Volume) answerable(seq ident.Seq, n int64, fua bool, hungUp func() bool) (err error) {
+	g, large := v.group, n >= largeWriteBytes
+	switch {
+	case fua:
+		err = g.durable(seq, hungUp)
+	case !v.cached.Load():
+		if n < fair.LargeBytes {
+			g.disk.Flushes()
+		}
+		err = g.log.Sync(seq)
+	case g.log.Piled() && g.disk.Flushing(): // else the next flush, of any group, would wait for all of it
+		large, err = true, g.log.Sync(seq)
 	}
-	if err := v.group.log.Sync(seq); err != nil || !fua {
+	if err != nil {
+		return deviceError(err)
+	}
+	var wait time.Duration
+	if large {
+		wait = g.disk.Pause()
+	}
+	if g.brake.on.Load() {
+		wait = max(wait, g.brake.wait(n, &v.braked, len(g.stacks.table.Load().volumes), time.Now()))
+	}
+	time.Sleep(wait)
+	g.throttle.slow(n)
+	return v.check(0, 0) // deleted meanwhile: its image may have been given back without these writes
+}
+
+// largeWriteBytes is from where on writes that came together take part in the pauses that their group owes its neighbours.
+const largeWriteBytes = 64 << 10
+
+// durable returns when all up to seq is on stable storage, and committed where the mode demands that.
+func (g *Group) durable(seq ident.Seq, hungUp func() bool) error {
+	g.disk.Flushes()
+	if err := g.log.Sync(seq); err != nil {
 		return err
 	}
-	return v.group.commitWaits.await(seq)
+	return g.commitWaits.await(seq, hungUp)
 }

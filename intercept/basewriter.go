@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/extent"
+	"github.com/weirstor/weir/intercept/fair"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/wal"
 )
@@ -20,17 +23,72 @@ type baseWriter struct {
 	shadows *shadows
 	content *content
 	logger  *slog.Logger
-	breathe func() // between steps
+	disk    *fair.User
+	breathe func(done float64) // between steps, with the share of the layer that is done
 
 	redoSlots redoSlots
 	redo      redo // what the layer that is being destaged makes of blocks that it overwrites in part
 	halves    []*half
 
-	buf     []byte      // one step
-	touched []leaf.Run  // of the window being written
-	leaves  []leaf.Leaf // of the blocks of one step
+	work, done   int64 // bytes that the layer has to be saved and written for; those that it was
+	unsynced     int64 // bytes that the file at hand was given, a short run counting as runBytesLeast
+	stride       fair.Stride
+	*stepScratch // nil between layers
+}
+
+// stepScratch is what one step needs.
+type stepScratch struct {
+	buf     [destageStep]byte
+	blocks  []int64     // that were written
+	leaves  []leaf.Leaf // of those
 	entries []leaf.Entry
 	bad     []int64 // damaged blocks of the run being composed
+}
+
+var stepPool = sync.Pool{New: func() any { return new(stepScratch) }}
+
+const (
+	runBytesLeast = 16 << 10  // what a disk could have written in the time that it takes to go elsewhere
+	unsyncedMost  = 128 << 20 // bytes while nobody flushes: what the first flush may find, and the brake not know of
+)
+
+// begin makes ready for l, with or without saving the old content first; end follows.
+func (d *baseWriter) begin(l *layer, saves bool) {
+	d.stepScratch, d.work, d.done, d.unsynced = stepPool.Get().(*stepScratch), 1, 0, 0
+	for i := range l.after.volumes {
+		for e := range l.sealed(l.after.volumes[i].Number).All() {
+			d.work += workOf(e)
+		}
+	}
+	if saves {
+		d.work *= 2
+	}
+}
+
+func (d *baseWriter) end() {
+	stepPool.Put(d.stepScratch)
+	d.stepScratch = nil
+}
+
+// workOf is what e counts as for the progress of a layer, in bytes.
+func workOf(e extent.Entry) int64 {
+	if e.Zero() {
+		return leaf.BlockSize
+	}
+	return int64(e.Len)
+}
+
+// piled reports whether it is time to sync the file at hand.
+func (d *baseWriter) piled() bool {
+	return d.unsynced >= unsyncedMost || d.unsynced >= d.stride.Bytes() && d.disk.Flushing()
+}
+
+// sync makes the file at hand durable, and then leaves the disk to the neighbours whom that has kept waiting.
+func (d *baseWriter) sync(b *base) error {
+	err := d.disk.Sync(d.unsynced, &d.stride, b.sync)
+	d.unsynced = 0
+	time.Sleep(d.disk.Pause())
+	return latchSync(d.log, err)
 }
 
 // write takes l to the bases; durable on return.
@@ -69,17 +127,24 @@ func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 		if err := d.window(b, w, info.Size); err != nil {
 			return err
 		}
-		if steps++; steps%destageWriteback == 0 {
+		if steps++; d.piled() {
+			if err := d.sync(b); err != nil {
+				return err
+			}
+		} else if steps%destageWriteback == 0 && !d.disk.Flushing() {
 			b.file.StartWriteback(from, w.end-from)
 			from = w.end
 		}
-		d.breathe()
+		for _, e := range w.entries {
+			d.done += workOf(e)
+		}
+		d.breathe(float64(d.done) / float64(d.work))
 		if d.log.Err() != nil {
 			return d.log.Err()
 		}
 	}
-	if err := b.sync(); err != nil {
-		return latchSync(d.log, err)
+	if err := d.sync(b); err != nil {
+		return err
 	}
 	return latchSync(d.log, b.syncLeaves())
 }

@@ -1,6 +1,7 @@
 package intercept
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -74,8 +75,9 @@ func (w *commitWaits) release() {
 }
 
 // await returns when a committed point holds everything up to seq, as far as the mode demands it. What is up to
-// seq must be on stable storage here.
-func (w *commitWaits) await(seq ident.Seq) error {
+// seq must be on stable storage here. It fails once hungUp, if not nil, says that the host is gone: that would keep its volume from
+// other hosts for as long as the provider is away.
+func (w *commitWaits) await(seq ident.Seq, hungUp func() bool) error {
 	if ok, _, err := w.decide(seq, 0); ok || err != nil {
 		return err
 	}
@@ -89,9 +91,17 @@ func (w *commitWaits) await(seq ident.Seq) error {
 		if ok || err != nil {
 			return err
 		}
+		if hungUp != nil {
+			if time.Since(began) >= hungUpEvery && hungUp() {
+				return fmt.Errorf("%w: the host has left while its flush waited for a commit", target.ErrClosed)
+			}
+			left = min(cmp.Or(left, hungUpEvery), hungUpEvery)
+		}
 		waitChange(changed, left)
 	}
 }
+
+const hungUpEvery = 250 * time.Millisecond
 
 // waitChange waits for a change, or for left when that is above 0.
 func waitChange(changed <-chan struct{}, left time.Duration) {

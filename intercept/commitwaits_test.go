@@ -97,7 +97,7 @@ func TestSyncWaitsForTheCommit(t *testing.T) {
 		}
 	}
 	end := g.log.Watermark()
-	if err := g.commitWaits.await(g.ledger.committedEnd()); err != nil || end < g.ledger.committedEnd() {
+	if err := g.commitWaits.await(g.ledger.committedEnd(), nil); err != nil || end < g.ledger.committedEnd() {
 		t.Errorf("what is committed waits: %v", err)
 	}
 }

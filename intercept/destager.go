@@ -22,8 +22,10 @@ type destager struct {
 	shadows    *shadows
 	catalog    *catalog
 	arrivals   *arrivals
+	brake      *brake
 	writer     *baseWriter
 	logger     *slog.Logger
+	recordCost int64 // as in Pool
 	retry      time.Duration
 	foreground bool
 	done       <-chan struct{}
@@ -41,9 +43,6 @@ const (
 
 // run moves committed layers to the base, the oldest first.
 func (d *destager) run() {
-	if !d.foreground {
-		lowerPriority()
-	}
 	for {
 		l, kept := d.await()
 		if l == nil {
@@ -139,17 +138,21 @@ func (d *destager) destageable(overflow bool) (l *layer, kept ident.Seq) {
 // recycle frees the log segments that neither a recovery nor a reader needs.
 func (d *destager) recycle() {
 	d.ledger.Lock()
-	floor := d.ledger.state.Start.Pos
+	floor, seq := d.ledger.state.Start.Pos, d.ledger.state.Start.Seq
 	d.ledger.Unlock()
 	d.stacks.Lock()
 	floor = min(floor, d.stacks.oldestPosLocked())
 	d.stacks.Unlock()
-	d.log.Free(d.log.Segment(floor))
+	d.log.Free(floor, seq)
 }
 
 // destage moves l, the oldest layer, to the base: what it changes of the point kept is saved; content and leaves
 // durable, then the checkpoint, then the layer is dropped. It may be repeated after a failure or a crash at any step.
 func (d *destager) destage(l *layer, kept ident.Seq) error {
+	d.brake.begin(d.logBytes(l), time.Now())
+	defer func() { d.brake.end(time.Now()) }()
+	d.writer.begin(l, kept != 0)
+	defer d.writer.end()
 	if err := d.log.Sync(l.end); err != nil {
 		return err
 	}
@@ -167,6 +170,7 @@ func (d *destager) destage(l *layer, kept ident.Seq) error {
 	if err := d.moveStart(l); err != nil {
 		return err
 	}
+	d.brake.advance(1)
 	d.writer.whole()
 	d.stacks.drop(l)
 	d.shadows.prune()
@@ -230,10 +234,22 @@ func (d *destager) overflow() bool {
 	}
 	used, budget := d.log.Used()
 	on := used >= budget/4*overflowAt || d.overflowing && used > budget/4*overflowTo
+	if full, reason := d.log.Full(); !full.IsZero() && reason == nil { // the budget is with neighbours, or in the ends of segments
+		on = true
+	}
+	// The room of a layer comes back all at once, so what is left has to last until then.
+	if l := d.stacks.current.Load().layers[0]; d.busy() && l.complete.Load() && used+d.logBytes(l) > budget {
+		on = true
+	}
 	if on && !d.overflowing {
 		d.logger.Warn("write log runs full; epochs are destaged before they are committed",
 			"used", used, "budget", budget)
 	}
 	d.overflowing = on
 	return on
+}
+
+// logBytes is how much of the log a complete layer takes.
+func (d *destager) logBytes(l *layer) int64 {
+	return max(d.log.Between(l.start, l.endPos), int64(l.end-l.first+1)*d.recordCost)
 }

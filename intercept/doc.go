@@ -35,7 +35,8 @@
 //	catalog      makes, grows and deletes volumes
 //	commitWaits  mode sync
 //	outbox       hands epochs to replication, and takes their outcome
-//	throttle     delays answers
+//	throttle     delays answers to the rate of commits, if asked to
+//	brake        delays answers to the rate of destaging, before the log is full
 //	destager     moves layers to the base by its baseWriter, and frees the log; a goroutine
 //
 // The order of locks: catalog, sealer, merger or shadows, ledger, the log's own, stacks. The groups of a gateway know nothing of each

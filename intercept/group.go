@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/weirstor/weir/intercept/fair"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/wal"
 	"github.com/weirstor/weir/target"
@@ -31,6 +32,9 @@ type Group struct {
 	destager    *destager
 	throttle    *throttle
 	arrivals    *arrivals
+	brake       *brake
+	activity    *activity
+	disk        *fair.User
 	meter       *meter
 
 	recordMax int64 // bytes; of a write that is one record
@@ -59,19 +63,12 @@ func (g *Group) SetReplication(on bool) {
 }
 
 // Flush makes every write to any volume that was acknowledged before the call durable, in mode sync at the provider too.
-func (g *Group) Flush() error {
-	end := g.log.Watermark()
-	if err := g.log.Sync(end); err != nil {
-		return err
-	}
-	return g.commitWaits.await(end)
-}
+func (g *Group) Flush() error { return g.durable(g.log.Watermark(), nil) }
 
 // Close seals nothing and waits for nothing to be sent: it makes what was acknowledged durable, joins the group's
 // goroutines and closes its files. Every epoch must have been released and no other call may be under way. It returns
 // the latched failure, if there was one.
 func (g *Group) Close() error {
-	g.opt.Pool.weights.Delete(g.log)
 	close(g.done)
 	g.stacks.notify()
 	g.workers.Wait()

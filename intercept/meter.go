@@ -47,6 +47,12 @@ func (m *meter) sample(wrote uint64, now time.Time) {
 	m.wrote, m.at = wrote, now
 }
 
+func (m *meter) resume(now time.Time) {
+	m.Lock()
+	defer m.Unlock()
+	m.at = now
+}
+
 // commit notes that an epoch, which was taken at a moment and holds bytes of hosts, is committed.
 func (m *meter) commit(bytes int64, taken, now time.Time) {
 	m.Lock()
@@ -66,14 +72,22 @@ func (m *meter) rates() (dirtying, draining float64) {
 	return m.dirtying, m.draining
 }
 
-// sampleMeter notes what hosts have written up to now, and how long they waited. The sealer alone calls it.
-func (g *Group) sampleMeter() {
+// sampleMeter notes what hosts have written up to now, and how long they waited. The sealer alone calls it; when it has just
+// woken, the time in which the group was idle is left out.
+func (g *Group) sampleMeter(woken bool) {
 	var wrote uint64
 	now := g.opt.Now()
 	for _, v := range g.Volumes() {
 		s := v.Stats()
 		wrote += s.Writes.Bytes
+		if woken {
+			v.latency.at = now
+		}
 		v.latency.sample(now)
 	}
-	g.meter.sample(wrote, now)
+	if woken {
+		g.meter.resume(now)
+	} else {
+		g.meter.sample(wrote, now)
+	}
 }

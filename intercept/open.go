@@ -39,7 +39,8 @@ func Create(dir string, opt Options) (*Group, error) {
 
 // newGroup returns a group with the parts that need no log.
 func newGroup(f *folder, opt Options) *Group {
-	return &Group{opt: opt, folder: f, stacks: newStacks(), bases: newBases(), meter: new(meter), done: make(chan struct{})}
+	return &Group{opt: opt, folder: f, stacks: newStacks(), bases: newBases(), meter: new(meter), activity: newActivity(),
+		disk: opt.Pool.disk.Join(), done: make(chan struct{})}
 }
 
 // create fills an empty folder. What a creation left that a crash ended is removed first; it had no volumes yet, so where there
@@ -153,6 +154,9 @@ func (g *Group) begin(r *replay) {
 		g.catalog.add(&r.table.volumes[i])
 	}
 	g.sealer.end = r.top().first - 1
+	if r.since.Records > 0 {
+		g.activity.note()
+	}
 	g.SetWeight(g.opt.Weight)
 	g.log.Begin(r.top(), r.since)
 	g.workers.Go(g.sealer.run)

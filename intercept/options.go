@@ -1,11 +1,13 @@
 package intercept
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"time"
 
 	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/intercept/fair"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/intercept/wal"
@@ -32,10 +34,10 @@ type Options struct {
 	Pool   *Pool // what the group shares with others; nil: it has one of its own, of LogBudget
 	Weight int   // in the pool; 0: 1
 
-	LogBudget     int64         // bytes that the log may take on disk; 0: all of the pool's. At least four segments
+	LogBudget     int64         // bytes that the log may take on disk; 0: all of the pool's
 	SegmentBytes  int64         // length of a log segment, fixed when the group is created; 0: 32 MiB, less if the budget is small
 	EpochInterval time.Duration // a epoch that holds anything is sealed after this time; 0: only by size and on request
-	EpochBytes    int64         // an epoch is sealed when it takes this much of the log; 0: 64 MiB, at most a quarter of LogBudget
+	EpochBytes    int64         // an epoch is sealed when it takes this much of the log; 0: 64 MiB, at most a quarter of what the log may use
 	LeaveBytes    int64         // of the disk, that volumes and a growing log leave free; 0: 16 MiB
 	SpaceWait     time.Duration // how long a write waits for room in the log before target.ErrNoSpace; 0: 20 s
 	Logger        *slog.Logger  // nil: nothing is logged
@@ -51,18 +53,20 @@ type Options struct {
 	Now func() time.Time
 
 	retry      time.Duration // between tries after a failure that may pass; 0: 1 s
-	foreground bool          // the destager runs at normal priority
+	foreground bool          // the destager does not yield to hosts
+	shortBytes int64         // length of the files of a quiet log; 0: 2 MiB, at most a segment
+	rest       time.Duration // after which a quiet log gives its room back; 0: 30 s
 	pieceMin   int64         // bytes of a first sync that an epoch takes along at least; 0: 32 MiB
 	pieceMax   int64         // and at most; 0: 1 GiB
 }
 
 const (
-	defaultLogBudget    = 4 << 30
 	defaultSegmentBytes = 32 << 20
 	defaultEpochBytes   = 64 << 20
 	defaultSpaceWait    = 20 * time.Second
 	defaultRetry        = time.Second
-	segmentsMin         = 4
+	defaultShortBytes   = 2 << 20
+	defaultRest         = 30 * time.Second
 )
 
 // withDefaults fills in what is not set.
@@ -71,7 +75,7 @@ func (o Options) withDefaults() Options {
 		o.Pool = NewPool(PoolOptions{LogBudget: o.LogBudget})
 	}
 	if o.LogBudget == 0 {
-		o.LogBudget = o.Pool.opt.LogBudget
+		o.LogBudget = o.Pool.budget
 	}
 	if o.SegmentBytes == 0 {
 		o.SegmentBytes = min(defaultSegmentBytes, o.LogBudget/8) / wal.PageBytes * wal.PageBytes
@@ -80,7 +84,6 @@ func (o Options) withDefaults() Options {
 	if o.EpochBytes == 0 {
 		o.EpochBytes = defaultEpochBytes
 	}
-	o.EpochBytes = min(o.EpochBytes, o.LogBudget/4)
 	if o.LeaveBytes == 0 {
 		o.LeaveBytes = leaveBytes
 	}
@@ -109,11 +112,16 @@ func (o Options) withDefaults() Options {
 }
 
 // forLog are the options of the log in dir, whose checkpoint is s.
-func (o Options) forLog(dir string, s *checkpoint.State) wal.Options {
+func (o Options) forLog(dir string, s *checkpoint.State, disk *fair.User) wal.Options {
 	return wal.Options{
 		FS: o.FS, Dir: dir, Group: s.Group,
 		SegmentBytes: s.SegmentBytes,
-		SegmentsMax:  int(max(segmentsMin, o.LogBudget/s.SegmentBytes)),
+		ShortBytes:   min(cmp.Or(o.shortBytes, defaultShortBytes), s.SegmentBytes),
+		Space:        o.Pool.space,
+		Disk:         disk,
+		BytesMax:     min(o.LogBudget, o.Pool.budget),
+		RecordCost:   o.Pool.recordCost,
+		Rest:         cmp.Or(o.rest, defaultRest),
 		LeaveBytes:   o.LeaveBytes,
 		SpaceWait:    o.SpaceWait,
 		Retry:        o.retry,

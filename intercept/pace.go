@@ -2,8 +2,6 @@ package intercept
 
 import (
 	"time"
-
-	"github.com/weirstor/weir/intercept/wal"
 )
 
 // When destaging yields to the frontends. Content that waits in the log is as safe as in the base, while moving it costs the
@@ -17,12 +15,12 @@ const (
 // pacer knows how busy the frontends are. It is used by the destager alone.
 type pacer struct {
 	at   time.Time // of the last look
-	tail wal.Pos   // of the log then
+	tail int64     // bytes that were logged by then
 	busy bool
 }
 
 // look takes note of how far the log has grown by now, and reports whether the frontends are busy.
-func (p *pacer) look(tail wal.Pos, now time.Time) bool {
+func (p *pacer) look(tail int64, now time.Time) bool {
 	passed := now.Sub(p.at)
 	if passed < paceTick {
 		return p.busy
@@ -36,17 +34,20 @@ func (p *pacer) look(tail wal.Pos, now time.Time) bool {
 // yields reports whether destaging shall leave the frontends alone at present. It ends by itself: either they become quiet, or
 // what they write fills half of the log.
 func (d *destager) yields() bool {
-	if d.foreground || d.log.Err() != nil {
+	if d.log.Err() != nil {
 		return false
 	}
 	if used, budget := d.log.Used(); used >= budget/2 {
 		return false
 	}
-	return d.pace.look(d.log.Tail(), time.Now()) && len(d.stacks.current.Load().layers) <= paceLayers
+	return d.busy() && len(d.stacks.current.Load().layers) <= paceLayers
 }
 
-// breathe waits while destaging shall yield.
-func (d *destager) breathe() {
+func (d *destager) busy() bool { return !d.foreground && d.pace.look(d.log.Logged(), time.Now()) }
+
+// breathe notes which share of a layer is done, and waits while destaging shall yield.
+func (d *destager) breathe(share float64) {
+	d.brake.advance(share)
 	for d.yields() && d.pause(paceTick) {
 	}
 }

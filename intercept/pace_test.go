@@ -3,16 +3,14 @@ package intercept
 import (
 	"testing"
 	"time"
-
-	"github.com/weirstor/weir/intercept/wal"
 )
 
 func TestPacer(t *testing.T) {
 	var p pacer
-	now, tail := time.Unix(1, 0), wal.Pos(5<<20)
+	now, tail := time.Unix(1, 0), int64(5<<20)
 	for i, step := range []struct {
 		after time.Duration
-		grown wal.Pos
+		grown int64
 		busy  bool
 	}{
 		{0, 0, false},

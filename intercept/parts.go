@@ -3,7 +3,6 @@ package intercept
 import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/checkpoint"
-	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/wal"
 )
 
@@ -22,7 +21,7 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 	g.firstSyncs = &firstSyncs{folder: g.folder, log: g.log, bases: g.bases, logger: logger,
 		pieceMin: opt.pieceMin, pieceMax: opt.pieceMax, learned: g.learnLayout}
 	g.sealer = &sealer{log: g.log, stacks: g.stacks, merger: g.merger, logger: logger, now: opt.Now,
-		interval: opt.EpochInterval, sampleMeter: g.sampleMeter, kick: make(chan struct{}, 1), done: g.done}
+		interval: opt.EpochInterval, activity: g.activity, sampleMeter: g.sampleMeter, kick: make(chan struct{}, 1), done: g.done}
 	g.catalog = &catalog{folder: g.folder, log: g.log, stacks: g.stacks, bases: g.bases, firstSyncs: g.firstSyncs,
 		sealer: g.sealer, patience: opt.SpaceWait, newVolume: g.newVolume}
 	g.commitWaits = &commitWaits{log: g.log, ledger: g.ledger, stacks: g.stacks, sealer: g.sealer, logger: logger,
@@ -31,17 +30,20 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 		content: g.content, firstSyncs: g.firstSyncs, sealer: g.sealer, commitWaits: g.commitWaits, meter: g.meter,
 		logger: logger, now: opt.Now, done: g.done}
 	g.throttle = &throttle{log: g.log, ledger: g.ledger, meter: g.meter, done: g.done}
+	g.brake = &brake{used: g.log.Used}
 	g.destager = &destager{log: g.log, ledger: g.ledger, stacks: g.stacks, merger: g.merger, bases: g.bases, shadows: g.shadows,
-		catalog: g.catalog, arrivals: g.arrivals, logger: logger, retry: opt.retry, foreground: opt.foreground, done: g.done}
+		catalog: g.catalog, arrivals: g.arrivals, brake: g.brake,
+		logger: logger, recordCost: opt.Pool.recordCost, retry: opt.retry, foreground: opt.foreground, done: g.done}
 	g.destager.writer = &baseWriter{folder: g.folder, log: g.log, bases: g.bases, shadows: g.shadows, content: g.content,
-		logger: logger, breathe: g.destager.breathe, redoSlots: redoSlots{folder: g.folder},
-		buf: make([]byte, destageStep), leaves: make([]leaf.Leaf, destageStep/leaf.BlockSize)}
+		disk: g.disk, logger: logger, breathe: g.destager.breathe, redoSlots: redoSlots{folder: g.folder}}
 }
 
-// logOptions are those of the group's log, which tells the parts of a full log and of a failure.
+// logOptions are those of the group's log, which tells the parts what happens to it.
 func (g *Group) logOptions(s *checkpoint.State) wal.Options {
-	o := g.opt.forLog(g.folder.path, s)
+	o := g.opt.forLog(g.folder.path, s, g.disk)
 	o.OnFull, o.OnFail = func() { g.sealer.pressure() }, g.stacks.notify
+	o.OnFirst, o.OnSqueeze = g.activity.note, g.stacks.notify
+	o.BeforeTrim = func() error { return g.ledger.update(func(*checkpoint.State) {}) } // then both slots have the same start
 	return o
 }
 

@@ -11,8 +11,8 @@ type Pending struct {
 	Bytes        int64     // that hosts wrote in them
 	OldestSealed time.Time // of them; zero: none
 	OldestWrite  time.Time // when the first write came that is sealed and not committed, destaged or not; zero: none
-	LogUsed      int64     // bytes of segments in use
-	LogBudget    int64     // bytes
+	LogUsed      int64     // bytes
+	LogBudget    int64     // bytes that it may use at present, beside the other groups of its pool
 	EpochsSealed uint64    // since the group was opened
 	Overflow     bool      // epochs were destaged before they were committed; what they changed waits too
 	ActiveBytes  int64     // of log that the unsealed epoch takes

@@ -197,7 +197,7 @@ func (r *Restoring) found() error {
 	if r.images != nil {
 		s.Committed = ident.Point{}
 	}
-	log, start, err := wal.CreateFrom(r.opt.forLog(r.folder.path, &s), r.origin.Point.End+1)
+	log, start, err := wal.CreateFrom(r.opt.forLog(r.folder.path, &s, r.opt.Pool.disk.Join()), r.origin.Point.End+1)
 	if err != nil {
 		return err
 	}

@@ -37,14 +37,20 @@ func (d *baseWriter) save(l *layer, kept ident.Seq) error {
 	return nil
 }
 
-// saveBatch is how many blocks are saved between syncs.
-const saveBatch = 4096
+const (
+	saveBatch  = 8192 // blocks that are saved between syncs at most
+	stepBlocks = destageStep / leaf.BlockSize
+)
 
 // saving is the blocks of one volume on their way into a shadow: their content is written, their entries are not.
 type saving struct {
 	from, to *base
 	blocks   []int64
 	leaves   []leaf.Leaf
+
+	step       int64                  // of the volume, that have and want are of; -1: none yet
+	have, want [stepBlocks]leaf.Entry // of the shadow and of the base
+	roomy      bool                   // the disk had room in this step
 }
 
 // saveVolume saves the blocks of one volume that l touches and s does not have.
@@ -53,9 +59,10 @@ func (d *baseWriter) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) er
 	if err != nil {
 		return err
 	}
-	sv := &saving{from: d.bases.get(info.Number), to: to}
+	sv := &saving{from: d.bases.get(info.Number), to: to, step: -1}
 	next := int64(0)
 	for e := range l.sealed(info.Number).All() {
+		d.done += workOf(e)
 		end := alignUp(min(e.End(), info.Size)) / leaf.BlockSize
 		for next = max(next, e.Off/leaf.BlockSize); next < end; {
 			if e.Zero() { // what is zero already does not change
@@ -68,27 +75,30 @@ func (d *baseWriter) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) er
 				}
 				next = data / leaf.BlockSize
 			}
-			n := min(end-next, destageStep/leaf.BlockSize)
+			n := min(end-next, stepBlocks-next%stepBlocks)
 			if err := d.saveBlocks(sv, next, n); err != nil {
 				return err
 			}
 			next += n
 		}
 	}
-	if err := sv.flush(); err != nil {
+	if err := d.flushSaved(sv); err != nil {
 		return err
 	}
 	return to.syncLeaves() // also of entries that a process which died has stored
 }
 
-// saveBlocks saves n blocks from first on, as far as they are not saved yet. What is not saved was never overwritten,
+// saveBlocks saves n blocks of one step, as far as they are not saved yet. What is not saved was never overwritten,
 // so it must check; a damaged block is saved as one.
 func (d *baseWriter) saveBlocks(sv *saving, first, n int64) error {
-	have := make([]leaf.Entry, 2*n)
-	have, want := have[:n], have[n:]
-	if err := errors.Join(sv.to.leaves.Load(have, first), sv.from.leaves.Load(want, first)); err != nil {
-		return err
+	if step := first / stepBlocks; step != sv.step {
+		if err := errors.Join(sv.to.leaves.Load(sv.have[:], step*stepBlocks), sv.from.leaves.Load(sv.want[:], step*stepBlocks)); err != nil {
+			return err
+		}
+		sv.step, sv.roomy = step, false
+		d.breathe(float64(d.done) / float64(d.work))
 	}
+	have, want := sv.have[first%stepBlocks:], sv.want[first%stepBlocks:]
 	for i := int64(0); i < n; i++ {
 		from := i
 		for i < n && !have[i].Set() {
@@ -100,8 +110,8 @@ func (d *baseWriter) saveBlocks(sv *saving, first, n int64) error {
 			}
 		}
 	}
-	if len(sv.blocks) >= saveBatch {
-		return sv.flush()
+	if len(sv.blocks) >= saveBatch || d.piled() {
+		return d.flushSaved(sv)
 	}
 	return nil
 }
@@ -117,9 +127,13 @@ func (d *baseWriter) saveRun(sv *saving, first int64, want []leaf.Entry) error {
 		if data == end {
 			return nil
 		}
-		if err := d.folder.room(); err != nil {
-			return err
+		if !sv.roomy {
+			if err := d.folder.room(); err != nil {
+				return err
+			}
+			sv.roomy = true
 		}
+		d.unsynced += max(int64(end-data)*leaf.BlockSize, runBytesLeast)
 		off := (first + int64(data)) * leaf.BlockSize
 		if _, err := sv.to.file.WriteAt(p[data*leaf.BlockSize:end*leaf.BlockSize], off); err != nil {
 			return fmt.Errorf("at %d: %w", off, err)
@@ -142,23 +156,16 @@ func (d *baseWriter) saveRun(sv *saving, first int64, want []leaf.Entry) error {
 	return write(len(want))
 }
 
-// flush makes the blocks durable and stores their entries. The entries must be durable before the base changes.
-func (sv *saving) flush() error {
+// flushSaved makes the blocks durable and stores their entries. The entries must be durable before the base changes.
+func (d *baseWriter) flushSaved(sv *saving) error {
 	if len(sv.blocks) == 0 {
 		return nil
 	}
-	if err := sv.to.sync(); err != nil {
+	if err := d.sync(sv.to); err != nil {
 		return err
 	}
-	for i := 0; i < len(sv.blocks); {
-		j := i + 1
-		for j < len(sv.blocks) && sv.blocks[j] == sv.blocks[j-1]+1 {
-			j++
-		}
-		if err := sv.to.leaves.Store(sv.leaves[i:j], sv.blocks[i]); err != nil {
-			return err
-		}
-		i = j
+	if err := sv.to.leaves.StoreEach(sv.blocks, sv.leaves); err != nil {
+		return err
 	}
 	sv.blocks, sv.leaves = sv.blocks[:0], sv.leaves[:0]
 	return nil

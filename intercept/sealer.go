@@ -22,7 +22,8 @@ type sealer struct {
 	logger      *slog.Logger
 	now         func() time.Time
 	interval    time.Duration
-	sampleMeter func()
+	activity    *activity
+	sampleMeter func(woken bool)
 	kick        chan struct{}
 	done        <-chan struct{}
 
@@ -135,28 +136,52 @@ func (s *sealer) pressure() {
 	s.stacks.notify()
 }
 
-// run ends epochs by time, and when it is asked to.
+// run ends epochs when it is asked to, and by time while the group is in use.
 func (s *sealer) run() {
-	var tick <-chan time.Time
-	if s.interval > 0 {
-		t := time.NewTicker(s.interval)
-		defer t.Stop()
-		tick = t.C
-	}
-	sample := time.NewTicker(meterEvery)
-	defer sample.Stop()
 	for {
 		select {
 		case <-s.done:
 			return
-		case <-sample.C:
-			s.sampleMeter()
-			continue
-		case <-tick:
 		case <-s.kick:
+			s.sealOrWarn()
+		case <-s.activity.wake:
+			s.runTimers()
 		}
-		if _, err := s.seal(context.Background(), ""); err != nil && s.log.Err() == nil {
-			s.logger.Warn("epoch not sealed; trying again", "reason", err)
+	}
+}
+
+// runTimers returns when the group has become idle, or is closed.
+func (s *sealer) runTimers() {
+	if !s.activity.used.Load() { // the signal is of a use that was seen
+		return
+	}
+	s.sampleMeter(true)
+	epoch, sample := time.Tick(s.interval), time.Tick(meterEvery)
+	for idle := 0; idle < idleSamples || s.due(); {
+		select {
+		case <-s.done:
+			return
+		case <-sample:
+			s.sampleMeter(false)
+			if idle++; s.activity.used.Swap(false) {
+				idle = 0
+			}
+		case <-epoch:
+			s.sealOrWarn()
+		case <-s.kick:
+			s.sealOrWarn()
 		}
+	}
+}
+
+// due reports whether the open epoch has anything that is to be sealed by time.
+func (s *sealer) due() bool {
+	since, _ := s.log.Since()
+	return s.interval > 0 && since.Records > 0 && s.log.Err() == nil
+}
+
+func (s *sealer) sealOrWarn() {
+	if _, err := s.seal(context.Background(), ""); err != nil && s.log.Err() == nil {
+		s.logger.Warn("epoch not sealed; trying again", "reason", err)
 	}
 }

@@ -20,7 +20,7 @@ type throttle struct {
 	hurry atomic.Bool // whatever waits is wanted at the provider soon
 
 	mu     sync.Mutex
-	next   time.Time     // when the next write may be answered
+	all    schedule
 	lifted chan struct{} // made when one waits; closed when hosts are not slowed down any more
 }
 
@@ -55,7 +55,7 @@ func (t *throttle) set(reason *atomic.Bool, on bool) {
 	if t.on.Load() || t.hurry.Load() {
 		return
 	}
-	t.next = time.Time{}
+	t.all = schedule{}
 	if t.lifted != nil {
 		close(t.lifted)
 		t.lifted = nil
@@ -104,13 +104,8 @@ func (t *throttle) allowed() float64 {
 func (t *throttle) take(n int64, rate float64, now time.Time) (time.Duration, <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.next.Before(now) {
-		t.next = now
-	}
 	if t.lifted == nil {
 		t.lifted = make(chan struct{})
 	}
-	wait := min(t.next.Sub(now), throttleWaitMax)
-	t.next = now.Add(wait + time.Duration(float64(n)/rate*float64(time.Second)))
-	return wait, t.lifted
+	return t.all.take(n, rate, now, throttleWaitMax), t.lifted
 }

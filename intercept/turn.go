@@ -43,7 +43,7 @@ func (p *turn) Await(fua bool) error {
 	}
 	owed := p.owed
 	p.owed = 0
-	if err := p.await(p.last, fua, owed); err != nil {
+	if err := p.answerable(p.last, owed, fua, p.queued.HungUp); err != nil {
 		return err
 	}
 	count := &p.plain
@@ -77,3 +77,6 @@ func (p *turn) WriteZeroes(off, n int64, flags target.ZeroFlags) error {
 
 // Trim implements target.Device.
 func (p *turn) Trim(off, n int64, fua bool) error { return p.trim(p, off, n, fua) }
+
+// Flush implements target.Device.
+func (p *turn) Flush() error { return p.flush(p.queued.HungUp) }

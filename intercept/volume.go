@@ -28,6 +28,7 @@ type Volume struct {
 	base      *base
 	tagger    *classify.Tagger
 	handle    *Handle
+	braked    schedule // guarded by the brake
 	stats     stats
 	latency   latency
 	gone      atomic.Bool // deleted
@@ -76,6 +77,7 @@ func (v *Volume) ReadAt(p []byte, off int64) error {
 	if err := v.Inspect(p, off); err != nil || len(p) == 0 {
 		return err
 	}
+	v.group.activity.note()
 	v.stats.read(int64(len(p)))
 	v.latency.watches[OpRead].add(began, 1)
 	return nil
@@ -144,13 +146,16 @@ func (v *Volume) trim(at *turn, off, n int64, fua bool) error {
 }
 
 // Flush implements target.Device: one fdatasync of the log serves all who wait.
-func (v *Volume) Flush() error {
+func (v *Volume) Flush() error { return v.flush(nil) }
+
+func (v *Volume) flush(hungUp func() bool) error {
 	if err := v.check(0, 0); err != nil {
 		return err
 	}
 	v.stats.flushed()
+	v.group.activity.note()
 	began := clock()
-	if err := v.group.Flush(); err != nil {
+	if err := v.group.durable(v.group.log.Watermark(), hungUp); err != nil {
 		return deviceError(err)
 	}
 	v.latency.watches[OpFlush].add(began, 1)

@@ -50,7 +50,7 @@ func (d *baseWriter) window(b *base, w window, size int64) error {
 		}
 		return b.leaves.StoreZero(w.off/leaf.BlockSize, (w.end-w.off)/leaf.BlockSize)
 	}
-	d.touched = d.touched[:0]
+	d.blocks, d.leaves = d.blocks[:0], d.leaves[:0]
 	for i := 0; i < len(w.entries); {
 		off, end := w.entries[i].Off/leaf.BlockSize*leaf.BlockSize, alignUp(w.entries[i].End())
 		j := i + 1
@@ -60,30 +60,29 @@ func (d *baseWriter) window(b *base, w window, size int64) error {
 		if err := d.run(b, off, end, size, w.entries[i:j]); err != nil {
 			return err
 		}
-		d.touched = append(d.touched, leaf.Run{First: uint64(off) / leaf.BlockSize, Count: uint64(end-off) / leaf.BlockSize})
 		i = j
 	}
-	return d.storeLeaves(b)
+	return b.leaves.StoreEach(d.blocks, d.leaves)
 }
 
 func alignUp(n int64) int64 { return (n + leaf.BlockSize - 1) / leaf.BlockSize * leaf.BlockSize }
 
 // run writes the blocks [off, end), each of which entries touch, and notes their leaves.
 func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) error {
-	at := off % destageStep
-	p := d.buf[at : at+end-off]
+	p := d.buf[:end-off]
 	if err := d.fill(b, p, off, entries); err != nil {
 		return err
 	}
 	zero := true
-	leaves := d.leaves[at/leaf.BlockSize:]
 	for i := range len(p) / leaf.BlockSize {
-		leaves[i] = leaf.Of(p[i*leaf.BlockSize : (i+1)*leaf.BlockSize])
-		zero = zero && leaves[i] == 0
+		block, l := off/leaf.BlockSize+int64(i), leaf.Of(p[i*leaf.BlockSize:(i+1)*leaf.BlockSize])
+		zero = zero && l == 0
+		if slices.Contains(d.bad, block) {
+			l = leaf.Bad
+		}
+		d.blocks, d.leaves = append(d.blocks, block), append(d.leaves, l)
 	}
-	for _, block := range d.bad {
-		leaves[block-off/leaf.BlockSize] = leaf.Bad
-	}
+	d.unsynced += max(int64(len(p)), runBytesLeast)
 	p = p[:min(int64(len(p)), size-off)]
 	var err error
 	if zero {
@@ -93,16 +92,6 @@ func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) 
 	}
 	if err != nil {
 		return fmt.Errorf("base at %d: %w", off, err)
-	}
-	return nil
-}
-
-// storeLeaves stores the leaves of the runs that were touched.
-func (d *baseWriter) storeLeaves(b *base) error {
-	for _, r := range d.touched {
-		if err := b.leaves.Store(d.leaves[r.First%uint64(len(d.leaves)):][:r.Count], int64(r.First)); err != nil {
-			return err
-		}
 	}
 	return nil
 }

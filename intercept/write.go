@@ -154,7 +154,8 @@ func (w *writer) log(v *Volume) error {
 	if err == nil {
 		insert(b.Context.(*layer), v.number, b.Records)
 	}
-	if b.Since.Bytes >= g.opt.EpochBytes {
+	g.activity.note()
+	if most := g.log.Limit() / 4; b.Since.Bytes >= min(g.opt.EpochBytes, most) || b.Since.Records*g.opt.Pool.recordCost >= most {
 		g.sealer.soon()
 	}
 	if cerr := g.log.Complete(b); err == nil {
@@ -173,16 +174,7 @@ func (w *writer) await(v *Volume) error {
 		w.turn.last, w.turn.owed = w.last, w.turn.owed+w.logged
 		return nil
 	}
-	return v.await(w.last, w.fua, w.logged)
-}
-
-// await returns when writes up to seq may be answered, n bytes of them not counted by the throttle yet.
-func (v *Volume) await(seq ident.Seq, fua bool, n int64) error {
-	if err := v.answerable(seq, fua); err != nil {
-		return deviceError(err)
-	}
-	v.group.throttle.slow(n)
-	return v.check(0, 0) // deleted meanwhile: its image may have been given back without these writes
+	return v.answerable(w.last, w.logged, w.fua, nil)
 }
 
 // insert makes readers of l find the records of one volume.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/weirstor/weir/target/crc32c"
@@ -163,16 +164,48 @@ func (t *Table) Store(leaves []Leaf, index int64) error {
 	for len(leaves) > 0 {
 		n := min(len(leaves), len(page)/EntryBytes)
 		for i, l := range leaves[:n] {
-			stored := store(l)
-			if l == Bad {
-				stored = storedBad
-			}
-			binary.LittleEndian.PutUint64(page[i*EntryBytes:], stored)
+			put(page[i*EntryBytes:], l)
 		}
 		if _, err := t.file.WriteAt(page[:n*EntryBytes], TableHeaderBytes+index*EntryBytes); err != nil {
 			return fmt.Errorf("leaf table at block %d: %w", index, err)
 		}
 		leaves, index = leaves[n:], index+int64(n)
+	}
+	return nil
+}
+
+func put(entry []byte, l Leaf) {
+	stored := store(l)
+	if l == Bad {
+		stored = storedBad
+	}
+	binary.LittleEndian.PutUint64(entry, stored)
+}
+
+// StoreEach sets the leaves of blocks, which ascend, with one write for each page of the file. It writes the entries between them
+// again as they are, so nobody else may store meanwhile. Durable after Sync.
+func (t *Table) StoreEach(blocks []int64, leaves []Leaf) error {
+	const perPage = TableHeaderBytes / EntryBytes
+	page := pagePool.Get().(*[TableHeaderBytes]byte)
+	defer pagePool.Put(page)
+	for len(blocks) > 0 {
+		first := blocks[0]
+		n, _ := slices.BinarySearch(blocks, (first/perPage+1)*perPage)
+		b, off := page[:(blocks[n-1]-first+1)*EntryBytes], TableHeaderBytes+first*EntryBytes
+		if len(b) > n*EntryBytes {
+			got, err := t.file.ReadAt(b, off)
+			if err != nil && !errors.Is(err, io.EOF) {
+				return fmt.Errorf("leaf table at block %d: %w", first, err)
+			}
+			clear(b[got:])
+		}
+		for i, block := range blocks[:n] {
+			put(b[(block-first)*EntryBytes:], leaves[i])
+		}
+		if _, err := t.file.WriteAt(b, off); err != nil {
+			return fmt.Errorf("leaf table at block %d: %w", first, err)
+		}
+		blocks, leaves = blocks[n:], leaves[n:]
 	}
 	return nil
 }

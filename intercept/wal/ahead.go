@@ -25,14 +25,21 @@ type ahead struct {
 // reading is one segment on its way into memory.
 type reading struct {
 	seg  *segment
+	from int64 // offset of buf in the segment; it ends with the file
 	buf  []byte
 	done chan struct{}
 	err  error
 }
 
+// part returns what the file has of [off, end).
+func (g *reading) part(off, end int64) []byte {
+	n := int64(len(g.buf))
+	return g.buf[min(off-g.from, n):min(end-g.from, n)]
+}
+
 // load returns the content of s, which holds until the next call, and begins to read the segments that most likely
 // follow.
-func (r *recovery) load(s *segment) ([]byte, error) {
+func (r *recovery) load(s *segment) (*reading, error) {
 	a := &r.ahead
 	if a.last != nil {
 		a.spare = append(a.spare, a.last.buf)
@@ -56,20 +63,23 @@ func (r *recovery) load(s *segment) ([]byte, error) {
 		a.reads = append(a.reads, r.read(next))
 	}
 	<-a.last.done
-	return a.last.buf, a.last.err
+	return a.last, a.last.err
 }
 
-// read begins to read s.
+// read begins to read s, without what lies before the start of the log.
 func (r *recovery) read(s *segment) *reading {
-	g := &reading{seg: s, done: make(chan struct{})}
+	g := &reading{seg: s, from: s.before(r.start.Pos) / PageBytes * PageBytes, done: make(chan struct{})}
 	if n := len(r.ahead.spare); n > 0 {
 		g.buf, r.ahead.spare = r.ahead.spare[n-1], r.ahead.spare[:n-1]
-	} else {
-		g.buf = vfs.AlignedBuffer(int(s.Bytes))
 	}
+	n := int(s.room - g.from)
+	if cap(g.buf) < n {
+		g.buf = vfs.AlignedBuffer(n)
+	}
+	g.buf = g.buf[:n]
 	go func() {
 		defer close(g.done)
-		g.err = r.readDirect(s, g.buf)
+		g.err = r.readDirect(s, g.buf, g.from)
 	}()
 	return g
 }
@@ -92,8 +102,8 @@ func (r *recovery) following(n uint64) (next *segment) {
 	return next
 }
 
-// readDirect fills p from the start of s, past the page cache; what the file does not have reads as zeroes.
-func (r *recovery) readDirect(s *segment, p []byte) error {
+// readDirect fills p from an offset of s, past the page cache; what the file does not have reads as zeroes.
+func (r *recovery) readDirect(s *segment, p []byte, from int64) error {
 	f, err := r.log.opt.FS.OpenDirect(s.name)
 	if err != nil {
 		return fmt.Errorf("write log: %w", err)
@@ -108,10 +118,10 @@ func (r *recovery) readDirect(s *segment, p []byte) error {
 	for off := 0; off < len(p); off += readStripe {
 		part := p[off:min(off+readStripe, len(p))]
 		reads.Go(func() error {
-			n := readSome(f, part, int64(off))
+			n := readSome(f, part, from+int64(off))
 			clear(part[n:])
-			if want := min(size-int64(off), int64(len(part))); int64(n) < want {
-				return fmt.Errorf("read %s: %d bytes of %d at %d", s.name, n, want, off)
+			if want := min(size-from-int64(off), int64(len(part))); int64(n) < want {
+				return fmt.Errorf("read %s: %d bytes of %d at %d", s.name, n, want, from+int64(off))
 			}
 			return nil
 		})

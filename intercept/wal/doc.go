@@ -4,7 +4,7 @@
 // # Vocabulary
 //
 //	record     one entry: a header, one checksum per 4 KiB of payload, the payload
-//	segment    a file of fixed length; written once with zeroes, then used, freed and used again
+//	segment    one use of a file, which is freed and used again; the files of a quiet log are short
 //	incarnation  random number of one use of a segment; it seeds every checksum, so that bytes of an earlier use never
 //	           check in a later one
 //	Pos        where a record begins: segment number × segment length + offset; grows with the order of writes, and so
@@ -13,6 +13,15 @@
 //	watermark  sequence up to which every record is completely written
 //	synced     sequence up to which every record is on stable storage
 //	cut        where a recovery ended the log: the rest of that segment is not part of the log any more
+//
+// # Parts
+//
+//	Log     the order of records (append.go) and the queue of writers (queue.go); its one goroutine is upkeep
+//	syncer  rounds of fdatasync
+//	supply  ready segments and free files, within the log's share of the budget; its maker does the work on the disk
+//	latch   the first failure
+//
+// Each has its own lock. The Log's is taken first.
 //
 // # A write
 //

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/intercept/fair"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 )
@@ -26,10 +27,14 @@ type fixture struct {
 	group ident.GroupID
 }
 
-const testSegment = 16 * PageBytes
+const (
+	testSegment  = 16 * PageBytes
+	testSegments = 5
+)
 
 func (f *fixture) options() Options {
-	return Options{FS: f.fs, Dir: "/log", Group: f.group, SegmentBytes: testSegment, SegmentsMax: 5,
+	return Options{FS: f.fs, Dir: "/log", Group: f.group, SegmentBytes: testSegment, ShortBytes: testSegment,
+		Space: fair.NewSpace(testSegments * testSegment), BytesMax: testSegments * testSegment, Disk: new(fair.Disk).Join(), Rest: time.Hour,
 		SpaceWait: 200 * time.Millisecond, Retry: 10 * time.Millisecond, Logger: slog.New(slog.DiscardHandler)}
 }
 
@@ -139,7 +144,7 @@ func TestAppendAndRecover(t *testing.T) {
 		}
 		if id%9 == 0 { // the log may hold no more than its segments
 			f.sync()
-			f.log.Free(f.log.Segment(b.Records[0].Pos))
+			f.log.Free(b.Records[0].Pos, b.First())
 			f.start.Pos, f.start.Seq, want = b.Records[0].Pos, b.Records[0].Seq, []byte{id}
 		}
 	}
@@ -277,7 +282,7 @@ func TestCutOffRecordStaysAway(t *testing.T) {
 	five := f.mustAppend(5, 100)
 	f.sync()
 	f.start.Pos, f.start.Seq = five.Records[0].Pos, five.Records[0].Seq
-	f.log.Free(f.log.Segment(five.Records[0].Pos))
+	f.log.Free(five.Records[0].Pos, five.First())
 	want := []byte{5}
 	for id := byte(6); ; id++ {
 		b := f.mustAppend(id, 10)
@@ -434,7 +439,7 @@ func TestFull(t *testing.T) {
 		waiting <- err
 	}()
 	f.sync()
-	f.log.Free(f.log.Segment(last.Records[0].Pos))
+	f.log.Free(last.Records[0].Pos, last.First())
 	if err := <-waiting; err != nil {
 		t.Fatalf("after a segment was freed: %v", err)
 	}

@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// Turn is a place in the queue of writers. There is a queue only while a writer waits: for room, for the end of a hold, or for
+// Turn is a position in the queue of writers. There is a queue only while a writer waits: for room, for the end of a hold, or for
 // those before it. Who comes then stands after all others, and nobody passes. It is used by one goroutine at a time.
 type Turn struct {
 	// HungUp, if not nil, reports that nobody will hear how what is written has ended, since the connection is closed. A batch
 	// that stood in the queue is refused with ErrHungUp then: its client may have written it again elsewhere, and newer content
-	// after that. It is called with the log's lock held: it must be quick and must not call the log.
+	// after that. It is called with the log's lock taken: it must be quick and must not call the log.
 	HungUp func() bool
 
 	// Under the log's lock while the turn is in the queue.
 	queued bool
-	batch  *Batch // waits for its place in the order; nil: the turn is kept for what comes next
+	batch  *Batch // waits for its position in the order; nil: the turn is kept for what comes next
 	err    error  // how that ended
 	wake   chan struct{}
 }
@@ -35,7 +35,7 @@ func (l *Log) Take(t *Turn) {
 // Waiting reports whether there is a queue, or would be with the next writer since the log is held.
 func (l *Log) Waiting() bool { return l.busy.Load() }
 
-// Leave gives the place of t up, if it has one.
+// Leave gives the position of t up, if it has one.
 func (l *Log) Leave(t *Turn) {
 	if !t.queued {
 		return
@@ -66,7 +66,7 @@ func (l *Log) leaveLocked(t *Turn) {
 	l.serveLocked()
 }
 
-// serveLocked gives those at the head of the queue their places in the order, as far as there is room. It does so for all of
+// serveLocked gives those at the head of the queue their positions in the order, as far as there is room. It does so for all of
 // them at once: were each to take its own when it wakes up, the queue would hardly ever end while writers are busy.
 func (l *Log) serveLocked() {
 	for len(l.mu.queue) > 0 && !l.mu.held && l.Err() == nil {
@@ -76,7 +76,7 @@ func (l *Log) serveLocked() {
 			return // it is on its way with what comes next
 		}
 		if !l.fitsLocked(b) {
-			l.fullLocked()
+			l.fullLocked(b)
 			signal(t.wake) // to ask for room again
 			return
 		}
@@ -95,7 +95,7 @@ func (l *Log) serveLocked() {
 	}
 }
 
-// standLocked returns when b has its place in the order, or will not get one. A hold has no limit in time; otherwise each
+// standLocked returns when b has its position in the order, or will not get one. A hold has no limit in time; otherwise each
 // waits Options.SpaceWait from when it came, however many stand before it. A log that has been full for that long makes
 // nobody wait as long again: only until it was tried once more to find room.
 func (l *Log) standLocked(t *Turn, b *Batch) error {
@@ -143,7 +143,7 @@ func (l *Log) roomLocked(b *Batch) error {
 			limit = time.NewTimer(l.patienceLocked())
 			defer limit.Stop()
 		}
-		l.fullLocked()
+		l.fullLocked(b)
 		if !l.pauseLocked(l.mu.changed, limit.C) {
 			return l.noRoomLocked(b)
 		}
@@ -152,20 +152,35 @@ func (l *Log) roomLocked(b *Batch) error {
 
 // fitsLocked reports whether b can be reserved now, in this segment or in one that is ready.
 func (l *Log) fitsLocked(b *Batch) bool {
-	limit := l.mu.cur.dataEnd()
-	if !b.Control && len(l.mu.ready) == 0 && l.exhaustedLocked() {
-		reserve := reserveBytes(l.opt.SegmentBytes)
-		if b.Frees {
-			reserve /= 2
-		}
-		limit -= reserve
+	if l.mu.next-l.mu.head >= maxInFlight || l.tooManyLocked(b) {
+		return false
 	}
-	return l.mu.next-l.mu.head < maxInFlight && (l.startLocked()+b.need <= limit || len(l.mu.ready) > 0)
+	reserve := reserveBytes(l.mu.cur.room)
+	if b.Control {
+		reserve = 0
+	} else if b.Frees {
+		reserve /= 2
+	}
+	left := l.mu.cur.dataEnd() - l.startLocked() - b.need
+	if left < 0 {
+		return l.supply.has(b.need)
+	}
+	return left >= reserve || l.supply.has(0)
 }
 
-// fullLocked notes that a batch finds no room.
-func (l *Log) fullLocked() {
-	if l.mu.full.IsZero() {
+// tooManyLocked reports whether the log has more records than there is memory for. Discards have a reserve here too.
+func (l *Log) tooManyLocked(b *Batch) bool {
+	most := l.opt.BytesMax
+	if b.Frees {
+		most += most / 8
+	}
+	return !b.Control && l.recordsLocked() >= most
+}
+
+// fullLocked notes that b finds no room. The log is not full for that while a segment is on its way.
+func (l *Log) fullLocked(b *Batch) {
+	l.supply.ask(b.need)
+	if exhausted, _ := l.supply.lack(); l.mu.full.IsZero() && (exhausted || l.tooManyLocked(b)) {
 		l.mu.full = time.Now()
 	}
 }
@@ -196,10 +211,9 @@ func (l *Log) pauseLocked(changed <-chan struct{}, late <-chan time.Time) bool {
 }
 
 func (l *Log) noRoomLocked(b *Batch) error {
-	used := int64(len(*l.live.Load())) * l.opt.SegmentBytes
-	err := fmt.Errorf("%w: %d bytes wanted, %d used of %d", ErrFull, b.need, used, int64(l.opt.SegmentsMax)*l.opt.SegmentBytes)
-	if l.mu.reason != nil {
-		err = fmt.Errorf("%w: %w", err, l.mu.reason)
+	err := fmt.Errorf("%w: %d bytes wanted, %d used of %d", ErrFull, b.need, l.usedLocked(), l.Limit())
+	if _, reason := l.supply.lack(); reason != nil {
+		err = fmt.Errorf("%w: %w", err, reason)
 	}
 	return err
 }

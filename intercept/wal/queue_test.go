@@ -59,7 +59,7 @@ func TestQueueKeepsOrder(t *testing.T) {
 		if full {
 			last := f.fill()
 			f.log.opt.SpaceWait = time.Minute
-			free = func() { f.sync(); f.log.Free(f.log.Segment(last.Records[0].Pos)) }
+			free = func() { f.sync(); f.log.Free(last.Records[0].Pos, last.First()) }
 			all.Go(func() { _ = f.store(batchOf(1, 9000, nil, false)) })
 			f.standing(1)
 		} else {

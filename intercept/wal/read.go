@@ -1,15 +1,14 @@
 package wal
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/weirstor/weir/target/crc32c"
 )
-
-// ErrGone: the segment that a position lies in is not part of the log any more.
-var ErrGone = fmt.Errorf("log segment was recycled")
 
 // readScratch is what one ReadPayload needs beside the caller's slice.
 type readScratch struct {
@@ -32,7 +31,7 @@ func grow(b []byte, n int64) []byte {
 func (l *Log) ReadPayload(p []byte, pos Pos, payload, delta int64) error {
 	s := l.find(l.Segment(pos))
 	if s == nil {
-		return fmt.Errorf("%w: position %d", ErrGone, pos)
+		return fmt.Errorf("log segment was recycled: position %d", pos)
 	}
 	sc := readPool.Get().(*readScratch)
 	defer readPool.Put(sc)
@@ -44,7 +43,7 @@ func (l *Log) ReadPayload(p []byte, pos Pos, payload, delta int64) error {
 		sc.edge = grow(sc.edge, to-from)
 		data = sc.edge
 	}
-	if err := l.readBlocks(sc, s, off, payload, first, data); err != nil {
+	if err := sc.readBlocks(s, off, payload, first, data); err != nil {
 		return fmt.Errorf("%s at %d: %w", s.name, off, err)
 	}
 	if &data[0] != &p[0] {
@@ -54,7 +53,7 @@ func (l *Log) ReadPayload(p []byte, pos Pos, payload, delta int64) error {
 }
 
 // readBlocks fills data with whole checksummed blocks, the first of them being number first, of the record at off.
-func (l *Log) readBlocks(sc *readScratch, s *segment, off, payload, first int64, data []byte) error {
+func (sc *readScratch) readBlocks(s *segment, off, payload, first int64, data []byte) error {
 	prefix := prefixBytes(payload)
 	if first == 0 { // one call for prefix and payload
 		sc.prefix = grow(sc.prefix, prefix)
@@ -87,4 +86,14 @@ func checkBlocks(sums, data []byte, seed uint32) error {
 		data, sums = data[step:], sums[4:]
 	}
 	return nil
+}
+
+// find returns the live segment with number n; nil if there is none.
+func (l *Log) find(n uint64) *segment {
+	live := *l.live.Load()
+	i, ok := slices.BinarySearchFunc(live, n, func(s *segment, n uint64) int { return cmp.Compare(s.Number, n) })
+	if !ok {
+		return nil
+	}
+	return live[i]
 }

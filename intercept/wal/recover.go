@@ -61,15 +61,13 @@ func Create(opt Options) (l *Log, start Start, err error) { return CreateFrom(op
 // CreateFrom is Create for a log whose first record has a given sequence, above 0.
 func CreateFrom(opt Options, first ident.Seq) (l *Log, start Start, err error) {
 	l = newLog(opt)
-	l.mu.lastNumber = 1
-	l.mu.files, l.mu.nextName = 1, 1
-	s, err := l.makeReady(&freeFile{name: segmentName(opt.Dir, 0)}, 1, opt.SegmentBytes)
+	s, err := l.supply.first(opt.ShortBytes)
 	if err != nil {
+		l.share.Leave()
 		return nil, Start{}, err
 	}
-	l.mu.nextSeq = first
-	l.watermark.Store(uint64(first - 1))
-	l.synced.Store(uint64(first - 1))
+	l.continueAt(first)
+	l.mu.start, l.mu.startSeq = s.pos(PageBytes), first
 	l.beginLocked(s)
 	return l, Start{Pos: s.pos(PageBytes), Seq: first, Synced: first - 1}, nil
 }
@@ -80,8 +78,7 @@ func (l *Log) Begin(context any, since Usage) {
 	l.mu.Lock()
 	l.mu.context, l.mu.since = context, since
 	l.mu.Unlock()
-	l.preparer.Add(1)
-	go l.prepare()
+	l.worker.Go(l.upkeep)
 	signal(l.kick)
 }
 
@@ -103,6 +100,7 @@ func Recover(opt Options, start Start, fn func(*Record) error) (*Log, Recovered,
 		for _, f := range r.files {
 			f.file.Close()
 		}
+		l.share.Leave()
 		return nil, Recovered{}, err
 	}
 	return l, r.found, nil
@@ -117,7 +115,7 @@ type recovery struct {
 	chain []*segment // in the log's order
 
 	ahead  ahead     // reads the segments
-	buf    []byte    // the one being replayed
+	buf    *reading  // the one being replayed
 	seq    ident.Seq // expected next
 	end    int64     // offset after the last good record of the last of chain
 	synced ident.Seq // known to have been durable
@@ -139,7 +137,7 @@ func (r *recovery) openFiles() error {
 		if n, _ := fmt.Sscanf(name, "log-%d.seg", &index); n != 1 || !strings.HasSuffix(name, ".seg") {
 			continue
 		}
-		r.log.mu.nextName = max(r.log.mu.nextName, index+1)
+		r.log.supply.nextName = max(r.log.supply.nextName, index+1)
 		s, err := r.openFile(filepath.Join(opt.Dir, name), page)
 		if err != nil {
 			return err
@@ -149,9 +147,9 @@ func (r *recovery) openFiles() error {
 			return &DamageError{Path: s.name, Err: fmt.Errorf("segment %d is also in %s", s.Number, other)}
 		}
 		numbers[s.Number] = s.name
-		r.log.mu.lastNumber = max(r.log.mu.lastNumber, s.Number)
+		r.log.supply.lastNumber = max(r.log.supply.lastNumber, s.Number)
 	}
-	r.log.mu.files = len(r.files)
+	r.log.supply.files = len(r.files)
 	return nil
 }
 
@@ -161,9 +159,12 @@ func (r *recovery) openFile(name string, page []byte) (*segment, error) {
 	if err != nil {
 		return nil, fmt.Errorf("write log: %w", err)
 	}
-	s := &segment{file: f, name: name}
-	clear(page)
-	if err := r.readDirect(s, page); err != nil {
+	size, err := f.Size()
+	s := &segment{logFile: logFile{file: f, name: name, room: min(align(size, PageBytes), r.log.opt.SegmentBytes)}}
+	if err == nil {
+		err = r.readDirect(s, page, 0)
+	}
+	if err != nil {
 		f.Close()
 		return nil, err
 	}
@@ -194,7 +195,7 @@ func (r *recovery) replay() error {
 			return err
 		}
 		r.buf = buf
-		r.found.Bytes += s.Bytes
+		r.found.Bytes += int64(len(buf.buf))
 		r.chain = append(r.chain, s)
 		r.end = off
 		next, err := r.replaySegment(s)
@@ -245,7 +246,7 @@ func (r *recovery) replaySegment(s *segment) (*Record, error) {
 			}
 			return nil, nil
 		}
-		rec, total, err := decodeRecord(r.buf[off:limit], s.seed)
+		rec, total, err := decodeRecord(r.buf.part(off, limit), s.seed)
 		if errors.Is(err, errNoRecord) && off%PageBytes != 0 {
 			off = align(off, PageBytes)
 			continue
@@ -263,7 +264,6 @@ func (r *recovery) replaySegment(s *segment) (*Record, error) {
 				return nil, err
 			}
 		}
-		s.last = r.seq
 		r.seq++
 		r.found.Records++
 		off += total
@@ -284,14 +284,14 @@ func (r *recovery) endOrDamage(s *segment, off int64, cut *Cut, bad error) error
 	if cut != nil {
 		return r.damage(s, off, bad)
 	}
-	r.evidence(s, r.buf[off:])
+	r.evidence(s, r.buf.part(off, s.Bytes))
 	for later := r.following(s.Number); later != nil; later = r.following(later.Number) {
 		r.synced = max(r.synced, later.Synced)
 		b, err := r.load(later)
 		if err != nil {
 			return err
 		}
-		r.evidence(later, b[PageBytes:])
+		r.evidence(later, b.part(PageBytes, later.Bytes))
 	}
 	if r.synced >= r.seq {
 		return r.damage(s, off, bad)
@@ -335,14 +335,8 @@ func (r *recovery) goOn() error {
 	}
 	last := r.chain[len(r.chain)-1]
 	empty := r.end == PageBytes && len(r.chain) > 1 && r.cut(r.chain[len(r.chain)-2].Number) != nil
-	for _, f := range r.files {
-		if !slices.Contains(r.chain, f) {
-			l.mu.free = append(l.mu.free, freeFile{file: f.file, name: f.name})
-		}
-	}
-	l.mu.nextSeq = r.seq
-	l.watermark.Store(uint64(r.seq - 1))
-	l.synced.Store(uint64(r.seq - 1))
+	r.account()
+	l.continueAt(r.seq)
 	next, err := r.nextSegment()
 	if err != nil {
 		return err
@@ -351,7 +345,7 @@ func (r *recovery) goOn() error {
 		// The last segment holds nothing, so the cut that leads to it can lead to the next one instead. Until that is
 		// durable it must stay what it is: hence it is free only now.
 		r.chain = r.chain[:len(r.chain)-1]
-		l.mu.free = append(l.mu.free, freeFile{file: last.file, name: last.name})
+		l.supply.give([]*segment{last})
 	}
 	chain := slices.Clone(r.chain)
 	l.live.Store(&chain)
@@ -367,26 +361,44 @@ func (r *recovery) goOn() error {
 	} else {
 		r.found.Cuts = append(r.found.Cuts, Cut{Segment: last.Number, End: r.end, Next: next.Number, Seq: r.seq})
 	}
+	for _, c := range r.found.Cuts {
+		l.find(c.Segment).cut = c.End
+	}
 	l.beginLocked(next)
 	return nil
 }
 
-// nextSegment makes the segment ready in which the log goes on. It may exceed the budget by one file. On a full disk it is a short one.
+// nextSegment makes the segment ready in which the log goes on. It may exceed the budget by one file. On a full disk it is a tiny one.
 func (r *recovery) nextSegment() (*segment, error) {
 	l := r.log
-	f := l.takeFreeLocked()
-	l.mu.lastNumber++
-	s, err := l.makeReady(&f, l.mu.lastNumber, l.opt.SegmentBytes)
+	s, err := l.supply.first(l.opt.ShortBytes)
 	if err == nil || !noRoom(err) {
 		return s, err
 	}
-	l.mu.files-- // removed by makeReady
-	l.takeSpare()
-	f = l.takeFreeLocked()
-	if s, err = l.makeReady(&f, l.mu.lastNumber, l.shortBytes()); err != nil {
+	for l.supply.shed(true) {
+	}
+	l.supply.maker.takeSpare()
+	if s, err = l.supply.first(l.supply.maker.tinyBytes()); err != nil {
 		return nil, err
 	}
 	l.opt.Logger.Warn("the disk is full: the log goes on in a short segment; discard or delete what is not needed, or make the disk larger",
 		"dir", l.opt.Dir, "bytes", s.room)
 	return s, nil
+}
+
+// account tells the log what its files take, and which are free.
+func (r *recovery) account() {
+	l, first := r.log, r.chain[0]
+	l.mu.start, l.mu.startSeq = r.start.Pos, r.start.Seq
+	data, err := first.file.NextData(PageBytes) // the log may have rested in it
+	if err != nil {
+		data = first.room
+	}
+	first.shrink(min(data, first.before(r.start.Pos)), first.room, 0)
+	for _, s := range r.files {
+		l.share.Add(s.taken())
+		if !slices.Contains(r.chain, s) {
+			l.supply.give([]*segment{s})
+		}
+	}
 }

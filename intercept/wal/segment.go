@@ -93,14 +93,13 @@ func DecodeHeader(b []byte) (Header, error) {
 // segment is a file of the log, in use as segment number.
 type segment struct {
 	Header
-	file vfs.File
-	name string
-	seed uint32
-	room int64 // bytes of the file: less than Bytes in a short segment, which a start on a full disk made
-
-	// last is the highest sequence reserved in the segment; guarded by Log.mu.
-	last ident.Seq
+	logFile // room and punched change under Log.mu
+	seed    uint32
+	cut     int64 // offset at which a recovery has ended it; 0: none has
 }
+
+// before is how many bytes of the file lie before p.
+func (s *segment) before(p Pos) int64 { return int64(min(max(p, s.pos(0)), s.pos(s.room)) - s.pos(0)) }
 
 // dataEnd is where records other than the end record must end.
 func (s *segment) dataEnd() int64 { return s.room - PageBytes }

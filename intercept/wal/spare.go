@@ -9,55 +9,56 @@ import (
 )
 
 // A log that is opened goes on in a new segment, also on a disk that is full: what hosts discard then is what makes room, and it must be
-// written down first. So some of the disk is kept back in a file, and such a start takes from that, and makes do with a short segment.
+// written down first. So some of the disk is kept back in a file, and such a start takes from that, and makes do with a tiny segment.
 
 const (
-	spareName  = "spare"
-	spareShare = 2 // the file is half as long as a segment
-	shortShare = 8 // and a short segment an eighth
+	spareName = "spare"
+	spareMost = 1 << 20 // bytes
+	tinyShare = 4       // part of the file that a tiny segment takes
 )
 
-func (l *Log) spareBytes() int64 { return align(l.opt.SegmentBytes/spareShare, PageBytes) }
+func (m maker) spareBytes() int64 { return min(spareMost, align(m.opt.SegmentBytes/2, PageBytes)) }
 
-// shortBytes is the length of a short segment.
-func (l *Log) shortBytes() int64 {
-	return min(l.opt.SegmentBytes, max(SegmentBytesMin, align(l.opt.SegmentBytes/shortShare, PageBytes)))
+// tinyBytes is the length of a tiny segment.
+func (m maker) tinyBytes() int64 {
+	return min(m.opt.SegmentBytes, max(SegmentBytesMin, align(m.spareBytes()/tinyShare, PageBytes)))
 }
 
-// holdSpare keeps space back, if there is enough left beside it.
-func (l *Log) holdSpare() {
-	free, ok := l.opt.FS.Free(l.opt.Dir)
-	if ok && free < l.spareBytes()+2*l.opt.SegmentBytes {
-		return
+// keepSpare keeps space back, if there is enough left beside it; false if it is to be tried again.
+func (m maker) keepSpare() bool {
+	free, ok := m.opt.FS.Free(m.opt.Dir)
+	if ok && free < m.spareBytes()+2*m.opt.ShortBytes {
+		return false
 	}
-	f, err := l.openSpare()
+	f, err := m.openSpare()
 	if err != nil {
-		return // it is tried again
+		return false
 	}
 	defer f.Close()
-	if size, err := f.Size(); err != nil || size >= l.spareBytes() || f.Allocate(0, l.spareBytes()) == nil {
-		return
+	if size, err := f.Size(); err != nil || size >= m.spareBytes() || f.Allocate(0, m.spareBytes()) == nil {
+		return err == nil
 	}
 	_ = f.Truncate(0) // no room after all
+	return false
 }
 
-func (l *Log) openSpare() (vfs.File, error) {
-	name := filepath.Join(l.opt.Dir, spareName)
-	f, err := l.opt.FS.Open(name)
+func (m maker) openSpare() (vfs.File, error) {
+	name := filepath.Join(m.opt.Dir, spareName)
+	f, err := m.opt.FS.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return l.opt.FS.Create(name)
+		return m.opt.FS.Create(name)
 	}
 	return f, err
 }
 
-// takeSpare gives up what a short segment and what is written beside it take.
-func (l *Log) takeSpare() {
-	f, err := l.opt.FS.Open(filepath.Join(l.opt.Dir, spareName))
+// takeSpare gives up what a tiny segment and what is written beside it take.
+func (m maker) takeSpare() {
+	f, err := m.opt.FS.Open(filepath.Join(m.opt.Dir, spareName))
 	if err != nil {
 		return // there is none: then what is left on the disk must do
 	}
 	defer f.Close()
 	if size, err := f.Size(); err == nil {
-		_ = f.Truncate(max(0, size-l.shortBytes()-l.shortBytes()/4))
+		_ = f.Truncate(max(0, size-m.tinyBytes()-m.tinyBytes()/4))
 	}
 }

@@ -23,22 +23,22 @@ func warmBytes() int64 {
 	return max(warmLeast, int64(info.Totalram)*int64(info.Unit)/warmShare)
 }
 
-// cool drops the cached pages of free files, but of those that are used next. It is called by the preparer, which alone
+// cool drops the cached pages of free files, but of those that are used next. It is called by upkeep, which alone
 // takes files from the free ones and closes them.
-func (l *Log) cool() {
-	for _, f := range l.cold() {
+func (p *supply) cool() {
+	for _, f := range p.cold() {
 		f.Drop(0, 0)
 	}
 }
 
 // cold returns the free files that are to be dropped from the page cache, and notes that they are.
-func (l *Log) cold() []vfs.File {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	warm := max(1, int(l.warm/l.opt.SegmentBytes)-len(l.mu.ready))
+func (p *supply) cold() []vfs.File {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	warm := max(1, int(p.warm/p.opt.SegmentBytes)-len(p.ready))
 	var files []vfs.File
-	for i := range max(0, len(l.mu.free)-warm) { // the last one is used first
-		if f := &l.mu.free[i]; !f.cold {
+	for i := range max(0, len(p.free)-warm) { // the last one is used first
+		if f := &p.free[i]; !f.cold {
 			f.cold = true
 			files = append(files, f.file)
 		}

@@ -17,7 +17,7 @@ func (d *dropped) Drop(int64, int64) { d.times++ }
 // Of many free files only those that are used next stay in the page cache, and each of the others is dropped once.
 func TestWarmFiles(t *testing.T) {
 	const segment, more = 32 << 20, 3
-	l := newLog(Options{SegmentBytes: segment})
+	l := &supply{opt: &Options{SegmentBytes: segment}, warm: warmBytes()}
 	if l.warm < warmLeast {
 		t.Fatalf("%d bytes stay in the page cache, at least %d should", l.warm, warmLeast)
 	}
@@ -26,7 +26,7 @@ func TestWarmFiles(t *testing.T) {
 	for range warmLeast/segment + more {
 		d := new(dropped)
 		files = append(files, d)
-		l.mu.free = append(l.mu.free, freeFile{file: d})
+		l.free = append(l.free, logFile{file: d})
 		l.cool()
 	}
 	for i, d := range files {

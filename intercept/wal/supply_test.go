@@ -1,0 +1,114 @@
+package wal
+
+import (
+	"errors"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/intercept/vfs"
+)
+
+// The quicker writers fill segments, the more is made ready; new files get zeroes only for writers that are slow.
+func TestAppetite(t *testing.T) {
+	const segment = 32 << 20
+	for _, c := range []struct {
+		name        string
+		begun       int           // segments
+		each, since time.Duration // that they took; that the last one was begun
+		ahead       int64         // whole segments
+		zeroes      bool
+	}{
+		{"at rest", 0, 0, time.Hour, 0, false},
+		{"a burst", 20, 48 * time.Millisecond, 10 * time.Millisecond, 10, false},
+		{"a short, fast burst", 2, time.Millisecond, 0, 2, false},
+		{"after a burst", 20, 48 * time.Millisecond, 2 * time.Second, 0, true},
+		{"slow writers", 20, time.Minute, 10 * time.Millisecond, 0, true},
+	} {
+		var a appetite
+		now := time.Unix(1000, 0)
+		for range c.begun {
+			now = now.Add(c.each)
+			a.begin(segment, now)
+		}
+		now = now.Add(c.since)
+		if ahead, zeroes := a.ahead(now)/segment, a.worthZeroes(now); ahead != c.ahead || zeroes != c.zeroes {
+			t.Errorf("%s: %d ahead, zeroes %v; want %d, %v", c.name, ahead, zeroes, c.ahead, c.zeroes)
+		}
+	}
+}
+
+// A disk without room for the header of a segment that is used again costs the log none of its budget: with room again
+// it takes as much as before.
+func TestNoSpaceKeepsBudget(t *testing.T) {
+	f := newFixture(t)
+	fill := func() (n int, last *Batch) {
+		for {
+			b, err := f.append(1, 9000)
+			if errors.Is(err, ErrFull) {
+				return n, last
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			n, last = n+1, b
+		}
+	}
+	room, last := fill()
+	f.sync()
+	var full atomic.Bool
+	full.Store(true)
+	f.fs.SetHook(func(op vfs.Op) error {
+		if full.Load() && (op.Name == "allocate" || op.Name == "write" && op.Off == 0) {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	f.log.Free(last.Records[0].Pos, last.First())
+	if n, _ := fill(); n >= room {
+		t.Fatalf("%d batches on a full disk, %d before", n, room)
+	}
+	full.Store(false)
+	last, err := f.append(1, 9000)
+	for errors.Is(err, ErrFull) { // room is looked for every Options.Retry
+		last, err = f.append(1, 9000)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.sync()
+	f.log.Free(last.Records[0].Pos, last.First())
+	fill()
+	if n, want := len(*f.log.live.Load()), testSegments; n != want { // how much was in the first of them differs
+		t.Errorf("full with %d segments with room again, want %d", n, want)
+	}
+}
+
+// A process that may open no more files waits with new segments, and fails nothing that it has acknowledged.
+func TestNoFilesIsNoFailure(t *testing.T) {
+	f := newFixture(t)
+	var none atomic.Bool
+	none.Store(true)
+	f.fs.SetHook(func(op vfs.Op) error {
+		if none.Load() && op.Name == "create" {
+			return syscall.EMFILE
+		}
+		return nil
+	})
+	_, err := f.append(1, 9000)
+	for err == nil {
+		_, err = f.append(1, 9000)
+	}
+	if !errors.Is(err, ErrFull) {
+		t.Fatalf("%v, want %v", err, ErrFull)
+	}
+	none.Store(false)
+	for errors.Is(err, ErrFull) { // room is looked for every Options.Retry
+		_, err = f.append(1, 9000)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.sync()
+}

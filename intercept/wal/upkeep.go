@@ -1,0 +1,111 @@
+package wal
+
+import (
+	"slices"
+	"time"
+)
+
+// upkeep is the log's only goroutine: it runs the supply, and lets a log rest that has become quiet. Then no timer runs.
+func (l *Log) upkeep() {
+	var retry, rest <-chan time.Time
+	limit, spare := l.share.Limit(), false
+	for {
+		rested := false
+		select {
+		case <-l.done:
+			return
+		case <-l.kick:
+		case <-retry:
+			retry = nil
+			l.supply.retry()
+		case <-rest:
+			rest, rested = nil, l.rest()
+		}
+		l.resupply(rested)
+		l.supply.cool()
+		spare = spare || l.supply.maker.keepSpare()
+		was := limit
+		if limit = l.share.Limit(); limit < was && l.opt.OnSqueeze != nil {
+			l.opt.OnSqueeze()
+		}
+		if _, reason := l.supply.lack(); reason != nil && retry == nil && l.Err() == nil {
+			retry = time.After(l.opt.Retry)
+		}
+		if !rested && rest == nil && l.Err() == nil {
+			rest = time.After(l.opt.Rest)
+		}
+	}
+}
+
+// resupply makes segments ready and removes free files, all of them if the log has just come to rest. Removing is slow on some disks,
+// so writers come first after each file.
+func (l *Log) resupply(rested bool) {
+	for l.Err() == nil {
+		if l.supply.replenish() {
+			l.mu.Lock()
+			l.changedLocked()
+			l.mu.Unlock()
+		} else if !l.supply.shed(rested && l.supply.resting()) {
+			return
+		}
+	}
+}
+
+// rest gives back the parts of its files that a quiet log does not need: what lies before its start, after a cut, and far beyond its
+// tail. It writes no record, so that no point is made. false: the log is not quiet.
+func (l *Log) rest() bool {
+	l.mu.Lock()
+	ready, ok := l.supply.rest()
+	if !ok {
+		l.mu.Unlock()
+		return false
+	}
+	trims := []trim{ready}
+	for _, s := range *l.live.Load() {
+		end := s.room
+		if s == l.mu.cur {
+			end = align(l.mu.off, PageBytes) + l.opt.ShortBytes
+		} else if s.cut > 0 {
+			end = align(s.cut, PageBytes)
+		}
+		trims = append(trims, s.shrink(s.before(l.mu.start), end, l.opt.ShortBytes/2))
+	}
+	l.countLocked()
+	l.mu.Unlock()
+	trims = slices.DeleteFunc(trims, func(t trim) bool { return t.gain == 0 })
+	if len(trims) == 0 || l.Err() != nil || l.opt.BeforeTrim != nil && l.opt.BeforeTrim() != nil {
+		return true
+	}
+	for _, t := range trims {
+		if err := t.apply(); err != nil { // no record is harmed
+			l.opt.Logger.Warn("a quiet log keeps room that it does not need", "file", t.name, "reason", err)
+		}
+		l.share.Add(-t.gain)
+	}
+	return true
+}
+
+// trim is a file as it is to become.
+type trim struct {
+	logFile
+	gain int64 // bytes
+}
+
+// shrink gives up what f has outside its header and [from, end), if that is more than least bytes. The disk follows with apply.
+func (f *logFile) shrink(from, end, least int64) trim {
+	t := trim{logFile: *f}
+	t.room = min(f.room, end)
+	t.punched = max(f.punched, min(from, t.room)/PageBytes*PageBytes-PageBytes)
+	if t.gain = f.taken() - t.taken(); t.gain <= least {
+		return trim{}
+	}
+	f.room, f.punched = t.room, t.punched
+	return t
+}
+
+func (t trim) apply() error {
+	if err := t.file.Truncate(t.room); err != nil || t.punched == 0 {
+		return err
+	}
+	return t.file.Punch(PageBytes, t.punched)
+}
