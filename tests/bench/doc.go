@@ -1,6 +1,6 @@
 // Command bench measures Weir beside other servers on the machine that it runs on, and counts what Weir sends.
 //
-//	go run ./tests/bench [-seconds N] [-rounds N] [-out FILE] cells paused cpu latency
+//	go run ./tests/bench [-seconds N] [-rounds N] [-out FILE] cells writes neighbours paused cpu latency
 //	go run ./tests/bench [-seconds N] [-rounds N] [-out FILE] nbd-door iscsi-door
 //	go run ./tests/bench [-rounds N] [-log-bytes N] [-out FILE] start
 //	go run ./tests/bench [-out FILE] sustained extents wire
@@ -9,6 +9,8 @@
 // counts are the ratios within a round, of which the median is printed.
 //
 //	cells       fio's NBD engine against nbdkit file, nbdkit null, qemu-nbd, and Weir with replication and a disk
+//	writes      writes of fresh data with replication against nbdkit file, both synced and both cached
+//	neighbours  flushed 4 KiB writes beside a flood of 1 MiB writes: in its group, in another one, and with nbdkit file
 //	paused      the same with replication off, and the processor time of each server for one request
 //	cpu         the processor time of the server for one 4 KiB write, with replication off and on
 //	admin       processor time per request with pages open and metrics scraped, by that without

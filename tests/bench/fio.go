@@ -23,7 +23,9 @@ const onePass = "--io_size=1g"
 type fioSide struct {
 	IOPS    float64 `json:"iops"`
 	Total   float64 `json:"total_ios"`
+	Bytes   float64 `json:"bw_bytes"` // a second
 	Latency struct {
+		Max        float64            `json:"max"`        // ns
 		Percentile map[string]float64 `json:"percentile"` // ns
 	} `json:"clat_ns"`
 }

@@ -50,7 +50,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, paused, sustained, cpu, admin, latency, cutover, nbd-door, iscsi-door, start, extents, first-sync, wire, continuous, codec, packaging, truth")
+		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, cpu, admin, latency, cutover, nbd-door, iscsi-door, start, extents, first-sync, wire, continuous, codec, packaging, truth")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -62,6 +62,10 @@ func run(ctx context.Context, o options, jobs []string) error {
 			table, err = measureCells(ctx, o)
 		case "sustained":
 			table, err = measureSustained(ctx, o)
+		case "writes":
+			table, err = measureWrites(ctx, o)
+		case "neighbours":
+			table, err = measureNeighbours(ctx, o)
 		case "paused":
 			table, err = measurePaused(ctx, o)
 		case "cpu":

@@ -40,9 +40,10 @@ func peer(ctx context.Context, dir, name string) (nbdProcess, error) {
 		return nbdProcess{}, err
 	}
 	argv := map[string][]string{
-		"nbdkit file": nbdkit(port, "file", file),
-		"nbdkit null": nbdkit(port, "null", fmt.Sprint(exportBytes)),
-		"qemu-nbd":    {"qemu-nbd", "--persistent", "--shared=0", "--format=raw", "--bind=127.0.0.1", "--port=" + port, file},
+		"nbdkit file":         nbdkit(port, "file", file),
+		"nbdkit file, synced": nbdkit(port, "--filter=fua", "file", file, "fuamode=force"),
+		"nbdkit null":         nbdkit(port, "null", fmt.Sprint(exportBytes)),
+		"qemu-nbd":            {"qemu-nbd", "--persistent", "--shared=0", "--format=raw", "--bind=127.0.0.1", "--port=" + port, file},
 	}[name]
 	p, err := startProcess(ctx, name, addr, argv...)
 	if err != nil {

@@ -14,19 +14,19 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// A burst is as long as the issue's; the peer, which does not change with time as long as its file is in the page
+// A burst lasts a minute; the peer, which does not change with time as long as its file is in the page
 // cache, gets less.
 const (
 	burstSeconds = 60
-	peerSeconds  = 10
+	peerSeconds  = 3
 	windowMax    = 10 * time.Second // at the start and at the end of a burst, over which rates are told
 )
 
-// bursts are the loads of a burst: fio's one buffer, stamped and written again and again, and fresh random data.
+// bursts are the loads of a burst: fresh random data.
 var bursts = []cell{
-	{"randwrite 4k qd32, one buffer", []string{"--rw=randwrite", "--bs=4k", "--iodepth=32"}},
-	{"randwrite 4k qd32, fresh data", []string{"--rw=randwrite", "--bs=4k", "--iodepth=32", "--refill_buffers=1"}},
-	{"seq write 1m qd4, fresh data", []string{"--rw=write", "--bs=1m", "--iodepth=4", "--refill_buffers=1"}},
+	{"randwrite 4k qd32", []string{"--rw=randwrite", "--bs=4k", "--iodepth=32", "--refill_buffers=1"}},
+	{"seq write 1m qd4", []string{"--rw=write", "--bs=1m", "--iodepth=4", "--refill_buffers=1"}},
+	{"mixed 4k to 1m qd16", []string{"--rw=randwrite", "--bssplit=4k/80:64k/15:1m/5", "--iodepth=16", "--refill_buffers=1"}},
 }
 
 // sample is what a server had done by a moment of a burst.
@@ -44,8 +44,8 @@ func measureSustained(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench sustained`, %s\n\n", machine())
 	row(&b, []string{"burst of 60 s, replication on", "nbdkit file, MB/s", "weir, MB/s", "ratio", "first 10 s", "last 10 s",
-		"replicated, MB/s", "wire, MB/s", "log used, MiB", "lag, s", "weir, cores", "all processors busy", "disk busy"})
-	b.WriteString("|---" + strings.Repeat("|---:", 12) + "|\n")
+		"replicated, MB/s", "wire, MB/s", "log used, MiB", "lag, s", "weir, cores", "all processors busy", "disk busy", "slowest write, s"})
+	b.WriteString("|---" + strings.Repeat("|---:", 13) + "|\n")
 	for _, c := range bursts {
 		if !strings.Contains(c.name, o.cells) {
 			continue
@@ -76,14 +76,15 @@ func burst(ctx context.Context, o options, c cell) (line []string, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, d.Kill()) }()
-	list, err := sampled(ctx, d, func() error {
-		_, err := runFio(ctx, uriOf(d), c, burstSeconds)
+	var r fioResult
+	list, err := sampled(ctx, d, func() (err error) {
+		r, err = runFio(ctx, uriOf(d), c, burstSeconds)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return burstLine(c.name, file, list), nil
+	return append(burstLine(c.name, file, list), fmt.Sprintf("%.2f", r.Write.Latency.Max/1e9)), nil
 }
 
 // peerBurst returns the rate of nbdkit's file plugin, in MB/s. The server is gone on return.
@@ -97,17 +98,7 @@ func peerBurst(ctx context.Context, dir string, c cell) (rate float64, err error
 		return 0, err
 	}
 	r, err := runFio(ctx, p.uri, c, peerSeconds)
-	return r.Write.IOPS * blockBytes(c) / 1e6, err
-}
-
-// blockBytes is the length of a request of c.
-func blockBytes(c cell) float64 {
-	for _, a := range c.args {
-		if a == "--bs=1m" {
-			return 1 << 20
-		}
-	}
-	return 4096
+	return r.Write.Bytes / 1e6, err
 }
 
 // sampled takes a sample each second while work runs; the last one is taken when it ends.

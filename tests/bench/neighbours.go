@@ -1,0 +1,133 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirstor/weir/target/nbd/client"
+)
+
+// flood is what the neighbour writes.
+var flood = cell{"flood", []string{"--rw=write", "--bs=1m", "--iodepth=4", "--refill_buffers=1"}}
+
+// fioStart is how long fio takes until it writes; the small writes are counted from then on.
+const fioStart = 300 * time.Millisecond
+
+// neighbourhood is two exports on one disk.
+type neighbourhood struct {
+	flooded, flushed string // URIs
+	stop             func() error
+}
+
+// measureNeighbours measures 4 KiB writes with a flush each, alone and beside a flood of large writes to another export.
+func measureNeighbours(ctx context.Context, o options) (string, error) {
+	var b strings.Builder
+	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d neighbours`, %s\n\n", o.seconds, machine())
+	row(&b, []string{"flushed 4 KiB writes", "alone, 1/s", "beside the flood, 1/s", "kept", "median, ms", "slowest, ms",
+		"the flood beside them, MB/s", "alone, MB/s"})
+	b.WriteString("|---" + strings.Repeat("|---:", 7) + "|\n")
+	for _, writes := range []string{"stable", "cached"} {
+		for _, s := range []struct{ name, volume string }{{"nbdkit file", ""}, {"one group", "db"}, {"two groups", "other/db"}} {
+			name := s.name + ", " + writes
+			if !strings.Contains(name, o.cells) {
+				continue
+			}
+			line, err := neighbours(ctx, o, s.volume, writes)
+			if err != nil {
+				return "", fmt.Errorf("%s: %w", name, err)
+			}
+			fmt.Println(name, line)
+			row(&b, append([]string{name}, line...))
+		}
+	}
+	return b.String(), nil
+}
+
+// startNeighbourhood starts Weir with a second volume, or without one two nbdkits.
+func startNeighbourhood(ctx context.Context, o options, dir, volume, writes string) (neighbourhood, error) {
+	if volume != "" {
+		d, err := weirUp(ctx, o, filepath.Join(dir, "weir"), "--writes", writes, "--volume", fmt.Sprintf("%s:%d", volume, exportBytes))
+		if err != nil {
+			return neighbourhood{}, err
+		}
+		return neighbourhood{uriOf(d), "nbd://" + d.Addresses.NBD + "/db", d.Kill}, nil
+	}
+	other, err := os.MkdirTemp(dir, "")
+	if err != nil {
+		return neighbourhood{}, err
+	}
+	flooded, err := peer(ctx, dir, peerFor(writes))
+	if err != nil {
+		return neighbourhood{}, err
+	}
+	flushed, err := peer(ctx, other, "nbdkit file")
+	if err != nil {
+		return neighbourhood{}, errors.Join(err, flooded.stop())
+	}
+	return neighbourhood{flooded.uri, flushed.uri, func() error { return errors.Join(flooded.stop(), flushed.stop()) }}, nil
+}
+
+// neighbours returns one row of the table.
+func neighbours(ctx context.Context, o options, volume, writes string) (line []string, err error) {
+	dir, err := os.MkdirTemp("", "weir-bench-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	n, err := startNeighbourhood(ctx, o, dir, volume, writes)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, n.stop()) }()
+	alone, err := flushedWrites(ctx, n.flushed, o.seconds)
+	if err != nil {
+		return nil, err
+	}
+	var flooding errgroup.Group
+	var together fioResult
+	flooding.Go(func() (err error) {
+		together, err = runFio(ctx, n.flooded, flood, o.seconds)
+		return err
+	})
+	time.Sleep(fioStart)
+	beside, err := flushedWrites(ctx, n.flushed, o.seconds)
+	if err = errors.Join(err, flooding.Wait()); err != nil {
+		return nil, err
+	}
+	free, err := runFio(ctx, n.flooded, flood, o.seconds)
+	return []string{fmt.Sprint(len(alone) / o.seconds), fmt.Sprint(len(beside) / o.seconds),
+		fmt.Sprintf("%.2f", float64(len(beside))/float64(len(alone))), fmt.Sprintf("%.1f", median(beside)), fmt.Sprintf("%.0f", slices.Max(beside)),
+		fmt.Sprintf("%.0f", together.Write.Bytes/1e6), fmt.Sprintf("%.0f", free.Write.Bytes/1e6)}, err
+}
+
+// flushedWrites writes 4 KiB and flushes, again and again, and returns how many ms each pair took.
+func flushedWrites(ctx context.Context, uri string, seconds int) (took []float64, err error) {
+	at, err := client.ParseURI(uri)
+	if err != nil {
+		return nil, err
+	}
+	c, err := client.Open(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	block, random := make([]byte, 4096), rand.NewChaCha8([32]byte{})
+	for end := time.Now().Add(time.Duration(seconds) * time.Second); time.Now().Before(end); {
+		_, _ = random.Read(block) // never fails
+		began := time.Now()
+		if err := errors.Join(c.WriteAt(block, rand.Int64N(exportBytes/4096)*4096, false), c.Flush()); err != nil {
+			return nil, err
+		}
+		took = append(took, time.Since(began).Seconds()*1e3)
+	}
+	return took, nil
+}
