@@ -215,6 +215,11 @@ func (t *handleTurn) Await(fua bool) error {
 	return t.Flush()
 }
 
+// Flush implements target.Device.
+func (t *handleTurn) Flush() error {
+	return t.follow(func(v *Volume) error { return v.flush(t.hungUp) })
+}
+
 func (t *handleTurn) finish(err error, fua bool) error {
 	t.Leave()
 	if err != nil {

@@ -28,14 +28,14 @@ type Pool struct {
 	// log, and one rule divides both.
 	recordCost int64
 	space      *fair.Space
-	disk       fair.Disk
+	disk       *fair.Disk
 }
 
 // NewPool returns a pool without groups; they join it by Options.Pool.
 func NewPool(opt PoolOptions) *Pool {
 	budget := cmp.Or(opt.LogBudget, defaultLogBudget)
 	records := max(1, cmp.Or(opt.MemoryBytes, defaultMemoryBytes)/recordMemory)
-	return &Pool{budget: budget, recordCost: budget / records, space: fair.NewSpace(budget)}
+	return &Pool{budget: budget, recordCost: budget / records, space: fair.NewSpace(budget), disk: fair.NewDisk()}
 }
 
 // Used returns the bytes that the logs use, as of their last epoch or segment, and their budget.

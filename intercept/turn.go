@@ -46,12 +46,11 @@ func (p *turn) Await(fua bool) error {
 	if err := p.answerable(p.last, owed, fua, p.queued.HungUp); err != nil {
 		return err
 	}
-	count := &p.plain
 	if fua {
-		count = &p.fua
+		p.plain, p.fua = p.plain+p.fua, 0
 	}
-	p.latency.watches[OpWrite].add(p.began, *count)
-	*count = 0
+	p.latency.watches[OpWrite].add(p.began, p.plain)
+	p.plain = 0
 	return nil
 }
 

@@ -35,3 +35,11 @@ type Turn interface {
 	// stored.
 	Await(fua bool) error
 }
+
+// Flush flushes dev for a client. A Queuer, whose flush may wait for long, ends that with an error when hungUp says so.
+func Flush(dev Device, hungUp func() bool) error {
+	if q, ok := dev.(Queuer); ok {
+		return q.Turn(hungUp).Flush()
+	}
+	return dev.Flush()
+}

@@ -8,9 +8,10 @@ import (
 )
 
 // Disk is the time of one disk. A sync waits for all that the disk was given before, by anybody. So while hosts flush, large
-// amounts are synced in short strides, and who has kept others waiting with one leaves the disk to them for a while. The zero Disk
-// is ready; safe for concurrent use.
+// amounts are synced in short strides, and who has kept others waiting with one leaves the disk to them for a while.
+// Safe for concurrent use.
 type Disk struct {
+	zero     time.Time    // of clock
 	flushing atomic.Int64 // until when somebody counts as flushing, by clock
 
 	mu      sync.Mutex
@@ -30,9 +31,10 @@ const (
 	pauseMax = 400 * time.Millisecond
 )
 
-var clockZero = time.Now()
+// NewDisk returns a disk that nobody uses yet.
+func NewDisk() *Disk { return &Disk{zero: time.Now()} }
 
-func clock() time.Duration { return time.Since(clockZero) }
+func (d *Disk) clock() time.Duration { return time.Since(d.zero) }
 
 // User is one group on a Disk.
 type User struct {
@@ -62,20 +64,20 @@ func (d *Disk) Join() *User {
 func (u *User) SetWeight(weight int) { u.weight.Store(int64(weight)) }
 
 // Flushes notes that a host waits for stable storage.
-func (u *User) Flushes() { u.disk.flushing.Store(int64(clock() + flushingFor)) }
+func (u *User) Flushes() { u.disk.flushing.Store(int64(u.disk.clock() + flushingFor)) }
 
 // Flushing reports whether a host of any group has done so of late.
-func (u *User) Flushing() bool { return int64(clock()) < u.disk.flushing.Load() }
+func (u *User) Flushing() bool { return int64(u.disk.clock()) < u.disk.flushing.Load() }
 
 // Pause is how long the group shall wait before it gives the disk more large work.
-func (u *User) Pause() time.Duration { return max(0, time.Duration(u.resume.Load())-clock()) }
+func (u *User) Pause() time.Duration { return max(0, time.Duration(u.resume.Load())-u.disk.clock()) }
 
 // Sync runs sync, which makes n bytes durable, and teaches stride how long that took.
 func (u *User) Sync(n int64, stride *Stride, sync func() error) error {
-	began := clock()
+	began := u.disk.clock()
 	id := u.disk.begin(u, n, began)
 	err := sync()
-	now := clock()
+	now := u.disk.clock()
 	u.disk.end(id, now)
 	stride.learn(n, now-began)
 	return err

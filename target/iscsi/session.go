@@ -96,6 +96,7 @@ func (s *Server) attach(c *conn, dev target.Device, info TargetInfo) error {
 		}
 	}
 	c.nexus = unit.Attach(c.id.port())
+	c.nexus.WatchInitiator(c.hungUp)
 	c.queue, _ = dev.(target.Queuer)
 	if containsName(info.Access.ReadOnly, c.id.initiator) || c.attached != nil && c.attached.ReadOnly() {
 		c.nexus.ReadOnly()

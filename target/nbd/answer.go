@@ -41,7 +41,7 @@ func (c *conn) answer(b []byte, r *request) []byte {
 func (c *conn) perform(r *request) error {
 	switch r.cmd {
 	case cmdFlush:
-		return c.dev.Flush()
+		return target.Flush(c.dev, c.hungUp)
 	case cmdTrim, cmdWriteZeroes:
 		return makeZero(c.dev, r)
 	case cmdCache:

@@ -41,7 +41,7 @@ type conn struct {
 	jobs       chan job       // to the workers; closed by the last leader
 	unfinished atomic.Int64   // jobs given to the workers
 	workers    int64          // started; only the leader touches it
-	aside      atomic.Int64   // passes whose writes wait for their turn
+	aside      atomic.Int64   // passes whose writes wait for their turn, or for their answer
 	others     sync.WaitGroup // workers and the leaders after the first
 
 	dense atomic.Int64 // large reads in a row that found no hole

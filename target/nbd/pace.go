@@ -14,6 +14,7 @@ const (
 	kindSync       // FLUSH
 	kindQuery      // BLOCK_STATUS
 	kindWarm       // CACHE
+	kindAwait      // the wait of stored writes for their answer
 	kinds
 )
 
@@ -49,6 +50,7 @@ var paceLimits = [kinds][2]time.Duration{
 	kindSync:  {time.Millisecond, 3 * time.Millisecond},
 	kindQuery: {100 * time.Microsecond, 400 * time.Microsecond},
 	kindWarm:  {0, 0},
+	kindAwait: {50 * time.Microsecond, 200 * time.Microsecond},
 }
 
 func (p *pace) init(k kind) {

@@ -57,30 +57,75 @@ func (c *conn) storeNow(l *lane, ticket target.Ticket) {
 	}
 	l.turn.Leave()
 	c.intake.End(ticket)
-	var err error
+	c.leave(l)
+	if !c.awaitAside(l) {
+		c.await(l)
+	}
+}
+
+// await answers the lane's writes, which are stored, when the device allows it.
+func (c *conn) await(l *lane) {
+	began := now()
 	plain, fua := l.kinds()
 	if plain {
-		err = l.turn.Await(false)
-	}
-	c.leave(l)
-	if plain {
-		c.answerWrites(l, false, err)
+		c.awaitKind(l, false)
 	}
 	if fua {
 		c.sendLane(l) // do not let others wait for stable storage
-		c.enter(l)
-		err = l.turn.Await(true)
-		c.leave(l)
-		c.answerWrites(l, true, err)
+		c.awaitKind(l, true)
 	}
+	c.paces[kindAwait].observe(now() - began)
 	l.plain.reset()
 	l.sync.reset()
 	l.zero.reset()
 }
 
-// putAside has the lane's writes wait for their turn in a goroutine of their own, so that the leader reads on at once. They
-// take no more memory than they have bytes. It returns false if there is none for them.
+func (c *conn) awaitKind(l *lane, fua bool) {
+	c.enter(l)
+	err := l.turn.Await(fua)
+	c.leave(l)
+	c.answerWrites(l, fua, err)
+}
+
+// awaitAside has large writes wait for a slow answer in a goroutine of their own, if the client has sent more: they are received one
+// by one, and would each have a sync to themselves, with the disk idle in between.
+func (c *conn) awaitAside(l *lane) bool {
+	if !l.large || l.lost || c.paces[kindAwait].inPlace.Load() || l.pos == l.end && c.arrived() == 0 {
+		return false
+	}
+	aside := c.split(l)
+	if aside != nil {
+		c.goAside(aside, func() { c.await(aside) })
+	}
+	return aside != nil
+}
+
+// putAside has the lane's writes wait for their turn in a goroutine of their own, so that the leader reads on at once. It returns
+// false if there is no memory for them.
 func (c *conn) putAside(l *lane, ticket target.Ticket) bool {
+	aside := c.split(l)
+	if aside == nil {
+		return false
+	}
+	l.arrive() // more may be complete in the window
+	v := getBuffer(int(aside.grant.n))
+	for _, w := range aside.writes() {
+		for i := range w.ops {
+			at := len(v.b)
+			v.b = append(v.b, w.ops[i].Data...)
+			w.ops[i].Data = v.b[at:len(v.b):len(v.b)]
+		}
+	}
+	c.goAside(aside, func() {
+		defer v.free()
+		c.storeNow(aside, ticket)
+	})
+	return true
+}
+
+// split moves the writes of l, with their turn, to a lane of their own, which takes as much of the budget as they have bytes; nil if
+// that is not free.
+func (c *conn) split(l *lane) *lane {
 	size := 0
 	for _, w := range l.writes() {
 		for i := range w.ops {
@@ -89,32 +134,22 @@ func (c *conn) putAside(l *lane, ticket target.Ticket) bool {
 	}
 	g, ok := c.budget.tryAcquire(int64(size))
 	if !ok {
-		return false
+		return nil
 	}
 	// Nobody relieves it of a lead that it does not have: that is what lost says.
 	aside := &lane{turn: l.turn, plain: l.plain, sync: l.sync, zero: l.zero, grant: g, lost: true}
 	l.turn, l.plain, l.sync, l.zero = c.queue.Turn(c.hungUp), writes{}, writes{}, writes{}
-	l.arrive() // more may be complete in the window
-	v := getBuffer(size)
-	for _, w := range aside.writes() {
-		for i := range w.ops {
-			data := w.ops[i].Data
-			at := len(v.b)
-			v.b = append(v.b, data...)
-			w.ops[i].Data = v.b[at:len(v.b):len(v.b)]
-		}
-	}
-	c.others.Add(1)
+	return aside
+}
+
+func (c *conn) goAside(aside *lane, serve func()) {
 	c.aside.Add(1)
-	go func() {
-		defer c.others.Done()
+	c.others.Go(func() {
 		defer c.aside.Add(-1)
 		defer c.leaveLane(aside)
-		defer v.free()
-		c.storeNow(aside, ticket)
+		serve()
 		c.sendLane(aside)
-	}()
-	return true
+	})
 }
 
 func (l *lane) writes() [3]*writes { return [...]*writes{&l.plain, &l.sync, &l.zero} }

@@ -210,7 +210,7 @@ func (op *Op) copyStep(s segment, at int64, buf []byte) bool {
 	}
 	s.to.ranges.lock(&op.span, s.dst+at, int64(len(buf)), false)
 	defer s.to.ranges.unlock(&op.span)
-	if err := s.to.dev.WriteAt(buf, s.dst+at, !s.to.modes.cache.Load()); err != nil {
+	if err := op.nexus.writeAt(s.to.dev, buf, s.dst+at, !s.to.modes.cache.Load()); err != nil {
 		op.fault(err, WriteError, s.dst+at)
 		return false
 	}

@@ -16,6 +16,7 @@ type Nexus struct {
 	waiting atomic.Int32 // number of unit attentions
 	size    atomic.Int64 // device size that the initiator knows, in bytes
 	reader  bool         // may not write; set before the first command, with unit.mu held
+	hungUp  func() bool  // may be nil
 
 	// Guarded by unit.mu.
 	attentions []Code
@@ -35,6 +36,10 @@ func (n *Nexus) ReadOnly() {
 	defer n.unit.mu.Unlock()
 	n.reader = true
 }
+
+// WatchInitiator gives the nexus what reports that its initiator has left, as target.Queuer wants it. It is called before the first
+// command.
+func (n *Nexus) WatchInitiator(hungUp func() bool) { n.hungUp = hungUp }
 
 // WriteProtected reports whether the unit is write-protected for this nexus, or for all.
 func (n *Nexus) WriteProtected() bool { return n.reader || n.unit.dev.ReadOnly() }

@@ -1,6 +1,9 @@
 package scsi
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/weirstor/weir/target"
 )
 
@@ -111,7 +114,7 @@ func runWrite(op *Op, out []byte) {
 	u := op.nexus.unit
 	u.ranges.lock(&op.span, op.off, op.n, false)
 	defer u.ranges.unlock(&op.span)
-	if err := u.dev.WriteAt(out, op.off, op.through()); err != nil {
+	if err := op.nexus.writeAt(u.dev, out, op.off, op.through()); err != nil {
 		op.fault(err, WriteError, op.off)
 	}
 }
@@ -122,7 +125,7 @@ func (op *Op) through() bool { return op.fua || !op.nexus.unit.modes.cache.Load(
 
 // flush makes all earlier writes stable.
 func (op *Op) flush() bool {
-	if err := op.nexus.unit.dev.Flush(); err != nil {
+	if err := target.Flush(op.nexus.unit.dev, op.nexus.hungUp); err != nil {
 		op.fault(err, WriteError, op.off)
 		return false
 	}
@@ -153,10 +156,14 @@ func (b *Batch) Run() {
 	}
 	u := b.ops[0].nexus.unit
 	u.ranges.lockWrites(b.ops)
-	target.WriteBatch(u.dev, b.reqs)
+	fua := slices.ContainsFunc(b.reqs, func(r target.WriteOp) bool { return r.FUA })
+	failed := b.ops[0].nexus.change(u.dev, fua, func(dev target.Device) error {
+		target.WriteBatch(dev, b.reqs)
+		return nil
+	})
 	for i, op := range b.ops {
 		u.ranges.unlock(&op.span)
-		if err := b.reqs[i].Err; err != nil {
+		if err := cmp.Or(b.reqs[i].Err, failed); err != nil {
 			op.fault(err, WriteError, op.off)
 		}
 	}

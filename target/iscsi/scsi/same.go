@@ -51,16 +51,16 @@ func runWriteSame(op *Op, block []byte) {
 		op.repeat(block)
 		return
 	}
-	var err error
-	if op.cdb[1]&bitUnmap != 0 {
-		err = u.dev.Trim(op.off, op.n, op.through())
-	} else {
+	err := op.nexus.change(u.dev, op.through(), func(dev target.Device) error {
+		if op.cdb[1]&bitUnmap != 0 {
+			return dev.Trim(op.off, op.n, op.through())
+		}
 		flags := target.ZeroNoHole
 		if op.through() {
 			flags |= target.ZeroFUA
 		}
-		err = u.dev.WriteZeroes(op.off, op.n, flags)
-	}
+		return dev.WriteZeroes(op.off, op.n, flags)
+	})
 	if err != nil {
 		op.fault(err, WriteError, op.off)
 	}

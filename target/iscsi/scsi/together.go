@@ -6,17 +6,33 @@ import "github.com/weirstor/weir/target"
 // have one turn in the order: none of them is stored behind a write that came after the command. What write needs locked is
 // locked before, since others may wait for the turn meanwhile.
 func (op *Op) together(write func(dev target.Device) error) error {
-	dev := op.nexus.unit.dev
+	return op.nexus.inTurn(op.nexus.unit.dev, op.through(), write)
+}
+
+// change runs write, which makes one call of dev. With fua that has a turn too: it may wait for long, and only a turn knows when
+// the initiator has left.
+func (n *Nexus) change(dev target.Device, fua bool, write func(dev target.Device) error) error {
+	if !fua {
+		return write(dev)
+	}
+	return n.inTurn(dev, true, write)
+}
+
+func (n *Nexus) writeAt(dev target.Device, p []byte, off int64, fua bool) error {
+	return n.change(dev, fua, func(dev target.Device) error { return dev.WriteAt(p, off, fua) })
+}
+
+func (n *Nexus) inTurn(dev target.Device, fua bool, write func(dev target.Device) error) error {
 	q, ok := dev.(target.Queuer)
 	if !ok {
 		return write(dev)
 	}
-	p := q.Turn(nil)
+	p := q.Turn(n.hungUp)
 	p.Take()
 	err := write(p)
 	p.Leave()
 	if err != nil {
 		return err
 	}
-	return p.Await(op.through())
+	return p.Await(fua)
 }
