@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/checkpoint"
@@ -72,10 +73,14 @@ func (o *outbox) await(ctx context.Context) (*Epoch, error) {
 func (o *outbox) gather() (e *Epoch, changed chan struct{}, err error) {
 	o.merger.Lock()
 	defer o.merger.Unlock()
+	end := o.bulkEnd()
 	for {
 		o.stacks.Lock()
 		changed = o.stacks.changed
 		run := o.stacks.runLocked(o.ledger.committedEnd())
+		if i := slices.IndexFunc(run, func(l *layer) bool { return l.end == end }); i >= 0 {
+			run = run[:i+1]
+		}
 		if len(run) > 1 && run[0].busy {
 			run = run[:1]
 		}
@@ -87,6 +92,17 @@ func (o *outbox) gather() (e *Epoch, changed chan struct{}, err error) {
 		o.stacks.Unlock()
 		o.stacks.replace(run, mergeLayers(run)) // when the destager was faster there are fewer the next time
 	}
+}
+
+// bulkEnd is where the next epoch ends although more is sealed; 0: it takes all. Called with the merger locked.
+func (o *outbox) bulkEnd() ident.Seq {
+	o.stacks.Lock()
+	run := o.stacks.runLocked(o.ledger.committedEnd())
+	o.stacks.Unlock()
+	if bulk := o.merger.bulkOf(run); len(bulk) < len(run) && !o.sealer.currentSpan().splits(bulk[len(bulk)-1].end) {
+		return bulk[len(bulk)-1].end
+	}
+	return 0
 }
 
 // epochLocked pins the epoch that begins after the last commit: up to a point that the base has passed, or to the end of

@@ -30,6 +30,7 @@ type layer struct {
 	oldest   time.Time // when the first epoch that was merged into this one was sealed
 	began    time.Time // when its first write came; of an open layer only if that was before the start
 
+	large    int64       // bytes of it that came in large writes; set before complete
 	merged   bool        // of several; set before others see it
 	complete atomic.Bool // every write is in, and the maps are sealed
 	handed   atomic.Bool // Next has given it away
@@ -94,6 +95,7 @@ func (l *layer) finish() {
 		if v != nil {
 			v.sealed.Store(v.active.Load().Seal())
 			v.active.Store(nil)
+			l.large += largeBytes(v.sealed.Load())
 		}
 	}
 	l.complete.Store(true)
@@ -133,6 +135,7 @@ func mergeLayers(run []*layer) *layer {
 		}
 		v := new(layerVolume)
 		v.sealed.Store(merged)
+		m.large += largeBytes(merged)
 		v.hostBytes.Store(host)
 		list[number] = v
 	}

@@ -7,9 +7,11 @@ type merger struct {
 	sync.Mutex
 	ledger *ledger
 	stacks *stacks
+
+	bulkBytes int64 // of large writes that are an epoch of their own
 }
 
-// waitingMax is how many layers wait for a commit at most, unless named points stand between them: every read looks
+// waitingMax is how many layers wait for a commit at most, unless named points or bulk (bulk.go) stand between them: every read looks
 // through all of them.
 const waitingMax = 3
 
@@ -33,13 +35,14 @@ func (m *merger) cheapestPair() []*layer {
 	defer m.stacks.Unlock()
 	layers := m.stacks.current.Load().layers
 	waiting, best, cost := 0, -1, 0
+	apart := func(l *layer) bool { return l.large >= m.bulkBytes && len(layers) <= bulkLayers }
 	for i, l := range layers {
-		if !l.mergeable() {
+		if !l.mergeable() || apart(l) {
 			continue
 		}
 		waiting++
 		if i == 0 || l.first <= m.ledger.committedEnd() || !layers[i-1].mergeable() || layers[i-1].end <= m.ledger.committedEnd() ||
-			layers[i-1].name != "" {
+			layers[i-1].name != "" || apart(layers[i-1]) {
 			continue
 		}
 		if n := layers[i-1].len() + l.len(); best < 0 || n < cost {

@@ -45,7 +45,8 @@ type outbox struct {
 }
 
 // Next blocks until an epoch is sealed that is not committed, and returns the oldest; further ones that wait behind it
-// are merged into it, but never across a named point. Its end is on stable storage. One epoch is out at a time: until
+// are merged into it, but never across a named point, nor beyond enough large writes (bulk.go).
+// Its end is on stable storage. One epoch is out at a time: until
 // Committed or Return, Next fails with ErrOutstanding. ErrUnresolved while Ledger().Sent waits for ResolveSent;
 // otherwise the error of ctx or of the group. Of what was destaged before it was committed, because the log ran full or
 // replication was off, whole blocks are named, with a tag that says nothing.

@@ -15,7 +15,7 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 
 	g.ledger = newLedger(g.log, store, state)
 	g.arrivals = newArrivals(opt.FS, g.folder.path, logger)
-	g.merger = &merger{ledger: g.ledger, stacks: g.stacks}
+	g.merger = &merger{bulkBytes: bulkBytesDefault(), ledger: g.ledger, stacks: g.stacks}
 	g.shadows = newShadows(g.folder, g.ledger, g.stacks, state.Shadows)
 	g.content = &content{log: g.log, stacks: g.stacks, shadows: g.shadows}
 	g.firstSyncs = &firstSyncs{folder: g.folder, log: g.log, bases: g.bases, logger: logger,
