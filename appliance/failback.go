@@ -41,7 +41,7 @@ type failback struct {
 	joined chan struct{}
 	wake   chan struct{} // something is to be done at once
 
-	standby *replicate.Standby // of the goroutine
+	standby *replicate.Filling // of the goroutine
 	release func()             // the point that it holds may go; nil: it holds none
 	began   time.Time          // of the latest round
 
@@ -249,7 +249,7 @@ func (f *failback) run(ctx context.Context) {
 	g := f.g
 	old := intercept.OpenOldContent(vfs.OS{}, g.folder())
 	defer old.Close()
-	f.standby = replicate.NewStandby(f.options(old))
+	f.standby = replicate.NewFilling(f.options(old))
 	defer func() {
 		f.standby.Close()
 		if f.release != nil {

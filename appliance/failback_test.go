@@ -14,7 +14,7 @@ func TestFailbackOutlivesAPoint(t *testing.T) {
 	s := start(t, api.RoleAll, testConfig(t))
 	defer stop(t, s)
 	id := s.main().path.ID()
-	f := &failback{g: s.main(), from: id, standby: replicate.NewStandby(replicate.RestoreOptions{Group: id})}
+	f := &failback{g: s.main(), from: id, standby: replicate.NewFilling(replicate.RestoreOptions{Group: id})}
 	gone := replicate.Head{Point: ident.Point{Group: id, Timeline: ident.Timeline{UUID: ident.NewUUID()}, End: 999}}
 	if err := f.round(t.Context(), gone); err != nil || f.describe().Rounds != 0 {
 		t.Errorf("%v, %+v", err, f.describe())

@@ -188,7 +188,7 @@ func (w *walk) arm(at waypoint, dies, victim string, reached, gone chan struct{}
 
 // balanced waits for the commit of what was written.
 func (w *walk) balanced() {
-	if p := w.gateway.Settle(); len(w.points) == 0 || w.points[len(w.points)-1] != p {
+	if p := w.gateway.Commit(); len(w.points) == 0 || w.points[len(w.points)-1] != p {
 		w.points = append(w.points, p)
 	}
 }

@@ -183,7 +183,7 @@ func (s *lendingService) assemble(ctx context.Context, group ident.GroupID, r *r
 		return nil, fmt.Errorf("%w: node %s lends nothing that was found by another run or node", rpc.ErrMissing, s.raft.Name())
 	}
 	proof := lend.Proof(s.raft.Cluster(), group, r.GetChallenge())
-	b, err := lend.Join(int(r.GetSize()), r.GetLiterals(), r.GetParts(), proof, func(from pack.Place, b []byte) error {
+	b, err := lend.Join(int(r.GetSize()), r.GetLiterals(), r.GetParts(), proof, func(from pack.Location, b []byte) error {
 		if err := lender.Read(groups, from, b); err != nil {
 			return fmt.Errorf("%w: %w", rpc.ErrMissing, err)
 		}

@@ -67,14 +67,14 @@ func (g *borrowingGateway) write(p []byte, off int64) int {
 		g.Write(part, off)
 		off += int64(len(part))
 	}
-	g.Settle()
+	g.Commit()
 	return int(g.traffic.Sent.Load() + g.traffic.Received.Load() - before)
 }
 
 // shows checks that every node offers the group's head and reads it as want.
 func (g *borrowingGateway) shows(c *testCluster, want []byte) {
 	g.t.Helper()
-	head := g.Settle()
+	head := g.Commit()
 	for name, n := range c.nodes {
 		eventually(g.t, name+" has verified the point", func() bool { return n.store.copies.Verified(g.Group()) == head })
 		d, err := n.Device(head, g.Volume())
@@ -232,7 +232,7 @@ func TestGuessedContent(t *testing.T) {
 	for i := range leaves {
 		leaves[i] = leaf.Of(secret[i*leaf.BlockSize:][:leaf.BlockSize])
 	}
-	places := make([]pack.Place, len(leaves))
+	places := make([]pack.Location, len(leaves))
 	r := replicate.NewRemote(g.cl)
 	loan, err := r.Find(g.ctx(), g.group, g.term, leaves, places)
 	if err != nil || places[0].IsZero() {

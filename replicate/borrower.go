@@ -103,8 +103,8 @@ type borrower struct {
 
 // Stored implements codec.Stored. It asks for a few blocks, and for the others around those that are stored. When the provider can not be
 // asked, nothing is.
-func (b borrower) Stored(ctx context.Context, off, end int64) (map[int64]pack.Place, error) {
-	stored := make(map[int64]pack.Place)
+func (b borrower) Stored(ctx context.Context, off, end int64) (map[int64]pack.Location, error) {
+	stored := make(map[int64]pack.Location)
 	for _, open := b.terms(); open && off < end && ctx.Err() == nil; _, open = b.terms() {
 		blocks, leaves, err := b.next(off, end)
 		if err != nil || len(blocks) == 0 {
@@ -116,7 +116,7 @@ func (b borrower) Stored(ctx context.Context, off, end int64) (map[int64]pack.Pl
 				hooks = append(hooks, i)
 			}
 		}
-		found := func(i int, at pack.Place) { stored[blocks[i]] = at }
+		found := func(i int, at pack.Location) { stored[blocks[i]] = at }
 		b.find(ctx, leaves, near(b.find(ctx, leaves, hooks, found), leaves), found)
 		off = (blocks[len(blocks)-1] + 1) * leaf.BlockSize
 	}
@@ -165,12 +165,12 @@ func near(hits []int, leaves []leaf.Leaf) (out []int) {
 
 // find asks for the leaves that wanted lists, tells found of those that are stored, and returns them. A provider that can not be
 // asked stores nothing, for the rest of the epoch.
-func (l *loans) find(ctx context.Context, leaves []leaf.Leaf, wanted []int, found func(int, pack.Place)) (hits []int) {
+func (l *loans) find(ctx context.Context, leaves []leaf.Leaf, wanted []int, found func(int, pack.Location)) (hits []int) {
 	if len(wanted) == 0 {
 		return nil
 	}
 	defer l.stages.Await()()
-	q, got := make([]leaf.Leaf, len(wanted)), make([]pack.Place, len(wanted))
+	q, got := make([]leaf.Leaf, len(wanted)), make([]pack.Location, len(wanted))
 	for i, w := range wanted {
 		q[i] = leaves[w]
 	}

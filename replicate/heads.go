@@ -7,6 +7,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
 )
 
 // Head is the newest point of a group, and whom the group belongs to.
@@ -24,11 +25,8 @@ func (h Head) HandedOver() bool { return chain.HandedOver(h.Point, h.Gateway) }
 type Changes interface {
 	// Changes returns ranges, in bytes and address order, that contain all that differs between the points since and p in what lies at
 	// off and after it in a volume; end is how far they were looked for, at most the end of the volume.
-	Changes(ctx context.Context, since, p ident.Point, v ident.VolumeID, off int64) (ranges []Range, end int64, err error)
+	Changes(ctx context.Context, since, p ident.Point, v ident.VolumeID, off int64) (ranges []target.Range, end int64, err error)
 }
-
-// Range is a part of a volume.
-type Range struct{ Off, Len int64 }
 
 var _ Changes = (*Remote)(nil)
 
@@ -57,7 +55,7 @@ func (r *Remote) Head(ctx context.Context, group ident.GroupID) (Head, error) {
 }
 
 // Changes implements Changes.
-func (r *Remote) Changes(ctx context.Context, since, p ident.Point, v ident.VolumeID, off int64) ([]Range, int64, error) {
+func (r *Remote) Changes(ctx context.Context, since, p ident.Point, v ident.VolumeID, off int64) ([]target.Range, int64, error) {
 	reply, err := r.calls.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: rpc.FromPoint(p), Since: rpc.FromPoint(since), Volume: v.UUID[:], Offset: off})
 	if err != nil {
 		return nil, 0, fmt.Errorf("changes of volume %s since %s: %w", v, since, err)
@@ -65,10 +63,10 @@ func (r *Remote) Changes(ctx context.Context, since, p ident.Point, v ident.Volu
 	if at, err := rpc.ToPoint(reply.GetSince()); err != nil || at != since { // of a version that knows no such question
 		return nil, 0, fmt.Errorf("%w: changes of volume %s came since %s, not %s", rpc.ErrUnknown, v, at, since)
 	}
-	var out []Range
+	var out []target.Range
 	end := reply.GetEnd()
 	for _, c := range reply.GetChunks() {
-		out = append(out, Range{c.GetOffset(), c.GetLength()})
+		out = append(out, target.Range{Off: c.GetOffset(), Len: c.GetLength()})
 	}
 	if reply.GetOmitted() > 0 && len(out) > 0 {
 		last := out[len(out)-1]

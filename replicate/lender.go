@@ -14,9 +14,9 @@ import (
 
 // Lender is a Provider that tells what it stores already, so that it need not be sent. Safe for concurrent use.
 type Lender interface {
-	// Find sets locations[i] to where a block of 4 KiB with leaves[i] is stored, or to the zero Place. loan is what PutBorrowed
+	// Find sets locations[i] to where a block of 4 KiB with leaves[i] is stored, or to the zero Location. loan is what PutBorrowed
 	// needs; one without a challenge says that nothing is lent to the group. At most lend.LeavesMax leaves.
-	Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, locations []pack.Place) (loan Loan, err error)
+	Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, locations []pack.Location) (loan Loan, err error)
 
 	// PutBorrowed is PutPack of a pack that borrows; rpc.ErrMissing when that can not be had any more.
 	PutBorrowed(ctx context.Context, group ident.GroupID, term uint64, loan Loan, p pack.Pack) error
@@ -31,7 +31,7 @@ type Loan struct {
 var _ Lender = (*Remote)(nil)
 
 // Find implements Lender. The cluster of the loan is left to the caller, who knows it.
-func (r *Remote) Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, locations []pack.Place) (Loan, error) {
+func (r *Remote) Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, locations []pack.Location) (Loan, error) {
 	q := &rpc.FindRequest{Group: group.UUID[:], Term: term, Leaves: make([]byte, 0, 8*len(leaves))}
 	for _, l := range leaves {
 		q.Leaves = binary.LittleEndian.AppendUint64(q.Leaves, uint64(l))

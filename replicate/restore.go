@@ -28,7 +28,7 @@ type RestoreOptions struct {
 	// leaf. It fills p from byte off of a volume; false: it can not.
 	Near func(v ident.VolumeID, p []byte, off int64) bool
 
-	// Changes, if given, tells what differs between points, so that a Standby compares no more than that.
+	// Changes, if given, tells what differs between points, so that a Filling compares no more than that.
 	Changes Changes
 }
 
@@ -55,7 +55,7 @@ var ErrPartial = chain.ErrPartial
 // point. When it returns nil the folder is a group whose last commit is that point; a Shipper with Act Restored
 // goes on from there. Called again after a failure it uses what it has left, by hash.
 func Restore(ctx context.Context, opt RestoreOptions) (Filled, error) {
-	s := NewStandby(opt)
+	s := NewFilling(opt)
 	defer s.Close()
 	return s.Finish(ctx, ident.UUID{})
 }

@@ -36,8 +36,8 @@ func KeptOf(m *rpc.PointInfo) (k Kept, err error) {
 }
 
 // Changed returns all ranges in which a volume of size bytes differs between the point since and the later one, p.
-func Changed(ctx context.Context, c Changes, since, p ident.Point, v ident.VolumeID, size int64) ([]Range, error) {
-	var all []Range
+func Changed(ctx context.Context, c Changes, since, p ident.Point, v ident.VolumeID, size int64) ([]target.Range, error) {
+	var all []target.Range
 	for off := int64(0); off < size; {
 		ranges, end, err := c.Changes(ctx, since, p, v, off)
 		if err != nil {
@@ -76,7 +76,7 @@ type Rewind struct {
 
 // Within looks at ranges of whole blocks only; now is the volume's state hash. ErrStateMismatch when the writes do not lead to the
 // point's: more differs.
-func (r *Rewind) Within(ctx context.Context, ranges []Range, now leaf.State) error {
+func (r *Rewind) Within(ctx context.Context, ranges []target.Range, now leaf.State) error {
 	err := r.compare(ctx, ranges, func(block uint64, have, want leaf.Leaf) { now = now.Replace(r.Was.Volume, block, have, want) })
 	return cmp.Or(err, r.reaches(now))
 }
@@ -84,7 +84,7 @@ func (r *Rewind) Within(ctx context.Context, ranges []Range, now leaf.State) err
 // All looks at the whole volume, of which nothing need be known.
 func (r *Rewind) All(ctx context.Context) error {
 	var sum leaf.State
-	err := r.compare(ctx, []Range{{0, r.Volume.Size()}}, func(block uint64, _, want leaf.Leaf) { sum = sum.Replace(r.Was.Volume, block, 0, want) })
+	err := r.compare(ctx, []target.Range{{Len: r.Volume.Size()}}, func(block uint64, _, want leaf.Leaf) { sum = sum.Replace(r.Was.Volume, block, 0, want) })
 	return cmp.Or(err, r.reaches(sum))
 }
 
@@ -96,7 +96,7 @@ func (r *Rewind) reaches(s leaf.State) error {
 }
 
 // compare fetches what differs in the ranges, and tells seen of each of their blocks that is no hole on both sides.
-func (r *Rewind) compare(ctx context.Context, ranges []Range, seen func(block uint64, have, want leaf.Leaf)) error {
+func (r *Rewind) compare(ctx context.Context, ranges []target.Range, seen func(block uint64, have, want leaf.Leaf)) error {
 	var done, total int64
 	for _, x := range ranges {
 		total += x.Len

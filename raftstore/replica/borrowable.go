@@ -14,13 +14,13 @@ import (
 type borrowable struct {
 	r     *index.Reader
 	own   map[uint32]uint64 // volumes of the group that asks, and its newest point
-	at    map[leaf.Leaf]pack.Place
-	leaf  map[pack.Place]leaf.Leaf
+	at    map[leaf.Leaf]pack.Location
+	leaf  map[pack.Location]leaf.Leaf
 	taken map[[3]uint64]bool // slots that are in it: volume, number, slot
 }
 
 func (s *stores) newBorrowable(own ident.GroupID, heads []*stored) (*borrowable, error) {
-	b := &borrowable{own: map[uint32]uint64{}, at: map[leaf.Leaf]pack.Place{}, leaf: map[pack.Place]leaf.Leaf{}, taken: map[[3]uint64]bool{}}
+	b := &borrowable{own: map[uint32]uint64{}, at: map[leaf.Leaf]pack.Location{}, leaf: map[pack.Location]leaf.Leaf{}, taken: map[[3]uint64]bool{}}
 	for _, h := range heads {
 		if h.Group == own {
 			for _, v := range h.Volumes {
@@ -54,7 +54,7 @@ func (b *borrowable) load(h hook) error {
 		}
 		for i := range s {
 			if l := s[i].Leaf; l != 0 && l != now[i].Leaf {
-				p := pack.Place{Volume: h.volume, Number: h.number, Block: slot*index.SlotBlocks + uint64(i)}
+				p := pack.Location{Volume: h.volume, Number: h.number, Block: slot*index.SlotBlocks + uint64(i)}
 				b.leaf[p] = l
 				if _, ok := b.at[l]; !ok {
 					b.at[l] = p
@@ -66,8 +66,8 @@ func (b *borrowable) load(h hook) error {
 }
 
 // places returns a place for each leaf that has one, after that of the leaf before where that is possible.
-func (b *borrowable) places(leaves []leaf.Leaf) []pack.Place {
-	out := make([]pack.Place, len(leaves))
+func (b *borrowable) places(leaves []leaf.Leaf) []pack.Location {
+	out := make([]pack.Location, len(leaves))
 	for i, l := range leaves {
 		if i > 0 && !out[i-1].IsZero() {
 			next := out[i-1]
@@ -84,7 +84,7 @@ func (b *borrowable) places(leaves []leaf.Leaf) []pack.Place {
 
 // Read fills p with the blocks from a place on that Find has told of, if a group of groups still has them there; what it
 // brings is whatever is there now.
-func (l *Lender) Read(groups []ident.GroupID, from pack.Place, p []byte) error {
+func (l *Lender) Read(groups []ident.GroupID, from pack.Location, p []byte) error {
 	for _, h := range l.groups.newestOf(groups) {
 		for _, v := range h.Volumes {
 			if v.Number != from.Volume || from.Number > h.Number {

@@ -68,7 +68,7 @@ func Hook(l leaf.Leaf) bool { return l != 0 && l&hookMask == 0 }
 
 // Find returns for each leaf a place where a group of groups has such a block, or the zero Place. What own, the group
 // that asks, has at the same node's newest point of it is left out: its gateway has that too.
-func (l *Lender) Find(ctx context.Context, own ident.GroupID, groups []ident.GroupID, leaves []leaf.Leaf) ([]pack.Place, error) {
+func (l *Lender) Find(ctx context.Context, own ident.GroupID, groups []ident.GroupID, leaves []leaf.Leaf) ([]pack.Location, error) {
 	heads := l.groups.newestOf(groups)
 	l.mu.Lock()
 	err := l.learn(ctx, heads)

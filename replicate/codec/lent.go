@@ -12,7 +12,7 @@ import (
 // it tells is a hint: the pack has the content in any case, and says beside it where the provider has the same.
 type Stored interface {
 	// Stored returns where the written blocks of 4 KiB in [off, end) are stored, by their numbers. Safe for concurrent use.
-	Stored(ctx context.Context, off, end int64) (map[int64]pack.Place, error)
+	Stored(ctx context.Context, off, end int64) (map[int64]pack.Location, error)
 }
 
 // lentFrame is how much content a frame has at most when some of it is lent, bytes: together with a last chunk and the
@@ -21,21 +21,21 @@ const lentFrame = 5 << 20
 
 // lending notes what of the open frame and pack the provider stores.
 type lending struct {
-	stored map[int]map[int64]pack.Place // of the piece, by change and block
-	frame  []lentRun                    // of the open frame
-	bytes  int                          // that these stand for
-	pack   []pack.Lent                  // of the open pack
+	stored map[int]map[int64]pack.Location // of the piece, by change and block
+	frame  []lentRun                       // of the open frame
+	bytes  int                             // that these stand for
+	pack   []pack.Lent                     // of the open pack
 }
 
 // lentRun is content of the column of raw literals.
 type lentRun struct {
 	at        int // in the column
-	locations []pack.Place
+	locations []pack.Location
 }
 
 // ask finds out what the provider stores of the data of a piece.
 func (l *lending) ask(ctx context.Context, changes []VolumeChange, stretches []stretch) (err error) {
-	l.stored = make(map[int]map[int64]pack.Place)
+	l.stored = make(map[int]map[int64]pack.Location)
 	for _, s := range stretches {
 		if c := &changes[s.change]; c.Stored != nil && s.pass == passData {
 			if l.stored[s.change], err = c.Stored.Stored(ctx, s.off, s.end); err != nil {

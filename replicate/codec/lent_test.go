@@ -15,15 +15,15 @@ import (
 )
 
 // storedBlocks is a Stored by block number.
-type storedBlocks map[int64]pack.Place
+type storedBlocks map[int64]pack.Location
 
-func (h storedBlocks) Stored(context.Context, int64, int64) (map[int64]pack.Place, error) {
+func (h storedBlocks) Stored(context.Context, int64, int64) (map[int64]pack.Location, error) {
 	return h, nil
 }
 
 type storedFails struct{ err error }
 
-func (h storedFails) Stored(context.Context, int64, int64) (map[int64]pack.Place, error) {
+func (h storedFails) Stored(context.Context, int64, int64) (map[int64]pack.Location, error) {
 	return nil, h.err
 }
 
@@ -38,13 +38,13 @@ func TestStoredIsNamed(t *testing.T) {
 		for at := 0; at+8192 < size; at += 1 + rnd.IntN(1<<18) { // some of it can be compressed
 			clear(content[at : at+rnd.IntN(8192)])
 		}
-		stored, where, number := storedBlocks{}, map[pack.Place]int64{}, uint64(1)
+		stored, where, number := storedBlocks{}, map[pack.Location]int64{}, uint64(1)
 		for at := int64(0); at < int64(size)/blockSize; {
 			n := 1 + rnd.Int64N(700)
 			if rnd.IntN(3) > 0 {
 				from := rnd.Uint64N(1 << 20)
 				for k := range n {
-					p := pack.Place{Volume: 3, Number: number, Block: from + uint64(k)}
+					p := pack.Location{Volume: 3, Number: number, Block: from + uint64(k)}
 					stored[at+k], where[p] = p, at+k
 				}
 			}
@@ -104,7 +104,7 @@ func TestStoredCostsNothing(t *testing.T) {
 	fill(rand.New(rand.NewPCG(1, 1)), content)
 	stored := storedBlocks{}
 	for i := range int64(len(content) / blockSize) {
-		stored[i] = pack.Place{Volume: 1, Block: uint64(i)}
+		stored[i] = pack.Location{Volume: 1, Block: uint64(i)}
 	}
 	sum, _ := encodeAll(t, NewEncoder(Options{}), []VolumeChange{{Volume: volumeID(1), Size: int64(len(content)),
 		Extents: []Extent{{Len: int64(len(content))}}, New: memView(content), Stored: stored}})

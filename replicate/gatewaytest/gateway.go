@@ -17,8 +17,8 @@ import (
 // dir is the group's folder in the file system in memory.
 const dir = "/group"
 
-// settleTimeout is how long Settle waits for a commit.
-const settleTimeout = 2 * time.Minute
+// commitTimeout is how long Commit waits for a commit.
+const commitTimeout = 2 * time.Minute
 
 // Gateway is one gateway. Its methods are called by one goroutine; Die by any.
 type Gateway struct {
@@ -110,14 +110,14 @@ func (g *Gateway) Seal() error {
 	return err
 }
 
-// Settle seals, waits until everything that was written is committed as the gateway knows it, and returns the head.
-func (g *Gateway) Settle() ident.Point {
+// Commit seals, waits until everything that was written is committed as the gateway knows it, and returns the head.
+func (g *Gateway) Commit() ident.Point {
 	g.t.Helper()
 	end, err := g.group.Seal(context.Background(), "")
 	if err != nil {
 		g.t.Fatal(err)
 	}
-	for deadline := time.Now().Add(settleTimeout); g.group.Ledger().Committed.End < end; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(commitTimeout); g.group.Ledger().Committed.End < end; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			g.t.Fatalf("%d is not committed: shipper is %+v", end, g.ship.Status())
 		}

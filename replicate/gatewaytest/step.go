@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Step is a place on an epoch's way through the gateway.
+// Step is a stop on an epoch's way through the gateway.
 type Step string
 
 // The steps in their order. What follows PutPack and comes before Answered happens at the provider.

@@ -33,7 +33,7 @@ func Proof(cluster ident.ClusterID, group ident.GroupID, challenge []byte) hash.
 }
 
 // AppendFound appends the locations that are not zero to runs, as FindReply carries them.
-func AppendFound(runs []uint64, locations []pack.Place) []uint64 {
+func AppendFound(runs []uint64, locations []pack.Location) []uint64 {
 	skipped := 0
 	for i := 0; i < len(locations); {
 		if locations[i].IsZero() {
@@ -51,7 +51,7 @@ func AppendFound(runs []uint64, locations []pack.Place) []uint64 {
 }
 
 // Found reads what AppendFound wrote into locations, one for each leaf that was asked for, which are zero before.
-func Found(runs []uint64, locations []pack.Place) error {
+func Found(runs []uint64, locations []pack.Location) error {
 	if len(runs)%runNumbers != 0 {
 		return fmt.Errorf("%w: %d numbers", ErrBad, len(runs))
 	}
@@ -78,7 +78,7 @@ func Found(runs []uint64, locations []pack.Place) error {
 type run struct {
 	before int
 	blocks int
-	from   pack.Place
+	from   pack.Location
 }
 
 // parse reads a run; neither number in it may be above max.
@@ -89,5 +89,5 @@ func parse(n []uint64, max int) (run, error) {
 	if n[2] > 1<<32-1 || n[1] > 0 && n[2] == 0 || n[4] > 1<<48 {
 		return run{}, fmt.Errorf("%w: block %d of volume %d", ErrBad, n[4], n[2])
 	}
-	return run{int(n[0]), int(n[1]), pack.Place{Volume: uint32(n[2]), Number: n[3], Block: n[4]}}, nil
+	return run{int(n[0]), int(n[1]), pack.Location{Volume: uint32(n[2]), Number: n[3], Block: n[4]}}, nil
 }

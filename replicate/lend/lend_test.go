@@ -12,11 +12,11 @@ import (
 	"pgregory.net/rapid"
 )
 
-func locations(t *rapid.T) []pack.Place {
-	var out []pack.Place
+func locations(t *rapid.T) []pack.Location {
+	var out []pack.Location
 	for range rapid.IntRange(0, 20).Draw(t, "runs") {
 		if rapid.Bool().Draw(t, "held") {
-			p := pack.Place{Volume: rapid.Uint32Range(1, 1<<32-1).Draw(t, "volume"), Number: rapid.Uint64().Draw(t, "number"),
+			p := pack.Location{Volume: rapid.Uint32Range(1, 1<<32-1).Draw(t, "volume"), Number: rapid.Uint64().Draw(t, "number"),
 				Block: rapid.Uint64Range(0, 1<<40).Draw(t, "block")}
 			for range rapid.IntRange(1, 9).Draw(t, "blocks") {
 				out = append(out, p)
@@ -24,7 +24,7 @@ func locations(t *rapid.T) []pack.Place {
 			}
 			continue
 		}
-		out = append(out, make([]pack.Place, rapid.IntRange(0, 5).Draw(t, "gap"))...)
+		out = append(out, make([]pack.Location, rapid.IntRange(0, 5).Draw(t, "gap"))...)
 	}
 	return out
 }
@@ -32,7 +32,7 @@ func locations(t *rapid.T) []pack.Place {
 func TestFound(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := locations(t)
-		got := make([]pack.Place, len(want))
+		got := make([]pack.Location, len(want))
 		if err := Found(AppendFound(nil, want), got); err != nil || !slices.Equal(got, want) {
 			t.Errorf("got %v, %v, want %v", got, err, want)
 		}
@@ -42,7 +42,7 @@ func TestFound(t *testing.T) {
 // TestSplitJoin takes packs apart and puts them together from a store that has the blocks, and from one that has others.
 func TestSplitJoin(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		store := map[pack.Place][]byte{}
+		store := map[pack.Location][]byte{}
 		var p pack.Pack
 		for _, at := range locations(t) {
 			if at.IsZero() {
@@ -51,10 +51,10 @@ func TestSplitJoin(t *testing.T) {
 			}
 			b := bytes.Repeat([]byte{byte(at.Block), byte(at.Number)}, pack.LentBlock/2)
 			store[at] = b
-			p.Lent = pack.AppendLent(p.Lent, len(p.Bytes), []pack.Place{at})
+			p.Lent = pack.AppendLent(p.Lent, len(p.Bytes), []pack.Location{at})
 			p.Bytes = append(p.Bytes, b...)
 		}
-		read := func(from pack.Place, b []byte) error {
+		read := func(from pack.Location, b []byte) error {
 			for ; len(b) > 0; b = b[pack.LentBlock:] {
 				if copy(b, store[from]) == 0 {
 					return errors.New("not there")
@@ -123,11 +123,11 @@ func FuzzJoin(f *testing.F) {
 	f.Add(4100, []byte("four"), []byte{4, 1, 1, 1, 7})
 	f.Add(8192, []byte{}, []byte{0, 2, 1, 255, 3})
 	f.Fuzz(func(t *testing.T, size int, literals, parts []byte) {
-		got, err := Join(size, literals, numbers(parts), sha256.New(), func(_ pack.Place, b []byte) error { clear(b); return nil })
+		got, err := Join(size, literals, numbers(parts), sha256.New(), func(_ pack.Location, b []byte) error { clear(b); return nil })
 		if err == nil && len(got) != size {
 			t.Errorf("%d bytes, want %d", len(got), size)
 		}
-		if err := Found(numbers(parts), make([]pack.Place, max(0, size)%100)); err != nil && !errors.Is(err, ErrBad) {
+		if err := Found(numbers(parts), make([]pack.Location, max(0, size)%100)); err != nil && !errors.Is(err, ErrBad) {
 			t.Error(err)
 		}
 	})

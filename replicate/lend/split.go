@@ -23,7 +23,7 @@ func Split(p pack.Pack, proof hash.Hash) (literals []byte, parts []uint64) {
 
 // Join makes the size bytes of a pack of what Split made of it. read fills b with the blocks from a location on; proof is fed
 // what it brings. What read refuses ends it.
-func Join(size int, literals []byte, parts []uint64, proof hash.Hash, read func(from pack.Place, b []byte) error) ([]byte, error) {
+func Join(size int, literals []byte, parts []uint64, proof hash.Hash, read func(from pack.Location, b []byte) error) ([]byte, error) {
 	if size < 0 || size > pack.MaxBytes || len(parts)%runNumbers != 0 {
 		return nil, fmt.Errorf("%w: pack of %d bytes in %d numbers", ErrBad, size, len(parts))
 	}

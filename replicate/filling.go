@@ -11,15 +11,16 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
 )
 
 // readsInFlight is how many pieces are asked for at once, so that a long link is filled.
 const readsInFlight = 4
 
-// Standby fills a folder from one point of a group after the other while another gateway goes on with it, and takes the
-// group in the end. What the folder contains is known by hash, so what an earlier Standby has left is used where it is
+// Filling fills a folder from one point of a group after the other while another gateway goes on with it, and takes the
+// group in the end. What the folder contains is known by hash, so what an earlier Filling has left is used where it is
 // right. One call at a time.
-type Standby struct {
+type Filling struct {
 	opt RestoreOptions
 	at  ident.Point // all of it is in the folder; zero: none is
 
@@ -31,21 +32,21 @@ type Standby struct {
 	fetched int64
 }
 
-// NewStandby begins nothing yet.
-func NewStandby(opt RestoreOptions) *Standby { return &Standby{opt: opt} }
+// NewFilling begins nothing yet.
+func NewFilling(opt RestoreOptions) *Filling { return &Filling{opt: opt} }
 
 // At is the point that the folder contains; zero while it contains none.
-func (s *Standby) At() ident.Point { return s.at }
+func (s *Filling) At() ident.Point { return s.at }
 
 // Filled is what was done since the beginning.
-func (s *Standby) Filled() Filled {
+func (s *Filling) Filled() Filled {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return Filled{Point: s.at, Near: s.near, Fetched: s.fetched}
 }
 
 // Advance brings the folder to h, a point that is kept meanwhile, as is At. It takes the group from nobody.
-func (s *Standby) Advance(ctx context.Context, h Head) error {
+func (s *Filling) Advance(ctx context.Context, h Head) error {
 	origin, err := originOf(s.opt.Group, h.Point, h.Volumes)
 	if err != nil {
 		return err
@@ -56,7 +57,7 @@ func (s *Standby) Advance(ctx context.Context, h Head) error {
 // Finish takes the group from the gateway that owns it, which is fenced by that, and makes the folder the group at its
 // newest point. If holder is not zero, the group is taken from that gateway only: rpc.ErrOwned when it is another's. After an error, or when it is called again, the folder must not be a group any more; what it contains is then read
 // anew.
-func (s *Standby) Finish(ctx context.Context, holder ident.UUID) (Filled, error) {
+func (s *Filling) Finish(ctx context.Context, holder ident.UUID) (Filled, error) {
 	_, origin, err := takeForRestore(ctx, s.opt, holder)
 	if err != nil {
 		return Filled{}, err
@@ -71,14 +72,14 @@ func (s *Standby) Finish(ctx context.Context, holder ident.UUID) (Filled, error)
 }
 
 // Close closes the files and leaves the folder as it is.
-func (s *Standby) Close() {
+func (s *Filling) Close() {
 	if s.into != nil {
 		s.into.Abort()
 		s.into, s.at = nil, ident.Point{}
 	}
 }
 
-func (s *Standby) advance(ctx context.Context, o intercept.Origin) error {
+func (s *Filling) advance(ctx context.Context, o intercept.Origin) error {
 	if s.at == o.Point {
 		return nil
 	}
@@ -105,7 +106,7 @@ func (s *Standby) advance(ctx context.Context, o intercept.Origin) error {
 }
 
 // aim makes o what is filled in, with what is there already.
-func (s *Standby) aim(ctx context.Context, o intercept.Origin) (err error) {
+func (s *Filling) aim(ctx context.Context, o intercept.Origin) (err error) {
 	if s.into != nil {
 		if err = s.into.Aim(o); !errors.Is(err, intercept.ErrArgument) {
 			return err
@@ -122,11 +123,11 @@ func (s *Standby) aim(ctx context.Context, o intercept.Origin) (err error) {
 }
 
 // changed returns what may differ from o, by volume; nil: everything.
-func (s *Standby) changed(ctx context.Context, since ident.Point, o intercept.Origin) [][]Range {
+func (s *Filling) changed(ctx context.Context, since ident.Point, o intercept.Origin) [][]target.Range {
 	if since.IsZero() || s.opt.Changes == nil {
 		return nil
 	}
-	out := make([][]Range, len(o.Volumes))
+	out := make([][]target.Range, len(o.Volumes))
 	for i, v := range o.Volumes {
 		for off := int64(0); off < v.Size; {
 			ranges, end, err := s.opt.Changes.Changes(ctx, since, o.Point, v.ID, off)
@@ -143,7 +144,7 @@ func (s *Standby) changed(ctx context.Context, since ident.Point, o intercept.Or
 const joinedGapBytes = 1 << 20
 
 // joined appends ranges to those of out, after which they lie, and joins those that are near.
-func joined(out, ranges []Range) []Range {
+func joined(out, ranges []target.Range) []target.Range {
 	for _, r := range ranges {
 		if n := len(out); n > 0 && r.Off-(out[n-1].Off+out[n-1].Len) < joinedGapBytes {
 			out[n-1].Len = r.Off + r.Len - out[n-1].Off
@@ -155,10 +156,10 @@ func joined(out, ranges []Range) []Range {
 }
 
 // compare fills in what differs in the ranges, which are of all volumes when nil.
-func (s *Standby) compare(ctx context.Context, o intercept.Origin, ranges [][]Range) error {
+func (s *Filling) compare(ctx context.Context, o intercept.Origin, ranges [][]target.Range) error {
 	if ranges == nil {
 		for _, v := range o.Volumes {
-			ranges = append(ranges, []Range{{0, v.Size}})
+			ranges = append(ranges, []target.Range{{Len: v.Size}})
 		}
 	}
 	s.mu.Lock()
@@ -178,7 +179,7 @@ func (s *Standby) compare(ctx context.Context, o intercept.Origin, ranges [][]Ra
 	return nil
 }
 
-func (s *Standby) volume(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, ranges []Range) error {
+func (s *Filling) volume(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, ranges []target.Range) error {
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(readsInFlight)
 	err := func() error {
@@ -211,13 +212,13 @@ func (s *Standby) volume(ctx context.Context, p ident.Point, i int, v intercept.
 	return errors.Join(reads.Wait(), err)
 }
 
-func (s *Standby) leaves(i int, first int64, n int) ([]leaf.Leaf, error) {
+func (s *Filling) leaves(i int, first int64, n int) ([]leaf.Leaf, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.into.Leaves(i, first, n)
 }
 
-func (s *Standby) dataFrom(i int, off, end int64) int64 {
+func (s *Filling) dataFrom(i int, off, end int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.into.DataFrom(i, off, end)
@@ -245,7 +246,7 @@ func pieces(want, have []leaf.Leaf) func(yield func(at int, run []leaf.Leaf) boo
 
 // piece fills one run of blocks, which must have the leaves given: those that are near from there, the others from the
 // provider, zeroes from nowhere.
-func (s *Standby) piece(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, off int64, want []leaf.Leaf) error {
+func (s *Filling) piece(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, off int64, want []leaf.Leaf) error {
 	b := make([]byte, min(int64(len(want))*leaf.BlockSize, v.Size-off))
 	fetched, near := 0, 0
 	if want[0] != 0 {
@@ -262,7 +263,7 @@ func (s *Standby) piece(ctx context.Context, p ident.Point, i int, v intercept.O
 }
 
 // find fills b, at off, and returns how much of it was fetched.
-func (s *Standby) find(ctx context.Context, p ident.Point, v intercept.OriginVolume, off int64, b []byte, want []leaf.Leaf) (fetched int, err error) {
+func (s *Filling) find(ctx context.Context, p ident.Point, v intercept.OriginVolume, off int64, b []byte, want []leaf.Leaf) (fetched int, err error) {
 	right := make([]bool, len(want))
 	if s.opt.Near != nil && s.opt.Near(v.ID, b, off) {
 		for j, l := range want {
@@ -292,7 +293,7 @@ func blockOf(b []byte, j int) []byte {
 }
 
 // fetch fills b, at off, from the provider and checks it.
-func (s *Standby) fetch(ctx context.Context, p ident.Point, v intercept.OriginVolume, off int64, b []byte, want []leaf.Leaf) error {
+func (s *Filling) fetch(ctx context.Context, p ident.Point, v intercept.OriginVolume, off int64, b []byte, want []leaf.Leaf) error {
 	got, err := s.opt.Content.ReadPoint(ctx, p, v.ID, off, len(b))
 	if err != nil {
 		return err
@@ -306,7 +307,7 @@ func (s *Standby) fetch(ctx context.Context, p ident.Point, v intercept.OriginVo
 	return nil
 }
 
-func (s *Standby) report(n int64) {
+func (s *Filling) report(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.done += n

@@ -16,12 +16,13 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
 )
 
-// standbyOf is a Standby for another gateway, in a folder of its own, with the content of the store's present head counted as
+// standbyOf is a Filling for another gateway, in a folder of its own, with the content of the store's present head counted as
 // it is asked for.
-func (r *rig) standbyOf(dir string, near [][]byte) *Standby {
-	return NewStandby(RestoreOptions{
+func (r *rig) standbyOf(dir string, near [][]byte) *Filling {
+	return NewFilling(RestoreOptions{
 		Group: r.group.ID(), GroupName: "g", Provider: r.store, Content: r.store, Gateway: ident.NewUUID(), GatewayName: "other",
 		Dir: dir, Intercept: intercept.Options{LogBudget: 64 << 20},
 		Near: func(v ident.VolumeID, b []byte, off int64) bool {
@@ -47,9 +48,9 @@ func (r *rig) head() Head {
 	return h
 }
 
-// TestStandby follows a gateway that goes on, is closed and opened again in between, and takes the group: nothing travels
+// TestFilling follows a gateway that goes on, is closed and opened again in between, and takes the group: nothing travels
 // that is there by hash.
-func TestStandby(t *testing.T) {
+func TestFilling(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	rnd := rand.New(rand.NewPCG(seed, 0))
@@ -110,9 +111,9 @@ func TestStandby(t *testing.T) {
 	}
 }
 
-// TestStandbyFinishesAgain has the disk fail when a folder is finished: the next attempt makes it whole, also for a machine that
+// TestFillingFinishesAgain has the disk fail when a folder is finished: the next attempt makes it whole, also for a machine that
 // loses power then.
-func TestStandbyOnABadDisk(t *testing.T) {
+func TestFillingOnABadDisk(t *testing.T) {
 	for _, fails := range []string{"base", ".leaf", ".seg"} {
 		t.Run(fails, func(t *testing.T) {
 			seed := rand.Uint64()
@@ -162,12 +163,12 @@ func TestStandbyOnABadDisk(t *testing.T) {
 // lying tells of too few changes, or of none.
 type lying struct{ err error }
 
-func (l lying) Changes(_ context.Context, _, _ ident.Point, _ ident.VolumeID, _ int64) ([]Range, int64, error) {
+func (l lying) Changes(_ context.Context, _, _ ident.Point, _ ident.VolumeID, _ int64) ([]target.Range, int64, error) {
 	return nil, 4 << 20, l.err
 }
 
-// TestStandbyIsNotLiedTo has a provider that does not tell of what changed: the state hash does.
-func TestStandbyIsNotLiedTo(t *testing.T) {
+// TestFillingIsNotLiedTo has a provider that does not tell of what changed: the state hash does.
+func TestFillingIsNotLiedTo(t *testing.T) {
 	for name, c := range map[string]Changes{"too few": lying{}, "none": lying{errors.New("injected")}} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -192,8 +193,8 @@ func TestStandbyIsNotLiedTo(t *testing.T) {
 	}
 }
 
-// TestStandbyFinishesAgain has the folder refuse to become a group once, and asks again after that and after it has become one.
-func TestStandbyFinishesAgain(t *testing.T) {
+// TestFillingFinishesAgain has the folder refuse to become a group once, and asks again after that and after it has become one.
+func TestFillingFinishesAgain(t *testing.T) {
 	r := newRig(t)
 	v := r.volume("v", 4<<20)
 	r.start()
