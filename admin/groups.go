@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
@@ -9,8 +11,12 @@ import (
 
 // Groups steers groups, and decides about those whose history and the cluster's have parted.
 type Groups interface {
-	// DecideGroup makes an operator's decision durable; the gateway then starts anew and carries it out. Connections at
-	// all frontends end. api.ErrConflict when there is nothing to decide.
+	// CreateGroup makes a group without volumes, durably, also while no provider is reached. api.ErrConflict when the name is taken.
+	CreateGroup(ctx context.Context, in api.GroupCreate) (api.Group, error)
+	// DeleteGroup destroys no content; api.ErrConflict while the group is in use.
+	DeleteGroup(ctx context.Context, group string) error
+	// DecideGroup makes an operator's decision durable; the group is then opened anew, which carries it out. Connections
+	// of its hosts end. api.ErrConflict when there is nothing to decide.
 	DecideGroup(ctx context.Context, group string, act api.GroupAct) (api.GroupDecision, error)
 	// SetGroupMode changes when a flush is answered, for requests that wait already too; kept over restarts.
 	SetGroupMode(ctx context.Context, group string, mode api.GroupMode) (api.GroupMode, error)
@@ -32,7 +38,21 @@ func groupRoutes(b Backend) []*route {
 		answering(calls.GetGroup, func(_ context.Context, in calls.OfGroup) (api.Group, error) {
 			return b.Status().Group(in.Group)
 		}),
+		answering(calls.CreateGroup, func(ctx context.Context, in calls.With[api.GroupCreate]) (api.Group, error) {
+			if err := checkWeight(cmp.Or(in.Body.Weight, api.WeightDefault)); err != nil {
+				return api.Group{}, err
+			}
+			return b.CreateGroup(ctx, in.Body)
+		}),
+		doing(calls.DeleteGroup, func(ctx context.Context, in calls.OfGroup) error {
+			return b.DeleteGroup(ctx, in.Group)
+		}),
 		answering(calls.ChangeGroup, func(ctx context.Context, in calls.ToGroup[api.GroupChange]) (api.Group, error) {
+			if w := in.Body.Weight; w != nil {
+				if err := checkWeight(*w); err != nil {
+					return api.Group{}, err
+				}
+			}
 			return b.ChangeGroup(ctx, in.Group, in.Body)
 		}),
 		answering(calls.DecideGroup, func(ctx context.Context, in calls.ToGroup[api.GroupAct]) (api.GroupDecision, error) {
@@ -45,4 +65,11 @@ func groupRoutes(b Backend) []*route {
 			return b.ExplainLag(ctx, in.Group)
 		}),
 	}
+}
+
+func checkWeight(w int) error {
+	if w < 1 || w > api.WeightMax {
+		return api.At("weight", fmt.Errorf("%w: a weight of %d: want 1 to %d", api.ErrInvalid, w, api.WeightMax))
+	}
+	return nil
 }

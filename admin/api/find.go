@@ -1,6 +1,10 @@
 package api
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/weirstor/weir/admin/shell"
+)
 
 // Called reports whether name is the group's name, its UUID, or GATEWAY/NAME.
 func (g Group) Called(name string) bool {
@@ -39,4 +43,13 @@ func (g Group) Has(v Volume) bool {
 		return v.GroupID == g.ID
 	}
 	return v.Group == g.Name
+}
+
+// GroupArgument is what follows a command that is printed for a group: a space and its name; nothing for main, which needs none
+// where it is alone, and is asked for elsewhere.
+func GroupArgument(name string) string {
+	if name == DefaultGroup || name == "" {
+		return ""
+	}
+	return " " + shell.Word(name)
 }

@@ -89,7 +89,7 @@ type GroupAct struct {
 	Disks map[string]string `json:"disks,omitempty" doc:"restore: by volume, absolute path of the disk that becomes the volume as it is, such as one that a migration promoted; how it differs from the newest point is sent. Absent: the volumes are filled from the cluster"`
 }
 
-// GroupDecision is what was decided. The gateway starts anew with it.
+// GroupDecision is what was decided. The group is opened anew with it.
 type GroupDecision struct {
 	Act   string `json:"act"`
 	Group string `json:"group" doc:"UUID of the cluster's group"`

@@ -5,7 +5,7 @@ type Volume struct {
 	Name      string       `json:"name"`
 	ID        string       `json:"id"`
 	Group     string       `json:"group" doc:"name of the consistency group"`
-	GroupID   string       `json:"group_id,omitempty" doc:"at a provider, where groups may share a name"`
+	GroupID   string       `json:"group_id,omitempty" doc:"UUID of the group; at a provider groups may share a name"`
 	Size      int64        `json:"size"`
 	BlockSize int          `json:"block_size" enum:"512,4096"`
 	Writes    string       `json:"writes,omitempty" enum:"stable,cached" doc:"when a plain write is answered: on the gateway's stable storage, or in its memory"`

@@ -14,11 +14,17 @@ var (
 	GetGroup = declare[OfGroup, api.Group]("getGroup", "GET /groups/{group}", Spec{
 		Summary: "One consistency group"})
 
+	CreateGroup = declare[With[api.GroupCreate], api.Group]("createGroup", "POST /groups", Spec{
+		Summary: "Make a group, for one server or for several that belong together", Status: http.StatusCreated})
+
+	DeleteGroup = declare[OfGroup, None]("deleteGroup", "DELETE /groups/{group}", Spec{
+		Summary: "Remove a group that has no volumes, or is read-only, from the gateway; its points stay at the provider", State: groupState})
+
 	ChangeGroup = declare[ToGroup[api.GroupChange], api.Group]("changeGroup", "PATCH /groups/{group}", Spec{
 		Summary: "Change how a group works; it lasts over restarts", State: groupState})
 
 	DecideGroup = declare[ToGroup[api.GroupAct], api.GroupDecision]("decideGroup", "POST /groups/{group}/act", Spec{
-		Summary: "Decide about a group that is read-only: restore, takeover or overwrite; the gateway starts anew with it",
+		Summary: "Decide about a group that is read-only: restore, takeover or overwrite; the group is opened anew with it",
 		Role:    Admin, Status: http.StatusAccepted, State: historyState})
 
 	SetGroupMode = declare[ToGroup[api.GroupMode], api.GroupMode]("setGroupMode", "PUT /groups/{group}/mode", Spec{

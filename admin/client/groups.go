@@ -12,7 +12,7 @@ func (c *Client) ChangeGroup(ctx context.Context, group string, change api.Group
 	return Do(ctx, c, calls.ChangeGroup, calls.ToGroup[api.GroupChange]{Group: group, Body: change})
 }
 
-// DecideGroup decides about a group that is read-only. The gateway starts anew with the decision: the next calls may
+// DecideGroup decides about a group that is read-only. It is opened anew with the decision: calls about it may
 // fail until it is back.
 func (c *Client) DecideGroup(ctx context.Context, group string, act api.GroupAct) (api.GroupDecision, error) {
 	return Do(ctx, c, calls.DecideGroup, calls.ToGroup[api.GroupAct]{Group: group, Body: act})

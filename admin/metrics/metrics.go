@@ -97,7 +97,7 @@ var allMetrics = []*metric{
 	storeBytesMetric, storePacksMetric, storeBlockMetric, storeWroteMetric,
 	bucketBytesMetric, bucketErrorsMetric, bucketLatencyMetric, bucketHitsMetric, bucketCacheMetric, bucketStoredMetric, bucketObjectsMetric,
 	bucketWaitingMetric, bucketUpMetric, storedMetric, quotaMetric,
-	providerMetric, silentMetric, unheardMetric, pointAgeMetric,
+	providerMetric, silentMetric, unheardMetric, pointAgeMetric, standingMetric, weightMetric, memberMetric,
 }
 
 // expose adds the samples of one status to e.
@@ -108,9 +108,9 @@ func expose(e *exposition, st api.Status) {
 		out.gauge(healthMetric, truth(st.Health.State == state), state)
 	}
 	if st.Role == api.RoleProvider {
-		out.provider(st.Groups, st.Volumes)
+		out.provider(st.Glances(), st.Volumes)
 	} else {
-		out.source(st.Groups, st.Volumes)
+		out.source(st.Glances(), st.Volumes)
 	}
 	for _, g := range st.Groups {
 		out.contact(g)
@@ -140,14 +140,14 @@ func (s samples) gauge(m *metric, v float64, labels ...string) { s.add(m, v, lab
 func (s samples) counter(m *metric, v uint64, labels ...string) { s.add(m, float64(v), labels...) }
 
 // source adds what a gateway knows of its groups and volumes.
-func (s samples) source(groups []api.Group, volumes []api.Volume) {
+func (s samples) source(groups []api.Glance, volumes []api.Volume) {
 	for _, v := range volumes {
 		s.volume(v)
 		s.hosts(v)
 	}
 	for _, g := range groups {
 		s.group(g)
-		s.replication(g)
+		s.replication(g.Group)
 	}
 }
 
@@ -171,6 +171,7 @@ func (s samples) hosts(v api.Volume) {
 }
 
 func (s samples) volume(v api.Volume) {
+	s.gauge(memberMetric, 1, v.Name, v.Group)
 	s.gauge(sizeMetric, float64(v.Size), v.Name)
 	for i, c := range v.Chunks {
 		s.counter(bytesMetric, c.Bytes, v.Name, c.Class, c.Encoding)
@@ -188,7 +189,8 @@ func (s samples) volume(v api.Volume) {
 	}
 }
 
-func (s samples) group(g api.Group) {
+func (s samples) group(g api.Glance) {
+	s.standing(g.Name, g.Standing)
 	s.gauge(pointMetric, float64(g.Committed.End), g.Name)
 	s.gauge(lagMetric, unlessUnknown(g.LagSeconds, g.LagUnknown), g.Name)
 	s.quota(g.Name, g.Quota)
@@ -196,6 +198,7 @@ func (s samples) group(g api.Group) {
 
 // replication adds what only the gateway of a group knows.
 func (s samples) replication(g api.Group) {
+	s.gauge(weightMetric, float64(g.Weight), g.Name)
 	s.counter(sealedMetric, g.Sealed, g.Name)
 	s.gauge(pendingMetric, float64(g.Pending.Epochs), g.Name)
 	s.gauge(pendingBMetric, float64(g.Pending.Bytes), g.Name)

@@ -4,7 +4,7 @@ import "github.com/weirstor/weir/admin/api"
 
 // provider adds what a provider knows of groups and volumes. Those of several gateways meet there, and Prometheus takes only one
 // sample for a set of labels: a name that is shared gives way to a longer one.
-func (s samples) provider(groups []api.Group, volumes []api.Volume) {
+func (s samples) provider(groups []api.Glance, volumes []api.Volume) {
 	names, fullNames := make(map[string]int), make(map[string]int)
 	for _, g := range groups {
 		names[g.Name]++
@@ -27,8 +27,8 @@ func (s samples) provider(groups []api.Group, volumes []api.Volume) {
 		names[v.Name]++
 	}
 	for _, v := range volumes {
-		if names[v.Name] > 1 {
-			v.Name = labels[v.GroupID] + "/" + v.Name
+		if v.Group = labels[v.GroupID]; names[v.Name] > 1 {
+			v.Name = v.Group + "/" + v.Name
 		}
 		s.volume(v)
 	}

@@ -1,7 +1,7 @@
 // Package web is the face of a running Weir for people: the pages that a browser shows, without a build step.
 //
 //	pages      one Go file for each (overview.go, volume.go, …): what it reads and the model that its template shows
-//	templates  one HTML file for each page, layout.html around all of them, parts.html for what several share
+//	templates  one HTML file for each page, layout.html around all of them, *parts.html for what several share
 //	assets     style, scripts of our own, and in assets/vendor the two libraries as they were published
 //
 // A page is a fixed frame with parts in it. A part is a piece of HTML with an id of its own that is replaced when it has

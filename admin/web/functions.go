@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 )
 
 var classOrder = [5]string{"MetadataOnly", "SmallData", "MediumData", "LargeData", "ZeroBlock"}
@@ -39,6 +40,9 @@ func (s *Site) functions() template.FuncMap {
 		"changes":       changesOf,
 		"path":          url.PathEscape,
 		"ref":           groupRef,
+		"mark":          standingMark,
+		"some":          someNames,
+		"word":          shell.Word,
 		"query":         url.QueryEscape,
 		"join":          strings.Join,
 		"add":           func(a, b float64) float64 { return a + b },
@@ -51,7 +55,7 @@ func (s *Site) functions() template.FuncMap {
 	}
 }
 
-// groupRef names a group in a path. At a provider that takes its ID: each gateway's group has the same name.
+// groupRef names a group in a path. At a provider that takes its ID: groups of several gateways may have one name.
 func groupRef(g api.Group) string {
 	if g.Gateway != nil {
 		return g.ID

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 )
 
 func (s *Site) migrationsPage() *page {
@@ -15,11 +16,11 @@ func (s *Site) migrationsPage() *page {
 			v.title = "Move servers"
 			return nil
 		},
-		parts: func(ctx context.Context, v *visit) ([]part, error) {
-			var list []migrationView
-			for _, g := range groupViews(v) {
-				list = append(list, migrationOf(ctx, v, g))
-			}
+		parts: func(_ context.Context, v *visit) ([]part, error) {
+			order := []string{"fenced", "cutover", "following", "", "aborted", "done"}
+			list := slices.SortedStableFunc(slices.Values(v.status.Groups), func(a, b api.Group) int {
+				return slices.Index(order, a.Migration) - slices.Index(order, b.Migration)
+			})
 			return []part{{"migrations", "migrationlist", list}}, nil
 		}}
 }
@@ -27,7 +28,7 @@ func (s *Site) migrationsPage() *page {
 func (s *Site) migrationPage() *page {
 	return &page{path: "/groups/{group}/migration", file: "migration.html", nav: "migrations", role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
-			g, err := findGroup(v.status, v.http.PathValue("group"))
+			g, err := v.group()
 			v.title, v.model = "Move the servers of "+g.Name, g
 			return err
 		},
@@ -64,18 +65,22 @@ func migrationOf(ctx context.Context, v *visit, g groupView) migrationView {
 }
 
 func migrationParts(ctx context.Context, v *visit) ([]part, error) {
-	for _, g := range groupViews(v) {
-		if name := v.http.PathValue("group"); g.Name == name || g.ID == name {
-			m := migrationOf(ctx, v, g)
-			return []part{{"where", "where", m}, {"hint", "hint", m}, {"act", "act", actOf(m)}, {"steps", "steps", m}}, nil
-		}
+	g, err := v.group()
+	if err != nil {
+		return []part{{"gone", "gone", v.http.PathValue("group")}}, nil
 	}
-	return []part{{"gone", "gone", v.http.PathValue("group")}}, nil
+	m := migrationOf(ctx, v, groupViews(v, g)[0])
+	next := actOf(m)
+	if len(v.status.Groups) > 1 {
+		next.Argument = " " + shell.Word(g.Name)
+	}
+	return []part{{"where", "where", m}, {"hint", "hint", m}, {"act", "act", next}, {"steps", "steps", m}}, nil
 }
 
 // act is what a person can do next. It has no figures: a form in it is replaced only when there is something else to do.
 type act struct {
 	Group     string
+	Argument  string   // that names the group in commands
 	Lacking   []string // volumes that no disk follows
 	State     string   // of an active migration; empty when there is none
 	Disks     int

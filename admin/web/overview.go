@@ -20,7 +20,7 @@ func (s *Site) overviewPage() *page {
 // totals is the first line of the overview.
 type totals struct {
 	Lag          float64
-	Behind       int64
+	Waiting      int64
 	Link         float64
 	Host, Wire   uint64
 	Saved        float64 // percent
@@ -37,7 +37,7 @@ type totals struct {
 type groupView struct {
 	api.Group
 	Word    word
-	Behind  int64    // bytes
+	Waiting int64    // bytes
 	Link    float64  // bytes per second now
 	Writing float64  // bytes per second now
 	Saved   float64  // percent of what hosts wrote
@@ -45,6 +45,7 @@ type groupView struct {
 	Lag     *api.Lag // why it lags; nil when it is not, or on a provider
 	Vols    []volumeRow
 	Disks   []api.Disk
+	OwnPage bool   // it is shown on its own page
 	Outage  bool   // nothing is known of disks
 	Unused  string // the first volume, when no host has used any since the start
 }
@@ -65,20 +66,20 @@ type share struct {
 }
 
 func overviewParts(ctx context.Context, v *visit) ([]part, error) {
-	groups := groupViews(v)
+	groups := groupViews(v, v.status.Groups...)
 	parts := []part{{"health", "health", v.status.Health}, {"alerts", "alerts", besides(v.status.Health, firing(v.site.opt.Source.Alerts().Items))}}
 	if v.status.Role != api.RoleProvider { // it sees neither hosts nor the link
 		parts = append(parts, part{"totals", "totals", totalsOf(v, groups)})
 	}
-	for _, g := range groups {
-		if g.Gateway != nil {
-			parts = append(parts, part{"group-" + g.ID, "standbycard", g})
-			continue
+	if len(groups) > cardsMax {
+		parts = append(parts, part{"fleet", "fleet", fleetOf(v.status, urgent)})
+	} else {
+		for _, g := range groups {
+			unused := g.Name == api.DefaultGroup && len(g.Vols) == 0 && len(groups) > 1 && g.Word.Mark == "ok"
+			if !unused {
+				parts = append(parts, groupCard(ctx, v, "group-"+g.ID, g))
+			}
 		}
-		if lag, err := v.site.opt.Source.ExplainLag(ctx, g.ID); err == nil && lag.Behind && !g.CutOff {
-			g.Lag = &lag
-		}
-		parts = append(parts, part{"group-" + g.ID, "groupcard", g})
 	}
 	if len(groups) == 0 {
 		parts = append(parts, part{"nogroups", "nogroups", v.status})
@@ -87,27 +88,29 @@ func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 }
 
 // groupViews joins each group with its volumes, disks and rates.
-func groupViews(v *visit) []groupView {
+func groupViews(v *visit, groups ...api.Group) []groupView {
 	volumes, disks := map[string][]volumeRow{}, map[string][]api.Disk{}
 	groupOf := map[string]string{}
 	for _, x := range v.status.Volumes {
 		g := cmp.Or(x.GroupID, x.Group)
-		volumes[g] = append(volumes[g], volumeRow{x, v.site.history.volumeRate(x.ID, v.status.Now), sharesOf(x.Chunks)})
+		volumes[g] = append(volumes[g], volumeRow{Volume: x})
 		groupOf[x.ID] = g
 	}
 	for _, d := range v.status.Disks {
 		g := groupOf[d.VolumeID]
 		disks[g] = append(disks[g], d)
 	}
-	out := make([]groupView, 0, len(v.status.Groups))
-	for _, g := range v.status.Groups {
-		x := groupView{Group: g, Word: groupWord(g), Behind: g.Pending.Bytes + g.Pending.ActiveBytes,
+	out := make([]groupView, 0, len(groups))
+	for _, g := range groups {
+		x := groupView{Group: g, Word: groupWord(g), Waiting: g.Pending.Bytes + g.Pending.ActiveBytes,
 			Link: v.site.history.linkRate(g.ID), Saved: savedPercent(g.Wire.HostBytes, g.Wire.SentBytes),
 			Vols: slices.Concat(volumes[g.ID], volumes[g.Name]), Disks: slices.Concat(disks[g.ID], disks[g.Name]), Outage: v.status.Outage != nil}
 		if g.Log.BudgetBytes > 0 {
 			x.LogFill = 100 * float64(g.Log.UsedBytes) / float64(g.Log.BudgetBytes)
 		}
-		for i, w := range x.Vols {
+		for i := range x.Vols {
+			w := &x.Vols[i]
+			w.Now, w.Shares = v.site.history.volumeRate(w.ID, v.status.Now), sharesOf(w.Chunks)
 			x.Writing += float64(w.Now.Written)
 			if i == 0 && !g.Moved {
 				x.Unused = w.Name
@@ -126,7 +129,7 @@ func totalsOf(v *visit, groups []groupView) totals {
 	for _, g := range groups {
 		t.Host += g.Wire.HostBytes
 		t.Wire += g.Wire.SentBytes
-		t.Behind += g.Behind
+		t.Waiting += g.Waiting
 		t.Link += g.Link
 		t.Overflow, t.CutOff = t.Overflow || g.Rates.Overflow, t.CutOff || g.CutOff
 		if g.LagSeconds > t.Lag {

@@ -4,7 +4,7 @@ package web
 func (s *Site) allPages() []*page {
 	return []*page{
 		s.overviewPage(), s.volumesPage(), s.volumePage(), s.topFilesFragment(),
-		s.groupsPage(), s.pointsPage(), s.olderFragment(), s.diffFragment(), s.pointPage(), s.filesPage(),
+		s.groupsPage(), s.groupPage(), s.groupSettingsPage(), s.olderFragment(), s.diffFragment(), s.pointPage(), s.filesPage(),
 		s.clusterPage(), s.migrationsPage(), s.migrationPage(), s.jobsPage(), s.eventsPage(), s.auditPage(), s.olderAudit(),
 		s.settingsPage(), s.failoverPage(),
 	}

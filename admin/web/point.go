@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,6 +24,8 @@ func (s *Site) pointPage() *page {
 type pointView struct {
 	api.Snapshot
 	Key    string // by which calls find it: its name, or its end
+	Ref    string // by which they find its group
+	Scope  string // stands before the name of a volume in commands, where that alone may mean another group
 	Rows   []pointVolume
 	Clones []api.Clone
 }
@@ -46,7 +49,12 @@ func pointOf(ctx context.Context, v *visit) (pointView, error) {
 	if err != nil {
 		return view, err
 	}
-	view.Snapshot = p
+	view.Snapshot, view.Ref = p, p.Group
+	if g, err := v.group(); err == nil && g.Gateway != nil {
+		view.Ref, view.Scope = g.ID, v.status.NameOf(g)+"/"
+	} else if err == nil && slices.ContainsFunc(p.Volumes, func(x api.SnapshotVolume) bool { return !slices.Contains(g.Volumes, x.Name) }) {
+		view.Scope = g.Name + "/"
+	}
 	for _, x := range p.Volumes {
 		view.Rows = append(view.Rows, pointVolume{x, sharesOf(x.Chunks)})
 	}

@@ -16,43 +16,9 @@ const (
 	diffFilesMax = 500
 )
 
-func (s *Site) groupsPage() *page {
-	return &page{path: "/groups", file: "groups.html", nav: "points", role: RoleViewer,
-		open: func(_ context.Context, v *visit) error {
-			v.title = "Recovery points"
-			return nil
-		},
-		parts: func(_ context.Context, v *visit) ([]part, error) {
-			return []part{{"groups", "grouplist", groupViews(v)}}, nil
-		}}
-}
-
-func (s *Site) pointsPage() *page {
-	return &page{path: "/groups/{group}", file: "points.html", nav: "points", role: RoleViewer, open: openPoints, parts: pointsParts}
-}
-
-func findGroup(st api.Status, name string) (api.Group, error) {
-	for _, g := range st.Groups {
-		if g.Name == name || g.ID == name {
-			return g, nil
-		}
-	}
-	return api.Group{}, api.Advise(fmt.Errorf("%w: group %q", api.ErrNotFound, name), "the overview says which there are")
-}
-
-func openPoints(_ context.Context, v *visit) error {
-	g, err := findGroup(v.status, v.http.PathValue("group"))
-	if err != nil {
-		return err
-	}
-	v.title, v.model = "Recovery points of "+g.FullName(), g
-	return nil
-}
-
 // pointsView is what is live on the page of a group's points.
 type pointsView struct {
 	Group    api.Group
-	Word     word
 	All      int
 	Named    int
 	Problem  *api.Problem // why there is no list
@@ -64,12 +30,8 @@ type pointsView struct {
 	Operator bool
 }
 
-func pointsParts(ctx context.Context, v *visit) ([]part, error) {
-	g, err := findGroup(v.status, v.http.PathValue("group"))
-	if err != nil {
-		return []part{{"gone", "gone", v.http.PathValue("group")}}, nil
-	}
-	view := pointsView{Group: g, Word: groupWord(g), Operator: v.viewer.MayOperate(), Outage: v.status.Outage}
+func pointsParts(ctx context.Context, v *visit, g api.Group) []part {
+	view := pointsView{Group: g, Operator: v.viewer.MayOperate(), Outage: v.status.Outage}
 	points, err := remember(v, "points", pointsEvery, func() (p pointsView, err error) {
 		if o := view.Outage; o.Unreached() { // asking would delay the page
 			return p, api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, o.Text()), api.OutageAction)
@@ -94,7 +56,7 @@ func pointsParts(ctx context.Context, v *visit) ([]part, error) {
 			view.Clones = append(view.Clones, c)
 		}
 	}
-	return []part{{"line", "timeline", view}, {"points", "pointlist", view}, {"clones", "clonelist", view}}, nil
+	return []part{{"line", "timeline", view}, {"points", "pointlist", view}, {"clones", "clonelist", view}}
 }
 
 // pageOf returns the newest points before a number, 0 for all, and the number from which an older page goes on.
@@ -110,7 +72,7 @@ func (s *Site) pageOf(ctx context.Context, g api.Group, before uint64) (rows []a
 func (s *Site) olderFragment() *page {
 	return &page{path: "/groups/{group}/older", file: "older.html", nav: "points", role: RoleViewer, fragment: true,
 		open: func(ctx context.Context, v *visit) error {
-			g, err := findGroup(v.status, v.http.PathValue("group"))
+			g, err := v.group()
 			if err != nil {
 				return err
 			}

@@ -2,6 +2,7 @@ package web
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -17,8 +18,18 @@ func (s *Site) settingsPage() *page {
 		}}
 }
 
+func (s *Site) groupSettingsPage() *page {
+	return &page{path: "/groups/{group}/settings", file: "settings.html", nav: "points", role: RoleViewer, parts: settingsParts,
+		open: func(ctx context.Context, v *visit) error {
+			g, err := v.group()
+			v.title, v.model = "Settings of "+g.FullName(), settingsOf(ctx, v)
+			return err
+		}}
+}
+
 // settingsView is what can be set.
 type settingsView struct {
+	OfGroup bool // the page is one group's, without what concerns the system
 	Volumes []volumeSetting
 	Groups  []groupSetting
 	Locks   bool // are set here
@@ -35,16 +46,35 @@ type groupSetting struct {
 	Known bool // the rule
 }
 
+// Zone is the time zone that the group's limit was given; "" for the machine's, which comes in words.
+func (g groupSetting) Zone() string {
+	if g.Limit == nil || strings.Contains(g.Limit.Zone, " ") {
+		return ""
+	}
+	return g.Limit.Zone
+}
+
 func settingsOf(ctx context.Context, v *visit) settingsView {
 	src := v.site.opt.Source
 	view := settingsView{Alerts: src.Alerts(), Locks: v.status.Role != api.RoleGateway}
+	var groups []api.Group // each costs a question to the cluster, so several are never on one page
+	if view.OfGroup = v.http.PathValue("group") != ""; view.OfGroup {
+		if g, err := v.group(); err == nil {
+			groups = []api.Group{g}
+		}
+	} else if len(v.status.Groups) == 1 {
+		groups = v.status.Groups
+	}
 	for _, x := range v.status.Volumes {
+		if len(groups) == 0 || !groups[0].Has(x) {
+			continue
+		}
 		p, err := remember(v, "packaging "+x.ID, settingsEvery, func() (api.Packaging, error) { return src.Packaging(ctx, x.Name) })
 		if err == nil { // a provider packages nothing
 			view.Volumes = append(view.Volumes, volumeSetting{x.ID, x.Name, p.Sensitivity})
 		}
 	}
-	for _, g := range v.status.Groups {
+	for _, g := range groups {
 		plan, err := remember(v, "retention "+g.ID, settingsEvery, func() (api.RetentionPlan, error) { return src.Retention(ctx, g.ID) })
 		view.Groups = append(view.Groups, groupSetting{g, plan.Retention, err == nil})
 	}
@@ -75,6 +105,9 @@ func settingsParts(ctx context.Context, v *visit) ([]part, error) {
 		}
 		parts = append(parts, part{known + g.ID, "rulenow", g}, part{"mode-of-" + g.ID, "modenow", g}, part{"quota-of-" + g.ID, "quotanow", g},
 			part{"lock-of-" + g.ID, "locknow", g})
+	}
+	if view.OfGroup {
+		return parts, nil
 	}
 	parts = append(parts, part{"alerts", "alertsnow", view.Alerts})
 	if v.viewer.MayAdminister() {

@@ -18,6 +18,7 @@ var inline = regexp.MustCompile(`<style|\sstyle=|\son[a-z]+=|javascript:|<script
 
 func TestPages(t *testing.T) {
 	st := manyGroups(3)
+	st.Groups[1].Migration, st.Groups[2].Migration = "following", "fenced"
 	st.Store = &api.Store{DiskBytes: 100 << 30, FreeBytes: 25 << 30}
 	st.Cluster = &api.Cluster{Leader: "p1", Nodes: []api.Node{{Name: "p1", Leader: true, Voter: true, Reachable: true}, {Name: "p2", Voter: true}, {Name: "p3", Reachable: true}}}
 	st.Cluster.Faults = []api.ClusterFault{{Kind: api.FaultNodeDown, Node: "p2", Action: "weir cluster replace p2"}}
@@ -50,7 +51,8 @@ func TestPages(t *testing.T) {
 		{"/groups/g0/migration", []string{"Begin the move"}},
 		{"/groups/g1/migration", []string{"Cut over", "Abort the move", "The destination follows", "In a cutover now writes wait", "0.2 to 0.5 s", "hook quiesce: not known yet"}},
 		{"/groups/g2/migration", []string{"Finish the cutover", "the hook failed"}},
-		{"/settings", []string{"2,718 KiB", "how far a group lags", "eve", `name="retention.keep_daily"`, `name="quota_bytes"`}},
+		{"/settings", []string{"how far a group lags", "eve"}},
+		{"/groups/g1/settings", []string{"2,718 KiB", `name="weight"`, `name="retention.keep_daily"`, `name="quota_bytes"`}},
 		{"/audit", []string{"createVolume", "not allowed", "before=5"}},
 		{"/audit/older?before=5", []string{"/before/5"}},
 		{"/events", []string{"first", "warning"}},
@@ -98,7 +100,7 @@ func TestMoveLacksDisk(t *testing.T) {
 func TestRolesAndEmptyStates(t *testing.T) {
 	f := &fake{viewer: Viewer{Name: "eve", Role: RoleViewer, CSRF: "tok"}, status: manyGroups(1)}
 	site := newSite(t, f)
-	for _, path := range []string{"/", "/volumes", "/volumes/vm0", "/groups/g0", "/groups/g0/points/9990", "/events", "/cluster", "/jobs", "/migrations", "/groups/g1/migration", "/settings"} {
+	for _, path := range []string{"/", "/volumes", "/volumes/vm0", "/groups/g0", "/groups/g0/points/9990", "/events", "/cluster", "/jobs", "/migrations", "/groups/g1/migration", "/settings", "/groups", "/groups/g0/settings"} {
 		body := get(t, site, path).Body.String()
 		if strings.Contains(body, "data-call") || !strings.Contains(body, `<meta name="csrf" content="tok">`) || !strings.Contains(body, "eve") {
 			t.Errorf("%s: a viewer is shown a form, or not who is logged in", path)

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// standbyWord says how a group is as a provider knows it. It is in step only while its gateway says so.
-func standbyWord(g api.Group) word {
+// providerWord says how a group is as a provider knows it. It is in step only while its gateway says so.
+func providerWord(g api.Group) word {
 	c := g.Gateway
 	contact := sentence(c.Text())
 	switch {
@@ -27,7 +27,7 @@ func standbyWord(g api.Group) word {
 		return stalledWord(g)
 	case g.LagUnknown:
 		return word{"busy", contact + ", and does not tell the lag of this group", ""}
-	case g.LagSeconds > inStep:
+	case g.LagSeconds > api.InStepSeconds:
 		return word{"warn", spanText(g.LagSeconds) + " of lag at gateway " + c.Name, "The gateway's own page says why."}
 	}
 	return followWord(g)

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -14,15 +15,15 @@ import (
 func (s *Site) volumesPage() *page {
 	return &page{path: "/volumes", file: "volumes.html", nav: "volumes", role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
-			v.title = "Volumes"
+			v.title, v.model = "Volumes", cmp.Or(v.http.URL.Query().Get("group"), api.DefaultGroup)
 			return nil
 		},
 		parts: func(_ context.Context, v *visit) ([]part, error) {
 			if v.status.Role == api.RoleProvider {
-				return []part{{"volumes", "standbyvolumes", groupViews(v)}}, nil
+				return []part{{"volumes", "providervolumes", groupViews(v, v.status.Groups...)}}, nil
 			}
 			var rows []volumeRow
-			for _, g := range groupViews(v) {
+			for _, g := range groupViews(v, v.status.Groups...) {
 				rows = append(rows, g.Vols...)
 			}
 			return []part{{"volumes", "volumelist", rows}}, nil
@@ -84,9 +85,9 @@ func volumeParts(ctx context.Context, v *visit) ([]part, error) {
 		return []part{{"gone", "gone", name}}, nil // the reader learns that it was deleted
 	}
 	view := volumeView{volumeRow: volumeRow{x, v.site.history.volumeRate(x.ID, v.status.Now), sharesOf(x.Chunks)}}
-	for _, g := range groupViews(v) {
-		if g.ID == x.GroupID || x.GroupID == "" && g.Name == x.Group {
-			view.Group = g
+	for _, g := range v.status.Groups {
+		if g.Has(x) {
+			view.Group = groupViews(v, g)[0]
 		}
 	}
 	for _, d := range v.status.Disks {

@@ -14,12 +14,11 @@ type word struct {
 	Todo string // what a person can do about it; empty when there is nothing
 }
 
-// inStep is the lag, in seconds, up to which a group counts as following without delay.
-const inStep = 5
-
 // groupWord says how a group is.
 func groupWord(g api.Group) word {
 	switch {
+	case g.Health.State == api.HealthFailed, g.Health.State == api.HealthStarting && g.Deciding == "":
+		return healthWord(g.Health)
 	case g.Deciding != "":
 		text := "A decision is being carried out: " + g.Deciding
 		if p := g.DecidingProgress; p != nil && p.Total > 0 {
@@ -31,7 +30,7 @@ func groupWord(g api.Group) word {
 	case g.Moved:
 		return word{"ok", "Moved: its servers run elsewhere", "Now " + api.MovedAction + "."}
 	case g.Gateway != nil:
-		return standbyWord(g)
+		return providerWord(g)
 	case len(g.Choices) > 0 || g.Replication == "blocked":
 		return word{"bad", "Waiting for you: this history and the cluster's have parted", "Compare both sides, then choose which is right with weir group restore or weir group overwrite."}
 	case g.Replication == "fenced":
@@ -52,6 +51,8 @@ func groupWord(g api.Group) word {
 		return word{"warn", "Resync: the log ran full, changed ranges are sent instead of epochs", "The last point stays usable. It ends by itself once the link keeps up."}
 	case g.StalledDisks > 0:
 		return stalledWord(g)
+	case g.Health.State == api.HealthDegraded:
+		return healthWord(g.Health)
 	}
 	return followWord(g)
 }
@@ -59,11 +60,11 @@ func groupWord(g api.Group) word {
 // followWord says how a group that is replicated keeps up.
 func followWord(g api.Group) word {
 	switch waiting := g.Pending.Bytes + g.Pending.ActiveBytes; {
-	case g.LagSeconds <= inStep && g.Committed.End == 0 && waiting == 0:
+	case g.LagSeconds <= api.InStepSeconds && g.Committed.End == 0 && waiting == 0:
 		return word{"ok", "Ready: nothing was written yet", ""}
 	case g.LagSeconds <= 0 && waiting == 0:
 		return word{"ok", "In step: the providers have every write", ""}
-	case g.LagSeconds <= inStep:
+	case g.LagSeconds <= api.InStepSeconds:
 		return word{"ok", "Following closely", ""}
 	case g.Rates.CatchUp > 0:
 		return word{"busy", "Catching up, about " + spanText(g.Rates.CatchUp) + " left", ""}

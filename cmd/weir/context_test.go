@@ -20,4 +20,5 @@ func where(ts *testscript.TestScript, neg bool, args []string) {
 	var a api.Addresses
 	ts.Check(json.Unmarshal(b, &a))
 	ts.Setenv(args[1], strings.TrimPrefix(a.Admin, "http://"))
+	ts.Setenv(args[1]+"_PROVIDER", a.Provider)
 }

@@ -40,11 +40,11 @@ func (f *daemonFlags) common(c *cobra.Command) {
 func (f *daemonFlags) gateway(c *cobra.Command) {
 	p := c.Flags()
 	p.StringVar(&f.flags.Name, "name", "", "name of the gateway (default: that in its certificate)")
-	p.StringArrayVar(&f.volumes, "volume", nil, "volume `NAME:SIZE` to open, made when it is not there; may be repeated")
+	p.StringArrayVar(&f.volumes, "volume", nil, "volume `[GROUP/]NAME:SIZE` to open, made with its group when it is not there; may be repeated")
 	p.StringArrayVar(&f.disks, "disk", nil, "disk `VOLUME:KIND:PLACE` that follows a volume; kinds raw, block, nbd; may be repeated")
 	p.Var(&f.flags.Epoch, "epoch", "seal an epoch after this time")
 	p.Var(&f.flags.EpochBytes, "epoch-bytes", "seal an epoch after so many bytes")
-	p.Var(&f.flags.LogBudget, "log-budget", "size of the write log of the group")
+	p.Var(&f.flags.LogBudget, "log-budget", "size of the write logs of all groups together")
 	p.Var(&f.flags.Replication, "replication", "on or off")
 	p.Var(&f.flags.Writes, "writes", "when writes are answered: stable (on stable storage) or cached (fast); weir volume writes overrides it")
 	p.StringVar(&f.flags.Limit, "limit", "", "limit of the link by `SCHEDULE`, such as \"08:00-18:00 mon-fri 20Mbit; else unlimited\"; weir group limit overrides it")
@@ -190,7 +190,7 @@ func prefixed(prefix, s string) string {
 func upCommand() *cobra.Command {
 	f := &daemonFlags{flags: config.Default()}
 	c := &cobra.Command{
-		Use:   "up --data DIR [--volume NAME:SIZE]... [--disk VOLUME:KIND:PLACE]...",
+		Use:   "up --data DIR [--volume [GROUP/]NAME:SIZE]... [--disk VOLUME:KIND:PLACE]...",
 		Short: "Gateway and one-node provider in one process, until SIGTERM",
 		Long:  "Runs a gateway and a provider cluster of one node in one process. What exists already is opened, not made again.",
 		Args:  cobra.NoArgs,

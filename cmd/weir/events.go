@@ -6,10 +6,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
 )
 
 func eventsCommand() *cobra.Command {
 	r := &remote{}
+	var group string
 	c := &cobra.Command{
 		Use:   "events",
 		Short: "Follow what happens, until interrupted",
@@ -20,8 +23,18 @@ func eventsCommand() *cobra.Command {
 				return err
 			}
 			defer d.Close()
+			if group != "" {
+				g, err := client.Do(c.Context(), d, calls.GetGroup, calls.OfGroup{Group: group})
+				if err != nil {
+					return err
+				}
+				group = g.Name
+			}
 			var printErr error
 			err = d.Events(c.Context(), func(e api.Event) {
+				if group != "" && e.Group != group {
+					return
+				}
 				printErr = printEither(c, r.json, e, func(p *printer) {
 					p.line("%s %s %s: %s", when(e.Time), strings.ToUpper(e.Level), e.Kind, e.Text)
 				})
@@ -33,5 +46,6 @@ func eventsCommand() *cobra.Command {
 		},
 	}
 	r.flags(c)
+	c.Flags().StringVar(&group, "group", "", "only what concerns this `GROUP`")
 	return c
 }

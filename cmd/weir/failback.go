@@ -75,6 +75,10 @@ func (in failbackFlags) run(c *cobra.Command, r *remote, d *client.Client, group
 	if err != nil {
 		return failbackDone{}, err
 	}
+	g, err := before.Group(group)
+	if err != nil {
+		return failbackDone{}, err
+	}
 	f, err := d.StartFailback(ctx, group, api.FailbackStart{Lost: in.lost})
 	if err != nil || in.background {
 		return failbackDone{Failback: &f}, err
@@ -86,7 +90,7 @@ func (in failbackFlags) run(c *cobra.Command, r *remote, d *client.Client, group
 	}
 	b := newBar(c.ErrOrStderr(), r.json)
 	defer b.close()
-	w := &returning{here: d, there: from, group: group, name: before.Node, started: before.Started, say: func(p api.Progress, what string) {
+	w := &returning{here: d, there: from, group: group, name: before.Node, before: openingOf(before, g), say: func(p api.Progress, what string) {
 		switch {
 		case what != "" && !r.json:
 			b.close()
@@ -137,7 +141,7 @@ type returning struct {
 	name        string // of the gateway that the group comes back to
 	say         func(p api.Progress, what string)
 
-	started time.Time // of the gateway that the group comes back to, at first
+	before opening // of the group at that gateway
 
 	told  string    // what the user was told last
 	asked time.Time // when the handover began
@@ -164,7 +168,7 @@ func (w *returning) wait(ctx context.Context, f api.Failback) (failbackDone, err
 		case <-tick.C:
 		}
 	}
-	g, err := carriedOut(ctx, w.here, w.started, api.GroupDecision{Act: api.ActRestore, Group: w.state.Group}, func(s stage) { w.tell(s.what) })
+	g, err := carriedOut(ctx, w.here, w.before, api.GroupDecision{Act: api.ActRestore, Group: w.state.Group}, func(s stage) { w.tell(s.what) })
 	out := failbackDone{Failback: &w.state, Group: &g}
 	if !w.asked.IsZero() {
 		out.Downtime = time.Since(w.asked).Seconds()
@@ -172,7 +176,7 @@ func (w *returning) wait(ctx context.Context, f api.Failback) (failbackDone, err
 	return out, err
 }
 
-// look does what is to be done now; gone: the gateway starts anew, or has done so.
+// look does what is to be done now; gone: the group is being opened anew, or was.
 func (w *returning) look(ctx context.Context) (gone bool, err error) {
 	f, err := w.here.Failback(ctx, w.group)
 	switch {
@@ -180,7 +184,7 @@ func (w *returning) look(ctx context.Context) (gone bool, err error) {
 		return true, nil
 	case errors.Is(err, api.ErrNotFound):
 		st, serr := w.here.Status(ctx)
-		if serr == nil && !st.Started.After(w.started) {
+		if serr == nil && w.before.lasts(st) {
 			return false, fmt.Errorf("%w: the failback was stopped", api.ErrConflict)
 		}
 		return true, nil
@@ -211,7 +215,8 @@ func (w *returning) following(ctx context.Context, f api.Failback) error {
 		return api.Advise(fmt.Errorf("%w: gateway %s has taken the group that %s handed over", api.ErrConflict, f.Holder, w.asks),
 			"this gateway follows it now; give the command again with the address of %s", f.Holder)
 	case w.there == nil:
-		w.tell(fmt.Sprintf("following gateway %s; when the server may stop, run there: weir migrate start --handover, weir migrate cutover", f.Holder))
+		w.tell(fmt.Sprintf("following gateway %s; when the server may stop, run there: weir migrate start%s --handover, weir migrate cutover%[2]s",
+			f.Holder, api.GroupArgument(w.before.group)))
 	case w.asked.IsZero() && f.Rounds > 0:
 		w.tell("gateway " + f.Holder + " hands the group over")
 		w.asked, w.asks = time.Now(), f.Holder

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
 )
 
 // chosenGroup returns the group that a command is for: the one in args, which is empty or has one, or in --group; else the only one.
@@ -68,4 +70,21 @@ func changeGroup(c *cobra.Command, d *client.Client, args []string, change api.G
 		return api.Group{}, err
 	}
 	return d.ChangeGroup(c.Context(), group, change)
+}
+
+var errVolumeOrGroup = fmt.Errorf("%w: give a volume or --group, not both", errUsage)
+
+// groupByVolume is chosenGroup for a command whose argument is a volume.
+func groupByVolume(c *cobra.Command, d *client.Client, args []string) (string, error) {
+	switch {
+	case len(args) == 0:
+		return chosenGroup(c, d, nil)
+	case c.Flags().Changed("group"):
+		return "", errVolumeOrGroup
+	}
+	group, err := groupOfVolume(c.Context(), d, args[0], "")
+	if errors.Is(err, api.ErrNotFound) {
+		err = api.Advise(err, "if that is a group, write --group %s", shell.Word(args[0]))
+	}
+	return group, err
 }

@@ -5,14 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
 	"path/filepath"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 )
 
@@ -25,6 +24,7 @@ type importing struct {
 }
 
 func (i *importing) flags(c *cobra.Command) {
+	c.Flags().String("group", "", "`GROUP` of the volume, which can also be written GROUP/NAME (default: main)")
 	c.Flags().StringVar(&i.format, "format", "", "of the image, as QEMU calls it: qcow2, vmdk, vdi, vhdx, vpc and others; raw takes the file as it is (default: found out)")
 	c.Flags().BoolVar(&i.others, "with-backing", false, "read the files too that the image names, such as a backing file: only of images that you trust")
 	c.Flags().BoolVar(&i.background, "background", false, "print the job instead of waiting for it")
@@ -52,16 +52,19 @@ func (i *importing) run(c *cobra.Command, r *remote, name, source string) error 
 			return err
 		}
 	}
-	q := url.Values{"source": {source}, "block_size": {strconv.Itoa(i.blockSize)}}
-	if i.format != "" {
-		q.Set("format", i.format)
+	group, name, err := newVolume(c, name)
+	if err != nil {
+		return err
 	}
-	if i.others {
-		q.Set("others", "true")
-	}
+	in := calls.ImportVolumeIn{Volume: name, VolumeImport: api.VolumeImport{Source: source, Format: i.format, Others: i.others, BlockSize: i.blockSize, Group: group}}
 	var j api.Job
-	err := r.do(func(d *client.Client) (err error) {
-		if j, err = d.Background(c.Context(), "import", name, q); err == nil && !i.background {
+	err = r.do(func(d *client.Client) (err error) {
+		if group != "" { // a daemon from before groups would overlook the parameter
+			if _, err := client.Do(c.Context(), d, calls.GetGroup, calls.OfGroup{Group: group}); err != nil {
+				return err
+			}
+		}
+		if j, err = client.Start(c.Context(), d, calls.ImportVolume, in); err == nil && !i.background {
 			err = i.wait(c, r, d, &j)
 		}
 		return err

@@ -53,7 +53,7 @@ func jobStart(r *remote) *cobra.Command {
 			return d.Background(c.Context(), args[0], of, q)
 		}, func(p *printer, j api.Job) { p.line("%s", j.ID) })}
 	for name, doc := range map[string]string{"from": "diff: the earlier point", "to": "diff: the later point (default: now)", "rate": "scrub: bytes per second",
-		"source": "import: NBD URI or path at the gateway"} {
+		"source": "import: NBD URI or path at the gateway", "group": "import: `GROUP` of the volume"} {
 		query[name] = c.Flags().String(name, "", doc)
 	}
 	return c

@@ -27,7 +27,8 @@ func migrateCommand() *cobra.Command {
 			"  abort    ends it; the disks go on following\n" +
 			"  failback brings a group back that was cut over and that another gateway goes on with: follows it, and takes it\n" +
 			"           when it is handed over\n\n" +
-			"Hooks are programs in DATA/hooks of the gateway: quiesce, resume, start. Until the source is fenced a cutover that\n" +
+			"Hooks are programs in DATA/hooks of the gateway: quiesce, resume, start; those of other groups than main are in\n" +
+			"DATA/hooks/groups/GROUP. Until the source is fenced a cutover that\n" +
 			"fails or is interrupted is undone, and the source goes on; from there on it is only finished, by the same command.",
 	}
 	r.flags(c)
@@ -97,6 +98,7 @@ func untilFollowing(ctx context.Context, d *client.Client, m api.Migration, b *b
 }
 
 func showMigration(p *printer, m api.Migration) {
+	group := api.GroupArgument(m.Group)
 	p.line("group %s: %s, since %s", m.Group, m.State, when(m.Started))
 	if m.Error != "" {
 		p.line("  %s", m.Error)
@@ -134,18 +136,18 @@ func showMigration(p *printer, m api.Migration) {
 	}
 	if m.Cutover != nil {
 		showTrial(p, m)
-		p.line("  move the servers with: weir migrate cutover")
+		p.line("  move the servers with: weir migrate cutover%s", group)
 	}
 	if m.State == "done" {
 		p.line("  writes waited %.2f s; the destination has everything up to point %s", m.Downtime, m.Point)
 		if !m.Handover {
-			p.line("  start the server there, on its disks: weir migrate domain prints the machine")
+			p.line("  start the server there, on its disks: weir migrate domain%s prints the machine", group)
 		}
 	}
 	if m.Protect != "" {
 		p.line("  nothing protects it there, until a gateway that reaches the disks goes on with them:")
 		p.line("    %s", m.Protect)
-		p.line("  the way back is then: weir migrate failback; or, giving up what it writes there: weir group takeover")
+		p.line("  the way back is then: weir migrate failback%s; or, giving up what it writes there: weir group takeover%[1]s", group)
 	}
 }
 

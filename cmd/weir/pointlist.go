@@ -31,12 +31,13 @@ func listSnapshotsCommand(r *remote) *cobra.Command {
 		Long: "Without --limit the list of a group ends at about 250,000 points times volumes. The standard error then says how to go on."}
 	c.Flags().Uint32Var(&l.limit, "limit", 0, "at most `N` points of a group")
 	c.Flags().Uint64Var(&l.before, "before", 0, "go on with the points before the one with this `NUMBER`")
+	c.Flags().String("group", "", groupHelp)
 	return c
 }
 
 // run lists the points of a volume's group, or of all groups.
 func (l *pointList) run(c *cobra.Command, d *client.Client, args []string) (all []api.Snapshot, err error) {
-	groups, err := groupsToList(c.Context(), d, args)
+	groups, err := groupsToList(c, d, args)
 	if err != nil {
 		return nil, err
 	}
@@ -53,12 +54,12 @@ func (l *pointList) run(c *cobra.Command, d *client.Client, args []string) (all 
 	return all, nil
 }
 
-func groupsToList(ctx context.Context, d *client.Client, args []string) (groups []string, err error) {
-	if len(args) == 1 {
-		group, err := groupOfVolume(ctx, d, args[0], "")
+func groupsToList(c *cobra.Command, d *client.Client, args []string) (groups []string, err error) {
+	if len(args) == 1 || c.Flags().Changed("group") {
+		group, err := groupByVolume(c, d, args)
 		return []string{group}, err
 	}
-	st, err := d.Status(ctx)
+	st, err := d.Status(c.Context())
 	for _, g := range st.Groups {
 		groups = append(groups, g.ID)
 	}

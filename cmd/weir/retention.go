@@ -16,12 +16,12 @@ func retentionCommand(r *remote) *cobra.Command {
 	var in api.RetentionSet
 	var week bool
 	c := &cobra.Command{
-		Use: "retention VOLUME", Short: "Show the retention rule of a volume's group, or set it", Args: cobra.ExactArgs(1),
+		Use: "retention [VOLUME]", Short: "Show the retention rule of a volume's group, or set it", Args: cobra.MaximumNArgs(1),
 		Long: "Without a --keep flag, shows the rule. With any, replaces the whole rule: what is not given is 0. All 0 keeps every\n" +
 			"point. A point stays if one part of the rule keeps it; named and locked points, the head, and points that a disk shows or that\n" +
 			"are served stay anyway. Hours, days, weeks (from Monday), months and years are those of UTC.",
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.RetentionPlan, error) {
-			group, err := groupOfVolume(c.Context(), d, args[0], "")
+			group, err := groupByVolume(c, d, args)
 			if err != nil {
 				return api.RetentionPlan{}, err
 			}
@@ -41,6 +41,7 @@ func retentionCommand(r *remote) *cobra.Command {
 		}, func(p *printer, plan api.RetentionPlan) { showRetention(p, plan, in.DryRun) }),
 	}
 	f := c.Flags()
+	f.String("group", "", groupHelp)
 	k := &in.Retention
 	f.Uint32Var(&k.Last, "keep-last", 0, "keep the newest `N` points")
 	f.Uint32Var(&k.Minutely, "keep-minutely", 0, "keep the newest point of each of the newest `N` minutes that have any")

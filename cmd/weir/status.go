@@ -63,8 +63,13 @@ func showStatus(p *printer, s api.Status) {
 	}
 	showStore(p, s.Store)
 	showFiring(p, s.Alerts)
-	for _, g := range s.Groups {
-		showGroup(p, g)
+	if len(s.Groups) > groupsInFull {
+		p.line("")
+		showGlances(p, s.Glances())
+	} else {
+		for _, g := range s.Groups {
+			showGroup(p, g)
+		}
 	}
 	if len(s.Volumes) > 0 {
 		p.line("")
@@ -89,6 +94,9 @@ func showStatus(p *printer, s api.Status) {
 		p.line("\nnext: %s", next)
 	}
 }
+
+// groupsInFull is how many groups a status describes; more get a row each.
+const groupsInFull = 3
 
 // firingShown bounds the alerts of a status, so that it stays on one screen.
 const firingShown = 3
@@ -164,14 +172,14 @@ func catchingUp(g api.Group) string {
 // nextStep says what a newcomer does next; "" when everything is set up.
 func nextStep(s api.Status) string {
 	for _, g := range s.Groups {
-		if e := g.Elsewhere; e != nil {
+		if e := g.Elsewhere; e != nil && (e.Holder == "" || len(s.Groups) == 1) {
 			return "group " + e.From + " was " + e.Text() + "; " + e.Action()
 		}
 	}
 	switch {
 	case s.Role == api.RoleProvider:
 		return ""
-	case len(s.Groups) > 0 && s.Groups[0].Moved:
+	case len(s.Groups) == 1 && s.Groups[0].Moved:
 		return "group " + s.Groups[0].Name + " was moved: " + api.MovedAction
 	case len(s.Volumes) == 0:
 		return "weir volume create NAME 10G"

@@ -8,18 +8,19 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/weirstor/weir/admin/api"
 )
 
 // part is one part of the status on a screen.
 type part struct {
-	lines []string
-	head  int    // lines that stay, such as the names of columns
-	least int    // lines below them that stay
-	rest  string // command that shows what is left out
-	left  int    // lines that are left out
+	lines  []string
+	head   int    // lines that stay, such as the names of columns
+	least  int    // lines below them that stay
+	rest   string // command that shows what is left out
+	favour int    // it keeps so many times the lines of other parts; 0: 1
+	left   int    // lines that are left out
 }
 
 // height is how many lines the part takes.
@@ -88,9 +89,9 @@ func showStatusWithin(p *printer, s api.Status, width, height int) {
 
 // tallest returns the part that has the most lines which can be left out; -1: there is none.
 func tallest(parts []part) int {
-	best, most := -1, 0
+	best, most := -1, 0.0
 	for i := range parts {
-		if n := len(parts[i].lines) - parts[i].head - parts[i].least; n > most {
+		if n := float64(len(parts[i].lines)-parts[i].head-parts[i].least) / float64(max(parts[i].favour, 1)); n > most {
 			best, most = i, n
 		}
 	}
@@ -110,7 +111,7 @@ func statusParts(s api.Status, width int) []part {
 				p.line("%s %s: %s", strings.ToUpper(a.Level), a.Rule, a.Text)
 			}
 		}), least: 1, rest: "weir alert list"},
-		groupPart(s.Groups),
+		groupPart(s),
 		{lines: rendered(func(p *printer) {
 			for _, v := range s.Volumes {
 				if v.FirstSync != nil {
@@ -118,11 +119,19 @@ func statusParts(s api.Status, width int) []part {
 				}
 			}
 		}), least: 0, rest: "weir volume list"},
-		table(len(s.Volumes), "weir volume list", func(p *printer) { showVolumes(p, s.Volumes) }),
+		volumePart(s),
 		table(len(s.Disks), "weir disk list", func(p *printer) { listDisks(p, s.Disks) }),
 		table(len(nodes), "weir cluster status", func(p *printer) { showNodes(p, api.Cluster{Nodes: nodes}) }),
 	}
 	return append(parts, fixed(wrapped("next: "+whatNext(s), width, 2)))
+}
+
+// volumePart leaves the screen to the groups where there are several.
+func volumePart(s api.Status) part {
+	if len(s.Groups) > 1 {
+		return fixed([]string{english.Plural(len(s.Volumes), "volume", "") + "; more: weir volume list"})
+	}
+	return table(len(s.Volumes), "weir volume list", func(p *printer) { showVolumes(p, s.Volumes) })
 }
 
 // fixed is a part of which nothing is left out.
@@ -154,7 +163,8 @@ func healthLines(s api.Status, width int) []string {
 }
 
 // groupPart shows one group as it is, of several one line each, those with a problem first.
-func groupPart(all []api.Group) part {
+func groupPart(s api.Status) part {
+	all := s.Groups
 	if len(all) == 1 {
 		lines := rendered(func(p *printer) { showGroup(p, all[0]) })
 		problem := func(l string) bool {
@@ -162,27 +172,10 @@ func groupPart(all []api.Group) part {
 		}
 		return part{lines: append(lines[:1:1], sortedBy(lines[1:], problem)...), head: 1, least: 1, rest: "weir group show"}
 	}
-	ill := func(g api.Group) bool {
-		return g.Error != "" || g.Bottleneck != "" || g.Replication != "on" || g.GatewayMissed()
+	if len(all) == 0 {
+		return part{}
 	}
-	return table(len(all), "weir group show", func(p *printer) {
-		p.row("GROUP", "REPLICATION", "LAG", "WAITING", "POINT", "OLDEST", "PROBLEM")
-		for _, g := range sortedBy(all, ill) {
-			problem := cmp.Or(g.Error, g.BottleneckText)
-			if g.Awaited() && g.Gateway.State != api.GatewayHeard {
-				problem = cmp.Or(problem, g.Gateway.Text())
-			}
-			p.row(g.FullName(), g.Replication, groupLagText(g), waitingText(g), g.Committed.End, oldest(g.Kept), orDash(problem))
-		}
-	})
-}
-
-// oldest is the age of the oldest point that a group's rule has kept.
-func oldest(k *api.Kept) string {
-	if k == nil || k.Oldest.IsZero() {
-		return "-"
-	}
-	return strings.TrimSuffix(humanize.Time(k.Oldest), " ago")
+	return part{lines: rendered(func(p *printer) { showGlances(p, s.Glances()) }), head: 2, least: 1, rest: "weir group list", favour: 3}
 }
 
 // listDisks shows one line per disk, those with a problem first.
@@ -216,7 +209,7 @@ func sortedBy[T any](list []T, first func(T) bool) []T {
 func whatNext(s api.Status) string {
 	for _, g := range s.Groups {
 		if len(g.Choices) > 0 && !g.Moved && g.Elsewhere == nil {
-			return "decide about group " + g.Name + ": weir group show"
+			return "decide about group " + g.Name + ": weir group show" + api.GroupArgument(g.Name)
 		}
 	}
 	if s.Health.Action != "" {

@@ -18,7 +18,7 @@ func big(groups, volumes, disks, nodes, alerts int) api.Status {
 		Health: api.Health{State: api.HealthDegraded, Reason: strings.Repeat("node n2 does not answer and ", 9), Action: strings.Repeat("start node n2 again or replace it ", 7)},
 		Store:  &api.Store{StorePackBytes: 1 << 40}, Cluster: &api.Cluster{}}
 	for i := range groups {
-		g := api.Group{Name: fmt.Sprintf("group-%d", i), Replication: "on", LagSeconds: 3, Pending: api.Pending{Epochs: 4, Bytes: 1 << 30},
+		g := api.Group{Name: fmt.Sprintf("group-%d", i), Volumes: []string{"v"}, Replication: "on", LagSeconds: 3, Pending: api.Pending{Epochs: 4, Bytes: 1 << 30},
 			Rates: api.Rates{Overflow: true, DirtyingBytes: 1e9, DrainingBytes: 1e8}, Wire: api.Wire{HostBytes: 1 << 30, SentBytes: 1 << 20}}
 		if i == groups-1 {
 			g.Bottleneck, g.BottleneckText, g.BottleneckAction = "link", strings.Repeat("the link carries 12 MiB/s ", 8), "give it a faster link"
@@ -57,7 +57,7 @@ func onScreen(s api.Status, width, height int) string {
 // The status fits a terminal of 80 columns and 24 lines with the shell's prompt below it, whatever there is; what is wrong
 // is seen, and the last line says what to do next.
 func TestStatusFitsOneScreen(t *testing.T) {
-	for _, n := range [][5]int{{1, 0, 0, 0, 0}, {1, 2, 1, 1, 0}, {1, 30, 30, 5, 9}, {4, 6, 3, 3, 2}, {12, 100, 100, 9, 40}, {0, 0, 0, 3, 1}} {
+	for _, n := range [][5]int{{1, 0, 0, 0, 0}, {1, 2, 1, 1, 0}, {1, 30, 30, 5, 9}, {4, 6, 3, 3, 2}, {12, 100, 100, 9, 40}, {200, 200, 200, 3, 200}, {0, 0, 0, 3, 1}} {
 		s := big(n[0], n[1], n[2], n[3], n[4])
 		text := onScreen(s, 80, 24)
 		lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")

@@ -21,7 +21,7 @@ func verifyCommand() *cobra.Command {
 			var v verified
 			err := r.do(func(d *client.Client) (err error) {
 				defer b.close()
-				v.VerifyResult, err = d.Verify(c.Context(), strings.Join(args, ""), b.report)
+				v.VerifyResult, err = verifyChosen(c, d, args, b.report)
 				if err == nil && repair {
 					err = v.repair(c.Context(), d, b.report)
 				}
@@ -38,8 +38,32 @@ func verifyCommand() *cobra.Command {
 		},
 	}
 	r.flags(c)
+	c.Flags().String("group", "", "compare the volumes of this `GROUP`")
 	c.Flags().BoolVar(&repair, "repair", false, "write what differs on a disk from its point again; what the disk had there is saved")
 	return c
+}
+
+// verifyChosen compares one volume, those of --group, or all.
+func verifyChosen(c *cobra.Command, d *client.Client, args []string, report func(api.Progress)) (all api.VerifyResult, err error) {
+	if !c.Flags().Changed("group") {
+		return d.Verify(c.Context(), strings.Join(args, ""), report)
+	}
+	if len(args) > 0 {
+		return all, errVolumeOrGroup
+	}
+	volumes, err := volumesOf(c, d, nil)
+	if err != nil {
+		return all, err
+	}
+	all.Equal = true
+	for _, v := range volumes {
+		one, err := d.Verify(c.Context(), v.Name, report)
+		if err != nil {
+			return all, err
+		}
+		all = api.VerifyResult{Equal: all.Equal && one.Equal, Volumes: append(all.Volumes, one.Volumes...), Disks: append(all.Disks, one.Disks...)}
+	}
+	return all, nil
 }
 
 func showVerify(p *printer, r api.VerifyResult) {

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -24,6 +25,9 @@ func volumeCommand() *cobra.Command {
 	source := &importing{}
 	zeroed := calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Volume, error) {
 		in, err := volumeCreate(args, image, blockSize)
+		if err == nil {
+			in.Group, in.Name, err = newVolume(c, in.Name)
+		}
 		if err != nil {
 			return api.Volume{}, err
 		}
@@ -65,10 +69,7 @@ func volumeCommand() *cobra.Command {
 	remove.Flags().BoolVar(&force, "yes", false, "yes, remove it")
 	remove.Flags().BoolVar(&drop, "drop-sessions", false, "end the sessions of clients that are attached")
 	c.AddCommand(sensitivityCommand(r), writesCommand(r), create, importCommand(r), revertCommand(r), remove, accessCommand(r), attachCommand(r), detachCommand(),
-		&cobra.Command{Use: "list", Short: "List volumes", Args: cobra.NoArgs,
-			RunE: calling(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Volume, error) {
-				return d.Volumes(c.Context())
-			}, showVolumes)},
+		&cobra.Command{Use: "list [GROUP]", Short: "List volumes", Args: cobra.MaximumNArgs(1), RunE: calling(r, volumesOf, showVolumes)},
 		&cobra.Command{Use: "show VOLUME", Short: "Show one volume and how to attach it", Args: cobra.ExactArgs(1),
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Volume, error) {
 				volume, err := volumeID(c.Context(), d, args[0])
@@ -131,14 +132,52 @@ func showVolumes(p *printer, list []api.Volume) {
 		p.line("no volume yet; make one with: weir volume create NAME 10G")
 		return
 	}
-	p.row("VOLUME", "SIZE", "WRITTEN", "READ", "CLASSES")
+	grouped := slices.ContainsFunc(list, func(v api.Volume) bool { return v.Group != api.DefaultGroup })
+	row := func(cells ...any) {
+		if !grouped {
+			cells = slices.Delete(cells, 1, 2)
+		}
+		p.row(cells...)
+	}
+	row("VOLUME", "GROUP", "SIZE", "WRITTEN", "READ", "CLASSES")
 	for _, v := range list {
 		written, read := usize(v.Host.WrittenBytes), usize(v.Host.ReadBytes)
-		if v.GroupID != "" { // at a provider, which sees no hosts
+		if v.GroupID != "" && v.Writes == "" { // at a provider, which sees no hosts
 			written, read = "-", "-"
 		}
-		p.row(v.Name, size(v.Size), written, read, classes(v.Chunks))
+		row(v.Name, v.Group, size(v.Size), written, read, classes(v.Chunks))
 	}
+}
+
+// volumesOf returns the volumes of the group that a command names; without one, all.
+func volumesOf(c *cobra.Command, d *client.Client, args []string) ([]api.Volume, error) {
+	name, err := namedGroup(c, args)
+	if err != nil {
+		return nil, err
+	}
+	if name == "" {
+		return d.Volumes(c.Context())
+	}
+	st, err := d.Status(c.Context())
+	if err != nil {
+		return nil, err
+	}
+	g, err := st.Group(name)
+	list := slices.DeleteFunc(st.Volumes, func(v api.Volume) bool { return !g.Has(v) })
+	if err == nil && len(list) == 0 && g.Health.Reason != "" && (len(g.Volumes) > 0 || g.Health.State != api.HealthDegraded) {
+		err = fmt.Errorf("%w: group %s: %s", api.ErrUnavailable, g.Name, g.Health.Reason)
+	}
+	return list, err
+}
+
+// newVolume reads the name of a volume that is to be made, with its group: GROUP/NAME, or --group. "" is main.
+func newVolume(c *cobra.Command, arg string) (group, name string, err error) {
+	var given []string
+	if group, name = splitVolume(arg); name != arg {
+		given = []string{group}
+	}
+	group, err = namedGroup(c, given)
+	return group, name, err
 }
 
 // classes sums chunks by class.

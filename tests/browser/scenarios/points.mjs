@@ -14,9 +14,9 @@ await scenario(async () => {
   await step("first login", page, async () => firstLogin(page));
 
   await step("without points the page tells how one is made", page, async () => {
-    await page.getByRole("link", { name: "Recovery points" }).click();
+    await page.getByRole("link", { name: "Groups and points" }).click();
     await page.getByRole("link", { name: "main" }).click();
-    await sees(page, "h1", "Recovery points of main");
+    await sees(page, "h1", "Group main");
     await accessible(page, "points-empty");
   });
 

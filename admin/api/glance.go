@@ -1,0 +1,143 @@
+package api
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// Standing sorts a group into one of a few kinds, for who looks at many.
+type Standing string
+
+// The values of Standing.
+const (
+	NeedsPerson Standing = "needs you"
+	Moving      Standing = "moving" // a migration, a failback or a decision is under way
+	Lagging     Standing = "lags"
+	InStep      Standing = "in step"
+	MovedAway   Standing = "moved"
+	Unused      Standing = "empty"
+)
+
+// Standings lists them, the most urgent first.
+func Standings() []Standing {
+	return []Standing{NeedsPerson, Moving, Lagging, InStep, MovedAway, Unused}
+}
+
+// InStepSeconds is the lag up to which a group counts as following without delay, unless its objective is shorter.
+const InStepSeconds = 5
+
+// Glance is a group in one row.
+type Glance struct {
+	Group
+	Standing Standing
+	Why      string // "" when there is nothing to add
+	Bytes    int64  // of its volumes
+	Disks    int    // standby disks
+}
+
+// Glances returns all groups, the most urgent first; of equal ones by name, so that rows stay where they are.
+func (s Status) Glances() []Glance {
+	all, index := make([]Glance, len(s.Groups)), make(map[string]int, 2*len(s.Groups))
+	for i, g := range s.Groups {
+		all[i].Group, index[g.FullName()], index[g.ID] = g, i, i
+	}
+	disks, firstSync, alerts := map[string]int{}, map[int]string{}, map[int]string{}
+	for _, d := range s.Disks {
+		disks[d.VolumeID]++
+	}
+	for _, v := range s.Volumes {
+		if i, ok := index[cmp.Or(v.GroupID, v.Group)]; ok {
+			all[i].Bytes += v.Size
+			all[i].Disks += disks[v.ID]
+			if v.FirstSync != nil {
+				firstSync[i] = "first sync of " + v.Name
+			}
+		}
+	}
+	for _, a := range s.Alerts {
+		if i, ok := index[a.Group]; ok && a.Group != "" && a.Level == "error" {
+			alerts[i] = a.Text
+		}
+	}
+	for i := range all {
+		all[i].Standing, all[i].Why = all[i].standing(alerts[i], firstSync[i])
+	}
+	order := Standings()
+	slices.SortStableFunc(all, func(a, b Glance) int {
+		return cmp.Or(slices.Index(order, a.Standing)-slices.Index(order, b.Standing), cmp.Compare(a.FullName(), b.FullName()))
+	})
+	return all
+}
+
+func (g Group) standing(alert, firstSync string) (Standing, string) {
+	// First what explains a fence: after a cutover, and on the way back, it is no fault.
+	switch {
+	case g.Health.State == HealthFailed:
+		return NeedsPerson, g.Health.Reason
+	case g.Failback == FailbackFailed:
+		return NeedsPerson, "its failback has failed"
+	case g.Migration == "fenced":
+		return NeedsPerson, "its cutover is not finished"
+	case g.Failback != "":
+		return Moving, "failback: " + g.Failback
+	case g.Migration == "cutover":
+		return Moving, "it is being cut over"
+	case g.Health.State == HealthStarting:
+		return Moving, g.Health.Reason
+	case g.Elsewhere != nil && (g.Moved || g.Gateway != nil):
+		return MovedAway, strings.TrimPrefix(g.Elsewhere.Text(), "moved: ")
+	case g.Moved, g.Gateway != nil && g.Gateway.State == GatewayMoved:
+		return MovedAway, ""
+	}
+	lags := cmp.Or(g.lagReason(), firstSync)
+	switch fault := cmp.Or(g.fault(), alert); {
+	case fault != "":
+		return NeedsPerson, fault
+	case g.Deciding != "":
+		return Moving, "the decision " + g.Deciding + " is being carried out"
+	case g.Migration == "following":
+		return Moving, "migration begun: " + cmp.Or(lags, "it waits for its cutover")
+	case len(g.Volumes) == 0:
+		return Unused, ""
+	case lags != "":
+		return Lagging, lags
+	}
+	return InStep, ""
+}
+
+// fault says what will not end without a person.
+func (g Group) fault() string {
+	switch {
+	case g.GatewayMissed():
+		return g.Gateway.Text()
+	case len(g.Choices) > 0, g.Replication != "on" && len(g.Volumes) > 0:
+		return cmp.Or(g.Health.Reason, g.Error, "replication is "+g.Replication)
+	case g.StalledDisks > 0:
+		return "a standby disk does not follow"
+	case g.Quota != nil && g.Quota.Full:
+		return "it is at its quota"
+	case g.Health.State == HealthDegraded && (!g.CutOff || g.Log.Waiting || g.Log.NoSpace != ""):
+		return g.Health.Reason
+	case g.Gateway != nil:
+		return g.Error
+	}
+	return ""
+}
+
+// lagReason says why the group is not known to be in step.
+func (g Group) lagReason() string {
+	switch {
+	case g.CutOff:
+		return "no provider is reached"
+	case g.Gateway != nil && !g.Gateway.Current():
+		return g.Gateway.Text()
+	case g.LagUnknown:
+		return "its lag is not known"
+	case g.ObjectiveSeconds > 0 && g.LagSeconds > g.ObjectiveSeconds:
+		return "beyond its objective of " + ageText(g.ObjectiveSeconds)
+	case g.LagSeconds > InStepSeconds:
+		return cmp.Or(g.BottleneckText, g.Error, "writes wait to be sent")
+	}
+	return cmp.Or(g.Error, g.BottleneckText)
+}

@@ -1,0 +1,96 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+const (
+	cardsMax   = 3  // groups that the overview shows in full
+	urgentRows = 12 // of more, those that get a row there; the others are only named
+)
+
+// fleet is many groups at a glance.
+type fleet struct {
+	All    int
+	Counts []standingCount
+	Rows   []api.Glance
+	Rest   []api.Glance
+}
+
+type standingCount struct {
+	Standing api.Standing
+	Count    int
+}
+
+// Text follows the count.
+func (s standingCount) Text() string {
+	switch {
+	case s.Count != 1 && s.Standing == api.NeedsPerson:
+		return "need you"
+	case s.Count != 1 && s.Standing == api.Lagging:
+		return "lag"
+	}
+	return string(s.Standing)
+}
+
+// fleetOf counts all groups, and gives a row to those that row picks.
+func fleetOf(st api.Status, row func(rank int, g api.Glance) bool) fleet {
+	f, count := fleet{All: len(st.Groups)}, map[api.Standing]int{}
+	for i, g := range st.Glances() {
+		if count[g.Standing]++; row(i, g) {
+			f.Rows = append(f.Rows, g)
+		} else {
+			f.Rest = append(f.Rest, g)
+		}
+	}
+	for _, s := range api.Standings() {
+		f.Counts = append(f.Counts, standingCount{s, count[s]})
+	}
+	return f
+}
+
+func urgent(rank int, g api.Glance) bool {
+	return rank < urgentRows && g.Why != "" && g.Standing != api.MovedAway
+}
+
+// groupFilter is what a reader looks for among the groups.
+type groupFilter struct {
+	Find     string
+	Standing api.Standing
+}
+
+func (f groupFilter) fits(_ int, g api.Glance) bool {
+	has := func(name string) bool { return strings.Contains(strings.ToLower(name), strings.ToLower(f.Find)) }
+	return (f.Standing == "" || f.Standing == g.Standing) && (has(g.FullName()) || slices.ContainsFunc(g.Volumes, has))
+}
+
+func (s *Site) groupsPage() *page {
+	return &page{path: "/groups", file: "groups.html", nav: "points", role: RoleViewer,
+		open: func(_ context.Context, v *visit) error {
+			q := v.http.URL.Query()
+			v.title, v.model = "Groups", groupFilter{strings.TrimSpace(q.Get("find")), api.Standing(q.Get("state"))}
+			return nil
+		},
+		parts: func(_ context.Context, v *visit) ([]part, error) {
+			return []part{{"groups", "grouplist", fleetOf(v.status, v.model.(groupFilter).fits)}}, nil
+		}}
+}
+
+var standingMarks = map[api.Standing]string{api.NeedsPerson: "bad", api.Moving: "busy", api.Lagging: "warn", api.InStep: "ok"}
+
+func standingMark(s api.Standing) string { return cmp.Or(standingMarks[s], "idle") }
+
+// someNames lists the first few names.
+func someNames(names []string) string {
+	const most = 3
+	if len(names) <= most {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+}

@@ -1,0 +1,40 @@
+// Several servers, each in a group of its own.
+import { scenario, open, step, sees, accessible, firstLogin } from "./lib.mjs";
+
+await scenario(async () => {
+  const page = await open();
+  const press = (name) => page.getByRole("button", { name, exact: true }).click();
+  const follow = (name) => page.getByRole("link", { name, exact: true }).first().click();
+
+  await step("the overview says which server is moving", page, async () => {
+    await firstLogin(page);
+    await sees(page, "#fleet tbody tr", /mail.*moving/);
+    await accessible(page, "overview");
+    await follow("1 moving");
+    await sees(page, "#groups", "1 of 4 groups fit");
+  });
+
+  await step("a group is made, and a volume in it", page, async () => {
+    await page.getByText("Make a group").click();
+    await page.getByLabel("Name of the group").fill("mail");
+    await press("Make group");
+    await sees(page, ".outcome.bad", "mail");
+    await page.getByLabel("Name of the group").fill("shop");
+    await press("Make group");
+    await sees(page, "h1", "Group shop");
+    await page.getByLabel("Name", { exact: true }).fill("web");
+    await page.getByLabel("Size").fill("8 MiB");
+    await press("Make volume");
+    await follow("recovery points of shop");
+    await sees(page, "#state tbody", "web");
+  });
+
+  await step("its settings are its own", page, async () => {
+    await follow("Its settings");
+    await page.getByLabel("Weight").fill("300");
+    await press("Set the pace");
+    await sees(page, ".outcome.ok", "It applies");
+    const weights = await page.evaluate(async () => (await (await fetch("/api/v1/groups")).json()).items.filter((g) => g.weight !== 100).map((g) => g.name + g.weight));
+    if (String(weights) !== "shop300") throw new Error("weights: " + weights);
+  });
+});
