@@ -200,7 +200,7 @@ func (p *sharedPacks) firstIdentity(ctx context.Context) (ident.UUID, error) {
 func (p *sharedPacks) forgotten(ctx context.Context) error {
 	groups, err := past.Groups(ctx, p.Bucket)
 	for _, g := range groups {
-		if _, unknown := consensus.Try(p.raft, func(s *meta.State) (meta.Group, error) { return s.Group(g) }); unknown != nil {
+		if consensus.View(p.raft, func(s *meta.State) bool { _, err := s.Group(g); return err != nil && !s.Deleted(g) }) {
 			return errForgotten
 		}
 	}

@@ -19,15 +19,20 @@ const acksRounds = 4
 // Commit implements rpc.ProviderServer.
 func (s *sessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc.CommitReply, error) {
 	arrived := s.now().UnixNano()
-	c, err := chain.DecodeCommit(r.GetCommit())
+	group, err := rpc.ToGroup(r.GetGroup())
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
-	}
-	if group, err := rpc.ToGroup(r.GetGroup()); err != nil || group != c.Group {
-		return nil, fmt.Errorf("%w: commit of group %s sent for %x", rpc.ErrBadRequest, c.Group, r.GetGroup())
+		return nil, err
 	}
 	if err := s.raft.RequireLeader(ctx); err != nil {
 		return nil, err
+	}
+	head := consensus.View(s.raft, func(st *meta.State) meta.Entry { return st.PointsOf(group).Head() })
+	c, whole, err := head.Next(r.GetCommit())
+	if err != nil {
+		return nil, err
+	}
+	if group != c.Group {
+		return nil, fmt.Errorf("%w: commit of group %s sent for %s", rpc.ErrBadRequest, c.Group, group)
 	}
 	if err := s.fault(stepReceived); err != nil {
 		return nil, err
@@ -50,7 +55,7 @@ func (s *sessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 		}
 		began := time.Now()
 		shift := consensus.View(s.raft, func(st *meta.State) int64 { return st.ShiftFor(c.Group, c.Time, r.GetClock(), arrived) })
-		made, err = s.commit(ctx, r.GetTerm(), c, r.GetCommit(), shift)
+		made, err = s.commit(ctx, r.GetTerm(), c, whole, shift)
 		if errors.Is(err, rpc.ErrMissing) {
 			made, err = s.madeAnyway(r.GetTerm(), c, err)
 		}
@@ -64,7 +69,7 @@ func (s *sessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 	if err := s.fault(stepCommitted); err != nil {
 		return nil, err
 	}
-	return &rpc.CommitReply{Point: rpc.FromPoint(made.Point), Number: made.Number}, nil
+	return &rpc.CommitReply{Point: rpc.FromPoint(made.Point), Number: made.Number, TakesDeltas: true}, nil
 }
 
 // check tells what the State says of a commit; see meta.State.Check.
@@ -145,7 +150,7 @@ func (s *sessionService) commit(ctx context.Context, term uint64, c *chain.Commi
 			return meta.Entry{}, err
 		}
 		acks, masks := t.Proof()
-		r, err := s.raft.Propose(shifted(meta.Commit{Group: c.Group, Term: term, Data: data, Acks: acks, Masks: masks}, shift))
+		r, err := s.propose(c, meta.Commit{Group: c.Group, Term: term, Data: data, Acks: acks, Masks: masks}, shift)
 		if errors.Is(err, meta.ErrOldAcks) && round < acksRounds {
 			continue
 		}
@@ -153,10 +158,21 @@ func (s *sessionService) commit(ctx context.Context, term uint64, c *chain.Commi
 	}
 }
 
-// shifted returns the command for a commit whose time is to be corrected by so many nanoseconds.
-func shifted(c meta.Commit, shift int64) meta.Command {
-	if shift == 0 {
-		return &c
+// propose has cmd, which carries c whole, agreed on in the shortest form that all members apply. The time is to be corrected by shift
+// nanoseconds.
+func (s *sessionService) propose(c *chain.Commit, cmd meta.Commit, shift int64) (meta.Result, error) {
+	head, level := consensus.Try(s.raft, func(st *meta.State) (meta.Entry, uint32) { return st.PointsOf(c.Group).Head(), st.Level() })
+	shifted := meta.ShiftedCommit{Commit: cmd, Shift: shift}
+	if level >= meta.LevelDeltas && head.Point == c.Previous {
+		delta := &meta.DeltaCommit{ShiftedCommit: shifted}
+		if delta.Data = chain.Delta(cmd.Data, []byte(head.Data)); chain.IsDelta(delta.Data) {
+			if r, err := s.raft.Propose(delta); !errors.Is(err, meta.ErrDelta) { // else an earlier attempt may have made the point
+				return r, err
+			}
+		}
 	}
-	return &meta.ShiftedCommit{Commit: c, Shift: shift}
+	if shift == 0 {
+		return s.raft.Propose(&cmd)
+	}
+	return s.raft.Propose(&shifted)
 }

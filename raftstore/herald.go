@@ -28,7 +28,8 @@ type herald struct {
 	disks     bool
 	following map[ident.GroupID]bool
 	objects   objectNews
-	swept     bool // copies of groups that this node left before it started are gone
+	had       map[ident.GroupID]ident.Point // the newest points of the copies at the start; nil once the past is heard
+	swept     bool                          // copies of groups that this node left before it started are gone
 }
 
 // news is what the copies are told at a time, in this order: disks are let go before there are newer points for them.
@@ -41,9 +42,15 @@ type news struct {
 	forgotten []meta.Forgotten
 }
 
-func newHerald(node string, r *wireRemoval, c follower, log *slog.Logger) *herald {
+func newHerald(node string, r *wireRemoval, c copies, log *slog.Logger) *herald {
+	had := map[ident.GroupID]ident.Point{}
+	if all, ok := c.(groupLister); ok {
+		for _, g := range all.Groups() {
+			had[g] = c.Verified(g)
+		}
+	}
 	return &herald{
-		node: node, log: log, removal: r, content: c, state: meta.New(),
+		node: node, log: log, removal: r, content: c, had: had, state: meta.New(),
 		changed: make(map[ident.GroupID]bool), following: make(map[ident.GroupID]bool), disks: true,
 	}
 }
@@ -51,7 +58,7 @@ func newHerald(node string, r *wireRemoval, c follower, log *slog.Logger) *heral
 // Agreed implements consensus.Observer.
 func (l *herald) Agreed(s *meta.State, index uint64, r meta.Result) {
 	l.state = s
-	if r.Commit != nil && l.following[r.Commit.Group] {
+	if r.Commit != nil && l.following[r.Commit.Group] && !l.stored(r.Point.Point) {
 		l.entries = append(l.entries, replica.Entry{Number: r.Point.Number, Commit: r.Commit})
 	}
 	for _, g := range r.Changed {
@@ -128,6 +135,7 @@ func (l *herald) take(present bool) news {
 	}
 	l.sweep(n.kept)
 	l.disks, l.entries, l.forgotten = false, nil, nil
+	l.had = nil
 	clear(l.changed)
 	return n
 }
@@ -168,13 +176,13 @@ func (l *herald) reconcile(g ident.GroupID, kept map[ident.GroupID][]replica.Ent
 // sweep has the copies forget, once, the groups that this node left without their hearing of it: it was stopped before. Those that
 // the State does not know stay.
 func (l *herald) sweep(kept map[ident.GroupID][]replica.Entry) {
-	c, ok := l.content.(interface{ Groups() []ident.GroupID })
+	c, ok := l.content.(groupLister)
 	if l.swept || !ok {
 		return
 	}
 	l.swept = true
 	for _, g := range c.Groups() {
-		if _, err := l.state.Group(g); err == nil && !l.follows(g) {
+		if _, err := l.state.Group(g); (err == nil || l.state.Deleted(g)) && !l.follows(g) {
 			kept[g] = nil
 		}
 	}
@@ -238,4 +246,14 @@ func (w *objectNews) deliver(to follower) {
 		c.ChangeObjects(w.changed, w.gone)
 	}
 	*w = objectNews{}
+}
+
+// groupLister is what copies offer that know which groups they have.
+type groupLister interface{ Groups() []ident.GroupID }
+
+// stored reports whether the copies had a point before the node started. A log that is heard again has thousands of those, too many to
+// keep decoded until its end.
+func (l *herald) stored(p ident.Point) bool {
+	had := l.had[p.Group]
+	return had.Timeline == p.Timeline && p.End <= had.End
 }

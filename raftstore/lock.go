@@ -42,7 +42,7 @@ func (s *lockService) SetLock(ctx context.Context, r *rpc.SetLockRequest) (*rpc.
 	if err := s.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.levels.RequireUpgrade(ctx); err != nil {
+	if err := s.levels.RequireInForce(ctx, members.LevelLocks); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()

@@ -129,6 +129,7 @@ func growVolumes(t *testing.T, c *testCluster, g *testGateway) func(points int) 
 		volumes[i] = chain.VolumeState{Volume: ident.VolumeID{UUID: ident.NewUUID()}, Name: fmt.Sprintf("volume-%d", i), Size: 1 << 40, BlockSize: 512}
 	}
 	g.volume = volumes[0].Volume
+	var before []byte
 	return func(points int) {
 		n := c.nodes["n1"]
 		for i := 1; i <= points; i++ {
@@ -136,7 +137,9 @@ func growVolumes(t *testing.T, c *testCluster, g *testGateway) func(points int) 
 			commit := g.next("")
 			commit.Volumes, commit.Time = volumes, time.Now().UnixNano()
 			g.head = commit.Point()
-			applied := n.raft.Core().Apply(meta.Encode(&meta.Commit{Group: g.group, Term: g.term, Data: commit.Encode()}), 0)
+			whole, cmd := commit.Encode(), &meta.DeltaCommit{}
+			cmd.Commit, before = meta.Commit{Group: g.group, Term: g.term, Data: chain.Delta(whole, before)}, whole
+			applied := n.raft.Core().Apply(meta.Encode(cmd), 0)
 			if i%256 != 0 && i != points { // many are under way at a time, as no gateway has them
 				continue
 			}

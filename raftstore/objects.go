@@ -122,7 +122,7 @@ func (k *objectKeeper) unanimous(s *meta.State, pick func(members.ObjectReport) 
 	var out []meta.Object
 	for _, no := range any {
 		o, ok := s.Objects.Numbered(no)
-		if !ok || !fits(o) {
+		if !ok || !fits(o) || s.Deleted(o.Group) { // see clearDeleted
 			continue
 		}
 		all := true
@@ -148,7 +148,7 @@ func (k *objectKeeper) markObjects() []meta.Command {
 		}
 		needed, _ := k.reports.ObjectsSaid(func(r members.ObjectReport) []uint32 { return r.Needed })
 		for _, no := range needed {
-			if o, ok := s.Objects.Numbered(no); ok && o.Condemned {
+			if o, ok := s.Objects.Numbered(no); ok && o.Condemned && !s.Deleted(o.Group) {
 				spare.Numbers = append(spare.Numbers, no)
 			}
 		}
@@ -170,15 +170,20 @@ func (k *objectKeeper) keepBucket(ctx context.Context) (wait func()) {
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		looked := time.Now()
+		looked, cleared := time.Now(), 0
 		for goOn := true; goOn; goOn = backoff.Sleep(ctx, bucketInterval) == nil {
 			if err := k.shared.name(ctx); err != nil { // calls that fail show in BucketErr
 				k.log.Debug("naming the bucket", "err", err)
 			}
 			err := k.deleteObjects(ctx)
+			if deleted := consensus.View(k.raft, (*meta.State).DeletedGroups); err == nil && len(deleted) > cleared {
+				if err = k.clearDeleted(ctx, deleted); err == nil {
+					cleared = len(deleted)
+				}
+			}
 			if err == nil && time.Since(looked) >= k.bucket.strayEvery {
 				err = k.deleteStrays(ctx)
-				looked = time.Now()
+				looked, cleared = time.Now(), 0 // a node that lagged may have told of a deleted group again
 			}
 			if err != nil && ctx.Err() == nil {
 				k.log.Warn("deleting from the bucket", "err", err)
@@ -196,6 +201,11 @@ func (k *objectKeeper) deleteObjects(ctx context.Context) error {
 		confirmed := func(r members.ObjectReport) []uint32 { return r.Confirmed }
 		todo = k.unanimous(s, confirmed, func(o meta.Object) bool { return o.Condemned })
 	})
+	return k.drop(ctx, todo)
+}
+
+// drop deletes as many condemned objects as a round takes, and has them forgotten.
+func (k *objectKeeper) drop(ctx context.Context, todo []meta.Object) error {
 	todo = todo[:min(len(todo), objectsPerRound)]
 	if len(todo) == 0 {
 		return nil

@@ -162,7 +162,7 @@ func (o *Options) complete() error {
 
 // proposed is the fault at stepProposed.
 func (o *Options) proposed(k meta.Kind) error {
-	if k == meta.KindCommit || k == meta.KindShiftedCommit {
+	if k == meta.KindCommit || k == meta.KindShiftedCommit || k == meta.KindDeltaCommit {
 		return o.fault(stepProposed)
 	}
 	return nil

@@ -88,7 +88,7 @@ func (s *pointService) SetRule(ctx context.Context, r *rpc.SetRuleRequest) (*rpc
 	cmd := meta.SetRule{Group: group, Rule: toRule(r.GetRule())}
 	if cmd.Rule.Minutely == 0 {
 		_, err = s.raft.Propose(&cmd)
-	} else if err = s.levels.RequireUpgrade(ctx); err == nil {
+	} else if err = s.levels.RequireInForce(ctx, members.LevelLocks); err == nil {
 		_, err = s.raft.Propose(&meta.SetMinuteRule{SetRule: cmd})
 	}
 	return &rpc.SetRuleReply{}, err

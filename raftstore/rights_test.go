@@ -139,6 +139,7 @@ func (e *estate) requests() map[string]any {
 		"Provider/NamePoint":    &rpc.NamePointRequest{Point: point},
 		"Provider/DeletePoints": &rpc.DeletePointsRequest{Points: []*rpc.Point{{Group: volume}, point}},
 		"Provider/SetRetention": &rpc.SetRetentionRequest{Group: group, KeepLast: 1},
+		"Provider/DeleteGroup":  &rpc.DeleteGroupRequest{Group: group},
 		"Points/SetRule":        &rpc.SetRuleRequest{Group: group},
 		"Points/SetQuota":       &rpc.SetQuotaRequest{Group: group},
 		"Points/Rule":           &rpc.RuleRequest{Group: group},

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	callsAtOncePerConn = 256
+	callsAtOncePerConn = 2048             // each group of a gateway may wait for a point while others commit
 	callTimeout        = 60 * time.Second // for callers that set no deadline
 	waitTimeout        = 10 * time.Minute // the same for WaitPoint and VerifyDisk
 	stopTimeout        = time.Second
@@ -40,7 +40,7 @@ func (n *Node) newServices() (s services) {
 	o, m, st := &n.opt, n.members, n.store
 	s.wire = &packService{ctx: n.ctx, wg: &n.wg, raft: n.raft, peers: n.peers, packs: st.packs, removal: st.removal, fault: o.fault, log: n.log,
 		acks: newAckCache(), sending: newSending()}
-	s.sessions = &sessionService{raft: n.raft, levels: m.Levels, wire: s.wire, now: o.Now, fault: o.fault, log: n.log}
+	s.sessions = &sessionService{raft: n.raft, reports: m.Reports, levels: m.Levels, wire: s.wire, now: o.Now, fault: o.fault, log: n.log}
 	s.lending = &lendingService{raft: n.raft, copies: st.copies, wire: s.wire, lenders: newLenders(), lending: o.Lending, encrypted: st.keys != nil}
 	s.points = &pointService{raft: n.raft, reports: m.Reports, levels: m.Levels, store: st}
 	s.reads = &readService{raft: n.raft, copies: st.copies, remote: st.remote, log: n.log}

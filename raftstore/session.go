@@ -16,12 +16,13 @@ import (
 
 // sessionService gives gateways their terms, and makes points of their commits. It guards each group's turn to change its owner.
 type sessionService struct {
-	raft   *consensus.Server
-	levels *members.Levels
-	wire   *packService
-	now    func() time.Time
-	fault  func(step) error
-	log    *slog.Logger
+	raft    *consensus.Server
+	reports *members.Reports
+	levels  *members.Levels
+	wire    *packService
+	now     func() time.Time
+	fault   func(step) error
+	log     *slog.Logger
 
 	opening groupLocks // from the look at whom a group belongs to until it belongs to somebody else
 }
@@ -105,8 +106,8 @@ func (s *sessionService) welcome(cmd *meta.OpenSession, r *rpc.OpenSessionReques
 		if err = st.MayOpen(cmd); err == nil && !r.GetReplace() {
 			err = st.MayContinue(cmd, known, sent, r.GetApart(), r.GetTerm())
 		}
-		if _, unknown := st.Group(cmd.Group); err == nil && unknown != nil && st.GroupCount() >= rpc.MaxGroups {
-			err = fmt.Errorf("%w: a cluster has at most %d groups", rpc.ErrFull, rpc.MaxGroups)
+		if _, unknown := st.Group(cmd.Group); err == nil && unknown != nil {
+			err = roomForGroup(st, cmd.GatewayName)
 		}
 		if errors.Is(err, rpc.ErrOwned) && st.Forgot(cmd, r.GetTerm()) {
 			err = fmt.Errorf("%w: this gateway had session %d; now %v", rpc.ErrForgotten, r.GetTerm(), err)
@@ -135,4 +136,17 @@ func openCommand(r *rpc.OpenSessionRequest) (*meta.OpenSession, error) {
 		return nil, err
 	}
 	return cmd, meta.CheckText("gateway name", cmd.GatewayName)
+}
+
+// groupsPerGateway keeps one gateway from using up the groups of a cluster. It leaves room for those that a gateway has given up.
+const groupsPerGateway = 1024
+
+func roomForGroup(st *meta.State, gateway string) error {
+	if st.GroupCount() >= rpc.MaxGroups {
+		return fmt.Errorf("%w: a cluster has at most %d groups; delete one", rpc.ErrFull, rpc.MaxGroups)
+	}
+	if st.GroupCount() >= groupsPerGateway && len(st.HeldBy(gateway)) >= groupsPerGateway {
+		return fmt.Errorf("%w: gateway %s has %d groups here, which is the limit; delete one at the provider", rpc.ErrFull, gateway, groupsPerGateway)
+	}
+	return nil
 }

@@ -32,7 +32,7 @@ var _ Changes = (*Remote)(nil)
 
 // Head returns the newest point of a group. rpc.ErrUnknown when the cluster does not know the group.
 func (r *Remote) Head(ctx context.Context, group ident.GroupID) (Head, error) {
-	st, err := r.calls.Status(ctx, &rpc.StatusRequest{})
+	st, err := r.calls.Status(ctx, &rpc.StatusRequest{Only: group.UUID[:]})
 	if err != nil {
 		return Head{}, fmt.Errorf("asking for group %s: %w", group, err)
 	}

@@ -69,6 +69,8 @@ type Remote struct {
 
 	client *rpc.Client
 	calls  rpc.ProviderClient
+
+	commits commitSender
 }
 
 // NewRemote returns a Provider that calls over c; closing c stays with the caller.
@@ -130,7 +132,7 @@ func toVolumes(list []*rpc.VolumeState) ([]VolumeState, error) {
 func (r *Remote) learnNodes(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, learnTimeout)
 	defer cancel()
-	st, err := r.calls.Status(ctx, &rpc.StatusRequest{})
+	st, err := r.calls.Status(ctx, &rpc.StatusRequest{NoGroups: true})
 	if err != nil {
 		return
 	}
@@ -171,7 +173,7 @@ func (r *Remote) Commit(ctx context.Context, term uint64, c *Commit, inline []pa
 	for _, p := range inline {
 		q.Packs = append(q.Packs, p.Bytes)
 	}
-	reply, err := r.calls.Commit(ctx, q)
+	reply, err := r.commits.send(ctx, r.calls, q, c)
 	if err != nil {
 		return 0, err
 	}

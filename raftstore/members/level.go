@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -19,7 +20,7 @@ const (
 	LevelEncrypted = 4 // objects that are encrypted
 	LevelLocks     = 5 // locks, minutes of rules, times of points, rights of certificates; in force by meta.Upgrade
 
-	Level = LevelLocks
+	Level = meta.LevelDeltas // of this build; in force by meta.Upgrade too
 )
 
 // OldKeepLast is the default rule of clusters below LevelLocks.
@@ -62,32 +63,41 @@ const FormatMax = codec.FrameType
 // DefaultRule reaches back a week. That takes nine days: today is one, and of the oldest only its last point is kept.
 var DefaultRule = meta.Rule{Last: 120, Minutely: 60, Hourly: 24, Daily: 9}
 
-// upgrade puts this build's level in force, or names by rpc.ErrTooOld a member that is not known to apply it. One that does not answer
-// counts as old: it would stop when it comes back. For the leader.
-func (l *Levels) upgrade() error {
-	if consensus.View(l.raft, (*meta.State).Level) >= Level {
+// upgrade puts the highest level in force that all members are known to apply, and names by rpc.ErrTooOld one that keeps it below want.
+// One that does not answer counts as old: it would stop when it comes back. For the leader.
+func (l *Levels) upgrade(want uint32) (err error) {
+	have, rule := consensus.Try(l.raft, func(s *meta.State) (uint32, meta.Rule) { return s.Level(), s.DefaultRule() })
+	if have >= want {
 		return nil
 	}
-	chosen := l.keepLastSet || consensus.View(l.raft, (*meta.State).DefaultRule) != meta.Rule{Last: OldKeepLast}
+	cmd, chosen := &meta.Upgrade{Level: Level}, l.keepLastSet || have >= LevelLocks || rule != meta.Rule{Last: OldKeepLast}
 	for _, node := range l.raft.Nodes() {
-		r := l.reports.Last(node.ID)
-		if node.ID != l.raft.ID() && (r.level < Level || l.reports.Silent(node.ID)) {
-			return fmt.Errorf("%w: node %s has not said that it applies level %d of the metadata", rpc.ErrTooOld, node.Name, Level)
+		if node.ID == l.raft.ID() {
+			continue
 		}
-		chosen = chosen || r.keepLastSet
+		r := l.reports.Last(node.ID)
+		if l.reports.Silent(node.ID) {
+			r.level = 0
+		}
+		if r.level < want {
+			err = fmt.Errorf("%w: node %s has not said that it applies level %d of the metadata", rpc.ErrTooOld, node.Name, want)
+		}
+		cmd.Level, chosen = min(cmd.Level, r.level), chosen || r.keepLastSet
 	}
-	cmd := &meta.Upgrade{Level: Level}
+	if cmd.Level < LevelLocks || cmd.Level <= have {
+		return err
+	}
 	if !chosen {
 		cmd.Default = DefaultRule
 	}
-	_, err := l.raft.Propose(cmd)
-	return err
+	_, failed := l.raft.Propose(cmd)
+	return cmp.Or(failed, err)
 }
 
-// RequireUpgrade refuses what takes levelLocks while that can not be put in force. For the leader.
-func (l *Levels) RequireUpgrade(ctx context.Context) error {
-	if consensus.View(l.raft, (*meta.State).Level) < Level {
+// RequireInForce refuses what takes a level, LevelLocks or a later one, while that can not be put in force. For the leader.
+func (l *Levels) RequireInForce(ctx context.Context, want uint32) error {
+	if consensus.View(l.raft, (*meta.State).Level) < want {
 		l.reports.Collect(ctx)
 	}
-	return l.upgrade()
+	return l.upgrade(want)
 }

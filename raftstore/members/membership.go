@@ -193,7 +193,7 @@ func (ms *Membership) Establish() error {
 	if len(ms.raft.Nodes()) > 1 {
 		return nil // the others have to report first
 	}
-	return ms.levels.upgrade()
+	return ms.levels.upgrade(Level)
 }
 
 // Tend is the members' part of a round of housekeeping: their reports, votes, keys, those that are gone, and their level.
@@ -202,7 +202,7 @@ func (ms *Membership) Tend(ctx context.Context) {
 	if err := errors.Join(ms.passVotes(), ms.registrar.keep(ctx), ms.CleanUp()); err != nil {
 		ms.log.Info("housekeeping", "err", err)
 	}
-	if err := ms.levels.upgrade(); err != nil {
+	if err := ms.levels.upgrade(Level); err != nil {
 		ms.log.Debug("housekeeping", "err", err)
 	}
 }

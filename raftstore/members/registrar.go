@@ -106,7 +106,7 @@ func (r *registrar) setLocked(ctx context.Context, cmd *meta.SetKeys) error {
 	if len(cmd.Keys) == 0 && len(cmd.Bans) == 0 && (cmd.Leaked == meta.KeyHash{} || roster.Closed(cmd.Leaked)) {
 		return nil
 	}
-	if err := r.levels.RequireUpgrade(ctx); err != nil {
+	if err := r.levels.RequireInForce(ctx, LevelLocks); err != nil {
 		return err
 	}
 	_, err := r.raft.Propose(cmd)

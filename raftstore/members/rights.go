@@ -52,7 +52,7 @@ func (x rightsServer) Revoke(ctx context.Context, r *rpc.RevokeRequest) (*rpc.Ke
 	if err != nil {
 		return nil, err
 	}
-	if err := x.levels.RequireUpgrade(ctx); err != nil {
+	if err := x.levels.RequireInForce(ctx, LevelLocks); err != nil {
 		return nil, err
 	}
 	if b.Role == rights.Node && x.admission.known(b) {
@@ -103,7 +103,7 @@ func (x rightsServer) Grant(ctx context.Context, r *rpc.GrantRequest) (*rpc.Gran
 	if err := x.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
-	if err := x.levels.RequireUpgrade(ctx); err != nil {
+	if err := x.levels.RequireInForce(ctx, LevelLocks); err != nil {
 		return nil, err
 	}
 	x.registrar.mu.Lock() // its housekeeping would agree on what was before

@@ -57,6 +57,8 @@ const (
 	KindTick          Kind = 101
 	KindSetMinuteRule Kind = 102
 	KindSetReplicas   Kind = 103
+	KindDeltaCommit   Kind = 104
+	KindDeleteGroup   Kind = 105
 	KindSetKeys       Kind = 112
 	KindSetHolders    Kind = 113
 )
@@ -227,6 +229,10 @@ func newCommand(k Kind) Command {
 		return &SetMinuteRule{}
 	case KindSetReplicas:
 		return &SetReplicas{}
+	case KindDeltaCommit:
+		return &DeltaCommit{}
+	case KindDeleteGroup:
+		return &DeleteGroup{}
 	case KindSetKeys:
 		return &SetKeys{}
 	case KindSetHolders:

@@ -1,9 +1,9 @@
 package meta
 
 import (
-	"errors"
 	"fmt"
 
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -14,10 +14,10 @@ func (s *State) Check(term uint64, c *chain.Commit) (Entry, bool, error) {
 	if err := s.CheckTerm(c.Group, term); err != nil {
 		return Entry{}, false, err
 	}
-	g, p := s.groups[c.Group], c.Point()
-	if found, ok := g.find(p); ok {
+	g := s.groups[c.Group]
+	if found, ok := g.find(ident.Point{Timeline: c.Timeline, End: c.End}); ok {
 		e := g.entry(found)
-		if e.Point != p {
+		if p := c.Point(); e.Point != p {
 			return Entry{}, false, fmt.Errorf("%w: %s, committed is %s", rpc.ErrFork, p, e.Point)
 		}
 		return e, true, nil
@@ -35,11 +35,16 @@ func (m *Commit) apply(s *State, _ uint64) Result { return m.applyShifted(s, 0) 
 
 func (m *Commit) applyShifted(s *State, by int64) Result {
 	c, err := chain.DecodeCommit(m.Data)
-	if err == nil && c.Group != m.Group {
-		err = errors.New("it is of another group")
-	}
 	if err != nil {
 		return refuse(rpc.ErrBadRequest, "commit of group %s: %v", m.Group, err)
+	}
+	return m.makePoint(s, c, m.Data, by)
+}
+
+// makePoint decides whether c, whose canonical encoding is whole, becomes the head.
+func (m *Commit) makePoint(s *State, c *chain.Commit, whole []byte, by int64) Result {
+	if c.Group != m.Group {
+		return refuse(rpc.ErrBadRequest, "commit of group %s: it is of another group", m.Group)
 	}
 	e, repeat, err := s.Check(m.Term, c)
 	if err != nil || repeat {
@@ -49,7 +54,7 @@ func (m *Commit) applyShifted(s *State, by int64) Result {
 	if err := m.acknowledged(s, c.Packs); err != nil {
 		return Result{Err: err}
 	}
-	s.Packs.reference(c)
+	s.Packs.reference(c.Packs)
 	if c.Name != "" {
 		s.described++
 	}
@@ -58,5 +63,5 @@ func (m *Commit) applyShifted(s *State, by int64) Result {
 		g.dropShifts()
 		g.shifts = append(g.shifts, shift{from: g.numbers + 1, by: by})
 	}
-	return Result{Point: g.append(c, string(m.Data), s.nextTime(g, c.Time)), Commit: c}
+	return Result{Point: g.append(c, string(whole), s.nextTime(g, c.Time)), Commit: c}
 }

@@ -17,8 +17,9 @@ func TestMayContinue(t *testing.T) {
 	elsewhere.End = 20
 	owner := ident.UUID{7}
 	s := New()
-	s.groups[id(1)] = &group{Points: Points{id: id(1), head: head}, name: "main", gateway: owner, gatewayName: "gw", term: 3}
-	s.groups[id(2)] = &group{Points: Points{id: id(2)}, name: "main", gatewayName: "gw2"}
+	s.groups[id(1)] = &group{Points: newPoints(id(1)), name: "main", gateway: owner, gatewayName: "gw", term: 3}
+	s.groups[id(1)].head = head
+	s.groups[id(2)] = &group{Points: newPoints(id(2)), name: "main", gatewayName: "gw2"}
 	for name, c := range map[string]struct {
 		group       ident.GroupID
 		gateway     string

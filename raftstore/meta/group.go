@@ -48,6 +48,7 @@ type Group struct {
 	Head        ident.Point // zero: none yet
 	Number      uint64      // of the head
 	Points      int         // kept
+	Named       int         // of them
 	Released    uint64      // points up to this number need their wire packs no more
 	Origin      RuleOrigin
 	LockDays    uint32 // 0: no lock
@@ -57,7 +58,7 @@ func (g *group) info() Group {
 	return Group{
 		ID: g.id, Name: g.name, Term: g.term, Gateway: g.gateway, GatewayName: g.gatewayName, KeepLast: g.keepLast,
 		Replicas: g.replicas, Joining: g.joining, Placed: g.placed, Head: g.head, Number: g.numbers, Points: g.tree.Len() - g.hidden, Released: g.released,
-		Origin: g.origin, LockDays: g.lock.days,
+		Named: len(g.names), Origin: g.origin, LockDays: g.lock.days,
 	}
 }
 

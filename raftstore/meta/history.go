@@ -12,23 +12,25 @@ import (
 // History is the kept points of a group at one moment. It decodes a commit only when that is asked for: all of them may be more
 // than memory holds. Safe for concurrent use, also while the State changes.
 type History struct {
-	group  Points // what unpack needs of it
-	points []stored
+	group  Points   // what unpack needs of it
+	points []stored // hidden ones too: deltas build on them
 }
 
 // History returns the kept points.
 func (ps *Points) History() *History {
 	return &History{
-		group:  Points{id: ps.id, timelines: ps.timelines, dictionaries: ps.dictionaries},
-		points: slices.DeleteFunc(ps.tree.Items(), func(p stored) bool { return p.hidden }),
+		group:  Points{id: ps.id, timelines: ps.timelines},
+		points: ps.tree.Items(),
 	}
 }
 
 // Numbers are those of the points, ascending.
 func (h *History) Numbers() []uint64 {
-	out := make([]uint64, len(h.points))
-	for i, p := range h.points {
-		out[i] = p.number()
+	out := make([]uint64, 0, len(h.points))
+	for _, p := range h.points {
+		if !p.hidden {
+			out = append(out, p.number())
+		}
 	}
 	return out
 }
@@ -36,8 +38,15 @@ func (h *History) Numbers() []uint64 {
 // Commit returns the commit of the point with the number, or ErrUnknown.
 func (h *History) Commit(number uint64) (*chain.Commit, error) {
 	i, ok := slices.BinarySearchFunc(h.points, number, func(p stored, n uint64) int { return cmp.Compare(p.number(), n) })
-	if !ok {
+	if !ok || h.points[i].hidden {
 		return nil, fmt.Errorf("%w: point number %d of group %s", rpc.ErrUnknown, number, h.group.id)
 	}
-	return chain.DecodeCommit([]byte(h.group.unpack(h.points[i]).commit))
+	whole := expand(h.group.unpack(h.points[i]).commit, func(yield func([]byte) bool) {
+		for _, p := range slices.Backward(h.points[:i]) {
+			if !yield([]byte(h.group.unpack(p).commit)) {
+				return
+			}
+		}
+	})
+	return chain.DecodeCommit([]byte(whole))
 }

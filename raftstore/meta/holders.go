@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -78,14 +80,14 @@ func (s *State) HeldBy(gateway string) []Group {
 	return slices.DeleteFunc(s.Groups(), func(g Group) bool { return !s.HasHeld(g.ID, gateway) })
 }
 
-// Standby reports whether a gateway has begun no group that has a point.
+// Standby reports whether a gateway has begun no group that has, or had, a point.
 func (s *State) Standby(gateway string) bool {
 	for _, g := range s.groups {
-		if founder := g.holders.founder; !g.head.IsZero() && (founder == gateway || founder == "" && g.gatewayName == gateway) {
+		if g.founder() == gateway {
 			return false
 		}
 	}
-	return true
+	return !slices.Contains(slices.Collect(maps.Values(s.deleted)), gateway)
 }
 
 // SetHolders says who has held a group. It is refused when a session was granted since Term.
@@ -167,4 +169,12 @@ func (b *builder) holders(c *coder) {
 		return
 	}
 	b.g.holders = m.holders()
+}
+
+// founder is the gateway that began the group; "" while it has no point.
+func (g *group) founder() string {
+	if g.head.IsZero() {
+		return ""
+	}
+	return cmp.Or(g.holders.founder, g.gatewayName)
 }

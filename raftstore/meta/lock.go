@@ -95,7 +95,7 @@ func (s *State) advanceLock(g *group, held uint64) {
 
 // usable reports whether a point has a volume whose first sync is complete. The others do not wait for one that was added later.
 func (ps *Points) usable(p stored) bool {
-	c, err := chain.DecodeCommit([]byte(ps.unpack(p).commit))
+	c, err := chain.DecodeCommit([]byte(ps.whole(p)))
 	return err == nil && slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool { return !v.Partial })
 }
 

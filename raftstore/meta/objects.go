@@ -152,7 +152,7 @@ func (m *MarkObjects) apply(s *State, _ uint64) Result {
 		case x == nil:
 		case m.Mark == Drop && x.condemned:
 			s.Objects.known.remove(x)
-		case m.Mark != Drop:
+		case m.Mark != Drop && !s.Deleted(s.Objects.known.object(x).Group):
 			x.condemned = m.Mark == Condemn
 		}
 	}

@@ -20,18 +20,18 @@ import (
 // Invariant: points in tree order have rising numbers, and rising times unless a leader's clock went back;
 // the head is the last one and is never hidden.
 type Points struct {
-	id           ident.GroupID
-	timelines    []timeline
-	numbers      uint64 // last number given
-	released     uint64 // points up to this number need their wire packs no more
-	head         ident.Point
-	headTime     int64
-	hidden       int // points in the tree that are deleted but not released
-	tree         *btree.BTreeG[stored]
-	dictionaries dictionaries
-	names        map[uint64]string // by number; replaced, never changed in place
-	lock         lock
-	shifts       []shift // by number; appended to, so copies clip it
+	id        ident.GroupID
+	timelines []timeline
+	numbers   uint64 // last number given
+	released  uint64 // points up to this number need their wire packs no more
+	head      ident.Point
+	headTime  int64
+	hidden    int // points in the tree that are deleted but not released
+	tree      *btree.BTreeG[stored]
+	newest    newest
+	names     map[uint64]string // by number; replaced, never changed in place
+	lock      lock
+	shifts    []shift // by number; appended to, so copies clip it
 }
 
 func newPoints(id ident.GroupID) Points {
@@ -78,8 +78,7 @@ func (ps *Points) append(c *chain.Commit, data string, at int64) Entry {
 		timeline: uint32(len(ps.timelines) - 1), end: c.End, number: ps.numbers,
 		time: at, commit: data,
 	}
-	s := ps.pack(p)
-	ps.tree.Set(s)
+	s := ps.insert(p)
 	ps.headTime = p.time
 	if c.Name != "" {
 		ps.setName(p.number, ps.freeName(c.Name))
@@ -90,12 +89,14 @@ func (ps *Points) append(c *chain.Commit, data string, at int64) Entry {
 }
 
 func (ps *Points) entry(s stored) Entry {
-	p := ps.unpack(s)
+	p, n := ps.unpack(s), ps.newest
+	if n.of != s {
+		n.commit = ps.whole(s)
+		n.digest = sha256.Sum256([]byte(n.commit))
+	}
 	return Entry{
-		Point: ident.Point{
-			Group: ps.id, Timeline: ps.timelines[p.timeline].id, End: p.end, Digest: sha256.Sum256([]byte(p.commit)),
-		},
-		Number: p.number, Time: p.time, Name: ps.names[p.number], Data: p.commit,
+		Point:  ident.Point{Group: ps.id, Timeline: ps.timelines[p.timeline].id, End: p.end, Digest: n.digest},
+		Number: p.number, Time: p.time, Name: ps.names[p.number], Data: n.commit,
 	}
 }
 
@@ -186,4 +187,10 @@ func (ps *Points) Chain() []Entry {
 	})
 	slices.Reverse(l)
 	return l
+}
+
+// Vacant reports whether there is no point, or the newest has no volume.
+func (ps *Points) Vacant() bool {
+	c, err := ps.Head().Commit()
+	return ps.head.IsZero() || err == nil && len(c.Volumes) == 0
 }

@@ -151,14 +151,14 @@ func (k *keeper) keeps(at int64) bool {
 // sealedAt returns when the gateway sealed a point, by its clock. Before the first Upgrade the times of points only rise: when the
 // clock was once ahead, all that follows has the same hour until that has come.
 func (ps *Points) sealedAt(s stored) int64 {
-	p, _ := ps.unpackStart(s)
+	p := ps.unpack(s)
 	const builds = 1 + 16 + 16 // of the byte that is 1 when the commit builds on a point
 	if len(p.commit) > builds && p.commit[builds] == 1 {
 		if at, ok := commitTime(p.commit); ok {
 			return at
 		}
 	}
-	if c, err := chain.DecodeCommit([]byte(ps.unpack(s).commit)); err == nil {
+	if c, err := chain.DecodeCommit([]byte(ps.whole(s))); err == nil {
 		return c.Time
 	}
 	return p.time

@@ -50,6 +50,9 @@ func (s *State) MayOpen(m *OpenSession) error {
 	if !m.Cluster.IsZero() && m.Cluster != s.cluster {
 		return fmt.Errorf("%w: gateway knows %s, this is %s", rpc.ErrForeign, m.Cluster, s.cluster)
 	}
+	if s.Deleted(m.Group) {
+		return errDeleted(m.Group)
+	}
 	g := s.groups[m.Group]
 	if g != nil && !g.gateway.IsZero() && g.gateway != m.Gateway && !m.Takeover {
 		return fmt.Errorf("%w: group %s belongs to %s (%s)", rpc.ErrOwned, m.Group, g.gatewayName, g.gateway)
@@ -92,11 +95,12 @@ func (s *State) MayContinue(m *OpenSession, known, sent ident.Point, apart bool,
 }
 
 // namesake returns the group with the newest point that has the name of m's group and belongs to a gateway of the same name.
+// One whose volumes were all deleted or moved does not count.
 func (s *State) namesake(m *OpenSession) *group {
 	var found *group
 	for _, g := range s.groups {
 		named := g.name == m.GroupName && g.gatewayName == m.GatewayName && m.GroupName != ""
-		if named && g.id != m.Group && !g.head.IsZero() && (found == nil || g.headTime > found.headTime) {
+		if named && g.id != m.Group && !g.Vacant() && (found == nil || g.headTime > found.headTime) {
 			found = g
 		}
 	}
@@ -108,6 +112,8 @@ func (s *State) namesake(m *OpenSession) *group {
 func (s *State) CheckTerm(id ident.GroupID, term uint64) error {
 	g, err := s.group(id)
 	switch {
+	case s.Deleted(id):
+		return errDeleted(id)
 	case err != nil:
 		return err
 	case term < g.term:

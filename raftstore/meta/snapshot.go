@@ -3,6 +3,7 @@ package meta
 import (
 	"bufio"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash"
 	"io"
@@ -37,6 +38,8 @@ const (
 	recordShift      = 99
 	recordLock       = 100
 	recordMinuteRule = 102
+	recordDelta      = 104
+	recordDeleted    = 105
 	recordRoster     = 112
 	recordHolders    = 113
 	maxTimelineList  = 1 << 20
@@ -79,11 +82,10 @@ func (s *State) writeRecords(e *recordWriter) {
 			e.record(recordHolders, g.setHolders().code)
 		}
 		g.writeRetention(e)
-		g.tree.Scan(func(kept stored) bool {
-			p := g.unpack(kept)
-			e.record(recordPoint, p.code)
-			return e.err == nil
-		})
+		g.writePoints(e, s.Level() >= LevelDeltas)
+	}
+	for _, id := range s.DeletedGroups() {
+		e.record(recordDeleted, (&deletedGroup{id, s.deleted[id]}).code)
 	}
 	for _, d := range s.Disks.All() {
 		e.record(recordDisk, d.code)
@@ -115,6 +117,22 @@ func (s *State) writeRecords(e *recordWriter) {
 			e.record(recordQuota, (&SetQuota{id, bytes}).code)
 		}
 	}
+}
+
+// writePoints writes the points as they are kept, or whole for members that know no deltas.
+func (ps *Points) writePoints(e *recordWriter, deltas bool) {
+	var before string
+	ps.tree.Scan(func(s stored) bool {
+		p, typ := ps.unpack(s), byte(recordPoint)
+		if !deltas {
+			p.commit = expand(p.commit, only(before))
+			before = p.commit
+		} else if s.delta() {
+			typ = recordDelta
+		}
+		e.record(typ, p.code)
+		return e.err == nil
+	})
 }
 
 // writeRetention writes the records that stand between a group and its points.
@@ -315,14 +333,18 @@ func (b *builder) take(typ byte, c *coder) error {
 		b.g = newGroup(ident.GroupID{}, "", 0, nil)
 		b.g.code(c)
 		b.s.groups[b.g.id] = b.g
-	case recordPoint:
+	case recordPoint, recordDelta:
 		var p point
 		p.code(c)
 		if c.err == nil {
-			if err := b.point(p); err != nil {
+			if err := b.point(p, typ == recordDelta); err != nil {
 				return err
 			}
 		}
+	case recordDeleted:
+		var d deletedGroup
+		d.code(c)
+		b.s.deleted[d.id] = d.founder
 	case recordDisk:
 		var d Disk
 		d.code(c)
@@ -390,21 +412,30 @@ func (b *builder) retention(typ byte, c *coder) {
 	}
 }
 
-func (b *builder) point(p point) error {
+func (b *builder) point(p point, delta bool) error {
 	if b.g == nil || int(p.timeline) >= len(b.g.timelines) {
 		return fmt.Errorf("%w: point %d outside a group or timeline", ErrBadEncoding, p.number)
 	}
-	c, err := chain.DecodeCommit([]byte(p.commit))
+	packs, err := chain.Packs([]byte(p.commit))
+	if last, ok := b.g.tree.Max(); !delta {
+		_, err = chain.DecodeCommit([]byte(p.commit))
+	} else if !chain.IsDelta(p.commit) || !ok || !storedLess(last, stored{timeline: p.timeline, end: p.end}) {
+		err = errors.New("no delta, or one against nothing")
+	}
 	if err != nil {
 		return fmt.Errorf("%w: point %d: %w", ErrBadEncoding, p.number, err)
 	}
 	if p.number > b.g.released {
-		b.s.Packs.reference(c)
+		b.s.Packs.reference(packs)
 	}
 	if p.hidden {
 		b.g.hidden++
 	}
-	b.g.tree.Set(b.g.pack(p))
+	if b.s.Level() >= LevelDeltas || delta {
+		b.g.tree.Set(b.g.pack(p))
+	} else {
+		b.g.insert(p)
+	}
 	return nil
 }
 
@@ -416,6 +447,7 @@ func (b *builder) finish() {
 	if p, ok := b.g.tree.Max(); ok {
 		e := b.g.entry(p)
 		b.g.head, b.g.headTime = e.Point, e.Time
+		b.g.newest = newest{p, e.Data, e.Point.Digest}
 	}
 	b.g = nil
 }

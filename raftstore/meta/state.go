@@ -30,6 +30,7 @@ type State struct {
 	groups   map[ident.GroupID]*group
 	rules    map[ident.GroupID]Rule   // rules with a calendar; others are keepLast of their group
 	quotas   map[ident.GroupID]uint64 // bytes; none is 0
+	deleted  map[ident.GroupID]string // see deletedGroup
 
 	described uint64 // see Descriptions; not part of a snapshot
 }
@@ -78,6 +79,7 @@ func (s *State) Clone() *State {
 	c.Members.nodes = cloneMap(s.Members.nodes)
 	c.Disks.byID = cloneMap(s.Disks.byID)
 	c.Pins.byID = cloneMap(s.Pins.byID)
+	c.deleted = cloneMap(s.deleted)
 	c.rules = cloneMap(s.rules)
 	c.quotas = cloneMap(s.quotas)
 	c.Tokens.byHash = cloneMap(s.Tokens.byHash)

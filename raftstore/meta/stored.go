@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/chain"
 )
 
 // point is one recovery point. Deleted points stay, hidden, until they are released: the points after them are decoded
@@ -13,7 +14,7 @@ type point struct {
 	end      ident.Seq
 	number   uint64
 	time     int64
-	commit   string // canonical encoding of chain.Commit
+	commit   string // chain.Commit: its canonical encoding, or a delta
 	timeline uint32 // index into the group's timelines
 	hidden   bool
 }
@@ -23,9 +24,8 @@ type point struct {
 //	uvarint   number
 //	byte      form
 //	svarint   time; in formShort its distance from the commit's time
-//	          formWhole: the commit
+//	          formWhole: the commit or delta
 //	          formShort: the commit without its first commitHeadBytes, which follow from group and timeline
-//	          with formCompressed: of that plainBytes, then the rest as dictionaries compress it
 type stored struct {
 	end      ident.Seq
 	data     string
@@ -37,7 +37,7 @@ const (
 	formWhole = 0
 	formShort = 1
 
-	formCompressed = 2 // a flag beside these
+	shortBelow = 512 // bytes; a longer commit gains little, and would be copied for each look at its time
 )
 
 // What chain.Commit begins with when it builds on a point of its own timeline: a version byte, group, timeline, a
@@ -66,14 +66,8 @@ const commitHeadVersion = 1
 func (ps *Points) pack(p point) stored {
 	s := stored{end: p.end, timeline: p.timeline, hidden: p.hidden}
 	form, time, commit := byte(formWhole), p.time, p.commit
-	if at, ok := commitTime(commit); ok && bytes.Equal(ps.commitHead(commitHeadVersion, p.timeline), []byte(commit[:commitHeadBytes])) {
+	if at, ok := commitTime(commit); ok && len(commit) < shortBelow && bytes.Equal(ps.commitHead(commitHeadVersion, p.timeline), []byte(commit[:commitHeadBytes])) {
 		form, time, commit = formShort, time-at, commit[commitHeadBytes:]
-	}
-	if last, ok := ps.tree.Max(); ok && (p.number <= last.number() || !storedLess(last, s)) {
-		ps.dictionaries.frozen = true
-	}
-	if len(commit) >= compressFrom && !ps.dictionaries.frozen {
-		form, commit = form|formCompressed, commit[:plainBytes]+string(ps.dictionaries.compress(p.number, []byte(commit[plainBytes:])))
 	}
 	s.data = string(binary.AppendVarint(append(binary.AppendUvarint(nil, p.number), form), time)) + commit
 	return s
@@ -81,30 +75,28 @@ func (ps *Points) pack(p point) stored {
 
 // unpack is the reverse of pack.
 func (ps *Points) unpack(s stored) point {
-	p, compressed := ps.unpackStart(s)
-	if compressed != "" {
-		p.commit += string(ps.dictionaries.expand(p.number, compressed))
-	}
-	return p
-}
-
-// unpackStart is unpack for those who need the commit up to its time only; what it leaves out is in compressed.
-func (ps *Points) unpackStart(s stored) (p point, compressed string) {
-	p = point{end: s.end, timeline: s.timeline, hidden: s.hidden}
-	b := []byte(s.data[:min(len(s.data), 2*binary.MaxVarintLen64+1)])
-	number, n := binary.Uvarint(b)
-	form := b[n]
-	time, m := binary.Varint(b[n+1:])
-	p.number, p.time, p.commit = number, time, s.data[n+1+m:]
-	if form&formCompressed != 0 {
-		p.commit, compressed = p.commit[:plainBytes], p.commit[plainBytes:]
-	}
-	if form&formShort != 0 {
+	p, form := s.fields()
+	if form == formShort {
 		p.commit = string(ps.commitHead(commitHeadVersion, s.timeline)) + p.commit
 		at, _ := commitTime(p.commit)
 		p.time += at
 	}
-	return p, compressed
+	return p
+}
+
+// fields cuts data into its fields.
+func (s stored) fields() (p point, form byte) {
+	p = point{end: s.end, timeline: s.timeline, hidden: s.hidden}
+	b := []byte(s.data[:min(len(s.data), 2*binary.MaxVarintLen64+1)])
+	number, n := binary.Uvarint(b)
+	time, m := binary.Varint(b[n+1:])
+	p.number, p.time, p.commit = number, time, s.data[n+1+m:]
+	return p, b[n]
+}
+
+func (s stored) delta() bool {
+	p, form := s.fields()
+	return form == formWhole && chain.IsDelta(p.commit)
 }
 
 // number reads the point's number alone.
@@ -125,7 +117,7 @@ func commitTime(commit string) (at int64, ok bool) {
 	if len(commit) < commitHeadBytes {
 		return 0, false
 	}
-	b := []byte(commit[commitHeadBytes:min(len(commit), plainBytes)])
+	b := []byte(commit[commitHeadBytes:min(len(commit), commitHeadBytes+len(ident.Digest{})+4*binary.MaxVarintLen64)])
 	for i := range 3 {
 		_, size := binary.Uvarint(b)
 		if size <= 0 {

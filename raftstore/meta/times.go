@@ -117,7 +117,7 @@ func (ps *Points) Oldest() int64 {
 		if p.hidden || ps.names[p.number()] != "" {
 			return true
 		}
-		start, _ := ps.unpackStart(p)
+		start := ps.unpack(p)
 		at = start.time
 		return false
 	})

@@ -95,13 +95,14 @@ func (m *Trim) apply(s *State, _ uint64) Result {
 // trim deletes the points with the numbers, named and protected ones and the head excepted, and returns those that it
 // deleted.
 func (ps *Points) trim(numbers []uint64, protected map[uint64]bool) (gone []uint64) {
-	for _, n := range slices.Sorted(slices.Values(numbers)) {
+	for _, n := range slices.Backward(slices.Sorted(slices.Values(numbers))) { // so no point that goes inherits first
 		p, ok := ps.tree.GetAt(ps.from(n))
 		if ok && p.number() == n && !protected[n] && !p.hidden && ps.names[n] == "" && n != ps.numbers {
 			ps.forget(p)
 			gone = append(gone, n)
 		}
 	}
+	slices.Reverse(gone)
 	return gone
 }
 

@@ -5,6 +5,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
+// LevelDeltas is the level from which on commands and snapshots have deltas of commits, and groups can be deleted.
+const LevelDeltas = 6
+
 // Upgrade says that every member applies the commands of a level. From then on a leader may propose them unasked, also while a member is away.
 type Upgrade struct {
 	Level uint32

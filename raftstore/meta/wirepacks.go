@@ -13,18 +13,18 @@ type WirePacks struct {
 	deletions deletions          // acknowledgements from before these are not trusted
 }
 
-func (w *WirePacks) reference(c *chain.Commit) {
-	for _, ref := range c.Packs {
+func (w *WirePacks) reference(packs []pack.Ref) {
+	for _, ref := range packs {
 		w.refs[ref.ID]++
 	}
 }
 
 func (w *WirePacks) unreference(p point, r *Result) {
-	c, err := chain.DecodeCommit([]byte(p.commit))
+	packs, err := chain.Packs([]byte(p.commit))
 	if err != nil {
 		return // can not be: apply and Restore have checked it; the packs are kept then
 	}
-	for _, ref := range c.Packs {
+	for _, ref := range packs {
 		if w.refs[ref.ID]--; w.refs[ref.ID] == 0 {
 			delete(w.refs, ref.ID)
 			r.Freed = append(r.Freed, ref.ID)

@@ -87,23 +87,8 @@ func appendString(b []byte, s string) []byte {
 func DecodeCommit(b []byte) (*Commit, error) {
 	d := &commitReader{b: b}
 	version := d.bytes(1)[0]
-	if d.err == nil && version != commitVersion && version != commitVersionPartial {
-		return nil, fmt.Errorf("%w: version %d, this build reads %d", ErrBadCommit, version, commitVersionPartial)
-	}
 	c := &Commit{}
-	copy(c.Group.UUID[:], d.bytes(16))
-	copy(c.Timeline.UUID[:], d.bytes(16))
-	c.Previous = d.point()
-	c.First = ident.Seq(d.uvarint())
-	c.End = ident.Seq(d.uvarint())
-	c.Time = d.varint()
-	c.Name = d.string()
-	for n := d.count(MaxPacks, len(pack.ID{})+1); n > 0 && d.err == nil; n-- {
-		var p pack.Ref
-		copy(p.ID[:], d.bytes(len(p.ID)))
-		p.Size = uint32(d.below(pack.MaxBytes + 1))
-		c.Packs = append(c.Packs, p)
-	}
+	d.header(version, c)
 	for n := d.count(MaxVolumes, 16); n > 0 && d.err == nil; n-- {
 		v := d.volumeState()
 		v.Partial = version == commitVersionPartial && d.bytes(1)[0] != 0
@@ -198,6 +183,50 @@ func (d *commitReader) point() ident.Point {
 	p.End = ident.Seq(d.uvarint())
 	copy(p.Digest[:], d.bytes(len(p.Digest)))
 	return p
+}
+
+// header reads what stands between the version and the number of volumes.
+func (d *commitReader) header(version byte, c *Commit) {
+	if d.err == nil && version != commitVersion && version != commitVersionPartial {
+		d.err = fmt.Errorf("%w: version %d, this build reads %d", ErrBadCommit, version, commitVersionPartial)
+	}
+	copy(c.Group.UUID[:], d.bytes(16))
+	copy(c.Timeline.UUID[:], d.bytes(16))
+	c.Previous = d.point()
+	c.First = ident.Seq(d.uvarint())
+	c.End = ident.Seq(d.uvarint())
+	c.Time = d.varint()
+	c.Name = d.string()
+	for n := d.count(MaxPacks, len(pack.ID{})+1); n > 0 && d.err == nil; n-- {
+		var p pack.Ref
+		copy(p.ID[:], d.bytes(len(p.ID)))
+		p.Size = uint32(d.below(pack.MaxBytes + 1))
+		c.Packs = append(c.Packs, p)
+	}
+}
+
+// rawVolume returns the bytes of the next volume.
+func (d *commitReader) rawVolume(version byte) []byte {
+	from := d.b
+	d.bytes(16)
+	d.bytes(int(d.below(MaxNameSize + 1)))
+	d.skipNumbers(2)
+	d.bytes(16)
+	d.skipNumbers(4 * len(VolumeState{}.Counts))
+	if version == commitVersionPartial {
+		d.bytes(1)
+	}
+	return from[:len(from)-len(d.b)]
+}
+
+func (d *commitReader) skipNumbers(n int) {
+	for i, c := range d.b {
+		if n -= int(^c >> 7); n == 0 {
+			d.b = d.b[i+1:]
+			return
+		}
+	}
+	d.fail("cut off")
 }
 
 func (d *commitReader) volumeState() VolumeState {

@@ -620,7 +620,7 @@ type CommitRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	Commit        []byte                 `protobuf:"bytes,3,opt,name=commit,proto3" json:"commit,omitempty"` // chain.Commit, canonical encoding
+	Commit        []byte                 `protobuf:"bytes,3,opt,name=commit,proto3" json:"commit,omitempty"` // chain.Commit: its canonical encoding, or a delta against the head
 	Packs         [][]byte               `protobuf:"bytes,4,rep,name=packs,proto3" json:"packs,omitempty"`   // packs that were not put before
 	Clock         int64                  `protobuf:"fixed64,5,opt,name=clock,proto3" json:"clock,omitempty"` // the gateway's when it sends this, Unix nanoseconds; 0: not told
 	unknownFields protoimpl.UnknownFields
@@ -695,7 +695,8 @@ func (x *CommitRequest) GetClock() int64 {
 type CommitReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Point         *Point                 `protobuf:"bytes,1,opt,name=point,proto3" json:"point,omitempty"`
-	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"` // for display
+	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`                              // for display
+	TakesDeltas   bool                   `protobuf:"varint,3,opt,name=takes_deltas,json=takesDeltas,proto3" json:"takes_deltas,omitempty"` // the next commit may be one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -742,6 +743,13 @@ func (x *CommitReply) GetNumber() uint64 {
 		return x.Number
 	}
 	return 0
+}
+
+func (x *CommitReply) GetTakesDeltas() bool {
+	if x != nil {
+		return x.TakesDeltas
+	}
+	return false
 }
 
 type DeleteGroupRequest struct {
@@ -4040,10 +4048,11 @@ const file_provider_proto_rawDesc = "" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
 	"\x06commit\x18\x03 \x01(\fR\x06commit\x12\x14\n" +
 	"\x05packs\x18\x04 \x03(\fR\x05packs\x12\x14\n" +
-	"\x05clock\x18\x05 \x01(\x10R\x05clock\"K\n" +
+	"\x05clock\x18\x05 \x01(\x10R\x05clock\"n\n" +
 	"\vCommitReply\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"C\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\x12!\n" +
+	"\ftakes_deltas\x18\x03 \x01(\bR\vtakesDeltas\"C\n" +
 	"\x12DeleteGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"@\n" +

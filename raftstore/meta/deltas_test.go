@@ -14,8 +14,9 @@ import (
 // Points of 256 volumes of which one changes take a fraction of their commits, come back whole whichever others are deleted, and
 // leave nothing behind.
 func TestPointsOfManyVolumes(t *testing.T) {
-	const points, bytesPerPointMax = 600, 2000
+	const points, bytesPerPointMax = 600, 1000
 	c, rnd := newCluster(t, 1), rand.New(rand.NewPCG(1, 2))
+	c.must(&Upgrade{Level: LevelDeltas})
 	c.open(1, 1)
 	g := c.s.groups[groupID(1)]
 	volumes := make([]chain.VolumeState, 256)
@@ -49,12 +50,15 @@ func TestPointsOfManyVolumes(t *testing.T) {
 			t.Fatal(r.Err)
 		}
 	}
-	if n := len(g.dictionaries.list); n != 1 {
-		t.Errorf("%d dictionaries for one point", n)
+	if n := g.tree.Len(); n != 1 {
+		t.Errorf("%d points are left", n)
 	}
 	var snapshot bytes.Buffer
 	if _, err := clone.WriteTo(&snapshot); err != nil {
 		t.Fatal(err)
+	}
+	if each := snapshot.Len() / points; each > bytesPerPointMax {
+		t.Errorf("%d bytes of snapshot for each point", each)
 	}
 	restored, err := Restore(&snapshot)
 	if err != nil {

@@ -1,0 +1,116 @@
+package meta
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"iter"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// A point keeps its commit as a delta against the point before it in the tree, so that it takes room for what changed. The first
+// point of each run of wholeEvery numbers is whole: no commit is put together of more points than that.
+const wholeEvery = 256
+
+// ErrDelta says that a delta is not of a commit that builds on the head. Only the whole commit tells what is to be said of it. It is an
+// rpc.ErrBadRequest, as nodes that know no deltas answer.
+var ErrDelta = fmt.Errorf("%w: the commit is a delta, and not one against the head; send it whole", rpc.ErrBadRequest)
+
+// DeltaCommit is a ShiftedCommit whose Data is a delta against the head.
+type DeltaCommit struct{ ShiftedCommit }
+
+func (*DeltaCommit) Kind() Kind { return KindDeltaCommit }
+
+func (m *DeltaCommit) apply(s *State, _ uint64) Result {
+	c, whole, err := s.PointsOf(m.Group).Head().Next(m.Data)
+	if err != nil {
+		return Result{Err: err}
+	}
+	return m.makePoint(s, c, whole, m.Shift)
+}
+
+// Next decodes a commit, whole or a delta against e, and returns its canonical encoding too. ErrDelta, rpc.ErrBadRequest.
+func (e Entry) Next(data []byte) (c *chain.Commit, whole []byte, err error) {
+	if whole, err = chain.Expand(data, only(e.Data)); err == nil {
+		c, err = chain.DecodeCommit(whole)
+	}
+	switch {
+	case chain.IsDelta(data) && (err != nil || c.Previous != e.Point):
+		return nil, nil, ErrDelta
+	case err != nil:
+		return nil, nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
+	}
+	return c, whole, nil
+}
+
+func only(commit string) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) { yield([]byte(commit)) }
+}
+
+// expand is chain.Expand for what the State has taken. Of a snapshot that was made up it leaves the delta, which nothing decodes.
+func expand(commit string, before iter.Seq[[]byte]) string {
+	if chain.IsDelta(commit) {
+		if b, err := chain.Expand([]byte(commit), before); err == nil {
+			return string(b)
+		}
+	}
+	return commit
+}
+
+// whole returns the canonical encoding of the commit of a point in the tree.
+func (ps *Points) whole(s stored) string {
+	return expand(ps.unpack(s).commit, func(yield func([]byte) bool) {
+		ps.tree.Descend(s, func(o stored) bool { return !storedLess(o, s) || yield([]byte(ps.unpack(o).commit)) })
+	})
+}
+
+// after returns the point that follows s in the tree.
+func (ps *Points) after(s stored) (next stored, ok bool) {
+	ps.tree.Ascend(s, func(o stored) bool {
+		next, ok = o, storedLess(s, o)
+		return !ok
+	})
+	return next, ok
+}
+
+// setCommit replaces the form in which a point keeps its commit.
+func (ps *Points) setCommit(s stored, commit string) {
+	p := ps.unpack(s)
+	p.commit = commit
+	next := ps.pack(p)
+	ps.tree.Set(next)
+	if ps.newest.of == s {
+		ps.newest.of = next
+	}
+}
+
+// insert takes a point with its whole commit into the tree.
+func (ps *Points) insert(p point) stored {
+	whole, key := p.commit, stored{timeline: p.timeline, end: p.end}
+	if next, ok := ps.after(key); ok { // out of order, which a damaged store can bring about
+		ps.setCommit(next, ps.whole(next))
+	} else if last, ok := ps.tree.Max(); ok && storedLess(last, key) && last.number()/wholeEvery == p.number/wholeEvery {
+		p.commit = string(chain.Delta([]byte(whole), []byte(ps.entry(last).Data)))
+	}
+	s := ps.pack(p)
+	ps.tree.Set(s)
+	ps.newest = newest{s, whole, sha256.Sum256([]byte(whole))}
+	return s
+}
+
+// newest is the point that was inserted last, ready for use: every commit and every status asks for the head.
+type newest struct {
+	of     stored
+	commit string
+	digest ident.Digest
+}
+
+// remove takes a point out of the tree. The next one inherits what it alone has told.
+func (ps *Points) remove(key stored) {
+	s, _ := ps.tree.Delete(key)
+	if next, ok := ps.after(s); ok && next.delta() {
+		ps.setCommit(next, expand(ps.unpack(next).commit, only(ps.unpack(s).commit)))
+	}
+}

@@ -1,0 +1,18 @@
+package past
+
+import (
+	"context"
+
+	"github.com/weirstor/weir/intercept/ident"
+)
+
+// Delete removes all that the bucket tells of a group.
+func Delete(ctx context.Context, b Bucket, g ident.GroupID) error {
+	names, err := b.Pasts(ctx, g.String()+"/")
+	for _, name := range names {
+		if err == nil {
+			err = b.DeletePast(ctx, name)
+		}
+	}
+	return err
+}
