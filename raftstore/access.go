@@ -94,7 +94,7 @@ func (n *Node) ApplyReplicationFactor(ctx context.Context) error {
 // Status describes the cluster as this node knows it. Other nodes are asked for their share; one that does not answer
 // within two seconds is unreachable.
 func (n *Node) Status(ctx context.Context) (*rpc.StatusReply, error) {
-	return n.services.status.describe(ctx)
+	return n.services.status.describe(ctx, meta.Bearer{}, nil)
 }
 
 // BucketErr returns what keeps this node from using the bucket; nil if nothing does, or there is none.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/bucket"
-	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/packs"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -52,13 +52,7 @@ func (s *store) waiting() error {
 // intakeWaits reports whether a point is not taken in because the bucket can not be reached, so that wire packs wait for it.
 // Otherwise they wait for their commit: those of merged epochs may be more than LocalMax, and can not become fewer before.
 func (s *store) intakeWaits() bool {
-	for _, g := range consensus.View(s.raft, (*meta.State).Groups) {
-		follows := consensus.View(s.raft, func(st *meta.State) bool { return st.Follows(s.raft.Name(), g.ID) })
-		if follows && errors.Is(s.copies.Err(g.ID), storepack.ErrUnreachable) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.followed(), func(g ident.GroupID) bool { return errors.Is(s.copies.Err(g), storepack.ErrUnreachable) })
 }
 
 // sharedCopies is what copies offer whose store packs are in a bucket.

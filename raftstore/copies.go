@@ -30,7 +30,7 @@ var _ copies = ownCopies{}
 func (s *store) openCopies() (copies, error) {
 	opt := replica.Options{
 		Dir: s.folder.Path("replica"), Packs: s.packs, Keys: s.keys, ReserveBytes: s.opt.ReserveBytes, Fetch: s.remote.fetch, Peer: s.remote,
-		Node: s.raft.Name(), Logger: s.opt.Logger, Nice: replicaNice, OpenBacking: s.openDisk,
+		Node: s.raft.Name(), Logger: s.opt.Logger, MemoryBytes: s.opt.MemoryBytes / 3 * 2, Nice: replicaNice, OpenBacking: s.openDisk,
 	}
 	if s.shared != nil {
 		opt.Shared, opt.LiftAfter, opt.RestBytes = s.shared, s.opt.Bucket.LiftAfter, s.opt.Bucket.LocalMax/restShare

@@ -1,5 +1,19 @@
 package raftstore
 
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+
+	"github.com/zeebo/xxh3"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
 // editions remembers which groups each caller that watches the status was last told of, and how they were. The zero value is ready, and
 // safe for concurrent use.
 type editions struct {

@@ -124,10 +124,7 @@ func TestManyPoints(t *testing.T) {
 
 // growVolumes returns a function that commits points of 256 volumes, of which each point makes one larger, and waits until n1 has taken them in.
 func growVolumes(t *testing.T, c *testCluster, g *testGateway) func(points int) {
-	volumes := make([]chain.VolumeState, 256)
-	for i := range volumes {
-		volumes[i] = chain.VolumeState{Volume: ident.VolumeID{UUID: ident.NewUUID()}, Name: fmt.Sprintf("volume-%d", i), Size: 1 << 40, BlockSize: 512}
-	}
+	volumes := manyVolumes()
 	g.volume = volumes[0].Volume
 	var before []byte
 	return func(points int) {
@@ -207,21 +204,30 @@ func askEverything(t *testing.T, c *testCluster, g *testGateway) {
 
 // processorTime returns a function that logs what the process has used since its last call.
 func processorTime(t *testing.T) func(what string) {
-	used := func() time.Duration {
-		var u syscall.Rusage
-		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-			t.Fatal(err)
-		}
-		return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-	}
-	last := used()
+	last := processorUsed(t)
 	return func(what string) {
 		t.Helper()
-		took := used() - last
+		took := processorUsed(t) - last
 		var m runtime.MemStats
 		runtime.GC()
 		runtime.ReadMemStats(&m)
 		t.Logf("%s: %v of processor time, %d MiB of heap", what, took.Round(time.Millisecond), m.HeapAlloc>>20)
-		last = used()
+		last = processorUsed(t)
 	}
+}
+
+func processorUsed(t testing.TB) time.Duration {
+	var u syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
+		t.Fatal(err)
+	}
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
+func manyVolumes() []chain.VolumeState {
+	volumes := make([]chain.VolumeState, 256)
+	for i := range volumes {
+		volumes[i] = chain.VolumeState{Volume: ident.VolumeID{UUID: ident.NewUUID()}, Name: fmt.Sprintf("volume-%d", i), Size: 1 << 40, BlockSize: 512}
+	}
+	return volumes
 }

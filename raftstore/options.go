@@ -53,6 +53,8 @@ type Options struct {
 	PackBytesMax      int64 // limit of the wire packs kept here; 0: none
 	ReserveBytes      int64 // space of the file system that packs leave free, at most an eighth of it; 0: none, and nothing is kept back
 
+	MemoryBytes int64 // of which two thirds bound the caches, the index and points that are being taken in; default 384 MiB
+
 	ScrubEvery time.Duration // how long after a scrub the node begins one by itself; 0: never
 
 	Lending Lending // which groups borrow content of which others; default: all

@@ -15,7 +15,6 @@ import (
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/members"
-	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/peer"
 )
@@ -53,11 +52,9 @@ func (rp *reporter) report() *peer.ReportReply {
 			pins[d.Spec.Group] = append(pins[d.Spec.Group], d.Number)
 		}
 	}
-	for _, g := range consensus.View(rp.raft, (*meta.State).Groups) {
-		if consensus.View(rp.raft, func(s *meta.State) bool { return s.Follows(rp.raft.Name(), g.ID) }) {
-			r.Groups = append(r.Groups, &peer.GroupReport{Group: g.ID.UUID[:], Verified: rp.store.verified(g.ID), Pinned: pins[g.ID],
-				Held: rp.store.stored(g.ID)})
-		}
+	for _, g := range rp.store.followed() {
+		r.Groups = append(r.Groups, &peer.GroupReport{Group: g.UUID[:], Verified: rp.store.verified(g), Pinned: pins[g],
+			Held: rp.store.stored(g)})
 	}
 	return r
 }
@@ -104,8 +101,8 @@ func (rp *reporter) reportObjects(r *peer.ReportReply) {
 		return
 	}
 	follows := map[ident.GroupID]bool{}
-	for _, g := range consensus.View(rp.raft, (*meta.State).Groups) {
-		follows[g.ID] = consensus.View(rp.raft, func(s *meta.State) bool { return s.Follows(rp.raft.Name(), g.ID) })
+	for _, g := range rp.store.followed() {
+		follows[g] = true
 	}
 	u, err := c.ObjectUse(func(g ident.GroupID) bool { return follows[g] }, members.ObjectsPerReport)
 	if err != nil {

@@ -41,20 +41,30 @@ type thinning map[ident.GroupID]rest
 type rest struct {
 	rule   meta.Rule
 	rounds int
+	idle   mark // at which a walk has found nothing to delete, now or when a disk moves on; zero: it has
 }
 
-// excess is meta.State.Excess when it is the group's turn, or when its rule has changed.
+// mark changes with all that decides which points of a group stay, but for its disks: commits, names, pins, locks.
+type mark struct{ number, descriptions uint64 }
+
+// excess is meta.State.Excess when it is the group's turn, or when its rule has changed. A group in which nothing happens has no turn.
 func (t thinning) excess(s *meta.State, g meta.Group, limit int, inUse func(uint64) bool) []uint64 {
-	rule := s.RuleOf(g.ID)
-	if r := t[g.ID]; r.rounds > 0 && r.rule == rule {
-		t[g.ID] = rest{rule, r.rounds - 1}
+	rule, now := s.RuleOf(g.ID), mark{g.Number, s.Descriptions()}
+	if r := t[g.ID]; r.rule == rule && (r.rounds > 0 || r.idle == now) {
+		t[g.ID] = rest{rule, max(r.rounds-1, 0), r.idle}
 		return nil
 	}
-	delete(t, g.ID)
-	drop := s.Excess(g.ID, limit, inUse)
-	if len(drop) < limit && rule != (meta.Rule{Last: rule.Last}) {
-		t[g.ID] = rest{rule, (g.Points - len(drop)) / walkedPerRound}
+	next := rest{rule: rule, idle: now}
+	drop := s.Excess(g.ID, limit, func(number uint64) bool {
+		next.idle = mark{}
+		return inUse(number)
+	})
+	if len(drop) == limit {
+		next.idle = mark{}
+	} else if rule != (meta.Rule{Last: rule.Last}) {
+		next.rounds = (g.Points - len(drop)) / walkedPerRound
 	}
+	t[g.ID] = next
 	return drop
 }
 

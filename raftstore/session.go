@@ -138,15 +138,12 @@ func openCommand(r *rpc.OpenSessionRequest) (*meta.OpenSession, error) {
 	return cmd, meta.CheckText("gateway name", cmd.GatewayName)
 }
 
-// groupsPerGateway keeps one gateway from using up the groups of a cluster. It leaves room for those that a gateway has given up.
-const groupsPerGateway = 1024
-
 func roomForGroup(st *meta.State, gateway string) error {
 	if st.GroupCount() >= rpc.MaxGroups {
 		return fmt.Errorf("%w: a cluster has at most %d groups; delete one", rpc.ErrFull, rpc.MaxGroups)
 	}
-	if st.GroupCount() >= groupsPerGateway && len(st.HeldBy(gateway)) >= groupsPerGateway {
-		return fmt.Errorf("%w: gateway %s has %d groups here, which is the limit; delete one at the provider", rpc.ErrFull, gateway, groupsPerGateway)
+	if st.GroupCount() >= rpc.MaxGatewayGroups && len(st.HeldBy(gateway)) >= rpc.MaxGatewayGroups {
+		return fmt.Errorf("%w: gateway %s has %d groups here, which is the limit; delete one at the provider", rpc.ErrFull, gateway, rpc.MaxGatewayGroups)
 	}
 	return nil
 }

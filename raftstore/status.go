@@ -1,12 +1,14 @@
 package raftstore
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/raftstore/members"
@@ -25,12 +27,17 @@ type statusService struct {
 	copies   copies
 	contacts *contact.Book
 	reunion  *consensus.Reunion
+
+	editions editions
 }
 
 // Status implements rpc.ProviderServer.
 func (s *statusService) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.StatusReply, error) {
+	if n := len(r.GetGateway().GetMore()); n > rpc.MaxGatewayGroups {
+		return nil, fmt.Errorf("%w: a report on %d groups, at most %d", rpc.ErrBadRequest, n, rpc.MaxGatewayGroups)
+	}
 	hearGateway(s.contacts, port.Caller(ctx), r)
-	st, err := s.describe(ctx)
+	st, err := s.describe(ctx, port.Caller(ctx).Key.Bearer, r)
 	if s.reunion.Removed() {
 		return nil, s.raft.NotLeader() // it would describe a cluster of the past, without a majority
 	}
@@ -39,7 +46,7 @@ func (s *statusService) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.
 
 // describe describes the cluster as this node knows it. Other nodes are asked for their share; one that does not answer
 // within two seconds is unreachable.
-func (s *statusService) describe(ctx context.Context) (*rpc.StatusReply, error) {
+func (s *statusService) describe(ctx context.Context, who meta.Bearer, q *rpc.StatusRequest) (*rpc.StatusReply, error) {
 	cluster := s.raft.Cluster()
 	index, err := s.raft.Applied()
 	if err != nil {
@@ -52,41 +59,66 @@ func (s *statusService) describe(ctx context.Context) (*rpc.StatusReply, error) 
 	}
 	var reports []*peer.ReportReply
 	r.Nodes, reports = s.reports.NodeStatus(ctx, r.Leader)
-	held := members.MostStored(reports)
-	for _, g := range consensus.View(s.raft, (*meta.State).Groups) {
-		gs, err := s.groupStatus(g)
-		if err != nil {
+	if q.GetNoGroups() {
+		return r, nil
+	}
+	groups := s.groups(who, q, reports)
+	if q.GetWatch() {
+		if groups, err = s.editions.changed(who, q.GetSince(), groups, r); err != nil {
 			return nil, err
 		}
-		gs.HeldBytes = held[g.ID]
-		heard := s.contacts.Of(g.GatewayName, members.Listened(reports))
-		gs.Contact = consensus.View(s.raft, func(st *meta.State) *rpc.Contact { return groupContact(st, g, heard) })
-		gs.Kept = consensus.View(s.raft, func(st *meta.State) *rpc.Kept { return keptOf(st, g, gs.HeldBytes) })
-		r.Groups = append(r.Groups, gs)
+	}
+	for _, g := range groups {
+		if !g.head.Point.IsZero() {
+			c, err := g.head.Commit()
+			if err != nil {
+				return nil, fmt.Errorf("head of group %s: %w", g.id, err)
+			}
+			g.status.Volumes = fromVolumes(c.Volumes)
+		}
+		r.Groups = append(r.Groups, g.status)
 	}
 	return r, nil
 }
 
-func (s *statusService) groupStatus(g meta.Group) (*rpc.GroupStatus, error) {
-	m := &rpc.GroupStatus{
-		Group: g.ID.UUID[:], Name: g.Name, Head: rpc.FromPoint(g.Head), Number: g.Number, Term: g.Term,
-		Gateway: g.Gateway[:], GatewayName: g.GatewayName, KeepLast: g.KeepLast, Points: uint64(g.Points), Replicas: g.Replicas,
-		Verified:   rpc.FromPoint(s.copies.Verified(g.ID)),
-		QuotaBytes: consensus.View(s.raft, func(st *meta.State) uint64 { return st.QuotaOf(g.ID) }),
+// describedGroup is the status of a group but for its volumes, which are decoded only if it is sent.
+type describedGroup struct {
+	id     ident.GroupID
+	status *rpc.GroupStatus
+	head   meta.Entry // zero: there is none, or the caller may not see its volumes
+}
+
+// groups describes the groups that q asks for.
+func (s *statusService) groups(who meta.Bearer, q *rpc.StatusRequest, reports []*peer.ReportReply) (out []describedGroup) {
+	stored, listened := members.MostStored(reports), members.Listened(reports)
+	s.raft.Read(func(st *meta.State) {
+		for _, g := range st.Groups() {
+			foreign := who.Role == rights.Gateway && !st.HasHeld(g.ID, who.Name)
+			if foreign && q.GetOwn() || len(q.GetOnly()) > 0 && !bytes.Equal(q.GetOnly(), g.ID.UUID[:]) {
+				continue
+			}
+			heard, head := s.contacts.Of(g.GatewayName, listened), st.PointsOf(g.ID).Head()
+			if who == (meta.Bearer{Role: rights.Gateway, Name: g.GatewayName}) {
+				heard.Age = 0 // this very call; its milliseconds would make each group a changed one
+			}
+			d := describedGroup{id: g.ID, status: &rpc.GroupStatus{
+				Group: g.ID.UUID[:], Name: g.Name, Head: rpc.FromPoint(g.Head), HeadTime: head.Time, Number: g.Number, Term: g.Term,
+				Gateway: g.Gateway[:], GatewayName: g.GatewayName, KeepLast: g.KeepLast, Points: uint64(g.Points), Replicas: g.Replicas,
+				QuotaBytes: st.QuotaOf(g.ID), HeldBytes: stored[g.ID], Contact: groupContact(st, g, heard), Kept: keptOf(st, g, stored[g.ID]),
+			}}
+			if !foreign {
+				d.head = head
+			}
+			out = append(out, d)
+		}
+	})
+	for _, g := range out {
+		g.status.Verified = rpc.FromPoint(s.copies.Verified(g.id))
+		if err := s.copies.Err(g.id); err != nil {
+			g.status.IngestError = err.Error()
+		}
 	}
-	if err := s.copies.Err(g.ID); err != nil {
-		m.IngestError = err.Error()
-	}
-	if g.Head.IsZero() {
-		return m, nil
-	}
-	head := consensus.View(s.raft, func(st *meta.State) meta.Entry { return st.PointsOf(g.ID).Head() })
-	c, err := head.Commit()
-	if err != nil {
-		return nil, fmt.Errorf("head of group %s: %w", g.ID, err)
-	}
-	m.Volumes, m.HeadTime = fromVolumes(c.Volumes), head.Time
-	return m, nil
+	return out
 }
 
 // groupContact is what c, the contact with its gateway, means for a group.
@@ -95,12 +127,12 @@ func groupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
 	if c.Stamp != 0 {
 		m.AgeMs = proto.Int64(c.Age.Milliseconds())
 	}
-	told := c.Report != nil && c.Report.Group == g.ID.UUID
+	said, told := c.Report.Of(g.ID.UUID)
 	// The sessions only suggest a cutover, so a gateway's own word comes first. A group that was recovered without its holder had none.
 	cutOver := s.Left(g.ID) && !g.Gateway.IsZero()
 	if told {
-		cutOver = c.Report.Moved
-		m.LagMs = proto.Int64(c.Report.Lag.Milliseconds())
+		cutOver = said.Moved
+		m.LagMs = proto.Int64(said.Lag.Milliseconds())
 	}
 	switch {
 	case cutOver || g.Gateway == chain.FailedOver(g.ID) || chain.HandedOver(g.Head, g.Gateway):
@@ -118,6 +150,6 @@ func hearGateway(book *contact.Book, who port.Identity, r *rpc.StatusRequest) {
 	case r.GetGateway() == nil:
 		book.Hear(who.Name, nil)
 	default:
-		book.Hear(who.Name, members.ToGatewayReport(r.GetGateway()))
+		book.Hear(who.Name, members.ToGatewayReport(r.GetGateway(), r.GetGateway().GetMore()))
 	}
 }

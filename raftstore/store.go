@@ -50,14 +50,12 @@ func (s *store) verified(group ident.GroupID) uint64 {
 	if p.IsZero() {
 		return 0
 	}
-	number, released := consensus.Try(s.raft, func(st *meta.State) (uint64, uint64) {
-		g, err := st.Group(group)
-		if err != nil {
-			return 0, 0
-		}
-		return st.Number(p), g.Released
-	})
-	return max(number, min(number, released))
+	return consensus.View(s.raft, func(st *meta.State) uint64 { return st.Number(p) })
+}
+
+// followed lists the groups of which this node keeps a copy.
+func (s *store) followed() []ident.GroupID {
+	return consensus.View(s.raft, func(st *meta.State) []ident.GroupID { return st.FollowedBy(s.raft.Name()) })
 }
 
 // empty reports whether the node holds no point.

@@ -34,11 +34,22 @@ type entry struct {
 }
 
 // ended is the part of a report that has to outlive a crash of the node: without it, the gateway would be waited for.
-func (e entry) ended() Report {
+func (e entry) ended() (end ending) {
 	if e.report == nil {
-		return Report{}
+		return end
 	}
-	return Report{Moved: e.report.Moved, Leaving: e.report.Leaving}
+	end.moved, end.leaving = e.report.Moved, e.report.Leaving
+	for _, g := range e.report.More {
+		if g.Moved {
+			end.moreMoved++
+		}
+	}
+	return end
+}
+
+type ending struct {
+	moved, leaving bool
+	moreMoved      int
 }
 
 func (e entry) call(gateway string, now time.Time) Call {

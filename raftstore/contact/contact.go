@@ -27,6 +27,32 @@ type Report struct {
 	Lag     time.Duration `json:"lag"`     // age of the oldest write that is not committed
 	Moved   bool          `json:"moved"`   // the group was cut over
 	Leaving bool          `json:"leaving"` // this is its last call before it shuts down
+
+	More     []GroupReport `json:"more,omitempty"`     // its further groups that lag or were cut over
+	Complete bool          `json:"complete,omitempty"` // its groups that are not named do neither
+}
+
+// GroupReport is what a Report says of one group.
+type GroupReport struct {
+	Group ident.UUID    `json:"group"`
+	Lag   time.Duration `json:"lag"`
+	Moved bool          `json:"moved"`
+}
+
+// Of returns what r, which may be nil, says of a group of its gateway, and whether it says anything.
+func (r *Report) Of(group ident.UUID) (GroupReport, bool) {
+	if r == nil {
+		return GroupReport{}, false
+	}
+	if r.Group == group {
+		return GroupReport{group, r.Lag, r.Moved}, true
+	}
+	for _, g := range r.More {
+		if g.Group == group {
+			return g, true
+		}
+	}
+	return GroupReport{Group: group}, r.Complete
 }
 
 // Call is the latest call of a gateway.

@@ -35,37 +35,59 @@ func Listened(reports []*peer.ReportReply) time.Duration {
 	return time.Duration(longest) * time.Millisecond
 }
 
-// gatewayReport is what the messages that carry a contact.Report have in common.
-type gatewayReport interface {
-	GetGroup() []byte
-	GetLagMs() int64
-	GetMoved() bool
-	GetLeaving() bool
-}
+// What the messages that carry a contact.Report have in common.
+type (
+	groupReport interface {
+		GetGroup() []byte
+		GetLagMs() int64
+		GetMoved() bool
+	}
+	gatewayReport interface {
+		groupReport
+		GetLeaving() bool
+		GetComplete() bool
+	}
+)
 
-func ToGatewayReport(m gatewayReport) *contact.Report {
+func toGroupReport(m groupReport) contact.GroupReport {
 	group, _ := rpc.ToUUID(m.GetGroup()) // zero: it has none open
-	return &contact.Report{Group: group, Lag: max(time.Duration(m.GetLagMs())*time.Millisecond, 0), Moved: m.GetMoved(), Leaving: m.GetLeaving()}
+	return contact.GroupReport{Group: group, Lag: max(time.Duration(m.GetLagMs())*time.Millisecond, 0), Moved: m.GetMoved()}
 }
 
+// ToGatewayReport reads what a gateway has said of itself.
+func ToGatewayReport[G groupReport](m gatewayReport, more []G) *contact.Report {
+	first := toGroupReport(m)
+	r := &contact.Report{Group: first.Group, Lag: first.Lag, Moved: first.Moved, Leaving: m.GetLeaving(), Complete: m.GetComplete()}
+	for _, g := range more {
+		r.More = append(r.More, toGroupReport(g))
+	}
+	return r
+}
+
+// FromCalls writes calls for another node.
 func FromCalls(calls []contact.Call) []*peer.GatewayCall {
 	out := make([]*peer.GatewayCall, len(calls))
 	for i, c := range calls {
 		m := &peer.GatewayCall{Gateway: c.Gateway, Stamp: c.Stamp, AgeMs: c.Age.Milliseconds()}
 		if r := c.Report; r != nil {
 			m.Group, m.LagMs, m.Moved, m.Leaving = r.Group[:], r.Lag.Milliseconds(), r.Moved, r.Leaving
+			m.Complete = r.Complete
+			for _, g := range r.More {
+				m.More = append(m.More, &peer.CallGroup{Group: g.Group[:], LagMs: g.Lag.Milliseconds(), Moved: g.Moved})
+			}
 		}
 		out[i] = m
 	}
 	return out
 }
 
+// ToCalls is the reverse of FromCalls.
 func ToCalls(calls []*peer.GatewayCall) []contact.Call {
 	out := make([]contact.Call, len(calls))
 	for i, m := range calls {
 		out[i] = contact.Call{Gateway: m.GetGateway(), Stamp: m.GetStamp(), Age: time.Duration(m.GetAgeMs()) * time.Millisecond}
 		if len(m.GetGroup()) > 0 {
-			out[i].Report = ToGatewayReport(m)
+			out[i].Report = ToGatewayReport(m, m.GetMore())
 		}
 	}
 	return out

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 
@@ -65,10 +66,9 @@ func (g *group) info() Group {
 // Groups lists the groups by ID.
 func (s *State) Groups() []Group {
 	l := make([]Group, 0, len(s.groups))
-	for _, g := range s.groups {
+	for _, g := range sorted(s.groups, func(a, b *group) int { return bytes.Compare(a.id.UUID[:], b.id.UUID[:]) }) {
 		l = append(l, g.info())
 	}
-	slices.SortFunc(l, func(a, b Group) int { return slices.Compare(a.ID.UUID[:], b.ID.UUID[:]) })
 	return l
 }
 
@@ -119,6 +119,22 @@ func (s *State) Follows(node string, id ident.GroupID) bool {
 		}
 	}
 	return false
+}
+
+// FollowedBy lists the groups of which Follows is true, in no order.
+func (s *State) FollowedBy(node string) (ids []ident.GroupID) {
+	disks := map[ident.GroupID]bool{}
+	for _, d := range s.Disks.byID {
+		if d.Node == node {
+			disks[d.Group] = true
+		}
+	}
+	for id, g := range s.groups {
+		if disks[id] || slices.Contains(g.replicas, node) || slices.Contains(g.joining, node) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // Reached reports whether point p, or a later one of its timeline, has been committed. When the group has left that

@@ -37,7 +37,7 @@ const (
 	formWhole = 0
 	formShort = 1
 
-	shortBelow = 512 // bytes; a longer commit gains little, and would be copied for each look at its time
+	shortBelow = 4096 // bytes; a longer commit gains little, and would be copied for each look at its time
 )
 
 // What chain.Commit begins with when it builds on a point of its own timeline: a version byte, group, timeline, a

@@ -264,6 +264,8 @@ type GatewayCall struct {
 	LagMs         int64                  `protobuf:"varint,5,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
 	Moved         bool                   `protobuf:"varint,6,opt,name=moved,proto3" json:"moved,omitempty"`
 	Leaving       bool                   `protobuf:"varint,7,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	More          []*CallGroup           `protobuf:"bytes,8,rep,name=more,proto3" json:"more,omitempty"`
+	Complete      bool                   `protobuf:"varint,9,opt,name=complete,proto3" json:"complete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -347,6 +349,80 @@ func (x *GatewayCall) GetLeaving() bool {
 	return false
 }
 
+func (x *GatewayCall) GetMore() []*CallGroup {
+	if x != nil {
+		return x.More
+	}
+	return nil
+}
+
+func (x *GatewayCall) GetComplete() bool {
+	if x != nil {
+		return x.Complete
+	}
+	return false
+}
+
+type CallGroup struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	LagMs         int64                  `protobuf:"varint,2,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
+	Moved         bool                   `protobuf:"varint,3,opt,name=moved,proto3" json:"moved,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CallGroup) Reset() {
+	*x = CallGroup{}
+	mi := &file_peer_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CallGroup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CallGroup) ProtoMessage() {}
+
+func (x *CallGroup) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CallGroup.ProtoReflect.Descriptor instead.
+func (*CallGroup) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *CallGroup) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *CallGroup) GetLagMs() int64 {
+	if x != nil {
+		return x.LagMs
+	}
+	return 0
+}
+
+func (x *CallGroup) GetMoved() bool {
+	if x != nil {
+		return x.Moved
+	}
+	return false
+}
+
 type ReportRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Calls         []*GatewayCall         `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
@@ -356,7 +432,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_peer_proto_msgTypes[5]
+	mi := &file_peer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -368,7 +444,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[5]
+	mi := &file_peer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -381,7 +457,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{5}
+	return file_peer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ReportRequest) GetCalls() []*GatewayCall {
@@ -417,7 +493,7 @@ type ReportReply struct {
 
 func (x *ReportReply) Reset() {
 	*x = ReportReply{}
-	mi := &file_peer_proto_msgTypes[6]
+	mi := &file_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -429,7 +505,7 @@ func (x *ReportReply) String() string {
 func (*ReportReply) ProtoMessage() {}
 
 func (x *ReportReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[6]
+	mi := &file_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -442,7 +518,7 @@ func (x *ReportReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportReply.ProtoReflect.Descriptor instead.
 func (*ReportReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{6}
+	return file_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReportReply) GetAppliedIndex() uint64 {
@@ -583,7 +659,7 @@ type GroupReport struct {
 
 func (x *GroupReport) Reset() {
 	*x = GroupReport{}
-	mi := &file_peer_proto_msgTypes[7]
+	mi := &file_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -595,7 +671,7 @@ func (x *GroupReport) String() string {
 func (*GroupReport) ProtoMessage() {}
 
 func (x *GroupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[7]
+	mi := &file_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -608,7 +684,7 @@ func (x *GroupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReport.ProtoReflect.Descriptor instead.
 func (*GroupReport) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{7}
+	return file_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GroupReport) GetGroup() []byte {
@@ -651,7 +727,7 @@ type EnrollRequest struct {
 
 func (x *EnrollRequest) Reset() {
 	*x = EnrollRequest{}
-	mi := &file_peer_proto_msgTypes[8]
+	mi := &file_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -663,7 +739,7 @@ func (x *EnrollRequest) String() string {
 func (*EnrollRequest) ProtoMessage() {}
 
 func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[8]
+	mi := &file_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -676,7 +752,7 @@ func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
 func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{8}
+	return file_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *EnrollRequest) GetSecret() []byte {
@@ -718,7 +794,7 @@ type EnrollReply struct {
 
 func (x *EnrollReply) Reset() {
 	*x = EnrollReply{}
-	mi := &file_peer_proto_msgTypes[9]
+	mi := &file_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -730,7 +806,7 @@ func (x *EnrollReply) String() string {
 func (*EnrollReply) ProtoMessage() {}
 
 func (x *EnrollReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[9]
+	mi := &file_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -743,7 +819,7 @@ func (x *EnrollReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollReply.ProtoReflect.Descriptor instead.
 func (*EnrollReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{9}
+	return file_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *EnrollReply) GetCertificate() []byte {
@@ -777,7 +853,7 @@ type SignRequest struct {
 
 func (x *SignRequest) Reset() {
 	*x = SignRequest{}
-	mi := &file_peer_proto_msgTypes[10]
+	mi := &file_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -789,7 +865,7 @@ func (x *SignRequest) String() string {
 func (*SignRequest) ProtoMessage() {}
 
 func (x *SignRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[10]
+	mi := &file_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -802,7 +878,7 @@ func (x *SignRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignRequest.ProtoReflect.Descriptor instead.
 func (*SignRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{10}
+	return file_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SignRequest) GetHash() []byte {
@@ -829,7 +905,7 @@ type SignReply struct {
 
 func (x *SignReply) Reset() {
 	*x = SignReply{}
-	mi := &file_peer_proto_msgTypes[11]
+	mi := &file_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -841,7 +917,7 @@ func (x *SignReply) String() string {
 func (*SignReply) ProtoMessage() {}
 
 func (x *SignReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[11]
+	mi := &file_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -854,7 +930,7 @@ func (x *SignReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignReply.ProtoReflect.Descriptor instead.
 func (*SignReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{11}
+	return file_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SignReply) GetCertificate() []byte {
@@ -881,7 +957,7 @@ type HereRequest struct {
 
 func (x *HereRequest) Reset() {
 	*x = HereRequest{}
-	mi := &file_peer_proto_msgTypes[12]
+	mi := &file_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -893,7 +969,7 @@ func (x *HereRequest) String() string {
 func (*HereRequest) ProtoMessage() {}
 
 func (x *HereRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[12]
+	mi := &file_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -906,7 +982,7 @@ func (x *HereRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HereRequest.ProtoReflect.Descriptor instead.
 func (*HereRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{12}
+	return file_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HereRequest) GetId() string {
@@ -936,7 +1012,7 @@ type HereReply struct {
 
 func (x *HereReply) Reset() {
 	*x = HereReply{}
-	mi := &file_peer_proto_msgTypes[13]
+	mi := &file_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -948,7 +1024,7 @@ func (x *HereReply) String() string {
 func (*HereReply) ProtoMessage() {}
 
 func (x *HereReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[13]
+	mi := &file_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -961,7 +1037,7 @@ func (x *HereReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HereReply.ProtoReflect.Descriptor instead.
 func (*HereReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{13}
+	return file_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HereReply) GetId() string {
@@ -1021,7 +1097,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x05freed\x18\x02 \x01(\x04R\x05freed\"4\n" +
 	"\bHasReply\x12\x12\n" +
 	"\x04have\x18\x01 \x03(\bR\x04have\x12\x14\n" +
-	"\x05freed\x18\x02 \x01(\x04R\x05freed\"\xb1\x01\n" +
+	"\x05freed\x18\x02 \x01(\x04R\x05freed\"\xf5\x01\n" +
 	"\vGatewayCall\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x15\n" +
@@ -1029,7 +1105,13 @@ const file_peer_proto_rawDesc = "" +
 	"\x05group\x18\x04 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x05 \x01(\x03R\x05lagMs\x12\x14\n" +
 	"\x05moved\x18\x06 \x01(\bR\x05moved\x12\x18\n" +
-	"\aleaving\x18\a \x01(\bR\aleaving\";\n" +
+	"\aleaving\x18\a \x01(\bR\aleaving\x12&\n" +
+	"\x04more\x18\b \x03(\v2\x12.weir.v1.CallGroupR\x04more\x12\x1a\n" +
+	"\bcomplete\x18\t \x01(\bR\bcomplete\"N\n" +
+	"\tCallGroup\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
+	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
+	"\x05moved\x18\x03 \x01(\bR\x05moved\";\n" +
 	"\rReportRequest\x12*\n" +
 	"\x05calls\x18\x01 \x03(\v2\x14.weir.v1.GatewayCallR\x05calls\"\xfb\x04\n" +
 	"\vReportReply\x12#\n" +
@@ -1108,44 +1190,46 @@ func file_peer_proto_rawDescGZIP() []byte {
 	return file_peer_proto_rawDescData
 }
 
-var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_peer_proto_goTypes = []any{
 	(*ShareRequest)(nil),  // 0: weir.v1.ShareRequest
 	(*ShareReply)(nil),    // 1: weir.v1.ShareReply
 	(*HasRequest)(nil),    // 2: weir.v1.HasRequest
 	(*HasReply)(nil),      // 3: weir.v1.HasReply
 	(*GatewayCall)(nil),   // 4: weir.v1.GatewayCall
-	(*ReportRequest)(nil), // 5: weir.v1.ReportRequest
-	(*ReportReply)(nil),   // 6: weir.v1.ReportReply
-	(*GroupReport)(nil),   // 7: weir.v1.GroupReport
-	(*EnrollRequest)(nil), // 8: weir.v1.EnrollRequest
-	(*EnrollReply)(nil),   // 9: weir.v1.EnrollReply
-	(*SignRequest)(nil),   // 10: weir.v1.SignRequest
-	(*SignReply)(nil),     // 11: weir.v1.SignReply
-	(*HereRequest)(nil),   // 12: weir.v1.HereRequest
-	(*HereReply)(nil),     // 13: weir.v1.HereReply
+	(*CallGroup)(nil),     // 5: weir.v1.CallGroup
+	(*ReportRequest)(nil), // 6: weir.v1.ReportRequest
+	(*ReportReply)(nil),   // 7: weir.v1.ReportReply
+	(*GroupReport)(nil),   // 8: weir.v1.GroupReport
+	(*EnrollRequest)(nil), // 9: weir.v1.EnrollRequest
+	(*EnrollReply)(nil),   // 10: weir.v1.EnrollReply
+	(*SignRequest)(nil),   // 11: weir.v1.SignRequest
+	(*SignReply)(nil),     // 12: weir.v1.SignReply
+	(*HereRequest)(nil),   // 13: weir.v1.HereRequest
+	(*HereReply)(nil),     // 14: weir.v1.HereReply
 }
 var file_peer_proto_depIdxs = []int32{
-	4,  // 0: weir.v1.ReportRequest.calls:type_name -> weir.v1.GatewayCall
-	7,  // 1: weir.v1.ReportReply.groups:type_name -> weir.v1.GroupReport
-	4,  // 2: weir.v1.ReportReply.calls:type_name -> weir.v1.GatewayCall
-	2,  // 3: weir.v1.Peer.Has:input_type -> weir.v1.HasRequest
-	5,  // 4: weir.v1.Peer.Report:input_type -> weir.v1.ReportRequest
-	8,  // 5: weir.v1.Peer.Enroll:input_type -> weir.v1.EnrollRequest
-	10, // 6: weir.v1.Peer.Sign:input_type -> weir.v1.SignRequest
-	12, // 7: weir.v1.Peer.Here:input_type -> weir.v1.HereRequest
-	0,  // 8: weir.v1.Peer.Share:input_type -> weir.v1.ShareRequest
-	3,  // 9: weir.v1.Peer.Has:output_type -> weir.v1.HasReply
-	6,  // 10: weir.v1.Peer.Report:output_type -> weir.v1.ReportReply
-	9,  // 11: weir.v1.Peer.Enroll:output_type -> weir.v1.EnrollReply
-	11, // 12: weir.v1.Peer.Sign:output_type -> weir.v1.SignReply
-	13, // 13: weir.v1.Peer.Here:output_type -> weir.v1.HereReply
-	1,  // 14: weir.v1.Peer.Share:output_type -> weir.v1.ShareReply
-	9,  // [9:15] is the sub-list for method output_type
-	3,  // [3:9] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	5,  // 0: weir.v1.GatewayCall.more:type_name -> weir.v1.CallGroup
+	4,  // 1: weir.v1.ReportRequest.calls:type_name -> weir.v1.GatewayCall
+	8,  // 2: weir.v1.ReportReply.groups:type_name -> weir.v1.GroupReport
+	4,  // 3: weir.v1.ReportReply.calls:type_name -> weir.v1.GatewayCall
+	2,  // 4: weir.v1.Peer.Has:input_type -> weir.v1.HasRequest
+	6,  // 5: weir.v1.Peer.Report:input_type -> weir.v1.ReportRequest
+	9,  // 6: weir.v1.Peer.Enroll:input_type -> weir.v1.EnrollRequest
+	11, // 7: weir.v1.Peer.Sign:input_type -> weir.v1.SignRequest
+	13, // 8: weir.v1.Peer.Here:input_type -> weir.v1.HereRequest
+	0,  // 9: weir.v1.Peer.Share:input_type -> weir.v1.ShareRequest
+	3,  // 10: weir.v1.Peer.Has:output_type -> weir.v1.HasReply
+	7,  // 11: weir.v1.Peer.Report:output_type -> weir.v1.ReportReply
+	10, // 12: weir.v1.Peer.Enroll:output_type -> weir.v1.EnrollReply
+	12, // 13: weir.v1.Peer.Sign:output_type -> weir.v1.SignReply
+	14, // 14: weir.v1.Peer.Here:output_type -> weir.v1.HereReply
+	1,  // 15: weir.v1.Peer.Share:output_type -> weir.v1.ShareReply
+	10, // [10:16] is the sub-list for method output_type
+	4,  // [4:10] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }
@@ -1153,14 +1237,14 @@ func file_peer_proto_init() {
 	if File_peer_proto != nil {
 		return
 	}
-	file_peer_proto_msgTypes[6].OneofWrappers = []any{}
+	file_peer_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_proto_rawDesc), len(file_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

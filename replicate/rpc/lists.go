@@ -11,7 +11,8 @@ import (
 
 // What a cluster admits of things that its answers list whole.
 const (
-	MaxGroups = 1 << 16
+	MaxGroups        = 1 << 16
+	MaxGatewayGroups = 1 << 10 // with those that it has given up; so that one gateway does not use up those of the cluster
 
 	listedNodes   = 1 << 10
 	listedVolumes = 1 << 12 // of a point
@@ -35,6 +36,7 @@ var listLimits = map[string]int{
 	"StatusReply.groups":        MaxGroups,
 	"ReportReply.groups":        MaxGroups,
 	"ReportReply.calls":         MaxGroups,
+	"GatewayCall.more":          MaxGatewayGroups,
 	"PlacementReply.moving":     MaxGroups,
 	"DisksReply.disks":          1 << 16,
 	"GroupReport.pinned":        1 << 16,
