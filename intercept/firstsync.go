@@ -52,6 +52,7 @@ type firstSync struct {
 // piece is what one epoch takes along of one volume.
 type piece struct {
 	sync   *firstSync
+	before *todo.Map      // what is missing at the beginning of the epoch
 	next   *todo.Map      // at the end of the epoch
 	ranges *extent.Sealed // what is taken
 	bytes  int64
@@ -61,7 +62,7 @@ type piece struct {
 const (
 	pieceBytesMin = 32 << 20
 	pieceBytesMax = 1 << 30
-	pieceTime     = 4 * time.Second
+	pieceTime     = 2 * time.Second
 )
 
 const (

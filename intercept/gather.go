@@ -20,12 +20,17 @@ func (o *outbox) take(ctx context.Context) (*Epoch, error) {
 	if err != nil {
 		return nil, err
 	}
+	return o.describe(e, nil)
+}
+
+// describe makes e, which is pinned, durable and lists what it wrote. before is the epoch that it follows, if that is not committed.
+func (o *outbox) describe(e, before *Epoch) (*Epoch, error) {
 	if err := o.log.Sync(e.end); err != nil {
 		o.giveBack(e)
 		return nil, deviceError(err)
 	}
 	e.taken = o.now()
-	if err := o.firstSyncs.choosePieces(e); err != nil {
+	if err := o.firstSyncs.choosePieces(e, before); err != nil {
 		o.giveBack(e)
 		return nil, err
 	}
@@ -73,14 +78,11 @@ func (o *outbox) await(ctx context.Context) (*Epoch, error) {
 func (o *outbox) gather() (e *Epoch, changed chan struct{}, err error) {
 	o.merger.Lock()
 	defer o.merger.Unlock()
-	end := o.bulkEnd()
+	end := o.bulkEnd(o.ledger.committedEnd())
 	for {
 		o.stacks.Lock()
 		changed = o.stacks.changed
-		run := o.stacks.runLocked(o.ledger.committedEnd())
-		if i := slices.IndexFunc(run, func(l *layer) bool { return l.end == end }); i >= 0 {
-			run = run[:i+1]
-		}
+		run := upTo(o.stacks.runLocked(o.ledger.committedEnd()), end)
 		if len(run) > 1 && run[0].busy {
 			run = run[:1]
 		}
@@ -94,15 +96,23 @@ func (o *outbox) gather() (e *Epoch, changed chan struct{}, err error) {
 	}
 }
 
-// bulkEnd is where the next epoch ends although more is sealed; 0: it takes all. Called with the merger locked.
-func (o *outbox) bulkEnd() ident.Seq {
+// bulkEnd is where the epoch after a position ends although more is sealed; 0: it takes all. Called with the merger locked.
+func (o *outbox) bulkEnd(after ident.Seq) ident.Seq {
 	o.stacks.Lock()
-	run := o.stacks.runLocked(o.ledger.committedEnd())
+	run := o.stacks.runLocked(after)
 	o.stacks.Unlock()
 	if bulk := o.merger.bulkOf(run); len(bulk) < len(run) && !o.sealer.currentSpan().splits(bulk[len(bulk)-1].end) {
 		return bulk[len(bulk)-1].end
 	}
 	return 0
+}
+
+// upTo returns run up to the layer with that end; all of it if there is none.
+func upTo(run []*layer, end ident.Seq) []*layer {
+	if i := slices.IndexFunc(run, func(l *layer) bool { return l.end == end }); i >= 0 {
+		return run[:i+1]
+	}
+	return run
 }
 
 // epochLocked pins the epoch that begins after the last commit: up to a point that the base has passed, or to the end of
@@ -149,7 +159,7 @@ func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, er
 	}
 	pc := e.pieces[info.Number]
 	if pc != nil {
-		v.Old.(*view).hidden, v.New.(*view).hidden = pc.sync.hidden, pc.next
+		v.Old.(*view).hidden, v.New.(*view).hidden = pc.before, pc.next
 	}
 	written := new(extent.Sealed)
 	if e.layer != nil {

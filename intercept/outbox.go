@@ -19,7 +19,8 @@ import (
 //
 //	sealed ─Next→ handed out ─MarkSent→ sent ─Committed→ committed
 //
-// and back to sealed by Return. After Leave or a restart it stays sent until ResolveSent. The outbox guards which epoch is out;
+// and back to sealed by Return. Ahead and Promote (ahead.go) are Next in two steps.
+// After Leave or a restart it stays sent until ResolveSent. The outbox guards which epoch is out;
 // what is durable of that is the ledger's.
 type outbox struct {
 	log         *wal.Log

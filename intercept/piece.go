@@ -11,8 +11,8 @@ import (
 )
 
 // choosePieces decides what e takes along of volumes that the provider does not have in full: metadata of their file
-// systems first, then the rest by address.
-func (s *firstSyncs) choosePieces(e *Epoch) error {
+// systems first, then the rest by address. It goes on from before, if that is not nil.
+func (s *firstSyncs) choosePieces(e, before *Epoch) error {
 	s.Lock()
 	left := min(max(s.budget, s.pieceMin), s.pieceMax)
 	s.Unlock()
@@ -22,14 +22,20 @@ func (s *firstSyncs) choosePieces(e *Epoch) error {
 		if f == nil {
 			continue
 		}
-		c := &chooser{learned: s.learned, base: s.bases.get(info.Number), next: f.hidden.Clone(), left: left}
+		hidden := f.hidden
+		if before != nil && before.pieces[info.Number] != nil {
+			if hidden = before.pieces[info.Number].next; hidden.Bytes() == 0 {
+				continue
+			}
+		}
+		c := &chooser{learned: s.learned, base: s.bases.get(info.Number), next: hidden.Clone(), left: left}
 		if err := c.choose(f, e, info); err != nil {
 			return fmt.Errorf("volume %q: %w", info.Name, err)
 		}
 		if e.pieces == nil {
 			e.pieces = make(map[uint32]*piece)
 		}
-		e.pieces[info.Number] = &piece{sync: f, next: c.next, ranges: c.list.Sealed(), bytes: c.taken}
+		e.pieces[info.Number] = &piece{sync: f, before: hidden, next: c.next, ranges: c.list.Sealed(), bytes: c.taken}
 		left = c.left
 	}
 	return nil

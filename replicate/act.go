@@ -67,8 +67,8 @@ func (s *Shipper) replace(ctx context.Context, session Session) error {
 	return nil
 }
 
-// prepareOver packages the current epoch as what turns the replaced head into the group's content.
-func (s *Shipper) prepareOver(ctx context.Context, term uint64) error {
+// packOver begins to package the current epoch as what turns the replaced head into the group's content.
+func (s *Shipper) packOver(ctx context.Context, term uint64) error {
 	e := s.current.epoch
 	states := make(map[ident.VolumeID]leaf.State)
 	was := make(map[ident.VolumeID]VolumeState)
@@ -89,7 +89,8 @@ func (s *Shipper) prepareOver(ctx context.Context, term uint64) error {
 	opt.Crew = distant{2}
 	p := *s.packager
 	p.encoder = codec.NewEncoder(opt)
-	return s.pack(ctx, &p, term, volumes, s.over.head, states)
+	s.pack(ctx, s.current, &p, term, volumes, s.over.head, states)
+	return nil
 }
 
 // distant is the crew of an epoch whose old content is read from the provider. It waits for answers most of the time, so it takes no

@@ -45,9 +45,14 @@ func (l *learner) committed() {
 	}
 }
 
-// unlock ends a use of the encoder, and keeps its index within the budget. It reports whether that was dropped.
+// unlock ends a use of the encoder, with fit.
 func (l *learner) unlock() bool {
 	defer l.using.Unlock()
+	return l.fit()
+}
+
+// fit keeps the index within the budget, and reports whether it was dropped. Called by who uses the encoder.
+func (l *learner) fit() bool {
 	limit, drop := l.memory.report(l.encoder.IndexMemory())
 	if l.encoder.LimitIndex(limit); drop {
 		l.encoder.DropIndex()

@@ -1,51 +1,67 @@
 package replicate
 
 import (
+	"time"
+
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// burstMin is the size from which on an epoch tells what limits replication, and a backlog is a burst, bytes.
-const burstMin = 32 << 20
+const (
+	// burstMin is the size from which on an epoch tells what limits replication, and a backlog is a burst, bytes.
+	burstMin = 16 << 20
+
+	// overlapMax is the time of an epoch beside which the pause before the next one does not count.
+	overlapMax = 10 * time.Second
+)
 
 // pacer chooses the effort for the epochs of a burst by what the last large one waited for. Used by the goroutine of Run.
 type pacer struct {
+	least int64 // burstMin
 	pace  codec.Pace
-	burst int64 // bytes of the burst that are committed; 0: there is none
+	took  time.Duration // the last large epoch; 0: there was none
+	burst int64         // bytes of the burst so far; 0: there is none
 }
 
 // effort is how an epoch is packaged. It stays with the epoch, so that packs made anew after a break are those that were sent.
 type effort struct {
-	pace    codec.Pace
-	bytes   int64 // of the epoch
-	backlog int64 // that waits after it
-	beside  int64 // of its burst, before and after it
+	pace   codec.Pace
+	bytes  int64 // of the epoch
+	beside int64 // of its burst, before and after it
 }
 
-// choose returns the effort for an epoch of so many bytes. slow: packaging has been the limit for a long time, whatever the size of epochs.
+// choose returns the effort for the next epoch, of so many bytes. slow: packaging has been the limit for a long time, whatever the size of epochs.
 func (p *pacer) choose(bytes, backlog int64, slow bool) effort {
-	e := effort{bytes: bytes, backlog: backlog}
+	e := effort{bytes: bytes}
 	switch {
-	case bytes >= burstMin && (backlog >= burstMin || p.burst > 0):
+	case bytes >= p.least && (backlog >= p.least || p.burst > 0):
 		e.pace, e.beside = p.pace, p.burst+backlog
 	case slow:
 		e.pace = codec.Hurried
 	}
+	if p.burst += bytes; backlog < p.least {
+		p.burst = 0
+	}
 	return e
 }
 
-// committed learns from where the time of an epoch went. Hurried takes about a third of the time for a third more bytes, hence the distance
+// overlaps reports whether it pays to begin the next epoch before the commit of this one.
+func (p *pacer) overlaps(e effort) bool {
+	return e.bytes >= p.least && p.took > 0 && p.took < overlapMax
+}
+
+// committed learns from where the time of an epoch went. Hurried takes less than half the time for a third more bytes, hence the distance
 // between the bounds.
 func (p *pacer) committed(e effort, t stages.Times) {
-	if p.burst += e.bytes; e.backlog < burstMin {
-		p.burst = 0
+	if e.bytes < p.least {
+		return
 	}
+	p.took = t.Busy()
 	switch link, packaging := t[stages.Link], t[stages.Packaging]; {
-	case e.bytes < burstMin:
-	case link < packaging/2:
+	case link < packaging/4:
 		p.pace = codec.Hurried
-	case link > 3*packaging, link > packaging && e.pace != codec.Hurried:
+	case link > 2*packaging, link > packaging/2 && e.pace != codec.Hurried:
 		p.pace = codec.Thrifty
 	}
 }
@@ -62,12 +78,15 @@ func dataBytes(volumes []intercept.EpochVolume) (n int64) {
 	return n
 }
 
-// backlog is about how many bytes wait after an epoch of so many: sealed, or left of first syncs.
-func backlog(g *intercept.Group, e *intercept.Epoch, bytes int64) int64 {
-	var left int64
+// backlog is about how many bytes wait after the epochs that are on their way: sealed, or left of first syncs.
+func backlog(g *intercept.Group, epochs ...*intercept.Epoch) int64 {
+	sealed, left := g.Pending().Bytes, int64(0)
 	for _, v := range g.Volumes() {
 		f, _ := v.FirstSync()
 		left += f.Left
 	}
-	return max(0, g.Pending().Bytes-hostBytes(e)) + max(0, left-bytes)
+	for _, e := range epochs {
+		sealed, left = sealed-hostBytes(e), left-dataBytes(e.Volumes())
+	}
+	return max(0, sealed) + max(0, left)
 }

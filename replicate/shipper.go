@@ -13,9 +13,7 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/codec"
-	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/replicate/stages"
 	"github.com/weirstor/weir/target/backoff"
@@ -65,6 +63,7 @@ type Shipper struct {
 	// current is the epoch being shipped; it outlives a broken session. Owned by Run, as are act and over.
 	// Invariant: while it is not nil, Run has learner.using.
 	current  *shipment
+	ahead    *shipment // the one after it, within a session; nil: none
 	act      Act
 	term     uint64    // of the last session
 	format   uint32    // highest that the provider of the session decodes
@@ -76,19 +75,6 @@ type Shipper struct {
 		sync.Mutex
 		status Status
 	}
-}
-
-// shipment is one epoch on its way.
-type shipment struct {
-	epoch  *intercept.Epoch
-	commit *Commit
-	point  ident.Point
-	inline []pack.Pack // small enough to travel with the commit
-	sent   bool        // MarkSent has returned: the interval is frozen
-	effort effort
-
-	encodings map[ident.VolumeID]codec.EncodingCounts
-	scrambled map[ident.VolumeID]uint64 // bytes
 }
 
 // How a Shipper waits and what it keeps in flight.
@@ -108,7 +94,8 @@ func NewShipper(opt Options) *Shipper {
 	if opt.Codec.WarmBytes == 0 {
 		opt.Codec.WarmBytes = -1 // the learner sees to it, and packaging never waits for it
 	}
-	s := &Shipper{opt: opt, steering: &steering{}, stages: stages.NewMeter(time.Now), act: opt.Act, term: opt.Term, retry: make(chan struct{}, 1), began: time.Now(), again: true}
+	s := &Shipper{opt: opt, pacer: pacer{least: burstMin},
+		steering: &steering{}, stages: stages.NewMeter(time.Now), act: opt.Act, term: opt.Term, retry: make(chan struct{}, 1), began: time.Now(), again: true}
 	s.share = newShare(opt, s.stages)
 	if !opt.SendAll {
 		s.borrowing.lender, _ = opt.Provider.(Lender)
@@ -266,41 +253,16 @@ func (s *Shipper) learn(ctx context.Context) (end func()) {
 	return func() { cancel(); <-ended }
 }
 
-// begin makes e the epoch that is shipped, until release.
-func (s *Shipper) begin(e *intercept.Epoch) {
-	s.learner.memory.touch()
-	s.learner.using.Lock()
-	n := dataBytes(e.Volumes())
-	s.current = &shipment{epoch: e, effort: s.pacer.choose(n, backlog(s.opt.Group, e, n), s.stages.LimitedBy(stages.Packaging))}
-}
-
-func (s *Shipper) release() {
-	s.current = nil
-	s.learner.memory.touch()
-	s.learner.unlock()
-}
-
-// drop gives the current epoch back to the write path. Whether one is committed whose commit may have been sent is for the next
-// session to find out.
-func (s *Shipper) drop() {
-	if s.current == nil {
-		return
-	}
-	s.packager.encoder.Forget()
-	if s.current.sent {
-		s.opt.Group.Leave(s.current.epoch)
-	} else {
-		s.opt.Group.Return(s.current.epoch)
-	}
-	s.release()
-}
-
 // session opens one session and ships until something breaks; it returns what broke.
 func (s *Shipper) session(ctx context.Context) error {
 	term, err := s.open(ctx)
 	if err != nil {
 		return err
 	}
+	defer func() {
+		s.dropAhead()
+		s.current.abandon()
+	}()
 	s.setState(Following, nil)
 	if s.current == nil && !s.returned { // nothing is offered that could be refused
 		s.setRefused(nil)
@@ -342,101 +304,4 @@ func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, erro
 			return nil, fmt.Errorf("checking the session: %w", err)
 		}
 	}
-}
-
-// prepare packages the current epoch and puts its packs.
-func (s *Shipper) prepare(ctx context.Context, term uint64) error {
-	if s.over != nil {
-		return s.prepareOver(ctx, term)
-	}
-	ledger := s.opt.Group.Ledger()
-	return s.pack(ctx, s.packager, term, s.current.epoch.Volumes(), ledger.Committed, ledger.States)
-}
-
-// pack packages the current epoch, as what volumes say, on top of the previous point, whose state hashes are states, and
-// puts its packs.
-func (s *Shipper) pack(ctx context.Context, p *packager, term uint64, volumes []intercept.EpochVolume, previous ident.Point,
-	states map[ident.VolumeID]leaf.State) error {
-	group := s.opt.Group
-	p.encoder.SetPace(s.current.effort.pace, s.current.effort.beside)
-	s.stages.Enter(stages.Packaging)
-	p.encoder.WriteUpTo(s.format)
-	p.loans = s.borrow(term, dataBytes(volumes))
-	out := newOutbox(ctx, s.opt.Provider, group.ID(), term, p.loans, s.share)
-	out.again = s.again
-	s.stages.Begin(hostBytes(s.current.epoch), s.opt.Carried)
-	put := func(made pack.Pack) error {
-		s.stages.Made(int64(made.Size), p.encoder.Packaged())
-		return out.put(made)
-	}
-	c, err := p.pack(out.ctx, s.current.epoch, volumes, previous, group.ID(), group.Timeline(), states, put)
-	s.stages.Enter(stages.Sending)
-	inline, putErr := out.wait()
-	s.stages.Divide(stages.Log)
-	s.borrowing.learn(p.loans)
-	if err = cmp.Or(putErr, err); err != nil {
-		p.encoder.Forget()
-		return err
-	}
-	s.current.commit, s.current.point, s.current.inline, s.current.sent = c, c.Point(), inline, false
-	s.current.encodings, s.current.scrambled = p.encodings, p.scrambled
-	return nil
-}
-
-// commit sends the current epoch's commit and records the outcome in the write path.
-func (s *Shipper) commit(ctx context.Context, term uint64) error {
-	h := s.current
-	s.stages.Enter(stages.Log)
-	if !h.sent {
-		if err := s.opt.Group.MarkSent(h.epoch, h.point); err != nil {
-			return fmt.Errorf("making the intent to commit %s durable: %w", h.point, err)
-		}
-		h.sent = true
-	}
-	s.stages.Enter(stages.Sending)
-	number, err := s.answeredCommit(ctx, term)
-	s.stages.Divide(stages.Log)
-	if errors.Is(err, rpc.ErrMissing) {
-		// Known not to be committed. The packs are made anew; they may differ, so the intent is marked anew too.
-		s.packager.encoder.Forget()
-		h.commit, h.inline, s.again = nil, nil, false
-		return s.prepare(ctx, term)
-	}
-	if err != nil {
-		return fmt.Errorf("commit of %s: %w", h.point, err)
-	}
-	return s.committed(number)
-}
-
-// answeredCommit sends the current commit and notes what became of the time.
-func (s *Shipper) answeredCommit(ctx context.Context, term uint64) (number uint64, err error) {
-	err = timed(ctx, s.stages, func(ctx context.Context) (err error) {
-		number, err = s.opt.Provider.Commit(ctx, term, s.current.commit, s.current.inline)
-		return err
-	})
-	return number, err
-}
-
-// committed tells the write path that the current epoch is committed.
-func (s *Shipper) committed(number uint64) error {
-	h := s.current
-	states := make(map[ident.VolumeID]leaf.State, len(h.commit.Volumes))
-	for _, v := range h.commit.Volumes {
-		states[v.Volume] = v.State
-	}
-	s.packager.encoder.Accept() // who waits for the point finds what it cost
-	if err := s.opt.Group.Committed(h.epoch, h.point, states); err != nil {
-		return fmt.Errorf("recording that %s is committed: %w", h.point, err)
-	}
-	s.pacer.committed(h.effort, s.stages.End(hostBytes(h.epoch), h.commit.PackBytes()))
-	h.epoch.Release()
-	s.over, s.again, s.returned = nil, false, false
-	s.release()
-	s.learner.committed()
-	s.mu.Lock()
-	s.mu.status.add(h.commit, number)
-	s.mu.status.addEncodings(h.encodings)
-	s.mu.status.addScrambled(h.scrambled)
-	s.mu.Unlock()
-	return s.acted()
 }

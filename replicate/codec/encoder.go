@@ -80,12 +80,17 @@ func (e *Encoder) WriteUpTo(formatMax uint32) {
 func (e *Encoder) Packaged() float64 { return e.packaged }
 
 // Accept is to be called when the epoch that was encoded last has been committed: its content is earlier content now.
-func (e *Encoder) Accept() {
+func (e *Encoder) Accept() { e.Advance()() }
+
+// Advance is Accept before the commit, so that the next epoch can be encoded on top of this one; committed, which is safe beside Encode, does
+// the rest. If the commit does not happen, what was learned leads nowhere.
+func (e *Encoder) Advance() (committed func()) {
 	e.insertPending()
 	e.learnLog()
-	e.spent.add(e.pending.spending)
 	maps.Copy(e.past, e.pending.past)
+	spending := e.pending.spending
 	e.Forget()
+	return func() { e.spent.add(spending) }
 }
 
 // Forget drops what the last Encode would have added to what the Encoder knows.

@@ -130,12 +130,24 @@ func (m *Meter) Packaged(cpu time.Duration) {
 func (m *Meter) End(hostBytes, packBytes int64) Times {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	took := m.endLocked(hostBytes, packBytes)
+	m.mu.stage, m.mu.progress = Idle, progress{}
+	return took
+}
+
+// EndEarlier is End where the next epoch has begun already: its stage and progress stay. The time is that since the commit before.
+func (m *Meter) EndEarlier(hostBytes, packBytes int64) Times {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.endLocked(hostBytes, packBytes)
+}
+
+func (m *Meter) endLocked(hostBytes, packBytes int64) Times {
 	m.passLocked(m.stageLocked())
 	e := m.mu.open
 	e.Times.divide(m.mu.answered)
 	e.Ended, e.HostBytes, e.PackBytes = m.mu.since, hostBytes, packBytes
-	m.mu.open, m.mu.answered, m.mu.stage = Epoch{}, Spent{}, Idle
-	m.mu.progress = progress{}
+	m.mu.open, m.mu.answered = Epoch{}, Spent{}
 	m.mu.total.Add(&e.Times)
 	m.mu.counted.CPU += e.CPU
 	m.mu.counted.HostBytes += hostBytes
