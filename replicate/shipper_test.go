@@ -2,6 +2,7 @@ package replicate
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -208,18 +209,19 @@ func (f flat) ReadAt(p []byte, off int64) error {
 
 // rig is a group in a folder, a store and a shipper between them.
 type rig struct {
-	t       *testing.T
-	dir     string
-	group   *intercept.Group
-	store   *store
-	slow    Provider // instead of store, when set
-	ship    *Shipper
-	stop    context.CancelFunc
-	done    chan error
-	gateway ident.UUID
-	act     Act
-	acted   int
-	term    uint64 // of the last session
+	t        *testing.T
+	dir      string
+	group    *intercept.Group
+	store    *store
+	slow     Provider // instead of store, when set
+	ship     *Shipper
+	stop     context.CancelFunc
+	done     chan error
+	gateway  ident.UUID
+	act      Act
+	acted    int
+	burstMin int64  // 0: the usual
+	term     uint64 // of the last session
 }
 
 func newRig(t *testing.T) *rig {
@@ -254,6 +256,7 @@ func (r *rig) start() {
 		GatewayName: "gw", Logger: slog.New(slog.DiscardHandler), CheckEvery: 10 * time.Millisecond,
 		Term: r.term, OnTerm: func(term uint64) error { r.term = term; return nil },
 		Act: r.act, Content: r.store, OnAct: func() error { r.acted++; return nil }})
+	r.ship.pacer.least = cmp.Or(r.burstMin, burstMin)
 	go func() { r.done <- r.ship.Run(ctx) }()
 }
 

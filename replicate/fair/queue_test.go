@@ -1,0 +1,62 @@
+package fair
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// TestTimeGoesByWeight has turns of different lengths taken, on a simulated clock, by a group that was busy and one that was idle.
+func TestTimeGoesByWeight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		q := NewQueue(2, 1)
+		var all sync.WaitGroup
+		work := func(weight int, ms int64) *atomic.Int64 {
+			s, had := q.Share(), new(atomic.Int64)
+			s.SetWeight(weight)
+			for range 3 {
+				all.Go(func() {
+					for ctx.Err() == nil {
+						if end, err := s.Take(ctx, 0, false); err == nil {
+							time.Sleep(time.Duration(ms) * time.Millisecond)
+							s.Charge(ms)
+							had.Add(ms)
+							end()
+						}
+					}
+				})
+			}
+			return had
+		}
+		first := work(1, 70)
+		time.Sleep(10 * time.Second)
+		alone, second := first.Swap(0), work(3, 20)
+		time.Sleep(10 * time.Second)
+		for _, c := range [][2]int64{{alone, 20000}, {first.Load(), 5000}, {second.Load(), 15000}} {
+			if c[0] < c[1]-500 || c[0] > c[1]+500 {
+				t.Errorf("%d ms, want %d", c[0], c[1])
+			}
+		}
+		cancel()
+		if all.Wait(); q.used != 0 || q.long != 0 || q.Crowded() {
+			t.Errorf("%d turns are left, %d long ones", q.used, q.long)
+		}
+	})
+}
+
+func TestSpareTurnsAreForBriefWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := NewQueue(1, 1).Share()
+		for i, c := range []struct{ brief, gets bool }{{false, true}, {false, false}, {true, true}, {true, false}} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			if _, err := s.Take(ctx, 1, c.brief); (err == nil) != c.gets {
+				t.Errorf("turn %d: %v", i, err)
+			}
+			cancel()
+		}
+	})
+}

@@ -1,0 +1,164 @@
+package replicate
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/stages"
+)
+
+// sender is a group that sends packs without end, over a link that carries one in 100 ms.
+type sender struct {
+	Provider
+	weight         int
+	stuck, limited bool // its packs are never answered; they trickle
+	link           chan struct{}
+	packs          atomic.Int64
+}
+
+func (s *sender) PutPack(ctx context.Context, _ ident.GroupID, _ uint64, _ pack.Pack) error {
+	if s.stuck || s.limited {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	s.link <- struct{}{}
+	time.Sleep(100 * time.Millisecond)
+	<-s.link
+	s.packs.Add(1)
+	return ctx.Err()
+}
+
+func (s *sender) run(ctx context.Context, p *Pool) {
+	opt := Options{Pool: p, Limited: func() bool { return s.limited }, Carried: s.packs.Load}
+	if s.limited {
+		opt.Carried = func() int64 { return time.Now().UnixNano() }
+	}
+	share := newShare(opt, stages.NewMeter(time.Now))
+	share.link.SetWeight(s.weight)
+	out := newOutbox(ctx, s, ident.GroupID{}, 1, nil, share)
+	for out.put(pack.Pack{Ref: pack.Ref{Size: pack.MaxBytes}}) == nil {
+	}
+	_, _ = out.wait() // it was cancelled
+}
+
+// TestLinkIsShared counts what a group of weight 100 gets of 1000 packs, on a simulated clock.
+func TestLinkIsShared(t *testing.T) {
+	for name, c := range map[string]struct {
+		neighbour *sender
+		want      int64
+	}{
+		"equal":            {&sender{weight: 100}, 500},
+		"three times":      {&sender{weight: 300}, 250},
+		"never answered":   {&sender{weight: 300, stuck: true}, 1000},
+		"with a low limit": {&sender{weight: 300, limited: true}, 1000},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Second)
+			defer cancel()
+			pool, own, link := NewPool(PoolOptions{}), &sender{weight: 100}, make(chan struct{}, 1)
+			var all sync.WaitGroup
+			for _, s := range []*sender{c.neighbour, own} {
+				s.link = link
+				all.Go(func() { s.run(ctx, pool) })
+				synctest.Wait()
+			}
+			all.Wait()
+			if got := own.packs.Load(); got < c.want-30 || got > c.want+30 {
+				t.Errorf("beside a neighbour that is %s: %d packs, want %d", name, got, c.want)
+			}
+		})
+	}
+}
+
+func TestIndexBudget(t *testing.T) {
+	now := time.Now()
+	b := newIndexBudget(800, func() time.Time { return now })
+	idle, heavy, light := b.claim(), b.claim(), b.claim()
+	heavy.setWeight(400)
+	expect := func(what string, c *indexClaim, bytes, limit int64, drop bool) {
+		t.Helper()
+		if l, d := c.report(bytes); l != limit || d != drop {
+			t.Errorf("%s: limit %d, drop %v; want %d, %v", what, l, d, limit, drop)
+		}
+	}
+	idle.touch()
+	now = now.Add(24 * time.Hour)
+	heavy.touch()
+	light.touch()
+	expect("the first", heavy, 500, 700, false)
+	expect("idle, while there is room", idle, 200, 700, false)
+	expect("one too many", light, 200, 700, false)
+	expect("idle, without room", idle, 200, 700, true)
+	expect("the largest by weight", light, 400, 200, true)
+	expect("the largest in bytes", heavy, 500, 700, false)
+	expect("while room is scarce", light, 100, 200, false)
+	heavy.report(0)
+	expect("when it is not", light, 100, 400, false)
+}
+
+// TestIndexIsGivenBackAndLearnedAgain has a neighbour need the memory of an idle group.
+func TestIndexIsGivenBackAndLearnedAgain(t *testing.T) {
+	r := newRig(t)
+	v, file := r.volume("v", 1<<20), make([]byte, 128<<10)
+	_, _ = rand.NewChaCha8([32]byte{3}).Read(file) // never fails
+	r.start()
+	write := func(p []byte, off int64) {
+		if err := v.WriteAt(p, off, false); err != nil {
+			t.Fatal(err)
+		}
+		r.commit()
+		r.learned()
+	}
+	write(file, 0)
+	l, budget := r.ship.learner, r.ship.opt.Pool.indexes
+	budget.mu.Lock()
+	budget.now = func() time.Time { return time.Now().Add(time.Hour) }
+	budget.mu.Unlock()
+	neighbour := budget.claim()
+	neighbour.touch()
+	neighbour.report(budget.bytes)
+	eventually(t, "the index is dropped", func() bool {
+		l.using.Lock()
+		defer l.using.Unlock()
+		return l.encoder.IndexMemory() == 0
+	})
+	neighbour.report(0)
+	write([]byte("awake"), 256<<10)
+	write(file, 512<<10)
+	if r.same(v); r.store.commits[len(r.store.commits)-1].PackBytes() > 1000 {
+		t.Error("a copy of what was known travels as new")
+	}
+}
+
+func TestPacer(t *testing.T) {
+	const large = 4 * burstMin
+	p := pacer{least: burstMin}
+	for i, step := range []struct {
+		bytes, backlog int64
+		want           codec.Pace
+		link           time.Duration // that the epoch then waits for, beside 100 of packaging
+	}{
+		{large, large, codec.Even, 10},
+		{large, large, codec.Hurried, 100},
+		{large, large, codec.Hurried, 300},
+		{large, large, codec.Thrifty, 40},
+		{large, 0, codec.Thrifty, 0}, // the last of the burst
+		{large, 0, codec.Even, 0},
+		{4096, large, codec.Even, 1000},
+		{large, large, codec.Hurried, 0},
+	} {
+		e := p.choose(step.bytes, step.backlog, false)
+		if e.pace != step.want {
+			t.Errorf("epoch %d has pace %d, want %d", i, e.pace, step.want)
+		}
+		p.committed(e, stages.Times{stages.Packaging: 100, stages.Link: step.link})
+	}
+}
