@@ -7,7 +7,7 @@ import (
 )
 
 // An epoch is cut into pieces, which are encoded side by side. A piece copies from itself and from the previous point, and where it ends
-// depends on the extents alone: so the packs are the same whoever made them, and those that are made anew after a break need not travel.
+// depends on the epoch alone: so the packs are the same whoever made them, and those that are made anew after a break need not travel.
 const (
 	pieceSize = frameMade // of leaf blocks: one frame where little has changed, two packs where nothing compresses
 
@@ -77,7 +77,25 @@ func cut(changes []VolumeChange, size int64) ([]piece, error) {
 		}
 	}
 	k.pieces[len(k.pieces)-1].to = position{pass: passData, change: len(changes)}
+	for i := 1; i < len(k.pieces) && len(k.pieces) <= wavePieces; i++ { // a longer epoch would wait for these reads
+		if at := &k.pieces[i].from; at.pass == passData {
+			at.off = fileStart(&changes[at.change], at.off, size/8)
+			k.pieces[i-1].to = *at
+		}
+	}
 	return k.pieces, nil
+}
+
+// fileStart is where the file that was written at off seems to begin, after a block that ends in zeroes; off if that is not within reach
+// bytes. A deflate stream that is cut in two would travel as it is.
+func fileStart(c *VolumeChange, off, reach int64) int64 {
+	var tail [4]byte
+	for at := off; at >= off-reach; at -= blockSize {
+		if len(c.Within(at-blockSize, at)) == 0 || readView(c.New, tail[:], c.Volume, at-int64(len(tail))) != nil || tail == [4]byte{} {
+			return at // who encodes what can not be read tells of it
+		}
+	}
+	return off
 }
 
 // volume adds what belongs to one pass of one volume.

@@ -1,0 +1,112 @@
+package codec
+
+import (
+	"bytes"
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/pack"
+)
+
+// TestPiecesOfEverySize cuts volumes with metadata, data and zeroes anywhere, in more than one wave: each block is encoded once, metadata first.
+func TestPiecesOfEverySize(t *testing.T) {
+	old, now := make([]byte, 50*blockSize+512), make([]byte, 50*blockSize+512)
+	text(rand.New(rand.NewPCG(1, 1)), old)
+	text(rand.New(rand.NewPCG(2, 2)), now)
+	copy(now, mbrHead()[:blockSize])
+	const zero, zeroes = 20*blockSize + 512, 6 * blockSize
+	clear(now[zero:][:zeroes])
+	size := int64(len(now))
+	m, err := classify.ReadMap(memView(now), size)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var changes []VolumeChange
+	before, sizes := map[ident.VolumeID][]byte{}, map[ident.VolumeID]int64{}
+	for _, v := range []ident.VolumeID{volumeID(2), volumeID(1)} {
+		before[v], sizes[v] = old, size
+		changes = append(changes, VolumeChange{Volume: v, Size: size, Old: memView(old), New: memView(now), State: stateOf(v, old), Map: m,
+			Extents: []Extent{{Len: zero}, {Off: zero, Len: zeroes, Zero: true}, {Off: zero + zeroes, Len: size - zero - zeroes}}})
+	}
+	for _, blocks := range []int64{1, 2, 3, 7, 20, 21, 22, 44, 45} {
+		e := NewEncoder(Options{Sensitivity: Fast, Crew: Goroutines(3)})
+		e.pieceSize = blocks * blockSize
+		sum, packs := encodeAll(t, e, changes)
+		got := apply(t, packs, before, sizes)
+		for _, v := range sum.Volumes {
+			if !bytes.Equal(got[v.Volume], now) || v.State != stateOf(v.Volume, now) || v.Counts[classify.MetadataOnly].Chunks != 1 || len(packs) != 1 {
+				t.Errorf("pieces of %d blocks: equal up to %d, %d packs, %+v", blocks, matchForward(got[v.Volume], now), len(packs), v.Counts)
+			}
+		}
+	}
+}
+
+func TestFileIsNotCut(t *testing.T) {
+	b := make([]byte, 100*blockSize)
+	fill(rand.New(rand.NewPCG(1, 1)), b)
+	clear(b[60*blockSize-100 : 60*blockSize])
+	pieces, err := cut([]VolumeChange{{Size: int64(len(b)), Extents: []Extent{{Len: int64(len(b))}}, New: memView(b)}}, 64*blockSize)
+	if err != nil || len(pieces) != 2 || pieces[1].from.off != 60*blockSize {
+		t.Errorf("%+v, %v", pieces, err)
+	}
+}
+
+// slowCrew gives a processor after a second, and counts what is not given back.
+type slowCrew struct {
+	Goroutines
+	out atomic.Int32
+}
+
+func (c *slowCrew) Start(_ context.Context, _ int64, work func()) (func(), error) {
+	c.out.Add(1)
+	go work()
+	return func() { c.out.Add(-1) }, nil
+}
+
+func (c *slowCrew) Turn(context.Context, int64) (func(), error) {
+	c.out.Add(1)
+	time.Sleep(time.Second)
+	return func() { c.out.Add(-1) }, nil
+}
+
+// TestEightSideBySide has 24 pieces take three rounds of a simulated clock. An epoch that is cancelled gives all back.
+func TestEightSideBySide(t *testing.T) {
+	changes := newContent(24*blockSize, false)
+	decompressor() // its channel belongs to no simulation
+	synctest.Test(t, func(t *testing.T) {
+		for _, c := range []struct{ limit, want time.Duration }{{time.Hour, 3 * time.Second}, {1500 * time.Millisecond, 2 * time.Second}} {
+			crew, began := &slowCrew{Goroutines: 8}, time.Now()
+			e := NewEncoder(Options{Sensitivity: Fast, Crew: crew})
+			e.pieceSize = blockSize
+			ctx, cancel := context.WithTimeout(t.Context(), c.limit)
+			_, err := e.Encode(ctx, changes, func(pack.Pack) error { return nil })
+			if cancel(); time.Since(began) != c.want || (err != nil) != (c.limit < c.want) || crew.out.Load() != 0 {
+				t.Errorf("after %v: %v, %d not given back", time.Since(began), err, crew.out.Load())
+			}
+		}
+	})
+}
+
+// TestEffortOfABurst orders what a part of a burst becomes: the class of its writes counts only in a hurry.
+func TestEffortOfABurst(t *testing.T) {
+	changes := newContent(256<<10, false)
+	text(rand.New(rand.NewPCG(9, 9)), changes[0].New.(memView))
+	size := func(p Pace, c classify.Class) uint32 {
+		e := NewEncoder(Options{})
+		e.SetPace(p, 1<<30)
+		changes[0].Extents[0].Tag = classify.MakeTag(c, classify.Unknown, false)
+		sum, _ := encodeAll(t, e, changes)
+		return sum.Packs[0].Size
+	}
+	got := []uint32{size(Thrifty, classify.LargeData), size(Even, classify.LargeData), size(Hurried, classify.SmallData), size(Hurried, classify.LargeData)}
+	if !slices.IsSorted(got) || len(slices.Compact(slices.Clone(got))) != 4 || size(Even, classify.SmallData) != got[1] {
+		t.Errorf("bytes: %v", got)
+	}
+}
