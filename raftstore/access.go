@@ -28,7 +28,7 @@ func DialAs(n *Node) (*rpc.Client, error) {
 }
 
 // Device returns a volume at a point as a read-only device, from this node's copy. Errors: replica.ErrNotIngested when
-// the copy does not hold the point, replica.ErrNoVolume.
+// the copy does not have the point, replica.ErrNoVolume.
 func (n *Node) Device(p ident.Point, v ident.VolumeID) (target.Device, error) {
 	rd, err := n.store.copies.Point(p)
 	if err != nil {
@@ -59,7 +59,7 @@ func (n *Node) TransferLeadership() error {
 // Name returns the node's name.
 func (n *Node) Name() string { return n.raft.Name() }
 
-// ID returns the node's server ID, which holds the UUID of its data folder.
+// ID returns the node's server ID, which has the UUID of its data folder.
 func (n *Node) ID() string { return n.raft.ID() }
 
 // Address is where the node answers Raft and RPC, HOST:PORT as others reach it.
@@ -106,5 +106,5 @@ func (n *Node) BucketUse() *BucketUse { return n.store.BucketUse() }
 // ProbeBucket writes, reads and deletes an object, and says what does not work. Without a bucket it is nil.
 func (n *Node) ProbeBucket(ctx context.Context) error { return n.store.ProbeBucket(ctx) }
 
-// StoreUsage returns what this node's data folder holds. It reads no disk.
+// StoreUsage returns what this node's data folder has. It reads no disk.
 func (n *Node) StoreUsage() StoreUsage { return n.store.StoreUsage() }

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// stagedPacks are the wire packs of a node; it takes no more of them while too much of what they held waits for the
+// stagedPacks are the wire packs of a node; it takes no more of them while too much of what they had waits for the
 // bucket, so that gateways keep what they have.
 type stagedPacks struct {
 	packStore
@@ -37,16 +37,16 @@ func (s *store) waiting() error {
 		return nil
 	}
 	_, wire := s.packs.Usage()
-	held := c.LocalBytes()
-	if held+wire <= s.opt.Bucket.LocalMax || held <= s.opt.Bucket.LocalMax && !s.intakeWaits() {
+	stored := c.LocalBytes()
+	if stored+wire <= s.opt.Bucket.LocalMax || stored <= s.opt.Bucket.LocalMax && !s.intakeWaits() {
 		return nil
 	}
-	held += wire
+	stored += wire
 	err := s.BucketErr()
 	if err == nil {
 		err = errors.New("the bucket takes them slowly")
 	}
-	return fmt.Errorf("%w: %d bytes of packs wait for the bucket, at most %d may: %w", packs.ErrFull, held, s.opt.Bucket.LocalMax, err)
+	return fmt.Errorf("%w: %d bytes of packs wait for the bucket, at most %d may: %w", packs.ErrFull, stored, s.opt.Bucket.LocalMax, err)
 }
 
 // intakeWaits reports whether a point is not taken in because the bucket can not be reached, so that wire packs wait for it.

@@ -16,7 +16,7 @@ import (
 
 var _ packStore = (*packs.Store)(nil)
 
-// replicaNice is the niceness of the threads that take points in: the doors of a gateway in the same process come first.
+// replicaNice is the niceness of the threads that take points in: the frontends of a gateway in the same process come first.
 const replicaNice = 15
 
 // restShare is the part of Bucket.LocalMax that packs may take which only tell of points that the bucket was not told of yet.

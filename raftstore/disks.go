@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
@@ -15,6 +16,7 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -24,6 +26,8 @@ type diskService struct {
 	peers  *port.Peers
 	copies copies
 	log    *slog.Logger
+
+	editions editions[*rpc.DiskStatus]
 }
 
 // AddDisk implements rpc.ProviderServer.
@@ -92,7 +96,20 @@ func (s *diskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.Disk
 			reply.Disks = append(reply.Disks, told[d.Node].status(d))
 		}
 	}
+	if r.GetWatch() {
+		s.keepChanged(port.Caller(ctx).Key.Bearer, r.GetSince(), reply)
+	}
 	return reply, nil
+}
+
+// keepChanged takes the disks out of an answer that its caller knows as they are.
+func (s *diskService) keepChanged(who meta.Bearer, since uint64, r *rpc.DisksReply) {
+	if who.Role == rights.Gateway { // an edition has only what its caller gets to see
+		s.raft.Read(func(st *meta.State) { rights.Narrow(st, who, r) })
+	}
+	r.Disks, r.Edition, r.Changes = s.editions.next(who, since, r.Disks, func(d *rpc.DiskStatus) ([]byte, proto.Message) {
+		return d.GetDisk().GetId(), d
+	})
 }
 
 func diskStatus(d meta.Disk, own map[ident.UUID]replica.DiskStatus) *rpc.DiskStatus {
@@ -219,9 +236,6 @@ func (s *diskService) verifyDisk(ctx context.Context, d meta.Disk, unlessKnown b
 	} else {
 		rep, err = s.copies.VerifyDisk(ctx, d.ID)
 	}
-	if errors.Is(err, disk.ErrNoPoint) {
-		err = fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
-	}
 	if err != nil && !errors.Is(err, replica.ErrMismatch) {
 		return nil, err
 	}
@@ -247,9 +261,6 @@ func (s *diskService) RepairDisk(ctx context.Context, r *rpc.VerifyDiskRequest) 
 
 func (s *diskService) repairDisk(ctx context.Context, d meta.Disk) (*rpc.RepairDiskReply, error) {
 	rep, err := s.copies.RepairDisk(ctx, d.ID)
-	if errors.Is(err, disk.ErrNoPoint) {
-		err = fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
-	}
 	if err != nil {
 		return nil, err
 	}

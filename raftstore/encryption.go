@@ -23,7 +23,7 @@ type Encryption struct {
 	Command       []string // program and arguments; see keys.Command
 	OlderKeyFiles []string // unwrap what KeyFile or Command does not; the keys are wrapped anew at Open
 	OlderCommand  []string
-	Off           bool // new packs are in the clear; the keys only open what was sealed before
+	Off           bool // new packs are in the clear; the keys only open what was encrypted before
 }
 
 func (e Encryption) set() bool { return e.KeyFile != "" || len(e.Command) > 0 }
@@ -89,8 +89,8 @@ func openKeys(ctx context.Context, dir string, e Encryption, log *slog.Logger) (
 	return e.open(ctx, dir, false, log)
 }
 
-// ringThere refuses to begin a new key ring, or to go on with an older copy, where store packs are sealed with keys of one that
-// is gone: who brings that back would lose what was sealed meanwhile.
+// ringThere refuses to begin a new key ring, or to go on with an older copy, where store packs are encrypted with keys of one that
+// is gone: who brings that back would lose what was encrypted meanwhile.
 func (s *store) ringThere(set *replica.Set) error {
 	if s.keys == nil || !s.keys.Sealing() && len(s.keys.List()) == 0 {
 		return nil
@@ -107,14 +107,14 @@ func (s *store) ringThere(set *replica.Set) error {
 }
 
 // ringCurrent refuses to start with a key ring that lacks keys of packs here, as one does that an older copy was put in the
-// place of: what such packs hold would count as held, and can not be read.
+// place of: what such packs have would count as stored, and can not be read.
 func (s *store) ringCurrent() error {
 	if s.keys == nil {
 		return nil
 	}
 	missing, err := s.packs.MissingKey()
 	if err != nil {
-		return fmt.Errorf("%d packs here are sealed with keys that the key ring %s does not have: it is an older copy; bring the newest back, "+
+		return fmt.Errorf("%d packs here are encrypted with keys that the key ring %s does not have: it is an older copy; bring the newest back, "+
 			"or empty the folder of the node and let it join again: %w", missing, s.folder.Path("keys"), err)
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/packs"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica"
@@ -32,6 +33,9 @@ func (g *gate) statusOf(err error) error {
 
 // translate gives errors of the rooms below the meaning that callers know.
 func translate(err error) error {
+	if errors.Is(err, storepack.ErrUnreachable) && !errors.Is(err, packs.ErrFull) && !errors.Is(err, rpc.ErrBucketAway) {
+		err = fmt.Errorf("%w: %w", rpc.ErrBucketAway, err)
+	}
 	var medium *target.MediumError // of what is stored here, even when a pack that does not check is the reason
 	if errors.As(err, &medium) && !errors.Is(err, rpc.ErrDamaged) {
 		return fmt.Errorf("%w: %w", rpc.ErrDamaged, err)
@@ -51,6 +55,7 @@ func translate(err error) error {
 		{replica.ErrNoVolume, rpc.ErrUnknown},
 		{replica.ErrNoDisk, rpc.ErrUnknown},
 		{replica.ErrClosed, rpc.ErrNotIngested},
+		{disk.ErrNoPoint, rpc.ErrBadRequest},
 		{target.ErrOutOfRange, rpc.ErrBadRequest},
 	} {
 		if errors.Is(err, t.from) && !errors.Is(err, t.to) {

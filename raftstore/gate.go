@@ -23,10 +23,10 @@ import (
 )
 
 const (
-	holderPoll = 250 * time.Millisecond
-	// holderRuns is how long after another gateway asked for its group a holder has to be heard to count as running. Its last calls
+	ownerPoll = 250 * time.Millisecond
+	// ownerRuns is how long after another gateway asked for its group a owner has to be heard to count as running. Its last calls
 	// may be under way when it dies.
-	holderRuns = 3 * time.Second
+	ownerRuns = 3 * time.Second
 )
 
 // gate judges each call by the table of rights, and has changes and refusals written to the audit log.
@@ -87,11 +87,11 @@ func (g *gate) allow(ctx context.Context, method string, c *rights.Call) (err er
 		return err
 	}
 	err = g.decide(m, *c)
-	if held := (*rights.Held)(nil); errors.As(err, &held) {
-		if err := g.awaitGone(ctx, held); err != nil {
+	if taken := (*rights.Taken)(nil); errors.As(err, &taken) {
+		if err := g.awaitGone(ctx, taken); err != nil {
 			return err
 		}
-		c.Gone = held.Holder
+		c.Gone = taken.Owner
 		return g.decide(m, *c)
 	}
 	return err
@@ -105,20 +105,20 @@ func (g *gate) decide(m rights.Method, c rights.Call) error {
 	return nil
 }
 
-// awaitGone returns nil when the holder has stopped or is silent, and held when it is heard to run. It takes up to
+// awaitGone returns nil when the owner has stopped or is silent, and taken when it is heard to run. It takes up to
 // contact.SilentAfter, so that a restore that is begun right after an outage needs no second try.
-func (g *gate) awaitGone(ctx context.Context, held *rights.Held) error {
+func (g *gate) awaitGone(ctx context.Context, taken *rights.Taken) error {
 	for asked := time.Now(); ; {
-		switch c := g.reports.Contact(ctx, held.Holder); {
+		switch c := g.reports.Contact(ctx, taken.Owner); {
 		case c.Gone():
 			return nil
-		case c.State == contact.Heard && time.Since(asked)-c.Age > holderRuns:
-			return held
+		case c.State == contact.Heard && time.Since(asked)-c.Age > ownerRuns:
+			return taken
 		case c.State == contact.Unknown && g.levels.RequireLevel(ctx, members.LevelLocks) != nil:
 			return nil // a member of an earlier build does not tell whom it hears, and gives the group to anybody
 		}
-		if backoff.Sleep(ctx, holderPoll) != nil {
-			return fmt.Errorf("%w: whether gateway %s runs is not known yet", rpc.ErrNoQuorum, held.Holder)
+		if backoff.Sleep(ctx, ownerPoll) != nil {
+			return fmt.Errorf("%w: whether gateway %s runs is not known yet", rpc.ErrNoQuorum, taken.Owner)
 		}
 	}
 }

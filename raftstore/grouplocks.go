@@ -9,7 +9,7 @@ import (
 // groupLocks is a lock for each group. The zero value is ready.
 type groupLocks struct {
 	mu    sync.Mutex
-	locks map[ident.GroupID]*groupLock // those that somebody holds or waits for
+	locks map[ident.GroupID]*groupLock // those that somebody has or waits for
 }
 
 type groupLock struct {

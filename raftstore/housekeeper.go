@@ -17,10 +17,10 @@ const (
 	houseInterval   = time.Second
 	deletesPerEntry = 4096
 	trimsPerRound   = 8 // while more points are to be deleted than fit an entry
-	// lagMax is how many points a replica may be behind before wire packs are released without it. It takes the
+	// lagMax is how many points a replica may lag before wire packs are released without it. It takes the
 	// content from another replica then.
 	lagMax = 1024
-	// promotionLag is how many points a node that joins a group may be behind when it becomes a replica.
+	// promotionLag is how many points a node that joins a group may lag when it becomes a replica.
 	promotionLag = 2
 	// movesMax bounds the Raft entries of one round.
 	movesMax = 64
@@ -36,8 +36,8 @@ type housekeeper struct {
 	objects    *objectKeeper
 }
 
-// releasable returns the number up to which a group's wire packs are not needed any more: all that hold or join it have
-// verified it, or a quorum has and the others are far behind.
+// releasable returns the number up to which a group's wire packs are not needed any more: all that have or join it have
+// verified it, or a quorum has and the others lag far.
 func (h *housekeeper) releasable(g meta.Group, nodes map[string]string) uint64 {
 	quorum := h.reports.QuorumVerified(g.ID, g.Replicas, nodes)
 	all := quorum
@@ -94,7 +94,7 @@ func (h *housekeeper) trim(ctx context.Context, turns thinning) error {
 }
 
 // moves carries groups on to the nodes that they should be on: a node that has taken in a group becomes a replica of it,
-// and a replica too many leaves once the others hold what it held. A new replica may lack the last points: their wire
+// and a replica too many leaves once the others have what it had. A new replica may lack the last points: their wire
 // packs are on a quorum of the others.
 func (h *housekeeper) moves() []meta.Command {
 	var cmds []meta.Command
@@ -112,9 +112,9 @@ func (h *housekeeper) moves() []meta.Command {
 	return cmds
 }
 
-func (h *housekeeper) move(s *meta.State, g meta.Group, nodes map[string]string) *meta.Place {
+func (h *housekeeper) move(s *meta.State, g meta.Group, nodes map[string]string) *meta.Assign {
 	if p := s.Relief(g.ID); p != nil {
-		if h.reports.QuorumVerified(g.ID, p.After, nodes) < g.Placed {
+		if h.reports.QuorumVerified(g.ID, p.After, nodes) < g.Assigned {
 			return nil
 		}
 		return p

@@ -88,7 +88,7 @@ func (l *lenders) of(domain string, c copies) *replica.Lender {
 	return l.by[domain]
 }
 
-// domain names what a group may borrow from, and lists the groups in it. A node with a key ring seals each group with a key of
+// domain names what a group may borrow from, and lists the groups in it. A node with a key ring encrypts each group with a key of
 // its own: there, groups do not share.
 func (s *lendingService) domain(ctx context.Context, group ident.GroupID) (name string, groups []ident.GroupID, err error) {
 	s.raft.Read(func(st *meta.State) {

@@ -18,7 +18,7 @@ type lockClock struct {
 }
 
 // tick returns the command that is due, if one is. now must have a monotonic reading, so it is never that of Options.Now.
-func (c *lockClock) tick(s *meta.State, now time.Time, held func(ident.GroupID) uint64) (cmds []meta.Command) {
+func (c *lockClock) tick(s *meta.State, now time.Time, stored func(ident.GroupID) uint64) (cmds []meta.Command) {
 	passed := now.Sub(c.since).Truncate(time.Second)
 	switch {
 	case len(c.groups) == 0:
@@ -28,7 +28,7 @@ func (c *lockClock) tick(s *meta.State, now time.Time, held func(ident.GroupID) 
 	default:
 		cmd := &meta.Tick{Seconds: uint32(passed / time.Second)}
 		for _, id := range c.groups {
-			cmd.Groups = append(cmd.Groups, meta.TickGroup{Group: id, Held: held(id)})
+			cmd.Groups = append(cmd.Groups, meta.TickGroup{Group: id, Stored: stored(id)})
 		}
 		cmds, c.since, c.groups = append(cmds, cmd), c.since.Add(passed), nil
 	}

@@ -140,7 +140,7 @@ func (l lockRoom) most(s *meta.State) uint64 {
 }
 
 // quotaRefusal says why a quota will not do for a lock; empty: it will. Of a group that is locked already only a change for the worse is
-// refused: behind a break-in room is short, and just then the lock has to be lengthened.
+// refused: after a break-in room is short, and just then the lock has to be lengthened.
 func quotaRefusal(r *rpc.LockRoom, locked bool, before, quota uint64) string {
 	size := humanize.IBytes
 	switch {

@@ -87,6 +87,11 @@ func TestManyGroups(t *testing.T) {
 	}
 	look("first", 100<<10)
 	look("idle", 300)
+	for _, bytesMax := range []int{100 << 10, 20} {
+		if r, err := watch.Disks(t.Context(), rpc.NewProviderClient(link)); len(r.GetDisks()) != 200 || link.bytes > bytesMax {
+			t.Errorf("%d disks by %d bytes: %v", len(r.GetDisks()), link.bytes, err)
+		}
+	}
 	busy.commit("")
 	q.Gateway.More = []*rpc.GroupLag{{Group: groups[2].group.UUID[:], LagMs: 7}}
 	look("one has committed, one lags", 1200)

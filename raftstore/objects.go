@@ -59,15 +59,15 @@ func (k *objectKeeper) Share(ctx context.Context, r *peer.ShareRequest) (*peer.S
 	if err := k.levels.RequireLevel(ctx, members.LevelObjects); err != nil {
 		return nil, err
 	}
-	err = k.shared.holds(ctx, id, o)
-	var sealed bool
+	err = k.shared.has(ctx, id, o)
+	var encrypted bool
 	if err == nil {
-		sealed, err = k.shared.encrypted(ctx, o)
+		encrypted, err = k.shared.encrypted(ctx, o)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("leader %s: %w", k.raft.Name(), err)
 	}
-	if sealed {
+	if encrypted {
 		if err := k.levels.RequireLevel(ctx, members.LevelEncrypted); err != nil {
 			return nil, err
 		}
@@ -79,8 +79,8 @@ func (k *objectKeeper) Share(ctx context.Context, r *peer.ShareRequest) (*peer.S
 	return &peer.ShareReply{Number: made.Object.Number}, nil
 }
 
-// holds looks whether the bucket of the identity, which must be this node's, has an object whole.
-func (p *sharedPacks) holds(ctx context.Context, id ident.UUID, o meta.Object) error {
+// has looks whether the bucket of the identity, which must be this node's, has an object whole.
+func (p *sharedPacks) has(ctx context.Context, id ident.UUID, o meta.Object) error {
 	if p == nil {
 		return fmt.Errorf("%w: no bucket is configured here; all nodes need the same", rpc.ErrBadRequest)
 	}

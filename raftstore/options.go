@@ -29,7 +29,7 @@ type Options struct {
 	Listen    string       // HOST:PORT, used without Listener
 	Advertise string       // HOST:PORT at which others reach this node; default: the listener's address
 
-	// TLS is for both ends: Certificates holds the node's own with its identity URI, ClientCAs and RootCAs the cluster's
+	// TLS is for both ends: Certificates has the node's own with its identity URI, ClientCAs and RootCAs the cluster's
 	// CA, ServerName the DNS name that every node's certificate carries. The Node sets the protocols and demands client
 	// certificates. It is not changed.
 	TLS *tls.Config
@@ -45,8 +45,8 @@ type Options struct {
 
 	Audit port.Audit // is told of each change and who asked for it; nil: nobody is
 
-	Bootstrap bool     // found a new cluster if the folder holds none yet
-	Join      []string // HOST:PORT of members: to join, if the folder holds no membership yet, else to find when all have moved
+	Bootstrap bool     // found a new cluster if the folder has none yet
+	Join      []string // HOST:PORT of members: to join, if the folder has no membership yet, else to find when all have moved
 
 	ReplicationFactor int   // of a cluster founded here; default 3
 	KeepLast          int   // unnamed points that new groups of a cluster founded here keep; default: by DefaultRule; -1: all
@@ -80,10 +80,10 @@ type Options struct {
 
 	strayAge       time.Duration // default strayAge
 	voterGoneAfter time.Duration // default voterGoneAfter
-	raftStall      time.Duration // default raftStallMax
+	raftStall      time.Duration // default port.RaftStallMax
 }
 
-// step is a place in the course of a commit where a node may die.
+// step is a position in the course of a commit where a node may die.
 type step string
 
 const (

@@ -105,7 +105,7 @@ func (p *pasts) catalogues(ctx context.Context, objects []meta.Object, f func(ui
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	todo := make(chan meta.Object)
-	var mu sync.Mutex // held while f runs
+	var mu sync.Mutex // locked while f runs
 	var wg sync.WaitGroup
 	for range min(catalogueReaders, len(objects)) {
 		wg.Go(func() {

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// meteredPacks are the wire packs of a node; it takes no more of a group whose points hold here what the group's quota allows.
-// Each replica decides by what it holds itself, so a group stops when a quorum of its replicas is at the quota. What is on its
+// meteredPacks are the wire packs of a node; it takes no more of a group whose points have here what the group's quota allows.
+// Each replica decides by what it has itself, so a group stops when a quorum of its replicas is at the quota. What is on its
 // way then comes on top: packs that were stored before they are taken in.
 type meteredPacks struct {
 	packStore
@@ -26,7 +26,7 @@ func (s meteredPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
 	return s.packStore.Put(group, id, b)
 }
 
-// meteredCopies is what copies offer that know what a group holds.
+// meteredCopies is what copies offer that know what a group has.
 type meteredCopies interface {
 	Held(group ident.GroupID) (bytes int64, ok bool)
 }
@@ -41,7 +41,7 @@ func (s *store) stored(group ident.GroupID) uint64 {
 	return 0
 }
 
-// overQuota returns rpc.ErrQuota while the group holds here what it may.
+// overQuota returns rpc.ErrQuota while the group has here what it may.
 func (s *store) overQuota(group ident.GroupID) error {
 	quota, name := consensus.Try(s.raft, func(st *meta.State) (uint64, string) {
 		quota := st.QuotaOf(group)
@@ -57,10 +57,10 @@ func (s *store) overQuota(group ident.GroupID) error {
 	if quota == 0 {
 		return nil
 	}
-	held := s.stored(group)
-	if held < quota {
+	stored := s.stored(group)
+	if stored < quota {
 		return nil
 	}
 	return fmt.Errorf("%w: points of group %s hold %d bytes on node %s, %d are allowed; raise the quota, delete snapshots or shorten retention",
-		rpc.ErrQuota, name, held, s.raft.Name(), quota)
+		rpc.ErrQuota, name, stored, s.raft.Name(), quota)
 }

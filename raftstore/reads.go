@@ -10,7 +10,6 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/consensus"
-	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
@@ -46,9 +45,6 @@ func (s *readService) ReadPoint(ctx context.Context, r *rpc.ReadPointRequest) (*
 	return serveAt(ctx, s, r.GetPoint(), func(rd reader) (*rpc.ReadPointReply, error) {
 		b := make([]byte, r.GetLength())
 		err := rd.ReadAt(v, b, r.GetOffset())
-		if errors.Is(err, storepack.ErrUnreachable) {
-			err = fmt.Errorf("%w: %w", rpc.ErrBucketAway, err)
-		}
 		return &rpc.ReadPointReply{Data: b}, err
 	}, func(ctx context.Context, c rpc.ProviderClient) (*rpc.ReadPointReply, error) {
 		return c.ReadPoint(ctx, r)

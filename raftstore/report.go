@@ -35,9 +35,9 @@ type reporter struct {
 
 // report is what this node tells the leader, or itself.
 func (rp *reporter) report() *peer.ReportReply {
-	held := rp.store.StoreUsage()
+	used := rp.store.StoreUsage()
 	index, _ := rp.raft.Applied()
-	r := &peer.ReportReply{AppliedIndex: index, Packs: uint64(held.WirePacks + held.Packs), PackBytes: uint64(held.WirePackBytes + held.PackBytes),
+	r := &peer.ReportReply{AppliedIndex: index, Packs: uint64(used.WirePacks + used.Packs), PackBytes: uint64(used.WirePackBytes + used.PackBytes),
 		Level: members.Level, WireFormat: members.FormatMax, KeepLastSet: rp.keepLastSet}
 	r.DiskBytes, r.FreeBytes = diskRoom(rp.dataDir)
 	for _, id := range rp.strayPacks() {

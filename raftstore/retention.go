@@ -31,7 +31,7 @@ func roomForAWeek(r members.Report) bool {
 	return r.DiskBytes > 0 && r.FreeBytes >= r.DiskBytes/10*3 && 2*r.PackBytes <= r.FreeBytes/2
 }
 
-// walkedPerRound is how many points of a group the leader holds against the calendar in a round of housekeeping, on the mean.
+// walkedPerRound is how many points of a group the leader checks against the calendar in a round of housekeeping, on the mean.
 const walkedPerRound = 256
 
 // thinning spaces the walks over all points that a rule with a calendar takes, so that a round costs the same however many points there are.
@@ -68,11 +68,11 @@ func (t thinning) excess(s *meta.State, g meta.Group, limit int, inUse func(uint
 	return drop
 }
 
-// keptOf describes how far the points of a group reach, and its lock. It holds so many bytes.
-func keptOf(s *meta.State, g meta.Group, held uint64) *rpc.Kept {
+// keptOf describes how far the points of a group reach, and its lock. It has so many bytes.
+func keptOf(s *meta.State, g meta.Group, stored uint64) *rpc.Kept {
 	k := &rpc.Kept{Oldest: s.PointsOf(g.ID).Oldest(), LockDays: g.LockDays, LockedPoints: uint32(len(s.PointsOf(g.ID).Locked())),
 		OldDefault: g.Origin == meta.RuleOutdated, Adopted: g.Origin == meta.RuleAdopted}
-	k.Growth, _ = s.PointsOf(g.ID).Growth(held)
+	k.Growth, _ = s.PointsOf(g.ID).Growth(stored)
 	return k
 }
 

@@ -84,14 +84,14 @@ func (s *sessionService) checkOwner(cmd *meta.OpenSession, r *rpc.OpenSessionReq
 	if err := s.raft.Barrier(); err != nil { // a grant whose outcome was not known may have been agreed on
 		return s.raft.NotLeader()
 	}
-	have, name := consensus.Try(s.raft, func(st *meta.State) (ident.UUID, string) { return st.Holder(cmd.Group) })
+	have, name := consensus.Try(s.raft, func(st *meta.State) (ident.UUID, string) { return st.Owner(cmd.Group) })
 	if !have.IsZero() && have != want && have != cmd.Gateway { // nobody's, or its own: an answer was lost
 		return fmt.Errorf("%w: group %s belongs to %s (%s), not to %s any more", rpc.ErrOwned, cmd.Group, name, have, want)
 	}
 	return nil
 }
 
-// welcome refuses a gateway whose history is not the group's, before a term is granted to it: whoever holds the group
+// welcome refuses a gateway whose history is not the group's, before a term is granted to it: whoever owns the group
 // goes on.
 func (s *sessionService) welcome(cmd *meta.OpenSession, r *rpc.OpenSessionRequest) error {
 	known, err := rpc.ToPoint(r.GetKnownHead())
@@ -142,7 +142,7 @@ func roomForGroup(st *meta.State, gateway string) error {
 	if st.GroupCount() >= rpc.MaxGroups {
 		return fmt.Errorf("%w: a cluster has at most %d groups; delete one", rpc.ErrFull, rpc.MaxGroups)
 	}
-	if st.GroupCount() >= rpc.MaxGatewayGroups && len(st.HeldBy(gateway)) >= rpc.MaxGatewayGroups {
+	if st.GroupCount() >= rpc.MaxGatewayGroups && len(st.OwnedBy(gateway)) >= rpc.MaxGatewayGroups {
 		return fmt.Errorf("%w: gateway %s has %d groups here, which is the limit; delete one at the provider", rpc.ErrFull, gateway, rpc.MaxGatewayGroups)
 	}
 	return nil

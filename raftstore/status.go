@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"strconv"
 
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
@@ -28,7 +29,7 @@ type statusService struct {
 	contacts *contact.Book
 	reunion  *consensus.Reunion
 
-	editions editions
+	editions editions[describedGroup]
 }
 
 // Status implements rpc.ProviderServer.
@@ -64,9 +65,7 @@ func (s *statusService) describe(ctx context.Context, who meta.Bearer, q *rpc.St
 	}
 	groups := s.groups(who, q, reports)
 	if q.GetWatch() {
-		if groups, err = s.editions.changed(who, q.GetSince(), groups, r); err != nil {
-			return nil, err
-		}
+		groups, r.Edition, r.Changes = s.editions.next(who, q.GetSince(), groups, describedGroup.content)
 	}
 	for _, g := range groups {
 		if !g.head.Point.IsZero() {
@@ -88,12 +87,17 @@ type describedGroup struct {
 	head   meta.Entry // zero: there is none, or the caller may not see its volumes
 }
 
+// content is for editions. The head, which is in the status, stands for the volumes; a group whose volumes come into sight is a new one.
+func (g describedGroup) content() (key []byte, m proto.Message) {
+	return strconv.AppendBool(g.id.UUID[:], g.head.Point.IsZero()), g.status
+}
+
 // groups describes the groups that q asks for.
 func (s *statusService) groups(who meta.Bearer, q *rpc.StatusRequest, reports []*peer.ReportReply) (out []describedGroup) {
 	stored, listened := members.MostStored(reports), members.Listened(reports)
 	s.raft.Read(func(st *meta.State) {
 		for _, g := range st.Groups() {
-			foreign := who.Role == rights.Gateway && !st.HasHeld(g.ID, who.Name)
+			foreign := who.Role == rights.Gateway && !st.HasOwned(g.ID, who.Name)
 			if foreign && q.GetOwn() || len(q.GetOnly()) > 0 && !bytes.Equal(q.GetOnly(), g.ID.UUID[:]) {
 				continue
 			}
@@ -128,7 +132,7 @@ func groupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
 		m.AgeMs = proto.Int64(c.Age.Milliseconds())
 	}
 	said, told := c.Report.Of(g.ID.UUID)
-	// The sessions only suggest a cutover, so a gateway's own word comes first. A group that was recovered without its holder had none.
+	// The sessions only suggest a cutover, so a gateway's own word comes first. A group that was recovered without its owner had none.
 	cutOver := s.Left(g.ID) && !g.Gateway.IsZero()
 	if told {
 		cutOver = said.Moved

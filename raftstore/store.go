@@ -27,16 +27,16 @@ type store struct {
 	copies  copies
 }
 
-// StoreUsage is what the data folder of a node holds.
+// StoreUsage is what the data folder of a node has.
 type StoreUsage struct {
 	WirePacks     int   // packs as gateways sent them, until every replica has taken them in
 	WirePackBytes int64 // their size
-	LandingBytes  int64 // files of the log that holds the small ones of them
+	LandingBytes  int64 // files of the log that has the small ones of them
 
 	replica.Usage // store packs
 }
 
-// StoreUsage returns what this node's data folder holds. It reads no disk.
+// StoreUsage returns what this node's data folder has. It reads no disk.
 func (s *store) StoreUsage() StoreUsage {
 	u := StoreUsage{Usage: s.copies.Usage()}
 	u.WirePacks, u.WirePackBytes = s.packs.Usage()
@@ -58,7 +58,7 @@ func (s *store) followed() []ident.GroupID {
 	return consensus.View(s.raft, func(st *meta.State) []ident.GroupID { return st.FollowedBy(s.raft.Name()) })
 }
 
-// empty reports whether the node holds no point.
+// empty reports whether the node has no point.
 func (s *store) empty() bool {
 	c, ok := s.copies.(interface{ Empty() bool })
 	return !ok || c.Empty()

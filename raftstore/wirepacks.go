@@ -49,7 +49,7 @@ type packService struct {
 	sending *sending
 }
 
-// replicasFor returns the placement of a group for a session term. A node that is behind waits until it knows the term.
+// replicasFor returns the placement of a group for a session term. A node that lags waits until it knows the term.
 func (s *packService) replicasFor(ctx context.Context, group ident.GroupID, term uint64) (meta.Replicas, error) {
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
@@ -243,7 +243,7 @@ func (s *packService) Has(ctx context.Context, r *peer.HasRequest) (*peer.HasRep
 	return &peer.HasReply{Have: have, Freed: freed}, err
 }
 
-// ask finds out which replicas hold the packs that t misses, and enters it in t. It returns as soon as each pack is
+// ask finds out which replicas have the packs that t misses, and enters it in t. It returns as soon as each pack is
 // known to be on a quorum, or all nodes have answered or failed.
 func (s *packService) ask(ctx context.Context, refs []pack.Ref, t *meta.Tally) {
 	type answer struct {

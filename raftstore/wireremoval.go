@@ -22,7 +22,7 @@ type wireRemoval struct {
 	path  string // file with done, 8 bytes little-endian
 	log   *slog.Logger
 
-	// gate is held for reading from before a pack is stored, or looked up, until done has been read for the
+	// gate is locked for reading from before a pack is stored, or looked up, until done has been read for the
 	// acknowledgement; and for writing while packs are deleted and done moves on.
 	gate sync.RWMutex
 	done uint64        // log index; durable
@@ -130,7 +130,7 @@ func (r *wireRemoval) carryOut(queue []deletion) bool {
 	if last <= r.done {
 		return true
 	}
-	// A file that comes back after power loss is a whole pack, and done is behind it then or the pack unneeded: no
+	// A file that comes back after power loss is a whole pack, and done is before it then or the pack unneeded: no
 	// directory is synced before done moves on.
 	if err := durable.Replace(r.path, binary.LittleEndian.AppendUint64(nil, last)); err != nil {
 		r.log.Warn("deletions are not recorded as done", "index", last, "err", err)

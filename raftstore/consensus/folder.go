@@ -90,7 +90,7 @@ func ReadIdentity(dir string) (f FolderIdentity, err error) {
 }
 
 // openIdentity reads the folder's identity, or gives it one, durably; fresh: it had none. Where the file is lost or damaged, what Raft keeps
-// beside its votes says who the folder is; errNameless when that does not either.
+// beside its votes says who the folder is; ErrNameless when that does not either.
 func openIdentity(dir, name string, cluster ident.ClusterID, log *slog.Logger) (f FolderIdentity, fresh bool, err error) {
 	path := filepath.Join(dir, IdentityFile)
 	f, lost := ReadIdentity(dir)

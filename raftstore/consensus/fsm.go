@@ -28,7 +28,7 @@ type fsm struct {
 	present  *present
 	log      interface{ Agree(index uint64) }
 
-	delivering sync.Mutex    // held while the copies are told
+	delivering sync.Mutex    // locked while the copies are told
 	installing atomic.Uint64 // last entry in the snapshot that Raft restores next
 
 	roster atomic.Pointer[meta.Roster] // of the State, for Raft's heartbeats, which must not wait for mu
@@ -76,7 +76,7 @@ func (f *fsm) deliver() {
 	f.delivering.Lock()
 	defer f.delivering.Unlock()
 	f.mu.RLock()
-	tell := f.observer.Take(f.present.is()) // Raft's goroutine adds to it with the lock held
+	tell := f.observer.Take(f.present.is()) // Raft's goroutine adds to it with the lock taken
 	f.mu.RUnlock()
 	tell()
 }

@@ -79,7 +79,7 @@ func (d *Folder) Notes() (out []*meta.State) {
 	return out
 }
 
-// lastAgreed returns the State of Raft's newest snapshot and the log behind it, as far as that can be read; nil where there is none. The last entries may never have
+// lastAgreed returns the State of Raft's newest snapshot and the log after it, as far as that can be read; nil where there is none. The last entries may never have
 // been agreed on: they say what somebody wanted.
 func (d *Folder) lastAgreed() (s *meta.State, err error) {
 	if _, err := os.Stat(d.Path("raft")); errors.Is(err, fs.ErrNotExist) {
@@ -111,7 +111,7 @@ func (d *Folder) lastAgreed() (s *meta.State, err error) {
 	return s, errors.Join(applyLog(s, wal, from), wal.Close())
 }
 
-// applyLog applies the commands of a log behind an index to s.
+// applyLog applies the commands of a log after an index to s.
 func applyLog(s *meta.State, log raft.LogStore, index uint64) error {
 	first, err := log.FirstIndex()
 	if err != nil {

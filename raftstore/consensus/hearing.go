@@ -20,7 +20,7 @@ type hearing struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	stopped sync.WaitGroup
-	beating sync.RWMutex // held for reading by heartbeats
+	beating sync.RWMutex // locked for reading by heartbeats
 }
 
 var _ raft.WithPreVote = (*hearing)(nil)
@@ -142,7 +142,7 @@ var ErrParted = errors.New("the cluster has lost what it had agreed on with this
 	"To go on with what this node has: stop the others, weir provider recover --force here, empty the others and let them join. " +
 	"To go on with what the others have: weir cluster remove this node, empty its folder, let it join again")
 
-// parted returns errParted when a leader's log differs from this node's where that is committed; then, and afterwards. Raft would take the
+// parted returns ErrParted when a leader's log differs from this node's where that is committed; then, and afterwards. Raft would take the
 // committed entries off.
 func (s *Server) parted(m *raft.AppendEntriesRequest) error {
 	if _, err := s.Applied(); errors.Is(err, ErrParted) {

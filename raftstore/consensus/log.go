@@ -14,7 +14,7 @@ import (
 
 // openLog opens Raft's log and votes. A server's ID stands for them: where they are gone the folder is not that server any more. As it, a node
 // would vote a second time, and have a leader elected that lacks what it had said it stored. So it becomes a new server and joins with what its
-// packs hold, or refuses to start where nobody is known to join. errLostRaft.
+// packs have, or refuses to start where nobody is known to join. ErrLostRaft.
 func (s *Server) openLog() error {
 	if _, err := os.Stat(s.folder.Path(votesFile)); errors.Is(err, fs.ErrNotExist) && !s.folder.fresh {
 		if err := s.renew(); err != nil {
@@ -51,7 +51,7 @@ func (s *Server) openRaftDisk() (lost bool, err error) {
 	return partLost(s.wal, snaps)
 }
 
-// partLost reports whether Raft's store does not know whose it is (builds that did not note that left entries), or begins behind what the
+// partLost reports whether Raft's store does not know whose it is (builds that did not note that left entries), or begins after what the
 // newest snapshot tells.
 func partLost(wal *raftdisk.Store, snaps raft.SnapshotStore) (bool, error) {
 	id, err := wal.Get(identityKey)
@@ -73,7 +73,7 @@ func partLost(wal *raftdisk.Store, snaps raft.SnapshotStore) (bool, error) {
 	return first > told+1, err
 }
 
-// renew makes a new server of a folder that has lost its votes. errLostRaft: the node knows nobody to join, and holds something.
+// renew makes a new server of a folder that has lost its votes. ErrLostRaft: the node knows nobody to join, and has something.
 func (s *Server) renew() error {
 	if wal := s.wal; wal != nil {
 		s.wal = nil

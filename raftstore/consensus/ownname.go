@@ -78,7 +78,7 @@ func folderOfRaft(dir string, lost error, log *slog.Logger) (f FolderIdentity, e
 	return f, err
 }
 
-// knownToItself returns errNameless where the log is of a cluster with one member, which has this node's name and is another folder:
+// knownToItself returns ErrNameless where the log is of a cluster with one member, which has this node's name and is another folder:
 // an earlier build gave this one a new identity when its file was lost.
 func (s *Server) knownToItself() error {
 	if all := s.Members(); len(all) == 1 && port.NodeName(all[0]) == s.Name() && all[0].ID != raft.ServerID(s.ID()) && s.opt.Bootstrap {

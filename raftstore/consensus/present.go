@@ -11,12 +11,12 @@ import (
 )
 
 // present tells whether a node has applied what its cluster had agreed on when a leader last named that. A node that has just started, or
-// was away, hears history again: by the past, disks follow that were let go since, whose guests run.
+// was away, hears history again: by the past, disks follow that were let go since, whose hosts run.
 type present struct {
 	mu      sync.Mutex
 	reached bool
-	target  uint64        // index that a leader has named as committed; 0: none since the node was last behind
-	named   chan struct{} // holds one: there is a target
+	target  uint64        // index that a leader has named as committed; 0: none since the node last lagged
+	named   chan struct{} // has one: there is a target
 
 	heard time.Time // the last request of a leader
 	fresh time.Time // from when on requests are not of before an absence
@@ -82,7 +82,7 @@ func (p *present) is() bool {
 }
 
 const (
-	presentInterval = 20 * time.Millisecond // how often a node that is behind looks whether it still is
+	presentInterval = 20 * time.Millisecond // how often a node that lags looks whether it still does
 	agreedInterval  = 2 * time.Second       // how often it is made durable what the cluster has agreed on
 )
 

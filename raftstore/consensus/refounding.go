@@ -14,10 +14,10 @@ import (
 	"github.com/weirstor/weir/raftstore/raftdisk"
 )
 
-// RaftBefore is the folder, in a node's, to which Recover moves what is left of Raft's; with a number behind it if that is taken.
+// RaftBefore is the folder, in a node's, to which Recover moves what is left of Raft's; with a number after it if that is taken.
 const RaftBefore = "raft.before"
 
-// RaftThere reports whether the node's folder holds something that the cluster has agreed on, or what can not be read.
+// RaftThere reports whether the node's folder has something that the cluster has agreed on, or what can not be read.
 func (d *Folder) RaftThere() (bool, error) {
 	if _, err := os.Stat(d.Path("raft")); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -88,7 +88,7 @@ func (d *Folder) putRaftAside() error {
 	return removeIfThere(d.Path("freed"))
 }
 
-// moveRaftAside leaves no folder of Raft's. One that holds something is kept under another name.
+// moveRaftAside leaves no folder of Raft's. One that has something is kept under another name.
 func (d *Folder) moveRaftAside() error {
 	there, err := d.RaftThere()
 	if err != nil {

@@ -90,7 +90,7 @@ func (re *Reunion) candidates() []string {
 	return slices.DeleteFunc(slices.Compact(l), func(a string) bool { return a == re.raft.Address() })
 }
 
-// tellWhere asks all places where other nodes may be.
+// tellWhere asks all addresses where other nodes may be.
 func (re *Reunion) tellWhere() {
 	ctx, cancel := context.WithTimeout(re.raft.ctx, hereTimeout)
 	defer cancel()

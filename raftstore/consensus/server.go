@@ -191,7 +191,7 @@ func (s *Server) openRaft() error {
 // Name returns the node's name.
 func (s *Server) Name() string { return s.opt.Identity.Name }
 
-// ID returns the node's server ID, which holds the UUID of its data folder.
+// ID returns the node's server ID, which has the UUID of its data folder.
 func (s *Server) ID() string { return s.folder.Identity.Server() }
 
 // Address is where the node answers Raft and RPC, HOST:PORT as others reach it.

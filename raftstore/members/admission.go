@@ -27,7 +27,7 @@ type Admission struct {
 	excused map[meta.KeyHash]time.Time // nodes that were let in while this one was adrift, and when last
 }
 
-// roster is the newest that the node knows. Behind a start its State is that of the last snapshot until there is a leader, and a
+// roster is the newest that the node knows. After a start its State is that of the last snapshot until there is a leader, and a
 // revoked key must not count again for that time.
 func (a *Admission) roster() meta.Roster {
 	caughtUp := a.raft.CaughtUp()
@@ -43,14 +43,14 @@ func (a *Admission) roster() meta.Roster {
 	return r
 }
 
-// known reports whether a name is a member's, or that of a gateway that has held a group. Members are those of Raft's
+// known reports whether a name is a member's, or that of a gateway that has owned a group. Members are those of Raft's
 // configuration, which a node has from its start on.
 func (a *Admission) known(b meta.Bearer) bool {
 	switch b.Role {
 	case rights.Node:
 		return slices.ContainsFunc(a.raft.Members(), func(m raft.Server) bool { return port.NodeName(m) == b.Name })
 	case rights.Gateway:
-		return consensus.View(a.raft, func(s *meta.State) bool { return len(s.HeldBy(b.Name)) > 0 })
+		return consensus.View(a.raft, func(s *meta.State) bool { return len(s.OwnedBy(b.Name)) > 0 })
 	}
 	return false
 }
@@ -71,7 +71,7 @@ func (a *Admission) judge(who port.Identity, joining bool) error {
 	return err
 }
 
-// Call admits the caller of a method. A refusal that may come of being behind is left to the leader.
+// Call admits the caller of a method. A refusal that may come of lagging is left to the leader.
 func (a *Admission) Call(ctx context.Context, who port.Identity, joining bool) error {
 	err := a.judge(who, joining)
 	switch {

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
+// Collect asks all members for their reports, and notes who is silent.
 func (h *Reports) Collect(ctx context.Context) {
 	nodes := h.raft.Nodes()
 	var mu sync.Mutex
@@ -134,16 +135,16 @@ func readObjects(r *peer.ReportReply) ObjectReport {
 	return ObjectReport{sorted(r.GetDeadObjects()), sorted(r.GetConfirmedObjects()), sorted(r.GetNeededObjects())}
 }
 
-// MostStored returns what each group holds on the node that holds most of it.
+// MostStored returns what each group has on the node that has most of it.
 func MostStored(reports []*peer.ReportReply) map[ident.GroupID]uint64 {
-	held := make(map[ident.GroupID]uint64)
+	stored := make(map[ident.GroupID]uint64)
 	for _, r := range reports {
 		for _, g := range r.GetGroups() {
 			if id, err := rpc.ToUUID(g.GetGroup()); err == nil {
 				group := ident.GroupID{UUID: id}
-				held[group] = max(held[group], g.GetHeld())
+				stored[group] = max(stored[group], g.GetHeld())
 			}
 		}
 	}
-	return held
+	return stored
 }

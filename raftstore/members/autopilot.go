@@ -11,7 +11,7 @@ import (
 
 // nextCleanup returns the member that is to be removed because it is gone, "" if none: the one that has not answered for
 // longest, at least for the grace time, and can be spared, as long as enough members that answer are left. silent tells how
-// long a member has not answered, -1: it answers; spare, whether the others have what it holds.
+// long a member has not answered, -1: it answers; spare, whether the others have what it has.
 func nextCleanup(a meta.Autopilot, nodes []meta.Node, silent func(id string) time.Duration, spare func(name string) bool) string {
 	if !a.Cleanup {
 		return ""
@@ -33,7 +33,7 @@ func nextCleanup(a meta.Autopilot, nodes []meta.Node, silent func(id string) tim
 	return gone
 }
 
-// CleanUp removes one member that is gone, if the operator wants that. What it held moves to the others.
+// CleanUp removes one member that is gone, if the operator wants that. What it had moves to the others.
 func (ms *Membership) CleanUp() error {
 	settings, nodes := consensus.Try(ms.raft, func(s *meta.State) (meta.Autopilot, []meta.Node) { return s.Members.Autopilot(), s.Members.All() })
 	now := ms.reports.clock()
@@ -49,7 +49,7 @@ func (ms *Membership) CleanUp() error {
 	return nil
 }
 
-// spare reports whether some other replica that answers has verified the newest point of every group that a member holds.
+// spare reports whether some other replica that answers has verified the newest point of every group that a member has.
 // What a quorum has stored may be on that member alone otherwise, once the rest of the quorum is gone, and it may come back.
 func (ms *Membership) spare(name string) bool {
 	ok := true

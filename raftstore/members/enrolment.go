@@ -129,7 +129,7 @@ func (e *Enrolment) freeForNode(ctx context.Context, name string, token meta.Tok
 
 // freeForGateway refuses a name that opens a group which is in use: groups belong to names.
 func (e *Enrolment) freeForGateway(ctx context.Context, name string) error {
-	for _, g := range consensus.View(e.raft, func(s *meta.State) []meta.Group { return s.HeldBy(name) }) {
+	for _, g := range consensus.View(e.raft, func(s *meta.State) []meta.Group { return s.OwnedBy(name) }) {
 		if e.reports.Contact(ctx, g.GatewayName).State == contact.Heard {
 			return fmt.Errorf("%w: the name %s opens group %s, whose gateway runs; take another name, or a token for that one "+
 				"(weir cluster token --role gateway --name %s)", rpc.ErrExists, name, rights.Title(g), name)

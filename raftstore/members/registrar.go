@@ -218,7 +218,7 @@ func (r *registrar) unlessTooOld(name string, err error) error {
 }
 
 // keep is the registrar's part of housekeeping: it revokes the keys of removed nodes whose time is over, lists those that have
-// called, and has agreed on who has held groups.
+// called, and has agreed on who has owned groups.
 func (r *registrar) keep(ctx context.Context) error {
 	if !r.Upgraded() || !r.mu.TryLock() {
 		return nil
@@ -235,7 +235,7 @@ func (r *registrar) keep(ctx context.Context) error {
 	if err := r.setLocked(ctx, cmd); err != nil {
 		return err
 	}
-	for _, cmd := range consensus.View(r.raft, (*meta.State).HoldersToAgree) {
+	for _, cmd := range consensus.View(r.raft, (*meta.State).OwnersToAgree) {
 		if _, err := r.raft.Propose(cmd); err != nil {
 			return err
 		}

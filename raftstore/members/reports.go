@@ -38,6 +38,7 @@ type Reports struct {
 	silentSince map[string]time.Time // by server ID, nodes that do not answer
 }
 
+// Report is what a node has said of itself.
 type Report struct {
 	verified map[ident.GroupID]uint64
 	shown    map[ident.GroupID][]uint64
@@ -58,7 +59,7 @@ func (h *Reports) Last(id string) Report {
 	return h.last[id]
 }
 
-// Stored returns the bytes that a group holds where it holds most; 0: not known.
+// Stored returns the bytes that a group has where it has most; 0: not known.
 func (h *Reports) Stored(group ident.GroupID) (most uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

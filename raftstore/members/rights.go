@@ -108,11 +108,11 @@ func (x rightsServer) Grant(ctx context.Context, r *rpc.GrantRequest) (*rpc.Gran
 	}
 	x.registrar.mu.Lock() // its housekeeping would agree on what was before
 	defer x.registrar.mu.Unlock()
-	cmd, err := consensus.Try(x.raft, func(s *meta.State) (*meta.SetHolders, error) { return s.Grant(group, r.GetGateway(), r.GetWithdraw()) })
+	cmd, err := consensus.Try(x.raft, func(s *meta.State) (*meta.SetOwners, error) { return s.Grant(group, r.GetGateway(), r.GetWithdraw()) })
 	if err != nil {
 		return nil, err
 	}
-	_, holder := consensus.Try(x.raft, func(s *meta.State) (ident.UUID, string) { return s.Holder(group) })
+	_, holder := consensus.Try(x.raft, func(s *meta.State) (ident.UUID, string) { return s.Owner(group) })
 	_, err = x.raft.Propose(cmd)
 	return &rpc.GrantReply{Gateways: append([]string{holder}, cmd.Former...)}, err
 }

@@ -33,7 +33,7 @@ func (ms *Membership) spared(ctx context.Context, name string) error {
 	}
 }
 
-// newestOf returns the newest point of each group that a member holds.
+// newestOf returns the newest point of each group that a member has.
 func (ms *Membership) newestOf(name string) map[ident.GroupID]uint64 {
 	newest := map[ident.GroupID]uint64{}
 	ms.raft.Read(func(s *meta.State) {
@@ -51,8 +51,8 @@ func (ms *Membership) lacking(name string, newest map[ident.GroupID]uint64) (err
 	ms.raft.Read(func(s *meta.State) {
 		nodes := NodeIDs(s)
 		for _, g := range s.Groups() {
-			number, held := newest[g.ID]
-			if err != nil || !held || !slices.Contains(g.Replicas, name) {
+			number, has := newest[g.ID]
+			if err != nil || !has || !slices.Contains(g.Replicas, name) {
 				continue
 			}
 			err = ms.lackingOf(g, name, number, nodes)

@@ -28,7 +28,7 @@ type passer interface {
 // transfers passes the lead on so that Raft can not get stuck in it. Safe for concurrent use.
 //
 // In hashicorp/raft v1.7.3 (raft.go, leadershipTransfer) an attempt puts a request into a channel of the member's replication
-// that holds one. While the replication waits for a member that is silent nobody takes it out, and the attempt ends by its
+// that has one. While the replication waits for a member that is silent nobody takes it out, and the attempt ends by its
 // timeout. A second attempt then waits for room in the channel, without a bound. When the leader loses its office meanwhile, and
 // the replication ends before it looks into the channel, it waits for ever, and so does the flag that a transfer is under way:
 // as soon as the node leads again, it refuses all that is proposed (ErrLeadershipTransferInProgress) until it is started anew.

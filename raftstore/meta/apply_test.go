@@ -290,10 +290,10 @@ func TestPlacement(t *testing.T) {
 	if len(now) != 3 || slices.Contains(now, gone) || !slices.Contains(now, three[0]) || len(r.Changed) != 1 {
 		t.Errorf("after %s left %v, the group empty: %v", gone, three, now)
 	}
-	c.refused(&Place{Group: groupID(1), Before: three, After: now}, rpc.ErrInUse)
-	c.refused(&Place{Group: groupID(1), Before: now, After: []string{"zz"}}, rpc.ErrBadRequest)
-	c.refused(&Place{Group: groupID(1), Before: now}, rpc.ErrBadRequest)
-	c.must(&Place{Group: groupID(1), Before: now, After: now[:2]})
+	c.refused(&Assign{Group: groupID(1), Before: three, After: now}, rpc.ErrInUse)
+	c.refused(&Assign{Group: groupID(1), Before: now, After: []string{"zz"}}, rpc.ErrBadRequest)
+	c.refused(&Assign{Group: groupID(1), Before: now}, rpc.ErrBadRequest)
+	c.must(&Assign{Group: groupID(1), Before: now, After: now[:2]})
 	if got := replicas(); !slices.Equal(got, now[:2]) {
 		t.Errorf("placed on %v, want %v", got, now[:2])
 	}

@@ -13,7 +13,7 @@ import (
 // Version is the first byte of an encoded command; the second is its kind.
 const Version = 1
 
-// Limits of what a command may hold.
+// Limits of what a command may have.
 const (
 	MaxNodes       = 1024
 	MaxTextBytes   = 4096
@@ -37,7 +37,7 @@ const (
 	KindAddDisk      Kind = 10
 	KindRemoveDisk   Kind = 11
 	KindDropPacks    Kind = 12
-	KindPlace        Kind = 13
+	KindAssign       Kind = 13
 	KindAddPin       Kind = 32
 	KindRemovePin    Kind = 33
 	KindSetRule      Kind = 34
@@ -60,7 +60,7 @@ const (
 	KindDeltaCommit   Kind = 104
 	KindDeleteGroup   Kind = 105
 	KindSetKeys       Kind = 112
-	KindSetHolders    Kind = 113
+	KindSetOwners     Kind = 113
 )
 
 // Command is one change of the State.
@@ -95,13 +95,13 @@ type OpenSession struct {
 	Takeover    bool            // take the group from another gateway
 }
 
-// Commit makes a point. Acks name the nodes that hold its packs on stable storage.
+// Commit makes a point. Acks name the nodes that have its packs on stable storage.
 type Commit struct {
 	Group ident.GroupID
 	Term  uint64
 	Data  []byte // chain.Commit, canonical encoding
 	Acks  []Ack
-	Masks []uint64 // per pack, in order, which Acks hold it: bit i is Acks[i]; one mask alone stands for all packs
+	Masks []uint64 // per pack, in order, which Acks have it: bit i is Acks[i]; one mask alone stands for all packs
 }
 
 // Ack says that a node had packs on stable storage after it had carried out all deletions up to log index Freed.
@@ -144,8 +144,8 @@ type RemoveDisk struct{ ID ident.UUID }
 // DropPacks deletes packs that no point references, everywhere. Referenced ones are left alone.
 type DropPacks struct{ Packs []pack.ID }
 
-// Place moves a group to other nodes.
-type Place struct {
+// Assign moves a group to other nodes.
+type Assign struct {
 	Group  ident.GroupID
 	Before []string // must be the group's present replicas
 	After  []string
@@ -163,7 +163,7 @@ func (*SetRetention) Kind() Kind { return KindSetRetention }
 func (*AddDisk) Kind() Kind      { return KindAddDisk }
 func (*RemoveDisk) Kind() Kind   { return KindRemoveDisk }
 func (*DropPacks) Kind() Kind    { return KindDropPacks }
-func (*Place) Kind() Kind        { return KindPlace }
+func (*Assign) Kind() Kind       { return KindAssign }
 
 func newCommand(k Kind) Command {
 	switch k {
@@ -191,8 +191,8 @@ func newCommand(k Kind) Command {
 		return &RemoveDisk{}
 	case KindDropPacks:
 		return &DropPacks{}
-	case KindPlace:
-		return &Place{}
+	case KindAssign:
+		return &Assign{}
 	case KindAddPin:
 		return &AddPin{}
 	case KindRemovePin:
@@ -235,8 +235,8 @@ func newCommand(k Kind) Command {
 		return &DeleteGroup{}
 	case KindSetKeys:
 		return &SetKeys{}
-	case KindSetHolders:
-		return &SetHolders{}
+	case KindSetOwners:
+		return &SetOwners{}
 	}
 	return nil
 }
@@ -329,7 +329,7 @@ func (m *DropPacks) code(c *coder) {
 	list(c, &m.Packs, MaxListItems, len(pack.ID{}), func(id *pack.ID) { c.fixed(id[:]) })
 }
 
-func (m *Place) code(c *coder) {
+func (m *Assign) code(c *coder) {
 	c.fixed(m.Group.UUID[:])
 	codeNames(c, &m.Before)
 	codeNames(c, &m.After)

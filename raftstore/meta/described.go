@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Described returns what people have said of the groups, and nothing that packs tell: a group's name, who holds it, its rule, its quota,
+// Described returns what people have said of the groups, and nothing that packs tell: a group's name, who owns it, its rule, its quota,
 // its lock, the names, pins and times of its points. With it Remnant goes on as before; without it nobody knows which points were to stay.
 func (s *State) Described() *State {
 	c := New()
@@ -19,7 +19,7 @@ func (s *State) Described() *State {
 		d.term, d.gateway, d.gatewayName = g.term, g.gateway, g.gatewayName
 		d.numbers, d.names = g.numbers, g.names
 		d.origin, d.lock, d.shifts = g.origin, g.lock.anew(), slices.Clip(g.shifts)
-		d.holders = g.holders.kept()
+		d.owners = g.owners.kept()
 		c.groups[id] = d
 	}
 	return c

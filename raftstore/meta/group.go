@@ -16,12 +16,12 @@ type group struct {
 	term        uint64
 	gateway     ident.UUID
 	gatewayName string
-	holders     holders
+	owners      owners
 	keepLast    uint32
 	origin      RuleOrigin
 	replicas    []string // node names; they count for a quorum
 	joining     []string // node names; they take the group in and become replicas when they have it
-	placed      uint64   // number of the head when the replicas last changed by Place
+	assigned    uint64   // number of the head when the replicas last changed by Assign
 }
 
 func newGroup(id ident.GroupID, name string, keepLast uint32, replicas []string) *group {
@@ -45,7 +45,7 @@ type Group struct {
 	KeepLast    uint32
 	Replicas    []string    // node names; they count for a quorum
 	Joining     []string    // node names; they are taking the group in to become replicas
-	Placed      uint64      // number of the head when the replicas last changed by Place
+	Assigned    uint64      // number of the head when the replicas last changed by Assign
 	Head        ident.Point // zero: none yet
 	Number      uint64      // of the head
 	Points      int         // kept
@@ -58,7 +58,7 @@ type Group struct {
 func (g *group) info() Group {
 	return Group{
 		ID: g.id, Name: g.name, Term: g.term, Gateway: g.gateway, GatewayName: g.gatewayName, KeepLast: g.keepLast,
-		Replicas: g.replicas, Joining: g.joining, Placed: g.placed, Head: g.head, Number: g.numbers, Points: g.tree.Len() - g.hidden, Released: g.released,
+		Replicas: g.replicas, Joining: g.joining, Assigned: g.assigned, Head: g.head, Number: g.numbers, Points: g.tree.Len() - g.hidden, Released: g.released,
 		Named: len(g.names), Origin: g.origin, LockDays: g.lock.days,
 	}
 }
@@ -103,7 +103,7 @@ func (s *State) Number(p ident.Point) uint64 {
 	return found.number()
 }
 
-// Follows reports whether a node keeps a copy of a group: because the group is placed there or will be, or because a disk
+// Follows reports whether a node keeps a copy of a group: because the group is kept there or will be, or because a disk
 // there follows one of its volumes.
 func (s *State) Follows(node string, id ident.GroupID) bool {
 	g := s.groups[id]

@@ -10,7 +10,7 @@ import (
 )
 
 // History is the kept points of a group at one moment. It decodes a commit only when that is asked for: all of them may be more
-// than memory holds. Safe for concurrent use, also while the State changes.
+// than memory has. Safe for concurrent use, also while the State changes.
 type History struct {
 	group  Points   // what unpack needs of it
 	points []stored // hidden ones too: deltas build on them

@@ -29,10 +29,10 @@ type lock struct {
 }
 
 type lockedPoint struct {
-	number uint64
-	since  uint64 // by the lock's clock
-	daily  bool   // locked for all days of the lock
-	held   uint64 // bytes that the group held then; 0: not known
+	number      uint64
+	since       uint64 // by the lock's clock
+	daily       bool   // locked for all days of the lock
+	storedBytes uint64 // bytes that the group had then; 0: not known
 }
 
 func (l *lock) code(c *coder) {
@@ -43,7 +43,7 @@ func (l *lock) code(c *coder) {
 		c.uvarint(&p.number)
 		c.uvarint(&p.since)
 		c.flag(&p.daily)
-		c.uvarint(&p.held)
+		c.uvarint(&p.storedBytes)
 	})
 	if c.reading {
 		l.points = points
@@ -79,13 +79,13 @@ func (l *lock) anew() lock {
 }
 
 // advanceLock frees the points whose time is over, and locks the head if this hour of the lock has no point yet.
-func (s *State) advanceLock(g *group, held uint64) {
+func (s *State) advanceLock(g *group, storedBytes uint64) {
 	l := &g.lock
 	points := slices.DeleteFunc(slices.Clone(l.points), func(p lockedPoint) bool { return l.left(p) == 0 })
 	hasHour := slices.ContainsFunc(points, func(p lockedPoint) bool { return p.since/lockHour == l.clock/lockHour })
 	hasDay := slices.ContainsFunc(points, func(p lockedPoint) bool { return p.daily && p.since/lockDay == l.clock/lockDay })
 	if head, ok := g.tree.Max(); ok && !hasHour && g.usable(head) {
-		points = append(points, lockedPoint{number: head.number(), since: l.clock, daily: !hasDay, held: held})
+		points = append(points, lockedPoint{number: head.number(), since: l.clock, daily: !hasDay, storedBytes: storedBytes})
 	}
 	if !slices.Equal(points, l.points) {
 		s.described++
@@ -99,7 +99,7 @@ func (ps *Points) usable(p stored) bool {
 	return err == nil && slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool { return !v.Partial })
 }
 
-// SetLock sets the lock of a group, and with it the quota, without which a locked group could fill the disk of all. The days hold for the
+// SetLock sets the lock of a group, and with it the quota, without which a locked group could fill the disk of all. The days count for the
 // points that are locked already too.
 type SetLock struct {
 	Group   ident.GroupID
@@ -146,8 +146,8 @@ type Tick struct {
 
 // TickGroup is a group that was locked for all the time of a Tick.
 type TickGroup struct {
-	Group ident.GroupID
-	Held  uint64 // bytes, on the node that holds most; 0: not known
+	Group  ident.GroupID
+	Stored uint64 // bytes, on the node that has most; 0: not known
 }
 
 func (*Tick) Kind() Kind { return KindTick }
@@ -156,7 +156,7 @@ func (m *Tick) code(c *coder) {
 	c.uint32(&m.Seconds)
 	list(c, &m.Groups, MaxListItems, 17, func(g *TickGroup) {
 		c.fixed(g.Group.UUID[:])
-		c.uvarint(&g.Held)
+		c.uvarint(&g.Stored)
 	})
 }
 
@@ -164,7 +164,7 @@ func (m *Tick) apply(s *State, _ uint64) Result {
 	for _, t := range m.Groups {
 		if g := s.groups[t.Group]; g != nil && g.lock.days > 0 {
 			g.lock.clock += uint64(m.Seconds)
-			s.advanceLock(g, t.Held)
+			s.advanceLock(g, t.Stored)
 		}
 	}
 	return Result{}
@@ -181,15 +181,15 @@ func (ps *Points) Locked() (numbers []uint64) {
 	return slices.Compact(numbers)
 }
 
-// Growth returns by how many bytes a day a locked group, which holds so many now, has grown during the last day. ok is false until an hour
+// Growth returns by how many bytes a day a locked group, which has so many now, has grown during the last day. ok is false until an hour
 // of it is known.
-func (ps *Points) Growth(held uint64) (perDay uint64, ok bool) {
-	if held == 0 {
+func (ps *Points) Growth(storedBytes uint64) (perDay uint64, ok bool) {
+	if storedBytes == 0 {
 		return 0, false
 	}
 	for _, p := range ps.lock.points {
-		if age := ps.lock.clock - p.since; p.held > 0 && age >= lockHour && age <= lockDay {
-			return uint64(math.Round(float64(held-min(held, p.held)) * lockDay / float64(age))), true
+		if age := ps.lock.clock - p.since; p.storedBytes > 0 && age >= lockHour && age <= lockDay {
+			return uint64(math.Round(float64(storedBytes-min(storedBytes, p.storedBytes)) * lockDay / float64(age))), true
 		}
 	}
 	return 0, false

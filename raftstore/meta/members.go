@@ -18,7 +18,7 @@ type Members struct {
 // Node is a member of the cluster.
 type Node struct {
 	Name    string
-	ID      string // Raft server ID; holds the UUID of the data folder
+	ID      string // Raft server ID; has the UUID of the data folder
 	Address string // HOST:PORT for Raft and RPC
 }
 
@@ -39,7 +39,7 @@ func (m *Members) Named(name string) (Node, bool) {
 	return n, ok
 }
 
-// Ideal returns the nodes that a group would be placed on if it were made now.
+// Ideal returns the nodes that a group would be kept on if it were made now.
 func (m *Members) Ideal(group ident.GroupID) []string {
 	names := make([]string, 0, len(m.nodes))
 	for n := range m.nodes {
@@ -53,8 +53,8 @@ func (m *Members) Ideal(group ident.GroupID) []string {
 func (m *Members) Replicas() uint32 { return m.replicas }
 
 var (
-	errPlaceMoved = fmt.Errorf("placement has changed: %w", rpc.ErrInUse)
-	errBadPlace   = fmt.Errorf("no such placement: %w", rpc.ErrBadRequest)
+	errReassigned    = fmt.Errorf("placement has changed: %w", rpc.ErrInUse)
+	errBadAssignment = fmt.Errorf("no such placement: %w", rpc.ErrBadRequest)
 )
 
 func refuse(err error, format string, args ...any) Result {

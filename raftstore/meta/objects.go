@@ -29,7 +29,7 @@ type Object struct {
 	ID        pack.ID
 	Size      uint32 // bytes
 	Catalogue uint32 // offset of the frame that says what is in it
-	Newest    uint64 // number of the newest point whose changes it holds
+	Newest    uint64 // number of the newest point whose changes it has
 	Condemned bool   // no node may begin to refer to it
 }
 
@@ -175,7 +175,7 @@ func (m *BanObjects) apply(s *State, _ uint64) Result {
 	return r
 }
 
-// Bucket returns the identity of the bucket that holds the cluster's store packs; zero while none was stored.
+// Bucket returns the identity of the bucket that has the cluster's store packs; zero while none was stored.
 func (o *Objects) Bucket() ident.UUID { return o.bucket }
 
 // All lists the store packs in the bucket by number.
@@ -183,7 +183,7 @@ func (o *Objects) All() []Object {
 	return o.known.list(func(*objectRow) bool { return true })
 }
 
-// Of lists the store packs in the bucket that hold content of a group, by number.
+// Of lists the store packs in the bucket that have content of a group, by number.
 func (o *Objects) Of(g ident.GroupID) []Object {
 	no, ok := o.known.groupNo[g]
 	if !ok {

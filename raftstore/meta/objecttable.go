@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// objectTable holds objects in few bytes, since there may be millions: rows in the order of their numbers, and a table that finds them by
+// objectTable has objects in few bytes, since there may be millions: rows in the order of their numbers, and a table that finds them by
 // name. A row that was removed stays, dead, until as many are.
 type objectTable struct {
 	chunks [][]objectRow // all of objectChunk rows but the last one
@@ -19,7 +19,7 @@ type objectTable struct {
 	// byID is an open-addressed table of 1 + the position of a row, 0 for none. Its size is a power of two, at least a quarter of it free.
 	byID []uint32
 
-	groups  []ident.GroupID // that rows name by their place here; none is ever removed
+	groups  []ident.GroupID // that rows name by their position here; none is ever removed
 	groupNo map[ident.GroupID]uint32
 }
 

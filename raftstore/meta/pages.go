@@ -27,15 +27,15 @@ func (ps *Points) Back(before uint64, f func(Entry) bool) {
 // Outline returns some kept points, oldest first: up to spread, at least 2, at even distances from the oldest to the head, and the
 // newest marks of those that have a name. named is how many have one.
 func (ps *Points) Outline(spread, marks int) (points []Entry, named int) {
-	var places []int
+	var positions []int
 	for i := range spread {
-		places = append(places, i*(ps.tree.Len()-1)/(spread-1))
+		positions = append(positions, i*(ps.tree.Len()-1)/(spread-1))
 	}
 	for _, number := range slices.Sorted(maps.Keys(ps.names))[max(0, len(ps.names)-marks):] {
-		places = append(places, ps.from(number))
+		positions = append(positions, ps.from(number))
 	}
-	slices.Sort(places)
-	for _, i := range slices.Compact(places) {
+	slices.Sort(positions)
+	for _, i := range slices.Compact(positions) {
 		if p, ok := ps.tree.GetAt(i); ok && !p.hidden {
 			points = append(points, ps.entry(p))
 		}
@@ -43,7 +43,7 @@ func (ps *Points) Outline(spread, marks int) (points []Entry, named int) {
 	return points, len(ps.names)
 }
 
-// from returns the place in the tree of the first point whose number is not below the one given.
+// from returns the position in the tree of the first point whose number is not below the one given.
 func (ps *Points) from(number uint64) int {
 	return sort.Search(ps.tree.Len(), func(i int) bool {
 		p, ok := ps.tree.GetAt(i)

@@ -34,7 +34,7 @@ func rank(group ident.GroupID, names []string) []string {
 func (s *State) GroupCount() int { return len(s.groups) }
 
 // fill adjusts all groups to the nodes there are. Nodes that are no members any more leave at once. Nodes that should
-// hold a group and do not yet begin to join it; an empty group they hold at once.
+// have a group and do not yet begin to join it; an empty group they have at once.
 func (s *State) fill() []ident.GroupID {
 	var changed []ident.GroupID
 	for id, g := range s.groups {
@@ -63,65 +63,65 @@ func (s *State) empty(node string) {
 	}
 }
 
-// soleReplica returns a group with points that only the node holds.
+// soleReplica returns a group with points that only the node has.
 func (s *State) soleReplica(node string) (ident.GroupID, bool) {
-	var held []ident.GroupID
+	var sole []ident.GroupID
 	for id, g := range s.groups {
 		if g.tree.Len() > 0 && slices.Equal(g.replicas, []string{node}) {
-			held = append(held, id)
+			sole = append(sole, id)
 		}
 	}
-	sortGroups(held)
-	if len(held) == 0 {
+	sortGroups(sole)
+	if len(sole) == 0 {
 		return ident.GroupID{}, false
 	}
-	return held[0], true
+	return sole[0], true
 }
 
 // Promotion makes a node that joins a group one of its replicas. It returns nil when the node does not join the group,
 // or the group has one replica too many already.
-func (s *State) Promotion(id ident.GroupID, node string) *Place {
+func (s *State) Promotion(id ident.GroupID, node string) *Assign {
 	g := s.groups[id]
 	if g == nil || !slices.Contains(g.joining, node) || len(g.replicas) > int(s.Members.replicas) {
 		return nil
 	}
-	return &Place{Group: id, Before: g.replicas, After: append(slices.Clone(g.replicas), node)}
+	return &Assign{Group: id, Before: g.replicas, After: append(slices.Clone(g.replicas), node)}
 }
 
 // Relief takes away the replica that a group prefers least, if it has one too many; nil if not. It must wait until a
-// quorum of those that stay has verified Group.Placed: what came later is on a quorum of them anyway.
-func (s *State) Relief(id ident.GroupID) *Place {
+// quorum of those that stay has verified Group.Assigned: what came later is on a quorum of them anyway.
+func (s *State) Relief(id ident.GroupID) *Assign {
 	g := s.groups[id]
 	if g == nil || len(g.replicas) <= int(s.Members.replicas) {
 		return nil
 	}
-	return &Place{Group: id, Before: g.replicas, After: rank(id, g.replicas)[:len(g.replicas)-1]}
+	return &Assign{Group: id, Before: g.replicas, After: rank(id, g.replicas)[:len(g.replicas)-1]}
 }
 
 func sortGroups(l []ident.GroupID) {
 	slices.SortFunc(l, func(a, b ident.GroupID) int { return slices.Compare(a.UUID[:], b.UUID[:]) })
 }
 
-func (m *Place) apply(s *State, _ uint64) Result {
+func (m *Assign) apply(s *State, _ uint64) Result {
 	g, err := s.group(m.Group)
 	if err != nil {
 		return Result{Err: err}
 	}
 	if !slices.Equal(g.replicas, m.Before) {
-		return refuse(errPlaceMoved, "group %s is on %v, not on %v", m.Group, g.replicas, m.Before)
+		return refuse(errReassigned, "group %s is on %v, not on %v", m.Group, g.replicas, m.Before)
 	}
 	if !slices.ContainsFunc(m.After, func(n string) bool { return slices.Contains(m.Before, n) }) && g.tree.Len() > 0 {
-		return refuse(errBadPlace, "group %s on %v: none of %v stays", m.Group, m.After, m.Before)
+		return refuse(errBadAssignment, "group %s on %v: none of %v stays", m.Group, m.After, m.Before)
 	}
 	for i, n := range m.After {
 		if _, ok := s.Members.nodes[n]; !ok || slices.Contains(m.After[:i], n) {
-			return refuse(errBadPlace, "group %s on %v", m.Group, m.After)
+			return refuse(errBadAssignment, "group %s on %v", m.Group, m.After)
 		}
 	}
 	if len(m.After) == 0 {
-		return refuse(errBadPlace, "group %s on no node", m.Group)
+		return refuse(errBadAssignment, "group %s on no node", m.Group)
 	}
-	g.replicas, g.placed = m.After, g.numbers
+	g.replicas, g.assigned = m.After, g.numbers
 	g.joining = slices.DeleteFunc(s.Members.Ideal(m.Group), func(n string) bool { return slices.Contains(m.After, n) })
 	return Result{Changed: []ident.GroupID{m.Group}}
 }

@@ -106,8 +106,8 @@ func TestPlaceKeepsContent(t *testing.T) {
 			others = append(others, n.Name)
 		}
 	}
-	c.refused(&Place{Group: groupID(1), Before: before, After: others}, rpc.ErrBadRequest)
-	c.must(&Place{Group: groupID(1), Before: before, After: append(others, before[0])})
+	c.refused(&Assign{Group: groupID(1), Before: before, After: others}, rpc.ErrBadRequest)
+	c.must(&Assign{Group: groupID(1), Before: before, After: append(others, before[0])})
 	if got := c.s.Promotion(ident.GroupID{}, "a"); got != nil {
 		t.Errorf("promotion in a group that is not: %v", got)
 	}

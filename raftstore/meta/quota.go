@@ -5,8 +5,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// SetQuota sets how many bytes the points of a group may hold on each of its replicas; 0: as many as there is room for. What
-// holds more already stays: a replica takes no more packs of the group.
+// SetQuota sets how many bytes the points of a group may have on each of its replicas; 0: as many as there is room for. What
+// has more already stays: a replica takes no more packs of the group.
 type SetQuota struct {
 	Group ident.GroupID
 	Bytes uint64

@@ -142,7 +142,7 @@ func NewestRoster(states []*State) (newest Roster) {
 	return newest
 }
 
-// left takes a point, behind those before it, whose group known describes, if it is not nil.
+// left takes a point, after those before it, whose group known describes, if it is not nil.
 func (s *State) left(p LeftPoint, known *State, r *Remnant) error {
 	c, err := chain.DecodeCommit([]byte(p.Commit))
 	if err != nil || c.Group != p.Group {
@@ -156,7 +156,7 @@ func (s *State) left(p LeftPoint, known *State, r *Remnant) error {
 			old := known.groups[p.Group]
 			g.name, g.keepLast, g.gateway, g.gatewayName = old.name, old.keepLast, old.gateway, old.gatewayName
 			g.origin, g.lock, g.shifts = old.origin, old.lock.anew(), slices.Clip(old.shifts)
-			g.holders = old.holders.kept()
+			g.owners = old.owners.kept()
 			g.term += old.term >> generationShift << generationShift
 			if rule, ok := known.rules[p.Group]; ok {
 				s.rules[p.Group] = rule
@@ -175,7 +175,7 @@ func (s *State) left(p LeftPoint, known *State, r *Remnant) error {
 // finishLeft gives the points the names that they are known to have, and lets no number be given again: newest is the highest in the
 // group's objects.
 func (g *group) finishLeft(known *State, newest uint64) {
-	g.placed = g.numbers
+	g.assigned = g.numbers
 	if known != nil {
 		old := known.groups[g.id]
 		names := cloneMap(old.names)
@@ -199,8 +199,8 @@ func (g *group) finishLeft(known *State, newest uint64) {
 		g.numbers = max(g.numbers, old.numbers)
 	}
 	g.numbers = max(g.numbers, newest)
-	if g.holders.cutOver == g.numbers { // a cutover holds while no number is given behind it
-		g.holders.cutOver += numbersLost
+	if g.owners.cutOver == g.numbers { // a cutover stands while no number is given after it
+		g.owners.cutOver += numbersLost
 	}
 	g.numbers += numbersLost
 	g.released = g.numbers

@@ -29,8 +29,8 @@ func (m *OpenSession) apply(s *State, _ uint64) Result {
 	return Result{Term: g.term, Changed: []ident.GroupID{m.Group}}
 }
 
-// Holder returns the gateway that a group belongs to, and its name; zero when there is no such group.
-func (s *State) Holder(id ident.GroupID) (ident.UUID, string) {
+// Owner returns the gateway that a group belongs to, and its name; zero when there is no such group.
+func (s *State) Owner(id ident.GroupID) (ident.UUID, string) {
 	g := s.groups[id]
 	if g == nil {
 		return ident.UUID{}, ""
@@ -108,7 +108,7 @@ func (s *State) namesake(m *OpenSession) *group {
 }
 
 // CheckTerm tells whether a session term is the group's present one: ErrUnknown, ErrStaleTerm or nil. A term above
-// the present one means that this State is behind; that is reported as ErrUnknown. One of before a recovery is ErrBadRequest.
+// the present one means that this State lags; that is reported as ErrUnknown. One of before a recovery is ErrBadRequest.
 func (s *State) CheckTerm(id ident.GroupID, term uint64) error {
 	g, err := s.group(id)
 	switch {

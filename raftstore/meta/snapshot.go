@@ -41,7 +41,7 @@ const (
 	recordDelta      = 104
 	recordDeleted    = 105
 	recordRoster     = 112
-	recordHolders    = 113
+	recordOwners     = 113
 	maxTimelineList  = 1 << 20
 )
 
@@ -78,8 +78,8 @@ func (s *State) writeRecords(e *recordWriter) {
 	for _, id := range ids {
 		g := s.groups[id]
 		e.record(recordGroup, g.code)
-		if g.holders.agreed {
-			e.record(recordHolders, g.setHolders().code)
+		if g.owners.agreed {
+			e.record(recordOwners, g.setOwners().code)
 		}
 		g.writeRetention(e)
 		g.writePoints(e, s.Level() >= LevelDeltas)
@@ -164,7 +164,7 @@ func (g *group) code(c *coder) {
 	c.uint32(&g.keepLast)
 	codeNames(c, &g.replicas)
 	codeNames(c, &g.joining)
-	c.uvarint(&g.placed)
+	c.uvarint(&g.assigned)
 	list(c, &g.timelines, maxTimelineList, 17, func(t *timeline) {
 		c.fixed(t.id.UUID[:])
 		end := uint64(t.end)
@@ -381,8 +381,8 @@ func (b *builder) take(typ byte, c *coder) error {
 		b.s.rules[r.Group] = r.Rule
 	case recordRoster:
 		b.s.roster.code(c)
-	case recordHolders:
-		b.holders(c)
+	case recordOwners:
+		b.owners(c)
 	case recordUpgrade:
 		b.s.upgrade.code(c)
 	case recordOrigin, recordShift, recordLock:

@@ -32,7 +32,7 @@ func TestSpecification(t *testing.T) {
 		recordCluster: "cluster", recordNode: "node", recordGroup: "group", recordPoint: "point", recordDisk: "disk", recordEnd: "end",
 		recordPin: "pin", recordRule: "rule", recordToken: "token", recordAutopilot: "autopilot",
 		recordBucket: "bucket", recordObject: "object", recordQuota: "quota",
-		recordDelta: "delta", recordDeleted: "deleted group", recordRoster: "roster", recordHolders: "holders",
+		recordDelta: "delta", recordDeleted: "deleted group", recordRoster: "roster", recordOwners: "owners",
 		recordUpgrade: "upgrade", recordOrigin: "origin", recordShift: "shift", recordLock: "lock", recordMinuteRule: "minute rule",
 	} {
 		has(fmt.Sprintf("| %d | %s |", typ, name))

@@ -62,7 +62,7 @@ type Forgotten struct {
 func New() *State { return new(State).Clone() } // a clone has all of its maps
 
 // Apply carries out the command encoded in b, which stands at a log index. An error that is ErrBadEncoding means that
-// this build does not know the command: the State is behind from here on and must not be used further.
+// this build does not know the command: the State lags from here on and must not be used further.
 func (s *State) Apply(index uint64, b []byte) Result {
 	cmd, err := Decode(b)
 	if err != nil {

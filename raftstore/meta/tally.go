@@ -138,7 +138,7 @@ func (m *Commit) acknowledged(s *State, packs []pack.Ref) error {
 	return nil
 }
 
-// Quorum is the number of replicas, of n, that must hold a pack before it counts.
+// Quorum is the number of replicas, of n, that must have a pack before it counts.
 func Quorum(n int) int { return n/2 + 1 }
 
 // ErrOldAcks says that packs were deleted after a commit's acknowledgements were given: ask the nodes again. It is an

@@ -73,7 +73,7 @@ func (s *shift) code(c *coder) {
 	c.varint(&s.by)
 }
 
-// shiftIndex returns the place of the shift that holds for a point; -1: none does.
+// shiftIndex returns the position of the shift that counts for a point; -1: none does.
 func (ps *Points) shiftIndex(number uint64) int {
 	return sort.Search(len(ps.shifts), func(i int) bool { return ps.shifts[i].from > number }) - 1
 }
@@ -85,7 +85,7 @@ func (ps *Points) shiftOf(number uint64) int64 {
 	return 0
 }
 
-// dropShifts forgets the shifts that hold for no point any more. It waits until they outnumber the points by far, so that it costs little for each.
+// dropShifts forgets the shifts that count for no point any more. It waits until they outnumber the points by far, so that it costs little for each.
 func (ps *Points) dropShifts() {
 	if len(ps.shifts) <= 2*ps.tree.Len() {
 		return

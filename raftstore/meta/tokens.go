@@ -55,7 +55,7 @@ type AddToken struct {
 	Now   int64
 }
 
-// UseToken admits the machine called Name, which holds the private key to the public key with hash Key. The same machine
+// UseToken admits the machine called Name, which has the private key to the public key with hash Key. The same machine
 // with the same key may ask again, since an answer can be lost.
 type UseToken struct {
 	Hash TokenHash

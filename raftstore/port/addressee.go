@@ -51,7 +51,7 @@ func NodeName(m raft.Server) string {
 }
 
 // meeting splits an address of ServerAddr: the server that must answer, "" for any, and HOST:PORT.
-func meeting(address raft.ServerAddress) (server raft.ServerID, place string) {
+func meeting(address raft.ServerAddress) (server raft.ServerID, hostPort string) {
 	i := strings.LastIndexByte(string(address), '@')
 	if i < 0 {
 		return "", string(address)

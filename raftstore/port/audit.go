@@ -6,7 +6,7 @@ import (
 
 // Audit is the audit log of a node. Its methods are safe for concurrent use.
 type Audit interface {
-	// Begin notes a change before it is made, and returns what notes its outcome. It may hold back a caller that makes very many;
+	// Begin notes a change before it is made, and returns what notes its outcome. It may delay a caller that makes very many;
 	// it fails only when ctx ends meanwhile, and then the change is not made.
 	Begin(ctx context.Context, c Change) (end func(error), err error)
 	// Refused notes a call that its caller has no right to.
@@ -29,6 +29,7 @@ func NoteDone(ctx context.Context, a Audit, c Change) {
 	}
 }
 
+// Change describes for the audit log what the peer asks for.
 func (c *Conn) Change(action, target string) Change {
 	return Change{Role: c.Peer.Role, Name: c.Peer.Name, From: c.RemoteAddr().String(), Action: action, Target: target}
 }

@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// branch is the listener of one protocol. It knows the connections that it handed out, and closes them when it closes.
-type branch struct {
+// Branch is the listener of one protocol. It knows the connections that it handed out, and closes them when it closes.
+type Branch struct {
 	addr  net.Addr
 	conns chan net.Conn
 	done  chan struct{}
@@ -18,11 +18,12 @@ type branch struct {
 	live   map[*Conn]struct{}
 }
 
-func NewBranch(addr net.Addr) *branch {
-	return &branch{addr: addr, conns: make(chan net.Conn), done: make(chan struct{}), live: make(map[*Conn]struct{})}
+// NewBranch returns a listener that has no connection yet.
+func NewBranch(addr net.Addr) *Branch {
+	return &Branch{addr: addr, conns: make(chan net.Conn), done: make(chan struct{}), live: make(map[*Conn]struct{})}
 }
 
-func (b *branch) deliver(ctx context.Context, conn *tls.Conn, peer Identity) {
+func (b *Branch) deliver(ctx context.Context, conn *tls.Conn, peer Identity) {
 	c := &Conn{Conn: conn, Peer: peer, branch: b}
 	b.mu.Lock()
 	closed := b.closed
@@ -43,7 +44,7 @@ func (b *branch) deliver(ctx context.Context, conn *tls.Conn, peer Identity) {
 	}
 }
 
-func (b *branch) Accept() (net.Conn, error) {
+func (b *Branch) Accept() (net.Conn, error) {
 	select {
 	case c := <-b.conns:
 		return c, nil
@@ -53,7 +54,7 @@ func (b *branch) Accept() (net.Conn, error) {
 }
 
 // Close ends Accept and all connections that it returned.
-func (b *branch) Close() error {
+func (b *Branch) Close() error {
 	b.mu.Lock()
 	if !b.closed {
 		b.closed = true
@@ -68,15 +69,16 @@ func (b *branch) Close() error {
 	return nil
 }
 
-func (b *branch) Addr() net.Addr { return b.addr }
+func (b *Branch) Addr() net.Addr { return b.addr }
 
 // Conn is a connection that its branch forgets when it is closed.
 type Conn struct {
 	*tls.Conn
 	Peer   Identity // zero for a newcomer
-	branch *branch
+	branch *Branch
 }
 
+// Close implements net.Conn.
 func (c *Conn) Close() error {
 	c.branch.mu.Lock()
 	delete(c.branch.live, c)

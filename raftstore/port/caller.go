@@ -40,6 +40,7 @@ func callerOf(ctx context.Context) (Identity, error) {
 	return peerIdentity(tls.ConnectionState(info.State))
 }
 
+// RequireNode refuses a caller that is no node.
 func RequireNode(ctx context.Context) error {
 	if id := Caller(ctx); id.Role != rights.Node {
 		return fmt.Errorf("%w: this call is for nodes, the caller is %s %s", rpc.ErrBadRequest, id.Role, id.Name)
@@ -47,11 +48,12 @@ func RequireNode(ctx context.Context) error {
 	return nil
 }
 
-// Credentials are transport credentials for connections that have their TLS handshake behind them.
+// Credentials are transport credentials for connections that have made their TLS handshake.
 type Credentials struct {
 	credentials.TransportCredentials
 }
 
+// ServerHandshake implements credentials.TransportCredentials.
 func (Credentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	t, ok := conn.(*Conn)
 	if !ok {
@@ -63,6 +65,7 @@ func (Credentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInf
 	}, nil
 }
 
+// Clone implements credentials.TransportCredentials.
 func (s Credentials) Clone() credentials.TransportCredentials {
 	return Credentials{s.TransportCredentials.Clone()}
 }

@@ -30,6 +30,7 @@ func Owner(id Identity) string { return id.Role + "/" + id.Name }
 
 var errIdentity = errors.New("certificate has no weir://CLUSTER/ROLE/NAME")
 
+// IdentityOf reads whom a certificate names.
 func IdentityOf(cert *x509.Certificate) (Identity, error) {
 	for _, u := range cert.URIs {
 		r, name, ok := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")

@@ -22,6 +22,7 @@ type Peers struct {
 	closed bool
 }
 
+// NewPeers returns a pool that connects with conf.
 func NewPeers(conf *tls.Config) *Peers {
 	return &Peers{conf: conf.Clone(), conns: make(map[string]*grpc.ClientConn)}
 }
@@ -57,6 +58,7 @@ func (p *Peers) Keep(addrs map[string]bool) {
 	}
 }
 
+// Close ends all connections, and allows no new one.
 func (p *Peers) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -72,10 +74,12 @@ func (p *Peers) Close() error {
 // forwardedKey marks calls that a node passes on to another, which must not pass them on again.
 const forwardedKey = "weir-forwarded"
 
+// Forward marks calls as passed on by a node.
 func Forward(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, forwardedKey, "1")
 }
 
+// Forwarded reports whether a node has passed the call on.
 func Forwarded(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, forwardedKey)) > 0
 }

@@ -34,11 +34,11 @@ type Port struct {
 	conf    *tls.Config
 	log     *slog.Logger
 	cluster string // ours, as certificates name it
-	RPC     *branch
-	Raft    *branch
+	RPC     *Branch
+	Raft    *Branch
 	server  addressee // that answers Raft here
-	Join    *branch   // of newcomers with a token; nobody gets there when the authority's certificate is not known
-	Renew   *branch
+	Join    *Branch   // of newcomers with a token; nobody gets there when the authority's certificate is not known
+	Renew   *Branch
 
 	greeting greeting
 
@@ -109,8 +109,8 @@ type greeting struct {
 	conns []net.Conn
 }
 
-// begin gives conn a place until done is called. When all are taken the oldest connection ends: a peer that means it needs
-// its place for milliseconds, and strangers who say nothing must not keep it waiting.
+// begin gives conn a slot until done is called. When all are taken the oldest connection ends: a peer that means it needs
+// its slot for milliseconds, and strangers who say nothing must not keep it waiting.
 func (g *greeting) begin(conn net.Conn) (done func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -155,8 +155,8 @@ func (p *Port) greet(raw net.Conn) {
 }
 
 // branches has who answers each protocol. They ask whether the certificate still counts, since a connection outlives that.
-func (p *Port) branches() map[string]*branch {
-	return map[string]*branch{ProtoRPC: p.RPC, ProtoRaft: p.Raft, enroll.Protocol: p.Join, enroll.RenewProtocol: p.Renew}
+func (p *Port) branches() map[string]*Branch {
+	return map[string]*Branch{ProtoRPC: p.RPC, ProtoRaft: p.Raft, enroll.Protocol: p.Join, enroll.RenewProtocol: p.Renew}
 }
 
 // Close stops accepting; connections that were handed over live on.
@@ -184,7 +184,7 @@ func (p *Port) refused(from net.Addr, err error) {
 }
 
 // forNewcomers lets those in without a certificate who speak nothing but the protocol of newcomers. They are shown the
-// authority's certificate behind the node's, since they know its fingerprint only.
+// authority's certificate after the node's, since they know its fingerprint only.
 func forNewcomers(conf *tls.Config, authority []byte) func(*tls.ClientHelloInfo) (*tls.Config, error) {
 	open := conf.Clone()
 	open.ClientAuth = tls.NoClientCert
@@ -207,7 +207,7 @@ func forNewcomers(conf *tls.Config, authority []byte) func(*tls.ClientHelloInfo)
 	}
 }
 
-// forRenewals is conf for those who speak the protocol of renewals. A certificate is held to the day on which it began: a
+// forRenewals is conf for those who speak the protocol of renewals. A certificate is judged by the day on which it began: a
 // machine that was off for long, or comes from a backup, has one that has ended.
 func forRenewals(conf *tls.Config) *tls.Config {
 	c := conf.Clone()

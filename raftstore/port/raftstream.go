@@ -37,7 +37,7 @@ func NewRaftTransport(s *RaftStream, where raft.ServerAddressProvider, log hclog
 // RaftStream is how Raft reaches other nodes, and they it. It knows the connections that it made, as its branch knows
 // those that it was given.
 type RaftStream struct {
-	*branch
+	*Branch
 	conf     *tls.Config
 	addr     advertised
 	stallMax time.Duration
@@ -48,7 +48,7 @@ type RaftStream struct {
 
 	mu      sync.Mutex
 	made    map[*madeConn]struct{} // nil after shut
-	blocked map[string]bool        // names of nodes that are not to be reached; see hold
+	blocked map[string]bool        // names of nodes that are not to be reached; see Block
 }
 
 var _ raft.StreamLayer = (*RaftStream)(nil)
@@ -61,21 +61,22 @@ func (advertised) Network() string { return "tcp" }
 func (a advertised) String() string { return string(a) }
 
 // NewRaftStream takes connections from b. admit says, at each read, whether a peer may speak; nil: all may.
-func NewRaftStream(b *branch, conf *tls.Config, advertise string, stallMax time.Duration, admit func(*Conn) error) *RaftStream {
+func NewRaftStream(b *Branch, conf *tls.Config, advertise string, stallMax time.Duration, admit func(*Conn) error) *RaftStream {
 	conf = conf.Clone()
 	conf.NextProtos = []string{ProtoRaft}
 	conf.MinVersion = tls.VersionTLS13
-	s := &RaftStream{branch: b, conf: conf, addr: advertised(advertise), stallMax: stallMax, admit: admit,
+	s := &RaftStream{Branch: b, conf: conf, addr: advertised(advertise), stallMax: stallMax, admit: admit,
 		made: map[*madeConn]struct{}{}, blocked: map[string]bool{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
 
+// Addr implements net.Listener.
 func (s *RaftStream) Addr() net.Addr { return s.addr }
 
 // Accept returns a connection of a peer that ends when the peer is silent in the middle of a request.
 func (s *RaftStream) Accept() (net.Conn, error) {
-	conn, err := s.branch.Accept()
+	conn, err := s.Branch.Accept()
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +106,7 @@ func (s *RaftStream) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 	if timeout <= 0 {
 		timeout = raftDialTimeout
 	}
-	server, place := meeting(address)
+	server, hostPort := meeting(address)
 	name := NodeName(raft.Server{ID: server})
 	conf := s.conf.Clone()
 	conf.NextProtos = append(meaning(server), conf.NextProtos...)
@@ -113,7 +114,7 @@ func (s *RaftStream) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: timeout}, Config: conf}
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
-	conn, err := d.DialContext(ctx, "tcp", place)
+	conn, err := d.DialContext(ctx, "tcp", hostPort)
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +168,7 @@ func (s *RaftStream) Shut() {
 	for c := range made {
 		_ = c.Conn.Close() // whoever uses it sees the end
 	}
-	_ = s.branch.Close()
+	_ = s.Branch.Close()
 }
 
 // madeConn is a connection that the stream made and forgets when it is closed.

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Why a certificate does not count. Each comes with rpc.ErrRevoked. A node that is behind can be wrong in all but the first.
+// Why a certificate does not count. Each comes with rpc.ErrRevoked. A node that lags can be wrong in all but the first.
 var (
 	ErrRevoked  = errors.New("was revoked")
 	ErrRemoved  = errors.New("was removed from the cluster")
@@ -21,7 +21,7 @@ var (
 type Peer struct {
 	Key       meta.Key
 	Authority meta.KeyHash // that this node trusts
-	Known     func() bool  // whether its name is that of a member, or of a gateway that has held a group
+	Known     func() bool  // whether its name is that of a member, or of a gateway that has owned a group
 	Joining   bool         // it asks to become a member
 }
 

@@ -24,7 +24,7 @@ type Call struct {
 }
 
 // Allow returns nil when the call may go on. Errors: rpc.ErrDenied, ErrNoObject, rpc.ErrBadRequest for an object that is no ID,
-// and for OpenSession *Held and rpc.ErrOwned.
+// and for OpenSession *Taken and rpc.ErrOwned.
 func (m Method) Allow(s *meta.State, c Call) error {
 	if err := m.Who.Allow(c.Caller); err != nil || c.Caller.Role != Gateway {
 		return err
@@ -37,12 +37,12 @@ type check func(*meta.State, Call) error
 
 func noObject(*meta.State, Call) error { return nil }
 
-func holds(o object) check {
+func owns(o object) check {
 	return each(o, func(_ *meta.State, g meta.Group, gateway string) bool { return g.GatewayName == gateway })
 }
 
-func hasHeld(o object) check {
-	return each(o, func(s *meta.State, g meta.Group, gateway string) bool { return s.HasHeld(g.ID, gateway) })
+func hasOwned(o object) check {
+	return each(o, func(s *meta.State, g meta.Group, gateway string) bool { return s.HasOwned(g.ID, gateway) })
 }
 
 // each wants may of all groups of a call. One that is not known excuses none of the others.
@@ -75,7 +75,7 @@ func findGroup(s *meta.State, id []byte) (meta.Group, error) {
 	return g, nil
 }
 
-// Title is what people call a group: GATEWAY/NAME, or its ID while it has no holder.
+// Title is what people call a group: GATEWAY/NAME, or its ID while it has no owner.
 func Title(g meta.Group) string {
 	if g.GatewayName == "" {
 		return g.ID.String()
@@ -94,7 +94,7 @@ func readsOnly(_ *meta.State, c Call) error {
 	return nil
 }
 
-// mayUnpin lets a gateway release its own pins, and those of other gateways in a group that it holds. A node's may carry a
+// mayUnpin lets a gateway release its own pins, and those of other gateways in a group that it owns. A node's may carry a
 // server that runs on a clone.
 func mayUnpin(s *meta.State, c Call) error {
 	id := c.Request.(*rpc.RemovePinRequest).GetId()
@@ -102,7 +102,7 @@ func mayUnpin(s *meta.State, c Call) error {
 		if string(p.ID[:]) != string(id) {
 			continue
 		}
-		_, holder := s.Holder(p.Point.Group)
+		_, holder := s.Owner(p.Point.Group)
 		if p.Owner == c.Caller.String() || holder == c.Caller.Name && strings.HasPrefix(p.Owner, Gateway+"/") {
 			return nil
 		}

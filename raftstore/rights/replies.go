@@ -3,17 +3,18 @@ package rights
 import (
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
-	"google.golang.org/protobuf/proto"
 )
 
-// Narrow takes out of a reply to a gateway what belongs to groups that it has not held. The status keeps the groups themselves,
+// Narrow takes out of a reply to a gateway what belongs to groups that it has not owned. The status keeps the groups themselves,
 // without their volumes: a standby gateway finds the one to take by its name.
 func Narrow(s *meta.State, gateway meta.Bearer, reply any) {
 	hidden := func(of withGroup) bool {
 		g, err := findGroup(s, of.GetGroup())
-		return err != nil || !s.HasHeld(g.ID, gateway.Name)
+		return err != nil || !s.HasOwned(g.ID, gateway.Name)
 	}
 	switch r := reply.(type) {
 	case *rpc.StatusReply:

@@ -8,17 +8,17 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Held is the refusal of a standby gateway that gets the group as soon as its holder is gone.
-type Held struct {
-	Holder  string
+// Taken is the refusal of a standby gateway that gets the group as soon as its owner is gone.
+type Taken struct {
+	Owner   string
 	refusal error
 }
 
-func (h *Held) Error() string { return h.refusal.Error() }
+func (h *Taken) Error() string { return h.refusal.Error() }
 
-func (h *Held) Unwrap() error { return h.refusal }
+func (h *Taken) Unwrap() error { return h.refusal }
 
-// inSession is for the holder. A call with a term that is over goes on to its handler too, which answers rpc.ErrStaleTerm: by that
+// inSession is for the owner. A call with a term that is over goes on to its handler too, which answers rpc.ErrStaleTerm: by that
 // error, and no other, a gateway that has lost its group stops acknowledging writes.
 func inSession(s *meta.State, c Call) error {
 	var id []byte
@@ -49,10 +49,10 @@ func mayOpen(s *meta.State, c Call) error {
 	}
 	g, err := findGroup(s, r.GetGroup())
 	switch {
-	case err != nil || s.HasHeld(g.ID, name):
+	case err != nil || s.HasOwned(g.ID, name):
 		return err
 	case g.Gateway.IsZero() && !r.GetReplace() && s.Standby(name):
-		return nil // recovered without its holder: it goes to the gateway that continues its history
+		return nil // recovered without its owner: it goes to the gateway that continues its history
 	case !g.Gateway.IsZero() && !r.GetTakeover() && string(r.GetGateway()) != string(g.Gateway[:]):
 		return nil // the handler refuses it, and tells a gateway that lost the group from one that the cluster forgot
 	case !s.Standby(name):
@@ -60,7 +60,7 @@ func mayOpen(s *meta.State, c Call) error {
 	case restores(r) && partial(s, g):
 		return fmt.Errorf("%w: group %s stays with its gateway: %w", rpc.ErrDenied, Title(g), chain.ErrPartial)
 	case !s.Left(g.ID) && c.Gone != g.GatewayName:
-		return &Held{g.GatewayName, notTaken(r, g, "gateway "+g.GatewayName+" still runs. Stop it, or hand the group over there")}
+		return &Taken{g.GatewayName, notTaken(r, g, "gateway "+g.GatewayName+" still runs. Stop it, or hand the group over there")}
 	}
 	return nil
 }
@@ -78,7 +78,7 @@ func notTaken(r *rpc.OpenSessionRequest, g meta.Group, why string) error {
 		kind, r.GetGatewayName(), Title(g), why, Title(g), r.GetGatewayName())
 }
 
-// partial reports whether the holder has the only whole copy of a volume. Other gateways can not see that: Narrow hides the volumes.
+// partial reports whether the owner has the only whole copy of a volume. Other gateways can not see that: Narrow hides the volumes.
 func partial(s *meta.State, g meta.Group) bool {
 	head := s.PointsOf(g.ID).Head()
 	c, err := head.Commit()

@@ -18,7 +18,7 @@ type Commit struct {
 	Group    ident.GroupID
 	Timeline ident.Timeline
 	Previous ident.Point // the head that the packs build on; zero: the empty group
-	First    ident.Seq   // first sequence that the epoch holds
+	First    ident.Seq   // first sequence that the epoch has
 	End      ident.Seq   // last one; > Previous.End on the same timeline
 	Time     int64       // when the epoch was sealed by the gateway's clock, Unix nanoseconds
 	Name     string      // name of the point, "" for an unnamed one
@@ -37,7 +37,7 @@ type VolumeState struct {
 	Partial   bool              // its first sync is not complete: what is missing reads as zeroes. No disk may show it
 }
 
-// Limits of what a Commit may hold; DecodeCommit refuses more.
+// Limits of what a Commit may have; DecodeCommit refuses more.
 const (
 	MaxVolumes  = 4096
 	MaxPacks    = 1 << 20

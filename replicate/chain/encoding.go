@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// The first byte of an encoded commit. Version 2 has, behind each volume, a byte that is 1 when the volume is partial; a
+// The first byte of an encoded commit. Version 2 has, after each volume, a byte that is 1 when the volume is partial; a
 // commit without such a volume has version 1, so that older nodes read it.
 const (
 	commitVersion        = 1

@@ -69,7 +69,7 @@ var reasons = []struct {
 	{ErrTooOld, "TOO_OLD", codes.FailedPrecondition},
 }
 
-// LeaderKey is the metadata of an ErrNotLeader that holds the leader's address, when it is known.
+// LeaderKey is the metadata of an ErrNotLeader that has the leader's address, when it is known.
 const LeaderKey = "leader"
 
 // NotLeader is an ErrNotLeader that says where the leader is.

@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// limitSlice is what a limited connection writes at once, bytes: what waits behind it, such as a commit, waits so much less.
+	// limitSlice is what a limited connection writes at once, bytes: what waits after it, such as a commit, waits so much less.
 	limitSlice = 16 << 10
 	// limitBurst is how much of what was not used may be made up for.
 	limitBurst = 100 * time.Millisecond

@@ -89,7 +89,7 @@ func ListLimit(f protoreflect.FieldDescriptor) (int, bool) {
 	return limit, limit > 0
 }
 
-// limitLists is the interceptor that holds answers to listLimits.
+// limitLists is the interceptor that keeps answers to listLimits.
 func limitLists(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	reply, err := handle(ctx, req)
 	if m, ok := reply.(proto.Message); ok && err == nil {

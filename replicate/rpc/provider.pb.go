@@ -2654,6 +2654,8 @@ func (x *RemoveDiskReply) GetStill() string {
 type DisksRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Since         uint64                 `protobuf:"fixed64,2,opt,name=since,proto3" json:"since,omitempty"` // these two as in StatusRequest
+	Watch         bool                   `protobuf:"varint,3,opt,name=watch,proto3" json:"watch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2695,9 +2697,25 @@ func (x *DisksRequest) GetGroup() []byte {
 	return nil
 }
 
+func (x *DisksRequest) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *DisksRequest) GetWatch() bool {
+	if x != nil {
+		return x.Watch
+	}
+	return false
+}
+
 type DisksReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Disks         []*DiskStatus          `protobuf:"bytes,1,rep,name=disks,proto3" json:"disks,omitempty"`
+	Edition       uint64                 `protobuf:"fixed64,2,opt,name=edition,proto3" json:"edition,omitempty"` // these two as in StatusReply
+	Changes       bool                   `protobuf:"varint,3,opt,name=changes,proto3" json:"changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2737,6 +2755,20 @@ func (x *DisksReply) GetDisks() []*DiskStatus {
 		return x.Disks
 	}
 	return nil
+}
+
+func (x *DisksReply) GetEdition() uint64 {
+	if x != nil {
+		return x.Edition
+	}
+	return 0
+}
+
+func (x *DisksReply) GetChanges() bool {
+	if x != nil {
+		return x.Changes
+	}
+	return false
 }
 
 type VerifyDiskRequest struct {
@@ -4188,12 +4220,16 @@ const file_provider_proto_rawDesc = "" +
 	"\x03was\x18\x02 \x01(\v2\r.weir.v1.DiskR\x03was\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05force\"'\n" +
 	"\x0fRemoveDiskReply\x12\x14\n" +
-	"\x05still\x18\x01 \x01(\tR\x05still\"$\n" +
+	"\x05still\x18\x01 \x01(\tR\x05still\"P\n" +
 	"\fDisksRequest\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\fR\x05group\"7\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12\x14\n" +
+	"\x05since\x18\x02 \x01(\x06R\x05since\x12\x14\n" +
+	"\x05watch\x18\x03 \x01(\bR\x05watch\"k\n" +
 	"\n" +
 	"DisksReply\x12)\n" +
-	"\x05disks\x18\x01 \x03(\v2\x13.weir.v1.DiskStatusR\x05disks\"F\n" +
+	"\x05disks\x18\x01 \x03(\v2\x13.weir.v1.DiskStatusR\x05disks\x12\x18\n" +
+	"\aedition\x18\x02 \x01(\x06R\aedition\x12\x18\n" +
+	"\achanges\x18\x03 \x01(\bR\achanges\"F\n" +
 	"\x11VerifyDiskRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12!\n" +
 	"\funless_known\x18\x02 \x01(\bR\vunlessKnown\"\xe6\x01\n" +

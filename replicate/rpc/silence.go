@@ -63,7 +63,7 @@ func (c *Client) lookAfter(ctx context.Context, leave context.CancelCauseFunc, a
 // would keep the node from ever answering them.
 type watch struct {
 	addr string
-	turn chan struct{} // holds one token; who takes it looks, and guards found and leader
+	turn chan struct{} // has one token; who takes it looks, and guards found and leader
 
 	found  time.Time // when the last look ended; zero: never
 	leader string    // what it found: who leads in place of the node, "" for nobody

@@ -88,7 +88,7 @@ func NoteSpent(ctx context.Context, s Spent) {
 	}
 }
 
-// noteRetry enters a round that was answered by nothing but "not enough replicas", and the pause behind it.
+// noteRetry enters a round that was answered by nothing but "not enough replicas", and the pause after it.
 func (a *Account) noteRetry(err error, took time.Duration) {
 	if a != nil && waitsForQuorum(err) {
 		a.Add(Spent{Quorum: took})

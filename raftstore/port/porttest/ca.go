@@ -24,6 +24,7 @@ type CA struct {
 	key     *ecdsa.PrivateKey
 }
 
+// NewCA returns the authority of a new cluster.
 func NewCA(t testing.TB) *CA {
 	t.Helper()
 	ca := &CA{t: t, Cluster: ident.ClusterID{UUID: ident.NewUUID()}}
@@ -35,6 +36,7 @@ func NewCA(t testing.TB) *CA {
 	return ca
 }
 
+// NewKey returns a new private key.
 func (ca *CA) NewKey() *ecdsa.PrivateKey {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

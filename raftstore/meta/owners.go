@@ -10,33 +10,33 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// MaxFormer bounds the gateways that a group remembers beside its holder.
+// MaxFormer bounds the gateways that a group remembers beside its owner.
 const MaxFormer = 16
 
-// holders is what a group remembers of changing hands.
+// owners is what a group remembers of changing hands.
 //
 // Every node works it out from the sessions in its log, also from those that an earlier build has granted. Nodes whose logs begin
-// at different entries may differ in it until a SetHolders makes it the same on all. Until then it is in no snapshot, which members
+// at different entries may differ in it until a SetOwners makes it the same on all. Until then it is in no snapshot, which members
 // of that build would have to read, and no command depends on it.
-type holders struct {
-	founder string   // the gateway that began the group; "": its holder
-	former  []string // have held it, or were granted it; the oldest first. Replaced, never changed in place
-	cutOver uint64   // number of the head at which its holder cut it over; 0: none
+type owners struct {
+	founder string   // the gateway that began the group; "": its owner
+	former  []string // have owned it, or were granted it; the oldest first. Replaced, never changed in place
+	cutOver uint64   // number of the head at which its owner cut it over; 0: none
 	agreed  bool
 }
 
-func (h holders) empty() bool { return h.founder == "" && len(h.former) == 0 && h.cutOver == 0 }
+func (h owners) empty() bool { return h.founder == "" && len(h.former) == 0 && h.cutOver == 0 }
 
-// kept is h as it is noted for a recovery, behind which there is one node, and no other to agree with.
-func (h holders) kept() holders {
+// kept is h as it is noted for a recovery, after which there is one node, and no other to agree with.
+func (h owners) kept() owners {
 	h.agreed = !h.empty()
 	return h
 }
 
 // pass takes note of a session that is about to be granted, and reports whether that changed anything. A cutover is known by
-// its form: the holder takes the group, by name, for another ID. The way back looks the same, but begins with a group that was left.
+// its form: the owner takes the group, by name, for another ID. The way back looks the same, but begins with a group that was left.
 func (g *group) pass(m *OpenSession) bool {
-	h, other := &g.holders, g.gatewayName != m.GatewayName
+	h, other := &g.owners, g.gatewayName != m.GatewayName
 	if g.gateway.IsZero() || !other && g.gateway == m.Gateway && (m.Takeover || h.cutOver == 0) {
 		return false
 	}
@@ -59,25 +59,25 @@ func without(names []string, drop ...string) []string {
 }
 
 func (g *group) left() bool {
-	return g.gateway.IsZero() || g.holders.cutOver != 0 && g.holders.cutOver == g.numbers ||
+	return g.gateway.IsZero() || g.owners.cutOver != 0 && g.owners.cutOver == g.numbers ||
 		g.gateway == chain.FailedOver(g.id) || chain.HandedOver(g.head, g.gateway)
 }
 
-// Left reports whether no gateway writes to a group: it was cut over, handed over, failed over, or recovered without its holder.
+// Left reports whether no gateway writes to a group: it was cut over, handed over, failed over, or recovered without its owner.
 func (s *State) Left(id ident.GroupID) bool {
 	g := s.groups[id]
 	return g != nil && g.left()
 }
 
-// HasHeld reports whether a gateway holds a group, has held it, or was granted it.
-func (s *State) HasHeld(id ident.GroupID, gateway string) bool {
+// HasOwned reports whether a gateway owns a group, has owned it, or was granted it.
+func (s *State) HasOwned(id ident.GroupID, gateway string) bool {
 	g := s.groups[id]
-	return g != nil && (g.gatewayName == gateway || slices.Contains(g.holders.former, gateway))
+	return g != nil && (g.gatewayName == gateway || slices.Contains(g.owners.former, gateway))
 }
 
-// HeldBy lists the groups of which HasHeld is true.
-func (s *State) HeldBy(gateway string) []Group {
-	return slices.DeleteFunc(s.Groups(), func(g Group) bool { return !s.HasHeld(g.ID, gateway) })
+// OwnedBy lists the groups of which HasOwned is true.
+func (s *State) OwnedBy(gateway string) []Group {
+	return slices.DeleteFunc(s.Groups(), func(g Group) bool { return !s.HasOwned(g.ID, gateway) })
 }
 
 // Standby reports whether a gateway has begun no group that has, or had, a point.
@@ -90,8 +90,8 @@ func (s *State) Standby(gateway string) bool {
 	return !slices.Contains(slices.Collect(maps.Values(s.deleted)), gateway)
 }
 
-// SetHolders says who has held a group. It is refused when a session was granted since Term.
-type SetHolders struct {
+// SetOwners says who has owned a group. It is refused when a session was granted since Term.
+type SetOwners struct {
 	Group   ident.GroupID
 	Term    uint64
 	Founder string
@@ -99,9 +99,9 @@ type SetHolders struct {
 	CutOver uint64
 }
 
-func (*SetHolders) Kind() Kind { return KindSetHolders }
+func (*SetOwners) Kind() Kind { return KindSetOwners }
 
-func (m *SetHolders) code(c *coder) {
+func (m *SetOwners) code(c *coder) {
 	c.fixed(m.Group.UUID[:])
 	c.uvarint(&m.Term)
 	c.text(&m.Founder, MaxTextBytes)
@@ -109,7 +109,7 @@ func (m *SetHolders) code(c *coder) {
 	c.uvarint(&m.CutOver)
 }
 
-func (m *SetHolders) apply(s *State, _ uint64) Result {
+func (m *SetOwners) apply(s *State, _ uint64) Result {
 	g, err := s.group(m.Group)
 	switch {
 	case err != nil:
@@ -119,56 +119,56 @@ func (m *SetHolders) apply(s *State, _ uint64) Result {
 	case len(m.Former) > MaxFormer:
 		return refuse(rpc.ErrInUse, "a group is open to at most %d gateways beside its holder; withdraw it from one", MaxFormer)
 	}
-	g.holders = m.holders()
+	g.owners = m.owners()
 	s.described++
 	return Result{}
 }
 
-func (m *SetHolders) holders() holders {
-	return holders{founder: m.Founder, former: m.Former, cutOver: m.CutOver, agreed: true}
+func (m *SetOwners) owners() owners {
+	return owners{founder: m.Founder, former: m.Former, cutOver: m.CutOver, agreed: true}
 }
 
-func (g *group) setHolders() *SetHolders {
-	return &SetHolders{Group: g.id, Term: g.term, Founder: g.holders.founder, Former: g.holders.former, CutOver: g.holders.cutOver}
+func (g *group) setOwners() *SetOwners {
+	return &SetOwners{Group: g.id, Term: g.term, Founder: g.owners.founder, Former: g.owners.former, CutOver: g.owners.cutOver}
 }
 
-// HoldersToAgree returns the commands that make lasting what this State has worked out.
-func (s *State) HoldersToAgree() (cmds []Command) {
+// OwnersToAgree returns the commands that make lasting what this State has worked out.
+func (s *State) OwnersToAgree() (cmds []Command) {
 	for _, g := range s.groups {
-		if !g.holders.agreed && !g.holders.empty() {
-			cmds = append(cmds, g.setHolders())
+		if !g.owners.agreed && !g.owners.empty() {
+			cmds = append(cmds, g.setOwners())
 		}
 	}
 	return cmds
 }
 
-// Grant returns the command that has a gateway count as one that has held a group, or with withdraw as one that has not.
-func (s *State) Grant(id ident.GroupID, gateway string, withdraw bool) (*SetHolders, error) {
+// Grant returns the command that has a gateway count as one that has owned a group, or with withdraw as one that has not.
+func (s *State) Grant(id ident.GroupID, gateway string, withdraw bool) (*SetOwners, error) {
 	g, err := s.group(id)
 	switch {
 	case err != nil:
 		return nil, err
 	case g.gatewayName == gateway:
 		return nil, refuse(rpc.ErrInUse, "gateway %s holds the group", gateway).Err
-	case withdraw && !s.HasHeld(id, gateway):
+	case withdraw && !s.HasOwned(id, gateway):
 		return nil, refuse(rpc.ErrUnknown, "gateway %s has no right to the group", gateway).Err
 	}
-	cmd := g.setHolders()
+	cmd := g.setOwners()
 	if cmd.Former = without(cmd.Former, gateway); !withdraw {
 		cmd.Former = append(cmd.Former, gateway)
 	}
 	return cmd, nil
 }
 
-// holders reads the record of a group's holders.
-func (b *builder) holders(c *coder) {
-	var m SetHolders
+// owners reads the record of a group's owners.
+func (b *builder) owners(c *coder) {
+	var m SetOwners
 	m.code(c)
 	if b.g == nil || b.g.id != m.Group {
 		c.fail("holders of group %s outside of it", m.Group)
 		return
 	}
-	b.g.holders = m.holders()
+	b.g.owners = m.owners()
 }
 
 // founder is the gateway that began the group; "" while it has no point.
@@ -176,5 +176,5 @@ func (g *group) founder() string {
 	if g.head.IsZero() {
 		return ""
 	}
-	return cmp.Or(g.holders.founder, g.gatewayName)
+	return cmp.Or(g.owners.founder, g.gatewayName)
 }

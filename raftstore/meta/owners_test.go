@@ -70,8 +70,8 @@ func TestCutoverLeavesTheGroup(t *testing.T) {
 			t.Errorf("after %s: left is %v", step.what, !step.left)
 		}
 	}
-	if h.Standby("a") || !h.Standby("b") || !h.HasHeld(groupID(1), "a") || h.HasHeld(groupID(1), "c") {
-		t.Errorf("holders are %+v", h.groups[groupID(1)].holders)
+	if h.Standby("a") || !h.Standby("b") || !h.HasOwned(groupID(1), "a") || h.HasOwned(groupID(1), "c") {
+		t.Errorf("holders are %+v", h.groups[groupID(1)].owners)
 	}
 }
 
@@ -79,10 +79,10 @@ func TestCutoverLeavesTheGroup(t *testing.T) {
 func TestRightsLast(t *testing.T) {
 	h := newHandedAround(t)
 	h.take("b", 2, "")
-	if h.reread(h.State).HasHeld(groupID(1), "a") {
+	if h.reread(h.State).HasOwned(groupID(1), "a") {
 		t.Error("a snapshot has a record that nodes of an earlier build can not read")
 	}
-	h.do(h.HoldersToAgree()[0])
+	h.do(h.OwnersToAgree()[0])
 	h.take("c", 3, "")
 	thief := Bearer{"gateway", "x"}
 	h.do(&SetKeys{Keys: []Key{{Hash: KeyHash{1}, Bearer: thief, Standing: Revoked}}, Bans: []Ban{{thief, 100}}, Leaked: KeyHash{7}})
@@ -99,8 +99,8 @@ func TestRightsLast(t *testing.T) {
 		}
 	}
 	for name, s := range states {
-		if s = h.reread(s); !s.HasHeld(groupID(1), "a") || !s.HasHeld(groupID(1), "b") || s.Standby("a") || !s.Roster().Closed(KeyHash{7}) {
-			t.Errorf("%s: holders are %+v, closed: %v", name, s.groups[groupID(1)].holders, s.Roster().Closed(KeyHash{7}))
+		if s = h.reread(s); !s.HasOwned(groupID(1), "a") || !s.HasOwned(groupID(1), "b") || s.Standby("a") || !s.Roster().Closed(KeyHash{7}) {
+			t.Errorf("%s: holders are %+v, closed: %v", name, s.groups[groupID(1)].owners, s.Roster().Closed(KeyHash{7}))
 		}
 		for k, want := range map[Key]Standing{
 			{Hash: KeyHash{1}, Bearer: thief, Issued: 200}: Revoked,
