@@ -24,7 +24,12 @@ const imagePath = "/images/old.img"
 // putImage stores content as an image, durably.
 func putImage(t *testing.T, m *vfs.Mem, content []byte) {
 	t.Helper()
-	f, err := m.Create(imagePath)
+	putImageAt(t, m, imagePath, content)
+}
+
+func putImageAt(t *testing.T, m *vfs.Mem, path string, content []byte) {
+	t.Helper()
+	f, err := m.Create(path)
 	if err == nil {
 		_, err = f.WriteAt(content, 0)
 	}
@@ -32,7 +37,7 @@ func putImage(t *testing.T, m *vfs.Mem, content []byte) {
 		err = f.Datasync()
 	}
 	if err == nil {
-		err = m.SyncDir(filepath.Dir(imagePath))
+		err = m.SyncDir(filepath.Dir(path))
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -23,6 +23,9 @@ type scenario struct {
 	rng *rand.Rand
 	h   history
 
+	name string // among neighbours
+	pool *Pool  // nil: it has none
+
 	group     *Group
 	created   bool                 // Create has returned
 	volumes   []string             // whose making has returned
@@ -45,6 +48,13 @@ func scenarioOptions(m *vfs.Mem) Options {
 		Cached: func(ident.VolumeID) bool { return true }} // more is lost: TestHostGoesOn has the others
 }
 
+func (s *scenario) options(m *vfs.Mem) Options {
+	if s.pool != nil {
+		return crowdedOptions(m, s.pool)
+	}
+	return scenarioOptions(m)
+}
+
 // imageUnits is how long the image is that the scenario adopts; the second unit is a hole.
 const imageUnits = 3
 
@@ -56,7 +66,7 @@ func (s *scenario) makeImage() {
 			copy(image[i*todo.UnitBytesMin+700:], s.pattern(9000))
 		}
 	}
-	putImage(s.t, s.fs, image)
+	putImageAt(s.t, s.fs, imagePath+s.name, image)
 	s.h.initial = contents{"d": image}
 }
 
@@ -78,7 +88,7 @@ func (s *scenario) run() (err error) {
 		}
 	}()
 	s.step = "create"
-	if s.group, err = Create(scenarioDir, scenarioOptions(s.fs)); err != nil {
+	if s.group, err = Create(scenarioDir+s.name, s.options(s.fs)); err != nil {
 		return err
 	}
 	s.created = true
@@ -92,7 +102,7 @@ func (s *scenario) run() (err error) {
 		return err
 	}
 	s.step = "adopt"
-	d, err := s.add(VolumeSpec{Name: "d", BlockSize: 512, Adopt: imagePath})
+	d, err := s.add(VolumeSpec{Name: "d", BlockSize: 512, Adopt: imagePath + s.name})
 	if err != nil {
 		return err
 	}
@@ -127,7 +137,7 @@ func (s *scenario) run() (err error) {
 			if err != nil {
 				return err
 			}
-			if s.group, err = Open(scenarioDir, scenarioOptions(s.fs)); err != nil {
+			if s.group, err = Open(scenarioDir+s.name, s.options(s.fs)); err != nil {
 				return err
 			}
 			s.group.SetReplication(!s.local)
@@ -306,7 +316,7 @@ func (s *scenario) noteAdopted(e *Epoch) error {
 func (s *scenario) verify(m *vfs.Mem, least int, what string) {
 	t := s.t
 	t.Helper()
-	g, err := Open(scenarioDir, scenarioOptions(m))
+	g, err := Open(scenarioDir+s.name, s.options(m))
 	if !s.created && errors.Is(err, ErrNotGroup) {
 		return
 	}
@@ -401,14 +411,17 @@ func (s *scenario) goOn(g *Group, n int, what string) {
 
 // runWith runs the course on a new file system with a hook.
 func (s *scenario) runWith(seed uint64, hook func(vfs.Op) error) error {
-	s.fs = vfs.NewMem(seed)
-	s.stopped = make(chan struct{})
+	s.prepare(vfs.NewMem(seed), seed, make(chan struct{}))
+	s.fs.SetHook(hook)
+	return s.run()
+}
+
+func (s *scenario) prepare(m *vfs.Mem, seed uint64, stopped chan struct{}) {
+	s.fs, s.stopped = m, stopped
 	s.points = map[ident.Seq]int{0: 0}
 	s.adopted = make(map[ident.Seq][]byte)
 	s.rng = rand.New(rand.NewPCG(seed, 1))
 	s.makeImage()
-	s.fs.SetHook(hook)
-	return s.run()
 }
 
 // crashAt is runWith a hook that fails operation k; fired says whether it did.
@@ -480,7 +493,7 @@ func (s *scenario) crashInRecovery(m *vfs.Mem, what string) *vfs.Mem {
 		fired = true
 		return vfs.ErrPowerLost
 	})
-	g, err := Open(scenarioDir, scenarioOptions(m))
+	g, err := Open(scenarioDir+s.name, s.options(m))
 	if err == nil {
 		_ = g.Close() // it fails when the power goes then
 	} else if !errors.Is(err, vfs.ErrPowerLost) && !errors.Is(err, ErrNotGroup) {

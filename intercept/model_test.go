@@ -22,10 +22,29 @@ type stage struct {
 	middle []contents
 }
 
+// modelDisk is the groups on one disk.
+type modelDisk struct {
+	t      *rapid.T
+	fs     *vfs.Mem
+	pool   *Pool // nil: there is one group
+	models []*model
+}
+
+func (s *modelDisk) options() Options { return (&scenario{pool: s.pool}).options(s.fs) }
+
+func (s *modelDisk) closeAll() {
+	for _, m := range s.models {
+		if m.group != nil {
+			_ = m.group.Close() // it fails without power
+			m.group = nil
+		}
+	}
+}
+
 // model runs random operations on a group, against what its volumes must hold.
 type model struct {
-	t       *rapid.T
-	fs      *vfs.Mem
+	*modelDisk
+	dir     string
 	group   *Group
 	stages  []stage
 	points  map[ident.Seq]contents // what the committed points hold
@@ -36,9 +55,9 @@ type model struct {
 
 const modelVolume = 12 << 10
 
-func newModel(t *rapid.T) *model {
-	m := &model{t: t, fs: vfs.NewMem(rapid.Uint64().Draw(t, "seed"))}
-	g, err := Create(scenarioDir, scenarioOptions(m.fs))
+func (s *modelDisk) addModel() {
+	t, m := s.t, &model{modelDisk: s, dir: fmt.Sprint(scenarioDir, len(s.models))}
+	g, err := Create(m.dir, m.options())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +71,7 @@ func newModel(t *rapid.T) *model {
 	}
 	m.stages = []stage{{after: first}}
 	m.points = map[ident.Seq]contents{0: {"a": make([]byte, modelVolume), "b": make([]byte, modelVolume)}}
-	return m
+	s.models = append(s.models, m)
 }
 
 func (m *model) now() contents { return m.stages[len(m.stages)-1].after }
@@ -268,7 +287,7 @@ func (m *model) reopen() {
 
 func (m *model) open() {
 	m.t.Helper()
-	g, err := Open(scenarioDir, scenarioOptions(m.fs))
+	g, err := Open(m.dir, m.options())
 	m.check(err)
 	m.group = g
 }
@@ -291,13 +310,25 @@ func (m *model) crash() {
 		acked[i] = err == nil
 	}
 	m.fs.PowerOff()
-	_ = m.group.Close()
+	m.closeAll()
 	kill := rapid.Bool().Draw(m.t, "kill")
-	allowed := orders(m.now(), writes, acked)
 	if kill {
 		m.fs = m.fs.AfterKill()
 	} else {
 		m.fs = m.fs.AfterPowerLoss()
+	}
+	m.recover(kill, writes, acked)
+	for _, o := range m.models {
+		if o != m {
+			o.recover(kill, nil, nil)
+		}
+	}
+}
+
+// recover opens the group after a crash that came while writes were in flight.
+func (m *model) recover(kill bool, writes []write, acked []bool) {
+	allowed := orders(m.now(), writes, acked)
+	if !kill {
 		allowed = orders(m.now(), writes, nil)
 		for i := m.flushed; i < len(m.stages); i++ {
 			allowed = append(allowed, m.stages[i].after)
@@ -316,28 +347,38 @@ func (m *model) crash() {
 	m.flushed = 0
 }
 
-// Random operations on a group, with crashes and restarts among them, against a model.
+// Random operations on one group, or on two that share a pool, with crashes and restarts among them, against a model of each.
 func TestModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		m := newModel(rt)
-		defer func() { _ = m.group.Close() }()
+		s := &modelDisk{t: rt, fs: vfs.NewMem(rapid.Uint64().Draw(rt, "seed"))}
+		defer s.closeAll()
+		if rapid.Bool().Draw(rt, "neighbours") {
+			s.pool = crowdedPool()
+			s.addModel()
+		}
+		s.addModel()
 		actions := map[string]func(*rapid.T){"": func(*rapid.T) {
-			if !m.read().equal(m.now()) {
-				rt.Fatal("content differs from the model")
+			for _, m := range s.models {
+				if !m.read().equal(m.now()) {
+					rt.Fatal("content differs from the model")
+				}
 			}
 		}}
-		for name, fn := range map[string]func(){"write": m.one, "batch": m.batch, "together": m.together, "flush": m.flush,
-			"seal": m.seal, "ship": m.ship, "reopen": m.reopen, "crash": m.crash, "local": m.local,
-			"grow": m.grow, "create": m.create, "discard": m.discard, "overflow": m.overflow} {
+		for name, fn := range map[string]func(*model){"write": (*model).one, "batch": (*model).batch, "together": (*model).together,
+			"flush": (*model).flush, "seal": (*model).seal, "ship": (*model).ship, "reopen": (*model).reopen, "crash": (*model).crash,
+			"local": (*model).local, "grow": (*model).grow, "create": (*model).create, "discard": (*model).discard,
+			"overflow": (*model).overflow} {
 			actions[name] = func(st *rapid.T) {
-				m.t = st
-				fn()
+				s.t = st
+				fn(s.models[rapid.IntRange(0, len(s.models)-1).Draw(st, "group")])
 			}
 		}
 		rt.Repeat(actions)
-		m.t = rt
-		for m.overflow(); m.group.Pending().Overflow; {
-			m.shipOne(false)
+		s.t = rt
+		for _, m := range s.models {
+			for m.overflow(); m.group.Pending().Overflow; {
+				m.shipOne(false)
+			}
 		}
 	})
 }

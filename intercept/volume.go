@@ -2,6 +2,7 @@ package intercept
 
 import (
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	"github.com/weirstor/weir/classify"
@@ -28,6 +29,7 @@ type Volume struct {
 	base      *base
 	tagger    *classify.Tagger
 	handle    *Handle
+	writers   sync.Pool
 	braked    schedule // guarded by the brake
 	stats     stats
 	latency   latency
@@ -100,8 +102,8 @@ func (v *Volume) Inspect(p []byte, off int64) error {
 func (v *Volume) WriteAt(p []byte, off int64, fua bool) error { return v.writeAt(nil, p, off, fua) }
 
 func (v *Volume) writeAt(at *turn, p []byte, off int64, fua bool) error {
-	w := newWriter(at)
-	defer w.done()
+	w := v.newWriter(at)
+	defer w.done(v)
 	w.one[0] = target.WriteOp{Data: p, Off: off, FUA: fua}
 	w.write(v, w.one[:])
 	return w.one[0].Err
@@ -112,8 +114,8 @@ func (v *Volume) writeAt(at *turn, p []byte, off int64, fua bool) error {
 func (v *Volume) WriteBatch(ops []target.WriteOp) { v.writeBatch(nil, ops) }
 
 func (v *Volume) writeBatch(at *turn, ops []target.WriteOp) {
-	w := newWriter(at)
-	defer w.done()
+	w := v.newWriter(at)
+	defer w.done(v)
 	w.write(v, ops)
 }
 

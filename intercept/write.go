@@ -3,7 +3,6 @@ package intercept
 import (
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/extent"
@@ -34,10 +33,11 @@ type writer struct {
 	logged int64     // bytes
 }
 
-var writerPool = sync.Pool{New: func() any { return new(writer) }}
-
-func newWriter(p *turn) *writer {
-	w := writerPool.Get().(*writer)
+func (v *Volume) newWriter(p *turn) *writer {
+	w, ok := v.writers.Get().(*writer)
+	if !ok {
+		w = new(writer)
+	}
 	if w.turn = p; p != nil {
 		w.batch.Turn = &p.queued
 	}
@@ -51,12 +51,12 @@ func (w *writer) reset() {
 }
 
 // done gives w back, without what it refers to.
-func (w *writer) done() {
+func (w *writer) done(v *Volume) {
 	w.reset()
 	w.one[0] = target.WriteOp{}
 	w.batch.Context, w.batch.Turn, w.turn = nil, nil, nil
 	w.fua, w.last, w.logged = false, 0, 0
-	writerPool.Put(w)
+	v.writers.Put(w)
 }
 
 // write stores ops of v as WriteBatch says.
@@ -195,8 +195,8 @@ func (v *Volume) zero(p *turn, off, n int64, flags wal.Flags, fua bool) error {
 	if err := v.checkWrite(off, n); err != nil || n == 0 {
 		return err
 	}
-	w := newWriter(p)
-	defer w.done()
+	w := v.newWriter(p)
+	defer w.done(v)
 	tag := v.tagger.TagZero(off, n)
 	w.append(v, wal.Record{Kind: wal.KindZero, Flags: flags, Tag: uint8(tag), Volume: v.number, Off: off, Len: n},
 		&w.one[0], fua)

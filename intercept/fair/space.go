@@ -14,10 +14,10 @@ import (
 type Space struct {
 	budget int64 // bytes
 
-	mu      sync.Mutex
-	shares  []*Share
-	files   int64 // bytes, of all
-	wanting int   // shares
+	mu     sync.Mutex
+	shares []*Share
+	files  int64 // bytes, of all
+	claims int   // of shares
 }
 
 // Share is one log's part of a Space.
@@ -28,10 +28,12 @@ type Share struct {
 	limit       atomic.Int64
 
 	// Guarded by space.mu.
-	weight int64
-	used   int64 // bytes that it can not give up at once
-	files  int64 // bytes, spare files included
-	wants  bool  // a file that it was refused
+	weight   int64
+	used     int64 // bytes that it can not give up at once
+	files    int64 // bytes, spare files included
+	wants    bool  // a file that it was refused
+	entitled bool  // its limit had room for the last one that it asked for
+	claims   bool  // both
 }
 
 // headroom is the part of the budget that no single log gets while there are others: they begin their bursts in it, also when that
@@ -117,7 +119,7 @@ func (h *Share) Take(n int64) bool {
 	s := h.space
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if h.files+n > h.Limit() || s.files+n > s.budget {
+	if h.entitled = h.files+n <= h.Limit(); !h.entitled || s.files+n > s.budget {
 		return false
 	}
 	h.addLocked(n)
@@ -141,19 +143,21 @@ func (h *Share) addLocked(n int64) {
 	}
 }
 
-// Want says whether the log lacks a file that Take has refused. The others give up their spare files then.
+// Want says whether the log lacks a file that Take has refused. If that was within its limit, the others give up their spare files.
 func (h *Share) Want(on bool) {
 	s := h.space
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if h.wants == on {
+	was := h.claims
+	h.wants, h.claims = on, on && h.entitled
+	if h.claims == was {
 		return
 	}
-	if h.wants = on; !on {
-		s.wanting--
+	if was {
+		s.claims--
 		return
 	}
-	s.wanting++
+	s.claims++
 	for _, o := range s.shares {
 		if o != h && o.files > o.least {
 			o.wake()
@@ -166,7 +170,7 @@ func (h *Share) Crowded() bool {
 	s := h.space
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return h.files > h.Limit() || s.wanting > 0 && h.files > h.least && s.files > s.budget-s.budget/headroom
+	return h.files > h.Limit() || s.claims > 0 && h.files > h.least
 }
 
 // Leave takes the log out of the space, with its files.

@@ -277,15 +277,15 @@ func (p *supply) shed(all bool) bool {
 	return true
 }
 
-// rest keeps one ready segment, made short, and frees the others; false if a segment was begun within Options.Rest, or none is ready.
+// rest keeps one ready segment, made short, and frees the others; false if a segment was begun within Options.Rest, or one is lacking.
 func (p *supply) rest() (trim, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.ready) == 0 || time.Since(p.appetite.began) < p.opt.Rest {
+	if len(p.ready) == 0 || p.need > 0 || time.Since(p.appetite.began) < p.opt.Rest {
 		return trim{}, false
 	}
 	p.giveLocked(p.ready[1:])
-	p.ready, p.appetite, p.need = p.ready[:1], appetite{}, 0
+	p.ready, p.appetite = p.ready[:1], appetite{}
 	return p.ready[0].shrink(0, p.opt.ShortBytes, 0), true
 }
 

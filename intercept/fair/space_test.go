@@ -1,0 +1,64 @@
+package fair
+
+import (
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+const budget = 1 << 20
+
+// Logs that fill three quarters of whatever they may use end up with limits by weight, whoever came first; idle ones cost nothing.
+func TestLimitsFollowWeights(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s := NewSpace(budget)
+		for range rapid.IntRange(0, 20).Draw(t, "idle") {
+			s.Join(8, budget, func() {})
+		}
+		var busy []*Share
+		var weights int64
+		for _, w := range rapid.SliceOfN(rapid.IntRange(1, 5), 2, 6).Draw(t, "weights") {
+			h := s.Join(8, budget, func() {})
+			h.SetWeight(w)
+			busy, weights = append(busy, h), weights+int64(w)
+			for range 20 {
+				for _, h := range busy {
+					h.SetUsed(h.Limit() / 4 * 3)
+				}
+				if used, _ := s.Used(); used > budget {
+					t.Fatalf("%d bytes used", used)
+				}
+			}
+		}
+		for _, h := range busy {
+			if want := budget * h.weight / weights; h.Limit() < want-100 || h.Limit() > want+100 {
+				t.Fatalf("weight %d of %d: limit %d, want %d", h.weight, weights, h.Limit(), want)
+			}
+		}
+		for _, h := range busy[1:] {
+			h.SetUsed(0)
+		}
+		if got := busy[0].Limit(); got != budget-budget/headroom {
+			t.Fatalf("limit %d beside idle logs", got)
+		}
+	})
+}
+
+// Spare files of one log go when another is refused, which hears of the room.
+func TestSpareFilesAreEverybodys(t *testing.T) {
+	s := NewSpace(budget)
+	var wokeA, wokeB int
+	a, b := s.Join(8, budget, func() { wokeA++ }), s.Join(8, budget, func() { wokeB++ })
+	if a.Take(budget) || !a.Take(budget/4*3) || b.Take(budget/2) || a.Crowded() {
+		t.Fatal("the budget is not kept, or crowded while nobody wants anything")
+	}
+	if b.Want(true); wokeA != 1 || !a.Crowded() {
+		t.Fatalf("woken %d times, crowded %v", wokeA, a.Crowded())
+	}
+	if a.Add(-budget / 2); wokeB != 1 || !b.Take(budget/2) {
+		t.Fatalf("woken %d times, or refused again", wokeB)
+	}
+	if b.Leave(); a.Crowded() || !a.Take(budget/4*3) {
+		t.Error("a log that has left still counts")
+	}
+}

@@ -1,0 +1,242 @@
+package intercept
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/wal"
+	"github.com/weirstor/weir/target"
+)
+
+// pooled are options of groups whose logs have files of several lengths.
+func pooled(fs vfs.FS, p *Pool) Options {
+	return Options{FS: fs, Pool: p, SegmentBytes: 256 << 10, shortBytes: 32 << 10, foreground: true}
+}
+
+// join makes a group with one volume, which is closed when the test ends.
+func join(t *testing.T, dir string, opt Options) (*Group, *Volume) {
+	t.Helper()
+	g, err := Create(dir, opt)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { closeGroup(t, g) })
+	return g, mustCreateVolume(t, g, "v", mib)
+}
+
+const burstWrite = 16 << 10
+
+// burst writes n bytes. In the bubble of the test the group has done all that it can after each write.
+func burst(t *testing.T, v *Volume, n int) {
+	t.Helper()
+	for i := range n / burstWrite {
+		mustWrite(t, v, int64(i*burstWrite)%v.Size(), fill(byte(1+i%200), burstWrite))
+		synctest.Wait()
+	}
+}
+
+// logFiles returns how many files the log in dir has, and their bytes without the holes that follow their headers.
+func logFiles(t *testing.T, m *vfs.Mem, dir string) (files int, n int64) {
+	t.Helper()
+	names, _ := m.List(dir)
+	for _, name := range names {
+		if f, err := m.Open(filepath.Join(dir, name)); err == nil && isSegment(name) {
+			size, _ := f.Size()
+			if data, err := f.NextData(wal.PageBytes); err == nil {
+				size -= data - wal.PageBytes
+			}
+			files, n = files+1, n+size
+		}
+	}
+	return files, n
+}
+
+// A group whose link is down may use what the others do not, and gives it back when they want it: they do not overflow for it.
+func TestOutageLeavesRoomForNeighbours(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const budget = 4 * mib
+		m := vfs.NewMem(1)
+		opt := pooled(m, NewPool(PoolOptions{LogBudget: budget}))
+		opt.EpochBytes = 128 << 10
+		down, v := join(t, "/down", opt)
+		opt.Weight = 3
+		other, w := join(t, "/other", opt)
+		if burst(t, v, budget*55/100); down.Pending().Overflow {
+			t.Fatalf("overflow beside an idle group: %+v", down.Pending())
+		}
+		for range 16 {
+			burst(t, w, budget*45/100/16)
+			_, a := logFiles(t, m, "/down")
+			if _, b := logFiles(t, m, "/other"); a+b > budget+4*opt.shortBytes {
+				t.Fatalf("%d and %d bytes of files", a, b)
+			}
+		}
+		if p := down.Pending(); !p.Overflow || p.LogUsed > budget/4 {
+			t.Errorf("the lighter group has not made room: %+v", p)
+		}
+		if burst(t, v, budget); other.Pending().Overflow {
+			t.Errorf("overflow within its share: %+v", other.Pending())
+		}
+	})
+}
+
+// A group that can not destage fills its own log, and no write of another one fails.
+func TestStuckGroupFailsAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := vfs.NewMem(1)
+		opt := pooled(m, NewPool(PoolOptions{LogBudget: 2 * mib}))
+		_, v := join(t, "/stuck", opt)
+		m.SetHook(func(op vfs.Op) error {
+			if op.Name == "write" && strings.HasPrefix(op.Path, "/stuck/base") {
+				return syscall.EIO
+			}
+			return nil
+		})
+		var err error
+		for err == nil {
+			err = v.WriteAt(fill(1, burstWrite), 0, false)
+		}
+		if !errors.Is(err, target.ErrNoSpace) {
+			t.Fatal(err)
+		}
+		_, w := join(t, "/other", opt)
+		burst(t, w, mib)
+		mustWrite(t, w, 0, fill(2, mib))
+	})
+}
+
+// A group that was busy gives its files back, makes no point for that, and does nothing more until it is used again.
+func TestIdleGroupRests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := vfs.NewMem(1)
+		var looks atomic.Int64
+		opt := pooled(m, NewPool(PoolOptions{LogBudget: 8 * mib}))
+		opt.EpochInterval, opt.Now = time.Second, func() time.Time { looks.Add(1); return time.Now() }
+		g, v := join(t, "/g", opt)
+		for round := range 3 {
+			burst(t, v, mib+round*70<<10)
+			commit(t, g, next(t, g)) // sealed by time
+			if _, n := logFiles(t, m, "/g"); n < mib {
+				t.Fatalf("%d bytes of files after a burst", n)
+			}
+			time.Sleep(3 * defaultRest)
+			if files, n := logFiles(t, m, "/g"); files != 2 || n > 3*opt.shortBytes {
+				t.Errorf("%d files of %d bytes at rest", files, n)
+			}
+			ops, looked := m.Ops(), looks.Load()
+			if time.Sleep(time.Hour); m.Ops() != ops || looks.Load() != looked {
+				t.Errorf("%d operations and %d looks at the clock in an idle hour", m.Ops()-ops, looks.Load()-looked)
+			}
+			if p := g.Pending(); p.Epochs > 0 || p.ActiveBytes > 0 || p.Dirtying > 0 {
+				t.Errorf("at rest: %+v", p)
+			}
+			for slot := range int64(2) { // either slot of the checkpoint knows where the log begins now
+				lost := m.IfPowerLost()
+				if err := lost.Corrupt("/g/checkpoint", slot*checkpoint.SlotBytes, 1); err != nil {
+					t.Fatal(err)
+				}
+				again, err := Open("/g", pooled(lost, nil))
+				if err != nil {
+					t.Fatal(err)
+				}
+				same(t, "after a power loss", contentOf(t, again.Volumes()[0]), contentOf(t, v))
+				closeGroup(t, again)
+			}
+		}
+	})
+}
+
+// Records that take little of the log and much of the maps fill it by their memory.
+func TestMemoryBoundsRecords(t *testing.T) {
+	const records = 200
+	g, v := join(t, "/g", pooled(vfs.NewMem(1), NewPool(PoolOptions{MemoryBytes: records * recordMemory})))
+	for i := range int64(5 * records) {
+		mustWrite(t, v, 2*i, []byte{1})
+		if n := uint64(g.log.Watermark()) - g.ledger.baseEnd.Load(); n > records+10 { // seals are never refused
+			t.Fatalf("%d records in the log", n)
+		}
+	}
+}
+
+// Cached writes pile up only while nobody flushes, in any group of the pool.
+func TestFlushFindsLittle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		opt := Options{FS: vfs.NewMem(1), Pool: NewPool(PoolOptions{}), SegmentBytes: mib, Cached: func(ident.VolumeID) bool { return true }}
+		g, v := join(t, "/flood", opt)
+		_, w := join(t, "/other", opt)
+		if burst(t, v, 3*mib); !g.log.Piled() {
+			t.Error("synced although nobody flushes")
+		}
+		if err := w.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		if burst(t, v, burstWrite); g.log.Piled() {
+			t.Error("piled up while a neighbour flushes")
+		}
+	})
+}
+
+// Three groups share a budget that is too small, rest all the time, and lose the power or the process at the k-th operation of any.
+func TestNeighboursCrashAtEveryOperation(t *testing.T) {
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	for k := firstOf(60); ; k += strideOf(60) {
+		m, pool, stopped := vfs.NewMem(seed), crowdedPool(), make(chan struct{})
+		var groups [3]*scenario
+		for i := range groups {
+			groups[i] = &scenario{t: t, name: fmt.Sprint(i), pool: pool, local: i == 0, fault: vfs.ErrPowerLost}
+			groups[i].prepare(m, seed+uint64(i), stopped)
+		}
+		at := m.Ops() + k
+		m.SetHook(func(op vfs.Op) error {
+			if op.Number != at {
+				return nil
+			}
+			close(stopped)
+			return vfs.ErrPowerLost
+		})
+		var all errgroup.Group
+		for _, s := range groups {
+			all.Go(s.run)
+		}
+		if err := all.Wait(); m.Ops() < at {
+			if err != nil {
+				t.Fatalf("without a fault: %v", err)
+			}
+			return
+		}
+		kill, after := rand.IntN(3) == 0, m.AfterPowerLoss()
+		if kill {
+			after = m.AfterKill()
+		}
+		for _, s := range groups {
+			least := s.h.flushed
+			if kill {
+				least = s.h.acked
+			}
+			s.verify(after, least, fmt.Sprintf("seed %d, operation %d, kill %v, group %s in %s", seed, k, kill, s.name, s.step))
+		}
+	}
+}
+
+func crowdedPool() *Pool { return NewPool(PoolOptions{LogBudget: 320 << 10}) }
+
+// crowdedOptions are scenarioOptions in a pool, with a log that rests at once.
+func crowdedOptions(m *vfs.Mem, p *Pool) Options {
+	opt := scenarioOptions(m)
+	opt.Pool, opt.shortBytes, opt.rest, opt.SpaceWait = p, wal.SegmentBytesMin, 200*time.Microsecond, time.Minute
+	return opt
+}
