@@ -1,14 +1,20 @@
 package replicate
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
 
-// indexIdle is after how long without an epoch a group's index is the first to go.
-const indexIdle = time.Minute
+const (
+	indexIdle = time.Minute // without an epoch, after which a group's index is the first to go
 
-// indexBudget divides memory among the indexes of earlier content. An index takes a read of all volumes to learn, so none is touched while
+	// An index of up to smallIndex bytes is that of volumes of some GiB, and soon learned again. Those of idle groups keep idleIndexes together.
+	smallIndex  = 34 << 20
+	idleIndexes = 192 << 20
+)
+
+// indexBudget divides memory among the indexes of earlier content. An index takes a read of all volumes to learn, so no large one is touched while
 // there is room. When there is not, that of the group goes which was idle longest; if none is idle, the largest by weight begins anew at half
 // its size. Safe for concurrent use.
 type indexBudget struct {
@@ -93,8 +99,31 @@ func (b *indexBudget) evictLocked() int64 {
 		c = largest
 		c.limit = max(1, min(c.limit, c.bytes)/2)
 	}
+	return c.evictLocked()
+}
+
+// trimIdle makes the small indexes of idle groups go that are too many, the oldest first.
+func (b *indexBudget) trimIdle() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var idle []*indexClaim
+	over, now := int64(-idleIndexes), b.now()
+	for c := range b.claims {
+		if c.bytes <= smallIndex && now.Sub(c.active) >= indexIdle {
+			idle, over = append(idle, c), over+c.bytes
+		}
+	}
+	if over > 0 {
+		slices.SortFunc(idle, func(x, y *indexClaim) int { return x.active.Compare(y.active) })
+	}
+	for ; over > 0; idle = idle[1:] {
+		over -= idle[0].evictLocked()
+	}
+}
+
+func (c *indexClaim) evictLocked() (freed int64) {
 	c.evicted = true
-	delete(b.claims, c)
+	delete(c.budget.claims, c)
 	select {
 	case c.drop <- struct{}{}:
 	default:

@@ -3,6 +3,7 @@ package replicate
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -102,6 +103,25 @@ func TestIndexBudget(t *testing.T) {
 	expect("while room is scarce", light, 100, 200, false)
 	heavy.report(0)
 	expect("when it is not", light, 100, 400, false)
+}
+
+// TestManyIdleIndexes has room for all. Of 200 small ones the latest stay, and a large one however old it is.
+func TestManyIdleIndexes(t *testing.T) {
+	now := time.Now()
+	b := newIndexBudget(64<<30, func() time.Time { return now })
+	var claims []*indexClaim
+	for _, bytes := range append([]int64{1 << 30}, slices.Repeat([]int64{idleIndexes / 10}, 200)...) {
+		c := b.claim()
+		c.touch()
+		c.report(bytes)
+		claims, now = append(claims, c), now.Add(indexIdle)
+	}
+	b.trimIdle()
+	for i, c := range claims {
+		if c.evicted != (i > 0 && i <= 190) {
+			t.Errorf("index %d goes: %v", i, c.evicted)
+		}
+	}
 }
 
 // TestIndexIsGivenBackAndLearnedAgain has a neighbour need the memory of an idle group.

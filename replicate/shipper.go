@@ -300,6 +300,7 @@ func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, erro
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return nil, fmt.Errorf("next epoch: %w", err)
 		}
+		s.opt.Pool.indexes.trimIdle()
 		if err := s.opt.Provider.CheckSession(ctx, s.opt.Group.ID(), term); err != nil {
 			return nil, fmt.Errorf("checking the session: %w", err)
 		}
