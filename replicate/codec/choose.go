@@ -34,11 +34,11 @@ func (j *job) thoroughly() {
 	j.matcher.anchors.raw = false
 }
 
-func (j *job) sensitivityOf(c *VolumeChange) Sensitivity {
+func (ep *epoch) sensitivityOf(c *VolumeChange) Sensitivity {
 	if c.Sensitivity != nil {
 		return *c.Sensitivity
 	}
-	return j.enc.opt.Sensitivity
+	return ep.enc.opt.Sensitivity
 }
 
 // joined joins the first n extents, whose leaf blocks follow each other, and returns these.
@@ -245,6 +245,9 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 	}
 	j.noteLog(i, w, from, to)
 	j.pastOf(j.changes[i].Volume)[pass].remember(level, b-a, matches)
+	if pass == passData && j.looksDeep(&j.changes[i]) {
+		matches = j.slices(i, w, a, b, j.rows.cover(w, a, b, matches))
+	}
 	raw := j.dataChunk(i, pass, w, from, to, a, b, matches)
 	if j.reach = windowBytes; raw && !whole {
 		j.reach = rawWindow

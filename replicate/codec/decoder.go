@@ -94,7 +94,8 @@ type decoder struct {
 	sources  []sourceRange
 	made     results
 	near     sourceCache
-	known    []leaf.Leaf // of the old content of the blocks to come, where an encoder's frame is checked; nil: not known
+	known    []leaf.Leaf     // of the old content of the blocks to come, where an encoder's frame is checked; nil: not known
+	proven   map[proof]int64 // there too: slices that the encoder has made and compared, and where they are in its stream of results
 	inner    innerDecoder
 }
 

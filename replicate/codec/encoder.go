@@ -28,6 +28,7 @@ type Encoder struct {
 	indexMax  int64 // see LimitIndex; 0: no limit but that of the options
 	past      map[ident.VolumeID]*[numPass]past
 	inodeLogs inodeLogs
+	looseEnds map[ident.VolumeID][]looseEnd
 	pending   lesson // of the epoch that was encoded last
 
 	frameType uint8 // that is written
@@ -63,6 +64,9 @@ func (e *Encoder) Encode(ctx context.Context, changes []VolumeChange, put func(p
 	if err != nil {
 		return Summary{}, err
 	}
+	if e.pending.looseEnds, err = ep.trace(ctx); err != nil {
+		return Summary{}, err
+	}
 	c := collector{epoch: ep, put: put}
 	if err := c.run(ctx); err != nil {
 		return Summary{}, err
@@ -87,6 +91,7 @@ func (e *Encoder) Accept() { e.Advance()() }
 func (e *Encoder) Advance() (committed func()) {
 	e.insertPending()
 	e.learnLog()
+	e.looseEnds = e.pending.looseEnds
 	maps.Copy(e.past, e.pending.past)
 	spending := e.pending.spending
 	e.Forget()
@@ -118,7 +123,7 @@ func (e *Encoder) LimitIndex(bytes int64) { e.indexMax = bytes }
 
 // DropIndex gives up the knowledge of earlier content, and its memory. Scan begins anew.
 func (e *Encoder) DropIndex() {
-	e.index, e.pending.peaks = nil, nil
+	e.index, e.pending.peaks, e.looseEnds = nil, nil, nil
 	e.inodeLogs.keep(nil)
 }
 

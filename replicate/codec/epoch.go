@@ -21,7 +21,8 @@ type epoch struct {
 	volumes []ident.VolumeID       // of changes
 	named   []ident.VolumeID       // by the first frame: those with extents, and all if there are several pieces, which can not agree on numbers later
 	pieces  []piece
-	written int64 // by hosts, with the rest of its burst, bytes
+	trails  map[int][]trail // by index into changes
+	written int64           // by hosts, with the rest of its burst, bytes
 }
 
 func newEpoch(e *Encoder, changes []VolumeChange) (ep *epoch, err error) {

@@ -6,7 +6,10 @@ import (
 
 // FrameType is the type of a pack frame that this package writes. A change of the bytes takes the next number. Those
 // from oldestFrameType on are read.
-const FrameType = 5
+const FrameType = 6
+
+// sliceFrameType is the first that knows slices of deflate streams.
+const sliceFrameType = 6
 
 // shortFrameType is the first that a short pack contains.
 const shortFrameType = 5
@@ -101,6 +104,7 @@ const (
 	innerInodes = 32 // no deflate stream: inodes of XFS, from frame type 4 on
 
 	innerExtInodes = 33 // no deflate stream: inodes of ext4, from frame type 5 on
+	innerSlice     = 34 // a slice of a deflate stream, from frame type 6 on
 )
 
 // origin is where displaced copies come from: an address in the old content of a volume is the target's address plus

@@ -14,6 +14,7 @@ type inner struct {
 	content []byte
 	matches []match // of content
 	from    origin  // of inodes of ext4: where those before them are
+	slice   *slice  // instead of content
 }
 
 // compressors of deflate streams contain some 100 KiB each; encoders and decoders share them.
@@ -61,6 +62,8 @@ func (d *decoder) deflated(t token, out []byte, off, stream int64) (used uint64,
 	switch kind {
 	case innerInodes:
 		return d.inodes(out, size, off, stream)
+	case innerSlice:
+		return d.slice(out, size, off, stream)
 	case innerExtInodes:
 		return d.extInodes(out, size, off, stream)
 	}

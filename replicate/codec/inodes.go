@@ -42,38 +42,6 @@ func (j *job) inodes(i int, w *window, a, b int, matches []match) []match {
 	return overlay(matches, out)
 }
 
-// overlay returns matches with over, in order, in place of what they hide.
-func overlay(matches, over []match) []match {
-	var out []match
-	for _, o := range over {
-		for len(matches) > 0 && matches[0].at < o.at {
-			m := matches[0]
-			if m.at+m.n > o.at {
-				if m.op == opInner {
-					break
-				}
-				m.n = o.at - m.at
-				out = append(out, m)
-				break
-			}
-			out = append(out, m)
-			matches = matches[1:]
-		}
-		out = append(out, o)
-		end := o.at + o.n
-		for len(matches) > 0 && matches[0].at < end {
-			m := &matches[0]
-			if m.at+m.n > end && m.op != opInner {
-				m.n -= end - m.at
-				m.at = end
-				break
-			}
-			matches = matches[1:]
-		}
-	}
-	return append(out, matches...)
-}
-
 // inode adds the inode at p of w to the stream z, which begins at first, if it has changed and the log has it.
 func (j *job) inode(i int, w *window, p int, l *inodeLog, z *inner, first int) bool {
 	var content [inodeBytes]byte

@@ -37,6 +37,8 @@ type workspace struct {
 	made     results
 	matcher  *matcher
 	unpacker *unpacker
+	slicer   slicer
+	rows     *rowFinder
 	verify   *decoder
 	check    frameCheck
 	scratch  []byte
@@ -45,7 +47,7 @@ type workspace struct {
 }
 
 var workspaces = newKept(func() *workspace {
-	s := &workspace{verify: &decoder{}, old: make([]byte, windowBytes), new: make([]byte, windowBytes)}
+	s := &workspace{verify: &decoder{proven: make(map[proof]int64)}, rows: new(rowFinder), old: make([]byte, windowBytes), new: make([]byte, windowBytes)}
 	s.made.ahead = MaxRepeat
 	s.matcher, s.unpacker = newMatcher(&s.made), newUnpacker(&s.made)
 	return s
@@ -104,6 +106,7 @@ func (j *job) begin() {
 	j.made.reset()
 	j.matcher.start(e.index, j)
 	j.unpacker.start(e.index, j)
+	j.rows.start(j.numbered)
 	j.thoroughly()
 	j.verify.start(Target{Old: j.oldView, Volumes: j.volumes, Emit: func(Chunk) error { return nil }})
 	j.verify.made.from = &j.made
@@ -117,6 +120,9 @@ func (j *job) release() {
 	j.matcher.start(nil, nil)
 	j.unpacker.start(nil, nil)
 	j.verify.start(Target{})
+	j.rows.start(nil)
+	j.slicer = slicer{}
+	clear(j.verify.proven)
 	workspaces.put(j.workspace)
 	j.workspace = nil
 	if j.endTurn != nil {
@@ -127,6 +133,16 @@ func (j *job) release() {
 func (j *job) oldView(v ident.VolumeID) View {
 	if i, ok := j.byID[v]; ok {
 		return j.changes[i].Old
+	}
+	return nil
+}
+
+// numbered is the old content of the volume that has a number in the epoch's table.
+func (j *job) numbered(volume int) View {
+	for v, n := range j.frame.numbers {
+		if n == volume {
+			return j.oldView(v)
+		}
 	}
 	return nil
 }

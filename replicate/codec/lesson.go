@@ -12,6 +12,8 @@ type lesson struct {
 	logged   []loggedItem
 	spending []spending
 	past     map[ident.VolumeID]*[numPass]past
+
+	looseEnds map[ident.VolumeID][]looseEnd // of the whole epoch
 }
 
 // peaks are what sub-blocks of a volume are known by, of one in every step bytes from off on; 0: there is nothing to look for.

@@ -213,6 +213,10 @@ func (w *frameWriter) copy(begin uint8, lit []byte, raw bool, m *match) {
 	if m.op == opInner {
 		w.token(opInner, begin, lit, raw, int64(m.n))
 		w.cols.uvarint(colSources, uint64(m.inner.kind))
+		if m.inner.kind == innerSlice {
+			w.slice(m.inner)
+			return
+		}
 		w.cols.uvarint(colSources, uint64(len(m.inner.content)))
 		if m.inner.kind == innerExtInodes {
 			w.cols.uvarint(colSources, zigzag(m.inner.from.disp-w.lastDisp()))

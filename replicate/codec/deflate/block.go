@@ -103,10 +103,12 @@ func (b *blocks) flush(raw []byte, last bool) {
 	case fixed == best:
 		b.put(typeFixed<<1|head, 3)
 		b.symbols(fixedLit[:], fixedDist[:])
+		b.code(fixedLit[endOfBlock])
 	default:
 		b.put(typeDynamic<<1|head, 3)
 		b.trees(top)
 		b.symbols(b.lit.codes, b.dist.codes)
+		b.code(b.lit.codes[endOfBlock])
 	}
 	b.startBlock()
 	if last {
@@ -151,7 +153,7 @@ func (b *blocks) trees(top int) {
 	b.dist.runs(send)
 }
 
-// symbols writes the content of a block.
+// symbols writes the content of a block, without its end.
 func (b *blocks) symbols(lit, dist []symbolCode) {
 	for _, s := range b.syms {
 		if s.dist == 0 {
@@ -169,5 +171,4 @@ func (b *blocks) symbols(lit, dist []symbolCode) {
 			b.put(uint64(s.dist-1)-uint64(baseDist[d]), uint(n))
 		}
 	}
-	b.code(lit[endOfBlock])
 }

@@ -5,4 +5,8 @@
 // default strategy: hash chains of three bytes, greedy (levels 1 to 3) or lazy (4 to 9) matching, blocks of 16,383
 // symbols, each stored, fixed or dynamic, whichever is shortest. The result is part of the wire format: it must never
 // change. Whoever uses it compares before relying on it; other compressors' streams simply do not compare equal.
+//
+// That is the Compressor, for whole streams. A slice is any stretch of a stream, also of gzip or zip, which find the same matches
+// but end their blocks elsewhere. A Reader takes it apart; a Maker describes it by a recipe and makes it again. The recipe
+// tells what does not follow from the content: where blocks end, headers of blocks that are cut, symbols that the predictor misses.
 package deflate

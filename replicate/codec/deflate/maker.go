@@ -1,0 +1,194 @@
+package deflate
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+)
+
+// Limits of a recipe.
+const (
+	MaxMargin  = 512     // bytes that a slice has before those that are wanted, and after them
+	maxDerived = 1 << 15 // symbols of a block whose header follows from them
+)
+
+var errRecipe = errors.New("the recipe is cut off, or has a number out of range")
+
+// Maker makes slices of deflate streams from their content and a recipe, and finds such recipes. Not safe for concurrent use.
+type Maker struct {
+	predictor predictor
+	blocks    *blocks
+	parts     fields
+	missed    fields
+	run       int // symbols before the next one of missed; negative: there is none
+}
+
+// NewMaker returns a Maker.
+func NewMaker() *Maker { return &Maker{blocks: newBlocks()} }
+
+// fields is what is left of a part of a recipe. After a fault it is empty and yields zeroes.
+type fields struct {
+	b     []byte
+	fault bool
+}
+
+func (f *fields) number(most int) int {
+	v, n := binary.Uvarint(f.b)
+	if n <= 0 || v > uint64(most) {
+		*f = fields{fault: true}
+		return 0
+	}
+	f.b = f.b[n:]
+	return int(v)
+}
+
+func (f *fields) bytes(n int) (b []byte) {
+	if n > len(f.b) {
+		*f = fields{fault: true}
+		return make([]byte, n)
+	}
+	b, f.b = f.b[:n], f.b[n:]
+	return b
+}
+
+// Make returns the n bytes that a recipe makes of content, valid until the Maker is used again. Work and memory are bounded by the
+// lengths of the three, whatever they contain.
+func (m *Maker) Make(recipe, content []byte, n int) ([]byte, error) {
+	defer func() { m.predictor.content, m.parts, m.missed = nil, fields{}, fields{} }()
+	m.parts = fields{b: recipe}
+	f, b := &m.parts, m.blocks
+	first, skip, history := f.number(math.MaxInt8), f.number(MaxMargin), f.number(min(windowSize, len(content)))
+	m.missed = fields{b: f.bytes(f.number(len(recipe)))}
+	level := first & 15
+	if f.fault || level < 1 || level >= len(levels) {
+		return nil, errRecipe
+	}
+	m.nextRun()
+	m.predictor.start(content, history, level)
+	b.start(b.out[:0])
+	b.put(0, uint(first>>4))
+	for i := 0; len(f.b) > 0 && len(b.out) <= skip+n+MaxMargin; i++ {
+		if err := m.part(i == 0); err != nil {
+			return nil, fmt.Errorf("block %d: %w", i, err)
+		}
+	}
+	if b.align(); len(b.out) < skip+n || len(b.out) > skip+n+MaxMargin {
+		return nil, fmt.Errorf("the blocks have %d bytes, want %d", len(b.out), skip+n)
+	}
+	if m.missed.fault || m.run >= 0 || m.predictor.at < len(content) {
+		return nil, errors.New("content or corrections are left after the last block")
+	}
+	return b.out[skip : skip+n], nil
+}
+
+// part writes what the slice has of the next block.
+func (m *Maker) part(first bool) error {
+	f, b := &m.parts, m.blocks
+	left := m.predictor.content[m.predictor.at:]
+	p := part{form: byte(f.number(math.MaxInt8)), bytes: len(left)}
+	if p.form&formRest == 0 {
+		p.bytes = f.number(len(left))
+	}
+	if p.blockType() == typeStored {
+		p.size = f.number(math.MaxUint16)
+	}
+	head := p.form&formNoHead == 0
+	if f.fault || !head && !first || p.blockType() > typeDynamic {
+		return errRecipe
+	}
+	if head {
+		b.put(uint64(p.form&7), 3)
+	}
+	if p.blockType() != typeStored {
+		return m.coded(&p, head)
+	}
+	if b.align(); head {
+		b.put(uint64(p.size)|uint64(p.size^0xffff)<<16, 32)
+	}
+	b.out = append(b.out, left[:p.bytes]...)
+	m.predictor.pass(p.bytes)
+	return nil
+}
+
+// coded is part for a block with Huffman codes.
+func (m *Maker) coded(p *part, head bool) error {
+	if err := m.parse(p.bytes); err != nil {
+		return err
+	}
+	b := m.blocks
+	lit, dist := fixedLit[:], fixedDist[:]
+	switch {
+	case p.blockType() == typeFixed:
+	case p.form&formDerived != 0:
+		if !head || len(b.syms) > maxDerived {
+			return errRecipe
+		}
+		m.derive()
+		lit, dist = b.lit.codes, b.dist.codes
+	default:
+		told := bitReader{in: m.parts.b}
+		c := readCodes(&told)
+		if c == nil || told.overrun() {
+			return errors.New("its header is none")
+		}
+		for i, x := range m.parts.bytes((told.at + 7) >> 3) {
+			if n := min(8, told.at-8*i); head {
+				b.put(uint64(x)&(1<<n-1), uint(n))
+			}
+		}
+		lit, dist = c.lit.codes[:], c.dist.codes[:]
+	}
+	if b.symbols(lit, dist); p.form&formNoEnd == 0 {
+		b.code(lit[endOfBlock])
+	}
+	return nil
+}
+
+// parse begins a block with the symbols of the next n bytes.
+func (m *Maker) parse(n int) error {
+	p := &m.predictor
+	m.blocks.startBlock()
+	for end := p.at + n; p.at < end; {
+		s := p.next()
+		if m.run == 0 {
+			if s = (symbol{uint16(m.missed.number(min(p.at, windowSize))), p.content[p.at]}); s.dist != 0 {
+				s.lit = m.missed.bytes(1)[0]
+			}
+			m.nextRun()
+		} else {
+			m.run--
+		}
+		if p.take(s); p.at > end {
+			return errors.New("a match goes on after its end")
+		}
+		if p.steps < 0 {
+			return fmt.Errorf("the search for matches takes more than %d steps a byte", MaxSteps)
+		}
+		m.add(s)
+	}
+	return nil
+}
+
+func (m *Maker) nextRun() {
+	if m.run = -1; len(m.missed.b) > 0 {
+		m.run = m.missed.number(math.MaxInt32)
+	}
+}
+
+func (m *Maker) add(s symbol) {
+	if s.dist == 0 {
+		m.blocks.literal(s.lit)
+	} else {
+		m.blocks.match(int(s.dist), s.length())
+	}
+}
+
+// derive writes the header that zlib gives the symbols of the block.
+func (m *Maker) derive() {
+	var s sizes
+	b := m.blocks
+	b.lit.build(&s)
+	b.dist.build(&s)
+	b.trees(b.header(&s))
+}

@@ -1,0 +1,190 @@
+package codec
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/codec/deflate"
+)
+
+const (
+	judgeBytes = 128 << 10 // of content, which counts as known or not as a whole
+	judgeSpots = 4
+	creditMax  = 32 << 20  // unknown content that a stream is followed through, after as much that was known
+	debtMax    = 512 << 10 // the same, after none
+	trailMax   = 4 << 20   // bytes: a job reads a trail from its beginning
+
+	looseMax     = 8       // streams of a volume that wait for their next extent, 40 KiB each
+	looseEpochs  = 128     // for so long; a host writes back its cache within half a minute
+	proofMatches = 512     // after which an extent is taken to go on with a stream
+	gapMax       = 4 << 20 // bytes of a stream that an earlier epoch may have brought out of order
+)
+
+// streamStart is a Reader at the beginning of a stream.
+var streamStart = new(deflate.Reader)
+
+// looseEnd is a stream that has been read up to an offset of its volume.
+type looseEnd struct {
+	at     int64
+	from   *deflate.Reader // nobody changes it
+	credit int64           // known content less unknown content, bytes
+	age    int             // epochs
+	tried  int             // ways to go on: at, then the orphans
+}
+
+// feed gives the reader the bytes from at to the end of their leaf block, in a run up to end. Those that are Broken are taken back. So is the
+// last block of a file that still grows: it will be written again.
+func (t *tracer) feed(at, end int64) (int64, deflate.Status) {
+	b, before := t.read(at, int(blockSize-at%blockSize)), t.reader
+	n, s := t.reader.Feed(b)
+	tail := b
+	if at+int64(len(b)) == end {
+		tail = b[max(0, len(b)-2):]
+	}
+	if s == deflate.Broken || s == deflate.Open && len(tail) > 1 && leaf.IsZero(tail) {
+		t.reader = before
+		return at, deflate.Broken
+	}
+	return at + int64(n), s
+}
+
+// follow reads on from e, where the reader is, up to end at most. written: the epoch wrote these bytes. It returns where it stopped, and whether that was
+// because the stream is not worth more.
+func (t *tracer) follow(e looseEnd, end int64, written bool) (at int64, gaveUp bool) {
+	t.taken[e.at] = true
+	open, status := trail{e.at, e.at, e.from}, deflate.Open
+	for at = e.at; status == deflate.Open && at < end && !gaveUp; {
+		if at-open.off >= trailMax {
+			t.leave(open)
+			open = trail{at, at, t.mark()}
+		}
+		from := at
+		var content []byte
+		for status == deflate.Open && at < end && len(content) < judgeBytes && at-from < judgeBytes {
+			at, status = t.feed(at, end)
+			all, history := t.reader.Content()
+			content = all[history:]
+		}
+		if t.judge(&e, max(int64(len(content)), at-from, traceSample), written && t.matcher.knows(content)) {
+			open.end = at
+		}
+		gaveUp = e.credit < -debtMax || e.credit < 0 && t.patience <= 0 || t.spent()
+		t.reader.Cut()
+	}
+	t.leave(open)
+	if status != deflate.Ended && !gaveUp && at > e.at {
+		t.keep(looseEnd{at: at, from: t.mark(), credit: e.credit})
+	}
+	return at, gaveUp
+}
+
+// judge books n bytes of the content of e, and reports whether its trail is to reach over them.
+func (t *tracer) judge(e *looseEnd, n int64, known bool) bool {
+	if t.content -= n; t.content < t.turnUntil {
+		t.turn(traceTurn)
+	}
+	if !known {
+		if e.credit -= n; e.credit < 0 {
+			t.patience -= n
+		}
+		return false
+	}
+	e.credit = min(max(e.credit, 0)+n, creditMax)
+	t.patience, t.looks, t.even = t.patience+n/2, t.looks+n/8, t.even-n
+	return t.even >= 0 || t.enc.pace == Thrifty || t.sensitivityOf(t.change) == Thorough
+}
+
+// mark is a Reader that stays where the tracer's is now. It counts as content, which bounds the memory of all to 32 MiB.
+func (t *tracer) mark() *deflate.Reader {
+	t.content -= traceContent / 1024
+	r := new(deflate.Reader)
+	r.Resume(&t.reader)
+	return r
+}
+
+func (t *tracer) leave(x trail) {
+	if x.end-x.off >= innerMin {
+		t.found = append(t.found, x)
+	}
+}
+
+// keep adds a loose end, if need be instead of the oldest that brought least.
+func (t *tracer) keep(e looseEnd) {
+	t.ends = append(t.ends, e)
+	slices.SortStableFunc(t.ends, func(a, b looseEnd) int { return cmp.Or(a.age-b.age, cmp.Compare(b.credit, a.credit)) })
+	t.ends = t.ends[:min(len(t.ends), looseMax)]
+}
+
+// join goes on with loose ends until none has a way left that was not tried.
+func (t *tracer) join() {
+	t.looks = max(t.looks, traceLooks/4) // whatever the sweep has spent
+	for t.looks > 0 && !t.spent() {
+		i := slices.IndexFunc(t.ends, func(e looseEnd) bool { return e.tried <= len(t.orphans) })
+		if i < 0 {
+			return
+		}
+		next, written, ok := t.nextExtent(&t.ends[i])
+		if !ok {
+			continue
+		}
+		e := t.ends[i]
+		t.ends, e.at = slices.Delete(t.ends, i, i+1), next.off
+		if at, gaveUp := t.follow(e, next.end, written); written && at < next.end {
+			t.sweep(span{at, next.end}, !gaveUp)
+		}
+	}
+}
+
+// nextExtent finds the bytes that go on with e, and leaves the reader at e.
+func (t *tracer) nextExtent(e *looseEnd) (next span, written, ok bool) {
+	t.reader.Resume(e.from)
+	for ; e.tried <= len(t.orphans) && t.looks > 0; e.tried++ {
+		at := e.at
+		if e.tried > 0 {
+			at = t.orphans[e.tried-1]
+		}
+		run, ok := t.runFrom(at)
+		if !ok || t.taken[at] || run.off-at > gapMax {
+			continue
+		}
+		if next, written = (span{at, run.end}), run.off <= at; !written {
+			next.end = run.off
+		}
+		if t.goesOn(next, written && at == e.at) {
+			return next, written, true
+		}
+	}
+	return span{}, false, false
+}
+
+// goesOn reports whether s goes on with the reader's stream; likely is the answer where nothing tells. The reader stays where it is.
+func (t *tracer) goesOn(s span, likely bool) bool {
+	before := t.reader
+	defer func() { t.reader = before }()
+	for at, status := s.off, deflate.Open; at < min(s.end, s.off+judgeBytes); {
+		t.looks -= blockSize
+		if at, status = t.feed(at, s.end); status != deflate.Open {
+			return status == deflate.Ended
+		}
+		if t.reader.Matches()-before.Matches() >= proofMatches {
+			return true
+		}
+	}
+	return likely
+}
+
+// knows reports whether the index finds any of a few spots of content.
+func (m *matcher) knows(content []byte) bool {
+	w, spot := &window{new: content}, min((fastLearned+1)*m.index.sub, anchorStep)
+	for a := 0; a+minNew <= len(content); a += max(spot, len(content)/judgeSpots) {
+		b := min(a+spot, len(content))
+		m.anchors.search(content[a:b], a, m.index.sub)
+		for _, x := range m.anchors.list {
+			if m.lookup(w, x, a, b).n >= min(minSubBlock, b-a) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,193 @@
+package codec
+
+import (
+	"slices"
+	"sort"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/weirstor/weir/classify/engine"
+	"github.com/weirstor/weir/replicate/codec/deflate"
+)
+
+const (
+	sliceContent = MaxInnerBytes - MaxInnerRatio*blockSize // after so much a slice ends
+	sliceChunk   = 2 << 20                                 // what the streams of a chunk may put into the columns, bytes: a frame must fit a pack
+	sliceToken   = 16                                      // what a token puts there, about at most
+	sliceWork    = 16                                      // a byte of content takes as long as so many bytes of other chunks
+)
+
+var makers = newKept(deflate.NewMaker)
+
+// slice is a stretch of a deflate stream that travels as its content and a recipe.
+type slice struct {
+	recipe   []byte
+	size     int    // of the content
+	literals []byte // of the content, one after the other: all of it could be 64 MiB a chunk
+}
+
+// slicer reads along the trails of a job.
+type slicer struct {
+	reader deflate.Reader
+	trail  *trail // that the reader is on; nil: none
+	at     int64  // up to where it has read
+	level  int    // of the last slice
+	room   int    // that the chunk has left, bytes
+
+	found []match
+}
+
+// slices lays the slices of deflate streams over the matches of the chunk [a, b) of w, where they are cheaper.
+func (j *job) slices(i int, w *window, a, b int, matches []match) []match {
+	s, trails := &j.slicer, j.trails[i]
+	lo, hi := w.off+int64(a), w.off+int64(b)
+	k := sort.Search(len(trails), func(k int) bool { return trails[k].end > lo })
+	if k == len(trails) || trails[k].off >= hi {
+		return matches
+	}
+	s.found, s.room = s.found[:0], sliceChunk
+	for _, m := range matches {
+		if m.op == opInner {
+			s.room -= costOf(m.inner.matches, 0, len(m.inner.content))
+		}
+	}
+	for ; k < len(trails) && trails[k].off < hi; k++ {
+		t := &trails[k]
+		from, to := int(max(lo, t.off)-w.off), int(min(hi, t.end)-w.off)
+		if costOf(matches, from, to) < max(innerMin, (to-from)/16) { // a copy of a file that is known as it is
+			continue
+		}
+		s.seek(&j.changes[i], t, w.off+int64(from))
+		for from < to && s.trail != nil {
+			end := from + s.read(w.new[from:to])
+			j.slice(w, from, end-s.reader.Pending(), matches)
+			from = end
+		}
+	}
+	return overlay(matches, s.found)
+}
+
+// seek brings the reader to an offset of t, or leaves it on no trail.
+func (s *slicer) seek(c *VolumeChange, t *trail, off int64) {
+	if s.trail != t {
+		s.reader.Resume(t.from)
+		s.trail, s.at = t, t.off
+	}
+	for buf := make([]byte, min(off-s.at, lookBytes)); s.at < off && s.trail != nil; {
+		if b := buf[:min(off-s.at, lookBytes)]; readView(c.New, b, c.Volume, s.at) == nil {
+			s.read(b)
+		} else {
+			s.trail = nil
+		}
+	}
+}
+
+// read begins a slice with b, and returns how much of b it takes.
+func (s *slicer) read(b []byte) (n int) {
+	s.reader.Cut()
+	for n < len(b) && s.trail != nil {
+		used, status := s.reader.Feed(b[n:min(len(b), n+blockSize)])
+		if n += used; status != deflate.Open {
+			s.trail = nil
+		}
+		if content, _ := s.reader.Content(); len(content) >= sliceContent {
+			break
+		}
+	}
+	s.at += int64(n)
+	return n
+}
+
+// slice adds the reader's slice, which is [a, b) of w, to those found if it saves a quarter of what the matches leave.
+func (j *job) slice(w *window, a, b int, matches []match) {
+	s, m := &j.slicer, j.unpacker.matcher
+	content, _ := s.reader.Content()
+	if b-a < innerMin || len(content) > min(MaxInnerBytes, MaxInnerRatio*(b-a)) {
+		return
+	}
+	v := &window{volume: w.volume, off: w.off + int64(a), new: content}
+	m.begin(v, 0, j.matcher.stream+int64(a))
+	m.search(v, 0, len(content))
+	literals, tokens := literalsOf(nil, tokenCost, content, 0, m.out)
+	most, packed := costOf(matches, a, b)*3/4-int(tokens), len(literals)
+	if packed > most/2 {
+		j.scratch = appendZstd(j.scratch[:0], literals, engine.SqueezeLow)
+		packed = len(j.scratch)
+	}
+	room := s.room - len(literals) - sliceToken*(1+len(m.out))
+	if packed >= most || room < 0 {
+		return
+	}
+	j.turnBytes += sliceWork * int64(len(content))
+	maker := makers.get()
+	defer makers.put(maker)
+	var recipe []byte
+	if recipe, s.level = maker.Describe(&s.reader, w.new[a:b], s.level); recipe == nil || len(recipe) > min(most-packed, room) {
+		return
+	}
+	s.room = room - len(recipe)
+	j.verify.proven[proofOf(recipe, content, b-a)] = j.matcher.stream + int64(a)
+	z := &inner{kind: innerSlice, matches: slices.Clone(m.out), slice: &slice{recipe, len(content), literals}}
+	s.found = append(s.found, match{at: a, n: b - a, op: opInner, inner: z})
+}
+
+// proof names all that Maker.Make is given. The decoder that checks a frame does not call it a second time with the same.
+type proof struct {
+	recipe, content xxh3.Uint128
+	n               int
+}
+
+func proofOf(recipe, content []byte, n int) proof {
+	return proof{xxh3.Hash128(recipe), xxh3.Hash128(content), n}
+}
+
+// slice writes what follows the kind of a slice.
+func (w *frameWriter) slice(z *inner) {
+	s := z.slice
+	w.cols.uvarint(colSources, uint64(s.size))
+	w.cols.uvarint(colSources, uint64(len(s.recipe)))
+	w.cols[colSources] = append(w.cols[colSources], s.recipe...)
+	stable, literals, at := w.stable, s.literals, 0
+	w.rest, w.stable = classInner, false
+	for i := range z.matches {
+		m := &z.matches[i]
+		w.literal(classInner, literals[:m.at-at], m)
+		literals, at = literals[m.at-at:], m.at+m.n
+	}
+	w.literal(classInner, literals, nil)
+	w.rest, w.stable = classSame, stable
+}
+
+// slice decodes what follows the kind and the size of a slice, as deflated does.
+func (d *decoder) slice(out []byte, size uint64, off, stream int64) (used uint64, err error) {
+	n, err := d.frame.uvarint(colSources)
+	if err != nil {
+		return 0, err
+	}
+	if room := uint64(len(out)); room < innerMin || n > room || size > min(MaxInnerBytes, MaxInnerRatio*room) {
+		return 0, corrupt("slice of %d bytes with %d of content and a recipe of %d", room, size, n)
+	}
+	var recipe []byte
+	if recipe, d.frame.cols[colSources], err = take(d.frame.cols[colSources], n); err != nil {
+		return 0, err
+	}
+	if used, err = d.innerTokens(int(size), off, stream); err != nil {
+		return 0, err
+	}
+	if len(d.proven) > 0 {
+		if at, ok := d.proven[proofOf(recipe, d.inner.content, len(out))]; ok {
+			return used, d.made.ReadAt(out, at)
+		}
+	}
+	maker := makers.get()
+	defer makers.put(maker)
+	b, err := maker.Make(recipe, d.inner.content, len(out))
+	switch {
+	case err == nil:
+		copy(out, b)
+		return used, nil
+	case len(d.sources) > 0:
+		return 0, d.sourceMismatch()
+	}
+	return 0, corrupt("slice of %d bytes: %v", len(out), err)
+}
