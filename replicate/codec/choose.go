@@ -212,7 +212,7 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 		return to, j.grown(int64((to - from) * blockSize))
 	}
 	a, b := j.bounds(i, w, from, to)
-	inodes := j.hasInodes(i, w, from, to)
+	inodes := j.fs.hasInodes(i, w, from, to)
 	if inodes {
 		a, b = widen(w, a, b, int(min(int64(to*blockSize), j.changes[i].Size-w.off)))
 	}
@@ -238,12 +238,12 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 		}
 	}
 	if inodes {
-		matches = j.inodes(i, w, a, b, matches)
+		matches = j.fs.inodes(i, w, a, b, matches)
 	}
 	if pass == passMeta {
-		matches = j.extInodes(i, w, a, b, j.logItems(i, w, a, b, matches))
+		matches = j.fs.extInodes(i, w, a, b, j.fs.logItems(i, w, a, b, matches))
 	}
-	j.noteLog(i, w, from, to)
+	j.fs.noteLog(i, w, from, to)
 	j.pastOf(j.changes[i].Volume)[pass].remember(level, b-a, matches)
 	if pass == passData && j.looksDeep(&j.changes[i]) {
 		matches = j.slices(i, w, a, b, j.rows.cover(w, a, b, matches))

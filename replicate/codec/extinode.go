@@ -49,15 +49,15 @@ func turnSums(b, before []byte) {
 }
 
 // writesSums reports whether inodes of a volume may travel without checksums.
-func (j *job) writesSums(c *VolumeChange) bool {
-	return j.enc.frameType >= extInodeFrameType && c.Old != nil && strings.Contains(c.Map.FileSystem(), "ext4")
+func (fm *fsMatcher) writesSums(c *VolumeChange) bool {
+	return fm.frameType >= extInodeFrameType && c.Old != nil && strings.Contains(c.Map.FileSystem(), "ext4")
 }
 
 // extInodes replaces, in the matches that cover the chunk [a, b) of w, those of inodes of ext4 of which only the rest is new by streams
 // that leave the checksums out.
-func (j *job) extInodes(i int, w *window, a, b int, matches []match) []match {
-	c := &j.changes[i]
-	if !j.writesSums(c) {
+func (fm *fsMatcher) extInodes(i int, w *window, a, b int, matches []match) []match {
+	c := &fm.changes[i]
+	if !fm.writesSums(c) {
 		return matches
 	}
 	var out []match

@@ -14,7 +14,6 @@ const (
 	mediumRunMax  = 64 << 10 // a longer contiguous run, over several blocks, is LargeData
 	mediumDensity = 4        // a run is contiguous when at most one byte in so many is unchanged
 	edgeSlack     = 16       // bytes at the edge of a block that may be equal by chance within a run
-	chunkMax      = 1 << 20  // bytes of a data chunk
 )
 
 // block is what became of one leaf block of a window.

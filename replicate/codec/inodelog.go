@@ -107,13 +107,13 @@ func (e *Encoder) learnLog() {
 }
 
 // readsInodes reports whether the inodes of a volume may travel as its log has them.
-func (j *job) readsInodes(c *VolumeChange) bool {
-	return j.enc.frameType >= inodeFrameType && c.Old != nil && strings.Contains(c.Map.FileSystem(), "xfs")
+func (fm *fsMatcher) readsInodes(c *VolumeChange) bool {
+	return fm.frameType >= inodeFrameType && c.Old != nil && strings.Contains(c.Map.FileSystem(), "xfs")
 }
 
 // hasInodes reports whether there are inodes of XFS in the blocks [from, to) of w.
-func (j *job) hasInodes(i int, w *window, from, to int) bool {
-	if !j.readsInodes(&j.changes[i]) {
+func (fm *fsMatcher) hasInodes(i int, w *window, from, to int) bool {
+	if !fm.readsInodes(&fm.changes[i]) {
 		return false
 	}
 	for k := from; k < to; k++ {
@@ -126,21 +126,21 @@ func (j *job) hasInodes(i int, w *window, from, to int) bool {
 
 // inodeLogOf returns what is known of the log of a volume. The whole log is read once, what each epoch writes to it is known
 // when the epoch is accepted.
-func (j *job) inodeLogOf(i int) *inodeLog {
-	c := &j.changes[i]
-	j.enc.inodeLogs.reading.Lock()
-	defer j.enc.inodeLogs.reading.Unlock()
-	l := j.enc.inodeLogs.of[c.Volume]
+func (fm *fsMatcher) inodeLogOf(i int) *inodeLog {
+	c := &fm.changes[i]
+	fm.logs.reading.Lock()
+	defer fm.logs.reading.Unlock()
+	l := fm.logs.of[c.Volume]
 	if l == nil {
 		l = &inodeLog{at: map[uint64]logItem{}, pieces: map[uint64]int64{}, base: -1}
-		j.enc.inodeLogs.of[c.Volume] = l
-		j.readLog(c, l)
+		fm.logs.of[c.Volume] = l
+		fm.readLog(c, l)
 	}
 	return l
 }
 
 // readLog reads the log as it was at the previous point. What can not be read is not known.
-func (j *job) readLog(c *VolumeChange, l *inodeLog) {
+func (fm *fsMatcher) readLog(c *VolumeChange, l *inodeLog) {
 	var buf []byte
 	left := int64(inodeLogRead)
 	super := superblocks{left: superblocksRead}
@@ -166,8 +166,8 @@ func (j *job) readLog(c *VolumeChange, l *inodeLog) {
 			}
 			p := buf[:min(scanPiece, end-at)]
 			if readView(c.Old, p, c.Volume, at) == nil {
-				eachItem(p, at, func(x logItem) { j.enc.inodeLogs.add(l, x) })
-				eachRun(p, at, func(x logRun) { j.enc.inodeLogs.addRun(l, x) })
+				eachItem(p, at, func(x logItem) { fm.logs.add(l, x) })
+				eachRun(p, at, func(x logRun) { fm.logs.addRun(l, x) })
 			}
 			if int64(len(p)) <= inodeCore {
 				break
@@ -179,20 +179,20 @@ func (j *job) readLog(c *VolumeChange, l *inodeLog) {
 }
 
 // noteLog notes the cores in blocks [from, to) of w, if they are of a log, for Accept.
-func (j *job) noteLog(i int, w *window, from, to int) {
-	c := &j.changes[i]
-	if kind, _ := c.Map.RegionAt(w.off + int64(from*blockSize)); kind != classify.Journal || !j.readsInodes(c) {
+func (fm *fsMatcher) noteLog(i int, w *window, from, to int) {
+	c := &fm.changes[i]
+	if kind, _ := c.Map.RegionAt(w.off + int64(from*blockSize)); kind != classify.Journal || !fm.readsInodes(c) {
 		return
 	}
 	lo := max(0, from*blockSize-blockSize)
 	eachItem(w.new[lo:to*blockSize], w.off+int64(lo), func(x logItem) {
-		if len(j.lesson.logged) < inodeLogMax {
-			j.lesson.logged = append(j.lesson.logged, loggedItem{volume: c.Volume, logItem: x})
+		if len(fm.logged) < inodeLogMax {
+			fm.logged = append(fm.logged, loggedItem{volume: c.Volume, logItem: x})
 		}
 	})
 	eachRun(w.new[lo:to*blockSize], w.off+int64(lo), func(x logRun) {
-		if len(j.lesson.logged) < inodeLogMax {
-			j.lesson.logged = append(j.lesson.logged, loggedItem{volume: c.Volume, logRun: x})
+		if len(fm.logged) < inodeLogMax {
+			fm.logged = append(fm.logged, loggedItem{volume: c.Volume, logRun: x})
 		}
 	})
 }

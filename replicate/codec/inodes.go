@@ -22,13 +22,13 @@ func widen(w *window, a, b, limit int) (int, int) {
 
 // inodes replaces, in the matches that cover the chunk [a, b) of w, those of inodes that the log has by streams of cores as
 // the log has them.
-func (j *job) inodes(i int, w *window, a, b int, matches []match) []match {
-	l := j.inodeLogOf(i)
+func (fm *fsMatcher) inodes(i int, w *window, a, b int, matches []match) []match {
+	l := fm.inodeLogOf(i)
 	var out []match
 	for p := (a + inodeBytes - 1) &^ (inodeBytes - 1); p+inodeBytes <= b; {
 		z := &inner{kind: innerInodes}
 		first := p
-		for p+inodeBytes <= b && j.inode(i, w, p, l, z, first) {
+		for p+inodeBytes <= b && fm.inode(i, w, p, l, z, first) {
 			p += inodeBytes
 		}
 		if p > first {
@@ -43,7 +43,7 @@ func (j *job) inodes(i int, w *window, a, b int, matches []match) []match {
 }
 
 // inode adds the inode at p of w to the stream z, which begins at first, if it has changed and the log has it.
-func (j *job) inode(i int, w *window, p int, l *inodeLog, z *inner, first int) bool {
+func (fm *fsMatcher) inode(i int, w *window, p int, l *inodeLog, z *inner, first int) bool {
 	var content [inodeBytes]byte
 	if w.old != nil && bytes.Equal(w.old[p:p+inodeBytes], w.new[p:p+inodeBytes]) || !logged(content[:], w.new[p:]) {
 		return false
@@ -53,7 +53,7 @@ func (j *job) inode(i int, w *window, p int, l *inodeLog, z *inner, first int) b
 		return false
 	}
 	var source [inodeCore + opHeader + inodeBytes - inodeCore]byte
-	c := &j.changes[i]
+	c := &fm.changes[i]
 	if readView(c.Old, source[:], c.Volume, x.addr) != nil {
 		return false
 	}

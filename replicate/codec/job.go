@@ -82,6 +82,7 @@ type job struct {
 	deflated int64 // bytes that went through the compressor
 	seen     int64 // host bytes of the windows that are done
 	gone     int64 // host bytes that are done
+	fs       fsMatcher
 	zeroes   zeroRun
 	hole     hole
 	notices  []notice // by index of changes
@@ -98,6 +99,7 @@ func (j *job) begin() {
 	j.notices = make([]notice, len(j.changes))
 	j.lesson.past = make(map[ident.VolumeID]*[numPass]past)
 	j.sensitivity, j.reach = e.opt.Sensitivity, windowBytes
+	j.fs = fsMatcher{changes: j.changes, frameType: e.frameType, logs: &e.inodeLogs}
 	j.frame.startEpoch()
 	for _, v := range j.named {
 		j.frame.number(v)
@@ -188,6 +190,7 @@ func (j *job) run(ctx context.Context) error {
 			return fmt.Errorf("encoding volume %s: %w", j.changes[s.change].Volume, err)
 		}
 	}
+	j.lesson.logged = j.fs.logged
 	for i, n := range j.notices {
 		if n.blocks > 0 {
 			j.frame.notice(j.changes[i].Volume, n.off, n.end-n.off, n.blocks)

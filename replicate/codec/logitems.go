@@ -14,22 +14,22 @@ const (
 
 // logItems replaces, in the matches that cover the chunk [a, b) of w, a piece of a log of XFS, those of what the log had before by
 // copies from there, and those of what it did not by copies from the location of that.
-func (j *job) logItems(i int, w *window, a, b int, matches []match) []match {
-	c := &j.changes[i]
-	if kind, _ := c.Map.RegionAt(w.off + int64(a)); kind != classify.Journal || !j.readsInodes(c) {
+func (fm *fsMatcher) logItems(i int, w *window, a, b int, matches []match) []match {
+	c := &fm.changes[i]
+	if kind, _ := c.Map.RegionAt(w.off + int64(a)); kind != classify.Journal || !fm.readsInodes(c) {
 		return matches
 	}
 	first := (a + 3) &^ 3
 	if first > b {
 		return matches
 	}
-	l := j.inodeLogOf(i)
+	l := fm.inodeLogOf(i)
 	over := covering{done: a}
 	var last logItem
 	item := func(end int) {
 		if last.addr > 0 {
 			from, to := max(over.done, int(last.addr)-itemBefore), min(end, b, int(last.addr)+inodeCore+itemAfter)
-			over.add(from, to, j.logItem(c, w, l, last, from, to))
+			over.add(from, to, fm.logItem(c, w, l, last, from, to))
 		}
 	}
 	eachItem(w.new[first:b], int64(first), func(x logItem) {
@@ -39,7 +39,7 @@ func (j *job) logItems(i int, w *window, a, b int, matches []match) []match {
 	item(b)
 	matches = over.over(matches)
 	over = covering{done: a}
-	eachRun(w.new[first:b], int64(first), func(x logRun) { j.logRun(c, w, l, x, &over) })
+	eachRun(w.new[first:b], int64(first), func(x logRun) { fm.logRun(c, w, l, x, &over) })
 	return over.over(matches)
 }
 
@@ -67,7 +67,7 @@ func (o *covering) over(matches []match) []match {
 
 // logItem is what the log had of the item x, whose core is at x.addr of w, from which [from, to) is to be covered; nil if that is
 // not enough.
-func (j *job) logItem(c *VolumeChange, w *window, l *inodeLog, x logItem, from, to int) []match {
+func (fm *fsMatcher) logItem(c *VolumeChange, w *window, l *inodeLog, x logItem, from, to int) []match {
 	before, ok := l.at[x.inode]
 	disp := before.addr - (w.off + x.addr)
 	if !ok || to-from < itemCopyMin || w.off+int64(from)+disp < 0 {

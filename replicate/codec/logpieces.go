@@ -98,7 +98,7 @@ func eachRunOf(words []byte, sectors, runs int, f func(first, n int) bool) {
 }
 
 // logRun adds what is known of the pieces x of w to what covers the chunk.
-func (j *job) logRun(c *VolumeChange, w *window, l *inodeLog, x logRun, over *covering) {
+func (fm *fsMatcher) logRun(c *VolumeChange, w *window, l *inodeLog, x logRun, over *covering) {
 	var source [pieceBytes]byte
 	for i := range x.n {
 		from := int(x.at) + i*pieceBytes

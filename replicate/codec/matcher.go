@@ -8,7 +8,6 @@ import (
 
 // What a copy must save to be worth its token, bytes.
 const (
-	minSelf     = 8        // copy from the same address
 	minZeroRun  = 32       // zeroes within a chunk
 	minRecent   = 8        // copy from a recent origin
 	minNew      = 40       // copy from a new origin, as a whole
