@@ -35,7 +35,7 @@ func ParseAddress(s string) (Address, error) {
 	case u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
 		return a, fmt.Errorf("%w: %q, want http://HOST:PORT/BUCKET or https://HOST/BUCKET", ErrAddress, s)
 	case u.RawQuery != "" || u.Fragment != "":
-		return a, fmt.Errorf("%w: %s://%s%s has something behind it", ErrAddress, u.Scheme, u.Host, u.Path)
+		return a, fmt.Errorf("%w: %s://%s%s has something after it", ErrAddress, u.Scheme, u.Host, u.Path)
 	case !bucketName.MatchString(name):
 		return a, fmt.Errorf("%w: %q is not the name of a bucket: 3 to 63 of a-z, 0-9, dot and dash", ErrAddress, name)
 	}

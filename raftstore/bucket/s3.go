@@ -100,7 +100,7 @@ func transport(opt S3Options) (*http.Transport, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("certificates for the S3 server: %s holds none", opt.CAFile)
+		return nil, fmt.Errorf("certificates for the S3 server: %s contains none", opt.CAFile)
 	}
 	t.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}
 	return t, nil

@@ -99,7 +99,7 @@ func TestMapDamage(t *testing.T) {
 	}
 }
 
-// TestSpecification has docs/format-clone.md against the code.
+// TestSpecification compares docs/format-clone.md with the code.
 func TestSpecification(t *testing.T) {
 	b, err := os.ReadFile("../../docs/format-clone.md")
 	if err != nil {

@@ -62,7 +62,7 @@ type Set struct {
 	opt    Options
 	cancel context.CancelFunc
 	joined chan struct{}
-	wake   chan struct{} // has one: pins may be out of order
+	wake   chan struct{} // buffers one: pins may be out of order
 
 	changes sync.Mutex // one Create or Delete, or look at the pins, at a time
 

@@ -151,7 +151,7 @@ func TestSeveralClones(t *testing.T) {
 				t.Errorf("%s has other content after a restart", d.Name())
 			}
 			if own := d.OwnBytes(); (own == BlockBytes) == c.Spec().ReadOnly {
-				t.Errorf("%s holds %d bytes itself", d.Name(), own)
+				t.Errorf("%s contains %d bytes itself", d.Name(), own)
 			}
 		}
 	}

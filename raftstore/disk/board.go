@@ -36,7 +36,7 @@ func (b *board) set(f func(s *Status)) {
 func (b *board) silence() error {
 	since := b.asked.Load()
 	if waits := time.Since(time.Unix(0, since)); since != 0 && waits > answerMax {
-		return fmt.Errorf("%w for %v: what it was asked may still be done", ErrSilent, waits.Round(time.Second))
+		return fmt.Errorf("disk does not answer for %v: what it was asked may still be done", waits.Round(time.Second))
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrGone says that the node does not store a point any more.
-var ErrGone = errors.New("point is not held any more")
+var ErrGone = errors.New("point is not stored any more")
 
 // Content is a volume at one point. Safe for concurrent use.
 type Content interface {

@@ -103,7 +103,7 @@ func (d *Disk) apply(ctx context.Context, v Volume, to Content) error {
 	from, err := d.shown(v)
 	if errors.Is(err, ErrGone) {
 		if d.spec.Policy == Refuse {
-			return fmt.Errorf("%w: point %v, which it shows, is not held any more, so its content can not be checked; "+
+			return fmt.Errorf("%w: point %v, which it shows, is not stored any more, so its content can not be checked; "+
 				"policy resync or overwrite brings it on", ErrConflict, d.side.From.Point)
 		}
 		return d.resync(ctx, v, to)
@@ -212,7 +212,7 @@ func (d *Disk) redo(ctx context.Context, v Volume, newest Content) error {
 	from, err := d.shown(v)
 	if errors.Is(err, ErrGone) || !d.side.From.Known {
 		if d.spec.Policy == Refuse {
-			return fmt.Errorf("%w: it was left between points %v and %v, which are not held any more; policy resync or "+
+			return fmt.Errorf("%w: it was left between points %v and %v, which are not stored any more; policy resync or "+
 				"overwrite brings it on", ErrConflict, d.side.From.Point, d.side.To.Point)
 		}
 		return d.resync(ctx, v, newest)

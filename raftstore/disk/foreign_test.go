@@ -64,7 +64,7 @@ func (r *realDisk) shows(m *moment) {
 	}
 }
 
-// scribble writes a block of the file after the disk's back.
+// scribble writes a block of the file without the disk's knowing.
 func (r *realDisk) scribble(block int64) {
 	r.t.Helper()
 	f, err := os.OpenFile(r.spec.Place, os.O_RDWR, 0)

@@ -18,7 +18,7 @@ import (
 // stuck is a device that takes reads and answers none until the gate opens, as an NBD server does that hangs or whose storage does.
 type stuck struct {
 	target.Device
-	asked chan struct{} // has one
+	asked chan struct{} // buffers one
 	gate  chan struct{}
 }
 

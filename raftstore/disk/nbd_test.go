@@ -108,7 +108,7 @@ func TestQcow2(t *testing.T) {
 	}
 }
 
-// TestExportTooSmall expects a clear error for an export that can not have the volume.
+// TestExportTooSmall expects a clear error for an export that is too small for the volume.
 func TestExportTooSmall(t *testing.T) {
 	needTools(t, "qemu-nbd")
 	h := newHistory(21)

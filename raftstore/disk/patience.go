@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"errors"
 	"sync/atomic"
 	"time"
 
@@ -11,9 +10,6 @@ import (
 // answerMax is how long a disk may take to answer before it is said to have failed. Nothing is given up by that: what was sent to
 // it may still be written, so that nothing else may be sent meanwhile.
 const answerMax = 30 * time.Second
-
-// ErrSilent says that a disk takes what it is asked and does not answer.
-var ErrSilent = errors.New("disk does not answer")
 
 // patient is the Backing of a disk, and knows since when it has not answered.
 type patient struct {

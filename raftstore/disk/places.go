@@ -51,7 +51,7 @@ func ParsePlaces(list []string) (Places, error) {
 // CheckName returns ErrPlace for a new place that would not stay one line in lists and in the environment of hooks.
 func CheckName(place string) error {
 	if strings.ContainsFunc(place, unicode.IsControl) {
-		return fmt.Errorf("%w: %q holds a line end or another control character", ErrPlace, place)
+		return fmt.Errorf("%w: %q contains a line end or another control character", ErrPlace, place)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func (p Places) Allow(s Spec) error {
 
 // AllowPath returns ErrPlace when there is a list, and a file or device is not on it.
 func (p Places) AllowPath(path string) error {
-	if len(p.listed) == 0 || filepath.IsAbs(path) && filepath.Clean(path) == path && p.hold(path) {
+	if len(p.listed) == 0 || filepath.IsAbs(path) && filepath.Clean(path) == path && p.contain(path) {
 		return nil
 	}
 	return p.refuse(path)
@@ -93,8 +93,8 @@ func (p Places) refuse(place string) error {
 		ErrPlace, place, strings.Join(p.listed, ", "))
 }
 
-// have looks at both the name, beside which sidecars are written, and at what it links to.
-func (p Places) hold(path string) bool {
+// contain looks at both the name, beside which sidecars are written, and at what it links to.
+func (p Places) contain(path string) bool {
 	name := inRealFolder(path)
 	if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
 		return p.cover(name)

@@ -121,8 +121,8 @@ func TestAwaitedDiskGoesFirst(t *testing.T) {
 	})
 }
 
-// TestNoDiskStarves: beside urgent work that does not end, a large change has a fifth of the time; work that stands still has
-// nobody up.
+// TestNoDiskStarves: beside urgent work that does not end, a large change has a fifth of the time; work that stands still delays
+// nobody.
 func TestNoDiskStarves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &race{t: t, order: &Precedence{}}

@@ -49,7 +49,7 @@ func (r runs) union(o runs) runs {
 }
 
 // before returns the runs that begin before a block, and those that end after it; one that does both is in both.
-func (r runs) before(block uint64) (before, behind runs) {
+func (r runs) before(block uint64) (before, after runs) {
 	n := 0
 	for n < len(r) && r[n].First < block {
 		n++

@@ -163,7 +163,7 @@ func (s *sidecar) parseBlocks(b []byte) error {
 		}
 		count, j := binary.Uvarint(b[k:])
 		if j <= 0 || count == 0 || count > 1<<52 || last+gap+count > 1<<52 || (gap == 0 && last > 0) {
-			return fmt.Errorf("%w: run of %d blocks %d behind %d", ErrSidecar, count, gap, last)
+			return fmt.Errorf("%w: run of %d blocks %d after %d", ErrSidecar, count, gap, last)
 		}
 		s.Blocks = append(s.Blocks, leaf.Run{First: last + gap, Count: count})
 		last += gap + count

@@ -36,7 +36,7 @@ const bookKeyBytes = 20
 // bookBatchBytes is how much is added at a time.
 const bookBatchBytes = 1 << 20
 
-// OpenBook opens an empty book in dir, of which it removes whatever is there. It leaves reserve bytes of the disk free. ErrFull: the
+// OpenBook opens an empty book in dir, of which it removes whatever is there. It leaves reserve bytes of the disk free. storepack.ErrFull: the
 // disk has no room.
 func OpenBook(fs vfs.FS, dir string, reserve int64, log *slog.Logger) (*Book, error) {
 	if err := fs.RemoveAll(dir); err != nil {
@@ -64,21 +64,21 @@ func (b *Book) Lost() bool { return b.room.Frozen() }
 
 func (b *Book) lost() error {
 	if b.Lost() {
-		return fmt.Errorf("book of objects: %w", ErrFull)
+		return fmt.Errorf("book of objects: %w", storepack.ErrFull)
 	}
 	return nil
 }
 
-// space returns ErrFull when the disk has less than the reserve left. A file system that can not tell says so when it is full.
+// space returns storepack.ErrFull when the disk has less than the reserve left. A file system that can not tell says so when it is full.
 func (b *Book) space() error {
 	u, err := b.fs.GetDiskUsage(b.fs.PathDir(b.dir))
 	if err != nil || u.TotalBytes == 0 || int64(min(u.AvailBytes, 1<<62)) >= b.reserve {
 		return b.lost()
 	}
-	return fmt.Errorf("book of objects: %w: %d bytes are free, %d are to be left", ErrFull, u.AvailBytes, b.reserve)
+	return fmt.Errorf("book of objects: %w: %d bytes are free, %d are to be left", storepack.ErrFull, u.AvailBytes, b.reserve)
 }
 
-// Add adds the blocks with content that the catalogue of an object names. ErrFull: the disk has no room.
+// Add adds the blocks with content that the catalogue of an object names. storepack.ErrFull: the disk has no room.
 func (b *Book) Add(no uint32, c *storepack.Catalogue) error {
 	if err := b.closeIter(); err != nil {
 		return err
@@ -143,7 +143,7 @@ func (b *Book) flush() error {
 }
 
 // Find looks for the blocks of a slot that have the leaves in want; a leaf of 0 is not looked for. Of several objects with a block
-// the one agreed on last counts, as far as usable says so of its number. What was not found is zero. ErrFull: the book is lost.
+// the one agreed on last counts, as far as usable says so of its number. What was not found is zero. storepack.ErrFull: the book is lost.
 func (b *Book) Find(v ident.VolumeID, slot uint64, want *[SlotBlocks]leaf.Leaf, usable func(no uint32) bool) (Slot, error) {
 	out, err := b.find(v, slot, want, usable)
 	return out, errors.Join(err, b.lost())

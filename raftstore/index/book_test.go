@@ -111,7 +111,7 @@ func TestBookOnFullDisk(t *testing.T) {
 		if err == nil {
 			err = fillBook(b, volume)
 		}
-		if !errors.Is(err, ErrFull) || b != nil && !b.Lost() {
+		if !errors.Is(err, storepack.ErrFull) || b != nil && !b.Lost() {
 			t.Errorf("room for %d operations: %v", left, err)
 		}
 		if b != nil {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/packs/durable"
-	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
 // FormatVersion is the newest version that this build reads. An index has version 1 until a frame of storepack.TypeLoose is to be
@@ -25,7 +24,6 @@ const FormatVersion = 2
 var (
 	ErrNoPoint = errors.New("point is not in the snapshot index")
 	ErrVersion = errors.New("snapshot index is of an unsupported version")
-	ErrFull    = storepack.ErrFull
 )
 
 // Options configure a DB. The zero value is usable.
@@ -51,7 +49,7 @@ type DB struct {
 	logger *slog.Logger
 }
 
-// Open opens the index in dir, which it creates if absent. ErrFull: the disk has no room for what opening writes.
+// Open opens the index in dir, which it creates if absent. storepack.ErrFull: the disk has no room for what opening writes.
 func Open(dir string, opt Options) (*DB, error) {
 	if opt.CacheBytes <= 0 {
 		opt.CacheBytes = 32 << 20

@@ -3,6 +3,7 @@ package index
 import (
 	"fmt"
 
+	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/room"
 )
 
@@ -25,7 +26,7 @@ func (d *DB) openRoom(dir string, opt Options) error {
 	if err != nil || u.TotalBytes == 0 || u.AvailBytes >= openBytes {
 		return nil // a file system that can not tell says so later
 	}
-	return fmt.Errorf("snapshot index: %w: %d bytes are free in %s, %d are needed", ErrFull, u.AvailBytes, parent, int64(openBytes))
+	return fmt.Errorf("snapshot index: %w: %d bytes are free in %s, %d are needed", storepack.ErrFull, u.AvailBytes, parent, int64(openBytes))
 }
 
 // told is told of a disk that runs full, and of its recovery.
@@ -37,11 +38,11 @@ func (d *DB) told(full bool) {
 	d.logger.Info("snapshot index: the disk has room again")
 }
 
-// Full returns ErrFull while the disk has no room for new points. What is there can be read, and forgotten. It looks for
+// Full returns storepack.ErrFull while the disk has no room for new points. What is there can be read, and forgotten. It looks for
 // room itself: an index that was full goes on by being asked.
 func (d *DB) Full() error {
 	if err := d.fs.Check(); err != nil {
-		return fmt.Errorf("snapshot index: %w: %w", ErrFull, err)
+		return fmt.Errorf("snapshot index: %w: %w", storepack.ErrFull, err)
 	}
 	return nil
 }
@@ -49,5 +50,5 @@ func (d *DB) Full() error {
 // Waiting returns how many operations of the database wait for room on its disk.
 func (d *DB) Waiting() int { return d.fs.Waiting() }
 
-// Leave has calls that wait for room on a full disk return with ErrFull, now and from now on. Only Close may follow.
+// Leave has calls that wait for room on a full disk return with storepack.ErrFull, now and from now on. Only Close may follow.
 func (d *DB) Leave() { d.fs.Leave() }

@@ -229,7 +229,7 @@ func TestFullDiskGoesOn(t *testing.T) {
 				err = <-ended
 			}
 			for err != nil {
-				if !errors.Is(err, ErrFull) {
+				if !errors.Is(err, storepack.ErrFull) {
 					t.Fatalf("full at operation %d: %v", k, err)
 				}
 				err = c.run()
@@ -259,7 +259,7 @@ func TestFullDiskStops(t *testing.T) {
 		if !over {
 			err = <-ended
 		}
-		if err != nil && !errors.Is(err, ErrFull) && !c.db.fs.Frozen() {
+		if err != nil && !errors.Is(err, storepack.ErrFull) && !c.db.fs.Frozen() {
 			t.Fatalf("full at operation %d: %v", k, err)
 		}
 		if err := c.db.Close(); err != nil {
@@ -297,7 +297,7 @@ func TestFullDiskRefuses(t *testing.T) {
 		t.Fatalf("with the spare to write to: %v", err)
 	}
 	b.set(0)
-	if err := c.point(5); !errors.Is(err, ErrFull) || !errors.Is(err, storepack.ErrFull) {
+	if err := c.point(5); !errors.Is(err, storepack.ErrFull) || !errors.Is(err, storepack.ErrFull) {
 		t.Fatalf("without a spare: %v", err)
 	}
 	c.check(t)

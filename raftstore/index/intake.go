@@ -29,7 +29,7 @@ type Intake struct {
 }
 
 // Begin begins the point with the number, which must be higher than that of every point of the group. What an earlier,
-// unfinished Intake of the group left is removed, and what a ForgetLast that was cut off did. ErrFull: the disk has no room for new points.
+// unfinished Intake of the group left is removed, and what a ForgetLast that was cut off did. storepack.ErrFull: the disk has no room for new points.
 func (d *DB) Begin(g ident.GroupID, number uint64) (*Intake, error) {
 	if err := d.Full(); err != nil {
 		return nil, err

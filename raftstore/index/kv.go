@@ -6,6 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/room"
 )
 
@@ -45,10 +46,10 @@ func (d *kv) scan(prefix []byte, f func(k, v []byte) error) error {
 	return nil
 }
 
-// lost returns ErrFull when what was written may not be on the disk: the index was left while that was full.
+// lost returns storepack.ErrFull when what was written may not be on the disk: the index was left while that was full.
 func (d *kv) lost() error {
 	if d.fs.Frozen() {
-		return fmt.Errorf("snapshot index: %w: it was closed before that was written", ErrFull)
+		return fmt.Errorf("snapshot index: %w: it was closed before that was written", storepack.ErrFull)
 	}
 	return nil
 }

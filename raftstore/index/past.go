@@ -135,7 +135,7 @@ type pastReader struct {
 	runs []pastRun
 }
 
-// points calls f with the records. Behind it volumes can be read.
+// points calls f with the records. After it volumes can be read.
 func (p *pastReader) points(f func(*Point) error) error {
 	for {
 		n, err := binary.ReadUvarint(p.in)

@@ -156,7 +156,7 @@ func (c *Count) Run(ctx context.Context, share func(pack uint32) float64) error 
 	err = errors.Join(err, c.r.Close())
 	c.sizes.end(c.group, Size{Blocks: blocks, Bytes: int64(bytes)}, err == nil)
 	if err != nil {
-		return fmt.Errorf("count what group %s holds: %w", c.group, err)
+		return fmt.Errorf("count what group %s stores: %w", c.group, err)
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func (m *model) checkHeld() {
 	}
 }
 
-func TestHeldWhileCounting(t *testing.T) {
+func TestSizeWhileCounting(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := &model{t: t, fs: vfs.NewMem(), group: ident.GroupID{UUID: ident.UUID{9}}, points: map[uint64]map[at]Slot{},
 			ids: map[uint64]*Point{}}
@@ -55,7 +55,7 @@ func TestHeldWhileCounting(t *testing.T) {
 	})
 }
 
-func TestHeldBytes(t *testing.T) {
+func TestSizeBytes(t *testing.T) {
 	var h Size
 	for _, step := range []struct {
 		name string

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestSpecification has the constants of docs/format-store.md against the code.
+// TestSpecification compares the constants of docs/format-store.md with the code.
 func TestSpecification(t *testing.T) {
 	text, err := os.ReadFile("../../docs/format-store.md")
 	if err != nil {

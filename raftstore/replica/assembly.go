@@ -219,7 +219,7 @@ func (a *assembly) fill(b *newBlock, whole bool) {
 	}
 }
 
-// block returns a block of the assembly, as it is so far; with fresh, what it held does not matter.
+// block returns a block of the assembly, as it is so far; with fresh, what it had does not matter.
 func (a *assembly) block(v *newVolume, i uint64, fresh bool) (*newBlock, error) {
 	b := v.blocks[i]
 	if b != nil {

@@ -72,6 +72,6 @@ func (c *census) point(ref storepack.Ref, p *index.Point) error {
 	if (err != nil || p.Number > newest.Number) && (!more || other == p.Number) {
 		return nil
 	}
-	return fmt.Errorf("%w: it does not know of store pack %d, which holds content of point %v; weir provider index rebuild makes it anew",
+	return fmt.Errorf("%w: it does not know of store pack %d, which contains content of point %v; weir provider index rebuild makes it anew",
 		index.ErrDamaged, ref.Pack, p.Point)
 }

@@ -25,7 +25,7 @@ type compactor struct {
 	s       *stores
 	groups  *groups
 	deleter *deleter
-	wake    chan struct{}    // has one: something died
+	wake    chan struct{}    // buffers one: something died
 	left    map[uint32]int64 // live blocks of packs that could not be emptied, when that was tried
 }
 

@@ -28,7 +28,7 @@ type counter struct {
 	s      *stores
 	groups *groups
 	shared *shared       // nil: there is no bucket
-	wake   chan struct{} // has one
+	wake   chan struct{} // buffers one
 
 	mu    sync.Mutex
 	asked map[ident.GroupID]bool
@@ -71,7 +71,7 @@ func (c *counter) run() {
 				continue
 			}
 			if err := c.count(id); err != nil && c.s.ctx.Err() == nil && !errors.Is(err, ErrClosed) {
-				c.s.opt.Logger.Error("replica: count what a group holds", "group", id, "err", err)
+				c.s.opt.Logger.Error("replica: count what a group stores", "group", id, "err", err)
 			}
 		}
 	}

@@ -16,9 +16,9 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// TestSweepBesideAnIntake: all that a group had in a store pack is forgotten while a point of another group, which was appended to the
+// TestDeleteBesideAnIntake: all that a group had in a store pack is forgotten while a point of another group, which was appended to the
 // same pack last, is on its way to stable storage. The point is there before the pack's turn to be deleted comes.
-func TestSweepBesideAnIntake(t *testing.T) {
+func TestDeleteBesideAnIntake(t *testing.T) {
 	a, b := newSource(t, 900), newSource(t, 901)
 	ours, theirs := a.addVolume(64<<10), b.addVolume(64<<10)
 	var n *node
@@ -73,8 +73,8 @@ func TestSweepBesideAnIntake(t *testing.T) {
 	n.check(last)
 }
 
-// TestSweepAfterAnError: store packs whose turn to be deleted did not come, since another could not be, are deleted later.
-func TestSweepAfterAnError(t *testing.T) {
+// TestDeleteAfterAnError: store packs whose turn to be deleted did not come, since another could not be, are deleted later.
+func TestDeleteAfterAnError(t *testing.T) {
 	src := newSource(t, 902)
 	v := src.addVolume(64 << 10)
 	var failing atomic.Bool

@@ -19,7 +19,7 @@ type disks struct {
 	s          *stores
 	groups     *groups
 	precedence disk.Precedence
-	respecs    chan struct{} // has one: specs has changed
+	respecs    chan struct{} // buffers one: specs has changed
 
 	mu      sync.Mutex
 	byID    map[ident.UUID]*follower

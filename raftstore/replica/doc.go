@@ -11,16 +11,19 @@
 // A Set owns these; each calls only parts above it.
 //
 //	stores     snapshot index and store packs; reads blocks
-//	scheduler  which group is worked on next
+//	scheduler  which group is worked on next, in a lane for small points and one for large ones
+//	crew       helps with a large point: decompresses its frames, stores its parcels
 //	groups     for each group its queue, its newest point and what is kept
 //	shared     the objects of the bucket
 //	disks      the standby disks, with a follower for each
 //	deleter    deletes store packs
-//	compactor  empties store packs
+//	compactor  empties store packs: mostly dead ones, and those written in a hurry (repack.go)
 //	counter    finds out how much a group stores
 //	workers    take points in, by the ingester, and forget them, by the forgetter
 //	lifter     puts blocks into the bucket; its historian writes down there which points there are
 //	indexer    has entries refer to blocks in the bucket
+//
+// How much of all that runs at a time follows from Options.MemoryBytes (memory.go).
 //
 // # How old content goes
 //

@@ -1,10 +1,14 @@
 package replica
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -91,4 +95,38 @@ func fillWithFiles(p []byte, folders ...string) {
 			return nil
 		})
 	}
+}
+
+// BenchmarkMemory floods a node with a large point for each of 16 groups with a disk, and reports the most memory that was in use.
+func BenchmarkMemory(b *testing.B) {
+	src := newSource(b, 1)
+	v := src.addVolume(32 << 20)
+	v.write(0, src.words(32<<20))
+	commit := *src.seal().entry.Commit
+	defer debug.SetGCPercent(debug.SetGCPercent(5)) // what is live is known after a collection
+	for _, budget := range []int64{memoryMin, memoryDefault} {
+		b.Run(fmt.Sprint(budget>>20, "MiB"), func(b *testing.B) {
+			runtime.GC() // pools take two
+			before, most, live := heapInUse(), uint64(0), []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+			for b.Loop() {
+				n := newNode(b, nil, src, func(o *Options) { o.MemoryBytes, o.Workers = budget, 8 })
+				var specs []DiskSpec
+				for i := range 16 {
+					c := commit
+					c.Group.UUID = ident.NewUUID()
+					n.Advance(Entry{Number: 1, Commit: &c})
+					specs = append(specs, DiskSpec{ID: c.Group.UUID, Group: c.Group, Volume: v.id, Kind: disk.Raw, Place: filepath.Join(n.dir, fmt.Sprint(i))})
+				}
+				n.SetDisks(specs)
+				eventually(b, "all disks show the point", func() bool {
+					metrics.Read(live)
+					most = max(most, live[0].Value.Uint64())
+					return len(slices.DeleteFunc(n.Disks(), func(d DiskStatus) bool { return d.Number == 0 })) == len(specs)
+				})
+				n.close()
+			}
+			b.ReportMetric(float64(most-before)/(1<<20), "MiB-most")
+		})
+	}
+	runtime.KeepAlive(src)
 }

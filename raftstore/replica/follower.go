@@ -16,7 +16,7 @@ type follower struct {
 	of     *disks
 	d      *disk.Disk
 	g      *group
-	wake   chan struct{}   // has one
+	wake   chan struct{}   // buffers one
 	ctx    context.Context // ends when the disk is let go
 	cancel context.CancelFunc
 

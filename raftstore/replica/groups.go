@@ -32,7 +32,7 @@ func (t *groups) get(id ident.GroupID) (*group, error) {
 		return g, nil
 	}
 	g := newGroup(id, t.sched, t.s.opt.Logger)
-	p, err := t.s.index.Points.Before(id, math.MaxUint64) // a later one was being forgotten, when the node held the group no more
+	p, err := t.s.index.Points.Before(id, math.MaxUint64) // a later one was being forgotten, when the node stored the group no more
 	if err == nil {
 		g.newest, err = newStored(p)
 	}

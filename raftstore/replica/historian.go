@@ -215,9 +215,6 @@ func (t *historian) write(ctx context.Context, g *group, upTo uint64) (about []b
 	return about, h.setPast(g.id, objects)
 }
 
-// errCondemned says that an object was condemned between the look at the index and the note that the past needs it.
-var errCondemned = errors.New("an object that the past needs is being deleted; it is told anew")
-
 // keepPast has objects stay beside those that the past of the group named before.
 func (h *shared) keepPast(id ident.GroupID, objects *roaring64.Bitmap) error {
 	h.mu.Lock()
@@ -235,7 +232,7 @@ func (h *shared) keepPast(id ident.GroupID, objects *roaring64.Bitmap) error {
 	}
 	h.mu.Unlock()
 	if gone {
-		return errCondemned
+		return errors.New("an object that the past needs is being deleted; it is told anew")
 	}
 	return h.s.index.Objects.PutPast(id, both)
 }

@@ -41,7 +41,7 @@ func RebuildIndex(ctx context.Context, opt Options, pasts []index.Past, again bo
 	_, err := fs.Stat(path(StoreBefore))
 	kept := err == nil
 	if kept && !again {
-		return index.Rebuilt{}, fmt.Errorf("rebuild the snapshot index: %s holds store packs that an earlier rebuild has kept: "+
+		return index.Rebuilt{}, fmt.Errorf("rebuild the snapshot index: %s contains store packs that an earlier rebuild has kept: "+
 			"move it elsewhere, or remove it if nothing in it is missed", path(StoreBefore))
 	}
 	store, err := storepack.Open(path("store"), storepack.Options{FS: fs, Keys: opt.Keys, Logger: opt.Logger})

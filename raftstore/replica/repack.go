@@ -36,10 +36,13 @@ func (c *compactor) repack(ctx context.Context) (again time.Duration, err error)
 			due = append(due, no)
 		}
 	}
+	if err = errors.Join(err, c.emptyAll(ctx, due, func() bool { return c.untilCalm() <= 0 })); err != nil {
+		return c.s.opt.RepackAfter, err
+	}
 	if len(due) > 0 {
 		again = time.Millisecond
 	}
-	return again, errors.Join(err, c.emptyAll(ctx, due, func() bool { return c.untilCalm() <= 0 }))
+	return again, nil
 }
 
 // untilCalm is what is left of Options.RepackAfter.

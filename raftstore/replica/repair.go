@@ -14,9 +14,6 @@ import (
 // repairTimeout bounds the reading of one range from a peer.
 const repairTimeout = time.Minute
 
-// errNoPeer says that there is nobody to repair from.
-var errNoPeer = errors.New("no other replica to repair from")
-
 // repair reads the blocks of a suspect from a peer, at a point that shows them, and stores them anew if they have the
 // leaves that the index has for them. Every point that shows them reads them there from then on; it is durable on return.
 func (k *scrub) repair(x suspect, v *scrubVolume, p *index.Point) error {
@@ -25,7 +22,7 @@ func (k *scrub) repair(x suspect, v *scrubVolume, p *index.Point) error {
 		return k.restore(x, v, off, cached)
 	}
 	if k.s.opt.Peer == nil {
-		return errNoPeer
+		return errors.New("no other replica to repair from")
 	}
 	rec := p.Find(v.id)
 	if rec == nil {

@@ -149,9 +149,9 @@ func (s *Set) Close() error {
 func (s *Set) Empty() bool {
 	for _, g := range s.groups.all() {
 		g.mu.Lock()
-		holds := g.newest != nil
+		has := g.newest != nil
 		g.mu.Unlock()
-		if holds {
+		if has {
 			return false
 		}
 	}

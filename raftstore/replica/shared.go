@@ -63,7 +63,7 @@ type shared struct {
 
 	atOpen map[uint32]storepack.Nonce // objects that were indexed when the set was opened
 
-	wake chan struct{} // has one: an object may be indexed
+	wake chan struct{} // buffers one: an object may be indexed
 
 	keying    sync.Mutex       // guards the two below, over calls to the bucket
 	tended    bool             // all data keys of the bucket were taken over

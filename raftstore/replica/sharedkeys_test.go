@@ -78,7 +78,7 @@ func TestEncryptedBucket(t *testing.T) {
 			continue
 		}
 		if encrypted++; p.mem.Holds(name, secret) {
-			t.Errorf("%s holds content in the clear", name)
+			t.Errorf("%s contains content in the clear", name)
 		}
 	}
 	if n := len(p.mem.Names("/keys/")); encrypted < 3 || n < 3 {

@@ -50,7 +50,7 @@ func (s *stores) open(remote storepack.Remote) error {
 		FS: s.opt.FS, CacheBytes: s.opt.indexCacheBytes, MemTableBytes: s.opt.memTableBytes,
 		SpareBytes: spareOf(s.opt.ReserveBytes), Logger: s.opt.Logger})
 	if err != nil {
-		if !errors.Is(err, index.ErrFull) {
+		if !errors.Is(err, storepack.ErrFull) {
 			err = fmt.Errorf("%w; weir provider index rebuild makes a damaged one anew", err)
 		}
 		return errors.Join(err, s.store.Close())

@@ -15,7 +15,7 @@ import (
 
 // What a caller may have to tell apart.
 var (
-	ErrNotIngested = errors.New("point is not held by this node")
+	ErrNotIngested = errors.New("point is not stored by this node")
 	ErrNoVolume    = errors.New("volume is not part of the point")
 	ErrNoDisk      = errors.New("no such disk on this node")
 	ErrMismatch    = errors.New("content does not have the state hash of its commit")

@@ -171,7 +171,7 @@ func (p *FrameAt) parse(b []byte, at, end uint32) ([]byte, error) {
 	}
 	n, m := binary.Uvarint(b[k:])
 	if m <= 0 || gap > uint64(end-at) || n < pack.FrameHeadBytes || n > uint64(end-at)-gap {
-		return nil, fmt.Errorf("%w: %d bytes, %d behind %d, of %d", ErrFrame, n, gap, at, end)
+		return nil, fmt.Errorf("%w: %d bytes, %d after %d, of %d", ErrFrame, n, gap, at, end)
 	}
 	p.At, p.Len = at+uint32(gap), uint32(n)
 	return p.Head.parse(b[k+m:])

@@ -48,13 +48,13 @@ func (s *Store) Survey(no uint32, f func(ref Ref, typ uint8, payload []byte) err
 
 // endError says that the rest of a pack can not be walked through.
 type endError struct {
-	ref            Ref // where; its length is 0
-	length, behind int64
+	ref          Ref // where; its length is 0
+	length, left int64
 }
 
 func (e *endError) Error() string {
-	return fmt.Sprintf("pack %d at %d: a frame of %d bytes where %d are left: what is there and behind it was damaged, or a crash has cut it off",
-		e.ref.Pack, e.ref.At, e.length, e.behind)
+	return fmt.Sprintf("pack %d at %d: a frame of %d bytes where %d are left: what is there and after it was damaged, or a crash has cut it off",
+		e.ref.Pack, e.ref.At, e.length, e.left)
 }
 
 func (e *endError) Unwrap() error { return ErrDamaged }
