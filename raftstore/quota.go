@@ -28,13 +28,13 @@ func (s meteredPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
 
 // meteredCopies is what copies offer that know what a group has.
 type meteredCopies interface {
-	Held(group ident.GroupID) (bytes int64, ok bool)
+	StoredBytes(group ident.GroupID) (bytes int64, ok bool)
 }
 
 // stored returns how many bytes of store packs a group's points take on this node; 0 while that is not known.
 func (s *store) stored(group ident.GroupID) uint64 {
 	if c, ok := s.copies.(meteredCopies); ok {
-		if bytes, known := c.Held(group); known {
+		if bytes, known := c.StoredBytes(group); known {
 			return uint64(max(bytes, 0))
 		}
 	}

@@ -9,12 +9,12 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// Held returns how many bytes of store packs, compressed as they are stored, the points of a group take here; of objects in the
+// StoredBytes returns how many bytes of store packs, compressed as they are stored, the points of a group take here; of objects in the
 // bucket too, which other replicas count as well. ok is false while that is being found out, once after Open and for each group
 // that is asked for. It never blocks.
 //
 // What is live counts, not what waits to be compacted; see index.Size for how exact that is.
-func (s *Set) Held(id ident.GroupID) (bytes int64, ok bool) {
+func (s *Set) StoredBytes(id ident.GroupID) (bytes int64, ok bool) {
 	if h, ok := s.stores.index.Sizes.Of(id); ok {
 		return h.Bytes, true
 	}

@@ -97,7 +97,8 @@ func fillWithFiles(p []byte, folders ...string) {
 	}
 }
 
-// BenchmarkMemory floods a node with a large point for each of 16 groups with a disk, and reports the most memory that was in use.
+// BenchmarkMemory floods a node with a large point for each of 16 groups with a disk, and reports the most memory that was in use. Run one
+// budget at a time: the second would find decoders that the first has left.
 func BenchmarkMemory(b *testing.B) {
 	src := newSource(b, 1)
 	v := src.addVolume(32 << 20)

@@ -72,7 +72,7 @@ func TestHurry(t *testing.T) {
 		}
 		stored := func() (bytes int64) {
 			eventually(t, "the group is counted", func() (ok bool) {
-				bytes, ok = n.Held(src.group)
+				bytes, ok = n.StoredBytes(src.group)
 				return ok
 			})
 			return bytes

@@ -5,7 +5,8 @@ import "cmp"
 // What Options.MemoryBytes may be, and what the users of it take, bytes.
 const (
 	memoryDefault = 256 << 20
-	memoryMin     = 64 << 20
+	memoryMin     = 96 << 20
+	cacheMax      = 64 << 20 // of each cache: beyond that the page cache does as well
 
 	smallPointMemory = 8 << 20  // its pack, columns and blocks
 	largePointMemory = 32 << 20 // a wire pack, what the decoder may copy from, the assembly
@@ -29,8 +30,8 @@ type shares struct {
 func (s *shares) divide(memory int64, cores int) {
 	memory = max(cmp.Or(memory, memoryDefault), memoryMin)
 	fit := func(room, each int64) int { return int(max(1, min(room/each, int64(cores)))) }
-	s.frameCacheBytes = cmp.Or(s.frameCacheBytes, memory/8)
-	s.indexCacheBytes, s.memTableBytes = memory/8, min(memory/16, 16<<20)
+	s.frameCacheBytes = cmp.Or(s.frameCacheBytes, min(memory/8, cacheMax))
+	s.indexCacheBytes, s.memTableBytes = min(memory/8, cacheMax), min(memory/16, 16<<20)
 	s.smallPoints = fit(memory/8, smallPointMemory)
 	s.crew = fit(memory*3/16-largePointMemory, helperMemory)
 	s.largePoints = fit(memory*3/8, largePointMemory+int64(s.crew)*helperMemory)

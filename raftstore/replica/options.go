@@ -39,7 +39,7 @@ type Options struct {
 	Logger      *slog.Logger         // default: discard
 	Workers     int                  // cores that take points in; default GOMAXPROCS
 	Nice        int                  // above 0: workers and followers of disks run on threads of their own with this niceness
-	MemoryBytes int64                // for caches, index and points that are being taken in; default 256 MiB, at least 64 MiB
+	MemoryBytes int64                // for caches, index and points that are being taken in; default 256 MiB, at least 96 MiB
 
 	ReserveBytes       int64         // space of the file system that new points leave free
 	CompactBytesPerSec int64         // pace at which store packs that are mostly dead are emptied; default 32 MiB/s
