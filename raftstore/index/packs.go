@@ -201,3 +201,27 @@ func (p *Packs) Loose() (packs []uint32, err error) {
 	})
 	return packs, err
 }
+
+// Know gives a pack counts if it has none: it was written on purpose, though perhaps without content. It is durable with whatever is
+// committed next.
+func (p *Packs) Know(no uint32) error {
+	p.mu.Lock()
+	u, known := p.usage[no]
+	p.usage[no] = u
+	p.mu.Unlock()
+	if known {
+		return nil
+	}
+	if err := p.kv.db.Merge(packKey(no), encodeUsage(Usage{}), pebble.NoSync); err != nil {
+		return fmt.Errorf("snapshot index: %w", err)
+	}
+	return nil
+}
+
+// OnlyNotes reports whether a pack is known, and no entry has ever referred to it.
+func (p *Packs) OnlyNotes(no uint32) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	u, known := p.usage[no]
+	return known && u == Usage{}
+}

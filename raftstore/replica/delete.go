@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // deleter deletes the store packs that have no live block. The Set owns it; whoever has made blocks die or move calls it. It calls
@@ -49,7 +51,9 @@ func (d *deleter) deleteIfDead(no uint32) error {
 			return nil
 		}
 	} else if d.s.store.Closed(no) {
-		if err := d.s.saveNotes(no); err != nil {
+		if stays, err := d.s.saveNotes(no); stays {
+			return nil
+		} else if err != nil {
 			d.s.opt.Logger.Warn("replica: notes of a store pack are not kept; the index can not be made anew for all points", "pack", no, "err", err)
 		}
 	}
@@ -66,6 +70,32 @@ func (d *deleter) delete(no uint32) error {
 	}
 	if err != nil {
 		return fmt.Errorf("replica: delete store pack %d: %w", no, err)
+	}
+	return nil
+}
+
+// notesEvery is between two looks at the packs that have nothing but notes.
+const notesEvery = 6 * time.Hour
+
+// run looks at such packs, at the pace of compaction, until the set is closed: no count tells when their points are forgotten.
+func (d *deleter) run() {
+	d.s.opt.lowerPriority()
+	for wait := time.Minute; backoff.Sleep(d.s.ctx, wait) == nil; wait = notesEvery {
+		if err := d.deleteNotes(); err != nil && d.s.ctx.Err() == nil {
+			d.s.opt.Logger.Error("replica: delete store packs without content", "err", err)
+		}
+	}
+}
+
+func (d *deleter) deleteNotes() error {
+	for no, bytes := range d.s.store.Packs() {
+		if !d.s.index.Packs.OnlyNotes(no) || !d.s.store.Closed(no) {
+			continue
+		}
+		d.s.index.Packs.PutDead(no)
+		if err := d.deleteDead(); err != nil || !pause(d.s.ctx, bytes, d.s.opt.CompactBytesPerSec) {
+			return err
+		}
 	}
 	return nil
 }

@@ -109,3 +109,24 @@ func TestDeleteAfterAnError(t *testing.T) {
 		t.Errorf("%d store packs are left for one point", u.Packs)
 	}
 }
+
+// TestPackOfRecords leaves a pack that has only records of kept points alone, at a start and later, and deletes it after the points.
+func TestPackOfRecords(t *testing.T) {
+	src := newSource(t, 1)
+	src.addVolume(4096)
+	n := newNode(t, vfs.NewMem(), src, nil)
+	for range 10 {
+		n.Advance(src.seal().entry)
+	}
+	n.wait(src.points[9], false)
+	n.close()
+	n.open()
+	if err := n.deleter.deleteNotes(); err != nil || n.stores.store.Size(1) == 0 || n.Usage().Packs != 1 {
+		t.Fatalf("the records were written again: %v, %v", n.stores.store.Packs(), err)
+	}
+	n.Reconcile(src.group, kept(src.points[8:]))
+	n.awaitIdle()
+	if err := n.deleter.deleteNotes(); err != nil || n.stores.store.Size(1) != 0 || n.framesOfType(storepack.TypePoint) != 2 {
+		t.Fatalf("want a new pack of two records: %v, %v", n.stores.store.Packs(), err)
+	}
+}

@@ -9,25 +9,28 @@ import (
 
 // saveNotes writes again what a pack that is about to be deleted says beside content, so that the index can be made from packs
 // alone: the records of kept points, and that blocks became zero which points show so. They are on stable storage on return.
-func (s *stores) saveNotes(no uint32) error {
+// A pack of nothing but notes stays instead, while most of them are needed.
+func (s *stores) saveNotes(no uint32) (stays bool, err error) {
 	n := notes{s: s, b: storepack.Builder{Frees: true}}
-	var err error
 	if n.m, err = s.index.NewMover(); err != nil {
-		return err
+		return false, err
 	}
 	err = s.store.Survey(no, n.frame, func(storepack.Ref, error) {}) // what does not check is gone already
 	if err = errors.Join(err, n.m.Close()); err != nil || n.b.Empty() {
 		if errors.Is(err, storepack.ErrNotFound) {
-			return nil
+			return false, nil
 		}
-		return err
+		return false, err
+	}
+	if s.index.Packs.OnlyNotes(no) && int64(n.b.Len())*compactShare > s.store.Size(no) {
+		return true, nil
 	}
 	_, batch, err := s.store.Append(&n.b)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer batch.Release()
-	return batch.Sync()
+	return false, errors.Join(batch.Sync(), s.index.Packs.Know(batch.Pack()))
 }
 
 // notes are collected from a pack.

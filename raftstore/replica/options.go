@@ -37,7 +37,7 @@ type Options struct {
 	OpenBacking disk.OpenBackingFunc // default disk.OpenBacking
 	FS          vfs.FS               // default: the operating system's
 	Logger      *slog.Logger         // default: discard
-	Workers     int                  // cores that take points in; default GOMAXPROCS
+	Workers     int                  // cores that take points in; default: all
 	Nice        int                  // above 0: workers and followers of disks run on threads of their own with this niceness
 	MemoryBytes int64                // for caches, index and points that are being taken in; default 256 MiB, at least 96 MiB
 
@@ -48,6 +48,9 @@ type Options struct {
 	shares
 	hurryWireBytes int64 // for tests
 }
+
+// cores is taken before a daemon raises GOMAXPROCS: what it adds is for the frontends.
+var cores = runtime.GOMAXPROCS(0)
 
 func (o *Options) fill() {
 	if o.Decode == nil {
@@ -66,7 +69,7 @@ func (o *Options) fill() {
 		o.Logger = o.Logger.With("node", o.Node)
 	}
 	if o.Workers <= 0 {
-		o.Workers = runtime.GOMAXPROCS(0)
+		o.Workers = cores
 	}
 	if o.LiftAfter <= 0 {
 		o.LiftAfter = time.Minute

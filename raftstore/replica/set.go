@@ -114,6 +114,7 @@ func (s *Set) start() {
 	}
 	s.wg.Go(s.compactor.run)
 	s.wg.Go(s.counter.run)
+	s.wg.Go(s.deleter.run)
 	s.wg.Go(s.disks.run)
 	s.wg.Go(s.disks.watch)
 	if s.shared != nil {

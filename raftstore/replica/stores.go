@@ -87,7 +87,7 @@ func (s *stores) compare(groups int) error {
 		return err
 	}
 	for no := range s.store.Packs() {
-		if usage[no].Live == 0 {
+		if usage[no].Live == 0 && !s.index.Packs.OnlyNotes(no) { // those are as many as the points are: see deleter.run
 			s.index.Packs.PutDead(no)
 		}
 	}

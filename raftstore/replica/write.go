@@ -214,7 +214,9 @@ func (a *assembly) commit(t *turn) (*stored, error) {
 	if err != nil {
 		return nil, errors.Join(err, a.abort())
 	}
-	err = a.intake.Commit(p)
+	if err = a.intake.Commit(p); err == nil {
+		err = a.s.index.Packs.Know(batch.Pack())
+	}
 	a.end()
 	if err = errors.Join(err, a.reader.Close()); err != nil {
 		return nil, fmt.Errorf("point %v: %w", a.point, err)
