@@ -17,6 +17,8 @@ type Backend interface {
 	Quotas
 	Locks
 	Reverter
+	Mover
+	Moments
 	Scrubber
 	DiskRepairer
 	Disks

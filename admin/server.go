@@ -91,7 +91,7 @@ func New(opt Options) (*Server, error) {
 // assemble makes the parts that store nothing.
 func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error) {
 	b, board := opt.Backend, jobBoard{s.jobs, s.status}
-	routes, err := newRouteTable(overviewRoutes(b), volumeRoutes(b), groupRoutes(b), pointRoutes(b), retentionRoutes(b), contentRoutes(b, s.log),
+	routes, err := newRouteTable(overviewRoutes(b), volumeRoutes(b), groupRoutes(b), pointRoutes(b), moveRoutes(b), retentionRoutes(b), contentRoutes(b, s.log),
 		packagingRoutes(b), cloneRoutes(b), diskRoutes(b), checkRoutes(b), clusterRoutes(b), migrationRoutes(b), alertRoutes(b),
 		archiveRoutes(b, opt.Journal, s.status), userRoutes(opt.Gate), board.routes(), feed{opt.Journal, s.status}.routes(), s.audit.routes())
 	if err != nil {

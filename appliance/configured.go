@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
@@ -16,17 +17,22 @@ import (
 func (gw *gateway) makeConfiguredVolumes(groups []*group, errs []error) {
 	gw.groups.changes.Lock()
 	defer gw.groups.changes.Unlock()
+	left := gw.groups.left()
 	have, missing := make(map[string]*intercept.Volume), make(map[string][]config.Volume)
 	for _, g := range groups {
 		if g != nil {
 			for _, v := range g.path.Volumes() {
 				have[v.Name()] = v
 			}
+			left = append(left, g.left()...)
 		}
 	}
 	for _, want := range gw.cfg.AllVolumes() {
 		switch v := have[want.Name]; {
 		case v == nil:
+			if slices.ContainsFunc(left, func(c leftCopy) bool { return c.Name == want.Name }) {
+				continue // it is on its way to a group that is not among these
+			}
 			for _, slot := range gw.groups.all() {
 				if slot.has(want.Name) {
 					want.Group = slot.name

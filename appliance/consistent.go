@@ -19,37 +19,51 @@ const (
 // ConsistentSnapshot implements admin.Snapshots.
 func (s *points) ConsistentSnapshot(ctx context.Context, group, name string) (api.Snapshot, error) {
 	g, err := s.groups.find(group)
+	if err == nil {
+		err = g.canRest()
+	}
 	if err != nil {
 		return api.Snapshot{}, err
 	}
+	return g.makePoint(ctx, name, func(ctx context.Context, name string) (end ident.Seq, err error) {
+		err = g.atRest(ctx, name, func() (err error) {
+			end, err = g.path.Seal(ctx, name)
+			return err
+		})
+		return end, err
+	})
+}
+
+// canRest refuses a group that lacks one of the hooks.
+func (g *group) canRest() error {
 	for _, hook := range []string{hookFreeze, hookThaw} {
 		path := g.hooks.path(hook)
 		if _, err := os.Stat(path); err != nil {
-			return api.Snapshot{}, api.Advise(fmt.Errorf("%w: the hook %s is missing: %w", api.ErrConflict, hook, err),
+			return api.Advise(fmt.Errorf("%w: the hook %s is missing: %w", api.ErrConflict, hook, err),
 				"make %s and %s; samples are in /usr/share/doc/weir/examples", g.hooks.path(hookFreeze), g.hooks.path(hookThaw))
 		}
 	}
-	return g.makePoint(ctx, name, g.sealAtRest)
+	return nil
 }
 
-// sealAtRest seals between freeze and thaw. It thaws whatever came of the rest, for a freeze that failed may be half done. One
+// atRest calls seal between freeze and thaw. It thaws whatever came of the rest, for a freeze that failed may be half done. One
 // that does not thaw is an error, and the point is there all the same; it thaws again at the next start, as it does when the
 // process ends meanwhile. One at a time: the thaw of one would end the rest of another.
-func (g *group) sealAtRest(ctx context.Context, name string) (end ident.Seq, err error) {
+func (g *group) atRest(ctx context.Context, name string, seal func() error) (err error) {
 	if !g.hooks.resting.TryLock() {
-		return 0, api.Advise(fmt.Errorf("%w: the applications of the source are being brought to rest, or given back", api.ErrConflict), "try again in a moment")
+		return api.Advise(fmt.Errorf("%w: the applications of the source are being brought to rest, or given back", api.ErrConflict), "try again in a moment")
 	}
 	defer g.hooks.resting.Unlock()
 	if g.migration.busy() {
-		return 0, fmt.Errorf("%w: a cutover is running, and thawing would undo what it has the source do", api.ErrConflict)
+		return fmt.Errorf("%w: a cutover is running, and thawing would undo what it has the source do", api.ErrConflict)
 	}
 	if err := g.hooks.owe(hookThaw); err != nil {
-		return 0, err
+		return err
 	}
 	env := "WEIR_POINT=" + name
 	err = g.hooks.run(ctx, hookFreeze, env)
 	if err == nil {
-		end, err = g.path.Seal(ctx, name)
+		err = seal()
 	}
-	return end, errors.Join(err, g.hooks.giveBack(context.WithoutCancel(ctx), hookThaw, env))
+	return errors.Join(err, g.hooks.giveBack(context.WithoutCancel(ctx), hookThaw, env))
 }

@@ -28,7 +28,7 @@ const (
 // contexts knows our contexts of one export.
 type contexts struct {
 	groups *groupSet
-	volume *intercept.Volume // nil for a point
+	volume *intercept.Handle // nil for a point
 	point  *pointDevice      // nil for a volume
 }
 
@@ -37,7 +37,7 @@ var _ nbd.ContextProvider = contexts{}
 // contextsOf returns the contexts of a device; nil if it has none of ours.
 func contextsOf(groups *groupSet, d target.Device) nbd.ContextProvider {
 	switch d := d.(type) {
-	case *intercept.Volume:
+	case *intercept.Handle:
 		return contexts{groups: groups, volume: d}
 	case *pointDevice:
 		return contexts{groups: groups, point: d}
@@ -66,7 +66,7 @@ func (c contexts) Context(name string) (nbd.Context, bool) {
 
 func (c contexts) name() string {
 	if c.volume != nil {
-		return c.volume.Name()
+		return c.volume.Volume().Name()
 	}
 	volume, _, _ := strings.Cut(c.point.name, "@")
 	return volume
@@ -74,7 +74,7 @@ func (c contexts) name() string {
 
 func (c contexts) id() [16]byte {
 	if c.volume != nil {
-		return c.volume.ID().UUID
+		return c.volume.Volume().ID().UUID
 	}
 	return c.point.volume.UUID
 }
@@ -88,7 +88,7 @@ func (c contexts) head(ctx context.Context, off, n int64) (*pointDevice, []inter
 	if c.volume == nil {
 		return c.point, nil, nil
 	}
-	written, committed, err := c.volume.Uncommitted(off, n)
+	written, committed, err := c.volume.Volume().Uncommitted(off, n)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -106,11 +106,11 @@ func (c contexts) head(ctx context.Context, off, n int64) (*pointDevice, []inter
 	p, volume := r.GetPoints()[0], c.id()
 	for _, v := range p.GetVolumes() {
 		if string(v.GetVolume()) == string(volume[:]) {
-			return &pointDevice{calls: calls, name: c.volume.Name(), point: p.GetPoint(), volume: c.volume.ID(), size: v.GetSize(),
+			return &pointDevice{calls: calls, name: c.volume.Volume().Name(), point: p.GetPoint(), volume: c.volume.Volume().ID(), size: v.GetSize(),
 				blockSize: int(v.GetBlockSize())}, written, nil
 		}
 	}
-	return nil, nil, fmt.Errorf("%w: %w: volume %s in the newest point", target.ErrIO, api.ErrNotFound, c.volume.Name())
+	return nil, nil, fmt.Errorf("%w: %w: volume %s in the newest point", target.ErrIO, api.ErrNotFound, c.volume.Volume().Name())
 }
 
 // blockMap is the status of the blocks of 4 KiB that [off, off+n) touches.

@@ -186,6 +186,10 @@ func (gw *gateway) coming(home *groupHome, from ident.GroupID) (volumes []notedV
 		if home.has(v.GetName()) {
 			continue
 		}
+		if g, _, _ := gw.groups.lookUp(uuidText(v.GetVolume())); g != nil && g.groupHome != home {
+			return nil, api.Advise(fmt.Errorf("%w: volume %s was moving between %s and group %s, and both have it", api.ErrConflict, v.GetName(), fullName(seen), g.name),
+				"the group that it moved to has the newer content: restore the other one first and delete the volume there, or use another gateway")
+		}
 		if err := gw.groups.free(v.GetName(), home); err != nil {
 			return nil, api.Advise(fmt.Errorf("%s brings a volume %s: %w", fullName(seen), v.GetName(), err),
 				"a gateway has each name once: restore or delete that group first, or use another gateway")
@@ -241,6 +245,9 @@ func (g *group) decidable(a api.GroupAct) error {
 func (g *group) unused() error {
 	if g.parted.get() != nil {
 		return nil
+	}
+	if err := g.unmoved(); err != nil {
+		return err
 	}
 	for _, p := range g.access.Sessions() {
 		if !p.ReadOnly() && volumeIn(g.path, p.Volume.String()) != nil {

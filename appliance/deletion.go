@@ -14,6 +14,9 @@ func (s *volumes) DeleteVolume(ctx context.Context, name string, drop bool) erro
 	s.groups.changes.Lock()
 	defer s.groups.changes.Unlock()
 	g, v, err := s.groups.volume(name)
+	if err == nil {
+		err = s.groups.staying(g, v)
+	}
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ func (x devices) device(name string) (target.Device, error) {
 		if err != nil {
 			return nil, err
 		}
-		return v, nil
+		return v.Handle(), nil
 	}
 	if d, err := x.clones.cloneDevice(volume, point); d != nil || err != nil {
 		return d, err

@@ -48,8 +48,8 @@ func (e exports) List() []nbd.ExportInfo {
 // ownerOf returns the volume whose access rules are those of a device.
 func ownerOf(d target.Device) ident.UUID {
 	switch d := d.(type) {
-	case *intercept.Volume:
-		return d.ID().UUID
+	case *intercept.Handle:
+		return d.Volume().ID().UUID
 	case *pointDevice:
 		return d.volume.UUID
 	case *clone.Device:

@@ -143,6 +143,8 @@ func (s standbySite) plan(g *rpc.GroupStatus, in api.FailoverRequest) (api.Failo
 	case elsewhereOf(g) != nil:
 		out.State = api.FailoverMoved
 	}
+	// At the end of a move two groups have the volume, and one its disks.
+	s.disks = slices.DeleteFunc(slices.Clone(s.disks), func(d api.Disk) bool { return d.GroupID != out.ID })
 	for _, v := range g.GetVolumes() {
 		if d, ok := s.diskFor(v, in, rec); ok {
 			out.Disks = append(out.Disks, d)

@@ -58,6 +58,7 @@ func (gw *gateway) start(ctx context.Context) error {
 	gw.cluster.onLook(func() { gw.each(func(g *group) { g.forecast.look() }) })
 	gw.closing.every("limits of the link", limitTick, func(context.Context) { gw.each(func(g *group) { g.limiter.step(time.Now()) }) })
 	gw.closing.every("sending of access rules", clusterPoll, func(ctx context.Context) { gw.each(func(g *group) { g.rules.spread(ctx) }) })
+	gw.closing.every("finishing of moves", clusterPoll, (&mover{gw.groups}).finishAll)
 	return gw.knownVolumes()
 }
 
@@ -77,6 +78,7 @@ func (gw *gateway) open(ctx context.Context, slots ...*groupSlot) error {
 			groups[i], errs[i] = recoverGroup(slot.groupHome, slot.state.Load().opened)
 		}
 	})
+	gw.recoverMoves(groups)
 	gw.makeConfiguredVolumes(groups, errs)
 	inParallel(len(slots), func(i int) {
 		g := groups[i]

@@ -35,6 +35,7 @@ type group struct {
 	missing   *missingDisks
 	rules     *ruleSender
 	late      *latePoints
+	moves     moveGuard
 
 	// Nil with replication off:
 	shipper   *replicate.Shipper
@@ -93,13 +94,14 @@ func (g *group) start(ctx context.Context) (err error) {
 	g.missing = addMissingDisks(g)
 	g.closing.add("adding of disks", g.missing.close)
 	g.hooks.startOwed(&g.closing)
+	g.closing.add("moves of volumes", g.moves.close)
 	return nil
 }
 
 // release fails what hosts wait for, a commit or a cutover, so that their sessions can end.
 func (g *group) release() error {
 	g.path.ReleaseSync()
-	return g.migration.close()
+	return errors.Join(g.moves.close(), g.migration.close())
 }
 
 // stop ends the sessions of a group that no host finds any more, and closes it.

@@ -59,6 +59,9 @@ func (gw *gateway) DeleteGroup(ctx context.Context, name string) error {
 
 // deletable says why the group is still needed.
 func (g *group) deletable() error {
+	if err := g.unmoved(); err != nil {
+		return err
+	}
 	volumes, f := g.path.Volumes(), g.record.get()
 	switch state := g.migration.state(); {
 	case state != "" && state != migrate.Done && state != migrate.Aborted:

@@ -16,11 +16,12 @@ import (
 )
 
 // groupSet finds groups and volumes by the names that people and hosts give. The gateway adds to it and removes from it; at a provider
-// it is empty. Readers take no lock.
+// it is empty.
 type groupSet struct {
 	*process
 	cluster *cluster
 	changes sync.Mutex                   // one change of volumes, or of the set, at a time: a name is given once
+	lists   sync.RWMutex                 // locked while a volume passes from one group to another, which who looks for it would miss
 	slots   atomic.Pointer[[]*groupSlot] // sorted by name; replaced, never changed
 }
 
@@ -148,6 +149,8 @@ func (s *groupSet) volume(name string) (*group, *intercept.Volume, error) {
 
 // lookUp is volume, also before the start is over. Folders that were put back by hand can bring a name twice: then no host gets either.
 func (s *groupSet) lookUp(name string) (in *group, found *intercept.Volume, err error) {
+	s.lists.RLock()
+	defer s.lists.RUnlock()
 	err = noVolume(name)
 	for _, slot := range s.all() {
 		g, closed := slot.serving()
@@ -166,6 +169,9 @@ func (s *groupSet) lookUp(name string) (in *group, found *intercept.Volume, err 
 		}
 	}
 	if found == nil {
+		if c := s.leftBy(name); c != nil {
+			err = c.stranded()
+		}
 		return nil, nil, err
 	}
 	return in, found, nil
@@ -173,6 +179,11 @@ func (s *groupSet) lookUp(name string) (in *group, found *intercept.Volume, err 
 
 // free refuses the name of a volume that a group other than except has, or is about to get.
 func (s *groupSet) free(name string, except *groupHome) error {
+	s.lists.RLock()
+	defer s.lists.RUnlock()
+	if except == nil && s.leftBy(name) != nil { // a group that is restored may bring it
+		return errMoving(name)
+	}
 	for _, slot := range s.all() {
 		switch g := slot.state.Load().group; {
 		case slot.groupHome == except:

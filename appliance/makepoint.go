@@ -1,6 +1,7 @@
 package appliance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,25 +14,36 @@ import (
 
 // makePoint names what seal seals, and returns when it is committed.
 func (g *group) makePoint(ctx context.Context, name string, seal func(context.Context, string) (ident.Seq, error)) (api.Snapshot, error) {
-	if err := checkPointName(name); err != nil {
-		return api.Snapshot{}, err
-	}
-	id := g.path.ID()
-	if g.cloned(id, name) {
-		return api.Snapshot{}, api.Advise(fmt.Errorf("%w: a clone is called %q", api.ErrConflict, name), "take another name")
-	}
-	release, err := g.claim(name)
+	release, err := g.preparePoint(ctx, name)
 	if err != nil {
 		return api.Snapshot{}, err
 	}
-	defer func() { release() }()
-	if err := g.nameFree(ctx, id, name); err != nil {
-		return api.Snapshot{}, err
-	}
-	if err := g.complete(g.path.Volumes()...); err != nil {
-		return api.Snapshot{}, err
-	}
 	end, err := seal(ctx, name)
+	return g.awaitPoint(ctx, name, end, err, release)
+}
+
+// preparePoint claims a name, if a point can be made with it.
+func (g *group) preparePoint(ctx context.Context, name string) (release func(), err error) {
+	if err := checkPointName(name); err != nil {
+		return nil, err
+	}
+	if g.cloned(g.path.ID(), name) {
+		return nil, api.Advise(fmt.Errorf("%w: a clone is called %q", api.ErrConflict, name), "take another name")
+	}
+	if release, err = g.claim(name); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(g.nameFree(ctx, g.path.ID(), name), g.complete(g.path.Volumes()...)); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+// awaitPoint takes the end and the error of a seal, and returns when its point is committed. It sees to release.
+func (g *group) awaitPoint(ctx context.Context, name string, end ident.Seq, err error, release func()) (api.Snapshot, error) {
+	defer func() { release() }()
+	id := g.path.ID()
 	if errors.Is(err, intercept.ErrBusy) {
 		return api.Snapshot{}, errReverting
 	}

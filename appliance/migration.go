@@ -163,6 +163,11 @@ func (s *groupControl) StartMigration(ctx context.Context, group string, in api.
 	if err != nil {
 		return api.Migration{}, err
 	}
+	done, err := s.groups.excludeMoves(x.g)
+	if err != nil {
+		return api.Migration{}, err
+	}
+	defer done()
 	m := &migrate.Migration{ID: ident.NewUUID().String(), State: migrate.Following, Started: time.Now()}
 	to := "a clone at "
 	switch {

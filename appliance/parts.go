@@ -13,6 +13,7 @@ type parts struct {
 	*gateway
 	*groupControl
 	*volumes
+	*mover
 	*points
 	*policies
 	*pointReader
@@ -46,6 +47,7 @@ func newParts(p *process) *parts {
 		dropSessions: x.frontends.dropSessions, cloned: x.clones.cloned}}
 	x.groupControl = &groupControl{groups: groups}
 	x.volumes = &volumes{process: p, groups: groups}
+	x.mover = &mover{groups: groups}
 	x.pointReader = &pointReader{process: p, cluster: c, groups: groups, pins: x.pins}
 	x.points = &points{process: p, cluster: c, groups: groups, pins: x.pins, readings: &x.pointReader.readings}
 	x.policies = &policies{process: p, cluster: c, groups: groups, node: node}

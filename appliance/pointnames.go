@@ -45,6 +45,9 @@ func (s *points) NameSnapshot(ctx context.Context, group, point, name string) (a
 	}
 	defer release()
 	p, err := findPoint(ctx, s.cluster.calls, id.UUID[:], point)
+	if err == nil && name != p.GetName() {
+		err = s.alone(ctx, g.name, p)
+	}
 	if err != nil {
 		return api.Snapshot{}, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -19,18 +20,26 @@ var errReverting = api.Advise(fmt.Errorf("%w: a revert is under way", api.ErrCon
 // Revert implements admin.Reverter.
 func (s *groupControl) Revert(ctx context.Context, group string, in api.RevertRequest, report func(api.Progress)) (api.Revert, error) {
 	m, err := s.migrationUp(group)
-	if err == nil {
-		err = m.following()
-	}
 	if err != nil {
 		return api.Revert{}, err
 	}
 	x := reverting{m.g, report}
-	to, err := x.choose(ctx, in)
+	if g, v, err := s.groups.lookUp(in.Volume); err == nil && m.g.had(v.ID().String()) { // it may have moved on
+		x.g = g
+	}
+	if err := x.g.migration.following(); err != nil {
+		return api.Revert{}, err
+	}
+	done, err := s.groups.excludeMoves(x.g)
 	if err != nil {
 		return api.Revert{}, err
 	}
-	kept, release, err := x.pin(ctx, to)
+	defer done()
+	to, err := s.revertPoint(ctx, m.g, in)
+	if err != nil {
+		return api.Revert{}, err
+	}
+	kept, release, err := x.pin(ctx, to.PointInfo)
 	if err != nil {
 		return api.Revert{}, err
 	}
@@ -39,9 +48,38 @@ func (s *groupControl) Revert(ctx context.Context, group string, in api.RevertRe
 	if in.DryRun {
 		do = x.dryRun
 	}
-	out, err := do(ctx, revert.Request{To: kept, Volume: in.Volume, Yes: in.Yes, Provider: m.g.remote, Report: report, KeepPresent: x.keepPresent})
-	out.To = describeSnapshot(x.g.name, to, false)
+	out, err := do(ctx, revert.Request{To: kept, Volume: in.Volume, Yes: in.Yes, Provider: x.g.remote, Report: report, KeepPresent: x.keepPresent,
+		Elsewhere: func(volume string) error { return s.groups.free(volume, x.g.groupHome) }})
+	out.To = describeSnapshot(to.group, to.PointInfo, false)
 	return out, err
+}
+
+// revertPoint finds the point of a request in g; if that lacks the volume, the newest that fits in the groups that the volume has left.
+func (s *groupControl) revertPoint(ctx context.Context, g *group, in api.RevertRequest) (groupPoint, error) {
+	p, err := reverting{g: g}.choose(ctx, in)
+	v := volumeIn(g.path, in.Volume)
+	named := func(x *rpc.VolumeState) bool { return x.GetName() == in.Volume }
+	if v == nil || slices.ContainsFunc(p.GetVolumes(), named) || err != nil && !errors.Is(err, api.ErrNotFound) {
+		return groupPoint{g.name, p}, err
+	}
+	var newest groupPoint
+	for _, former := range s.groups.serving() {
+		if former == g || !former.had(v.ID().String()) {
+			continue
+		}
+		old, err := reverting{g: former}.choose(ctx, in)
+		if err != nil && !errors.Is(err, api.ErrNotFound) {
+			return groupPoint{}, err
+		}
+		same := func(x *rpc.VolumeState) bool { return uuidText(x.GetVolume()) == v.ID().String() }
+		if slices.ContainsFunc(old.GetVolumes(), same) && old.GetTime() > newest.GetTime() {
+			newest = groupPoint{former.name, old}
+		}
+	}
+	if newest.PointInfo == nil {
+		return groupPoint{g.name, p}, err
+	}
+	return newest, nil
 }
 
 // reverting is what one revert asks of the gateway and its cluster.

@@ -1,6 +1,7 @@
 package appliance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,7 +66,7 @@ func (s *points) SnapshotsBefore(ctx context.Context, group string, before uint6
 }
 
 func describeSnapshot(group string, p *rpc.PointInfo, head bool) api.Snapshot {
-	out := api.Snapshot{Group: group, Name: p.GetName(), Point: describePoint(p.GetPoint()), Number: p.GetNumber(),
+	out := api.Snapshot{Group: group, GroupID: uuidText(p.GetPoint().GetGroup()), Name: p.GetName(), Point: describePoint(p.GetPoint()), Number: p.GetNumber(),
 		Verified: p.GetVerified(), PackBytes: p.GetPackBytes(), KeptBy: "rule"}
 	if p.GetTime() != 0 {
 		out.Time = time.Unix(0, p.GetTime())
@@ -134,20 +135,32 @@ func (s *points) DeleteSnapshot(ctx context.Context, group, point string) error 
 	if err != nil {
 		return err
 	}
-	if until := describeSnapshot(group, p, false).LockedUntil; !until.IsZero() {
+	if err := cmp.Or(s.droppable(ctx, groupPoint{name, p}, point), s.alone(ctx, name, p)); err != nil {
+		return err
+	}
+	return s.drop(ctx, groupPoint{name, p}, point)
+}
+
+// droppable says what keeps p, which the caller knows as point.
+func (s *points) droppable(ctx context.Context, p groupPoint, point string) error {
+	if until := describeSnapshot(p.group, p.PointInfo, false).LockedUntil; !until.IsZero() {
 		return api.Advise(fmt.Errorf("%w: point %s is locked until about %s", api.ErrConflict, point, until.Format("2006-01-02 15:04")), "it can be deleted then")
 	}
 	s.readings.dropExported()
-	if who, err := s.pins.pinsOf(ctx, p); err != nil || who != "" {
+	if who, err := s.pins.pinsOf(ctx, p.PointInfo); err != nil || who != "" {
 		if err != nil {
 			return clusterError(err)
 		}
 		return api.Advise(fmt.Errorf("%w: point %s is kept by %s", api.ErrConflict, point, who), "delete that first")
 	}
-	if err := dropPoint(ctx, c.calls, p); err != nil {
+	return nil
+}
+
+func (s *points) drop(ctx context.Context, p groupPoint, point string) error {
+	if err := dropPoint(ctx, s.cluster.calls, p.PointInfo); err != nil {
 		return clusterError(err)
 	}
-	s.publish(api.Event{Level: "info", Kind: "snapshot.deleted", Group: name, Text: fmt.Sprintf("point %s at %d was deleted", point, p.GetPoint().GetEnd())})
+	s.publish(api.Event{Level: "info", Kind: "snapshot.deleted", Group: p.group, Text: fmt.Sprintf("point %s at %d was deleted", point, p.GetPoint().GetEnd())})
 	return nil
 }
 

@@ -46,8 +46,8 @@ func (t *targets) Target(iqn string) (target.Device, iscsi.TargetInfo, error) {
 	info := iscsi.TargetInfo{IQN: targetName(name, owner), Alias: name, Owner: owner}
 	info.Access = iscsiAccess(t.rules.Rules(info.Owner))
 	switch d := d.(type) {
-	case *intercept.Volume:
-		info.ID = d.ID().UUID
+	case *intercept.Handle:
+		info.ID = d.Volume().ID().UUID
 	case *pointDevice:
 		info.ID = d.id()
 	case *clone.Device:

@@ -68,6 +68,9 @@ func (s *volumes) ResizeVolume(_ context.Context, name string, size int64) (api.
 	if err != nil {
 		return api.Volume{}, err
 	}
+	if err := s.groups.staying(g, v); err != nil {
+		return api.Volume{}, err
+	}
 	if err := v.Resize(size); err != nil {
 		return api.Volume{}, volumeError(err)
 	}

@@ -36,10 +36,13 @@ func (s *verifier) Wait(ctx context.Context, volume string, report func(api.Prog
 	if err != nil {
 		return api.WaitResult{}, err
 	}
-	if err := g.missing.wait(ctx, v.Name()); err != nil {
+	if err := cmp.Or(s.groups.awaitDisksMoved(ctx, v), g.missing.wait(ctx, v.Name())); err != nil {
 		return api.WaitResult{}, err
 	}
 	disks, err := g.followed(ctx, point, v.ID(), report)
+	if v.Handle().Volume() != v { // it has moved meanwhile, with its disks
+		return s.Wait(ctx, volume, report)
+	}
 	if err != nil {
 		return api.WaitResult{}, err
 	}

@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
@@ -29,7 +30,12 @@ func toPoint(m *rpc.Point) (ident.Point, error) {
 	return p, err
 }
 
+// fromVolumes leaves out the copies of volumes that are on their way into the group.
 func fromVolumes(volumes []chain.VolumeState) []*rpc.VolumeState {
+	return slices.DeleteFunc(fromAllVolumes(volumes), func(v *rpc.VolumeState) bool { return ident.Arriving(v.GetName()) })
+}
+
+func fromAllVolumes(volumes []chain.VolumeState) []*rpc.VolumeState {
 	out := make([]*rpc.VolumeState, len(volumes))
 	for i, v := range volumes {
 		state := v.State.Bytes()

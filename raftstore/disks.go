@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/raftstore/replica"
@@ -22,6 +23,7 @@ import (
 
 // diskService answers for standby disks. Which there are is in the State; how one is doing only its node's copies know.
 type diskService struct {
+	levels *members.Levels
 	raft   *consensus.Server
 	peers  *port.Peers
 	copies copies

@@ -148,6 +148,8 @@ func (e *estate) requests() map[string]any {
 		"Provider/AddDisk":      &rpc.AddDiskRequest{Disk: &rpc.Disk{Id: e.id, Group: group, Volume: volume, Kind: "raw", Place: e.dir + "/d.img"}},
 		"Provider/RemoveDisk":   &rpc.RemoveDiskRequest{Id: e.id},
 		"Provider/VerifyDisk":   disk,
+		"Points/MoveDisks":      &rpc.MoveDisksRequest{From: group, Group: volume, Volume: volume},
+		"Points/Together":       &rpc.TogetherRequest{Point: point},
 		"Points/RepairDisk":     disk,
 		"Provider/Disks":        &rpc.DisksRequest{Group: group},
 		"Clones/ServeClone":     &rpc.ServeCloneRequest{Name: "c", Point: &rpc.Point{Group: volume}},

@@ -49,7 +49,7 @@ func (s *sessionService) OpenSession(ctx context.Context, r *rpc.OpenSessionRequ
 		if err != nil {
 			return nil, fmt.Errorf("head of group %s: %w", cmd.Group, err)
 		}
-		reply.Volumes = fromVolumes(c.Volumes)
+		reply.Volumes = fromAllVolumes(c.Volumes)
 	}
 	s.log.Info("session opened", "group", cmd.Group, "gateway", cmd.GatewayName, "term", granted.Term,
 		"head", head.Point, "takeover", cmd.Takeover)

@@ -15,6 +15,7 @@ type Snapshot struct {
 	Volumes   []SnapshotVolume `json:"volumes"`
 
 	LockedUntil time.Time `json:"locked_until,omitzero" doc:"it can not be deleted before about then; absent: it is not locked"`
+	GroupID     string    `json:"group_id,omitempty"`
 }
 
 // SnapshotVolume is a volume within a point.

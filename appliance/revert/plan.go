@@ -30,6 +30,9 @@ type Request struct {
 	Provider Provider
 	Report   func(api.Progress)
 
+	// Elsewhere, unless it is nil, refuses the name of a volume that another group has.
+	Elsewhere func(volume string) error
+
 	// KeepPresent commits the group's present state as a named point, and returns when the provider can read that.
 	KeepPresent func(ctx context.Context) (name string, p replicate.Kept, err error)
 }
@@ -85,6 +88,11 @@ func (r *Reverter) plan(q Request) (items []item, out api.Revert, err error) {
 		it := item{was: q.To.Volumes[i], id: ident.NewVolumeID()}
 		if v, err := r.opt.Group.Volume(name); err == nil { // its only error is that there is none
 			it.volume, it.id = v, v.ID()
+		} else if err := q.elsewhere(name); err != nil && q.Volume != "" {
+			return nil, out, err
+		} else if err != nil {
+			out.Others = append(out.Others, name)
+			continue
 		}
 		if err := it.possible(); err != nil {
 			return nil, out, err
@@ -92,6 +100,13 @@ func (r *Reverter) plan(q Request) (items []item, out api.Revert, err error) {
 		items, out.Volumes = append(items, it), append(out.Volumes, api.RevertVolume{Name: name, Deleted: it.volume == nil})
 	}
 	return items, out, nil
+}
+
+func (q Request) elsewhere(volume string) error {
+	if q.Elsewhere == nil {
+		return nil
+	}
+	return q.Elsewhere(volume)
 }
 
 func (r *Reverter) halfWritten(v ident.VolumeID) bool {
@@ -125,7 +140,7 @@ func (r *Reverter) DryRun(ctx context.Context, q Request, newest replicate.Kept)
 	out.DryRun = true
 	for i, it := range items {
 		now, same := it.at(newest)
-		if !same {
+		if !same || q.To.Point.Group != newest.Point.Group {
 			out.Volumes[i].Bytes = it.was.Size
 			continue
 		}

@@ -47,7 +47,7 @@ func serveCommand(r *remote) *cobra.Command {
 	f.BoolVar(&in.Writable, "writable", false, "take writes")
 	f.BoolVar(&all, "all-volumes", false, "serve all volumes of the group")
 	f.StringArrayVar(&places, "place", nil, "`VOLUME=PATH` of a block device or new file, at the daemon, that takes a volume's content")
-	return c
+	return orMoment(c, "with a NAME for VOLUME@POINT: a clone of each group in the moment of these `GROUPS`", serveMoment(r, &in))
 }
 
 func parsePlaces(list []string) (map[string]string, error) {

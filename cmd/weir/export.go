@@ -46,7 +46,7 @@ func exportCommand(r *remote) *cobra.Command {
 	}
 	c.Flags().StringVar(&format, "format", "raw", "`raw|qcow2`")
 	c.Flags().BoolVar(&job, "job", false, "let the daemon write FILE at its machine, as a job; for admins")
-	return c
+	return orMoment(c, "with a NAME and a folder: all volumes in the moment of these `GROUPS`", exportMoment(r, &format))
 }
 
 // exportJob lets the daemon export.
@@ -100,6 +100,10 @@ func exportPoint(ctx context.Context, d *client.Client, what string, to export.S
 	if err != nil {
 		return err
 	}
+	return exportVolume(ctx, d, at, to, b)
+}
+
+func exportVolume(ctx context.Context, d *client.Client, at volumeAt, to export.Sink, b *bar) error {
 	group, name, point := at.group, at.volume, at.point
 	p, err := d.Snapshot(ctx, group, point)
 	if err != nil {

@@ -31,8 +31,7 @@ func listSnapshotsCommand(r *remote) *cobra.Command {
 		Long: "Without --limit the list of a group ends at about 250,000 points times volumes. The standard error then says how to go on."}
 	c.Flags().Uint32Var(&l.limit, "limit", 0, "at most `N` points of a group")
 	c.Flags().Uint64Var(&l.before, "before", 0, "go on with the points before the one with this `NUMBER`")
-	c.Flags().String("group", "", groupHelp)
-	return c
+	return orMoment(c, "points of these `GROUPS`; with a NAME for VOLUME, all points of that moment", listMoment(r, l))
 }
 
 // run lists the points of a volume's group, or of all groups.
@@ -41,6 +40,10 @@ func (l *pointList) run(c *cobra.Command, d *client.Client, args []string) (all 
 	if err != nil {
 		return nil, err
 	}
+	return l.ofGroups(c, d, groups)
+}
+
+func (l *pointList) ofGroups(c *cobra.Command, d *client.Client, groups []string) (all []api.Snapshot, err error) {
 	for _, group := range groups {
 		list, more, err := l.of(c.Context(), d, group)
 		if err != nil {
@@ -55,7 +58,7 @@ func (l *pointList) run(c *cobra.Command, d *client.Client, args []string) (all 
 }
 
 func groupsToList(c *cobra.Command, d *client.Client, args []string) (groups []string, err error) {
-	if len(args) == 1 || c.Flags().Changed("group") {
+	if len(args) == 1 {
 		group, err := groupByVolume(c, d, args)
 		return []string{group}, err
 	}

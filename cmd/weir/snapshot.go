@@ -24,7 +24,7 @@ func snapshotCommand() *cobra.Command {
 		serveCommand(r),
 		exportCommand(r),
 		retentionCommand(r),
-		&cobra.Command{Use: "delete VOLUME@POINT", Short: "Drop a point, by name or end", Args: cobra.ExactArgs(1),
+		orMoment(&cobra.Command{Use: "delete VOLUME@POINT", Short: "Drop a point, by name or end", Args: cobra.ExactArgs(1),
 			RunE: func(c *cobra.Command, args []string) error {
 				return r.do(func(d *client.Client) error {
 					at, err := pointOf(c.Context(), d, args[0])
@@ -33,7 +33,7 @@ func snapshotCommand() *cobra.Command {
 					}
 					return d.DeleteSnapshot(c.Context(), at.group, at.point)
 				})
-			}},
+			}}, "with a NAME for VOLUME@POINT: drop the moment of these `GROUPS`, such as shop,billing", deleteMoment(r)),
 	)
 	return c
 }
@@ -57,7 +57,8 @@ func createSnapshotCommand(r *remote) *cobra.Command {
 			return d.CreateSnapshot(c.Context(), at.group, at.point)
 		}, func(p *printer, s api.Snapshot) { showSnapshots(p, []api.Snapshot{s}) })}
 	c.Flags().BoolVar(&consistent, "consistent", false, "let the hooks freeze and thaw bring the source's applications to rest meanwhile")
-	return c
+	c.Example = "  weir snapshot create web@noon\n  weir snapshot create --group shop,billing noon"
+	return orMoment(c, "with a NAME for VOLUME@NAME: one moment of these `GROUPS`, such as shop,billing", createMoment(r, &consistent))
 }
 
 func showSnapshots(p *printer, list []api.Snapshot) {

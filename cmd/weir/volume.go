@@ -68,7 +68,7 @@ func volumeCommand() *cobra.Command {
 	}
 	remove.Flags().BoolVar(&force, "yes", false, "yes, remove it")
 	remove.Flags().BoolVar(&drop, "drop-sessions", false, "end the sessions of clients that are attached")
-	c.AddCommand(sensitivityCommand(r), writesCommand(r), create, importCommand(r), revertCommand(r), remove, accessCommand(r), attachCommand(r), detachCommand(),
+	c.AddCommand(sensitivityCommand(r), writesCommand(r), create, importCommand(r), revertCommand(r), moveCommand(r), remove, accessCommand(r), attachCommand(r), detachCommand(),
 		&cobra.Command{Use: "list [GROUP]", Short: "List volumes", Args: cobra.MaximumNArgs(1), RunE: calling(r, volumesOf, showVolumes)},
 		&cobra.Command{Use: "show VOLUME", Short: "Show one volume and how to attach it", Args: cobra.ExactArgs(1),
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Volume, error) {

@@ -61,6 +61,7 @@ const (
 	KindDeleteGroup   Kind = 105
 	KindSetKeys       Kind = 112
 	KindSetOwners     Kind = 113
+	KindMoveDisks     Kind = 120
 )
 
 // Command is one change of the State.
@@ -235,6 +236,8 @@ func newCommand(k Kind) Command {
 		return &DeleteGroup{}
 	case KindSetKeys:
 		return &SetKeys{}
+	case KindMoveDisks:
+		return &MoveDisks{}
 	case KindSetOwners:
 		return &SetOwners{}
 	}

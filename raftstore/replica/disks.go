@@ -226,14 +226,14 @@ func (s *Set) RepairDisk(ctx context.Context, id ident.UUID) (r disk.Repair, err
 }
 
 // reached reports whether each of the disks is there and shows the point with the number or a later one.
-func (t *disks) reached(disks []ident.UUID, number uint64) (bool, error) {
+func (t *disks) reached(g *group, disks []ident.UUID, number uint64) (bool, error) {
 	list := make([]*follower, len(disks))
 	t.mu.Lock()
 	for i, id := range disks {
 		list[i] = t.byID[id]
 	}
 	t.mu.Unlock()
-	if slices.Contains(list, nil) {
+	if slices.ContainsFunc(list, func(f *follower) bool { return f == nil || f.g != g }) { // numbers are those of one group
 		return false, nil
 	}
 	for _, f := range list {

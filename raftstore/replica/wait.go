@@ -58,7 +58,7 @@ func (s *Set) applied(g *group, p ident.Point, disks []ident.UUID) (bool, error)
 	if err != nil || number == 0 {
 		return false, err
 	}
-	return s.disks.reached(disks, number)
+	return s.disks.reached(g, disks, number)
 }
 
 // reached returns the number that a disk must show to show p or a later point of its timeline; 0 if p was not taken in.

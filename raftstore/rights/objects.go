@@ -27,6 +27,11 @@ func theGroupIfAny(s *meta.State, c Call) ([][]byte, error) {
 	return theGroup(s, c)
 }
 
+func bothGroups(_ *meta.State, c Call) ([][]byte, error) {
+	r := c.Request.(*rpc.MoveDisksRequest)
+	return [][]byte{r.GetFrom(), r.GetGroup()}, nil
+}
+
 func thePoint(_ *meta.State, c Call) ([][]byte, error) {
 	return groupsOf(c.Request.(withPoint).GetPoint()), nil
 }

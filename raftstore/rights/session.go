@@ -3,6 +3,7 @@ package rights
 import (
 	"fmt"
 
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -86,7 +87,7 @@ func partial(s *meta.State, g meta.Group) bool {
 		return false // there is no point yet
 	}
 	for _, v := range c.Volumes {
-		if v.Partial {
+		if v.Partial && !ident.Arriving(v.Name) {
 			return true
 		}
 	}

@@ -79,6 +79,7 @@ var Methods = map[string]Method{
 	"Provider/Leaves":       {everybody, hasOwned(thePoint), Never},
 	"Provider/WaitPoint":    {everybody, hasOwned(thePoint), Never},
 	"Provider/ExplainPoint": {everybody, hasOwned(bothPoints), Never},
+	"Points/Together":       {everybody, hasOwned(thePoint), Never},
 	"Provider/NamePoint":    {everybody, owns(thePoint), AtLeader},
 	"Provider/DeletePoints": {everybody, owns(allPoints), AtLeader},
 
@@ -95,6 +96,7 @@ var Methods = map[string]Method{
 	"Provider/AddDisk":    {everybody, mayAddDisk, AtLeader},
 	"Provider/RemoveDisk": {everybody, owns(theDisk), AtLeader},
 	"Provider/VerifyDisk": {everybody, owns(theDisk), Never},
+	"Points/MoveDisks":    {everybody, owns(bothGroups), AtLeader},
 	"Points/RepairDisk":   {everybody, owns(theDisk), AtAnyNode},
 	"Provider/Disks":      {everybody, hasOwned(theGroupIfAny), Never},
 

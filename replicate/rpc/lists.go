@@ -35,6 +35,7 @@ var listLimits = map[string]int{
 	// Whole: one more is refused when it is made.
 	"StatusReply.groups":        MaxGroups,
 	"ReportReply.groups":        MaxGroups,
+	"TogetherReply.groups":      MaxGroups,
 	"ReportReply.calls":         MaxGroups,
 	"GatewayCall.more":          MaxGatewayGroups,
 	"PlacementReply.moving":     MaxGroups,

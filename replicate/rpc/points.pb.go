@@ -1494,6 +1494,198 @@ func (x *ScrubReply) GetNodes() []*NodeScrub {
 	return nil
 }
 
+type MoveDisksRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"` // that the volume has moved to
+	From          []byte                 `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
+	Volume        []byte                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
+	Check         bool                   `protobuf:"varint,4,opt,name=check,proto3" json:"check,omitempty"` // change nothing: only ask whether all nodes know of moves
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MoveDisksRequest) Reset() {
+	*x = MoveDisksRequest{}
+	mi := &file_points_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveDisksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveDisksRequest) ProtoMessage() {}
+
+func (x *MoveDisksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_points_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveDisksRequest.ProtoReflect.Descriptor instead.
+func (*MoveDisksRequest) Descriptor() ([]byte, []int) {
+	return file_points_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *MoveDisksRequest) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *MoveDisksRequest) GetFrom() []byte {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *MoveDisksRequest) GetVolume() []byte {
+	if x != nil {
+		return x.Volume
+	}
+	return nil
+}
+
+func (x *MoveDisksRequest) GetCheck() bool {
+	if x != nil {
+		return x.Check
+	}
+	return false
+}
+
+type MoveDisksReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MoveDisksReply) Reset() {
+	*x = MoveDisksReply{}
+	mi := &file_points_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveDisksReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveDisksReply) ProtoMessage() {}
+
+func (x *MoveDisksReply) ProtoReflect() protoreflect.Message {
+	mi := &file_points_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveDisksReply.ProtoReflect.Descriptor instead.
+func (*MoveDisksReply) Descriptor() ([]byte, []int) {
+	return file_points_proto_rawDescGZIP(), []int{26}
+}
+
+type TogetherRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Point         *Point                 `protobuf:"bytes,1,opt,name=point,proto3" json:"point,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TogetherRequest) Reset() {
+	*x = TogetherRequest{}
+	mi := &file_points_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TogetherRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TogetherRequest) ProtoMessage() {}
+
+func (x *TogetherRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_points_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TogetherRequest.ProtoReflect.Descriptor instead.
+func (*TogetherRequest) Descriptor() ([]byte, []int) {
+	return file_points_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *TogetherRequest) GetPoint() *Point {
+	if x != nil {
+		return x.Point
+	}
+	return nil
+}
+
+type TogetherReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Groups        [][]byte               `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"` // each has a point of the same name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TogetherReply) Reset() {
+	*x = TogetherReply{}
+	mi := &file_points_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TogetherReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TogetherReply) ProtoMessage() {}
+
+func (x *TogetherReply) ProtoReflect() protoreflect.Message {
+	mi := &file_points_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TogetherReply.ProtoReflect.Descriptor instead.
+func (*TogetherReply) Descriptor() ([]byte, []int) {
+	return file_points_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *TogetherReply) GetGroups() [][]byte {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
 var File_points_proto protoreflect.FileDescriptor
 
 const file_points_proto_rawDesc = "" +
@@ -1604,11 +1796,23 @@ const file_points_proto_rawDesc = "" +
 	"\x05ended\x18\b \x01(\x03R\x05ended\"6\n" +
 	"\n" +
 	"ScrubReply\x12(\n" +
-	"\x05nodes\x18\x01 \x03(\v2\x12.weir.v1.NodeScrubR\x05nodes2\xff\x04\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x12.weir.v1.NodeScrubR\x05nodes\"j\n" +
+	"\x10MoveDisksRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\fR\x04from\x12\x16\n" +
+	"\x06volume\x18\x03 \x01(\fR\x06volume\x12\x14\n" +
+	"\x05check\x18\x04 \x01(\bR\x05check\"\x10\n" +
+	"\x0eMoveDisksReply\"7\n" +
+	"\x0fTogetherRequest\x12$\n" +
+	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\"'\n" +
+	"\rTogetherReply\x12\x16\n" +
+	"\x06groups\x18\x01 \x03(\fR\x06groups2\xfe\x05\n" +
 	"\x06Points\x126\n" +
 	"\x06AddPin\x12\x16.weir.v1.AddPinRequest\x1a\x14.weir.v1.AddPinReply\x12?\n" +
 	"\tRemovePin\x12\x19.weir.v1.RemovePinRequest\x1a\x17.weir.v1.RemovePinReply\x120\n" +
-	"\x04Pins\x12\x14.weir.v1.PinsRequest\x1a\x12.weir.v1.PinsReply\x129\n" +
+	"\x04Pins\x12\x14.weir.v1.PinsRequest\x1a\x12.weir.v1.PinsReply\x12?\n" +
+	"\tMoveDisks\x12\x19.weir.v1.MoveDisksRequest\x1a\x17.weir.v1.MoveDisksReply\x12<\n" +
+	"\bTogether\x12\x18.weir.v1.TogetherRequest\x1a\x16.weir.v1.TogetherReply\x129\n" +
 	"\aSetRule\x12\x17.weir.v1.SetRuleRequest\x1a\x15.weir.v1.SetRuleReply\x123\n" +
 	"\x05Scrub\x12\x15.weir.v1.ScrubRequest\x1a\x13.weir.v1.ScrubReply\x129\n" +
 	"\bScrubbed\x12\x18.weir.v1.ScrubbedRequest\x1a\x13.weir.v1.ScrubReply\x120\n" +
@@ -1631,7 +1835,7 @@ func file_points_proto_rawDescGZIP() []byte {
 	return file_points_proto_rawDescData
 }
 
-var file_points_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_points_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_points_proto_goTypes = []any{
 	(*Pin)(nil),               // 0: weir.v1.Pin
 	(*AddPinRequest)(nil),     // 1: weir.v1.AddPinRequest
@@ -1658,50 +1862,59 @@ var file_points_proto_goTypes = []any{
 	(*Damage)(nil),            // 22: weir.v1.Damage
 	(*NodeScrub)(nil),         // 23: weir.v1.NodeScrub
 	(*ScrubReply)(nil),        // 24: weir.v1.ScrubReply
-	(*Point)(nil),             // 25: weir.v1.Point
-	(*VerifyDiskReply)(nil),   // 26: weir.v1.VerifyDiskReply
-	(*VerifyDiskRequest)(nil), // 27: weir.v1.VerifyDiskRequest
+	(*MoveDisksRequest)(nil),  // 25: weir.v1.MoveDisksRequest
+	(*MoveDisksReply)(nil),    // 26: weir.v1.MoveDisksReply
+	(*TogetherRequest)(nil),   // 27: weir.v1.TogetherRequest
+	(*TogetherReply)(nil),     // 28: weir.v1.TogetherReply
+	(*Point)(nil),             // 29: weir.v1.Point
+	(*VerifyDiskReply)(nil),   // 30: weir.v1.VerifyDiskReply
+	(*VerifyDiskRequest)(nil), // 31: weir.v1.VerifyDiskRequest
 }
 var file_points_proto_depIdxs = []int32{
-	25, // 0: weir.v1.Pin.point:type_name -> weir.v1.Point
+	29, // 0: weir.v1.Pin.point:type_name -> weir.v1.Point
 	0,  // 1: weir.v1.AddPinRequest.pin:type_name -> weir.v1.Pin
 	0,  // 2: weir.v1.PinsReply.pins:type_name -> weir.v1.Pin
 	7,  // 3: weir.v1.SetRuleRequest.rule:type_name -> weir.v1.RetentionRule
 	7,  // 4: weir.v1.RuleRequest.instead:type_name -> weir.v1.RetentionRule
 	7,  // 5: weir.v1.RuleReply.rule:type_name -> weir.v1.RetentionRule
 	16, // 6: weir.v1.SetLockReply.room:type_name -> weir.v1.LockRoom
-	26, // 7: weir.v1.RepairDiskReply.found:type_name -> weir.v1.VerifyDiskReply
-	26, // 8: weir.v1.RepairDiskReply.after:type_name -> weir.v1.VerifyDiskReply
+	30, // 7: weir.v1.RepairDiskReply.found:type_name -> weir.v1.VerifyDiskReply
+	30, // 8: weir.v1.RepairDiskReply.after:type_name -> weir.v1.VerifyDiskReply
 	22, // 9: weir.v1.MendReply.damages:type_name -> weir.v1.Damage
 	22, // 10: weir.v1.NodeScrub.damages:type_name -> weir.v1.Damage
 	23, // 11: weir.v1.ScrubReply.nodes:type_name -> weir.v1.NodeScrub
-	1,  // 12: weir.v1.Points.AddPin:input_type -> weir.v1.AddPinRequest
-	3,  // 13: weir.v1.Points.RemovePin:input_type -> weir.v1.RemovePinRequest
-	5,  // 14: weir.v1.Points.Pins:input_type -> weir.v1.PinsRequest
-	8,  // 15: weir.v1.Points.SetRule:input_type -> weir.v1.SetRuleRequest
-	18, // 16: weir.v1.Points.Scrub:input_type -> weir.v1.ScrubRequest
-	19, // 17: weir.v1.Points.Scrubbed:input_type -> weir.v1.ScrubbedRequest
-	20, // 18: weir.v1.Points.Mend:input_type -> weir.v1.MendRequest
-	27, // 19: weir.v1.Points.RepairDisk:input_type -> weir.v1.VerifyDiskRequest
-	10, // 20: weir.v1.Points.Rule:input_type -> weir.v1.RuleRequest
-	12, // 21: weir.v1.Points.SetQuota:input_type -> weir.v1.SetQuotaRequest
-	14, // 22: weir.v1.Points.SetLock:input_type -> weir.v1.SetLockRequest
-	2,  // 23: weir.v1.Points.AddPin:output_type -> weir.v1.AddPinReply
-	4,  // 24: weir.v1.Points.RemovePin:output_type -> weir.v1.RemovePinReply
-	6,  // 25: weir.v1.Points.Pins:output_type -> weir.v1.PinsReply
-	9,  // 26: weir.v1.Points.SetRule:output_type -> weir.v1.SetRuleReply
-	24, // 27: weir.v1.Points.Scrub:output_type -> weir.v1.ScrubReply
-	24, // 28: weir.v1.Points.Scrubbed:output_type -> weir.v1.ScrubReply
-	21, // 29: weir.v1.Points.Mend:output_type -> weir.v1.MendReply
-	17, // 30: weir.v1.Points.RepairDisk:output_type -> weir.v1.RepairDiskReply
-	11, // 31: weir.v1.Points.Rule:output_type -> weir.v1.RuleReply
-	13, // 32: weir.v1.Points.SetQuota:output_type -> weir.v1.SetQuotaReply
-	15, // 33: weir.v1.Points.SetLock:output_type -> weir.v1.SetLockReply
-	23, // [23:34] is the sub-list for method output_type
-	12, // [12:23] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	29, // 12: weir.v1.TogetherRequest.point:type_name -> weir.v1.Point
+	1,  // 13: weir.v1.Points.AddPin:input_type -> weir.v1.AddPinRequest
+	3,  // 14: weir.v1.Points.RemovePin:input_type -> weir.v1.RemovePinRequest
+	5,  // 15: weir.v1.Points.Pins:input_type -> weir.v1.PinsRequest
+	25, // 16: weir.v1.Points.MoveDisks:input_type -> weir.v1.MoveDisksRequest
+	27, // 17: weir.v1.Points.Together:input_type -> weir.v1.TogetherRequest
+	8,  // 18: weir.v1.Points.SetRule:input_type -> weir.v1.SetRuleRequest
+	18, // 19: weir.v1.Points.Scrub:input_type -> weir.v1.ScrubRequest
+	19, // 20: weir.v1.Points.Scrubbed:input_type -> weir.v1.ScrubbedRequest
+	20, // 21: weir.v1.Points.Mend:input_type -> weir.v1.MendRequest
+	31, // 22: weir.v1.Points.RepairDisk:input_type -> weir.v1.VerifyDiskRequest
+	10, // 23: weir.v1.Points.Rule:input_type -> weir.v1.RuleRequest
+	12, // 24: weir.v1.Points.SetQuota:input_type -> weir.v1.SetQuotaRequest
+	14, // 25: weir.v1.Points.SetLock:input_type -> weir.v1.SetLockRequest
+	2,  // 26: weir.v1.Points.AddPin:output_type -> weir.v1.AddPinReply
+	4,  // 27: weir.v1.Points.RemovePin:output_type -> weir.v1.RemovePinReply
+	6,  // 28: weir.v1.Points.Pins:output_type -> weir.v1.PinsReply
+	26, // 29: weir.v1.Points.MoveDisks:output_type -> weir.v1.MoveDisksReply
+	28, // 30: weir.v1.Points.Together:output_type -> weir.v1.TogetherReply
+	9,  // 31: weir.v1.Points.SetRule:output_type -> weir.v1.SetRuleReply
+	24, // 32: weir.v1.Points.Scrub:output_type -> weir.v1.ScrubReply
+	24, // 33: weir.v1.Points.Scrubbed:output_type -> weir.v1.ScrubReply
+	21, // 34: weir.v1.Points.Mend:output_type -> weir.v1.MendReply
+	17, // 35: weir.v1.Points.RepairDisk:output_type -> weir.v1.RepairDiskReply
+	11, // 36: weir.v1.Points.Rule:output_type -> weir.v1.RuleReply
+	13, // 37: weir.v1.Points.SetQuota:output_type -> weir.v1.SetQuotaReply
+	15, // 38: weir.v1.Points.SetLock:output_type -> weir.v1.SetLockReply
+	26, // [26:39] is the sub-list for method output_type
+	13, // [13:26] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_points_proto_init() }
@@ -1716,7 +1929,7 @@ func file_points_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_points_proto_rawDesc), len(file_points_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

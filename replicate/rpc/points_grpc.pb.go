@@ -24,6 +24,8 @@ const (
 	Points_AddPin_FullMethodName     = "/weir.v1.Points/AddPin"
 	Points_RemovePin_FullMethodName  = "/weir.v1.Points/RemovePin"
 	Points_Pins_FullMethodName       = "/weir.v1.Points/Pins"
+	Points_MoveDisks_FullMethodName  = "/weir.v1.Points/MoveDisks"
+	Points_Together_FullMethodName   = "/weir.v1.Points/Together"
 	Points_SetRule_FullMethodName    = "/weir.v1.Points/SetRule"
 	Points_Scrub_FullMethodName      = "/weir.v1.Points/Scrub"
 	Points_Scrubbed_FullMethodName   = "/weir.v1.Points/Scrubbed"
@@ -44,6 +46,10 @@ type PointsClient interface {
 	RemovePin(ctx context.Context, in *RemovePinRequest, opts ...grpc.CallOption) (*RemovePinReply, error)
 	// Pins lists pins. Leader only.
 	Pins(ctx context.Context, in *PinsRequest, opts ...grpc.CallOption) (*PinsReply, error)
+	// MoveDisks has the disks of a volume follow it into another group, whose newest point has it. Repeating it is success. Leader only.
+	MoveDisks(ctx context.Context, in *MoveDisksRequest, opts ...grpc.CallOption) (*MoveDisksReply, error)
+	// Together names the other groups that made a named point at one moment with this one. Leader only.
+	Together(ctx context.Context, in *TogetherRequest, opts ...grpc.CallOption) (*TogetherReply, error)
 	// SetRule replaces the retention rule of a group. Leader only.
 	SetRule(ctx context.Context, in *SetRuleRequest, opts ...grpc.CallOption) (*SetRuleReply, error)
 	// Scrub reads all that the answering node, or every node, stores of points, and names what is damaged. It takes as long as
@@ -97,6 +103,26 @@ func (c *pointsClient) Pins(ctx context.Context, in *PinsRequest, opts ...grpc.C
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PinsReply)
 	err := c.cc.Invoke(ctx, Points_Pins_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *pointsClient) MoveDisks(ctx context.Context, in *MoveDisksRequest, opts ...grpc.CallOption) (*MoveDisksReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MoveDisksReply)
+	err := c.cc.Invoke(ctx, Points_MoveDisks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *pointsClient) Together(ctx context.Context, in *TogetherRequest, opts ...grpc.CallOption) (*TogetherReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TogetherReply)
+	err := c.cc.Invoke(ctx, Points_Together_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -193,6 +219,10 @@ type PointsServer interface {
 	RemovePin(context.Context, *RemovePinRequest) (*RemovePinReply, error)
 	// Pins lists pins. Leader only.
 	Pins(context.Context, *PinsRequest) (*PinsReply, error)
+	// MoveDisks has the disks of a volume follow it into another group, whose newest point has it. Repeating it is success. Leader only.
+	MoveDisks(context.Context, *MoveDisksRequest) (*MoveDisksReply, error)
+	// Together names the other groups that made a named point at one moment with this one. Leader only.
+	Together(context.Context, *TogetherRequest) (*TogetherReply, error)
 	// SetRule replaces the retention rule of a group. Leader only.
 	SetRule(context.Context, *SetRuleRequest) (*SetRuleReply, error)
 	// Scrub reads all that the answering node, or every node, stores of points, and names what is damaged. It takes as long as
@@ -230,6 +260,12 @@ func (UnimplementedPointsServer) RemovePin(context.Context, *RemovePinRequest) (
 }
 func (UnimplementedPointsServer) Pins(context.Context, *PinsRequest) (*PinsReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method Pins not implemented")
+}
+func (UnimplementedPointsServer) MoveDisks(context.Context, *MoveDisksRequest) (*MoveDisksReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method MoveDisks not implemented")
+}
+func (UnimplementedPointsServer) Together(context.Context, *TogetherRequest) (*TogetherReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method Together not implemented")
 }
 func (UnimplementedPointsServer) SetRule(context.Context, *SetRuleRequest) (*SetRuleReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method SetRule not implemented")
@@ -326,6 +362,42 @@ func _Points_Pins_Handler(srv interface{}, ctx context.Context, dec func(interfa
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(PointsServer).Pins(ctx, req.(*PinsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Points_MoveDisks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MoveDisksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PointsServer).MoveDisks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Points_MoveDisks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PointsServer).MoveDisks(ctx, req.(*MoveDisksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Points_Together_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TogetherRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PointsServer).Together(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Points_Together_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PointsServer).Together(ctx, req.(*TogetherRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -492,6 +564,14 @@ var Points_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Pins",
 			Handler:    _Points_Pins_Handler,
+		},
+		{
+			MethodName: "MoveDisks",
+			Handler:    _Points_MoveDisks_Handler,
+		},
+		{
+			MethodName: "Together",
+			Handler:    _Points_Together_Handler,
 		},
 		{
 			MethodName: "SetRule",

@@ -44,7 +44,7 @@ func stateOf(t *testing.T, h *stamp.History, d *harness.Daemon) stamp.State {
 }
 
 // After kill -9 at any moment the volumes hold a prefix of the writes, with everything that was acknowledged in it, and
-// the disks come to hold the same (guarantees G1, G2).
+// the disks come to hold the same (guarantees G1, G2). The volumes are in one group, and in two, by turns.
 func TestCrash(t *testing.T) {
 	rng := newRand(t)
 	ctx := testContext(t, 5*time.Minute+time.Duration(*rounds)*15*time.Second)
@@ -57,6 +57,7 @@ func TestCrash(t *testing.T) {
 	for _, v := range crashVolumes { // both doors write to each
 		weir(t, ctx, d, "volume", "access", "set", v, "--sharing", "on")
 	}
+	weir(t, ctx, d, "group", "create", "other")
 	h := stamp.NewHistory(rng.Uint64())
 	for round := range *rounds {
 		hit(t, ctx, h, d, rng, func() { _ = d.Kill() })
@@ -74,6 +75,7 @@ func TestCrash(t *testing.T) {
 			for _, v := range crashVolumes {
 				sameAsVolume(t, d, v, filepath.Join(dir, v))
 			}
+			weir(t, ctx, d, "volume", "move", "b", "--group", []string{"other", "main"}[round/5%2])
 		}
 	}
 	verified(t, ctx, d)

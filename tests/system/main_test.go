@@ -188,6 +188,7 @@ func sameAsVolume(t *testing.T, d *harness.Daemon, volume, disk string) {
 	}
 	defer func() { _ = f.Close() }()
 	c := dialNBD(t, d, volume)
+	defer func() { _ = c.Close() }()
 	info, err := f.Stat()
 	if err != nil {
 		t.Fatal(err)

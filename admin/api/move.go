@@ -1,0 +1,17 @@
+package api
+
+// VolumeMove asks for a volume to become one of another group.
+type VolumeMove struct {
+	Group     string `json:"group" doc:"name or UUID of a group of the same gateway"`
+	CopyImage bool   `json:"copy_image,omitempty" doc:"for an adopted image: its content goes to the data folder, and the image gets no later writes"`
+}
+
+// VolumeMoved is what a move has done.
+type VolumeMoved struct {
+	Volume   Volume   `json:"volume"`
+	From     string   `json:"from,omitempty" doc:"the group that has its earlier points; absent when it was in the group already"`
+	Copied   int64    `json:"copied_bytes" doc:"on the gateway's disk"`
+	Held     float64  `json:"held_seconds" doc:"the longest that its writes waited"`
+	Disks    []Disk   `json:"disks,omitempty" doc:"standby disks that have followed"`
+	Warnings []string `json:"warnings,omitempty"`
+}

@@ -1,0 +1,39 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+)
+
+// Mover moves volumes between the groups of a gateway.
+type Mover interface {
+	// MoveVolume returns when the new group has committed the volume and its standby disks have followed. The end of ctx, or of the process,
+	// undoes a move that still copies; a later one is finished all the same.
+	MoveVolume(ctx context.Context, volume string, in api.VolumeMove, report func(api.Progress)) (api.VolumeMoved, error)
+}
+
+// Moments makes, finds and drops points of several groups together. A moment is given by any of its points.
+type Moments interface {
+	CreateMoment(ctx context.Context, in api.MomentCreate) (api.Moment, error)
+	Moment(ctx context.Context, group, point string) (api.Moment, error)
+	DeleteMoment(ctx context.Context, group, point string) error
+}
+
+func moveRoutes(b Backend) []*route {
+	return []*route{
+		reporting(calls.MoveVolume, func(ctx context.Context, in calls.ToVolume[api.VolumeMove], report func(api.Progress)) (api.VolumeMoved, error) {
+			return b.MoveVolume(ctx, in.Volume, in.Body, report)
+		}),
+		answering(calls.CreateMoment, func(ctx context.Context, in calls.With[api.MomentCreate]) (api.Moment, error) {
+			return b.CreateMoment(ctx, in.Body)
+		}),
+		answering(calls.GetMoment, func(ctx context.Context, in calls.OfPoint) (api.Moment, error) {
+			return b.Moment(ctx, in.Group, in.Point)
+		}),
+		doing(calls.DeleteMoment, func(ctx context.Context, in calls.OfPoint) error {
+			return b.DeleteMoment(ctx, in.Group, in.Point)
+		}),
+	}
+}

@@ -1,0 +1,251 @@
+package appliance
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/intercept"
+)
+
+// moving is a system with the volumes web and db in main, and till in shop. web has random content and a standby disk.
+type moving struct {
+	*System
+	t       *testing.T
+	config  config.Config
+	disk    string
+	content []byte // of web
+}
+
+func startMoving(t *testing.T) *moving {
+	m := &moving{t: t, config: testConfig(t), disk: filepath.Join(t.TempDir(), "web.img"), content: make([]byte, 4<<20)}
+	m.config.Volumes = []config.Volume{{Name: "web", Size: 4 << 20}, {Name: "db", Size: 1 << 20}, {Group: "shop", Name: "till", Size: 1 << 20}}
+	m.config.Disks = []config.Disk{{Volume: "web", Kind: "raw", Place: m.disk}}
+	m.System = start(t, api.RoleAll, m.config)
+	t.Cleanup(func() { stop(t, m.System) })
+	m.write(len(m.content))
+	m.isIn("main")
+	return m
+}
+
+func (m *moving) ok(_ any, err error) {
+	m.t.Helper()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+func (m *moving) refused(_ any, err error) {
+	m.t.Helper()
+	if !errors.Is(err, api.ErrConflict) {
+		m.t.Errorf("want a conflict, got %v", err)
+	}
+}
+
+func (m *moving) write(n int) {
+	for i := range n {
+		m.content[i] = byte(rand.Uint32())
+	}
+	c := dial(m.t, m.System, "web")
+	m.ok(nil, errors.Join(c.WriteAt(m.content[:n], 0, false), c.Close()))
+}
+
+func (m *moving) shows(export string, want []byte) {
+	m.t.Helper()
+	c, got := dial(m.t, m.System, export), make([]byte, len(want))
+	if err := errors.Join(c.ReadAt(got, 0), c.Close()); err != nil || !bytes.Equal(got, want) {
+		m.t.Fatalf("%s has other content: %v", export, err)
+	}
+}
+
+// isIn checks the group of web, its content and its standby disk.
+func (m *moving) isIn(group string) {
+	m.t.Helper()
+	m.ok(m.Wait(m.t.Context(), "web", quiet))
+	m.shows("web", m.content)
+	onDisk, _ := os.ReadFile(m.disk)
+	if g, _, _ := m.groups.volume("web"); g.name != group || !bytes.Equal(onDisk, m.content) {
+		m.t.Fatalf("web is in %s, want %s; or its standby disk differs", g.name, group)
+	}
+}
+
+// move calls at when the step is first reported.
+func (m *moving) move(ctx context.Context, group, step string, at func()) (api.VolumeMoved, error) {
+	return m.MoveVolume(ctx, "web", api.VolumeMove{Group: group}, func(p api.Progress) {
+		if p.What == step {
+			step = "none"
+			at()
+		}
+	})
+}
+
+// cutOff interrupts a move at a step, and stops the system before anything else finishes the move.
+func (m *moving) cutOff(group, step string) {
+	ctx, cancel := context.WithCancel(m.t.Context())
+	defer cancel()
+	g, _ := m.groups.find(group)
+	_, err := m.move(ctx, group, step, func() {
+		g.moves.mu.Lock()
+		defer g.moves.mu.Unlock()
+		g.moves.closed = true
+		cancel()
+	})
+	if err == nil {
+		m.t.Fatalf("a move went on after %q", step)
+	}
+	m.write(4096)
+	stop(m.t, m.System)
+}
+
+func TestMoveVolume(t *testing.T) {
+	m, ctx := startMoving(t), t.Context()
+	m.ok(m.CreateSnapshot(ctx, "main", "noon"))
+	noon := bytes.Clone(m.content)
+	shop, _ := m.groups.find("shop")
+	m.ok(m.move(ctx, "shop", "copying", func() {
+		m.write(8192)
+		m.refused(m.move(ctx, "shop", "", nil))
+		m.refused(m.ResizeVolume(ctx, "web", 8<<20))
+		m.refused(nil, m.DeleteVolume(ctx, "web", true))
+		m.refused(m.StartMigration(ctx, "shop", api.MigrationStart{Handover: true}))
+		m.refused(m.Revert(ctx, "main", api.RevertRequest{Point: "noon"}, quiet))
+		if p, err := m.CreateSnapshot(ctx, "shop", "during"); err != nil || len(p.Volumes) != 1 {
+			t.Errorf("a point of the new group during the copy: %+v, %v", p.Volumes, err)
+		}
+	}))
+	if sent := shop.traffic.Sent.Load(); int(sent) > len(m.content)/8 {
+		t.Errorf("%d bytes have crossed the link for %d that the provider had", sent, len(m.content))
+	}
+	m.isIn("shop")
+	m.shows("web@noon", noon)
+	m.ok(m.Diff(ctx, "web", "noon", "", 10, quiet))
+
+	m.ok(m.Revert(ctx, "main", api.RevertRequest{Point: "noon"}, quiet))
+	m.isIn("shop") // neither reverted, nor made anew in main
+	m.ok(m.Revert(ctx, "shop", api.RevertRequest{Volume: "web", Point: "noon"}, quiet))
+	copy(m.content, noon)
+	m.isIn("shop")
+
+	m.ok(m.StartMigration(ctx, "main", api.MigrationStart{Handover: true}))
+	m.refused(m.move(ctx, "main", "", nil))
+	m.ok(m.AbortMigration(ctx, "main"))
+	m.ok(m.SetQuota(ctx, "main", api.QuotaSet{Bytes: 3 << 20}))
+	m.refused(m.move(ctx, "main", "", nil))
+}
+
+func TestMoveIsCutOff(t *testing.T) {
+	m := startMoving(t)
+	for _, c := range []struct{ to, step, want string }{
+		{"shop", "copying", "main"}, {"shop", "committing", "shop"}, {"main", "handing over standby disks", "main"},
+	} {
+		m.cutOff(c.to, c.step)
+		m.System = start(t, api.RoleAll, m.config)
+		m.isIn(c.want)
+	}
+	if v, err := m.Verify(t.Context(), "", quiet); err != nil || !v.Equal {
+		t.Fatalf("%+v, %v", v, err)
+	}
+
+	// The new group is lost: hosts get neither an empty volume nor, unasked, an old one.
+	asItLeft := bytes.Clone(m.content)
+	m.cutOff("shop", "committing")
+	m.ok(nil, os.RemoveAll(filepath.Join(m.config.Data, "groups", "shop")))
+	m.System = start(t, api.RoleAll, m.config)
+	if _, _, err := m.groups.volume("web"); !errors.Is(err, api.ErrUnavailable) {
+		t.Fatalf("a volume whose group is lost: %v", err)
+	}
+	m.refused(m.CreateVolume(t.Context(), api.VolumeCreate{Name: "web", Size: 1 << 20}))
+	m.ok(m.move(t.Context(), "main", "", nil))
+	m.content = asItLeft
+	m.isIn("main")
+}
+
+// The new group is restored from a point that has the unfinished copy, and the move is made again.
+func TestRestoreDuringMove(t *testing.T) {
+	m, ctx := startMoving(t), t.Context()
+	shop, _ := m.groups.find("shop")
+	_, web, _ := m.groups.volume("web")
+	_, err := web.MoveTo(ctx, shop.path, intercept.MoveOptions{Report: func(copied, _ int64) {
+		if copied > 0 {
+			m.ok(shop.sealedPoint(ctx))
+			shop.path.Fence(errors.New("its disk is lost"))
+		}
+	}})
+	if err == nil {
+		t.Fatal("moved into a group that takes no writes")
+	}
+	stop(t, m.System)
+	m.ok(nil, os.RemoveAll(filepath.Join(m.config.Data, "groups", "shop")))
+	m.System = start(t, api.RoleAll, m.config)
+	until(t, "a restore", func() bool {
+		_, err := m.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActRestore})
+		return err == nil
+	})
+	until(t, "the restored group", func() bool {
+		g, err := m.groups.find("shop")
+		return err == nil && g.movable() == nil
+	})
+	m.ok(m.move(ctx, "shop", "", nil))
+	m.isIn("shop")
+}
+
+func TestMoveAdoptedImage(t *testing.T) {
+	m, ctx, image := startMoving(t), t.Context(), filepath.Join(t.TempDir(), "old.raw")
+	want := bytes.Repeat([]byte("old."), 1<<14)
+	m.ok(nil, os.WriteFile(image, want, 0o600))
+	m.ok(m.CreateVolume(ctx, api.VolumeCreate{Name: "old", Adopt: image}))
+	m.ok(m.Wait(ctx, "old", quiet))
+	m.refused(m.MoveVolume(ctx, "old", api.VolumeMove{Group: "shop"}, quiet))
+	c := dial(t, m.System, "old")
+	copy(want, "new!")
+	m.ok(nil, errors.Join(c.WriteAt(want[:4096], 0, false), c.Close()))
+	m.ok(m.MoveVolume(ctx, "old", api.VolumeMove{Group: "shop", CopyImage: true}, quiet))
+	m.shows("old", want)
+	if left, _ := os.ReadFile(image); !bytes.Equal(left, want) {
+		t.Error("the image is not as it was at the move")
+	}
+}
+
+func TestMoment(t *testing.T) {
+	m, ctx, both := startMoving(t), t.Context(), []string{"shop", "main"}
+	points := func(name string) int {
+		got, _ := m.Moment(ctx, "main", name)
+		return len(got.Points)
+	}
+	m.ok(m.CreateSnapshot(ctx, "shop", "apart"))
+	m.refused(m.CreateMoment(ctx, api.MomentCreate{Name: "apart", Groups: both}))
+	m.ok(m.CreateSnapshot(ctx, "main", "apart"))
+
+	noon, log := api.MomentCreate{Name: "noon", Groups: both, Consistent: true}, filepath.Join(t.TempDir(), "hooks")
+	m.refused(m.CreateMoment(ctx, noon))
+	for _, g := range m.groups.serving() {
+		for _, hook := range []string{hookFreeze, hookThaw} {
+			path, script := g.hooks.path(hook), "#!/bin/sh\necho "+hook+"-"+g.name+" >>"+log+"\n"
+			m.ok(nil, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(script), 0o700)))
+		}
+	}
+	m.ok(m.CreateMoment(ctx, noon))
+	if ran, _ := os.ReadFile(log); strings.Join(strings.Fields(string(ran)), " ") != "freeze-shop freeze-main thaw-main thaw-shop" {
+		t.Errorf("hooks: %s", ran)
+	}
+
+	m.refused(nil, m.DeleteSnapshot(ctx, "shop", "noon"))
+	m.refused(m.NameSnapshot(ctx, "shop", "noon", ""))
+	m.ok(m.CreateClone(ctx, api.CloneCreate{Group: "main", Point: "noon", Name: "drill"}))
+	m.refused(nil, m.DeleteMoment(ctx, "main", "noon"))
+	if points("noon") != 2 || points("apart") != 1 {
+		t.Fatalf("noon has %d points, apart %d", points("noon"), points("apart"))
+	}
+	m.ok(nil, m.DeleteClone(ctx, "drill", false))
+	until(t, "the deletion of the moment", func() bool { return m.DeleteMoment(ctx, "shop", "noon") == nil })
+	if points("noon") != 0 {
+		t.Error("a point of the moment is left")
+	}
+}

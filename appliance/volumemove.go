@@ -1,0 +1,252 @@
+package appliance
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
+)
+
+// volumeMove is one volume on its way between two groups.
+type volumeMove struct {
+	groups   *groupSet
+	id       ident.VolumeID
+	name     string
+	from, to *group
+	report   func(api.Progress)
+	cancel   context.CancelCauseFunc
+}
+
+// run calls work while both groups stay open and nobody else moves the volume.
+func (m *volumeMove) run(ctx context.Context, work func(context.Context) error) error {
+	ctx, m.cancel = context.WithCancelCause(ctx)
+	defer m.cancel(nil)
+	if err := m.join(); err != nil {
+		return err
+	}
+	defer m.to.moves.leave(m)
+	defer m.from.moves.leave(m)
+	return work(ctx)
+}
+
+func (m *volumeMove) join() error {
+	m.groups.changes.Lock()
+	defer m.groups.changes.Unlock()
+	if serving := m.groups.serving(); !slices.Contains(serving, m.from) || !slices.Contains(serving, m.to) {
+		return fmt.Errorf("%w: group %s or %s has just been closed", api.ErrConflict, m.from.name, m.to.name)
+	}
+	if m.from.moves.destination(m.id) != "" {
+		return errMoving(m.name)
+	}
+	if err := m.from.moves.join(m); err != nil {
+		return fmt.Errorf("group %s: %w", m.from.name, err)
+	}
+	if err := m.to.moves.join(m); err != nil {
+		m.from.moves.leave(m)
+		return fmt.Errorf("group %s: %w", m.to.name, err)
+	}
+	return nil
+}
+
+// move has all steps.
+func (m *volumeMove) move(ctx context.Context, v *intercept.Volume, copyImage bool, out *api.VolumeMoved) error {
+	err := m.check(ctx, v, copyImage)
+	var moved intercept.Moved
+	if err == nil {
+		moved, err = m.copy(ctx, v)
+	}
+	if err != nil {
+		return fmt.Errorf("moving volume %s: %w", m.name, err)
+	}
+	out.From, out.Copied, out.Held, out.Warnings = m.from.name, moved.Copied, moved.Held.Seconds(), m.warnings(v)
+	m.from.event("info", "volume.left", fmt.Sprintf("volume %s has moved to group %s; its points stay", m.name, m.to.name))
+	m.to.event("info", "volume.moved", fmt.Sprintf("volume %s has come from group %s; its writes waited %d ms", m.name, m.from.name, moved.Held.Milliseconds()))
+	if err := cmp.Or(m.arrived(), m.finish(ctx)); err != nil {
+		return fmt.Errorf("volume %s is in group %s, and the rest of its move follows by itself: %w", m.name, m.to.name, err)
+	}
+	return nil
+}
+
+// movable says why no volume can come or go now.
+func (g *group) movable() error {
+	switch state, f := g.migration.state(), g.record.get(); {
+	case state != "" && state != migrate.Done && state != migrate.Aborted:
+		return api.Advise(fmt.Errorf("%w: a migration is active", api.ErrConflict), "finish it, or: weir migrate abort --group %s", g.name)
+	case f.Failback != nil || f.Act != actNone:
+		return api.Advise(fmt.Errorf("%w: a failback or a decision is under way", api.ErrConflict), "wait for its end")
+	case g.reverter.Busy():
+		return errReverting
+	}
+	return g.migration.following()
+}
+
+func (m *volumeMove) check(ctx context.Context, v *intercept.Volume, copyImage bool) error {
+	for _, g := range []*group{m.from, m.to} {
+		if err := g.movable(); err != nil {
+			return fmt.Errorf("group %s: %w", g.name, err)
+		}
+	}
+	if err := m.from.complete(v); err != nil {
+		return err
+	}
+	if v.Image() != "" && !copyImage {
+		return api.Advise(fmt.Errorf("%w: it is the adopted image %s; a move copies it into the data folder, and the image gets no later writes",
+			api.ErrConflict, v.Image()), "accept that with --copy-image")
+	}
+	if m.from.missing.of(m.name) {
+		return api.Advise(fmt.Errorf("%w: a configured standby disk is not added yet", api.ErrConflict), "weir wait %s says why", m.name)
+	}
+	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
+	defer cancel()
+	if err := m.moveDisks(ctx, true); err != nil {
+		return err
+	}
+	disks, err := m.from.disksOf(ctx, m.id)
+	for _, d := range disks {
+		if d.State == api.DiskConflict || d.State == "failed" || d.Point.Timeline != m.from.path.Timeline().String() {
+			return api.Advise(fmt.Errorf("%w: standby disk %s does not follow group %s at present", api.ErrConflict, d.Place, m.from.name),
+				"weir wait %s waits for it, or says why", m.name)
+		}
+	}
+	if err == nil {
+		_, err = m.from.cluster.ask(ctx) // quotas and locks as they are now
+	}
+	return err
+}
+
+// copy returns when the write path has moved the volume.
+func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.Moved, error) {
+	for _, h := range m.to.path.Hidden() {
+		if h.ID == m.id && !h.Left { // of an attempt that found no room to delete it
+			if err := h.Drop(); err != nil {
+				return intercept.Moved{}, err
+			}
+		}
+	}
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watching.Go(func() {
+		for pause(ctx, tellEvery) {
+			if err := cmp.Or(m.from.stuck(), m.to.stuck(), m.fits(0)); err != nil {
+				cancel(err)
+			}
+		}
+	})
+	var told time.Time
+	moved, err := v.MoveTo(ctx, m.to.path, intercept.MoveOptions{Lists: &m.groups.lists, Report: func(copied, left int64) {
+		if err := m.fits(left); err != nil && told.IsZero() {
+			cancel(err)
+		}
+		if time.Since(told) >= tellEvery {
+			told = time.Now()
+			m.report(api.Progress{What: "copying", Done: copied, Total: copied + left, Unit: "bytes"})
+		}
+	}})
+	switch {
+	case err == nil:
+	case ctx.Err() != nil:
+		err = context.Cause(ctx)
+	case errors.Is(err, target.ErrNoSpace):
+		err = api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "the data folder has the volume twice while it moves: make room there")
+	default:
+		err = volumeError(err)
+	}
+	return moved, err
+}
+
+// fits refuses n more bytes that could fill the new group's quota, which would stop the points of its other volumes.
+func (m *volumeMove) fits(n int64) error {
+	seen, _, _ := m.to.cluster.latestOf(m.to.path.ID())
+	if q := describeQuota(seen); q.Bytes > 0 && (q.Full || q.Held+n > q.Bytes) {
+		return api.Advise(fmt.Errorf("%w: the quota of group %s, %s, may have no room for it", api.ErrConflict, m.to.name, config.Size(q.Bytes)),
+			"raise it above %d MiB with weir group quota", (q.Held+n)>>20+1)
+	}
+	return nil
+}
+
+// arrived gives the new group what was chosen for the volume.
+func (m *volumeMove) arrived() error {
+	m.groups.changes.Lock()
+	defer m.groups.changes.Unlock()
+	m.to.noteVolumes()
+	m.from.noteVolumes()
+	chosen := m.to.file.get()
+	m.to.shipper.SetSensitivity(chosen.sensitivities())
+	return m.to.applyWrites()
+}
+
+// warnings names the protection that the volume has lost.
+func (m *volumeMove) warnings(v *intercept.Volume) (list []string) {
+	lockDays := func(g *group) uint32 {
+		seen, _, _ := g.cluster.latestOf(g.path.ID())
+		return seen.GetKept().GetLockDays()
+	}
+	if was, now := lockDays(m.from), lockDays(m.to); now < was {
+		list = append(list, fmt.Sprintf("its new points are locked for %d days, not %d", now, was))
+	}
+	if m.from.path.SyncStatus().On && !m.to.path.SyncStatus().On {
+		list = append(list, "its flushes wait for no commit any more: group "+m.to.name+" is in mode async")
+	}
+	if v.Image() != "" {
+		list = append(list, v.Image()+" stays as it was at the move")
+	}
+	return list
+}
+
+// finish lets the old group forget the volume, once the new one has it in a point. Each step may be repeated.
+func (m *volumeMove) finish(ctx context.Context) error {
+	left := m.from.left()
+	i := slices.IndexFunc(left, func(c leftCopy) bool { return c.ID == m.id })
+	if i < 0 || volumeIn(m.to.path, m.id.String()) == nil {
+		return m.from.path.Err()
+	}
+	m.report(api.Progress{What: "committing"})
+	if _, err := m.to.sealedPoint(ctx); err != nil {
+		return err
+	}
+	m.report(api.Progress{What: "handing over standby disks"})
+	if err := m.moveDisks(ctx, false); err != nil {
+		return err
+	}
+	if err := left[i].Drop(); err != nil {
+		return volumeError(err)
+	}
+	_, err := m.from.sealedPoint(ctx)
+	return err
+}
+
+// moveDisks tells the cluster of the volume's new group; with check, it only asks whether the cluster knows of moves.
+func (m *volumeMove) moveDisks(ctx context.Context, check bool) error {
+	from, to := m.from.path.ID(), m.to.path.ID()
+	_, err := rpc.NewPointsClient(m.to.cluster.client).MoveDisks(ctx,
+		&rpc.MoveDisksRequest{Volume: m.id.UUID[:], From: from.UUID[:], Group: to.UUID[:], Check: check})
+	if status.Code(err) == codes.Unimplemented || errors.Is(err, rpc.ErrTooOld) {
+		return api.Advise(fmt.Errorf("%w: a cluster node is too old for volumes that move", api.ErrConflict), "upgrade all nodes first")
+	}
+	return clusterError(err)
+}
+
+// followed returns the volume's standby disks when they show a point of the new group.
+func (m *volumeMove) followed(ctx context.Context) ([]api.Disk, error) {
+	point, err := m.to.sealedPoint(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return m.to.followed(ctx, point, m.id, m.report)
+}
