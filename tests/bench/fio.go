@@ -53,10 +53,10 @@ func fio(ctx context.Context, s *server, c cell, seconds int) (rate float64, err
 	return r.Read.IOPS + r.Write.IOPS, err
 }
 
-// runFio runs c on the export at uri.
+// runFio runs c on the export at uri. As a process the job would begin a session, which the kernel schedules apart from the servers.
 func runFio(ctx context.Context, uri string, c cell, seconds int) (fioResult, error) {
 	args := append([]string{"--name=cell", "--ioengine=nbd", "--uri=" + uri, "--size=1g", "--randrepeat=0",
-		"--norandommap", "--output-format=json"}, c.args...)
+		"--norandommap", "--thread", "--output-format=json"}, c.args...)
 	if seconds > 0 && !slices.Contains(c.args, onePass) {
 		args = append(args, "--time_based", fmt.Sprintf("--runtime=%d", seconds))
 	}
