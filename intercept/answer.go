@@ -43,8 +43,8 @@ func (v *Volume) answerable(seq ident.Seq, n int64, fua bool, hungUp func() bool
 			g.disk.Flushes()
 		}
 		err = g.log.Sync(seq)
-	case g.log.Piled() && g.disk.Flushing(): // else the next flush, of any group, would wait for all of it
-		large, err = true, g.log.Sync(seq)
+	case g.log.Piled():
+		large, err = true, g.log.SyncOldest()
 	}
 	if err != nil {
 		return deviceError(err)

@@ -9,6 +9,7 @@ import (
 const (
 	brakeMargin  = 8                      // part of the log that is still free when hosts write as fast as it is destaged
 	brakeLeast   = 16                     // part of the rate of destaging that hosts keep, however full the log is
+	brakeMost    = 1.5                    // times that rate, when a large layer has just made room: a rush would be paid for by a crawl
 	brakeMemory  = 3 * time.Second        // of earlier destaging that counts for its rate
 	brakeWaitMin = 2 * time.Millisecond   // shorter waits add up: a timer would make them longer
 	brakeWaitMax = 400 * time.Millisecond // of one answer
@@ -27,6 +28,7 @@ type brake struct {
 	pastBytes   float64 // destaged before, in pastTime
 	pastTime    time.Duration
 	all         schedule
+	delayed     time.Time // when an answer last was
 }
 
 // schedule spaces answers out: it is when the next one is due.
@@ -68,7 +70,7 @@ func (b *brake) end(now time.Time) {
 // its part of the rate does not wait for the others.
 func (b *brake) wait(n int64, own *schedule, volumes int, now time.Time) time.Duration {
 	used, limit := b.used()
-	if used < limit/2 {
+	if used < limit/4 || used < limit/2 && !b.bites(now) {
 		return 0
 	}
 	b.mu.Lock()
@@ -78,10 +80,18 @@ func (b *brake) wait(n int64, own *schedule, volumes int, now time.Time) time.Du
 	}
 	destaging := (b.pastBytes + b.done) / max(b.pastTime+now.Sub(b.began), 1).Seconds()
 	lasts := float64(limit-used) / (b.bytes - b.done + float64(limit)/brakeMargin)
-	rate := max(destaging*lasts, destaging/brakeLeast, throttleRateMin)
+	rate := max(destaging*min(lasts, brakeMost), destaging/brakeLeast, throttleRateMin)
 	wait := min(b.all.take(n, rate, now, brakeWaitMax), own.take(n, rate/float64(max(volumes, 1)), now, brakeWaitMax))
 	if wait < brakeWaitMin {
 		return 0
 	}
+	b.delayed = now
 	return wait
+}
+
+// bites reports whether hosts have of late wanted to write faster than they may.
+func (b *brake) bites(now time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return now.Sub(b.delayed) < time.Second
 }

@@ -221,7 +221,7 @@ func (d *destager) forgetDeleted(t *table) {
 }
 
 // overflowAt and overflowTo say, in quarters of the log's budget, when epochs that are not committed are destaged, and
-// until when.
+// until when; while hosts go on flooding it, until one quarter.
 const (
 	overflowAt = 3
 	overflowTo = 2
@@ -233,7 +233,7 @@ func (d *destager) overflow() bool {
 		return true
 	}
 	used, budget := d.log.Used()
-	on := used >= budget/4*overflowAt || d.overflowing && used > budget/4*overflowTo
+	on := used >= budget/4*overflowAt || d.overflowing && (used > budget/4*overflowTo || used > budget/4 && d.brake.bites(time.Now()))
 	if full, reason := d.log.Full(); !full.IsZero() && reason == nil { // the budget is with neighbours, or in the ends of segments
 		on = true
 	}

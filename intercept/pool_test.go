@@ -177,13 +177,13 @@ func TestFlushFindsLittle(t *testing.T) {
 		opt := Options{FS: vfs.NewMem(1), Pool: NewPool(PoolOptions{}), SegmentBytes: mib, Cached: func(ident.VolumeID) bool { return true }}
 		g, v := join(t, "/flood", opt)
 		_, w := join(t, "/other", opt)
-		if burst(t, v, 3*mib); !g.log.Piled() {
+		if burst(t, v, 3*mib); g.log.Watermark()-g.log.Synced() < 3*mib/burstWrite {
 			t.Error("synced although nobody flushes")
 		}
 		if err := w.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		if burst(t, v, burstWrite); g.log.Piled() {
+		if burst(t, v, burstWrite); g.log.Watermark()-g.log.Synced() > 5*mib/2/burstWrite {
 			t.Error("piled up while a neighbour flushes")
 		}
 	})

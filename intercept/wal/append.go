@@ -91,7 +91,7 @@ func (l *Log) beginLocked(s *segment) {
 	live := append([]*segment(nil), *l.live.Load()...)
 	live = append(live, s)
 	l.live.Store(&live)
-	l.syncer.begin(s.file, l.mu.nextSeq-1)
+	l.syncer.begin(s.file, l.mu.nextSeq-1, l.mu.logged)
 	l.mu.cur, l.mu.off = s, PageBytes
 	l.countLocked()
 }

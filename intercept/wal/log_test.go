@@ -614,3 +614,24 @@ func FuzzDecodeHeader(f *testing.F) {
 		}
 	})
 }
+
+// A sync makes durable what it was asked for and all that it calls synced, and leaves later segments alone.
+func TestSyncStopsAtItsSegment(t *testing.T) {
+	f := newFixture(t)
+	var batches []*Batch
+	for id := range byte(20) {
+		batches = append(batches, f.mustAppend(id+1, 9000))
+	}
+	for i, b := range batches {
+		if err := f.log.Sync(b.Last()); err != nil || f.log.Synced() < b.Last() {
+			t.Fatalf("synced %d, want %d: %v", f.log.Synced(), b.Last(), err)
+		}
+		if b.seg != batches[len(batches)-1].seg && f.log.Synced() == f.log.Watermark() {
+			t.Fatalf("all was synced for batch %d", i)
+		}
+		again := &fixture{t: t, group: f.group, start: f.start}
+		if again.mustRecover(f.fs.IfPowerLost()); again.log.Watermark() < f.log.Synced() {
+			t.Fatalf("recovered up to %d, synced was %d", again.log.Watermark(), f.log.Synced())
+		}
+	}
+}
