@@ -85,7 +85,7 @@ test-vm: build packages image ## dm-multipath over two portals, loss of power, t
 
 bench: build ## measure beside nbdkit and qemu-nbd, and count the bytes on the wire
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -seconds $(BENCH_SECONDS) -out docs/benchmarks.md \
-		cells paused sustained cpu latency cutover start extents nbd-door iscsi-door wire
+		cells writes neighbours paused sustained cpu latency cutover start extents nbd-door iscsi-door wire
 
 model: build ## learn the shipped model of packaging from its recipe again, and judge it
 	bin/weir train --out classify/engine/model.json
@@ -105,7 +105,7 @@ soak: build ## the crash and cluster tests with many rounds
 	WEIR_SOAK=1 $(GO) test -count=$(SOAK_ROUNDS) -timeout 12h ./raftstore -run ExactlyOnceWalk
 	$(GO) test -count=1 -timeout 2h ./raftstore -run TestManyPoints -points 100000
 	WEIR_SOAK=1 $(GO) test -count=$$(($(SOAK_ROUNDS) / 10 + 1)) -timeout 12h ./intercept ./raftstore/raftdisk ./raftstore/clone ./raftstore/packs \
-		./raftstore/replica -run 'PowerLoss|Kill|ErrorAtEvery'
+		./raftstore/replica -run 'PowerLoss|Kill|NeighboursCrash|ErrorAtEvery'
 
 clean: ## remove what was built
 	rm -rf bin build

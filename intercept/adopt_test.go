@@ -366,8 +366,8 @@ func TestAdoptRefuses(t *testing.T) {
 		t.Errorf("in use: %v", err)
 	}
 	claim.Close()
-	files := func() int { // the log makes segments when it likes
-		return len(slices.DeleteFunc(mustList(t, m), func(name string) bool { return strings.HasPrefix(name, "log-") }))
+	files := func() int { // the log makes its files when it likes
+		return len(slices.DeleteFunc(mustList(t, m), func(name string) bool { return strings.HasPrefix(name, "log-") || name == "spare" }))
 	}
 	before := files()
 	if _, err := g.CreateVolume(VolumeSpec{Name: "v", Adopt: imagePath}); err != nil {

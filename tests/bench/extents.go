@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
 )
 
 const (
@@ -34,7 +35,9 @@ func measureExtents(_ context.Context, _ options) (string, error) {
 	defer func() { _ = os.RemoveAll(dir) }()
 	// An epoch takes a quarter of the budget at most, and all extents are to be in one.
 	budget := int64(8 << 30)
-	g, err := intercept.Create(filepath.Join(dir, "group"), intercept.Options{LogBudget: budget, EpochBytes: budget / 4})
+	pool := intercept.NewPool(intercept.PoolOptions{LogBudget: budget, MemoryBytes: budget})
+	g, err := intercept.Create(filepath.Join(dir, "group"), intercept.Options{Pool: pool, EpochBytes: budget / 4,
+		Cached: func(ident.VolumeID) bool { return true }})
 	if err != nil {
 		return "", err
 	}

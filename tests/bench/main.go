@@ -19,6 +19,7 @@ type options struct {
 	cells   string // substring of the cells to run
 	out     string
 	binary  string
+	writes  string // of job sustained
 
 	logBytes int64 // of log that job start fills
 
@@ -35,6 +36,7 @@ func main() {
 	flag.Int64Var(&o.logBytes, "log-bytes", 4<<30, "bytes of log that a group is opened with")
 	flag.Int64Var(&o.imageMiB, "image-mib", 2048, "size of the images of first-sync")
 	flag.StringVar(&o.images, "images", "", "folder that keeps those images for the next run")
+	flag.StringVar(&o.writes, "writes", "stable", "when job sustained has writes answered: stable or cached")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

@@ -42,7 +42,7 @@ type sample struct {
 // start and at the end, how far replication came, and what was busy meanwhile.
 func measureSustained(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
-	fmt.Fprintf(&b, "`go run ./tests/bench sustained`, %s\n\n", machine())
+	fmt.Fprintf(&b, "`go run ./tests/bench -writes %s sustained`, %s\n\n", o.writes, machine())
 	row(&b, []string{"burst of 60 s, replication on", "nbdkit file, MB/s", "weir, MB/s", "ratio", "first 10 s", "last 10 s",
 		"replicated, MB/s", "wire, MB/s", "log used, MiB", "lag, s", "weir, cores", "all processors busy", "disk busy", "slowest write, s"})
 	b.WriteString("|---" + strings.Repeat("|---:", 13) + "|\n")
@@ -67,11 +67,11 @@ func burst(ctx context.Context, o options, c cell) (line []string, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	file, err := peerBurst(ctx, dir, c)
+	file, err := peerBurst(ctx, dir, peerFor(o.writes), c)
 	if err != nil {
 		return nil, err
 	}
-	d, err := weirUp(ctx, o, filepath.Join(dir, "weir"), "--disk", "v:raw:"+filepath.Join(dir, "weir.raw"))
+	d, err := weirUp(ctx, o, filepath.Join(dir, "weir"), "--writes", o.writes, "--disk", "v:raw:"+filepath.Join(dir, "weir.raw"))
 	if err != nil {
 		return nil, err
 	}
@@ -88,8 +88,8 @@ func burst(ctx context.Context, o options, c cell) (line []string, err error) {
 }
 
 // peerBurst returns the rate of nbdkit's file plugin, in MB/s. The server is gone on return.
-func peerBurst(ctx context.Context, dir string, c cell) (rate float64, err error) {
-	p, err := peer(ctx, dir, "nbdkit file")
+func peerBurst(ctx context.Context, dir, name string, c cell) (rate float64, err error) {
+	p, err := peer(ctx, dir, name)
 	if err != nil {
 		return 0, err
 	}
