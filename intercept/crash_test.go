@@ -239,6 +239,11 @@ func (s *scenario) commit() error {
 	if err := s.noteAdopted(e); err != nil {
 		return err
 	}
+	if _, known := s.points[e.End()]; !known { // sealed for its size
+		if err := s.findPoint(e); err != nil {
+			return err
+		}
+	}
 	s.sent, s.sentAt = p, s.h.acked
 	if e.End() != s.lastSeal() {
 		s.sentAt = 0 // more was sealed after it
@@ -297,6 +302,29 @@ func readAll(e *Epoch) error {
 			}
 		}
 	}
+	return nil
+}
+
+// findPoint notes after how many writes the volumes, but for the adopted one, were as at the end of e.
+func (s *scenario) findPoint(e *Epoch) error {
+	got, want := make(contents), make(contents)
+	for _, v := range e.Volumes() {
+		if v.Name == "d" {
+			continue
+		}
+		got[v.Name], want[v.Name] = make([]byte, v.Size), make([]byte, v.Size)
+		if err := v.New.ReadAt(got[v.Name], 0); err != nil {
+			return err
+		}
+	}
+	n := 0
+	for ; n < len(s.h.writes) && !got.equal(want); n++ {
+		want.apply(s.h.writes[n])
+	}
+	if !got.equal(want) {
+		s.t.Errorf("the epoch that ends at %d is no prefix of the writes", e.End())
+	}
+	s.points[e.End()] = n
 	return nil
 }
 

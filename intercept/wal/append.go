@@ -27,11 +27,11 @@ func (l *Log) Reserve(b *Batch) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if b.Control {
-		if err := l.roomLocked(b); err != nil {
+		if err := l.queue.roomLocked(b); err != nil {
 			return err
 		}
-	} else if l.busy.Load() || l.Err() != nil || !l.fitsLocked(b) {
-		return l.standLocked(t, b)
+	} else if l.queue.busy.Load() || l.Err() != nil || !l.fitsLocked(b) {
+		return l.queue.standLocked(t, b)
 	}
 	l.orderLocked(b)
 	return nil
@@ -40,7 +40,7 @@ func (l *Log) Reserve(b *Batch) error {
 // orderLocked puts b into the order; there is room for it.
 func (l *Log) orderLocked(b *Batch) {
 	if !b.Control {
-		l.mu.full = time.Time{}
+		l.queue.full = time.Time{}
 	}
 	start := l.startLocked()
 	if start+b.need > l.mu.cur.dataEnd() {
@@ -155,7 +155,7 @@ func (l *Log) Complete(b *Batch) error {
 	if l.Err() == nil && b.ticket == l.mu.head {
 		l.advanceLocked()
 		if full {
-			l.changedLocked()
+			l.queue.changedLocked()
 		}
 	}
 	passed := l.mu.head > b.ticket

@@ -16,12 +16,13 @@
 //
 // # Parts
 //
-//	Log     the order of records (append.go) and the queue of writers (queue.go); its one goroutine is upkeep
+//	Log     the order of records; its one goroutine is upkeep
+//	queue   writers that wait for room, or for the end of a hold
 //	syncer  rounds of fdatasync
 //	supply  ready segments and free files, within the log's share of the budget; its maker does the work on the disk
 //	latch   the first failure
 //
-// Each has its own lock. The Log's is taken first.
+// Syncer and supply have locks of their own. The Log's is taken first.
 //
 // # A write
 //

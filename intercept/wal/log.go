@@ -25,17 +25,17 @@ var (
 // maxInFlight bounds the batches between Reserve and Complete.
 const maxInFlight = 1024
 
-// Log is an open write log. It guards the order of records and the queue of writers, and owns the other parts. All methods are safe
+// Log is an open write log. It guards the order of records, and owns the other parts. All methods are safe
 // for concurrent use.
 type Log struct {
 	opt    Options
 	latch  latch
 	share  *fair.Share
+	queue  queue
 	syncer syncer
 	supply supply
 
 	live   atomic.Pointer[[]*segment] // in the order of their numbers; replaced under mu, never changed
-	busy   atomic.Bool                // held, or there is a queue; changed under mu
 	kick   chan struct{}              // upkeep has something to do
 	done   chan struct{}              // closed by Close
 	worker sync.WaitGroup
@@ -53,12 +53,6 @@ type Log struct {
 		startSeq   ident.Seq
 		earlier    int64 // bytes from start to the beginning of cur; below 0 when start is in cur
 		logged     int64 // bytes since the log was opened
-		changed    chan struct{}
-		queue      []*Turn   // writers that wait, first come, first served; see Turn
-		held       bool      // only control batches are reserved
-		byHold     bool      // held, by Hold
-		byPause    bool      // held, by Pause
-		full       time.Time // since when batches find no room; zero: the last one did
 	}
 }
 
@@ -85,7 +79,7 @@ func newLog(opt Options) *Log {
 	l.syncer.over.L = &l.syncer.mu
 	l.supply = supply{opt: &l.opt, latch: &l.latch, share: l.share, warm: warmBytes(),
 		maker: maker{opt: &l.opt, synced: l.Synced, hurried: l.supply.hurried}}
-	l.mu.changed = make(chan struct{})
+	l.queue = queue{opt: &l.opt, latch: &l.latch, room: l, kick: l.kick, mu: &l.mu.Mutex, changed: make(chan struct{})}
 	l.live.Store(&[]*segment{})
 	return l
 }
@@ -109,10 +103,10 @@ func (l *Log) failed(err error) {
 	for t := l.mu.head; t < l.mu.next; t++ {
 		signal(l.mu.flight[t%maxInFlight].wake)
 	}
-	for _, t := range l.mu.queue {
+	for _, t := range l.queue.turns {
 		signal(t.wake)
 	}
-	l.changedLocked()
+	l.queue.changedLocked()
 	l.mu.Unlock()
 	l.syncer.wake()
 	l.share.Want(false)
@@ -123,13 +117,6 @@ func (l *Log) failed(err error) {
 
 // Fail latches err, as a failed write would.
 func (l *Log) Fail(err error) { _ = l.latch.fail(err) }
-
-// changedLocked lets those go on for whom there is room now.
-func (l *Log) changedLocked() {
-	close(l.mu.changed)
-	l.mu.changed = make(chan struct{})
-	l.serveLocked()
-}
 
 func signal(c chan struct{}) {
 	select {

@@ -27,7 +27,7 @@ func (f *fixture) standing(n int) {
 	f.t.Helper()
 	for range 10_000 {
 		f.log.mu.Lock()
-		got := len(f.log.mu.queue)
+		got := len(f.log.queue.turns)
 		f.log.mu.Unlock()
 		if got == n {
 			return
@@ -89,7 +89,7 @@ func TestQueueKeepsOrder(t *testing.T) {
 				t.Fatalf("full %v: batch %d of writer %d came before the one before it", full, i%parts, i/parts)
 			}
 		}
-		if f.log.busy.Load() {
+		if f.log.queue.busy.Load() {
 			t.Error("there is a queue although nobody waits")
 		}
 	}

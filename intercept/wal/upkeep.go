@@ -43,7 +43,7 @@ func (l *Log) resupply(rested bool) {
 	for l.Err() == nil {
 		if l.supply.replenish() {
 			l.mu.Lock()
-			l.changedLocked()
+			l.queue.changedLocked()
 			l.mu.Unlock()
 		} else if !l.supply.shed(rested && l.supply.resting()) {
 			return

@@ -62,7 +62,7 @@ func (l *Log) Full() (since time.Time, reason error) {
 	if !exhausted && l.recordsLocked() < l.opt.BytesMax {
 		return time.Time{}, nil
 	}
-	return l.mu.full, reason
+	return l.queue.full, reason
 }
 
 // Free gives back what lies before start, where the caller knows that nobody reads and no recovery begins. Records before seq do not
@@ -83,6 +83,6 @@ func (l *Log) Free(start Pos, seq ident.Seq) {
 	l.live.Store(&rest)
 	l.supply.give(live[:i])
 	l.countLocked()
-	l.changedLocked()
+	l.queue.changedLocked()
 	signal(l.kick)
 }
