@@ -100,8 +100,8 @@ wire: build ## only count the bytes on the wire, step by step
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench wire
 
 soak: build ## the crash and cluster tests with many rounds
-	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 12h ./tests/system -run 'Crash|OrderOfWrites|Cluster|Nemesis|AllAddresses|AllNodesMove' \
-		-rounds=$(SOAK_ROUNDS) -cluster-rounds=$(SOAK_ROUNDS) -nemesis-rounds=$(SOAK_ROUNDS)
+	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 12h ./tests/system -run 'Crash|TenGroups|OrderOfWrites|Cluster|Nemesis|AllAddresses|AllNodesMove' \
+		-rounds=$(SOAK_ROUNDS) -cluster-rounds=$(SOAK_ROUNDS) -nemesis-rounds=$(SOAK_ROUNDS) -group-rounds=$(SOAK_ROUNDS)
 	WEIR_SOAK=1 $(GO) test -count=$(SOAK_ROUNDS) -timeout 12h ./raftstore -run ExactlyOnceWalk
 	$(GO) test -count=1 -timeout 2h ./raftstore -run TestManyPoints -points 100000
 	WEIR_SOAK=1 $(GO) test -count=$$(($(SOAK_ROUNDS) / 10 + 1)) -timeout 12h ./intercept ./raftstore/raftdisk ./raftstore/clone ./raftstore/packs \

@@ -19,7 +19,7 @@
 //	clones, pins  points that are served as disks, and points that are kept for work
 //	alerting      what is wrong, and who is told
 //
-// The others answer one topic of the API each: overview, volumes, groupControl, points, policies (retention, quota, lock),
+// The others answer one topic of the API each: overview, volumes, mover, groupControl, points, policies (retention, quota, lock),
 // pointReader, inspector (explain, diff, trace), verifier, standbyDisks, scrubber, membership, failovers.
 //
 // The folder machine has the bootable image and what runs only in it; lab has what works on recorded or generated loads.

@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
@@ -248,4 +251,50 @@ func TestMoment(t *testing.T) {
 	if points("noon") != 0 {
 		t.Error("a point of the moment is left")
 	}
+}
+
+// BenchmarkMove moves 256 MiB of random data while a host writes 4 KiB at a time, and then makes a moment of both groups.
+func BenchmarkMove(b *testing.B) {
+	const size = 256 << 20
+	c, ctx := testConfig(b), b.Context()
+	c.Volumes = []config.Volume{{Name: "web", Size: size}, {Group: "shop", Name: "till", Size: 1 << 20}}
+	s := start(b, api.RoleAll, c)
+	defer stop(b, s)
+	host, p, random := dial(b, s, "web"), make([]byte, 1<<20), rand.NewChaCha8([32]byte{})
+	defer host.Close()
+	var err error
+	for off := int64(0); off < size && err == nil; off += int64(len(p)) {
+		_, _ = random.Read(p)
+		err = host.WriteAt(p, off, false)
+	}
+	if _, waitErr := s.Wait(ctx, "web", quiet); err != nil || waitErr != nil {
+		b.Fatal(err, waitErr)
+	}
+	writing, cancel := context.WithCancel(ctx)
+	slowest := make(chan time.Duration)
+	go func() {
+		var most time.Duration
+		for pause(writing, time.Millisecond) {
+			began := time.Now()
+			if err := host.WriteAt(p[:4096], rand.Int64N(size>>12)<<12, false); err != nil {
+				b.Error(err)
+			}
+			most = max(most, time.Since(began))
+		}
+		slowest <- most
+	}()
+	for groups := []string{"shop", "main"}; b.Loop(); slices.Reverse(groups) {
+		to, _ := s.groups.find(groups[0])
+		before := to.traffic.Sent.Load()
+		moved, err1 := s.MoveVolume(ctx, "web", api.VolumeMove{Group: to.name}, quiet)
+		moment, err2 := s.CreateMoment(ctx, api.MomentCreate{Name: fmt.Sprint("m", before), Groups: groups})
+		if err := errors.Join(err1, err2); err != nil {
+			b.Error(err)
+		}
+		b.ReportMetric(moved.Held*1000, "held-ms")
+		b.ReportMetric(moment.Held*1000, "moment-ms")
+		b.ReportMetric(float64(to.traffic.Sent.Load()-before)/(1<<20), "link-MiB")
+	}
+	cancel()
+	b.ReportMetric((<-slowest).Seconds()*1000, "slowest-write-ms")
 }

@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"bytes"
+	"reflect"
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
@@ -90,5 +91,31 @@ func TestReservationStore(t *testing.T) {
 	}
 	if b, err := r.Load(id); b != nil || err != nil {
 		t.Errorf("removed: %q, %v", b, err)
+	}
+}
+
+func TestReservationAndRulesMoveWithTheVolume(t *testing.T) {
+	c := testConfig(t)
+	c.Volumes = []config.Volume{{Group: "shop", Name: "v", Size: 1 << 20, BlockSize: 512}}
+	s := start(t, api.RoleAll, c)
+	defer stop(t, s)
+	rule(t, s, api.Access{Sharing: true})
+	one, err := login(t, s, initiator.Options{Name: hostOne})
+	if err != nil {
+		t.Fatal(err)
+	}
+	reserve(t, one)
+	before := s.Status().Volumes[0]
+	moved, err := s.MoveVolume(t.Context(), "v", api.VolumeMove{Group: api.DefaultGroup}, quiet)
+	if err != nil || moved.Volume.ID != before.ID || !reflect.DeepEqual(moved.Volume.Attach, before.Attach) {
+		t.Fatalf("%+v, before %+v: %v", moved.Volume, before, err)
+	}
+	two, err := login(t, s, initiator.Options{Name: hostTwo})
+	if err != nil {
+		t.Fatal(err)
+	}
+	block := make([]byte, 512)
+	if own, other := one.WriteAt(block, 0, false), two.WriteAt(block, 0, false); own != nil || other == nil {
+		t.Errorf("the host with the reservation: %v; the other: %v", own, other)
 	}
 }

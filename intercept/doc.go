@@ -6,6 +6,7 @@
 //
 //	Group     volumes that share one write log, hence one order of writes; a folder on disk
 //	Volume    one block device; a target.Device
+//	Handle    a volume as hosts have it, also when Volume.MoveTo takes it to another group
 //	layer     what one interval of the log wrote, as maps from ranges to log records
 //	stack     the layers above the base at one moment, immutable; a reader pins one
 //	base      the file that holds a volume's destaged content, with its leaf table

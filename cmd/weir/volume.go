@@ -206,6 +206,9 @@ func showVolume(p *printer, v api.Volume) {
 	p.row("volume", v.Name)
 	p.row("id", v.ID)
 	p.row("group", v.Group)
+	if v.MovingTo != "" {
+		p.row("moving to", v.MovingTo)
+	}
 	p.row("size", fmt.Sprintf("%s (%d bytes, blocks of %d)", size(v.Size), v.Size, v.BlockSize))
 	if v.Writes != "" {
 		p.row("writes", writesText(v.Writes))

@@ -49,6 +49,11 @@ func (f *follower) run(ctx context.Context) {
 		f.g.pin(f.d.Spec().ID, f.d.Needs())
 		f.g.tell()
 		f.g.schedule() // points that the disk needed may be forgotten now
+		select {
+		case <-f.leaving: // which has cut Follow short: that is no failure
+			return
+		default:
+		}
 		again = nil
 		switch {
 		case ctx.Err() != nil:
