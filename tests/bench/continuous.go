@@ -17,7 +17,7 @@ func measureContinuous(ctx context.Context, o options) (table string, err error)
 	var sent [2]map[string]float64
 	var steps []string
 	for i, epoch := range []string{"1h", "1s"} {
-		err := onVolume(ctx, o, epoch, func(d *harness.Daemon, mnt string) (err error) {
+		err := onVolume(ctx, o, wireSize, epoch, func(d *harness.Daemon, mnt string) (err error) {
 			steps, sent[i], err = sentBySteps(ctx, d, mnt, i == 1)
 			return err
 		})
@@ -62,7 +62,7 @@ func sentBySteps(ctx context.Context, d *harness.Daemon, mnt string, spread bool
 		return nil, nil, err
 	}
 	defer func() { err = errors.Join(err, w.Stop(context.WithoutCancel(ctx))) }()
-	if err := settle(ctx, d, mnt); err != nil {
+	if err := commitAll(ctx, d, mnt); err != nil {
 		return nil, nil, err
 	}
 	if spread {

@@ -21,8 +21,10 @@ var reference = map[string][2]float64{
 	"12-copy": {8462, 507}, "13-random": {29300, 29405}, "14-delete": {144, 218},
 }
 
+const wireSize = "1536M" // of the volume
+
 func measureWire(ctx context.Context, o options) (table string, err error) {
-	err = onVolume(ctx, o, "1h", func(d *harness.Daemon, mnt string) (err error) {
+	err = onVolume(ctx, o, wireSize, "1h", func(d *harness.Daemon, mnt string) (err error) {
 		table, err = stepTable(ctx, d, mnt)
 		return err
 	})
@@ -30,7 +32,7 @@ func measureWire(ctx context.Context, o options) (table string, err error) {
 }
 
 // onVolume runs f on a new ext4 file system on a new volume of a new daemon that seals an epoch so often.
-func onVolume(ctx context.Context, o options, epoch string, f func(d *harness.Daemon, mnt string) error) (err error) {
+func onVolume(ctx context.Context, o options, size, epoch string, f func(d *harness.Daemon, mnt string) error) (err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
 		return err
@@ -39,7 +41,7 @@ func onVolume(ctx context.Context, o options, epoch string, f func(d *harness.Da
 	d, err := harness.Spec{
 		Binary: o.binary, Data: filepath.Join(dir, "weir"), Log: filepath.Join(dir, "weir.log"),
 		Args: []string{"up", "--nbd", "127.0.0.1:0", "--iscsi", "127.0.0.1:0", "--admin", "127.0.0.1:0",
-			"--volume", "v:1536M", "--epoch", epoch, "--epoch-bytes", "4GiB", "--log-budget", "16GiB"},
+			"--volume", "v:" + size, "--epoch", epoch, "--epoch-bytes", "4GiB", "--log-budget", "16GiB"},
 	}.Start(ctx)
 	if err != nil {
 		return err
@@ -73,7 +75,7 @@ func stepTable(ctx context.Context, d *harness.Daemon, mnt string) (table string
 		return "", err
 	}
 	defer func() { err = errors.Join(err, w.Stop(context.WithoutCancel(ctx))) }()
-	if err := settle(ctx, d, mnt); err != nil {
+	if err := commitAll(ctx, d, mnt); err != nil {
 		return "", err
 	}
 	var b strings.Builder
@@ -92,13 +94,13 @@ func stepTable(ctx context.Context, d *harness.Daemon, mnt string) (table string
 				sum[i] += f
 			}
 		}
-		stepRow(&b, step, figures)
+		stepRow(&b, step, figures[:]...)
 	}
-	stepRow(&b, "**sum without "+wire.Incompressible+"**", sum)
+	stepRow(&b, "**sum without "+wire.Incompressible+"**", sum[:]...)
 	return b.String(), nil
 }
 
-func stepRow(b *strings.Builder, name string, figures [4]float64) {
+func stepRow(b *strings.Builder, name string, figures ...float64) {
 	line := []string{name}
 	for _, f := range figures {
 		line = append(line, fmt.Sprintf("%.1f", f))
@@ -116,15 +118,15 @@ func measureStep(ctx context.Context, d *harness.Daemon, w *wire.Workload, step 
 	if err := w.Run(ctx, step); err != nil {
 		return 0, 0, err
 	}
-	if err := settle(ctx, d, w.Dir); err != nil {
+	if err := commitAll(ctx, d, w.Dir); err != nil {
 		return 0, 0, err
 	}
 	host, sent, err = counters(ctx, d)
 	return (host - hostBefore) / 1024, (sent - sentBefore) / 1024, err
 }
 
-// settle brings everything that was written so far into one epoch and waits until it is committed.
-func settle(ctx context.Context, d *harness.Daemon, mnt string) error {
+// commitAll brings everything that was written so far into one epoch and waits until it is committed.
+func commitAll(ctx context.Context, d *harness.Daemon, mnt string) error {
 	if _, err := harness.Run(ctx, "sync", "-f", mnt); err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ const Incompressible = "13-random"
 
 // Workload is the script and the file system that it works on.
 type Workload struct {
-	Script string // path of steps.sh
+	Script string // its path
 	Dir    string // mount point
 
 	port int // of the database
@@ -24,13 +24,18 @@ type Workload struct {
 
 // New returns the workload of the source tree at root, on the file system mounted at dir. Workloads that run at the same
 // time have databases at ports of their own.
-func New(root, dir string) (*Workload, error) {
+func New(root, dir string) (*Workload, error) { return open(root, dir, "steps.sh") }
+
+// Night is New for the night workload.
+func Night(root, dir string) (*Workload, error) { return open(root, dir, "night.sh") }
+
+func open(root, dir, name string) (*Workload, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
 	port := l.Addr().(*net.TCPAddr).Port
-	script := filepath.Join(root, "tests", "wire", "steps.sh")
+	script := filepath.Join(root, "tests", "wire", name)
 	return &Workload{Script: script, Dir: dir, port: port}, l.Close()
 }
 
@@ -57,7 +62,7 @@ func (w *Workload) call(ctx context.Context, args ...string) error {
 	cmd.WaitDelay = 10 * time.Second // a database that lives on shall not keep the output open
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("steps.sh %s: %w\n%s", strings.Join(args, " "), err, out)
+		return fmt.Errorf("%s %s: %w\n%s", filepath.Base(w.Script), strings.Join(args, " "), err, out)
 	}
 	return nil
 }
