@@ -38,15 +38,22 @@ type looseEnd struct {
 func (t *tracer) feed(at, end int64) (int64, deflate.Status) {
 	b, before := t.read(at, int(blockSize-at%blockSize)), t.reader
 	n, s := t.reader.Feed(b)
-	tail := b
-	if at+int64(len(b)) == end {
-		tail = b[max(0, len(b)-2):]
-	}
-	if s == deflate.Broken || s == deflate.Open && len(tail) > 1 && leaf.IsZero(tail) {
+	next := at + int64(n)
+	if s == deflate.Broken || s == deflate.Open && endsFile(b) && (next == end || leaf.IsZero(b) || t.breaks(next)) {
 		t.reader = before
 		return at, deflate.Broken
 	}
-	return at + int64(n), s
+	return next, s
+}
+
+// endsFile reports whether the leaf block that ends with b seems to be filled up with zeroes.
+func endsFile(b []byte) bool { return len(b) > 1 && leaf.IsZero(b[len(b)-2:]) }
+
+// breaks reports whether the leaf block at an offset does not go on with the stream. The reader stays where it is.
+func (t *tracer) breaks(at int64) bool {
+	ahead := t.reader
+	_, s := ahead.Feed(t.read(at, blockSize))
+	return s == deflate.Broken
 }
 
 // follow reads on from e, where the reader is, up to end at most. written: the epoch wrote these bytes. It returns where it stopped, and whether that was
@@ -75,6 +82,9 @@ func (t *tracer) follow(e looseEnd, end int64, written bool) (at int64, gaveUp b
 	t.leave(open)
 	if status != deflate.Ended && !gaveUp && at > e.at {
 		t.keep(looseEnd{at: at, from: t.mark(), credit: e.credit})
+		if at+blockSize < end { // files that grow in turns lie side by side, and not all of a stream is dense
+			t.orphans = append(t.orphans, at, at+blockSize)
+		}
 	}
 	return at, gaveUp
 }

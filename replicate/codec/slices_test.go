@@ -121,6 +121,18 @@ func TestGzipFile(t *testing.T) {
 			v.write(100, z[15*k:])
 			v.commit(0, 400)
 		},
+		"two files grow in turns": func(v *nightVolume) {
+			for round := range 3 {
+				for i, file := range [][]byte{z, gzipOf(v.T, known[999:], 5)} {
+					at := 100 + 14*round + 7*i
+					if round > 0 {
+						v.write(at-8, file[(7*round-1)*k:][:k])
+					}
+					v.write(at, file[7*round*k:][:7*k-900])
+				}
+				v.commit(0, 3*k)
+			}
+		},
 		"a later part comes first": func(v *nightVolume) {
 			v.write(100, z[:5*k])
 			v.write(110, z[10*k:14*k])

@@ -228,7 +228,7 @@ func (t *tracer) sweep(s span, after bool) {
 			if dense && !wasDense {
 				t.orphans = append(t.orphans, at)
 			}
-			wasDense = dense
+			wasDense = dense && at > s.off && !endsFile(t.read(at, n)) // the first block may be the last of a file that has grown
 		}
 		if ok {
 			n = m.body
