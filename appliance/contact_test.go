@@ -26,9 +26,9 @@ func TestLagAtAProvider(t *testing.T) {
 		{said("heard", 1, 42), 42, false, "gateway gw is in contact;"},
 		{said("heard", 10, 0), 10, true, "gateway gw was last heard 10s ago;"},
 		{said("silent", 70, 0), 70, true, "gateway gw has been silent for 1m10s;"},
-		{said("silent", 70, 42), 112, true, "gateway gw has been silent for 1m10s, 42s behind then;"},
+		{said("silent", 70, 42), 112, true, "gateway gw has been silent for 1m10s, 42s of lag then;"},
 		{said("stopped", 70, 0), 0, false, "gateway gw was stopped 1m10s ago;"},
-		{said("stopped", 70, 2), 72, false, "gateway gw was stopped 1m10s ago, 2s behind then;"},
+		{said("stopped", 70, 2), 72, false, "gateway gw was stopped 1m10s ago, 2s of lag then;"},
 		{&rpc.Contact{State: "heard", AgeMs: proto.Int64(0)}, 300, true, "gateway gw is in contact;"}, // an older gateway
 		{nil, 300, true, "not known whether gateway gw runs;"},                                        // an older node
 	} {

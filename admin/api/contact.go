@@ -87,7 +87,7 @@ func (g Group) ContactText() string {
 	c := g.Gateway
 	text := c.Text()
 	if (c.State == GatewaySilent || c.State == GatewayStopped) && c.LagSeconds != nil && *c.LagSeconds > 0 {
-		text += ", " + ageText(max(*c.LagSeconds, 1)) + " behind then"
+		text += ", " + ageText(max(*c.LagSeconds, 1)) + " of lag then"
 	}
 	if g.Committed.Time.IsZero() {
 		return text

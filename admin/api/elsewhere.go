@@ -1,6 +1,10 @@
 package api
 
-import "github.com/weirstor/weir/admin/shell"
+import (
+	"strings"
+
+	"github.com/weirstor/weir/admin/shell"
+)
 
 // Elsewhere says what protects the servers of a group that was cut over or failed over.
 type Elsewhere struct {
@@ -25,11 +29,13 @@ func (e Elsewhere) Text() string {
 
 // Action says how they are protected, and how they come back.
 func (e Elsewhere) Action() string {
+	_, name, _ := strings.Cut(e.From, "/")
+	group := GroupArgument(name)
 	if e.Holder != "" {
-		return "to bring them back: weir migrate failback --from ADDRESS, with the address of " + e.Holder
+		return "to bring them back: weir migrate failback" + group + " --from ADDRESS, with the address of " + e.Holder
 	}
 	return "protect them at a gateway that reaches the disks: " + e.Command() + "; " +
-		"the way back is then weir migrate failback at the old gateway, or, giving up what they wrote, weir group takeover"
+		"the way back is then weir migrate failback" + group + " at the old gateway, or, giving up what they wrote, weir group takeover" + group
 }
 
 // Command is ProtectCommand for who does not know the disks.

@@ -12,7 +12,7 @@ type Standing string
 // The values of Standing.
 const (
 	NeedsPerson Standing = "needs you"
-	Moving      Standing = "moving" // a migration, a failback or a decision is under way
+	Moving      Standing = "moving" // a migration, a failback, a decision or the move of a volume is under way
 	Lagging     Standing = "lags"
 	InStep      Standing = "in step"
 	MovedAway   Standing = "moved"
@@ -42,7 +42,7 @@ func (s Status) Glances() []Glance {
 	for i, g := range s.Groups {
 		all[i].Group, index[g.FullName()], index[g.ID] = g, i, i
 	}
-	disks, firstSync, alerts := map[string]int{}, map[int]string{}, map[int]string{}
+	disks, notes := map[string]int{}, make([]groupNotes, len(all))
 	for _, d := range s.Disks {
 		disks[d.VolumeID]++
 	}
@@ -51,17 +51,20 @@ func (s Status) Glances() []Glance {
 			all[i].Bytes += v.Size
 			all[i].Disks += disks[v.ID]
 			if v.FirstSync != nil {
-				firstSync[i] = "first sync of " + v.Name
+				notes[i].firstSync = "first sync of " + v.Name
+			}
+			if v.MovingTo != "" {
+				notes[i].move = "volume " + v.Name + " goes to group " + v.MovingTo
 			}
 		}
 	}
 	for _, a := range s.Alerts {
 		if i, ok := index[a.Group]; ok && a.Group != "" && a.Level == "error" {
-			alerts[i] = a.Text
+			notes[i].alert = a.Text
 		}
 	}
 	for i := range all {
-		all[i].Standing, all[i].Why = all[i].standing(alerts[i], firstSync[i])
+		all[i].Standing, all[i].Why = all[i].standing(notes[i])
 	}
 	order := Standings()
 	slices.SortStableFunc(all, func(a, b Glance) int {
@@ -70,7 +73,10 @@ func (s Status) Glances() []Glance {
 	return all
 }
 
-func (g Group) standing(alert, firstSync string) (Standing, string) {
+// groupNotes is what alerts and volumes say of their group.
+type groupNotes struct{ alert, firstSync, move string }
+
+func (g Group) standing(n groupNotes) (Standing, string) {
 	// First what explains a fence: after a cutover, and on the way back, it is no fault.
 	switch {
 	case g.Health.State == HealthFailed:
@@ -90,12 +96,14 @@ func (g Group) standing(alert, firstSync string) (Standing, string) {
 	case g.Moved, g.Gateway != nil && g.Gateway.State == GatewayMoved:
 		return MovedAway, ""
 	}
-	lags := cmp.Or(g.lagReason(), firstSync)
-	switch fault := cmp.Or(g.fault(), alert); {
+	lags := cmp.Or(g.lagReason(), n.firstSync)
+	switch fault := cmp.Or(g.fault(), n.alert); {
 	case fault != "":
 		return NeedsPerson, fault
 	case g.Deciding != "":
 		return Moving, "the decision " + g.Deciding + " is being carried out"
+	case n.move != "":
+		return Moving, n.move
 	case g.Migration == "following":
 		return Moving, "migration begun: " + cmp.Or(lags, "it waits for its cutover")
 	case len(g.Volumes) == 0:

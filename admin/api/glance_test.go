@@ -18,6 +18,7 @@ func TestStandings(t *testing.T) {
 			func(s *Status, _ *Group) { s.Volumes = []Volume{{Group: "shop", FirstSync: &FirstSync{}}} },
 		},
 		Moving: {
+			func(s *Status, _ *Group) { s.Volumes = []Volume{{Group: "shop", MovingTo: "mail"}} },
 			func(_ *Status, g *Group) { g.Migration, g.LagSeconds = "following", 60 },
 			func(_ *Status, g *Group) { g.Failback, g.Moved, g.Replication = FailbackFilling, true, "fenced" },
 		},

@@ -114,3 +114,7 @@ func (f *fake) Migration(_ context.Context, group string) (api.Migration, error)
 	return api.Migration{State: "following", Disks: []api.MigrationDisk{{Volume: "vm1", State: "clean"}}, Cutover: &api.MigrationPlan{Time: short,
 		Parts: []api.MigrationPart{{Part: "commit", Time: short, Total: 1 << 20}, {Part: "quiesce"}}}}, nil
 }
+
+func (f *fake) Moment(_ context.Context, _, point string) (api.Moment, error) {
+	return api.Moment{Name: point, Points: []api.Snapshot{{GroupID: "g1", Name: point}, {GroupID: "g2", Name: point}}}, nil
+}

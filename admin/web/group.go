@@ -2,6 +2,7 @@ package web
 
 import (
 	"context"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -31,7 +32,8 @@ func groupParts(ctx context.Context, v *visit) ([]part, error) {
 			events = append(events, e)
 		}
 	}
-	return append(pointsParts(ctx, v, g), groupCard(ctx, v, "state", view), part{"latest", "eventlist", newest(events, 6)}), nil
+	alerts := slices.DeleteFunc(slices.Clone(v.status.Alerts), func(a api.Alert) bool { return a.Group == "" || !g.Called(a.Group) })
+	return append(pointsParts(ctx, v, g), part{"alerts", "alerts", alerts}, groupCard(ctx, v, "state", view), part{"latest", "eventlist", newest(events, 6)}), nil
 }
 
 func groupCard(ctx context.Context, v *visit, id string, g groupView) part {

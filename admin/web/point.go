@@ -27,6 +27,7 @@ type pointView struct {
 	Ref    string // by which they find its group
 	Scope  string // stands before the name of a volume in commands, where that alone may mean another group
 	Rows   []pointVolume
+	Moment []api.Snapshot // with those of other groups; empty when it was made alone
 	Clones []api.Clone
 }
 
@@ -38,6 +39,11 @@ type pointVolume struct {
 
 func openPoint(ctx context.Context, v *visit) error {
 	view, err := pointOf(ctx, v)
+	if err == nil && view.Name != "" && len(v.status.Groups) > 1 {
+		if m, err := v.site.opt.Source.Moment(ctx, view.Ref, view.Key); err == nil && len(m.Points) > 1 { // the point is shown without it too
+			view.Moment = m.Points
+		}
+	}
 	v.title, v.model = "Point "+view.Key, view
 	return err
 }

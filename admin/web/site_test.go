@@ -40,7 +40,7 @@ func TestPages(t *testing.T) {
 		{"/groups/g1", []string{"1,000", "name-1000", `hx-get="/groups/gateway-1%2Fmain/older?before=9510"`, "vm1@look", `data-call="DELETE /api/v1/clones/look"`}},
 		{"/groups/g1/older?before=9510", []string{">9500<", "before=9010"}},
 		{"/groups/g1/points/9990", []string{"Point 9990", "weir snapshot export vm1@9990", `data-call="PATCH /api/v1/groups/g1/snapshots/9990"`}},
-		{"/groups/g1/points/name-900", []string{"until it is deleted"}},
+		{"/groups/g1/points/name-900", []string{"until it is deleted", `href="/groups/g2/points/name-900"`}},
 		{"/groups/g1/points/9990/files?volume=vm1&path=/home/x", []string{"c&amp;d", `path=%2Fhome%2Fx%2Fa&#43;b`, "/api/v1/groups/g1/snapshots/9990/file?volume=vm1&amp;path=%2Fhome%2Fx%2Fc%26d"}},
 		{"/groups/g1/diff?volume=vm1&from=a", []string{"/etc/&lt;hosts&gt;"}},
 		{"/volumes/vm1/topfiles", []string{"/var/lib/db"}},

@@ -28,6 +28,8 @@ type Source interface {
 	SnapshotsBefore(ctx context.Context, group string, before uint64, limit int) (list []api.Snapshot, more bool, err error)
 	PointOutline(ctx context.Context, group string) (api.PointOutline, error)
 	Snapshot(ctx context.Context, group, point string) (api.Snapshot, error)
+	// Moment returns a point and those that were made together with it.
+	Moment(ctx context.Context, group, point string) (api.Moment, error)
 	Clones(ctx context.Context) ([]api.Clone, error)
 	Retention(ctx context.Context, group string) (api.RetentionPlan, error)
 	Diff(ctx context.Context, volume, from, to string, limit int, report func(api.Progress)) (api.SnapshotDiff, error)

@@ -1,5 +1,5 @@
 // Makes calls of the REST API from forms. A form says which in data-call ("POST /api/v1/volumes"); its fields become the
-// body, by name, converted as data-as says (number, bytes, list, entries), or go into the query (data-in="query") or the
+// body, by name, converted as data-as says (number, bytes, list, entries, ticked), or go into the query (data-in="query") or the
 // path ("{name}"). Those within an element with data-row are one object of the list of that name; a row without text is
 // none. data-long shows progress; data-job lets the work go on by itself. Afterwards: data-then goes to a page, data-done
 // says so, data-into names the place in a dialog that shows the answer's field data-field, once. What is wrong is told
@@ -17,6 +17,7 @@
   }
 
   function valueOf(field) {
+    if (field.dataset.as === "ticked") return new FormData(field.form).getAll(field.name);
     if (field.type === "checkbox") return field.checked;
     switch (field.dataset.as) {
       case "bytes": return toBytes(field);

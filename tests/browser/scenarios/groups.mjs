@@ -37,4 +37,29 @@ await scenario(async () => {
     const weights = await page.evaluate(async () => (await (await fetch("/api/v1/groups")).json()).items.filter((g) => g.weight !== 100).map((g) => g.name + g.weight));
     if (String(weights) !== "shop300") throw new Error("weights: " + weights);
   });
+
+  await step("two groups are protected at one moment", page, async () => {
+    await follow("Groups");
+    await page.getByText("Protect several groups").click();
+    for (const group of ["shop", "billing"]) await page.getByLabel(group).check();
+    await page.getByLabel("Name of the points").fill("noon");
+    await press("Protect them");
+    await sees(page, ".outcome.ok", "committed");
+    await follow("shop");
+    await follow("noon");
+    await sees(page, "#moment", /2 groups[^]*billing/);
+  });
+
+  await step("the volume moves, and its group is deleted", page, async () => {
+    await page.goto("/volumes/web");
+    await page.getByLabel("New group").selectOption("wiki");
+    await press("Move the volume");
+    await sees(page, "#jobs tbody tr", /web.*done/);
+    await page.goto("/groups/shop/settings");
+    await page.getByText("Delete this group").click();
+    await page.getByLabel("to confirm").fill("shop");
+    await press("Delete group");
+    await sees(page, "#groups tbody tr", /wiki.*web/);
+    if (await page.locator("#g-shop").count()) throw new Error("shop is still listed");
+  });
 });
