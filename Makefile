@@ -105,7 +105,7 @@ soak: build ## the crash and cluster tests with many rounds
 	WEIR_SOAK=1 $(GO) test -count=$(SOAK_ROUNDS) -timeout 12h ./raftstore -run ExactlyOnceWalk
 	$(GO) test -count=1 -timeout 2h ./raftstore -run TestManyPoints -points 100000
 	WEIR_SOAK=1 $(GO) test -count=$$(($(SOAK_ROUNDS) / 10 + 1)) -timeout 12h ./intercept ./raftstore/raftdisk ./raftstore/clone ./raftstore/packs \
-		./raftstore/replica -run 'PowerLoss|Kill|NeighboursCrash|ErrorAtEvery'
+		./raftstore/replica -run 'PowerLoss|Kill|NeighboursCrash|ErrorAtEvery|MoveCutOff'
 
 clean: ## remove what was built
 	rm -rf bin build
