@@ -54,7 +54,6 @@ func measureSustained(ctx context.Context, o options) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		fmt.Println(strings.Join(line, "  "))
 		row(&b, line)
 	}
 	return b.String(), nil
@@ -84,7 +83,9 @@ func burst(ctx context.Context, o options, c cell) (line []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return append(burstLine(c.name, file, list), fmt.Sprintf("%.2f", r.Write.Latency.Max/1e9)), nil
+	line = append(burstLine(c.name, file, list), fmt.Sprintf("%.2f", r.Write.Latency.Max/1e9))
+	fmt.Println(strings.Join(line, "  ")) // removing the files may take long
+	return line, nil
 }
 
 // peerBurst returns the rate of nbdkit's file plugin, in MB/s. The server is gone on return.
