@@ -155,6 +155,9 @@ func (t *tracer) nextExtent(e *looseEnd) (next span, written, ok bool) {
 			at = t.orphans[e.tried-1]
 		}
 		run, ok := t.runFrom(at)
+		if (!ok || run.off > at) && len(t.change.Within(at, at+blockSize)) > 0 { // too short for a run: a last block was filled
+			run, ok = span{at, at + blockSize}, true
+		}
 		if !ok || t.taken[at] || run.off-at > gapMax {
 			continue
 		}

@@ -121,6 +121,13 @@ func TestGzipFile(t *testing.T) {
 			v.write(100, z[15*k:])
 			v.commit(0, 400)
 		},
+		"a last block is filled, the rest lies elsewhere": func(v *nightVolume) {
+			v.write(200, z[:7*k+500])
+			v.commit(0, 1000)
+			v.write(200, z[:8*k])
+			v.write(100, z[8*k:])
+			v.commit(0, 600)
+		},
 		"two files grow in turns": func(v *nightVolume) {
 			for round := range 3 {
 				for i, file := range [][]byte{z, gzipOf(v.T, known[999:], 5)} {
