@@ -26,6 +26,9 @@ func TestManyGroups(t *testing.T) {
 			t.Errorf("%s has rows for %v, want %v, and 197 in step", path, got, want)
 		}
 	}
+	if strings.Contains(get(t, site, "/").Body.String(), "All is well") {
+		t.Error("all is called well while a group needs a person")
+	}
 	if n := strings.Count(get(t, site, "/").Body.String(), `href="/groups/`); n != 200 {
 		t.Errorf("the overview leads to %d groups", n)
 	}

@@ -67,7 +67,7 @@ type share struct {
 
 func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 	groups := groupViews(v, v.status.Groups...)
-	parts := []part{{"health", "health", v.status.Health}, {"alerts", "alerts", besides(v.status.Health, firing(v.site.opt.Source.Alerts().Items))}}
+	parts := []part{{"health", "health", headline(v.status)}, {"alerts", "alerts", besides(v.status.Health, firing(v.site.opt.Source.Alerts().Items))}}
 	if v.status.Role != api.RoleProvider { // it sees neither hosts nor the link
 		parts = append(parts, part{"totals", "totals", totalsOf(v, groups)})
 	}
@@ -85,6 +85,16 @@ func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 		parts = append(parts, part{"nogroups", "nogroups", v.status})
 	}
 	return append(parts, part{"latest", "latest", newest(v.site.opt.Source.Events(0), 6)}), nil
+}
+
+// headline is the health of the system, which is not called well while one of several groups needs a person.
+func headline(st api.Status) api.Health {
+	if st.Health.State == api.HealthOK && len(st.Groups) > 1 {
+		if g := st.Glances()[0]; g.Standing == api.NeedsPerson {
+			return api.Health{State: api.HealthDegraded, Reason: "group " + g.FullName() + " needs you: " + g.Why}
+		}
+	}
+	return st.Health
 }
 
 // groupViews joins each group with its volumes, disks and rates.

@@ -18,7 +18,7 @@ var inline = regexp.MustCompile(`<style|\sstyle=|\son[a-z]+=|javascript:|<script
 
 func TestPages(t *testing.T) {
 	st := manyGroups(3)
-	st.Groups[1].Migration, st.Groups[2].Migration = "following", "fenced"
+	st.Groups[1].Migration, st.Groups[2].Migration = "following", "aborted"
 	st.Store = &api.Store{DiskBytes: 100 << 30, FreeBytes: 25 << 30}
 	st.Cluster = &api.Cluster{Leader: "p1", Nodes: []api.Node{{Name: "p1", Leader: true, Voter: true, Reachable: true}, {Name: "p2", Voter: true}, {Name: "p3", Reachable: true}}}
 	st.Cluster.Faults = []api.ClusterFault{{Kind: api.FaultNodeDown, Node: "p2", Action: "weir cluster replace p2"}}
@@ -47,7 +47,7 @@ func TestPages(t *testing.T) {
 		{"/cluster", []string{"2 of 3 nodes answer", "does not answer", "weir cluster replace", "late", "p3 taking it in", "Room on its disk"}},
 		{"/jobs", []string{"scrub", `value="1"`, `data-call="DELETE /api/v1/jobs/7"`}},
 		{"/failover", []string{"weir failover a/main --disk web=", "Finish the failover", "weir cluster revoke c"}},
-		{"/migrations", []string{"following", "not begun", "fenced"}},
+		{"/migrations", []string{"following", "not begun", "aborted"}},
 		{"/groups/g0/migration", []string{"Begin the move"}},
 		{"/groups/g1/migration", []string{"Cut over", "Abort the move", "The destination follows", "In a cutover now writes wait", "0.2 to 0.5 s", "hook quiesce: not known yet"}},
 		{"/groups/g2/migration", []string{"Finish the cutover", "the hook failed"}},

@@ -51,6 +51,8 @@ func groupWord(g api.Group) word {
 		return word{"warn", "Resync: the log ran full, changed ranges are sent instead of epochs", "The last point stays usable. It ends by itself once the link keeps up."}
 	case g.StalledDisks > 0:
 		return stalledWord(g)
+	case g.Quota != nil && g.Quota.Full:
+		return word{"bad", "At its quota: the provider takes no more points", "Raise it, delete points, or keep fewer."}
 	case g.Health.State == api.HealthDegraded:
 		return healthWord(g.Health)
 	}

@@ -146,8 +146,8 @@ func askVolumeOrPoint(ctx context.Context, d *client.Client, typed string) ([]st
 	return volumeNames.ask(ctx, d, typed)
 }
 
-// placeholders says what the capital words of usage lines, and of the help of flags, stand for.
-var placeholders = map[string]offer{
+// usageWords says what the capital words of usage lines, and of the help of flags, stand for.
+var usageWords = map[string]offer{
 	"VOLUME": volumeNames, "VOLUME@POINT": pointNames, "VOLUME@NAME": newPoint, "VOLUME[@POINT]": volumeOrPoint, "VOLUME|VOLUME@POINT": volumeOrPoint,
 	"GROUP": groupNames, "GATEWAY/GROUP": failoverNames, "DISK": diskNames, "CLONE": cloneNames, "PIN": pinNames, "SESSION": sessionNames, "JOB": jobNames,
 	"NODE": nodeNames, "MACHINE": certificateNames, "JOIN-TOKEN": joinTokenNames, "USER": userNames, "TOKEN": tokenNames, "CONTEXT": contextNames,
@@ -156,13 +156,13 @@ var placeholders = map[string]offer{
 	"NAME": free, "SIZE": free, "SUBJECT": free, "OF": free, "WEIGHT": free,
 }
 
-// offerOf returns what a word of a usage line can be: a placeholder, or alternatives of which those in small letters are offered.
+// offerOf returns what a word of a usage line can be: one of usageWords, or alternatives of which those in small letters are offered.
 func offerOf(word string) (o offer, known bool) {
-	if o, known = placeholders[word]; known {
+	if o, known = usageWords[word]; known {
 		return o, true
 	}
 	word = strings.Trim(word, "[].")
-	if o, known = placeholders[word]; known || !strings.Contains(word, "|") {
+	if o, known = usageWords[word]; known || !strings.Contains(word, "|") {
 		return o, known
 	}
 	return words(slices.DeleteFunc(strings.Split(word, "|"), func(w string) bool { return w != strings.ToLower(w) })...), true

@@ -29,7 +29,7 @@ func TestCompletionsAreWhole(t *testing.T) {
 	for _, c := range leaves(newRoot(io.Discard, io.Discard)) {
 		for _, w := range argumentsOf(c) {
 			if _, known := offerOf(w); !known {
-				t.Errorf("%s: %s is not among the placeholders", c.CommandPath(), w)
+				t.Errorf("%s: %s is not among the usageWords", c.CommandPath(), w)
 			}
 		}
 		if c.Args != nil && c.Args(c, []string{"x"}) == nil && c.ValidArgsFunction == nil {

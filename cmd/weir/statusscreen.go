@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/shell"
 )
 
 // part is one part of the status on a screen.
@@ -219,6 +220,9 @@ func whatNext(s api.Status) string {
 		if a.Action != "" {
 			return a.Action
 		}
+	}
+	if all := s.Glances(); len(all) > 1 && all[0].Standing == api.NeedsPerson {
+		return all[0].Why + ": weir group show " + shell.Word(s.NameOf(all[0].Group))
 	}
 	for _, g := range s.Groups {
 		if g.BottleneckAction != "" {
