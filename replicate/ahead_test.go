@@ -84,7 +84,10 @@ func TestBurstBreaksAtEveryCall(t *testing.T) {
 				t.Parallel()
 				r := newRig(t)
 				v, calls := r.burst(3), 0
-				r.store.fault = func(string, bool) error {
+				r.store.fault = func(call string, _ bool) error {
+					if call == "open" && r.ship.ahead != nil { // by the goroutine of Run
+						t.Error("an epoch ahead outlives its session, whose term its puts have")
+					}
 					if calls++; calls == k {
 						return failure
 					}

@@ -36,11 +36,11 @@ func carriers(o options) []carrier {
 		{"Weir, all cores", 0, firstSync{o, nil, false}.run},
 		{"Weir, one core", 1, firstSync{o, nil, false}.run},
 		{"Weir, adopted", 0, firstSync{o, nil, true}.run},
-		{"Weir, `fast`", 0, firstSync{o, []string{"--sensitivity", "fast"}, false}.run},
 		{"`zstd -1 -T0`", 0, zstdAt("-1")},
 		{"`zstd -3 -T0`", 0, zstdAt("-3")},
 		{"1 Gbit/s: Weir", 0, firstSync{o, []string{"--limit", "1000Mbit"}, false}.run},
 		{"1 Gbit/s: `nbdcopy` to nbdkit", 0, plainCopy},
+		{"100 Mbit/s: Weir", 0, firstSync{o, []string{"--limit", "100Mbit"}, false}.run},
 	}
 }
 
