@@ -14,10 +14,15 @@ const (
 
 	// overlapMax is the time of an epoch beside which the pause before the next one does not count.
 	overlapMax = 10 * time.Second
+
+	// hurryRate is the rate of a link below which no burst is hurried, bytes per second: one dear epoch says little of the next.
+	hurryRate = 50e6
 )
 
 // pacer chooses the effort for the epochs of a burst by what the last large one waited for. Used by the goroutine of Run.
 type pacer struct {
+	sent, waited float64 // bytes of packs, and seconds that they waited for the link, of late
+
 	least int64 // burstMin
 	pace  codec.Pace
 	took  time.Duration // the last large epoch; 0: there was none
@@ -53,13 +58,14 @@ func (p *pacer) overlaps(e effort) bool {
 
 // committed learns from where the time of an epoch went. Hurried takes less than half the time for a third more bytes, hence the distance
 // between the bounds.
-func (p *pacer) committed(e effort, t stages.Times) {
+func (p *pacer) committed(e effort, packBytes int64, t stages.Times) {
 	if e.bytes < p.least {
 		return
 	}
 	p.took = t.Busy()
+	p.sent, p.waited = p.sent/2+float64(packBytes), p.waited/2+t[stages.Link].Seconds()
 	switch link, packaging := t[stages.Link], t[stages.Packaging]; {
-	case link < packaging/4:
+	case link < packaging/4 && p.sent >= hurryRate*p.waited:
 		p.pace = codec.Hurried
 	case link > 2*packaging, link > packaging/2 && e.pace != codec.Hurried:
 		p.pace = codec.Thrifty

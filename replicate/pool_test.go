@@ -179,6 +179,10 @@ func TestPacer(t *testing.T) {
 		if e.pace != step.want {
 			t.Errorf("epoch %d has pace %d, want %d", i, e.pace, step.want)
 		}
-		p.committed(e, stages.Times{stages.Packaging: 100, stages.Link: step.link})
+		p.committed(e, step.bytes, stages.Times{stages.Packaging: 100, stages.Link: step.link})
+	}
+	p = pacer{least: burstMin}
+	if p.committed(effort{bytes: large}, 10e6, stages.Times{stages.Packaging: time.Minute, stages.Link: time.Second}); p.pace != codec.Even {
+		t.Errorf("a dear epoch on a link of 10 MB/s leads to pace %d", p.pace)
 	}
 }

@@ -206,7 +206,7 @@ func (s *Shipper) committed(number uint64) error {
 	if s.ahead != nil {
 		end = s.stages.EndEarlier
 	}
-	s.pacer.committed(h.effort, end(hostBytes(h.epoch), h.commit.PackBytes()))
+	s.pacer.committed(h.effort, h.commit.PackBytes(), end(hostBytes(h.epoch), h.commit.PackBytes()))
 	h.epoch.Release()
 	s.over, s.again, s.returned = nil, false, false
 	err := s.goOn()
