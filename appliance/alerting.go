@@ -30,9 +30,9 @@ type alerting struct {
 	rules  []alerts.Rule
 	sender *alerts.Sender
 
-	histories map[string]*alerts.History // by volume; of the goroutine, as are the next two
-	ends      map[string]time.Time       // of certificates
-	looked    time.Time                  // at them
+	histories map[counters]*alerts.History // of the goroutine, as are the next two
+	ends      map[string]time.Time        // of certificates
+	looked    time.Time                   // at them
 
 	saving sync.Mutex // before mu
 	mu     struct {
@@ -49,7 +49,7 @@ func (a *alerting) start() error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
-	a.rules, a.histories = rules, make(map[string]*alerts.History)
+	a.rules = rules
 	a.sender = alerts.NewSender(alerts.Receivers(a.cfg.Alerts), a.save, a.log.With("room", "alerts"))
 	a.mu.engine, a.mu.groupOf = alerts.NewEngine(rules), alerts.GroupsOf(&api.Status{})
 	if err := a.restore(); err != nil {
@@ -140,19 +140,28 @@ func (a *alerting) facts(now time.Time) *alerts.Facts {
 	return f
 }
 
+// counters names those of a volume: they begin at zero when its group is opened, or becomes another.
+type counters struct {
+	volume, group string
+	opened        time.Time
+}
+
 // sample notes what each volume has come to.
 func (a *alerting) sample(f *alerts.Facts) {
-	points := make(map[string]uint64)
-	for _, g := range f.Status.Groups {
-		points[g.Name] = g.Committed.End
+	groups := make(map[string]*api.Group)
+	for i, g := range f.Status.Groups {
+		groups[g.Name] = &f.Status.Groups[i]
 	}
+	before := a.histories
+	a.histories = make(map[counters]*alerts.History, len(before))
 	for _, v := range f.Status.Volumes {
-		h := a.histories[v.ID]
+		key := counters{v.ID, v.Group, groups[v.Group].Opened}
+		h := before[key]
 		if h == nil {
 			h = &alerts.History{}
-			a.histories[v.ID] = h
 		}
-		x := alerts.Sample{At: f.Now, Point: points[v.Group], Scrambled: v.Scrambled}
+		a.histories[key] = h
+		x := alerts.Sample{At: f.Now, Point: groups[v.Group].Committed.End, Scrambled: v.Scrambled}
 		for _, c := range v.Chunks {
 			x.Changed += c.Bytes
 		}

@@ -34,7 +34,8 @@ func (s *frontends) startForClones() error {
 		if err != nil {
 			return err
 		}
-		s.iscsi = iscsi.NewServer(cloneTargets{cloneExports{s.clones}, rules}, iscsi.Options{Logger: s.log.With("room", "iscsi"), Attach: s.admission.attachISCSI})
+		s.iscsi = iscsi.NewServer(cloneTargets{cloneExports{s.clones}, rules}, iscsi.Options{MemoryTotal: s.memory.iscsi,
+			Logger: s.log.With("room", "iscsi"), Attach: s.admission.attachISCSI})
 		s.serve("iSCSI target for clones", list, s.iscsi)
 		s.listensAt(func(at *api.Addresses) { at.ISCSI, at.ISCSIListeners = addressesOf(list) })
 	}

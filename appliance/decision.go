@@ -268,8 +268,13 @@ func (g *groupHome) source(ctx context.Context, from string, present ident.Group
 		return ident.GroupID{}, clusterError(err)
 	}
 	own, named := present.String(), g.certName+"/"+g.name
+	// Of groups with one name, the deleted ones have no volumes, and the replaced ones older points.
+	slices.SortStableFunc(st.Groups, func(a, b *rpc.GroupStatus) int {
+		return cmp.Or(cmp.Compare(min(len(b.GetVolumes()), 1), min(len(a.GetVolumes()), 1)), cmp.Compare(b.GetHeadTime(), a.GetHeadTime()))
+	})
 	var there []string
 	for _, want := range [][]string{{from}, {own}, {named}} {
+		there = nil
 		for _, c := range st.GetGroups() {
 			id, name := uuidText(c.GetGroup()), c.GetGatewayName()+"/"+c.GetName()
 			there = append(there, name+" ("+id+")")

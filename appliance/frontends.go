@@ -67,7 +67,7 @@ func (s *frontends) startNBD(e nbd.Exports, name, title, addresses string) error
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	opt := nbd.Options{Logger: s.log.With("room", "nbd"), Authorize: s.admission.authorize, Attach: s.admission.attachNBD}
+	opt := nbd.Options{TotalBytes: s.memory.nbd, Logger: s.log.With("room", "nbd"), Authorize: s.admission.authorize, Attach: s.admission.attachNBD}
 	if opt.TLSMode, opt.TLS, err = s.nbdTLS(list); err != nil {
 		return errors.Join(err, closeAll(list))
 	}
@@ -91,7 +91,7 @@ func (s *frontends) startISCSI(served devices, of *shared) error {
 	t.mu.points = make(map[string]weak.Pointer[pointDevice])
 	s.iscsi = iscsi.NewServer(t, iscsi.Options{
 		Logger: s.log.With("room", "iscsi"), Attach: s.admission.attachISCSI, Reservations: of.reservations, Modes: keptModes{of.file, s.groups},
-		PortalAddress: advertisedPortals(s.cfg), Portals: portalsOf(list),
+		MemoryTotal: s.memory.iscsi, PortalAddress: advertisedPortals(s.cfg), Portals: portalsOf(list),
 	})
 	s.serve("iSCSI target", list, s.iscsi)
 	s.listensAt(func(at *api.Addresses) {

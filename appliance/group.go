@@ -106,8 +106,8 @@ func (g *group) release() error {
 
 // stop ends the sessions of a group that no host finds any more, and closes it.
 func (g *group) stop(why string) error {
-	released := g.release()
-	for _, v := range g.path.Volumes() {
+	released, volumes := g.release(), g.path.Volumes()
+	for _, v := range volumes {
 		for { // the files stay open for as long as a request is with them
 			reopen, err := g.dropSessions(context.Background(), v, why)
 			if err == nil {
@@ -117,7 +117,13 @@ func (g *group) stop(why string) error {
 			g.log.Warn("a group waits for its hosts before it closes", "group", g.name, "error", err)
 		}
 	}
-	return errors.Join(released, g.closing.close())
+	err := errors.Join(released, g.closing.close())
+	for _, v := range volumes {
+		g.access.Unreserve(v.ID().UUID) // by a revert that has stopped; the next opening reserves what it still needs
+	}
+	g.traffic.Sent.Store(0) // compared with what hosts wrote, which is counted from the opening
+	g.traffic.Received.Store(0)
+	return err
 }
 
 // startShipper runs the shipper until its end; one that ends by itself is an event, not the end of the role: hosts

@@ -64,6 +64,9 @@ func (s *pointReader) PointContent(ctx context.Context, group, point, volume str
 	if _, err := s.cluster.up(); err != nil {
 		return nil, err
 	}
+	if g, err := s.groups.find(group); err == nil {
+		group = g.path.ID().String() // after a restore the name may be another group's
+	}
 	key := group + "/" + volume + "@" + point
 	s.readings.mu.Lock()
 	defer s.readings.mu.Unlock()

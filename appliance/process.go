@@ -22,6 +22,7 @@ type process struct {
 	role     api.Role
 	certName string // by which the cluster knows this gateway or node
 	cfg      config.Config
+	memory   memory
 	log      *slog.Logger
 	journal  *admin.Journal
 	started  time.Time

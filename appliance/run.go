@@ -33,12 +33,13 @@ func (s *System) Ready() Ready {
 }
 
 // Run starts a role, calls ready when its frontends are open, and ends it in order when ctx ends, or when
-// a part fails without which it can not go on; then the error says which. A role that an operator's decision ends is
-// started anew with it; when a service manager has opened its sockets, Run returns for that and the service manager
+// a part fails without which it can not go on; then the error says which. A role whose index is to be rebuilt is
+// started anew for that; when a service manager has opened its sockets, Run returns for that and the service manager
 // starts it anew.
 func Run(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger, ready func(Ready)) error {
 	activated := os.Getenv("LISTEN_FDS") != ""
 	same := newLasting()
+	same.ownsProcess = true
 	defer watchdog(log)()
 	for {
 		s, err := startWith(ctx, role, cfg, log, same)

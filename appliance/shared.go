@@ -60,8 +60,8 @@ func (g *shared) open() (err error) {
 	if g.codec, err = g.codecOptions(); err != nil && g.cfg.Replication {
 		return err
 	}
-	g.logs = intercept.NewPool(intercept.PoolOptions{LogBudget: int64(g.cfg.LogBudget)})
-	g.shippers = replicate.NewPool(replicate.PoolOptions{})
+	g.logs = intercept.NewPool(intercept.PoolOptions{LogBudget: int64(g.cfg.LogBudget), MemoryBytes: g.memory.writePath})
+	g.shippers = replicate.NewPool(replicate.PoolOptions{MemoryBytes: g.memory.packaging})
 	return nil
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/wallclock"
 	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/codec"
 )
 
 // System is one running role: it starts the parts and ends them. Safe for concurrent use; Close is called once.
@@ -39,10 +40,12 @@ type lasting struct {
 	token    string // of the admin port
 	journal  *admin.Journal
 	sessions *auth.Sessions
+
+	ownsProcess bool // nothing else runs in it
 }
 
 func newLasting() lasting {
-	return lasting{runfile.NewToken(), admin.NewJournal(), auth.NewSessions()}
+	return lasting{token: runfile.NewToken(), journal: admin.NewJournal(), sessions: auth.NewSessions()}
 }
 
 func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger, l lasting) (*System, error) {
@@ -62,6 +65,13 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 		return nil, err
 	}
 	p := &process{role: role, cfg: cfg, log: log, clock: clock, journal: l.journal, started: time.Now(), failed: make(chan error, 4)}
+	if p.memory, err = divideMemory(role, cfg, codec.MachineBytes()); err != nil {
+		return nil, err
+	}
+	if l.ownsProcess {
+		p.memory.limitRuntime()
+		log.Info("memory is bounded", "memory", config.Size(p.memory.total))
+	}
 	p.mu.phase = api.HealthStarting
 	s := &System{process: p, parts: newParts(p), adminPort: &adminPort{process: p, token: l.token, sessions: l.sessions}}
 	if err := s.start(ctx); err != nil {

@@ -16,7 +16,7 @@ func GroupsOf(st *api.Status) func(*Alert) string {
 	}
 	return func(a *Alert) string {
 		switch a.Rule.Name {
-		case RuleLag, RuleLogBudget, RuleReadOnly, RuleQuota, RuleLockRoom, RuleProviders, RuleGatewaySilent:
+		case RuleLag, RuleLogBudget, RuleReadOnly, RuleQuota, RuleLockRoom, RuleProviders, RuleGatewaySilent, RuleHealth:
 			return groups[a.Subject]
 		case RuleScrambled, RuleMismatch:
 			return volumes[a.Subject]
@@ -25,4 +25,30 @@ func GroupsOf(st *api.Status) func(*Alert) string {
 		}
 		return ""
 	}
+}
+
+// lookAtGroupHealth is lookAtHealth for each of several groups, so that the trouble of one hides no other's. What many have for the
+// same reason is told once.
+func lookAtGroupHealth(st *api.Status, others []Observation) (out []Observation) {
+	if len(st.Groups) < 2 {
+		return nil
+	}
+	groupOf, wrong, told := GroupsOf(st), map[string][]Observation{}, map[string]bool{}
+	for _, o := range others {
+		if o.Value >= 1 {
+			group := groupOf(&Alert{Rule: Rule{Name: o.Rule}, Subject: o.Subject})
+			wrong[group] = append(wrong[group], o)
+		}
+	}
+	for _, g := range st.Groups {
+		switch h := g.Health; {
+		case h.State == api.HealthOK || h.State == "":
+		case h.State == api.HealthStarting, toldOf(h, wrong[g.Name]), toldOf(h, wrong[""]), told[h.Reason]:
+			out = append(out, unseen(RuleHealth, g.Name))
+		default:
+			told[h.Reason] = true
+			out = append(out, Observation{RuleHealth, g.Name, 1, "group " + g.Name + " is " + h.State + ": " + h.Reason, h.Action})
+		}
+	}
+	return out
 }

@@ -66,6 +66,9 @@ func Look(f *Facts) (out []Observation) {
 		see(RuleScrambled, volume, r.bytes(), r.action(volume), "%s", r.text(volume))
 	}
 	out = slices.Concat(out, lookAtProviders(&f.Status), lookAtGateways(f.Status.Groups))
+	if own := lookAtGroupHealth(&f.Status, out); len(own) > 0 {
+		return append(out, own...)
+	}
 	return append(out, lookAtHealth(&f.Status, out))
 }
 

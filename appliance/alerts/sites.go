@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -29,6 +30,10 @@ func lookAtProviders(st *api.Status) (out []Observation) {
 			out = append(out, Observation{RuleProviders, g.Name, 1, st.Outage.Text() + "; " + g.ExposureText(), api.OutageAction})
 		}
 	}
+	if n := len(out) - len(needCluster); n > 1 { // one link, one alert
+		return append(out[:len(needCluster)], Observation{RuleProviders, allGroups, 1,
+			fmt.Sprintf("%s; %d groups send nothing", st.Outage.Text(), n), api.OutageAction})
+	}
 	return out
 }
 
@@ -36,13 +41,17 @@ func lookAtProviders(st *api.Status) (out []Observation) {
 // fault is then likely to be on this side.
 func lookAtGateways(groups []api.Group) (out []Observation) {
 	var texts []string
+	missed := make(map[string]bool)
 	gateways, allSilent := make(map[string]bool), true
 	for _, g := range groups {
 		if !g.Awaited() {
 			continue
 		}
 		gateways[g.Gateway.Name], allSilent = true, allSilent && g.Gateway.State == api.GatewaySilent
-		if g.GatewayMissed() {
+		if g.GatewayMissed() && missed[g.Gateway.Name] {
+			continue // one gateway, one alert
+		} else if g.GatewayMissed() {
+			missed[g.Gateway.Name] = true
 			texts = append(texts, g.ContactText())
 			out = append(out, Observation{RuleGatewaySilent, g.FullName(), 1, g.ContactText(), g.FailoverAction()})
 		} else if g.Gateway.State == api.GatewayUnknown {
@@ -61,22 +70,28 @@ func lookAtGateways(groups []api.Group) (out []Observation) {
 
 const (
 	allGateways   = "all" // subject of the alert for all of them
-	gatewaysNamed = 5     // in its text
+	allGroups     = "all groups"
+	gatewaysNamed = 5 // in its text
 )
 
 // lookAtHealth sees a state other than ok that no other rule tells of, so that none goes untold and none is told twice.
 func lookAtHealth(st *api.Status, others []Observation) Observation {
 	const subject = "system"
 	h := st.Health
-	unneeded := st.Outage != nil && slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.Moved || g.Replication == "off" })
+	unneeded := st.Outage != nil && len(st.Groups) > 0 && !slices.ContainsFunc(st.Groups, func(g api.Group) bool { return !g.Moved && g.Replication != "off" })
 	if h.State != api.HealthFailed && (h.State != api.HealthDegraded || unneeded) {
 		return Observation{Rule: RuleHealth, Subject: subject}
 	}
-	for _, r := range defaults {
-		wrong := func(o Observation) bool { return o.Rule == r.Name && o.Value >= 1 }
-		if h.State == api.HealthDegraded && (r.Limit == 0 || r.Name == RuleQuota) && slices.ContainsFunc(others, wrong) {
-			return unseen(RuleHealth, subject)
-		}
+	if toldOf(h, others) {
+		return unseen(RuleHealth, subject)
 	}
 	return Observation{RuleHealth, subject, 1, h.State + ": " + h.Reason, h.Action}
+}
+
+// toldOf reports whether one of the observations may be the reason of a state.
+func toldOf(h api.Health, others []Observation) bool {
+	return h.State == api.HealthDegraded && slices.ContainsFunc(defaults, func(r Rule) bool {
+		wrong := func(o Observation) bool { return o.Rule == r.Name && o.Value >= 1 }
+		return (r.Limit == 0 || r.Name == RuleQuota) && slices.ContainsFunc(others, wrong)
+	})
 }

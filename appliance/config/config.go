@@ -25,6 +25,8 @@ type Config struct {
 	Name  string `yaml:"name"`  // of this gateway or node
 	Certs string `yaml:"certs"` // folder with ca.crt, node.crt, node.key
 
+	Memory Size `yaml:"memory"` // that the process takes at most; 0: a quarter of the machine's
+
 	Admin    string `yaml:"admin"`     // HOST:PORT, port 0 for any, or "off"
 	AdminTLS string `yaml:"admin_tls"` // auto: outside loopback; on; off
 	Surface  `yaml:",inline"`

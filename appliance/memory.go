@@ -1,0 +1,54 @@
+package appliance
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"runtime/debug"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+)
+
+// The least memory with which a gateway and a node work, bytes.
+const (
+	gatewayMemoryMin = 512 << 20
+	nodeMemoryMin    = 256 << 20
+)
+
+// memory is the setting memory, divided; bytes. The budgets are three quarters of it: the rest is for garbage that is not collected
+// yet, for what each group and connection needs of its own, and for the program.
+type memory struct {
+	total int64
+
+	packaging, writePath, nbd, iscsi, node int64
+}
+
+// divideMemory takes a quarter of machine unless memory is set: the page cache, through which hosts read, needs the rest.
+func divideMemory(role api.Role, cfg config.Config, machine int64) (memory, error) {
+	least := map[api.Role]int64{api.RoleGateway: gatewayMemoryMin, api.RoleProvider: nodeMemoryMin, api.RoleAll: gatewayMemoryMin + nodeMemoryMin}[role]
+	m := memory{total: cmp.Or(int64(cfg.Memory), max(machine/4, least+3*int64(min(cfg.IndexBytes, 1<<40))))}
+	if m.total < least {
+		return m, cfg.At("memory", fmt.Errorf("%w: memory is %v, and the %s needs at least %v", api.ErrInvalid, cfg.Memory, role.Words(), config.Size(least)))
+	}
+	gateway := m.total
+	switch role {
+	case api.RoleProvider:
+		m.node, m.nbd, m.iscsi = m.total/8*5, m.total/16, m.total/32
+		return m, nil
+	case api.RoleAll:
+		gateway, m.node = m.total/3*2, m.total/4
+	}
+	m.packaging, m.writePath, m.nbd, m.iscsi = gateway/2, gateway/8, gateway/16, gateway/32 // the target may take its part twice
+	return m, nil
+}
+
+// programBytes is what the process has resident that the Go runtime does not count.
+const programBytes = 48 << 20
+
+// limitRuntime has garbage collected before the process outgrows the setting, unless the environment says otherwise.
+func (m memory) limitRuntime() {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(m.total - programBytes)
+	}
+}

@@ -1,0 +1,31 @@
+package appliance
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+)
+
+func TestMemoryIsDivided(t *testing.T) {
+	for _, c := range []struct {
+		role          api.Role
+		cfg           config.Config
+		machine, want int64 // want 0: refused
+	}{
+		{api.RoleGateway, config.Config{}, 16 << 30, 4 << 30},
+		{api.RoleAll, config.Config{}, 1 << 30, 768 << 20},
+		{api.RoleAll, config.Config{IndexBytes: 2 << 30}, 16 << 30, 6<<30 + 768<<20},
+		{api.RoleProvider, config.Config{Memory: 256 << 20}, 16 << 30, 256 << 20},
+		{api.RoleGateway, config.Config{Memory: 511 << 20}, 16 << 30, 0},
+	} {
+		m, err := divideMemory(c.role, c.cfg, c.machine)
+		budgets := m.packaging + m.writePath + m.nbd + 2*m.iscsi + m.node
+		switch {
+		case c.want == 0 && errors.Is(err, api.ErrInvalid):
+		case err != nil || m.total != c.want || budgets > m.total/4*3 || m.packaging < int64(c.cfg.IndexBytes) || (m.node == 0) != (c.role == api.RoleGateway):
+			t.Errorf("%s with memory %v: %+v, %v; want %d in all", c.role, c.cfg.Memory, m, err, c.want)
+		}
+	}
+}
