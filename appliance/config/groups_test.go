@@ -1,22 +1,25 @@
 package config
 
 import (
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 )
 
-func readGroups(text string) (Config, error) {
-	c := Default()
-	if err := c.parse([]byte("data: /d\n" + text)); err != nil {
+func readGroups(t *testing.T, text string) (Config, error) {
+	c, path := Default(), filepath.Join(t.TempDir(), "up.yaml")
+	if err := errors.Join(os.WriteFile(path, []byte("data: /d\n"+text), 0o600), c.ReadFile(path)); err != nil {
 		return c, err
 	}
 	return c, c.CheckUp()
 }
 
 func TestGroups(t *testing.T) {
-	c, err := readGroups("volumes: [v:1M, mail/box:1M]\ngroups:\n- spare\n- name: shop\n  weight: 300\n  volumes: [web:2M]\n")
+	c, err := readGroups(t, "volumes: [v:1M, mail/box:1M]\ngroups:\n- spare\n- name: shop\n  weight: 300\n  volumes: [web:2M]\n")
 	want := []Volume{{"v", "main", 1 << 20, 512}, {"box", "mail", 1 << 20, 512}, {"web", "shop", 2 << 20, 512}}
 	if err != nil || !slices.Equal(c.AllVolumes(), want) || fmt.Sprint(c.GroupNames()) != "[mail main shop spare]" || c.Group("shop").Weight != 300 {
 		t.Errorf("%+v in %v: %v", c.AllVolumes(), c.GroupNames(), err)
@@ -37,7 +40,7 @@ func TestGroups(t *testing.T) {
 		"groups: [6ba7b810-9dad-11d1-80b4-00c04fd430c8]":         "UUID",
 		many: "at most 256",
 	} {
-		if _, err := readGroups(text); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := readGroups(t, text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.60q: %v, want %q", text, err, want)
 		}
 	}

@@ -20,6 +20,8 @@
 //	iscsi-door  the iSCSI door alone, against tgtd
 //	start       how long a group takes to open with a full log, nothing of it cached, and what the disk itself gives
 //	extents     the memory of ten million dirty extents on a volume of 1 TiB
+//	groups      what 200 idle groups cost gateway and node, and a busy group beside them
+//	memory      the most that gateway and node take under load, at their least setting
 //	first-sync  an image of -image-mib through gateway and node to a standby disk, beside zstd and a plain copy
 //	wire        the wire workload on an ext4 file system: bytes of the provider connection, one epoch for each step
 //
