@@ -15,6 +15,8 @@ type Groups interface {
 	CreateGroup(ctx context.Context, in api.GroupCreate) (api.Group, error)
 	// DeleteGroup destroys no content; api.ErrConflict while the group is in use.
 	DeleteGroup(ctx context.Context, group string) error
+	// PurgeGroup has the cluster forget a group with all its points; api.ErrConflict while a gateway, a lock, a pin or a disk needs it.
+	PurgeGroup(ctx context.Context, group string, dryRun bool) (api.GroupPurged, error)
 	// DecideGroup makes an operator's decision durable; the group is then opened anew, which carries it out. Connections
 	// of its hosts end. api.ErrConflict when there is nothing to decide.
 	DecideGroup(ctx context.Context, group string, act api.GroupAct) (api.GroupDecision, error)
@@ -46,6 +48,9 @@ func groupRoutes(b Backend) []*route {
 		}),
 		doing(calls.DeleteGroup, func(ctx context.Context, in calls.OfGroup) error {
 			return b.DeleteGroup(ctx, in.Group)
+		}),
+		answering(calls.PurgeGroup, func(ctx context.Context, in calls.With[api.GroupPurge]) (api.GroupPurged, error) {
+			return b.PurgeGroup(ctx, in.Body.Group, in.Body.DryRun)
 		}),
 		answering(calls.ChangeGroup, func(ctx context.Context, in calls.ToGroup[api.GroupChange]) (api.Group, error) {
 			if w := in.Body.Weight; w != nil {

@@ -32,7 +32,7 @@ func (s *clusterNode) start(ctx context.Context, l *certs.Loaded, clones raftsto
 	opt := raftstore.Options{
 		Name: l.Identity.Name, DataDir: filepath.Join(s.cfg.Data, "provider"),
 		Listen: s.cfg.Listen, Advertise: advertised(s.cfg), TLS: l.TLS(),
-		ReserveBytes: packReserve, ScrubEvery: time.Duration(s.cfg.ScrubEvery),
+		MemoryBytes: s.memory.node, ReserveBytes: packReserve, ScrubEvery: time.Duration(s.cfg.ScrubEvery),
 		DiskPlace:  func(path string) error { return s.outsideData(config.Disk{Place: path}) },
 		DiskPlaces: places,
 		Encryption: encryption(s.cfg.Encryption),

@@ -16,10 +16,11 @@ const (
 	removalTimeout = 30 * time.Second
 )
 
-// membership steers who belongs to the cluster: nodes, tokens, certificates. The cluster has all its state.
+// membership steers who belongs to the cluster: nodes, tokens, certificates, groups. The cluster has all its state.
 type membership struct {
 	*process
 	cluster *cluster
+	groups  *groupSet
 	node    *clusterNode
 }
 

@@ -53,7 +53,7 @@ func newParts(p *process) *parts {
 	x.policies = &policies{process: p, cluster: c, groups: groups, node: node}
 	x.inspector = &inspector{process: p, cluster: c, groups: groups, pins: x.pins}
 	x.standbyDisks = &standbyDisks{process: p, cluster: c, groups: groups}
-	x.membership = &membership{process: p, cluster: c, node: node}
+	x.membership = &membership{process: p, cluster: c, groups: groups, node: node}
 	x.failovers = &failovers{process: p, cluster: c}
 	x.alerting = &alerting{process: p, groups: groups, twins: x.frontends.twins}
 	x.verifier = &verifier{cluster: c, groups: groups, alerts: x.alerting}

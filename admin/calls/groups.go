@@ -20,6 +20,9 @@ var (
 	DeleteGroup = declare[OfGroup, None]("deleteGroup", "DELETE /groups/{group}", Spec{
 		Summary: "Remove a group that has no volumes, or is read-only, from the gateway; its points stay at the provider", State: groupState})
 
+	PurgeGroup = declare[With[api.GroupPurge], api.GroupPurged]("purgeGroup", "POST /cluster/purge", Spec{
+		Summary: "Delete all points of a group that no gateway has any more, for good", Role: Admin})
+
 	ChangeGroup = declare[ToGroup[api.GroupChange], api.Group]("changeGroup", "PATCH /groups/{group}", Spec{
 		Summary: "Change how a group works; it lasts over restarts", State: groupState})
 

@@ -48,7 +48,7 @@ type Config struct {
 
 	Sensitivity engine.Sensitivity `yaml:"sensitivity" for:"gateway up"` // of volumes that do not have their own
 	Model       string             `yaml:"model" for:"gateway up"`       // file of the model that decides about packaging; empty: the shipped one
-	IndexBytes  Size               `yaml:"index_bytes" for:"gateway up"` // memory that the index of earlier content may grow to; 0: 0.1 % of the volumes and 32 MiB, at most an eighth of the memory
+	IndexBytes  Size               `yaml:"index_bytes" for:"gateway up"` // memory that the index of earlier content may grow to; 0: 0.1 % of the volumes and 32 MiB, within Memory
 	Takeover    bool               `yaml:"takeover" for:"gateway up"`    // take the group from another gateway
 
 	RPO    Duration `yaml:"rpo" for:"gateway up"` // recovery point objective of groups without their own; 0: none

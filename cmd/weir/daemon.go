@@ -34,6 +34,7 @@ func (f *daemonFlags) common(c *cobra.Command) {
 	p.StringVar(&f.flags.AdminTLSKey, "admin-tls-key", "", "PEM `FILE` with its key")
 	p.StringSliceVar(&f.flags.Proxies, "proxies", nil, "`ADDRESS,...` or networks of reverse proxies before the admin port, whose X-Forwarded-For is believed")
 	p.StringVar(&f.flags.Certs, "certs", "", "`DIR` with ca.crt, node.crt, node.key (default DATA/certs)")
+	p.Var(&f.flags.Memory, "memory", "what the daemon takes at most; 0: a quarter of the machine's or container's")
 	p.BoolVarP(&f.verbose, "verbose", "v", false, "log more")
 }
 
@@ -83,6 +84,7 @@ func (f *daemonFlags) config(c *cobra.Command) (config.Config, error) {
 		"admin-tls-cert": func() { cfg.AdminTLSCert = f.flags.AdminTLSCert },
 		"admin-tls-key":  func() { cfg.AdminTLSKey = f.flags.AdminTLSKey },
 
+		"memory":      func() { cfg.Memory = f.flags.Memory },
 		"certs":       func() { cfg.Certs = f.flags.Certs },
 		"name":        func() { cfg.Name = f.flags.Name },
 		"epoch":       func() { cfg.Epoch = f.flags.Epoch },

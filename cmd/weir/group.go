@@ -38,7 +38,7 @@ func groupCommand() *cobra.Command {
 					showDecidable(p, g)
 				}
 			})},
-		groupCreate(r), groupList(r), groupDelete(r), groupWeight(r),
+		groupCreate(r), groupList(r), groupDelete(r), groupPurge(r), groupWeight(r),
 		groupMode(r),
 		groupThrottle(r),
 		groupLimit(r),

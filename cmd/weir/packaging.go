@@ -17,7 +17,7 @@ func (f *daemonFlags) packaging(c *cobra.Command) {
 	p := c.Flags()
 	p.TextVar(&f.flags.Sensitivity, "sensitivity", f.flags.Sensitivity, "how hard packaging looks for fewer bytes: fast, balanced, thorough")
 	p.StringVar(&f.flags.Model, "model", "", "`FILE` of the model that decides about packaging (default: the shipped one)")
-	p.Var(&f.flags.IndexBytes, "index-bytes", "memory that the index of earlier content may grow to; 0: 0.1 % of the volumes' size and 32 MiB, at most an eighth of the memory")
+	p.Var(&f.flags.IndexBytes, "index-bytes", "memory that the index of earlier content may grow to; 0: 0.1 % of the volumes' size and 32 MiB, within --memory")
 }
 
 func (f *daemonFlags) packagingSettings(cfg *config.Config, given func(string) bool) {

@@ -1,0 +1,69 @@
+package appliance
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/raftstore/contact"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// PurgeGroup implements admin.Groups. The cluster never takes a purged group again, so only a gateway can know that one of its groups
+// may go; a node decides for gateways that are gone, and for groups that have left theirs.
+func (s *membership) PurgeGroup(ctx context.Context, name string, dryRun bool) (out api.GroupPurged, err error) {
+	c, err := s.cluster.up()
+	if err != nil {
+		return out, err
+	}
+	st, err := c.ask(ctx)
+	if err != nil {
+		return out, err
+	}
+	g, err := s.purgeable(st, name)
+	if err != nil {
+		return out, err
+	}
+	r, err := operate(ctx, s, removalTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.DeleteGroupReply, error) {
+		return rpc.NewProviderClient(c).DeleteGroup(ctx, &rpc.DeleteGroupRequest{Group: g.GetGroup(), DryRun: dryRun})
+	})
+	if err != nil {
+		return out, err
+	}
+	out = api.GroupPurged{Name: fullName(g), ID: uuidText(g.GetGroup()), Points: r.GetPoints(), Named: r.GetNamed()}
+	if !dryRun {
+		s.eventsOf(g.GetName())("warning", "group.purged", fmt.Sprintf("group %s (%s) was purged, with %d points", out.Name, out.ID, out.Points))
+	}
+	return out, nil
+}
+
+// purgeable finds the one group of a name that no gateway works with.
+func (s *membership) purgeable(st *rpc.StatusReply, name string) (*rpc.GroupStatus, error) {
+	var found []string
+	why := fmt.Errorf("%w: the cluster has no group %q", api.ErrNotFound, name)
+	for _, g := range st.GetGroups() {
+		id, own := uuidText(g.GetGroup()), s.hasGateway() && g.GetGatewayName() == s.certName
+		switch {
+		case id != name && fullName(g) != name && (g.GetName() != name || !own):
+		case s.groups.named(id) != nil:
+			why = api.Advise(fmt.Errorf("%w: this gateway has group %s", api.ErrConflict, g.GetName()), "delete it first: weir group delete %s", g.GetName())
+		case own && s.groups.unreadable() != nil:
+			why = s.groups.unreadable()
+		case !own && elsewhereOf(g) == nil && slices.Contains([]string{"", api.GatewayUnknown, string(contact.Heard)}, g.GetContact().GetState()):
+			why = api.Advise(fmt.Errorf("%w: gateway %s may be working with the group", api.ErrConflict, g.GetGatewayName()), "delete and purge it there")
+		case own && len(g.GetVolumes()) > 0 && s.groups.named(g.GetName()) != nil && id != name:
+			why = api.Advise(fmt.Errorf("%w: these may be the points that group %s is to be restored from", api.ErrConflict, g.GetName()), "if not, give the UUID: %s", id)
+		default:
+			found = append(found, id)
+		}
+	}
+	switch len(found) {
+	case 0:
+		return nil, why
+	case 1:
+		return groupByID(st, found[0]), nil
+	}
+	return nil, api.Advise(fmt.Errorf("%w: %d groups are called %s", api.ErrConflict, len(found), name), "give the UUID: %s", strings.Join(found, ", "))
+}
