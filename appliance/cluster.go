@@ -160,7 +160,7 @@ func (c *cluster) look(ctx context.Context) {
 	if err == nil {
 		call, cancel := context.WithTimeout(ctx, pollTimeout)
 		defer cancel()
-		disks, err = c.calls.Disks(call, &rpc.DisksRequest{})
+		disks, err = c.changes.Disks(call, c.calls)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

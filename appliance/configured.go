@@ -19,7 +19,10 @@ func (gw *gateway) makeConfiguredVolumes(groups []*group, errs []error) {
 	defer gw.groups.changes.Unlock()
 	left := gw.groups.left()
 	have, missing := make(map[string]*intercept.Volume), make(map[string][]config.Volume)
-	for _, g := range groups {
+	for i, g := range groups {
+		if errs[i] == nil {
+			errs[i] = gw.groups.namesakes(g, groups)
+		}
 		if g != nil {
 			for _, v := range g.path.Volumes() {
 				have[v.Name()] = v
@@ -45,7 +48,7 @@ func (gw *gateway) makeConfiguredVolumes(groups []*group, errs []error) {
 		}
 	}
 	inParallel(len(groups), func(i int) {
-		if g := groups[i]; g != nil {
+		if g := groups[i]; errs[i] == nil {
 			errs[i] = gw.makeVolumes(g, missing[g.name])
 		}
 	})

@@ -238,7 +238,7 @@ func (g *group) decidable(a api.GroupAct) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: %s does not help here: %s", api.ErrConflict, a.Act, advicePart(g.parted.get()))
+	return fmt.Errorf("%w: %s does not help here: %s", api.ErrConflict, a.Act, advicePart(g.name, g.parted.get()))
 }
 
 // unused refuses to replace a group whose volumes hosts write to; one that is read-only has no such hosts.

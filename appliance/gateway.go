@@ -145,7 +145,7 @@ func (gw *gateway) reopenLocked(slot *groupSlot, was *slotState) {
 	if !gw.enter() {
 		return
 	}
-	if !slot.begin(was, "it is opened anew") {
+	if !slot.begin(was, "the group is opened anew") {
 		gw.working.Done()
 		return
 	}

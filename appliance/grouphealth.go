@@ -20,7 +20,7 @@ func (g *groupStatus) health() api.Health {
 		if e := g.elsewhere(); e != nil {
 			return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: it was failed over", Action: e.Action()}
 		}
-		return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: " + err.Error(), Action: advicePart(err)}
+		return api.Health{State: api.HealthDegraded, Reason: "the group is read-only: " + err.Error(), Action: advicePart(g.name, err)}
 	}
 	if err := g.path.Err(); err != nil {
 		return api.Health{State: api.HealthFailed, Reason: "writes are refused: " + err.Error(),

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/backup"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/intercept"
 )
 
 // withGroups gives a gateway the volumes main/v, shop/web and mail/box.
@@ -249,4 +250,21 @@ func TestCreateAndDeleteGroups(t *testing.T) {
 		s.groups.addLocked(s.newSlot(fmt.Sprint("g", i), time.Now()))
 	}
 	conflict(s.CreateGroup(ctx, api.GroupCreate{Name: "onemore"}))
+}
+
+// A group that comes with the name of a neighbour's volume, as a restore can bring it, does not take that from its hosts.
+func TestNameStaysWithItsVolume(t *testing.T) {
+	c, ok := withGroups(testConfig(t)), ending(t, nil)
+	s := start(t, api.RoleAll, c)
+	put(t, s, "web", blockOf(1), 0)
+	mail, err := s.groups.find("mail")
+	ok(nil, err)
+	ok(mail.path.CreateVolume(intercept.VolumeSpec{Name: "web", Size: 1 << 20}))
+	stop(t, s)
+	s = start(t, api.RoleAll, c)
+	defer stop(t, s)
+	hasBlock(t, s, "web", 1)
+	if g := shownGroup(s, "mail"); !strings.Contains(g.Error, "so has group shop") {
+		t.Errorf("the group that came later: %+v", g.Health)
+	}
 }

@@ -198,6 +198,27 @@ func (s *groupSet) free(name string, except *groupHome) error {
 	return s.unreadable()
 }
 
+// namesakes refuses a recovered group that brings a volume whose name another group had first; recovered are those that are opened with
+// it. A restore can not always know before: the cluster hides the volumes of a group from a gateway that has not taken it.
+func (s *groupSet) namesakes(g *group, recovered []*group) error {
+	for _, v := range g.path.Volumes() {
+		if g.has(v.Name()) {
+			continue
+		}
+		for _, slot := range s.all() {
+			other := slot.state.Load().group
+			if i := slices.IndexFunc(recovered, func(o *group) bool { return o != nil && o.name == slot.name }); i >= 0 {
+				other = recovered[i]
+			}
+			// The notes of a closed group may still have a volume that has moved here.
+			if slot.has(v.Name()) && (other == nil && !slot.has(v.ID().String()) || other != nil && volumeIn(other.path, v.Name()) != nil) {
+				return fmt.Errorf("%w: it has a volume %s, and so has group %s; a gateway has each name once", api.ErrConflict, v.Name(), slot.name)
+			}
+		}
+	}
+	return nil
+}
+
 // unreadable says why it is not known which names are taken; nil if it is.
 func (s *groupSet) unreadable() error {
 	for _, slot := range s.all() {

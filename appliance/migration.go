@@ -224,7 +224,7 @@ func (x *migration) following() error {
 		return api.Advise(fmt.Errorf("%w: replication is off", api.ErrUnavailable), "start with --replication on")
 	}
 	if err := x.g.parted.get(); err != nil {
-		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "%s", advicePart(err))
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "%s", advicePart(x.g.name, err))
 	}
 	return x.g.stuck()
 }

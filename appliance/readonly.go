@@ -83,7 +83,7 @@ func (g *group) fenceIfReadOnly() {
 		err := f.ReadOnly.err()
 		g.parted.set(err)
 		g.path.Fence(err)
-		g.event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v; %s", g.name, err, advicePart(err)))
+		g.event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v; %s", g.name, err, advicePart(g.name, err)))
 	}
 }
 
@@ -98,7 +98,7 @@ func (g *group) shipperEnded(err error) {
 		return
 	}
 	g.parted.set(err)
-	g.event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v; %s", g.name, err, advicePart(err)))
+	g.event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v; %s", g.name, err, advicePart(g.name, err)))
 	why := readOnlyOf(err)
 	if why == nil {
 		return
@@ -109,16 +109,17 @@ func (g *group) shipperEnded(err error) {
 }
 
 // advicePart says what can be decided about histories that have parted.
-func advicePart(err error) string {
+func advicePart(group string, err error) string {
+	name := api.GroupArgument(group)
 	switch {
 	case errors.Is(err, errMoved):
 		return "if its cutover is not finished: weir migrate cutover; else " + api.MovedAction
 	case errors.Is(err, rpc.ErrForeign):
-		return "give the gateway the --providers of its own cluster; or, to move to this one: weir group overwrite"
+		return "give the gateway the --providers of its own cluster; or, to move to this one: weir group overwrite" + name
 	case errors.Is(err, rpc.ErrOtherGroup):
-		return "this folder is new and the cluster holds the old content: weir group restore fetches it, weir group overwrite begins a new group beside it"
+		return "this folder is new and the cluster holds the old content: weir group restore" + name + " fetches it, weir group overwrite" + name + " begins a new group beside it"
 	case errors.Is(err, rpc.ErrHistory), errors.Is(err, rpc.ErrFork):
-		return "decide which side is right: weir group restore fills this gateway from the cluster, weir group overwrite makes this gateway's content the next point"
+		return "decide which side is right: weir group restore" + name + " fills this gateway from the cluster, weir group overwrite" + name + " makes this gateway's content the next point"
 	}
-	return "if the other gateway is gone: weir group takeover when nothing was written through it, weir group restore to go on from its last point"
+	return "if the other gateway is gone: weir group takeover" + name + " when nothing was written through it, weir group restore" + name + " to go on from its last point"
 }

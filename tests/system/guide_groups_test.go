@@ -26,6 +26,8 @@ func TestGuideGroups(t *testing.T) {
 	page.Await("group list", 0)
 	page.Run("group weight")
 	page.Run("cutover")
+	page.On("p1", s.provider.Data)
+	page.Run("group grant")
 	declined(t, ctx, second, 5, "group", "restore", "--from", "gw1/mail")
 	weir(t, ctx, second, "volume", "delete", "box", "--yes")
 	page.Run("group restore")
