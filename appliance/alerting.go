@@ -31,8 +31,8 @@ type alerting struct {
 	sender *alerts.Sender
 
 	histories map[counters]*alerts.History // of the goroutine, as are the next two
-	ends      map[string]time.Time        // of certificates
-	looked    time.Time                   // at them
+	ends      map[string]time.Time         // of certificates
+	looked    time.Time                    // at them
 
 	saving sync.Mutex // before mu
 	mu     struct {

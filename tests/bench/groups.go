@@ -1,18 +1,18 @@
 package main
 
 import (
-"context"
-"crypto/rand"
-"errors"
-"fmt"
-"os"
-"path/filepath"
-"strings"
-"time"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
 
-"github.com/weirstor/weir/admin/api"
-"github.com/weirstor/weir/target/nbd/client"
-"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/tests/harness"
 )
 
 // twoSites is a node and a gateway, each in a process of its own.
@@ -20,152 +20,152 @@ type twoSites struct{ node, gateway *harness.Daemon }
 
 // withTwoSites starts them with further flags, calls use, and removes everything.
 func withTwoSites(ctx context.Context, o options, node, gateway []string, use func(*twoSites) error) (err error) {
-dir, err := os.MkdirTemp("", "weir-bench-")
-if err != nil {
-return err
-}
-defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-certs := filepath.Join(dir, "certs")
-if _, err := harness.Run(ctx, o.binary, "cluster", "init", "--out", certs, "--nodes", "provider", "--gateways", "gateway"); err != nil {
-return err
-}
-addr, err := harness.FreeAddress()
-if err != nil {
-return err
-}
-start := func(role string, args []string) (*harness.Daemon, error) {
-return harness.Spec{Binary: o.binary, Data: filepath.Join(dir, role), Log: filepath.Join(dir, role+".log"),
-Args: append([]string{role, "--certs", filepath.Join(certs, role), "--admin", "127.0.0.1:0"}, args...)}.Start(ctx)
-}
-var s twoSites
-if s.node, err = start("provider", append(node, "--listen", addr, "--bootstrap")); err != nil {
-return err
-}
-defer func() { err = errors.Join(err, s.node.Kill()) }()
-if s.gateway, err = start("gateway", append(gateway, "--providers", addr, "--nbd", "127.0.0.1:0", "--iscsi", "off")); err != nil {
-return err
-}
-defer func() { err = errors.Join(err, s.gateway.Kill()) }()
-return use(&s)
+	dir, err := os.MkdirTemp("", "weir-bench-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	certs := filepath.Join(dir, "certs")
+	if _, err := harness.Run(ctx, o.binary, "cluster", "init", "--out", certs, "--nodes", "provider", "--gateways", "gateway"); err != nil {
+		return err
+	}
+	addr, err := harness.FreeAddress()
+	if err != nil {
+		return err
+	}
+	start := func(role string, args []string) (*harness.Daemon, error) {
+		return harness.Spec{Binary: o.binary, Data: filepath.Join(dir, role), Log: filepath.Join(dir, role+".log"),
+			Args: append([]string{role, "--certs", filepath.Join(certs, role), "--admin", "127.0.0.1:0"}, args...)}.Start(ctx)
+	}
+	var s twoSites
+	if s.node, err = start("provider", append(node, "--listen", addr, "--bootstrap")); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, s.node.Kill()) }()
+	if s.gateway, err = start("gateway", append(gateway, "--providers", addr, "--nbd", "127.0.0.1:0", "--iscsi", "off")); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, s.gateway.Kill()) }()
+	return use(&s)
 }
 
 // measureGroups compares a gateway that has one group with one that has 200 more, each with a volume that was written once.
 func measureGroups(ctx context.Context, o options) (string, error) {
-var b strings.Builder
-fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d groups`, %s\n\n", o.seconds, machine())
-row(&b, []string{"idle groups", "gateway: % of a core", "memory, MiB", "disk, MiB", "node: % of a core", "memory, MiB", "disk, MiB",
-"commit of a busy group, median ms", "gateway's start, s", "node's start, s"})
-b.WriteString(strings.Repeat("|---:", 10) + "|\n")
-for _, n := range []int{0, 200} {
-flags, volumes, line := []string{"--volume", "v:64M"}, []string{"v"}, []string{fmt.Sprint(n)}
-for i := range n {
-flags, volumes = append(flags, "--volume", fmt.Sprintf("g%d/v%[1]d:1G", i)), append(volumes, fmt.Sprint("v", i))
-}
-err := withTwoSites(ctx, o, nil, flags, func(s *twoSites) error {
-if err := s.writeOnce(ctx, volumes); err != nil {
-return err
-}
-idle, err := s.idle(ctx, time.Duration(o.seconds)*time.Second)
-commit, commitErr := s.commitTime(ctx)
-gateway, gatewayErr := restartTime(ctx, &s.gateway)
-node, nodeErr := restartTime(ctx, &s.node)
-line = append(append(line, idle...), commit, gateway, node)
-return errors.Join(err, commitErr, gatewayErr, nodeErr)
-})
-if err != nil {
-return "", err
-}
-row(&b, line)
-}
-fmt.Print(b.String())
-return b.String(), nil
+	var b strings.Builder
+	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d groups`, %s\n\n", o.seconds, machine())
+	row(&b, []string{"idle groups", "gateway: % of a core", "memory, MiB", "disk, MiB", "node: % of a core", "memory, MiB", "disk, MiB",
+		"commit of a busy group, median ms", "gateway's start, s", "node's start, s"})
+	b.WriteString(strings.Repeat("|---:", 10) + "|\n")
+	for _, n := range []int{0, 200} {
+		flags, volumes, line := []string{"--volume", "v:64M"}, []string{"v"}, []string{fmt.Sprint(n)}
+		for i := range n {
+			flags, volumes = append(flags, "--volume", fmt.Sprintf("g%d/v%[1]d:1G", i)), append(volumes, fmt.Sprint("v", i))
+		}
+		err := withTwoSites(ctx, o, nil, flags, func(s *twoSites) error {
+			if err := s.writeOnce(ctx, volumes); err != nil {
+				return err
+			}
+			idle, err := s.idle(ctx, time.Duration(o.seconds)*time.Second)
+			commit, commitErr := s.commitTime(ctx)
+			gateway, gatewayErr := restartTime(ctx, &s.gateway)
+			node, nodeErr := restartTime(ctx, &s.node)
+			line = append(append(line, idle...), commit, gateway, node)
+			return errors.Join(err, commitErr, gatewayErr, nodeErr)
+		})
+		if err != nil {
+			return "", err
+		}
+		row(&b, line)
+	}
+	fmt.Print(b.String())
+	return b.String(), nil
 }
 
 // writeOnce writes 256 KiB of random bytes to each volume, and waits for their commits.
 func (s *twoSites) writeOnce(ctx context.Context, volumes []string) error {
-p := make([]byte, 256<<10)
-for _, v := range volumes {
-host, err := client.Dial(s.gateway.Addresses.NBD, v)
-if err != nil {
-return err
-}
-rand.Read(p)
-if err := errors.Join(host.WriteAt(p, 0, true), host.Close()); err != nil {
-return err
-}
-}
-for _, v := range volumes {
-if _, err := s.gateway.Client.Wait(ctx, v, time.Minute, nil); err != nil {
-return err
-}
-}
-return nil
+	p := make([]byte, 256<<10)
+	for _, v := range volumes {
+		host, err := client.Dial(s.gateway.Addresses.NBD, v)
+		if err != nil {
+			return err
+		}
+		rand.Read(p)
+		if err := errors.Join(host.WriteAt(p, 0, true), host.Close()); err != nil {
+			return err
+		}
+	}
+	for _, v := range volumes {
+		if _, err := s.gateway.Client.Wait(ctx, v, time.Minute, nil); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // idle lets d pass, and returns processor, memory and disk of both daemons over another d.
 func (s *twoSites) idle(ctx context.Context, d time.Duration) (figures []string, err error) {
-daemons := []*harness.Daemon{s.gateway, s.node}
-var used [2][2]time.Duration
-for turn := range used {
-select {
-case <-ctx.Done():
-return nil, ctx.Err()
-case <-time.After(d):
-}
-for i, daemon := range daemons {
-if used[turn][i], err = (&process{pid: daemon.PID()}).cpu(); err != nil {
-return nil, err
-}
-}
-}
-for i, daemon := range daemons {
-memory, memoryErr := statusMiB(daemon, "VmRSS:")
-disk, err := harness.Run(ctx, "du", "-sm", daemon.Data)
-if err := errors.Join(err, memoryErr); err != nil {
-return nil, err
-}
-figures = append(figures, fmt.Sprintf("%.1f", 100*(used[1][i]-used[0][i]).Seconds()/d.Seconds()), memory, strings.Fields(disk)[0])
-}
-return figures, nil
+	daemons := []*harness.Daemon{s.gateway, s.node}
+	var used [2][2]time.Duration
+	for turn := range used {
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(d):
+		}
+		for i, daemon := range daemons {
+			if used[turn][i], err = (&process{pid: daemon.PID()}).cpu(); err != nil {
+				return nil, err
+			}
+		}
+	}
+	for i, daemon := range daemons {
+		memory, memoryErr := statusMiB(daemon, "VmRSS:")
+		disk, err := harness.Run(ctx, "du", "-sm", daemon.Data)
+		if err := errors.Join(err, memoryErr); err != nil {
+			return nil, err
+		}
+		figures = append(figures, fmt.Sprintf("%.1f", 100*(used[1][i]-used[0][i]).Seconds()/d.Seconds()), memory, strings.Fields(disk)[0])
+	}
+	return figures, nil
 }
 
 // statusMiB reads a size of proc_pid_status(5).
 func statusMiB(d *harness.Daemon, field string) (string, error) {
-status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", d.PID()))
-_, rest, _ := strings.Cut(string(status), field)
-var kib int64
-_, scanErr := fmt.Sscan(rest, &kib)
-return fmt.Sprint(kib >> 10), errors.Join(err, scanErr)
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", d.PID()))
+	_, rest, _ := strings.Cut(string(status), field)
+	var kib int64
+	_, scanErr := fmt.Sscan(rest, &kib)
+	return fmt.Sprint(kib >> 10), errors.Join(err, scanErr)
 }
 
 // commitTime is how long a flushed write of 4 KiB takes in mode sync.
 func (s *twoSites) commitTime(ctx context.Context) (string, error) {
-if _, err := s.gateway.Client.SetGroupMode(ctx, api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
-return "", err
-}
-host, err := client.Dial(s.gateway.Addresses.NBD, "v")
-if err != nil {
-return "", err
-}
-p, took := make([]byte, 4096), make([]float64, 300)
-for i := 0; i < len(took) && err == nil; i++ {
-rand.Read(p)
-began := time.Now()
-err = errors.Join(host.WriteAt(p, int64(i)*4096, false), host.Flush())
-took[i] = 1000 * time.Since(began).Seconds()
-}
-return fmt.Sprintf("%.1f", median(took)), errors.Join(err, host.Close())
+	if _, err := s.gateway.Client.SetGroupMode(ctx, api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
+		return "", err
+	}
+	host, err := client.Dial(s.gateway.Addresses.NBD, "v")
+	if err != nil {
+		return "", err
+	}
+	p, took := make([]byte, 4096), make([]float64, 300)
+	for i := 0; i < len(took) && err == nil; i++ {
+		rand.Read(p)
+		began := time.Now()
+		err = errors.Join(host.WriteAt(p, int64(i)*4096, false), host.Flush())
+		took[i] = 1000 * time.Since(began).Seconds()
+	}
+	return fmt.Sprintf("%.1f", median(took)), errors.Join(err, host.Close())
 }
 
 // restartTime kills a daemon, and returns how long it takes until it serves again.
 func restartTime(ctx context.Context, d **harness.Daemon) (string, error) {
-if err := (*d).Kill(); err != nil {
-return "", err
-}
-began := time.Now()
-next, err := (*d).Restart(ctx)
-if err == nil {
-*d = next
-}
-return fmt.Sprintf("%.1f", time.Since(began).Seconds()), err
+	if err := (*d).Kill(); err != nil {
+		return "", err
+	}
+	began := time.Now()
+	next, err := (*d).Restart(ctx)
+	if err == nil {
+		*d = next
+	}
+	return fmt.Sprintf("%.1f", time.Since(began).Seconds()), err
 }
