@@ -52,7 +52,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, cpu, admin, latency, cutover, nbd-door, iscsi-door, start, extents, groups, memory, first-sync, wire, continuous, codec, packaging, truth")
+		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, cpu, admin, latency, cutover, nbd-door, iscsi-door, start, extents, groups, memory, night, first-sync, wire, continuous, codec, packaging, truth")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -84,6 +84,8 @@ func run(ctx context.Context, o options, jobs []string) error {
 			table, err = measureISCSIDoor(ctx, o)
 		case "start":
 			table, err = measureStart(ctx, o)
+		case "night":
+			table, err = measureNight(ctx, o)
 		case "groups":
 			table, err = measureGroups(ctx, o)
 		case "memory":
