@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -89,7 +90,8 @@ func DecodeCommit(b []byte) (*Commit, error) {
 	version := d.bytes(1)[0]
 	c := &Commit{}
 	d.header(version, c)
-	for n := d.count(MaxVolumes, 16); n > 0 && d.err == nil; n-- {
+	n := d.count(MaxVolumes, 16)
+	for c.Volumes = slices.Grow(c.Volumes, n); n > 0 && d.err == nil; n-- {
 		v := d.volumeState()
 		v.Partial = version == commitVersionPartial && d.bytes(1)[0] != 0
 		c.Volumes = append(c.Volumes, v)

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -19,6 +20,8 @@ import (
 
 // cluster is some providers and a gateway, each a process of its own with its own certificate.
 type cluster struct {
+	binary string // that nodes and gateway begin with; "": weirBinary
+
 	gateway *harness.Daemon
 	nodes   map[string]*harness.Daemon
 	names   []string // of the nodes
@@ -104,7 +107,7 @@ func (c *cluster) nodeSpec(name string, args []string) harness.Spec {
 
 func (c *cluster) spec(name string, args []string) harness.Spec {
 	s := harness.Spec{
-		Binary: weirBinary, Args: args, Data: filepath.Join(c.dir, name), Log: filepath.Join(c.dir, name+".log"),
+		Binary: cmp.Or(c.binary, weirBinary), Args: args, Data: filepath.Join(c.dir, name), Log: filepath.Join(c.dir, name+".log"),
 	}
 	if c.clocks {
 		s.Env = []string{wallclock.Variable + "=" + c.clockFile(name)}

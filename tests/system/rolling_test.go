@@ -3,12 +3,18 @@ package system
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/members"
+	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/stamp"
 )
@@ -23,6 +29,46 @@ func TestRollingRestart(t *testing.T) {
 			c.restartAt(t, ctx, name, c.nodes[name].Args)
 		}
 	})
+}
+
+var earlierBinary = flag.String("earlier", "", "an earlier build of weir, from which TestRollingUpgrade starts")
+
+// TestRollingUpgrade is TestRollingRestart from an earlier build, with enough volumes for commits to be deltas. The gateway is updated
+// before the nodes, or not at all.
+func TestRollingUpgrade(t *testing.T) {
+	if *earlierBinary == "" {
+		t.Skip("-earlier names no build")
+	}
+	for name, gateway := range map[string]string{"old gateway": *earlierBinary, "new gateway": weirBinary} {
+		t.Run(name, func(t *testing.T) {
+			ctx := testContext(t, 8*time.Minute)
+			c := &cluster{dir: t.TempDir(), names: nodeNames, binary: *earlierBinary}
+			c.start(t, ctx)
+			if err := c.gateway.Stop(); err != nil {
+				t.Fatal(err)
+			}
+			spec := c.gateway.Spec
+			for i := range 12 {
+				spec.Args = append(spec.Args, "--volume", fmt.Sprintf("idle%d:1M", i))
+			}
+			spec.Binary = gateway
+			c.gateway = start(t, ctx, spec)
+			c.underLoad(t, ctx, func() {
+				for _, name := range slices.Concat(c.names, c.names) { // the second start reads a log of both builds
+					c.nodes[name].Binary = weirBinary
+					c.restartAt(t, ctx, name, c.nodes[name].Args)
+				}
+			})
+			f, err := os.Open(filepath.Join(c.dir, c.leader(t, ctx), "provider", consensus.GroupNotes))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer f.Close()
+			if s, err := meta.Restore(f); err != nil || s.Level() != members.Level {
+				t.Errorf("the level of this build is not in force: %v", err)
+			}
+		})
+	}
 }
 
 // TestAllAddressesChange brings each of three nodes back at another address, one after the other, under a stamped load, so that in
