@@ -195,7 +195,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 	e := newEstate(t)
 	node := e.clientAs(e.nodes["n1"].opt.TLS)
 	silent := strings.Fields(`HavePacks Commit PutPack Find PutBorrowed FetchPack Points ReadPoint PointExtents Leaves WaitPoint ExplainPoint Rule Pins
-		VerifyDisk Disks FindClone Status Lead Placement Scrubbed Tokens Keys Has Report Here Share Enroll Sign`)
+		Together VerifyDisk Disks FindClone Status Lead Placement Scrubbed Tokens Keys Has Report Here Share Enroll Sign`)
 	for _, method := range served(t, e.nodes["n1"]) {
 		if slices.Contains(silent, path.Base(method)) || rights.Methods[method].Audit == rights.WhenChanged {
 			continue
