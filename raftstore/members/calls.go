@@ -88,11 +88,26 @@ func (ms *Membership) Replace(ctx context.Context, r *rpc.ReplaceRequest) (*rpc.
 			return nil, err
 		}
 	}
+	// Counted before: a small group may be in place again when Expel returns.
+	moving := consensus.View(ms.raft, func(st *meta.State) uint64 { return takenOver(st, node.Name) })
 	if err := ms.Expel(node.Name); err != nil {
 		return nil, err
 	}
 	ms.log.Info("node replaced", "name", node.Name)
-	return &rpc.ReplaceReply{Moving: uint64(len(ms.Moving()))}, nil
+	return &rpc.ReplaceReply{Moving: moving}, nil
+}
+
+// takenOver counts the groups that other nodes take in when the member called name leaves.
+func takenOver(s *meta.State, name string) (groups uint64) {
+	if len(s.Members.All()) <= int(s.Members.Replicas()) {
+		return 0 // the others have all groups
+	}
+	for _, g := range s.Groups() {
+		if g.Points > 0 && slices.Contains(s.Members.Ideal(g.ID), name) {
+			groups++
+		}
+	}
+	return groups
 }
 
 // Moving lists the groups that are not yet on the nodes on which they should be.
