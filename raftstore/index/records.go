@@ -2,9 +2,12 @@ package index
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/weirstor/weir/intercept/ident"
 )
@@ -43,22 +46,72 @@ func (t *Points) readRecords(g ident.GroupID) ([]record, error) {
 }
 
 func (r *records) readLocked(d *kv, g ident.GroupID) ([]record, error) {
-	var all []record
-	err := d.scan(pointKey(g, 0)[:17], func(k, v []byte) error {
-		if len(k) != 25 || len(v) < 2 {
-			return fmt.Errorf("%w: point record %x of %d bytes", ErrDamaged, k, len(v))
-		}
-		all = append(all, record{binary.BigEndian.Uint64(k[17:]), v[1] != 0})
-		return nil
-	})
+	it, err := d.db.NewIter(nil) // one for both kinds of keys, so that it sees them at one moment
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("snapshot index: %w", err)
+	}
+	all, err := listRecords(it, g)
+	if err = errors.Join(err, it.Close()); err != nil {
+		return nil, fmt.Errorf("snapshot index: points of group %s: %w", g, err)
 	}
 	r.known, r.numbers = true, make([]uint64, len(all))
 	for i := range all {
 		r.numbers[i] = all[i].number
 	}
 	return all, nil
+}
+
+// listRecords goes by the identities, since a record has all volumes of its point and can be a hundred times as large. Records are read
+// only between the numbers found so: a point loses its identity when it begins to be forgotten.
+func listRecords(it *pebble.Iterator, g ident.GroupID) (all []record, err error) {
+	numbers, err := identified(it, g)
+	if err != nil {
+		return nil, err
+	}
+	from := uint64(0)
+	for _, n := range numbers {
+		if from < n {
+			if all, err = appendRecords(all, it, pointKey(g, from), pointKey(g, n)); err != nil {
+				return nil, err
+			}
+		}
+		all, from = append(all, record{number: n}), n+1
+	}
+	return appendRecords(all, it, pointKey(g, from), after(pointKey(g, 0)[:17]))
+}
+
+// identified returns the numbers that the identities of a group lead to, ascending.
+func identified(it *pebble.Iterator, g ident.GroupID) (numbers []uint64, err error) {
+	prefix := identityKey(ident.Point{Group: g})[:17]
+	it.SetBounds(prefix, after(prefix))
+	for ok := it.First(); ok; ok = it.Next() {
+		v, err := it.ValueAndErr()
+		if err != nil {
+			return nil, err
+		}
+		if len(v) != 8 {
+			return nil, fmt.Errorf("%w: identity record of %d bytes", ErrDamaged, len(v))
+		}
+		numbers = append(numbers, binary.BigEndian.Uint64(v))
+	}
+	slices.Sort(numbers)
+	return slices.Compact(numbers), it.Error()
+}
+
+// appendRecords appends the records from one key up to another.
+func appendRecords(all []record, it *pebble.Iterator, from, to []byte) ([]record, error) {
+	it.SetBounds(from, to)
+	for ok := it.First(); ok; ok = it.Next() {
+		v, err := it.ValueAndErr()
+		if err != nil {
+			return nil, err
+		}
+		if len(it.Key()) != 25 || len(v) < 2 {
+			return nil, fmt.Errorf("%w: point record %x of %d bytes", ErrDamaged, it.Key(), len(v))
+		}
+		all = append(all, record{binary.BigEndian.Uint64(it.Key()[17:]), v[1] != 0})
+	}
+	return all, it.Error()
 }
 
 // look calls f with the numbers of the group's records, and the position among them that number has or would have.
