@@ -31,6 +31,7 @@ func (f *follower) part(letGo bool) {
 		f.s.opt.Logger.Error("replica: let go of a disk", "disk", f.d.Spec().ID, "place", f.d.Spec().Place, "err", err)
 	}
 	f.g.unpin(f.d.Spec().ID)
+	f.g.schedule() // a group that the node has left gets no other turn to forget what the disk needed
 	f.of.parted(f, err)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"testing"
 
@@ -76,4 +77,51 @@ func TestHungDiskKeepsNobody(t *testing.T) {
 	n.SetDisks([]DiskSpec{hung, second})
 	<-asked
 	n.close()
+}
+
+// A node that has a group only for a disk gives up the last point of it too when the disk has left, for good or with its volume.
+func TestLastPointGoesWithItsDisk(t *testing.T) {
+	src := newSource(t, 32)
+	src.addVolume(1 << 20)
+	closing := make(chan struct{})
+	n := newNode(t, nil, src, func(o *Options) {
+		o.OpenBacking = func(ctx context.Context, s DiskSpec, isNew bool) (disk.Backing, bool, error) {
+			b, created, err := disk.OpenBacking(ctx, s, isNew)
+			return slowToClose{b, closing}, created, err
+		}
+	})
+	n.rawDisk(src, filepath.Join(t.TempDir(), "disk"), "")
+	src.mutate(8)
+	p := src.seal()
+	n.Advance(p.entry)
+	n.wait(p, true)
+	g, err := n.groups.get(src.group)
+	if err != nil {
+		t.Fatal(err)
+	}
+	g.mu.Lock()
+	news := g.news
+	g.mu.Unlock()
+	n.SetDisks(nil)
+	<-news
+	n.Reconcile(src.group, nil)
+	n.awaitIdle()
+	close(closing)
+	for len(n.Disks()) > 0 {
+		runtime.Gosched()
+	}
+	if n.awaitIdle(); !n.Empty() {
+		t.Error("the node still has the point that the disk showed")
+	}
+}
+
+// slowToClose is a backing whose Close waits for a channel.
+type slowToClose struct {
+	disk.Backing
+	until chan struct{}
+}
+
+func (s slowToClose) Close() error {
+	<-s.until
+	return s.Backing.Close()
 }
