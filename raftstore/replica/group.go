@@ -167,6 +167,9 @@ func (g *group) ingested(e Entry, p *stored) (more bool) {
 func (g *group) failed(e Entry, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if len(g.queue) == 0 { // the node has left the group meanwhile: no later point would clear the error
+		return
+	}
 	g.err = fmt.Errorf("group %s: point %d is not taken in: %w", g.id, e.Number, err)
 	g.wait = backoff.Policy{First: retryMin, Max: retryMax}.Next(g.wait)
 	if errors.Is(err, storepack.ErrFull) {
