@@ -34,7 +34,7 @@ func (d *DB) Begin(g ident.GroupID, number uint64) (*Intake, error) {
 	if err := d.Full(); err != nil {
 		return nil, err
 	}
-	if err := d.cleanIntake(g); err != nil {
+	if err := d.ForgetUnfinished(g); err != nil {
 		return nil, fmt.Errorf("remove an unfinished point of group %s: %w", g, err)
 	}
 	if err := d.finishForgetLast(g); err != nil {
@@ -165,7 +165,7 @@ func (k *Intake) Abort() error {
 	if !k.flushed {
 		return nil
 	}
-	return k.d.cleanIntake(k.group)
+	return k.d.ForgetUnfinished(k.group)
 }
 
 // encodeIntake returns the value of the record of an unfinished point: the volumes that it has written.
@@ -187,8 +187,9 @@ func decodeIntake(b []byte) (number uint64, volumes []uint32, err error) {
 	return number, volumes, d.err
 }
 
-// cleanIntake removes the entries of an unfinished point of the group, if there is one. It can be repeated.
-func (d *DB) cleanIntake(g ident.GroupID) error {
+// ForgetUnfinished removes the entries of an unfinished point of the group, if there is one. No Intake of the group may be open. It can
+// be repeated; nothing of it is durable before Sync.
+func (d *DB) ForgetUnfinished(g ident.GroupID) error {
 	v, err := d.get(intakeKey(g))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil

@@ -1,6 +1,9 @@
 package replica
 
-import "slices"
+import (
+	"errors"
+	"slices"
+)
 
 // forgetter removes the points that are not kept from the index. The workers own it, and call it with the work of the group locked,
 // which has all of its state. Blocks die by that, so it calls the compactor and the deleter.
@@ -17,9 +20,15 @@ func (f *forgetter) step(g *group) error {
 		return nil
 	}
 	g.mu.Lock()
-	todo, recheck := g.unkept, g.recheck && g.kept != nil
+	todo, recheck, left := g.unkept, g.recheck && g.kept != nil, g.left
 	g.unkept, g.recheck = nil, g.recheck && !recheck
 	g.mu.Unlock()
+	var failed error
+	if recheck && left { // no next point comes to remove what a crash has left of one
+		if failed = f.s.index.ForgetUnfinished(g.id); failed == nil {
+			failed = f.free()
+		}
+	}
 	if recheck {
 		err := f.s.index.Points.Numbers(g.id, func(n uint64, forgetting bool) error {
 			g.mu.Lock()
@@ -30,10 +39,10 @@ func (f *forgetter) step(g *group) error {
 			return nil
 		})
 		if err != nil {
-			return err
+			return errors.Join(failed, err)
 		}
 	}
-	return f.forget(g, todo)
+	return errors.Join(failed, f.forget(g, todo))
 }
 
 // forgetsMax is how many points are forgotten in one step. A shorter retention rule may drop very many, and new points must not
@@ -64,6 +73,11 @@ func (f *forgetter) forget(g *group, numbers []uint64) error {
 	if len(numbers) > 0 {
 		g.schedule()
 	}
+	return f.free()
+}
+
+// free gives back the room of blocks that have died.
+func (f *forgetter) free() error {
 	f.compactor.signal()
 	return f.deleter.deleteDead()
 }

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -56,5 +57,40 @@ func TestLeftGroupKeepsNoError(t *testing.T) {
 	close(left)
 	if n.awaitIdle(); n.Err(src.group) != nil {
 		t.Error(n.Err(src.group))
+	}
+}
+
+// A node dies in the middle of a point, and the group is deleted or moved before it is back: what it has of that point goes too.
+func TestLeftGroupKeepsNoUnfinishedPoint(t *testing.T) {
+	src := newSource(t, 1)
+	v := src.addVolume(1 << 20)
+	fs, crashed := vfs.NewCrashableMem(), make(chan vfs.FS)
+	var n *node
+	n = newNode(t, fs, src, func(o *Options) {
+		o.assemblyBytes = 64 << 10
+		o.Decode = func(ctx context.Context, read func(int) ([]byte, error), to codec.Target) error {
+			err := codec.Decode(ctx, read, to)
+			if len(src.points) == 2 {
+				err = errors.Join(err, n.stores.index.Sync())
+				crashed <- fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))})
+			}
+			return err
+		}
+	})
+	for i := range 2 {
+		v.write(0, src.random(512<<10))
+		p := src.seal()
+		if n.Advance(p.entry); i == 0 {
+			n.wait(p, false)
+		}
+	}
+	back := newNode(t, <-crashed, src, nil)
+	if u := back.Usage(); u.BlocksLive <= 128 {
+		t.Fatalf("%d blocks, and none of the second point", u.BlocksLive)
+	}
+	back.Reconcile(src.group, nil)
+	back.awaitIdle()
+	if u := back.Usage(); u.BlocksLive != 0 || u.Packs != 0 {
+		t.Errorf("left are %+v", u)
 	}
 }
