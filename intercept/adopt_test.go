@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -232,22 +233,22 @@ func testAdoptPowerLoss(t *testing.T, create func(*Group, []byte) error) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		start, fired := m.Ops(), false
+		start, fired := m.Ops(), atomic.Bool{} // the group's own goroutines run the hook too
 		m.SetHook(func(op vfs.Op) error {
 			if op.Number < start+k {
 				return nil
 			}
-			fired = true
+			fired.Store(true)
 			return vfs.ErrPowerLost
 		})
 		f := &follower{t: t, content: map[string][]byte{}}
 		before, created, err := adoptAndSend(g, f, func() error { return create(g, image) })
-		if !fired && err != nil {
+		if !fired.Load() && err != nil {
 			t.Fatal(err)
 		}
 		m.PowerOff()
 		_ = g.Close()
-		if !fired {
+		if !fired.Load() {
 			break
 		}
 		what := fmt.Sprintf("seed %d, power lost at operation %d (%v)", seed, k, err)

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
@@ -26,7 +27,7 @@ import (
 func memGroup(t *testing.T) (*Group, *vfs.Mem) {
 	t.Helper()
 	m := vfs.NewMem(rand.Uint64())
-	g, err := Create(scenarioDir, scenarioOptions(m))
+	g, err := Create(scenarioDir, patientOptions(m))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +118,10 @@ func TestViewsWhileDestaging(t *testing.T) {
 
 // A segment is not used again while a reader may still read it.
 func TestSegmentUnderReader(t *testing.T) {
-	g, _ := memGroup(t)
+	g, err := Create(scenarioDir, scenarioOptions(vfs.NewMem(rand.Uint64())))
+	if err != nil {
+		t.Fatal(err)
+	}
 	v := mustCreateVolume(t, g, "v", 64<<10)
 	g.SetReplication(false)
 	mustWrite(t, v, 0, fill(1, 8000))
@@ -603,7 +607,7 @@ func TestOverflow(t *testing.T) {
 			_ = g.Close()
 			m = m.AfterKill()
 			var err error
-			if g, err = Open(scenarioDir, scenarioOptions(m)); err != nil {
+			if g, err = Open(scenarioDir, patientOptions(m)); err != nil {
 				t.Fatal(err)
 			}
 			v = volume(t, g, "v")
@@ -636,6 +640,7 @@ func TestOverflow(t *testing.T) {
 	if p := g.Pending(); p.Overflow || p.Epochs != 0 {
 		t.Fatalf("pending %+v", p)
 	}
+	closeGroup(t, g) // the destager removes shadows after it has dropped the layer
 	files := 0
 	for _, s := range *g.shadows.chain.Load() {
 		if s.end < e.End() {
@@ -651,7 +656,6 @@ func TestOverflow(t *testing.T) {
 	if files < 0 {
 		t.Errorf("%d files of shadows are left", -files)
 	}
-	closeGroup(t, g)
 }
 
 // syncBuffer takes what is logged.
@@ -748,4 +752,11 @@ func TestExtents(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	closeGroup(t, g)
+}
+
+// patientOptions are for tests in which no write may fail: on a busy machine the destager may get no processor for half a second.
+func patientOptions(m *vfs.Mem) Options {
+	opt := scenarioOptions(m)
+	opt.SpaceWait = time.Minute
+	return opt
 }
