@@ -2,6 +2,7 @@ package replicate
 
 import (
 	"cmp"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -15,9 +16,11 @@ type PoolOptions struct {
 }
 
 const (
-	poolBytesMin    = 4 * codec.PieceMemory
-	weightDefault   = 100
-	checksPerSecond = 10 // of idle sessions, by all groups together
+	poolBytesMin  = 4 * codec.PieceMemory
+	weightDefault = 100
+
+	checksPerSecond = 10              // of idle sessions, by all groups together, while checkEveryMax allows it
+	checkEveryMax   = 9 * time.Second // a node pings a connection that is silent for 10 s, which costs about as much as a check
 )
 
 // Pool is what the shippers of one gateway share, by turns and weight. Safe for concurrent use.
@@ -28,6 +31,11 @@ type Pool struct {
 	width   int         // pieces of one group at a time
 	indexes *indexBudget
 	running atomic.Int64 // shippers
+
+	round struct {
+		sync.Mutex
+		at time.Time // of the next checks of idle sessions
+	}
 }
 
 // NewPool returns a Pool. It needs no closing.
@@ -44,7 +52,16 @@ func NewPool(opt PoolOptions) *Pool {
 	}
 }
 
-// checkEvery stretches the time between two checks of an idle session where there are many groups.
-func (p *Pool) checkEvery() time.Duration {
-	return max(checkEveryDefault, time.Duration(p.running.Load())*time.Second/checksPerSecond)
+// nextCheck returns how long an idle session waits for its next check. Those of all groups are checked at one time, because waking
+// two processes for a check costs several times what the check does.
+func (p *Pool) nextCheck() time.Duration {
+	p.round.Lock()
+	defer p.round.Unlock()
+	now := time.Now()
+	if !p.round.at.After(now) {
+		every := time.Duration(p.running.Load()) * time.Second / checksPerSecond
+		p.round.at = now.Add(min(max(every, checkEveryDefault), checkEveryMax))
+		p.indexes.trimIdle()
+	}
+	return p.round.at.Sub(now)
 }

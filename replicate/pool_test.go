@@ -3,6 +3,7 @@ package replicate
 import (
 	"context"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -76,6 +77,58 @@ func TestLinkIsShared(t *testing.T) {
 				t.Errorf("beside a neighbour that is %s: %d packs, want %d", name, got, c.want)
 			}
 		})
+	}
+}
+
+// TestIdleSessionsAreCheckedTogether counts how often 200 groups that fell idle at different times wake the process in a minute.
+func TestIdleSessionsAreCheckedTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const groups = 200
+		pool, end := NewPool(PoolOptions{}), time.Now().Add(time.Minute)
+		pool.running.Store(groups)
+		var mu sync.Mutex
+		var idle sync.WaitGroup
+		checks := make(map[int64]int)
+		for i := range groups {
+			idle.Go(func() {
+				for time.Sleep(time.Duration(i) * 37 * time.Millisecond); time.Now().Before(end); time.Sleep(time.Duration(i) * time.Millisecond) {
+					wait := pool.nextCheck()
+					if wait > checkEveryMax {
+						t.Errorf("a session waits %v for its check", wait)
+					}
+					time.Sleep(wait)
+					mu.Lock()
+					checks[time.Now().UnixNano()]++
+					mu.Unlock()
+				}
+			})
+		}
+		idle.Wait()
+		if rounds := int(time.Minute/checkEveryMax) + 1; len(checks) != rounds {
+			t.Errorf("sessions are checked at %d times, want %d", len(checks), rounds)
+		}
+	})
+}
+
+// The status of an idle group is read several times a second, and copies nothing.
+func TestIdleStatusIsShared(t *testing.T) {
+	r := newRig(t)
+	v := r.volume("v", 1<<20)
+	r.start()
+	var seen []Status
+	for i := range 2 {
+		if err := v.WriteAt([]byte("written"), int64(i)<<12, false); err != nil {
+			t.Fatal(err)
+		}
+		r.commit()
+		eventually(t, "the commit is counted", func() bool { return r.ship.Status().Head == r.ship.opt.Group.Ledger().Committed })
+		seen = append(seen, r.ship.Status())
+		if reflect.ValueOf(seen[i].Encodings).Pointer() != reflect.ValueOf(r.ship.Status().Encodings).Pointer() {
+			t.Error("the counts are copied although nothing was committed")
+		}
+	}
+	if seen[0].Encodings[v.ID()] == seen[1].Encodings[v.ID()] {
+		t.Error("the counts before and after a commit are the same")
 	}
 }
 

@@ -215,6 +215,7 @@ func (s *Shipper) committed(number uint64) error {
 	s.mu.status.add(h.commit, number)
 	s.mu.status.addEncodings(h.encodings)
 	s.mu.status.addScrambled(h.scrambled)
+	s.mu.shown = nil
 	s.mu.Unlock()
 	return cmp.Or(s.acted(), err)
 }

@@ -35,7 +35,7 @@ type Options struct {
 	Holder      ident.UUID                        // the Act takes the group from this gateway only; zero: from whichever owns it
 	OnAct       func() error                      // makes durable that the act is done; nil: not kept
 	Content     Content                           // of the provider's points; needed by Overwrite
-	CheckEvery  time.Duration                     // how often an idle session is checked; 0: 5 s, and less often where a Pool has many groups
+	CheckEvery  time.Duration                     // how often an idle session is checked; 0: every 5 s, up to 9 s where a Pool has many groups
 	SendAll     bool                              // borrow nothing that the provider stores already
 	Carried     func() int64                      // bytes that have arrived at the provider in all; nil: not known
 	Pool        *Pool                             // what the groups of the gateway share; nil: one of its own
@@ -74,6 +74,7 @@ type Shipper struct {
 	mu struct {
 		sync.Mutex
 		status Status
+		shown  *Status // has copies of the maps of status, for all readers until the next commit; nil: none were made
 	}
 }
 
@@ -124,12 +125,15 @@ func (s *Shipper) teach(id ident.VolumeID, m *classify.Map) {
 	}
 }
 
-// Status returns what the shipper is doing now. Safe for concurrent use.
+// Status returns what the shipper is doing now. Callers share its maps, and must not change them. Safe for concurrent use.
 func (s *Shipper) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := s.mu.status
-	st.Volumes, st.Encodings, st.Scrambled = maps.Clone(st.Volumes), maps.Clone(st.Encodings), maps.Clone(st.Scrambled)
+	if s.mu.shown == nil {
+		s.mu.shown = &Status{Volumes: maps.Clone(st.Volumes), Encodings: maps.Clone(st.Encodings), Scrambled: maps.Clone(st.Scrambled)}
+	}
+	st.Volumes, st.Encodings, st.Scrambled = s.mu.shown.Volumes, s.mu.shown.Encodings, s.mu.shown.Scrambled
 	return st
 }
 
@@ -291,7 +295,7 @@ func (s *Shipper) session(ctx context.Context) error {
 // group was taken learns of it before it is written to.
 func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, error) {
 	for {
-		wait, cancel := context.WithTimeout(ctx, cmp.Or(s.opt.CheckEvery, s.opt.Pool.checkEvery()))
+		wait, cancel := context.WithTimeout(ctx, cmp.Or(s.opt.CheckEvery, s.opt.Pool.nextCheck()))
 		e, err := s.opt.Group.Next(wait)
 		cancel()
 		if err == nil {
@@ -300,7 +304,6 @@ func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, erro
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return nil, fmt.Errorf("next epoch: %w", err)
 		}
-		s.opt.Pool.indexes.trimIdle()
 		if err := s.opt.Provider.CheckSession(ctx, s.opt.Group.ID(), term); err != nil {
 			return nil, fmt.Errorf("checking the session: %w", err)
 		}
