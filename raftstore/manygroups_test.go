@@ -87,6 +87,17 @@ func TestManyGroups(t *testing.T) {
 	}
 	look("first", 100<<10)
 	look("idle", 300)
+	var atNode rpc.StatusWatch
+	node, err := DialAs(n)
+	wantErr(t, err, nil)
+	defer node.Close()
+	eventually(t, "a node that watches is sent no idle group either", func() bool {
+		look("idle", 300)
+		own := &weighed{Client: node}
+		r, err := atNode.Status(t.Context(), rpc.NewProviderClient(own), &rpc.StatusRequest{})
+		wantErr(t, err, nil)
+		return len(r.GetGroups()) >= 200 && own.bytes < 300 && r.Groups[0].GetContact().GetAgeMs() == 0
+	})
 	for _, bytesMax := range []int{100 << 10, 20} {
 		if r, err := watch.Disks(t.Context(), rpc.NewProviderClient(link)); len(r.GetDisks()) != 200 || link.bytes > bytesMax {
 			t.Errorf("%d disks by %d bytes: %v", len(r.GetDisks()), link.bytes, err)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
@@ -92,19 +93,32 @@ func (g describedGroup) content() (key []byte, m proto.Message) {
 	return strconv.AppendBool(g.id.UUID[:], g.head.Point.IsZero()), g.status
 }
 
+// justHeard is the age up to which a gateway's latest call counts as one of now for who watches the status. Gateways call once a second.
+const justHeard = 1500 * time.Millisecond
+
 // groups describes the groups that q asks for.
 func (s *statusService) groups(who meta.Bearer, q *rpc.StatusRequest, reports []*peer.ReportReply) (out []describedGroup) {
 	stored, listened := members.MostStored(reports), members.Listened(reports)
+	contacts := make(map[string]contact.Contact)
 	s.raft.Read(func(st *meta.State) {
-		for _, g := range st.Groups() {
+		groups := st.Groups()
+		if len(q.GetOnly()) == 0 {
+			out = make([]describedGroup, 0, len(groups))
+		}
+		for _, g := range groups {
 			foreign := who.Role == rights.Gateway && !st.HasOwned(g.ID, who.Name)
 			if foreign && q.GetOwn() || len(q.GetOnly()) > 0 && !bytes.Equal(q.GetOnly(), g.ID.UUID[:]) {
 				continue
 			}
-			heard, head := s.contacts.Of(g.GatewayName, listened), st.PointsOf(g.ID).Head()
-			if who == (meta.Bearer{Role: rights.Gateway, Name: g.GatewayName}) {
-				heard.Age = 0 // this very call; its milliseconds would make each group a changed one
+			heard, known := contacts[g.GatewayName]
+			if !known {
+				heard = s.contacts.Of(g.GatewayName, listened)
+				if who == (meta.Bearer{Role: rights.Gateway, Name: g.GatewayName}) || q.GetWatch() && heard.Age < justHeard {
+					heard.Age = 0 // its milliseconds would make each group a changed one
+				}
+				contacts[g.GatewayName] = heard
 			}
+			head := st.PointsOf(g.ID).Head()
 			d := describedGroup{id: g.ID, status: &rpc.GroupStatus{
 				Group: g.ID.UUID[:], Name: g.Name, Head: rpc.FromPoint(g.Head), HeadTime: head.Time, Number: g.Number, Term: g.Term,
 				Gateway: g.Gateway[:], GatewayName: g.GatewayName, KeepLast: g.KeepLast, Points: uint64(g.Points), Replicas: g.Replicas,
@@ -133,13 +147,14 @@ func groupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
 	}
 	said, told := c.Report.Of(g.ID.UUID)
 	// The sessions only suggest a cutover, so a gateway's own word comes first. A group that was recovered without its owner had none.
-	cutOver := s.Left(g.ID) && !g.Gateway.IsZero()
+	cutOver := said.Moved
 	if told {
-		cutOver = said.Moved
 		m.LagMs = proto.Int64(said.Lag.Milliseconds())
+	} else {
+		cutOver = s.Left(g.ID) && !g.Gateway.IsZero()
 	}
 	switch {
-	case cutOver || g.Gateway == chain.FailedOver(g.ID) || chain.HandedOver(g.Head, g.Gateway):
+	case cutOver || chain.MayBeNobody(g.Gateway) && g.Gateway == chain.FailedOver(g.ID) || chain.HandedOver(g.Head, g.Gateway):
 		m.State = string(contact.Moved)
 	case s.Roster().Banned(meta.Bearer{Role: rights.Gateway, Name: g.GatewayName}):
 		m.State = string(contact.Revoked)

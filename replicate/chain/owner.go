@@ -21,8 +21,11 @@ func Successor(p ident.Point) ident.UUID {
 
 // HandedOver reports whether a group with this head and owner was left to another gateway, with all that its last one had.
 func HandedOver(head ident.Point, owner ident.UUID) bool {
-	return !head.IsZero() && owner == Successor(head)
+	return !head.IsZero() && MayBeNobody(owner) && owner == Successor(head)
 }
+
+// MayBeNobody is false of an owner that neither FailedOver nor Successor returns, and spares their hashes.
+func MayBeNobody(owner ident.UUID) bool { return owner[6]&0xf0 == 0x80 }
 
 func nobody(seed []byte) ident.UUID {
 	sum := sha256.Sum256(seed)
