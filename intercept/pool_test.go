@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -155,6 +156,44 @@ func TestIdleGroupRests(t *testing.T) {
 				same(t, "after a power loss", contentOf(t, again.Volumes()[0]), contentOf(t, v))
 				closeGroup(t, again)
 			}
+		}
+	})
+}
+
+// Groups that fell idle at different times wake the process together, and one that is written to again ends its epoch in time.
+func TestFadingGroupsWakeTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		looks := make(map[int64]bool)
+		opt := pooled(vfs.NewMem(1), NewPool(PoolOptions{LogBudget: 64 * mib}))
+		opt.EpochInterval, opt.Now = time.Second, func() time.Time {
+			mu.Lock()
+			defer mu.Unlock()
+			looks[time.Now().UnixNano()] = true
+			return time.Now()
+		}
+		var g *Group
+		var v *Volume
+		for _, dir := range []string{"/a", "/b", "/c", "/d"} {
+			time.Sleep(130 * time.Millisecond)
+			g, v = join(t, dir, opt)
+			mustWrite(t, v, 0, []byte{1})
+			commit(t, g, next(t, g))
+		}
+		time.Sleep(3 * meterEvery)
+		mu.Lock()
+		clear(looks)
+		mu.Unlock()
+		time.Sleep(10 * meterEvery)
+		mu.Lock()
+		if len(looks) > 10 {
+			t.Errorf("woken at %d times in 10 s", len(looks))
+		}
+		mu.Unlock()
+		wrote := time.Now()
+		mustWrite(t, v, 0, []byte{2})
+		if commit(t, g, next(t, g)); time.Since(wrote) == 0 || time.Since(wrote) > opt.EpochInterval {
+			t.Errorf("an epoch has ended %v after its write", time.Since(wrote))
 		}
 	})
 }

@@ -165,12 +165,48 @@ func (s *sealer) runTimers() {
 			s.sampleMeter(false)
 			if idle++; s.activity.used.Swap(false) {
 				idle = 0
+			} else if !s.due() {
+				if !s.fade() {
+					return
+				}
+				idle = 0
+				skip(epoch)
+				skip(sample)
 			}
 		case <-epoch:
 			s.sealOrWarn()
 		case <-s.kick:
 			s.sealOrWarn()
 		}
+	}
+}
+
+// fade takes the remaining samples of a group that is not used any more, and reports whether it is used again before the last. All
+// groups take them at one time, and end no epochs: waking the process costs more than a sample.
+func (s *sealer) fade() (used bool) {
+	for idle := 1; idle < idleSamples; {
+		select {
+		case <-s.done:
+			return false
+		case <-s.activity.wake:
+		case <-s.kick:
+			s.sealOrWarn()
+		case <-time.After(meterEvery - time.Duration(time.Now().UnixNano())%meterEvery):
+			s.sampleMeter(false)
+			idle++
+		}
+		if s.activity.used.Load() || s.due() {
+			return true
+		}
+	}
+	return false
+}
+
+// skip drops a tick that nobody has waited for.
+func skip(tick <-chan time.Time) {
+	select {
+	case <-tick:
+	default:
 	}
 }
 
