@@ -309,3 +309,5 @@ func (f *fake) SetGroupMode(_ context.Context, group string, m api.GroupMode) (a
 func (f *fake) FilePlace(_ context.Context, volume, path string) (api.FilePlace, error) {
 	return api.FilePlace{Volume: volume, Path: path, Type: "file", Inode: 12}, nil
 }
+
+func (f *fake) Counters() api.Status { return f.Status() }

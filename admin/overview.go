@@ -10,13 +10,16 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Overview describes the system without waiting for anything: neither method takes a lock of the write path or asks
+// Overview describes the system without waiting for anything: no method takes a lock of the write path or asks
 // another machine.
 type Overview interface {
 	// Health is ok or degraded exactly while all frontends of the role are open.
 	Health() api.Health
 	// Status may be some hundred milliseconds old in what it says of other machines.
 	Status() api.Status
+	// Counters is the part of Status that the pages note each second, whoever looks: the time, the cluster's nodes, and ID and counters of
+	// each group and volume, latencies without quantiles and histograms.
+	Counters() api.Status
 	// Sessions lists the connections of hosts.
 	Sessions() []api.Session
 }

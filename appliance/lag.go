@@ -40,7 +40,10 @@ func (g *groupStatus) lagFacts(now time.Time) lag.Facts {
 	if err := g.parted.get(); err != nil && st.State != replicate.Following {
 		f.State, f.Reason = replicate.Blocked, err.Error()
 	}
-	f.Stages, f.Queued, f.Trouble = g.shipper.Stages(), g.traffic.Queued(), g.client.Trouble()
+	f.Stages, f.Trouble = g.shipper.Stages(), g.client.Trouble()
+	if f.Waiting > 0 || !p.Oldest().IsZero() { // which takes a system call for each connection
+		f.Queued = g.traffic.Queued()
+	}
 	if seen, _, _ := g.cluster.latest(); seen != nil {
 		f.Refused, f.Faults = st.Refused, nodehealth.Faults(seen)
 		for _, n := range seen.GetNodes() {

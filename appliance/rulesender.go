@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"hash/fnv"
 	"slices"
@@ -59,7 +60,7 @@ func (r *ruleSender) current() (volumes []access.Volume, version uint64) {
 	}
 	h := fnv.New64a()
 	for _, v := range volumes {
-		fmt.Fprintln(h, v.ID, v.Rules.Revision)
+		h.Write(binary.BigEndian.AppendUint64(v.ID[:], v.Rules.Revision))
 	}
 	return volumes, h.Sum64() + r.aside.Load()
 }
@@ -84,8 +85,6 @@ func (r *ruleSender) spread(ctx context.Context) {
 		r.sent = nil
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
-	defer cancel()
 	volumes, version := r.current()
 	sent := make([]sentRules, len(nodes))
 	var sending sync.WaitGroup
@@ -94,6 +93,8 @@ func (r *ruleSender) spread(ctx context.Context) {
 			continue
 		}
 		sending.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
+			defer cancel()
 			_, err := r.send(ctx, n.GetName(), volumes)
 			if err == nil {
 				sent[i] = sentRules{version, time.Now().Add(rulesAgain), false}
@@ -106,7 +107,10 @@ func (r *ruleSender) spread(ctx context.Context) {
 		})
 	}
 	sending.Wait()
-	r.sent = make(map[string]sentRules)
+	if r.sent == nil {
+		r.sent = make(map[string]sentRules)
+	}
+	clear(r.sent)
 	for i, n := range nodes {
 		r.sent[n.GetId()] = sent[i]
 	}

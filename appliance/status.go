@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -67,7 +68,9 @@ func (s *overview) Status() api.Status {
 	st.Outage, st.Disks = s.cluster.outage(), describeDisks(disks, seen)
 	switch {
 	case s.hasGateway():
-		for _, slot := range s.groups.all() {
+		slots := s.groups.all()
+		st.Groups = slices.Grow(st.Groups, len(slots))
+		for _, slot := range slots {
 			g, volumes := slot.describe()
 			st.Groups, st.Volumes = append(st.Groups, g), append(st.Volumes, volumes...)
 		}

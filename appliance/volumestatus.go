@@ -37,11 +37,7 @@ func (g *group) describer() func(*intercept.Volume) api.Volume {
 func describeVolume(v *intercept.Volume) api.Volume {
 	st := v.Stats()
 	out := api.Volume{
-		Name: v.Name(), ID: v.ID().String(), Size: v.Size(), BlockSize: v.BlockSize(), Writes: writesOf(v),
-		Host: api.HostCounters{
-			ReadOps: st.Reads.Ops, ReadBytes: st.Reads.Bytes, WriteOps: st.Writes.Ops, WrittenBytes: st.Writes.Bytes,
-			ZeroOps: st.Zeroes.Ops + st.Trims.Ops, ZeroedBytes: st.Zeroes.Bytes + st.Trims.Bytes, FlushOps: st.Flushes,
-		},
+		Name: v.Name(), ID: v.ID().String(), Size: v.Size(), BlockSize: v.BlockSize(), Writes: writesOf(v), Host: describeHost(st),
 	}
 	for i, n := range st.Tags {
 		if n.Ops > 0 {
@@ -51,4 +47,11 @@ func describeVolume(v *intercept.Volume) api.Volume {
 	}
 	out.Image, out.FirstSync, out.Latency = v.Image(), describeFirstSync(v), describeLatency(v)
 	return out
+}
+
+func describeHost(st intercept.Stats) api.HostCounters {
+	return api.HostCounters{
+		ReadOps: st.Reads.Ops, ReadBytes: st.Reads.Bytes, WriteOps: st.Writes.Ops, WrittenBytes: st.Writes.Bytes,
+		ZeroOps: st.Zeroes.Ops + st.Trims.Ops, ZeroedBytes: st.Zeroes.Bytes + st.Trims.Bytes, FlushOps: st.Flushes,
+	}
 }

@@ -106,3 +106,5 @@ func get(t testing.TB, h http.Handler, path string, headers ...string) *httptest
 	h.ServeHTTP(w, r)
 	return w
 }
+
+func (f *fake) Counters() api.Status { return f.Status() }

@@ -16,7 +16,7 @@ const (
 	rateOver    = 5 * time.Second  // that a rate in words is the mean of
 )
 
-// history notes what volumes and groups did over the last minutes: it looks at the status once a second, whoever looks.
+// history notes what volumes and groups did over the last minutes: it looks at their counters once a second, whoever looks.
 type history struct {
 	mu struct {
 		sync.Mutex

@@ -46,7 +46,7 @@ func New(ctx context.Context, opt Options) (*Site, error) {
 	s.work.Add(1)
 	go func() {
 		defer s.work.Done()
-		s.history.run(ctx, opt.Source.Status)
+		s.history.run(ctx, opt.Source.Counters)
 	}()
 	return s, nil
 }

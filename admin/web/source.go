@@ -12,6 +12,8 @@ import (
 type Source interface {
 	// Status may be some hundred milliseconds old; the caller must not change it.
 	Status() api.Status
+	// Counters is a status with no more than the history notes, which costs little with many groups and volumes.
+	Counters() api.Status
 	// Events returns the kept events with a number above seq, oldest first.
 	Events(seq uint64) []api.Event
 	Sessions() []api.Session
