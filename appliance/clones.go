@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/clone"
 	"github.com/weirstor/weir/raftstore/disk"
@@ -80,10 +81,35 @@ func (s *clones) cloneDevices() []*clone.Device {
 	return out
 }
 
-// cloned reports whether a clone of a group has a name, which none of its points may have then.
-func (s *clones) cloned(group ident.GroupID, name string) bool {
+// cloned reports whether a clone of a group, or of a volume that has come from another, has a name. None of the group's points may have it then.
+func (s *clones) cloned(path *intercept.Group, name string) bool {
 	c := s.set.Find(name)
-	return c != nil && c.Spec().Point.Group == group
+	return c != nil && (c.Spec().Point.Group == path.ID() ||
+		slices.ContainsFunc(c.Spec().Volumes, func(v clone.Volume) bool { return volumeIn(path, v.Name) != nil }))
+}
+
+// hidesNoPoint refuses a clone that is called like a point of its group, or of a group that has one of its volumes now.
+func (s *clones) hidesNoPoint(ctx context.Context, spec clone.Spec) error {
+	if spec.Name == "" {
+		return nil
+	}
+	groups := map[ident.GroupID]string{}
+	for _, v := range spec.Volumes {
+		if g, _, err := s.groups.lookUp(v.Name); err == nil {
+			groups[g.path.ID()] = "group " + g.name
+		}
+	}
+	groups[spec.Point.Group] = "the group"
+	for id, which := range groups {
+		p, err := findPoint(ctx, s.cluster.calls, id.UUID[:], spec.Name)
+		if err == nil && p.GetName() == spec.Name {
+			return api.Advise(fmt.Errorf("%w: a point of %s is called %q", api.ErrConflict, which, spec.Name), "give the clone another name")
+		}
+		if err != nil && !errors.Is(err, api.ErrNotFound) {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *clones) needs(pin ident.UUID) bool { return s.set.Needs(pin) }
@@ -136,20 +162,14 @@ func (s *clones) CreateClone(ctx context.Context, in api.CloneCreate) (api.Clone
 	if err != nil {
 		return api.Clone{}, err
 	}
-	if in.Name != "" {
-		p, err := findPoint(ctx, s.cluster.calls, id.UUID[:], in.Name)
-		if err == nil && p.GetName() == in.Name {
-			return api.Clone{}, api.Advise(fmt.Errorf("%w: a point of the group is called %q", api.ErrConflict, in.Name), "give the clone another name")
-		}
-		if err != nil && !errors.Is(err, api.ErrNotFound) {
-			return api.Clone{}, err
-		}
-	}
 	info, err := findPoint(ctx, s.cluster.calls, id.UUID[:], in.Point)
 	if err != nil {
 		return api.Clone{}, err
 	}
 	spec, err := s.cloneSpec(group, info, in)
+	if err == nil {
+		err = s.hidesNoPoint(ctx, spec)
+	}
 	if err != nil {
 		return api.Clone{}, err
 	}

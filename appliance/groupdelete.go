@@ -68,6 +68,8 @@ func (g *group) deletable() error {
 		return api.Advise(fmt.Errorf("%w: group %s has an active migration", api.ErrConflict, g.name), "finish it, or abort it")
 	case f.Failback != nil || f.Act != actNone:
 		return api.Advise(fmt.Errorf("%w: a failback of group %s, or a decision about it, is under way", api.ErrConflict, g.name), "wait for its end")
+	case g.reverter.Busy() && g.parted.get() == nil:
+		return errReverting
 	case g.imports.busy():
 		return api.Advise(fmt.Errorf("%w: a volume is being imported into group %s", api.ErrConflict, g.name), "see weir job list")
 	case len(volumes) > 0 && g.parted.get() == nil:

@@ -49,6 +49,8 @@ func (s *membership) purgeable(st *rpc.StatusReply, name string) (*rpc.GroupStat
 		case id != name && fullName(g) != name && (g.GetName() != name || !own):
 		case s.groups.named(id) != nil:
 			why = api.Advise(fmt.Errorf("%w: this gateway has group %s", api.ErrConflict, g.GetName()), "delete it first: weir group delete %s", g.GetName())
+		case s.groups.fetches(id):
+			why = api.Advise(fmt.Errorf("%w: a restore or a failback is fetching group %s", api.ErrConflict, fullName(g)), "weir group list shows it")
 		case own && s.groups.unreadable() != nil:
 			why = s.groups.unreadable()
 		case !own && elsewhereOf(g) == nil && slices.Contains([]string{"", api.GatewayUnknown, string(contact.Heard)}, g.GetContact().GetState()):

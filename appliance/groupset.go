@@ -78,6 +78,14 @@ func (s *groupSet) named(name string) *groupSlot {
 	return nil
 }
 
+// fetches reports whether a restore or a failback is to bring the cluster's group with a UUID.
+func (s *groupSet) fetches(id string) bool {
+	return slices.ContainsFunc(s.all(), func(slot *groupSlot) bool {
+		f := slot.record.get()
+		return isUUID(id, f.From.UUID) || f.Failback != nil && isUUID(id, f.Failback.UUID)
+	})
+}
+
 // slot is named for a call from outside.
 func (s *groupSet) slot(name string) (*groupSlot, error) {
 	if err := s.up(); err != nil {

@@ -49,7 +49,13 @@ func (s *groupControl) Revert(ctx context.Context, group string, in api.RevertRe
 		do = x.dryRun
 	}
 	out, err := do(ctx, revert.Request{To: kept, Volume: in.Volume, Yes: in.Yes, Provider: x.g.remote, Report: report, KeepPresent: x.keepPresent,
-		Elsewhere: func(volume string) error { return s.groups.free(volume, x.g.groupHome) }})
+		Elsewhere: func(volume string) error { return s.groups.free(volume, x.g.groupHome) },
+		Making: func(create func() error) error {
+			s.groups.changes.Lock()
+			defer s.groups.changes.Unlock()
+			defer x.g.noteVolumes()
+			return create()
+		}})
 	out.To = describeSnapshot(to.group, to.PointInfo, false)
 	return out, err
 }

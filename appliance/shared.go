@@ -26,7 +26,7 @@ type shared struct {
 	owner    groupOwner
 
 	dropSessions func(ctx context.Context, v *intercept.Volume, why string) (reopen func(), err error)
-	cloned       func(group ident.GroupID, name string) bool
+	cloned       func(path *intercept.Group, name string) bool
 
 	gatewayID    ident.UUID
 	file         *record[gatewayFile]

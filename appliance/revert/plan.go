@@ -33,6 +33,9 @@ type Request struct {
 	// Elsewhere, unless it is nil, refuses the name of a volume that another group has.
 	Elsewhere func(volume string) error
 
+	// Making, unless it is nil, calls create, which makes deleted volumes anew, while no other volume is given a name.
+	Making func(create func() error) error
+
 	// KeepPresent commits the group's present state as a named point, and returns when the provider can read that.
 	KeepPresent func(ctx context.Context) (name string, p replicate.Kept, err error)
 }

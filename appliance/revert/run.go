@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept"
@@ -101,7 +102,18 @@ func (r *Reverter) begin(ctx context.Context, q Request, items []item, span inte
 	if err := r.nobodyWaits(q, items); err != nil { // the fetch may have taken hours
 		return span, err
 	}
-	made, err := r.recreate(ctx, items)
+	if q.Making == nil || !slices.ContainsFunc(items, func(it item) bool { return it.volume == nil }) {
+		return r.beginSpan(ctx, q, items, span)
+	}
+	err := q.Making(func() (err error) {
+		span, err = r.beginSpan(ctx, q, items, span)
+		return err
+	})
+	return span, err
+}
+
+func (r *Reverter) beginSpan(ctx context.Context, q Request, items []item, span intercept.Span) (intercept.Span, error) {
+	made, err := r.recreate(ctx, q, items)
 	if err == nil && !span.Open() {
 		span, err = r.opt.Group.BeginSpan()
 	}
@@ -115,9 +127,12 @@ func (r *Reverter) begin(ctx context.Context, q Request, items []item, span inte
 
 // recreate makes the volumes that were deleted, and names those that it made, also with an error. A volume without access rules gets
 // those of the volume whose content it gets.
-func (r *Reverter) recreate(ctx context.Context, items []item) (made []string, err error) {
+func (r *Reverter) recreate(ctx context.Context, q Request, items []item) (made []string, err error) {
 	for _, it := range items {
 		if it.volume == nil {
+			if err := q.elsewhere(it.was.Name); err != nil { // since the plan was made
+				return made, err
+			}
 			if _, err := r.opt.Group.CreateVolume(intercept.VolumeSpec{ID: it.id, Name: it.was.Name, Size: it.was.Size, BlockSize: it.was.BlockSize}); err != nil {
 				return made, fmt.Errorf("making volume %s anew: %w", it.was.Name, err)
 			}

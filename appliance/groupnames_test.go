@@ -1,0 +1,101 @@
+package appliance
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/revert"
+	"github.com/weirstor/weir/intercept/ident"
+)
+
+// withDeletedVolume starts a system whose group shop has lost its volume web since the point noon.
+func withDeletedVolume(t *testing.T) *System {
+	s, ctx, ok := start(t, api.RoleAll, testConfig(t)), t.Context(), ending(t, nil)
+	ok(s.CreateGroup(ctx, api.GroupCreate{Name: "shop"}))
+	ok(s.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20, Group: "shop"}))
+	put(t, s, "web", blockOf(1), 0)
+	ok(s.CreateSnapshot(ctx, "shop", "noon"))
+	ok(nil, s.DeleteVolume(ctx, "web", true))
+	return s
+}
+
+// atStep returns a report that calls f when a step is first told.
+func atStep(step string, f func()) func(api.Progress) {
+	return func(p api.Progress) {
+		if p.What == step {
+			step = "none"
+			f()
+		}
+	}
+}
+
+// A revert that fetches a deleted volume does not take the name from one that another group has made meanwhile.
+func TestRevertLeavesANameThatWasTaken(t *testing.T) {
+	s, ctx := withDeletedVolume(t), t.Context()
+	defer stop(t, s)
+	_, err := s.Revert(ctx, "shop", api.RevertRequest{Point: "noon"}, atStep(revert.StepKeep, func() {
+		ending(t, nil)(s.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20}))
+		put(t, s, "web", blockOf(2), 0)
+	}))
+	ending(t, api.ErrConflict)(nil, err)
+	hasBlock(t, s, "web", 2)
+}
+
+// A group is not deleted while a revert brings a volume back, and that volume keeps its name when the group is damaged.
+func TestRevertedVolumeIsTheGroups(t *testing.T) {
+	s, ctx, ok, conflict := withDeletedVolume(t), t.Context(), ending(t, nil), ending(t, api.ErrConflict)
+	defer func() { stop(t, s) }()
+	g, err := s.groups.find("shop")
+	ok(nil, err)
+	ok(s.Revert(ctx, "shop", api.RevertRequest{Point: "noon"}, atStep(revert.StepKeep, func() {
+		if g.deletable() == nil {
+			t.Error("a group can be deleted while it is reverted")
+		}
+	})))
+	hasBlock(t, s, "web", 1)
+	stop(t, s)
+	ok(nil, os.WriteFile(filepath.Join(g.folder(), "checkpoint"), []byte("junk"), 0o600))
+	s = start(t, api.RoleAll, s.cfg)
+	conflict(s.CreateVolume(ctx, api.VolumeCreate{Name: "web", Size: 1 << 20}))
+}
+
+// VOLUME@NAME is one thing also when the volume has moved, and its clones and points are of different groups.
+func TestCloneHidesNoPointOfAMovedVolume(t *testing.T) {
+	s, ctx, ok, conflict := start(t, api.RoleAll, withGroups(testConfig(t))), t.Context(), ending(t, nil), ending(t, api.ErrConflict)
+	defer stop(t, s)
+	put(t, s, "web", blockOf(1), 0)
+	ok(s.CreateSnapshot(ctx, "shop", "noon"))
+	ok(s.CreateClone(ctx, api.CloneCreate{Group: "shop", Point: "noon", Name: "test"}))
+	ok(s.MoveVolume(ctx, "web", api.VolumeMove{Group: "mail"}, quiet))
+	put(t, s, "web", blockOf(2), 0)
+	ok(s.CreateSnapshot(ctx, "mail", "night"))
+	for what, err := range map[string]error{
+		"a point made":  second(s.CreateSnapshot(ctx, "mail", "test")),
+		"a clone made":  second(s.CreateClone(ctx, api.CloneCreate{Group: "shop", Point: "noon", Name: "night"})),
+		"a point named": second(s.NameSnapshot(ctx, "mail", "night", "test")),
+	} {
+		t.Run(what, func(t *testing.T) { ending(t, api.ErrConflict)(nil, err) })
+	}
+	conflict(s.CreateSnapshot(ctx, "shop", "test"))
+	hasBlock(t, s, "web@night", 2)
+	hasBlock(t, s, "web@test", 1)
+}
+
+func second(_ any, err error) error { return err }
+
+// The points that a restore or a failback is fetching are not purged.
+func TestPurgeSparesWhatIsFetched(t *testing.T) {
+	s, ctx, ok := withDeletedVolume(t), t.Context(), ending(t, nil)
+	defer stop(t, s)
+	id := s.groups.named("shop").state.Load().id
+	ok(nil, s.DeleteGroup(ctx, "shop"))
+	record := s.groups.named(api.DefaultGroup).record
+	for _, fetching := range []func(*groupFile){func(f *groupFile) { f.From = id }, func(f *groupFile) { f.Failback = &id }} {
+		ok(nil, record.change(fetching))
+		ending(t, api.ErrConflict)(s.PurgeGroup(ctx, id.String(), true))
+		ok(nil, record.change(func(f *groupFile) { f.From, f.Failback = ident.GroupID{}, nil }))
+	}
+	ok(s.PurgeGroup(ctx, id.String(), true))
+}
