@@ -59,6 +59,13 @@ func (lg *ledger) read() Ledger {
 // committedEnd is the end of the last committed epoch. Who waits for it to change takes stacks.changed first.
 func (lg *ledger) committedEnd() ident.Seq { return ident.Seq(lg.committed.Load()) }
 
+// ends returns the ends of the interval that may have been sent, 0 if there is none, and of the last committed one. A point that
+// passes from the first to the second meanwhile is one of them.
+func (lg *ledger) ends() (sent, committed ident.Seq) {
+	sent = ident.Seq(lg.sentEnd.Load())
+	return sent, lg.committedEnd()
+}
+
 // update changes the durable state by fn and makes it durable. A failure latches the group.
 func (lg *ledger) update(fn func(*checkpoint.State)) error {
 	lg.Lock()
@@ -72,6 +79,7 @@ func (lg *ledger) update(fn func(*checkpoint.State)) error {
 	}
 	lg.state = s
 	lg.baseEnd.Store(uint64(s.Start.Seq - 1))
+	lg.committed.Store(uint64(s.Committed.End)) // before sentEnd: see ends
 	sent := uint64(0)
 	if s.Sent != nil {
 		sent = uint64(s.Sent.Point.End)

@@ -19,12 +19,7 @@ const waitingMax = 3
 func (m *merger) compact() {
 	m.Lock()
 	defer m.Unlock()
-	frozen := m.ledger.read().Sent != nil // its interval must stay as it is
-	for !frozen {
-		pair := m.cheapestPair()
-		if pair == nil {
-			return
-		}
+	for pair := m.cheapestPair(); pair != nil; pair = m.cheapestPair() {
 		m.stacks.replace(pair, mergeLayers(pair))
 	}
 }
@@ -49,10 +44,18 @@ func (m *merger) cheapestPair() []*layer {
 			best, cost = i, n
 		}
 	}
-	if waiting <= waitingMax || best < 0 {
+	if waiting <= waitingMax || best < 0 || !m.mayJoin(layers[best-1], layers[best]) {
 		return nil
 	}
 	return []*layer{layers[best-1], layers[best]}
+}
+
+// mayJoin reports whether no commit needs the state between two neighbours. An epoch is handed out, then sent, then committed, and
+// those overlap: asked in the same order, one of them is seen whenever it goes on.
+func (m *merger) mayJoin(a, b *layer) bool {
+	handed := a.handed.Load() || b.handed.Load()
+	sent, committed := m.ledger.ends()
+	return b.end <= committed || a.end > committed && !handed && sent == 0
 }
 
 // mergeable reports whether l may be merged with a neighbour; called with the stacks locked.
@@ -70,18 +73,14 @@ func (m *merger) squeeze() {
 
 // oldestPair returns the two oldest layers if they may be one; nil if not.
 func (m *merger) oldestPair() []*layer {
-	sent := m.ledger.read().Sent != nil // its interval must stay as it is
 	m.stacks.Lock()
 	defer m.stacks.Unlock()
 	layers := m.stacks.current.Load().layers
 	if len(layers) < 2 {
 		return nil
 	}
-	a, b, committed := layers[0], layers[1], m.ledger.committedEnd()
-	switch {
-	case !a.complete.Load() || !b.complete.Load() || a.name != "":
-		return nil
-	case b.end > committed && (a.end <= committed || sent || a.handed.Load() || b.handed.Load()):
+	a, b := layers[0], layers[1]
+	if !a.complete.Load() || !b.complete.Load() || a.name != "" || !m.mayJoin(a, b) {
 		return nil
 	}
 	for p := range m.stacks.views {

@@ -141,7 +141,6 @@ func (o *outbox) record(p ident.Point, states map[ident.VolumeID]leaf.State) err
 	if err != nil {
 		return err
 	}
-	o.ledger.committed.Store(uint64(p.End))
 	if err := o.firstSyncs.advance(p.End); err != nil {
 		o.logger.Warn("the first sync is complete, but a file of it stays", "reason", err)
 	}

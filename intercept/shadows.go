@@ -93,8 +93,9 @@ func (sh *shadows) keptBeforeLocked(end ident.Seq) ident.Seq {
 			kept = max(kept, seq)
 		}
 	}
-	consider(sh.ledger.committedEnd())
-	consider(ident.Seq(sh.ledger.sentEnd.Load()))
+	sent, committed := sh.ledger.ends()
+	consider(sent)
+	consider(committed)
 	for p := range sh.stacks.views {
 		consider(p.end)
 	}

@@ -1,0 +1,76 @@
+package intercept
+
+import (
+	"testing"
+
+	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/intercept/ident"
+)
+
+// leftInDoubt returns a group whose first epoch was sent without an answer, and has no view any more. Larger ones wait behind it.
+func leftInDoubt(t *testing.T) (*Group, ident.Point) {
+	t.Helper()
+	g, _ := memGroup(t)
+	v := mustCreateVolume(t, g, "v", 64<<10)
+	mustWrite(t, v, 0, fill(1, 100))
+	seal(t, g, "")
+	e := next(t, g)
+	p := ident.Point{Group: g.ID(), Timeline: g.Timeline(), End: e.End()}
+	if err := g.MarkSent(e, p); err != nil {
+		t.Fatal(err)
+	}
+	for i := range int64(waitingMax + 2) {
+		for k := range i + 1 {
+			mustWrite(t, v, k*1000, fill(byte(i+2), 100))
+		}
+		seal(t, g, "")
+	}
+	g.Leave(e)
+	return g, p
+}
+
+// mergeOn goes on with merges that began before the commit was sent.
+func mergeOn(g *Group) {
+	for _, pick := range []func() []*layer{g.merger.cheapestPair, g.merger.oldestPair} {
+		for pair := pick(); pair != nil; pair = pick() {
+			g.stacks.replace(pair, mergeLayers(pair))
+		}
+	}
+}
+
+func wantNextAfter(t *testing.T, g *Group, p ident.Point) {
+	t.Helper()
+	e := next(t, g)
+	if e.First() != p.End+1 {
+		t.Errorf("the next epoch begins at %d, the commit ends at %d", e.First(), p.End)
+	}
+	expect(t, "the committed point", e.Volumes()[0].Old, 0, fill(1, 100))
+	g.Return(e)
+	closeGroup(t, g)
+}
+
+// A merge that is under way while a commit is sent and left in doubt keeps the end of that interval.
+func TestMergeSparesWhatWasSentMeanwhile(t *testing.T) {
+	g, p := leftInDoubt(t)
+	mergeOn(g)
+	if err := g.ResolveSent(true, nil); err != nil {
+		t.Fatal(err)
+	}
+	wantNextAfter(t, g, p)
+}
+
+// At no moment is a point neither sent nor committed: destager and merger would give its state up.
+func TestSentBecomesCommittedInOneStep(t *testing.T) {
+	g, p := leftInDoubt(t)
+	if err := g.ledger.update(func(s *checkpoint.State) { s.Committed, s.Sent = p, nil }); err != nil { // ResolveSent has come this far
+		t.Fatal(err)
+	}
+	g.stacks.Lock()
+	kept := g.shadows.keptBeforeLocked(p.End + 1)
+	g.stacks.Unlock()
+	if kept != p.End {
+		t.Errorf("an overflow keeps the state at %d, want %d", kept, p.End)
+	}
+	mergeOn(g)
+	wantNextAfter(t, g, p)
+}
