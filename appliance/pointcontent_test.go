@@ -28,7 +28,11 @@ func TestReadingLetsGo(t *testing.T) {
 			t.Errorf("%d pins, want %d: %v", len(list), want, err)
 		}
 	}
-	const key = api.DefaultGroup + "/v@first"
+	g, err := s.groups.find(api.DefaultGroup)
+	if err != nil {
+		t.Fatal(err)
+	}
+	key := g.path.ID().String() + "/v@first"
 	for range 2 { // one pin for all pieces
 		r, err := s.PointContent(t.Context(), api.DefaultGroup, "first", "v")
 		if err != nil {
