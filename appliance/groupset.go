@@ -133,10 +133,19 @@ func (s *groupSet) id(ctx context.Context, name string) (ident.GroupID, string, 
 		return ident.GroupID{}, "", fmt.Errorf("%w: group %q", api.ErrNotFound, name)
 	}
 	if len(found) > 1 {
-		return ident.GroupID{}, "", api.Advise(fmt.Errorf("%w: %d groups are called %q", api.ErrConflict, len(found), name), "give GATEWAY/NAME, or the group's UUID")
+		return ident.GroupID{}, "", errSeveral(name, found)
 	}
 	id, err := rpc.ToUUID(found[0].GetGroup())
 	return ident.GroupID{UUID: id}, found[0].GetName(), err
+}
+
+// errSeveral tells groups of one name apart. A group that was deleted and made again shares GATEWAY/NAME too with the one before it.
+func errSeveral(name string, found []*rpc.GroupStatus) error {
+	var told []string
+	for _, g := range found[:min(len(found), 4)] {
+		told = append(told, fmt.Sprintf("%s is %s, volumes: %d", uuidText(g.GetGroup()), fullName(g), len(g.GetVolumes())))
+	}
+	return api.Advise(fmt.Errorf("%w: %d groups are called %q", api.ErrConflict, len(found), name), "give GATEWAY/NAME, or the group's UUID: %s", strings.Join(told, "; "))
 }
 
 // volumes returns all that are served.

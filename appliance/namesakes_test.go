@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -32,6 +33,15 @@ func TestUUIDGoesBeforeAGroupsName(t *testing.T) {
 	s := &groupSet{process: &process{role: api.RoleProvider}, cluster: &cluster{calls: namesakes{groups: []*rpc.GroupStatus{decoy, {Group: want[:], Name: "main"}, decoy}}}}
 	if id, _, err := s.id(t.Context(), want.String()); err != nil || id.UUID != want {
 		t.Errorf("found %s, %v", id, err)
+	}
+}
+
+func TestGroupsOfOneNameAreToldApart(t *testing.T) {
+	deleted, again := ident.NewUUID(), ident.NewUUID()
+	groups := []*rpc.GroupStatus{{Group: deleted[:], GatewayName: "gw", Name: "shop"}, {Group: again[:], GatewayName: "gw", Name: "shop", Volumes: []*rpc.VolumeState{{}}}}
+	s := &groupSet{process: &process{role: api.RoleProvider}, cluster: &cluster{calls: namesakes{groups: groups}}}
+	if _, _, err := s.id(t.Context(), "gw/shop"); err == nil || !strings.Contains(api.ProblemOf(err).Action, again.String()+" is gw/shop, volumes: 1") {
+		t.Errorf("%v", err)
 	}
 }
 
