@@ -7,25 +7,25 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// BenchmarkSeal seals and opens frames of the sizes that occur.
+// BenchmarkSeal encrypts and opens frames of the sizes that occur.
 func BenchmarkSeal(b *testing.B) {
 	r := openRing(b, vfs.NewMem(), keyFile(b, 1))
-	s := sealer(b, r, newGroup())
+	s := encrypter(b, r, newGroup())
 	for _, size := range []int{4 << 10, 64 << 10, 1 << 20} {
 		text := make([]byte, size)
-		var sealed []byte
+		var encrypted []byte
 		b.Run(fmt.Sprintf("seal/%d", size), func(b *testing.B) {
 			b.ReportAllocs()
 			b.SetBytes(int64(size))
 			for b.Loop() {
-				sealed = s.Seal(sealed[:0], text, []byte("store frame 1"))
+				encrypted = s.Encrypt(encrypted[:0], text, []byte("store frame 1"))
 			}
 		})
 		b.Run(fmt.Sprintf("open/%d", size), func(b *testing.B) {
 			b.ReportAllocs()
 			b.SetBytes(int64(size))
 			for b.Loop() {
-				if _, err := r.Open(sealed, []byte("store frame 1")); err != nil {
+				if _, err := r.Open(encrypted, []byte("store frame 1")); err != nil {
 					b.Fatal(err)
 				}
 			}

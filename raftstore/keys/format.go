@@ -31,7 +31,7 @@ type entry struct {
 	group   ident.GroupID
 	id      ID
 	created time.Time // in seconds
-	active  bool      // new packs are sealed with it
+	active  bool      // new packs are encrypted with it
 	kind    byte      // how it is wrapped
 	by      ID        // fingerprint of the key file that wraps it; zero for a command
 	check   [8]byte   // checkOf the key

@@ -45,9 +45,9 @@ func openRing(tb testing.TB, fs vfs.FS, w Wrapper, older ...Wrapper) *Ring {
 	return r
 }
 
-func sealer(tb testing.TB, r *Ring, g ident.GroupID) *Sealer {
+func encrypter(tb testing.TB, r *Ring, g ident.GroupID) *Encrypter {
 	tb.Helper()
-	s, err := r.Sealer(tb.Context(), g)
+	s, err := r.Encrypter(tb.Context(), g)
 	if err != nil || s == nil {
 		tb.Fatalf("sealer %v, %v", s, err)
 	}
@@ -69,7 +69,7 @@ func TestVectors(t *testing.T) {
 			t.Fatal(err)
 		}
 		nonce := []byte("ABCDEFGHIJKLMNOPQRSTUVWX")
-		got := s.sealWith(slices.Clone(nonce), nonce, []byte("XAES-256-GCM"), []byte(c.with))
+		got := s.encryptWith(slices.Clone(nonce), nonce, []byte("XAES-256-GCM"), []byte(c.with))
 		if hex.EncodeToString(got[nonceBytes:]) != c.want {
 			t.Errorf("key %d: %x, want %s", c.key, got[nonceBytes:], c.want)
 		}
@@ -79,61 +79,61 @@ func TestVectors(t *testing.T) {
 	}
 }
 
-func TestSealOpen(t *testing.T) {
+func TestEncryptOpen(t *testing.T) {
 	fs := vfs.NewMem()
 	r := openRing(t, fs, keyFile(t, 7))
 	a, b := newGroup(), newGroup()
 	for _, size := range []int{0, 1, 4096, 8 << 20} {
 		text := bytes.Repeat([]byte("x"), size)
-		sealed := sealer(t, r, a).Seal(nil, text, []byte("here"))
-		if len(sealed) != size+Overhead || size > 4 && bytes.Contains(sealed, text[:4]) {
-			t.Fatalf("%d bytes sealed to %d", size, len(sealed))
+		encrypted := encrypter(t, r, a).Encrypt(nil, text, []byte("here"))
+		if len(encrypted) != size+Overhead || size > 4 && bytes.Contains(encrypted, text[:4]) {
+			t.Fatalf("%d bytes sealed to %d", size, len(encrypted))
 		}
-		got, err := r.Open(sealed, []byte("here"))
+		got, err := r.Open(encrypted, []byte("here"))
 		if err != nil || !bytes.Equal(got, text) {
 			t.Fatalf("opened %d bytes, %v", len(got), err)
 		}
-		if _, err := r.Open(sealed, []byte("there")); !errors.Is(err, ErrSealed) {
+		if _, err := r.Open(encrypted, []byte("there")); !errors.Is(err, ErrDamaged) {
 			t.Errorf("opened elsewhere: %v", err)
 		}
-		for _, i := range []int{1, 20, sealedFixed, len(sealed) - 1} {
-			sealed[i]++
-			if _, err := r.Open(sealed, []byte("here")); !errors.Is(err, ErrSealed) && !errors.Is(err, ErrKey) {
+		for _, i := range []int{1, 20, encryptedFixed, len(encrypted) - 1} {
+			encrypted[i]++
+			if _, err := r.Open(encrypted, []byte("here")); !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrKey) {
 				t.Errorf("byte %d changed: %v", i, err)
 			}
-			sealed[i]--
+			encrypted[i]--
 		}
 	}
-	if sealer(t, r, a).Key() == sealer(t, r, b).Key() {
+	if encrypter(t, r, a).Key() == encrypter(t, r, b).Key() {
 		t.Error("two groups share a data key")
 	}
-	one := sealer(t, r, a).Seal(nil, []byte("same"), nil)
-	if bytes.Equal(one, sealer(t, r, a).Seal(nil, []byte("same"), nil)) {
+	one := encrypter(t, r, a).Encrypt(nil, []byte("same"), nil)
+	if bytes.Equal(one, encrypter(t, r, a).Encrypt(nil, []byte("same"), nil)) {
 		t.Error("a nonce was used twice")
 	}
 }
 
-// TestRotation gives a group a new data key, then replaces the key file: nothing that is sealed is written again.
+// TestRotation gives a group a new data key, then replaces the key file: nothing that is encrypted is written again.
 func TestRotation(t *testing.T) {
 	fs, old, next := vfs.NewMem(), keyFile(t, 1), keyFile(t, 2)
 	r := openRing(t, fs, old)
 	g := newGroup()
-	first := sealer(t, r, g)
-	sealed := [][]byte{first.Seal(nil, []byte("first"), nil)}
+	first := encrypter(t, r, g)
+	encrypted := [][]byte{first.Encrypt(nil, []byte("first"), nil)}
 	if _, err := r.Rotate(t.Context(), g); err != nil {
 		t.Fatal(err)
 	}
-	if sealer(t, r, g).Key() == first.Key() {
+	if encrypter(t, r, g).Key() == first.Key() {
 		t.Fatal("the data key is still the old one")
 	}
-	sealed = append(sealed, sealer(t, r, g).Seal(nil, []byte("second"), nil))
+	encrypted = append(encrypted, encrypter(t, r, g).Encrypt(nil, []byte("second"), nil))
 	for _, step := range []struct {
 		w     Wrapper
 		older []Wrapper
 	}{{old, nil}, {next, []Wrapper{old}}, {next, nil}} {
 		r = openRing(t, fs, step.w, step.older...)
 		for i, want := range []string{"first", "second"} {
-			if got, err := r.Open(sealed[i], nil); err != nil || string(got) != want {
+			if got, err := r.Open(encrypted[i], nil); err != nil || string(got) != want {
 				t.Errorf("%s: %q, %v", step.w, got, err)
 			}
 		}
@@ -152,20 +152,20 @@ func TestWrongKeys(t *testing.T) {
 	fs := vfs.NewMem()
 	r := openRing(t, fs, keyFile(t, 1))
 	g := newGroup()
-	id := sealer(t, r, g).Key()
-	sealed := sealer(t, r, g).Seal(nil, []byte("text"), nil)
+	id := encrypter(t, r, g).Key()
+	encrypted := encrypter(t, r, g).Encrypt(nil, []byte("text"), nil)
 	for name, w := range map[string]Wrapper{"no key": nil, "another key file": keyFile(t, 2)} {
 		_, err := Open(t.Context(), "keys", Options{FS: fs, Wrapper: w})
 		if !errors.Is(err, ErrKey) || !strings.Contains(err.Error(), g.String()) || !strings.Contains(err.Error(), id.String()) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if errors.Is(err, ErrRing) || errors.Is(err, ErrSealed) {
+		if errors.Is(err, ErrRing) || errors.Is(err, ErrDamaged) {
 			t.Errorf("%s looks like damage: %v", name, err)
 		}
 	}
 	for name, other := range map[string]*Ring{"no ring": nil, "an empty ring": openRing(t, vfs.NewMem(), keyFile(t, 1))} {
-		_, err := other.Open(sealed, nil)
-		if !errors.Is(err, ErrKey) || errors.Is(err, ErrSealed) || !strings.Contains(err.Error(), g.String()) || !strings.Contains(err.Error(), id.String()) {
+		_, err := other.Open(encrypted, nil)
+		if !errors.Is(err, ErrKey) || errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), g.String()) || !strings.Contains(err.Error(), id.String()) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -216,15 +216,15 @@ func script(t *testing.T, text string) *Command {
 
 func TestCommand(t *testing.T) {
 	hook := script(t, `[ "$1" = "an argument" ] && [ -n "$WEIR_GROUP" ] && [ -n "$WEIR_KEY" ] || exit 1
-case $2 in wrap) echo sealed; od -An -v -tx1;; unwrap) read head; xxd -r -p;; esac`)
+case $2 in wrap) echo encrypted; od -An -v -tx1;; unwrap) read head; xxd -r -p;; esac`)
 	if _, err := os.Stat("/usr/bin/xxd"); err != nil {
 		hook = script(t, `case $2 in wrap) printf x; cat;; unwrap) head -c 1 >/dev/null; cat;; esac`)
 	}
 	fs := vfs.NewMem()
 	r := openRing(t, fs, hook)
 	g := newGroup()
-	sealed := sealer(t, r, g).Seal(nil, []byte("text"), nil)
-	if got, err := openRing(t, fs, hook).Open(sealed, nil); err != nil || string(got) != "text" {
+	encrypted := encrypter(t, r, g).Encrypt(nil, []byte("text"), nil)
+	if got, err := openRing(t, fs, hook).Open(encrypted, nil); err != nil || string(got) != "text" {
 		t.Errorf("%q, %v", got, err)
 	}
 	for name, text := range map[string]string{
@@ -252,7 +252,7 @@ case $2 in wrap) echo sealed; od -An -v -tx1;; unwrap) read head; xxd -r -p;; es
 	}
 	// A command that wraps but can not unwrap must not make a key that is lost at once.
 	r = openRing(t, vfs.NewMem(), script(t, `cat >/dev/null; echo gone`))
-	if _, err := r.Sealer(t.Context(), g); !errors.Is(err, ErrKey) {
+	if _, err := r.Encrypter(t.Context(), g); !errors.Is(err, ErrKey) {
 		t.Errorf("a key was made that can not be unwrapped: %v", err)
 	}
 }
@@ -262,7 +262,7 @@ func TestDamagedRing(t *testing.T) {
 	for _, bad := range [][]string{{ringName}, {copyName}, {ringName, copyName}} {
 		fs, w := vfs.NewMem(), keyFile(t, 1)
 		r := openRing(t, fs, w)
-		sealed := sealer(t, r, newGroup()).Seal(nil, []byte("text"), nil)
+		encrypted := encrypter(t, r, newGroup()).Encrypt(nil, []byte("text"), nil)
 		for _, name := range bad {
 			f, err := fs.OpenReadWrite("keys/"+name, "test")
 			if err != nil {
@@ -285,7 +285,7 @@ func TestDamagedRing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := r.Open(sealed, nil); err != nil || string(got) != "text" {
+		if got, err := r.Open(encrypted, nil); err != nil || string(got) != "text" {
 			t.Errorf("%v damaged: %q, %v", bad, got, err)
 		}
 		for _, name := range []string{ringName, copyName} {
@@ -297,19 +297,19 @@ func TestDamagedRing(t *testing.T) {
 }
 
 // TestCrash ends the process and the machine at every operation while keys are made and wrapped anew: whatever was
-// sealed with a key that Sealer had given out can be opened.
+// encrypted with a key that Encrypter had given out can be opened.
 func TestCrash(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	old, next := keyFile(t, 1), keyFile(t, 2)
 	rec := durabletest.New(t, seed)
-	var sealed [][]byte
-	rec.See = func() any { return len(sealed) }
+	var encrypted [][]byte
+	rec.See = func() any { return len(encrypted) }
 	rec.Start()
 	r := openRing(t, rec, old)
 	for range 3 {
 		g := newGroup()
-		sealed = append(sealed, sealer(t, r, g).Seal(nil, []byte("text"), nil))
+		encrypted = append(encrypted, encrypter(t, r, g).Encrypt(nil, []byte("text"), nil))
 		if _, err := r.Rotate(t.Context(), g); err != nil {
 			t.Fatal(err)
 		}
@@ -320,7 +320,7 @@ func TestCrash(t *testing.T) {
 		if err != nil {
 			t.Fatalf("crash at %d: %v", c.Op, err)
 		}
-		for n, text := range sealed[:c.Seen.(int)] {
+		for n, text := range encrypted[:c.Seen.(int)] {
 			if got, err := r.Open(text, nil); err != nil || string(got) != "text" {
 				t.Fatalf("crash at %d, text %d: %q, %v", c.Op, n, got, err)
 			}
@@ -371,13 +371,13 @@ func FuzzOpen(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	sealed := sealer(f, r, newGroup()).Seal(nil, []byte("the only text"), nil)
-	f.Add(sealed)
-	f.Add(sealed[:Overhead])
-	f.Add([]byte{sealVersion})
+	encrypted := encrypter(f, r, newGroup()).Encrypt(nil, []byte("the only text"), nil)
+	f.Add(encrypted)
+	f.Add(encrypted[:Overhead])
+	f.Add([]byte{encryptedVersion})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		got, err := r.Open(b, nil)
-		if err == nil && !bytes.Equal(b, sealed) {
+		if err == nil && !bytes.Equal(b, encrypted) {
 			t.Fatalf("forged: %q", got)
 		}
 	})

@@ -20,7 +20,7 @@ import (
 // ErrRing says that neither file of the ring can be read.
 var ErrRing = errors.New("key ring is damaged")
 
-// Files of the ring in its folder: the same bytes twice, since without them nothing that is sealed can be read.
+// Files of the ring in its folder: the same bytes twice, since without them nothing that is encrypted can be read.
 const (
 	ringName = "ring"
 	copyName = "ring.copy"
@@ -32,7 +32,7 @@ type Options struct {
 	Wrapper Wrapper          // wraps new keys; nil: there must be no keys
 	Older   []Wrapper        // unwrap keys that Wrapper did not wrap; these are wrapped anew at Open
 	Rewrap  bool             // wrap every key anew at Open
-	Seal    bool             // new packs are sealed; otherwise keys only open what was sealed before
+	Seal    bool             // new packs are encrypted; otherwise keys only open what was encrypted before
 	Now     func() time.Time // default time.Now; when a key was made is only told
 	Logger  *slog.Logger     // default: discard
 }
@@ -182,40 +182,40 @@ func (r *Ring) enter(e entry, key []byte) error {
 	return nil
 }
 
-// Sealing reports whether new packs are to be sealed. It may be asked of a nil Ring, which says no.
+// Sealing reports whether new packs are to be encrypted. It may be asked of a nil Ring, which says no.
 func (r *Ring) Sealing() bool { return r != nil && r.opt.Seal && r.opt.Wrapper != nil }
 
-// Sealer returns what seals new packs of a group; nil if they are to be in the clear. The group's first call makes its
+// Encrypter returns what encrypts new packs of a group; nil if they are to be in the clear. The group's first call makes its
 // data key, which is durable on return. Error: ErrKey, or the file system's.
-func (r *Ring) Sealer(ctx context.Context, group ident.GroupID) (*Sealer, error) {
+func (r *Ring) Encrypter(ctx context.Context, group ident.GroupID) (*Encrypter, error) {
 	if !r.Sealing() {
 		return nil, nil
 	}
-	if s := r.sealer(group); s != nil {
+	if s := r.encrypter(group); s != nil {
 		return s, nil
 	}
 	r.making.Lock()
 	defer r.making.Unlock()
-	if s := r.sealer(group); s != nil {
+	if s := r.encrypter(group); s != nil {
 		return s, nil
 	}
 	if _, err := r.makeKey(ctx, group); err != nil {
 		return nil, err
 	}
-	return r.sealer(group), nil
+	return r.encrypter(group), nil
 }
 
-func (r *Ring) sealer(group ident.GroupID) *Sealer {
+func (r *Ring) encrypter(group ident.GroupID) *Encrypter {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	id, ok := r.active[group]
 	if !ok {
 		return nil
 	}
-	return &Sealer{group: group, id: id, secret: r.secrets[id]}
+	return &Encrypter{group: group, id: id, secret: r.secrets[id]}
 }
 
-// Rotate makes a new data key for a group, with which new packs are sealed from then on. What is sealed already stays
+// Rotate makes a new data key for a group, with which new packs are encrypted from then on. What is encrypted already stays
 // readable. Error: ErrKey, or the file system's.
 func (r *Ring) Rotate(ctx context.Context, group ident.GroupID) (ID, error) {
 	if r.opt.Wrapper == nil {
@@ -260,10 +260,10 @@ func (r *Ring) known(id ID) bool {
 	return r.secrets[id] != nil
 }
 
-// Open returns what was sealed; it does not alias it. Errors: ErrKey when the ring, which may be nil, does not have the
-// key, ErrSealed when the bytes are damaged, ErrVersion.
-func (r *Ring) Open(sealed, with []byte) ([]byte, error) {
-	group, id, err := Owner(sealed)
+// Open returns what was encrypted; it does not alias it. Errors: ErrKey when the ring, which may be nil, does not have the
+// key, ErrDamaged when the bytes are damaged, ErrVersion.
+func (r *Ring) Open(encrypted, with []byte) ([]byte, error) {
+	group, id, err := Owner(encrypted)
 	if err != nil {
 		return nil, err
 	}
@@ -271,14 +271,14 @@ func (r *Ring) Open(sealed, with []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	plain, err := s.open(sealed[sealedFixed:], bind(sealed[:sealedFixed], with))
+	plain, err := s.open(encrypted[encryptedFixed:], bind(encrypted[:encryptedFixed], with))
 	if err != nil {
 		return nil, fmt.Errorf("group %s, key %s: %w", group, id, err)
 	}
 	return plain, nil
 }
 
-// HeadBytes is how much of something sealed Has looks at.
+// HeadBytes is how much of something encrypted Has looks at.
 const HeadBytes = Overhead
 
 // Has returns ErrKey when the ring, which may be nil, does not have the key of what begins with head, and nil when it has, or
@@ -310,7 +310,7 @@ type Info struct {
 	Group   ident.GroupID
 	ID      ID
 	Created time.Time // in seconds, by the node's clock
-	Active  bool      // new packs of the group are sealed with it
+	Active  bool      // new packs of the group are encrypted with it
 	Wrapped string    // by what
 }
 

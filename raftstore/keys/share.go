@@ -9,7 +9,7 @@ import (
 // sharedBytesMax bounds the file of one shared key.
 const sharedBytesMax = ringFixed + 10 + entryFixed + 10 + wrappedBytesMax + 4
 
-// Export returns one key of the ring, wrapped, as a file that other rings can Import: a ring of one key, which does not seal.
+// Export returns one key of the ring, wrapped, as a file that other rings can Import: a ring of one key, which does not encrypt.
 func (r *Ring) Export(id ID) ([]byte, error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -22,8 +22,8 @@ func (r *Ring) Export(id ID) ([]byte, error) {
 	return nil, fmt.Errorf("%w: key %s is not in the key ring %s", ErrKey, id, r.dir)
 }
 
-// Import takes a key that Export of some ring returned into this one, durably on return; what it sealed can be opened then. It does
-// not seal anything new. stale says that Wrapper can not unwrap b, so that what Export returns now should take its place.
+// Import takes a key that Export of some ring returned into this one, durably on return; what it encrypted can be opened then. It does
+// not encrypt anything new. stale says that Wrapper can not unwrap b, so that what Export returns now should take its place.
 // It may be asked of a nil Ring, which has no keys. Errors: ErrKey when it can not be unwrapped, ErrRing, ErrVersion.
 func (r *Ring) Import(ctx context.Context, b []byte) (stale bool, err error) {
 	if len(b) > sharedBytesMax {

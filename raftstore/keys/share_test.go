@@ -12,14 +12,14 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 )
 
-// TestShare hands keys from one ring to another: what the first has sealed the second opens, and seals nothing with. A wrapping key
+// TestShare hands keys from one ring to another: what the first has encrypted the second opens, and encrypts nothing with. A wrapping key
 // that was replaced makes the copy stale, one that is not known is told, and the same name for another key is refused.
 func TestShare(t *testing.T) {
 	first, next, foreign := keyFile(t, 1), keyFile(t, 2), keyFile(t, 3)
 	g := newGroup()
 	a := openRing(t, vfs.NewMem(), first)
-	s := sealer(t, a, g)
-	text := s.Seal(nil, []byte("text"), []byte("here"))
+	s := encrypter(t, a, g)
+	text := s.Encrypt(nil, []byte("text"), []byte("here"))
 	shared, err := a.Export(s.Key())
 	if err != nil {
 		t.Fatal(err)
@@ -41,7 +41,7 @@ func TestShare(t *testing.T) {
 		if got, err := b.Open(text, []byte("here")); err != nil || string(got) != "text" {
 			t.Errorf("%s: %q, %v", c.name, got, err)
 		}
-		if own := sealer(t, b, g); own.Key() == s.Key() {
+		if own := encrypter(t, b, g); own.Key() == s.Key() {
 			t.Errorf("%s: a key of another ring seals", c.name)
 		}
 		again, err := b.Export(s.Key())
@@ -83,7 +83,7 @@ func saltedCommand(t *testing.T, salt string) *Command {
 func TestOlderCommand(t *testing.T) {
 	fsys, g := vfs.NewMem(), newGroup()
 	one, two := saltedCommand(t, "one"), saltedCommand(t, "two")
-	text := sealer(t, openRing(t, fsys, one), g).Seal(nil, []byte("text"), nil)
+	text := encrypter(t, openRing(t, fsys, one), g).Encrypt(nil, []byte("text"), nil)
 	openRing(t, fsys, two, one)
 	if got, err := openRing(t, fsys, two).Open(text, nil); err != nil || string(got) != "text" {
 		t.Errorf("%q, %v", got, err)
@@ -94,7 +94,7 @@ func TestOlderCommand(t *testing.T) {
 func TestShareCommand(t *testing.T) {
 	old, next := saltedCommand(t, "old"), saltedCommand(t, "new")
 	a := openRing(t, vfs.NewMem(), old)
-	s := sealer(t, a, newGroup())
+	s := encrypter(t, a, newGroup())
 	shared, err := a.Export(s.Key())
 	if err != nil {
 		t.Fatal(err)
@@ -120,14 +120,14 @@ func TestShareCrash(t *testing.T) {
 	t.Logf("seed %d", seed)
 	w := keyFile(t, 1)
 	a := openRing(t, vfs.NewMem(), w)
-	var shared, sealed [][]byte
+	var shared, encrypted [][]byte
 	for range 3 {
-		s := sealer(t, a, newGroup())
+		s := encrypter(t, a, newGroup())
 		b, err := a.Export(s.Key())
 		if err != nil {
 			t.Fatal(err)
 		}
-		shared, sealed = append(shared, b), append(sealed, s.Seal(nil, []byte("text"), nil))
+		shared, encrypted = append(shared, b), append(encrypted, s.Encrypt(nil, []byte("text"), nil))
 	}
 	rec, done := durabletest.New(t, seed), 0
 	rec.See = func() any { return done }
@@ -141,7 +141,7 @@ func TestShareCrash(t *testing.T) {
 	}
 	for _, c := range rec.Stop() {
 		r := openRing(t, c.FS, w)
-		for n, text := range sealed[:c.Seen.(int)] {
+		for n, text := range encrypted[:c.Seen.(int)] {
 			if got, err := r.Open(text, nil); err != nil || !bytes.Equal(got, []byte("text")) {
 				t.Fatalf("crash at %d, text %d: %q, %v", c.Op, n, got, err)
 			}
@@ -153,7 +153,7 @@ func TestShareCrash(t *testing.T) {
 func FuzzImport(f *testing.F) {
 	w := keyFile(f, 1)
 	a := openRing(f, vfs.NewMem(), w)
-	s, err := a.Sealer(f.Context(), newGroup())
+	s, err := a.Encrypter(f.Context(), newGroup())
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -30,8 +30,8 @@ func TestSpecification(t *testing.T) {
 		}
 	}
 	want := map[string]int64{
-		"KeyBytes": KeyBytes, "sealVersion": sealVersion, "nonceBytes": nonceBytes, "tagBytes": tagBytes,
-		"sealedFixed": sealedFixed, "Overhead": Overhead, "ringVersion": ringVersion, "ringFixed": ringFixed,
+		"KeyBytes": KeyBytes, "encryptedVersion": encryptedVersion, "nonceBytes": nonceBytes, "tagBytes": tagBytes,
+		"encryptedFixed": encryptedFixed, "Overhead": Overhead, "ringVersion": ringVersion, "ringFixed": ringFixed,
 		"entryFixed": entryFixed, "wrappedBytesMax": wrappedBytesMax, "entriesMax": entriesMax, "ringBytesMax": ringBytesMax,
 	}
 	if !maps.Equal(got, want) {

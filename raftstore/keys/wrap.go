@@ -74,7 +74,7 @@ func wrapBinding(group ident.GroupID, id ID) []byte {
 
 // Wrap implements Wrapper.
 func (f *File) Wrap(_ context.Context, group ident.GroupID, id ID, key []byte) ([]byte, error) {
-	return f.secret.seal(nil, key, wrapBinding(group, id)), nil
+	return f.secret.encrypt(nil, key, wrapBinding(group, id)), nil
 }
 
 // Unwrap implements Wrapper.

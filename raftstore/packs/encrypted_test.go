@@ -73,7 +73,7 @@ func TestEncryptedWithoutKey(t *testing.T) {
 	for _, p := range packs {
 		put(t, s, p)
 	}
-	sealer, err := ring.Sealer(t.Context(), group)
+	encrypter, err := ring.Encrypter(t.Context(), group)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestEncryptedWithoutKey(t *testing.T) {
 		for _, p := range packs {
 			_, err := s.Get(p.ID)
 			if !errors.Is(err, keys.ErrKey) || errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), group.String()) ||
-				!strings.Contains(err.Error(), sealer.Key().String()) {
+				!strings.Contains(err.Error(), encrypter.Key().String()) {
 				t.Errorf("%s: %v", name, err)
 			}
 			if !s.Has(p.ID) {

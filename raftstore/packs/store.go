@@ -218,11 +218,11 @@ func (s *Store) Put(group ident.GroupID, id pack.ID, b []byte) error {
 	if err := s.room(int64(len(b))); err != nil {
 		return fmt.Errorf("put pack %s: %w", id, err)
 	}
-	sealer, err := s.opt.Keys.Sealer(context.Background(), group)
+	encrypter, err := s.opt.Keys.Encrypter(context.Background(), group)
 	if err != nil {
 		return fmt.Errorf("put pack %s: %w", id, err)
 	}
-	e, err := s.write(id, b, sealer)
+	e, err := s.write(id, b, encrypter)
 	if errors.Is(err, pack.ErrCorrupt) {
 		return fmt.Errorf("put pack: %w", err) // nothing but a temporary file was touched
 	}
@@ -301,11 +301,11 @@ func (s *Store) makeFolder(dir string) error {
 }
 
 // write stores a small pack in the landing log and a large one in a file of its own.
-func (s *Store) write(id pack.ID, b []byte, sealer *keys.Sealer) (entry, error) {
-	e := entry{encrypted: sealer != nil}
+func (s *Store) write(id pack.ID, b []byte, encrypter *keys.Encrypter) (entry, error) {
+	e := entry{encrypted: encrypter != nil}
 	lands := len(b) <= landedBytesMax
 	if e.encrypted {
-		b = sealer.Seal(make([]byte, 0, len(b)+keys.Overhead), b, encryptedWith(id))
+		b = encrypter.Encrypt(make([]byte, 0, len(b)+keys.Overhead), b, encryptedWith(id))
 	}
 	e.size = uint32(len(b))
 	var err error

@@ -26,18 +26,18 @@ const (
 // boundTo is what is bound to an encrypted part: it can be opened under its name and no other.
 func boundTo(name string) []byte { return []byte("past " + name) }
 
-// encodePart returns the part that has the name. sealer may be nil.
-func encodePart(name string, piece []byte, last bool, sealer *keys.Sealer) []byte {
+// encodePart returns the part that has the name. encrypter may be nil.
+func encodePart(name string, piece []byte, last bool, encrypter *keys.Encrypter) []byte {
 	b := append(make([]byte, 0, partHeadBytes+keys.Overhead+len(piece)), partMagic...)
 	b = append(b, partVersion, 0, 0, 0, 0, 0, 0, 0)
 	if last {
 		b[9] |= flagLast
 	}
-	if sealer == nil {
+	if encrypter == nil {
 		b = append(b, piece...)
 	} else {
 		b[9] |= flagEncrypted
-		b = sealer.Seal(b, piece, boundTo(name))
+		b = encrypter.Encrypt(b, piece, boundTo(name))
 	}
 	binary.LittleEndian.PutUint32(b[12:], partSum(b))
 	return b

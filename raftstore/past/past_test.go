@@ -29,7 +29,7 @@ func newBucket(t *testing.T, mem *buckettest.Memory) *bucket.Bucket {
 
 func tell(t *testing.T, b past.Bucket, g ident.GroupID, ring *keys.Ring, about string, points []byte) error {
 	t.Helper()
-	s, err := ring.Sealer(t.Context(), g)
+	s, err := ring.Encrypter(t.Context(), g)
 	if err != nil {
 		t.Fatal(err)
 	}

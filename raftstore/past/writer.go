@@ -30,21 +30,22 @@ const (
 
 // Writer writes the past of a group. What it was before stays until Finish. Not safe for concurrent use.
 type Writer struct {
-	ctx    context.Context
-	bucket Bucket
-	group  ident.GroupID
-	by     ident.UUID
-	sealer *keys.Sealer
-	points *stream
+	ctx       context.Context
+	bucket    Bucket
+	group     ident.GroupID
+	by        ident.UUID
+	encrypter *keys.Encrypter
+	points    *stream
 
 	prefix string   // of the names of its parts; "": none was stored yet
 	parts  []string // stored, or begun to be
 	older  []string // parts of pasts before
 }
 
-// NewWriter begins a past of the group, written by the node with the folder by. sealer may be nil. Nothing is stored before there are megabytes, or Finish.
-func NewWriter(ctx context.Context, b Bucket, g ident.GroupID, by ident.UUID, sealer *keys.Sealer) (*Writer, error) {
-	w := &Writer{ctx: ctx, bucket: b, group: g, by: by, sealer: sealer}
+// NewWriter begins a past of the group, written by the node with the folder by. encrypter may be nil. Nothing is stored before there are
+// megabytes, or Finish.
+func NewWriter(ctx context.Context, b Bucket, g ident.GroupID, by ident.UUID, encrypter *keys.Encrypter) (*Writer, error) {
+	w := &Writer{ctx: ctx, bucket: b, group: g, by: by, encrypter: encrypter}
 	var err error
 	w.points, err = w.stream(pointsStream)
 	return w, err
@@ -147,7 +148,7 @@ func (s *stream) put(piece []byte, last bool) error {
 	name := w.prefix + s.kind + strconv.Itoa(s.parts)
 	s.parts++
 	w.parts = append(w.parts, name)
-	return w.bucket.PutPast(w.ctx, name, encodePart(name, piece, last, w.sealer))
+	return w.bucket.PutPast(w.ctx, name, encodePart(name, piece, last, w.encrypter))
 }
 
 func (s *stream) finish() error {

@@ -36,14 +36,14 @@ type assembly struct {
 	order   []*newVolume // by number
 	bytes   int64        // of changed blocks in memory
 
-	book    *bucketBook // what the bucket has already; nil: nothing is known of it
-	lane    lane
-	changes int64 // bytes of chunks so far
-	crew    *crew // nil in the small lane
-	hurry   bool  // frames are compressed loosely
-	sealer  *keys.Sealer
-	parcels []*parcel // not stored yet; the last one is being filled
-	batches []storepack.Batch
+	book      *bucketBook // what the bucket has already; nil: nothing is known of it
+	lane      lane
+	changes   int64 // bytes of chunks so far
+	crew      *crew // nil in the small lane
+	hurry     bool  // frames are compressed loosely
+	encrypter *keys.Encrypter
+	parcels   []*parcel // not stored yet; the last one is being filled
+	batches   []storepack.Batch
 }
 
 // newVolume is one volume of the point.
@@ -73,7 +73,7 @@ func (in *ingester) newAssembly(l lane, e Entry, p ident.Point, base, newest *st
 		a.crew = in.crew
 	}
 	var err error
-	if a.sealer, err = in.s.opt.Keys.Sealer(in.s.ctx, p.Group); err != nil {
+	if a.encrypter, err = in.s.opt.Keys.Encrypter(in.s.ctx, p.Group); err != nil {
 		return nil, err
 	}
 	if a.intake, err = in.s.index.Begin(p.Group, e.Number); err != nil {

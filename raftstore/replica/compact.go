@@ -147,7 +147,7 @@ func (c *compactor) empty(ctx context.Context, o *owners, no uint32) error {
 func (c *compactor) emptyGroup(g *group, numbers map[uint32][]uint32, frames []frameAt) error {
 	g.work.Lock()
 	defer g.work.Unlock()
-	sealer, err := c.s.opt.Keys.Sealer(c.s.ctx, g.id)
+	encrypter, err := c.s.opt.Keys.Encrypter(c.s.ctx, g.id)
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (c *compactor) emptyGroup(g *group, numbers map[uint32][]uint32, frames []f
 		return err
 	}
 	e := &emptying{s: c.s, group: g.id, m: m, numbers: numbers}
-	e.builder.Sealer, e.builder.Frees, e.builder.Bulk = sealer, true, true
+	e.builder.Encrypter, e.builder.Frees, e.builder.Bulk = encrypter, true, true
 	for i := range frames {
 		if err = e.frame(&frames[i]); err != nil {
 			break

@@ -117,13 +117,13 @@ func TestEncryptedWithoutKey(t *testing.T) {
 		x.Advance(p.entry)
 		x.wait(p, false)
 	}
-	sealer, err := n.opt.Keys.Sealer(t.Context(), src.group)
+	encrypter, err := n.opt.Keys.Encrypter(t.Context(), src.group)
 	if err != nil {
 		t.Fatal(err)
 	}
 	named := func(err error) bool {
 		return errors.Is(err, keys.ErrKey) && !errors.Is(err, storepack.ErrDamaged) && !errors.Is(err, target.ErrIO) &&
-			strings.Contains(err.Error(), src.group.String()) && strings.Contains(err.Error(), sealer.Key().String())
+			strings.Contains(err.Error(), src.group.String()) && strings.Contains(err.Error(), encrypter.Key().String())
 	}
 	ring := n.opt.Keys
 	for _, other := range []*keys.Ring{nil, keystest.Ring(t, mem, "node/other")} {

@@ -186,16 +186,16 @@ func later(a, b time.Time) time.Time {
 // write returns how the group was described.
 func (t *historian) write(ctx context.Context, g *group, upTo uint64) (about []byte, err error) {
 	h := t.h
-	sealer, err := h.s.opt.Keys.Sealer(ctx, g.id)
+	encrypter, err := h.s.opt.Keys.Encrypter(ctx, g.id)
 	if err != nil {
 		return nil, err
 	}
-	if sealer != nil {
-		if err := h.publish(ctx, sealer.Key()); err != nil {
+	if encrypter != nil {
+		if err := h.publish(ctx, encrypter.Key()); err != nil {
 			return nil, err
 		}
 	}
-	w, err := past.NewWriter(ctx, h.via, g.id, h.via.Self(), sealer)
+	w, err := past.NewWriter(ctx, h.via, g.id, h.via.Self(), encrypter)
 	if err != nil {
 		return nil, err
 	}

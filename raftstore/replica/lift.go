@@ -199,7 +199,7 @@ func (l *lifter) gather(g *group, frames []frameAt, bad *error) (*made, int, err
 	if err != nil {
 		return nil, 0, err
 	}
-	sealer, err := l.h.s.opt.Keys.Sealer(l.h.s.ctx, g.id)
+	encrypter, err := l.h.s.opt.Keys.Encrypter(l.h.s.ctx, g.id)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -215,7 +215,7 @@ func (l *lifter) gather(g *group, frames []frameAt, bad *error) (*made, int, err
 	if _, err := rand.Read(b.catalogue.Nonce[:]); err != nil {
 		return nil, 0, errors.Join(err, m.Close())
 	}
-	b.builder.Sealer, b.builder.Bound = sealer, &b.catalogue.Nonce
+	b.builder.Encrypter, b.builder.Bound = encrypter, &b.catalogue.Nonce
 	n := 0
 	for n < len(frames) && !b.builder.Full() && err == nil {
 		err = b.frame(&frames[n])
@@ -225,8 +225,8 @@ func (l *lifter) gather(g *group, frames []frameAt, bad *error) (*made, int, err
 		return nil, n, err
 	}
 	out := &made{catalogue: &b.catalogue}
-	if sealer != nil {
-		out.key, out.encrypted = sealer.Key(), true
+	if encrypter != nil {
+		out.key, out.encrypted = encrypter.Key(), true
 	}
 	if out.content, out.Catalogue, err = b.builder.Object(&b.catalogue); err != nil {
 		return nil, 0, err

@@ -164,11 +164,11 @@ func isDamage(err error) bool {
 
 // storeFixes stores the blocks and has every point read them there.
 func (k *scrub) storeFixes(m *index.Mover, g ident.GroupID, numbers []uint32, slot uint64, fixes map[index.Loc]fix) error {
-	sealer, err := k.s.opt.Keys.Sealer(k.ctx, g)
+	encrypter, err := k.s.opt.Keys.Encrypter(k.ctx, g)
 	if err != nil {
 		return err
 	}
-	build := storepack.Builder{Sealer: sealer, Frees: true}
+	build := storepack.Builder{Encrypter: encrypter, Frees: true}
 	position := map[index.Loc]storepack.Position{}
 	for _, f := range fixes {
 		build.Start(f.volume, f.number)

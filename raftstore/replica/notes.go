@@ -68,7 +68,7 @@ func (n *notes) frame(_ storepack.Ref, typ uint8, payload []byte) error {
 
 // zero notes that blocks of a slot became zero. Such a frame has no content, and is not encrypted.
 func (n *notes) zero(volume uint32, point, slot uint64, mask uint16) {
-	n.b.Sealer = nil
+	n.b.Encrypter = nil
 	if n.volume != volume || n.point != point || slot <= n.slot {
 		n.b.Start(volume, point)
 	}
@@ -93,7 +93,7 @@ func (n *notes) record(payload []byte) error {
 	}
 	n.b.Start(0, 0) // ends the frame that is being built, which is not encrypted
 	n.volume = 0
-	if n.b.Sealer, err = n.s.opt.Keys.Sealer(n.s.ctx, p.Group); err != nil {
+	if n.b.Encrypter, err = n.s.opt.Keys.Encrypter(n.s.ctx, p.Group); err != nil {
 		return err
 	}
 	n.b.Record(index.EncodePoint(q))

@@ -102,7 +102,7 @@ func (a *assembly) writeSlot(v *newVolume, slot uint64, order []uint64) error {
 func (a *assembly) add(w *pendingSlot, changed []storepack.Block) error {
 	if n := len(a.parcels); n == 0 || a.parcels[n-1].full() {
 		p := parcels.Get().(*parcel)
-		p.builder.Sealer, p.builder.Bulk, p.builder.Hurry = a.sealer, a.lane == large, a.hurry
+		p.builder.Encrypter, p.builder.Bulk, p.builder.Hurry = a.encrypter, a.lane == large, a.hurry
 		a.parcels = append(a.parcels, p)
 	}
 	p := a.parcels[len(a.parcels)-1]
@@ -203,7 +203,7 @@ func (a *assembly) commit(t *turn) (*stored, error) {
 		v := a.volumes[a.e.Commit.Volumes[i].Volume]
 		p.Volumes = append(p.Volumes, index.Volume{ID: v.id, Number: v.number, Size: v.size})
 	}
-	record := storepack.Builder{Sealer: a.sealer}
+	record := storepack.Builder{Encrypter: a.encrypter}
 	record.Record(index.EncodePoint(p))
 	_, batch, err := a.s.store.Append(&record)
 	if err == nil {

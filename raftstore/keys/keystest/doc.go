@@ -1,2 +1,2 @@
-// Package keystest makes key rings for tests of what seals with them, and looks for what should be sealed.
+// Package keystest makes key rings for tests of what encrypts with them, and looks for what should be encrypted.
 package keystest

@@ -23,7 +23,7 @@ func File(tb testing.TB, digit string) string {
 	return path
 }
 
-// Ring opens the ring in dir, which seals and is wrapped by a key file.
+// Ring opens the ring in dir, which encrypts and is wrapped by a key file.
 func Ring(tb testing.TB, fsys vfs.FS, dir string) *keys.Ring {
 	tb.Helper()
 	w, err := keys.OpenFile(File(tb, "5"))

@@ -39,9 +39,9 @@ func boundWith(typ uint8, nonce Nonce, at uint32) []byte {
 }
 
 // encryptBound appends a frame of an object to b, of which from is where the object begins; below 0: as much before it.
-func encryptBound(s *keys.Sealer, b []byte, from int, typ uint8, nonce Nonce, payload, scratch []byte) []byte {
+func encryptBound(s *keys.Encrypter, b []byte, from int, typ uint8, nonce Nonce, payload, scratch []byte) []byte {
 	at := uint32(len(b) - from)
-	encrypted := s.Seal(append(scratch[:0], typ), payload, boundWith(typ, nonce, at))
+	encrypted := s.Encrypt(append(scratch[:0], typ), payload, boundWith(typ, nonce, at))
 	return pack.AppendFrame(b, TypeBound, encrypted)
 }
 

@@ -19,11 +19,11 @@ import (
 // encryptedObject builds the same object as object, encrypted, and opens a store that reads it.
 func encryptedObject(t *testing.T, ring *keys.Ring, nonce Nonce) ([]byte, uint32, *Catalogue) {
 	t.Helper()
-	s, err := ring.Sealer(t.Context(), ident.GroupID{UUID: ident.UUID{1}})
+	s, err := ring.Encrypter(t.Context(), ident.GroupID{UUID: ident.UUID{1}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return objectOf(t, &Builder{Sealer: s, Bound: &nonce}, nonce, rand.New(rand.NewPCG(1, 2)))
+	return objectOf(t, &Builder{Encrypter: s, Bound: &nonce}, nonce, rand.New(rand.NewPCG(1, 2)))
 }
 
 // TestEncryptedObject reads an encrypted object by its catalogue. None of its content is in it, each byte that changes is noticed, and a
@@ -61,7 +61,7 @@ func TestEncryptedObject(t *testing.T) {
 				t.Fatalf("frame at %d is in the object in the clear", f.At)
 			}
 		}
-		if _, err := s.ReadAnew(Ref{Pack: 2 | Shared, At: f.At, Len: f.Len}); !errors.Is(err, ErrDamaged) || !errors.Is(err, keys.ErrSealed) {
+		if _, err := s.ReadAnew(Ref{Pack: 2 | Shared, At: f.At, Len: f.Len}); !errors.Is(err, ErrDamaged) || !errors.Is(err, keys.ErrDamaged) {
 			t.Errorf("a frame of another object: %v", err)
 		}
 	}
@@ -87,7 +87,7 @@ func swapped(t *testing.T, s *Store, remote *memoryRemote, content, other []byte
 		moved := bytes.Clone(content)
 		copy(moved[f.At:], content[g.At:g.At+g.Len])
 		remote.content = moved
-		if _, err := s.ReadAnew(Ref{Pack: 1 | Shared, At: f.At, Len: g.Len}); !errors.Is(err, ErrDamaged) || !errors.Is(err, keys.ErrSealed) {
+		if _, err := s.ReadAnew(Ref{Pack: 1 | Shared, At: f.At, Len: g.Len}); !errors.Is(err, ErrDamaged) || !errors.Is(err, keys.ErrDamaged) {
 			t.Errorf("the frame at %d read at %d: %v", g.At, f.At, err)
 		}
 	}
@@ -104,12 +104,12 @@ func swapped(t *testing.T, s *Store, remote *memoryRemote, content, other []byte
 // FuzzBound feeds the reader of objects frames of any bytes: it never takes one for content.
 func FuzzBound(f *testing.F) {
 	ring := keystest.Ring(f, vfs.NewMem(), "keys")
-	s, err := ring.Sealer(f.Context(), ident.GroupID{UUID: ident.UUID{1}})
+	s, err := ring.Encrypter(f.Context(), ident.GroupID{UUID: ident.UUID{1}})
 	if err != nil {
 		f.Fatal(err)
 	}
 	nonce := Nonce{9}
-	content, _, c := objectOf(f, &Builder{Sealer: s, Bound: &nonce}, nonce, rand.New(rand.NewPCG(1, 2)))
+	content, _, c := objectOf(f, &Builder{Encrypter: s, Bound: &nonce}, nonce, rand.New(rand.NewPCG(1, 2)))
 	own := map[string]bool{}
 	for _, p := range c.Frames {
 		fr, err := pack.ParseFrame(content[p.At:p.At+p.Len], p.At)

@@ -32,8 +32,8 @@ type Position struct {
 // Builder encodes the changed blocks of one volume at one point as frames, for Store.Append. The blocks of a slot stay
 // together, and as many neighbouring slots share a frame as fit. Not safe for concurrent use.
 type Builder struct {
-	// Sealer encrypts the frames that are completed while it is set; nil leaves them in the clear.
-	Sealer *keys.Sealer
+	// Encrypter encrypts the frames that are completed while it is set; nil leaves them in the clear.
+	Encrypter *keys.Encrypter
 	// Bound is the nonce of the object that the frames are for, to which those that are encrypted are bound; nil for packs of a node.
 	Bound *Nonce
 	// Frees says that the frames take the place of others, so that a pack can be deleted.
@@ -134,13 +134,13 @@ func (b *Builder) cut() {
 
 func (b *Builder) append(typ uint8, payload []byte) {
 	at := len(b.out)
-	if b.Sealer != nil && b.Bound != nil {
-		b.out = encryptBound(b.Sealer, b.out, -pack.HeaderBytes, typ, *b.Bound, payload, b.encrypted)
+	if b.Encrypter != nil && b.Bound != nil {
+		b.out = encryptBound(b.Encrypter, b.out, -pack.HeaderBytes, typ, *b.Bound, payload, b.encrypted)
 		b.refs = append(b.refs, Ref{At: uint32(at), Len: uint32(len(b.out) - at)})
 		return
 	}
-	if b.Sealer != nil {
-		b.encrypted = b.Sealer.Seal(append(b.encrypted[:0], typ), payload, encryptedWith(typ))
+	if b.Encrypter != nil {
+		b.encrypted = b.Encrypter.Encrypt(append(b.encrypted[:0], typ), payload, encryptedWith(typ))
 		typ, payload = TypeEncrypted, b.encrypted
 	}
 	b.out = pack.AppendFrame(b.out, typ, payload)

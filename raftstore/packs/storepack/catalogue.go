@@ -60,7 +60,7 @@ func (b *Builder) Full() bool {
 }
 
 // Object returns what was added as an object, with the offset of its catalogue, and forgets it. The volumes that Start
-// named are positions in c.Volumes; c.Frames is filled in. With a Sealer the catalogue is encrypted as the frames are; Bound must have
+// named are positions in c.Volumes; c.Frames is filled in. With an Encrypter the catalogue is encrypted as the frames are; Bound must have
 // been c.Nonce since the first frame then.
 func (b *Builder) Object(c *Catalogue) (content []byte, catalogue uint32, err error) {
 	b.cut()
@@ -75,8 +75,8 @@ func (b *Builder) Object(c *Catalogue) (content []byte, catalogue uint32, err er
 	if len(content)+pack.FrameHeadBytes+encryptedHead+keys.Overhead+len(payload) > pack.MaxBytes {
 		return nil, 0, fmt.Errorf("object of %d bytes with a catalogue of %d: %w", len(content), len(payload), pack.ErrFull)
 	}
-	if b.Sealer != nil {
-		return encryptBound(b.Sealer, content, 0, TypeCatalogue, Nonce{}, payload, nil), catalogue, nil
+	if b.Encrypter != nil {
+		return encryptBound(b.Encrypter, content, 0, TypeCatalogue, Nonce{}, payload, nil), catalogue, nil
 	}
 	return pack.AppendFrame(content, TypeCatalogue, payload), catalogue, nil
 }

@@ -16,19 +16,19 @@ import (
 
 // Sizes of the format, docs/format-keys.md, section 1.
 const (
-	KeyBytes    = 32
-	sealVersion = 1
-	nonceBytes  = 24
-	tagBytes    = 16
-	sealedFixed = 1 + 16 + 8 // version, group, key
-	// Overhead is what sealing adds to a text, in bytes.
-	Overhead = sealedFixed + nonceBytes + tagBytes
+	KeyBytes         = 32
+	encryptedVersion = 1
+	nonceBytes       = 24
+	tagBytes         = 16
+	encryptedFixed   = 1 + 16 + 8 // version, group, key
+	// Overhead is what encryption adds to a text, in bytes.
+	Overhead = encryptedFixed + nonceBytes + tagBytes
 )
 
-// What can be wrong with something sealed. Only ErrSealed is damage.
+// What can be wrong with something encrypted. Only ErrDamaged is damage.
 var (
 	ErrKey     = errors.New("data key can not be had")
-	ErrSealed  = errors.New("sealed bytes are damaged")
+	ErrDamaged = errors.New("sealed bytes are damaged")
 	ErrVersion = errors.New("keys are of an unsupported version")
 )
 
@@ -91,16 +91,16 @@ func (s *secret) aead(nonce []byte) (cipher.AEAD, error) {
 	return cipher.NewGCM(block)
 }
 
-// seal appends nonce, ciphertext and tag to dst.
-func (s *secret) seal(dst, plain, with []byte) []byte {
+// encrypt appends nonce, ciphertext and tag to dst.
+func (s *secret) encrypt(dst, plain, with []byte) []byte {
 	at := len(dst)
 	dst = slices.Grow(dst, nonceBytes+len(plain)+tagBytes)[:at+nonceBytes]
 	nonce := dst[at:]
 	_, _ = rand.Read(nonce) // never fails
-	return s.sealWith(dst, nonce, plain, with)
+	return s.encryptWith(dst, nonce, plain, with)
 }
 
-func (s *secret) sealWith(dst, nonce, plain, with []byte) []byte {
+func (s *secret) encryptWith(dst, nonce, plain, with []byte) []byte {
 	a, err := s.aead(nonce)
 	if err != nil {
 		panic(fmt.Sprintf("keys: AES refuses a key of 32 bytes: %v", err)) // the length is constant
@@ -108,18 +108,18 @@ func (s *secret) sealWith(dst, nonce, plain, with []byte) []byte {
 	return a.Seal(dst, nonce[12:], plain, with)
 }
 
-// open returns what seal got. The result does not alias sealed.
-func (s *secret) open(sealed, with []byte) ([]byte, error) {
-	if len(sealed) < nonceBytes+tagBytes {
-		return nil, fmt.Errorf("%w: %d bytes, at least %d", ErrSealed, len(sealed), nonceBytes+tagBytes)
+// open returns what encrypt got. The result does not alias encrypted.
+func (s *secret) open(encrypted, with []byte) ([]byte, error) {
+	if len(encrypted) < nonceBytes+tagBytes {
+		return nil, fmt.Errorf("%w: %d bytes, at least %d", ErrDamaged, len(encrypted), nonceBytes+tagBytes)
 	}
-	a, err := s.aead(sealed)
+	a, err := s.aead(encrypted)
 	if err != nil {
 		return nil, err
 	}
-	plain, err := a.Open(nil, sealed[12:nonceBytes], sealed[nonceBytes:], with)
+	plain, err := a.Open(nil, encrypted[12:nonceBytes], encrypted[nonceBytes:], with)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrSealed, err)
+		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	return plain, nil
 }
@@ -132,24 +132,24 @@ func checkOf(key []byte) (c [8]byte) {
 	return c
 }
 
-// Sealer seals what belongs to one group, with one of its data keys. Safe for concurrent use.
-type Sealer struct {
+// Encrypter encrypts what belongs to one group, with one of its data keys. Safe for concurrent use.
+type Encrypter struct {
 	group  ident.GroupID
 	id     ID
 	secret *secret
 }
 
 // Key returns the data key's name.
-func (s *Sealer) Key() ID { return s.id }
+func (s *Encrypter) Key() ID { return s.id }
 
-// Seal appends plain, sealed, to dst. with is bound to it: Open needs the same. Neither is kept; dst must not overlap
+// Encrypt appends plain, encrypted, to dst. with is bound to it: Open needs the same. Neither is kept; dst must not overlap
 // plain.
-func (s *Sealer) Seal(dst, plain, with []byte) []byte {
+func (s *Encrypter) Encrypt(dst, plain, with []byte) []byte {
 	at := len(dst)
-	dst = append(dst, sealVersion)
+	dst = append(dst, encryptedVersion)
 	dst = append(dst, s.group.UUID[:]...)
 	dst = append(dst, s.id[:]...)
-	return s.secret.seal(dst, plain, bind(dst[at:at+sealedFixed], with))
+	return s.secret.encrypt(dst, plain, bind(dst[at:at+encryptedFixed], with))
 }
 
 // bind is what is authenticated beside the text: the head and what the caller gives.
@@ -157,13 +157,13 @@ func bind(head, with []byte) []byte {
 	return append(append(make([]byte, 0, len(head)+len(with)), head...), with...)
 }
 
-// Owner returns the group and the data key of something sealed, of which b is at least the beginning.
+// Owner returns the group and the data key of something encrypted, of which b is at least the beginning.
 func Owner(b []byte) (ident.GroupID, ID, error) {
 	if len(b) < Overhead {
-		return ident.GroupID{}, ID{}, fmt.Errorf("%w: %d bytes, at least %d", ErrSealed, len(b), Overhead)
+		return ident.GroupID{}, ID{}, fmt.Errorf("%w: %d bytes, at least %d", ErrDamaged, len(b), Overhead)
 	}
-	if b[0] != sealVersion {
-		return ident.GroupID{}, ID{}, fmt.Errorf("%w: sealed bytes of version %d, this build reads %d", ErrVersion, b[0], sealVersion)
+	if b[0] != encryptedVersion {
+		return ident.GroupID{}, ID{}, fmt.Errorf("%w: sealed bytes of version %d, this build reads %d", ErrVersion, b[0], encryptedVersion)
 	}
-	return ident.GroupID{UUID: ident.UUID(b[1:17])}, ID(b[17:sealedFixed]), nil
+	return ident.GroupID{UUID: ident.UUID(b[1:17])}, ID(b[17:encryptedFixed]), nil
 }
