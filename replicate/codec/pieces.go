@@ -89,10 +89,20 @@ func cut(changes []VolumeChange, size int64) ([]piece, error) {
 // fileStart is where the file that was written at off seems to begin, after a block that ends in zeroes; off if that is not within reach
 // bytes. A deflate stream that is cut in two would travel as it is.
 func fileStart(c *VolumeChange, off, reach int64) int64 {
-	var tail [4]byte
-	for at := off; at >= off-reach; at -= blockSize {
-		if len(c.Within(at-blockSize, at)) == 0 || readView(c.New, tail[:], c.Volume, at-int64(len(tail))) != nil || tail == [4]byte{} {
-			return at // who encodes what can not be read tells of it
+	room := make([]byte, lookBytes) // block by block and backwards, a log that is not cached would take a seek for each
+	var before []byte               // what ends at at
+	for at := off; at >= off-reach; at, before = at-blockSize, before[:len(before)-blockSize] {
+		if len(c.Within(at-blockSize, at)) == 0 {
+			return at
+		}
+		if len(before) == 0 {
+			before = room[:min(lookBytes, at)]
+			if readView(c.New, before, c.Volume, at-int64(len(before))) != nil {
+				return at // who encodes what can not be read tells of it
+			}
+		}
+		if [4]byte(before[len(before)-4:]) == [4]byte{} {
+			return at
 		}
 	}
 	return off

@@ -58,6 +58,29 @@ func TestFileIsNotCut(t *testing.T) {
 	}
 }
 
+// seekCounter counts the reads of a View.
+type seekCounter struct {
+	View
+	reads int
+}
+
+func (r *seekCounter) ReadAt(p []byte, off int64) error {
+	r.reads++
+	return r.View.ReadAt(p, off)
+}
+
+// TestCuttingReadsInLongSteps: no worker has begun while an epoch is cut, and each read may be a seek.
+func TestCuttingReadsInLongSteps(t *testing.T) {
+	const size, fileEnd = 800 * blockSize, 703 * blockSize
+	b := bytes.Repeat([]byte{1}, 2*size)
+	clear(b[fileEnd-4 : fileEnd])
+	view := &seekCounter{View: memView(b)}
+	pieces, err := cut([]VolumeChange{{Size: 2 * size, Extents: []Extent{{Len: 2 * size}}, New: view}}, size)
+	if err != nil || len(pieces) != 2 || pieces[1].from.off != fileEnd || view.reads > (size-fileEnd)/lookBytes+1 {
+		t.Errorf("%+v by %d reads, %v", pieces, view.reads, err)
+	}
+}
+
 // slowCrew gives a processor after a second, and counts what is not given back.
 type slowCrew struct {
 	Goroutines
