@@ -20,10 +20,6 @@ const (
 	newMapSuffix = ".new"
 )
 
-// errReplaced says that the old map has lost its name, and that of the new one may not be durable: a record that is
-// appended to either could be gone after power loss.
-var errReplaced = durable.ErrUnsynced
-
 // mapFile is the open map of an overlay. Safe for concurrent use.
 type mapFile struct {
 	fs   vfs.FS

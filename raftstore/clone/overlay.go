@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
 )
@@ -214,7 +215,9 @@ func (o *overlay) rewrite() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if err := o.maps.rewrite(o.present); err != nil {
-		if vfs.IsNoSpace(err) && !errors.Is(err, errReplaced) {
+		// With ErrUnsynced the old map has lost its name, and that of the new one may not be durable: a record that is
+		// appended to either could be gone after power loss.
+		if vfs.IsNoSpace(err) && !errors.Is(err, durable.ErrUnsynced) {
 			return nil // the long one is as good; the next flush tries again
 		}
 		return o.fail(err)

@@ -170,14 +170,11 @@ func wrapping(ctx context.Context, w Wrapper, e entry, key []byte) (entry, error
 	return e, err
 }
 
-// errOther says that the wrapper gave back another key.
-var errOther = errors.New("what it gives is not the key that was wrapped")
-
 // unwrapping returns the data key of e.
 func unwrapping(ctx context.Context, w Wrapper, e entry) ([]byte, error) {
 	key, err := w.Unwrap(ctx, e.group, e.id, e.wrapped)
 	if err == nil && (len(key) != KeyBytes || checkOf(key) != e.check) {
-		err = errOther
+		err = errors.New("what it gives is not the key that was wrapped")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: group %s, key %s: unwrap by %s: %w", ErrKey, e.group, e.id, w, err)

@@ -52,10 +52,7 @@ func (m *Members) Ideal(group ident.GroupID) []string {
 // Replicas is how many replicas a group has when there are enough nodes.
 func (m *Members) Replicas() uint32 { return m.replicas }
 
-var (
-	errReassigned    = fmt.Errorf("placement has changed: %w", rpc.ErrInUse)
-	errBadAssignment = fmt.Errorf("no such placement: %w", rpc.ErrBadRequest)
-)
+var errBadAssignment = fmt.Errorf("no such placement: %w", rpc.ErrBadRequest)
 
 func refuse(err error, format string, args ...any) Result {
 	return Result{Err: fmt.Errorf("%w: %s", err, fmt.Sprintf(format, args...))}

@@ -2,11 +2,13 @@ package meta
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/zeebo/xxh3"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // rank orders nodes by how much a group prefers them (rendezvous hashing, by name so that a node that comes back with
@@ -108,7 +110,7 @@ func (m *Assign) apply(s *State, _ uint64) Result {
 		return Result{Err: err}
 	}
 	if !slices.Equal(g.replicas, m.Before) {
-		return refuse(errReassigned, "group %s is on %v, not on %v", m.Group, g.replicas, m.Before)
+		return Result{Err: fmt.Errorf("placement has changed: %w: group %s is on %v, not on %v", rpc.ErrInUse, m.Group, g.replicas, m.Before)}
 	}
 	if !slices.ContainsFunc(m.After, func(n string) bool { return slices.Contains(m.Before, n) }) && g.tree.Len() > 0 {
 		return refuse(errBadAssignment, "group %s on %v: none of %v stays", m.Group, m.After, m.Before)

@@ -1,7 +1,6 @@
 package port
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -12,8 +11,6 @@ import (
 // meantPrefix begins the name of a protocol that nobody speaks. Who speaks Raft to a node offers it in the TLS handshake beside the real
 // one, with the UUID of the server that is meant. Builds that do not know it pass it over.
 const meantPrefix = "weir-raft-to/"
-
-var errOtherServer = errors.New("another server was meant")
 
 // meaning is what is offered in a handshake with a server; nothing where its ID has no UUID.
 func meaning(server raft.ServerID) []string {
@@ -26,7 +23,7 @@ func meaning(server raft.ServerID) []string {
 // addressee is the server that answers Raft at a port; none before Raft runs.
 type addressee struct{ id atomic.Pointer[raft.ServerID] }
 
-// meant returns errOtherServer when a handshake offers these protocols and means another server. A peer that does not say whom it means is
+// meant returns an error when a handshake offers these protocols and means another server. A peer that does not say whom it means is
 // let in.
 func (a *addressee) meant(protocols []string) error {
 	for _, p := range protocols {
@@ -35,7 +32,7 @@ func (a *addressee) meant(protocols []string) error {
 		}
 		id := a.id.Load()
 		if id == nil || meaning(*id)[0] != p {
-			return fmt.Errorf("%w: %s", errOtherServer, strings.TrimPrefix(p, meantPrefix))
+			return fmt.Errorf("another server was meant: %s", strings.TrimPrefix(p, meantPrefix))
 		}
 	}
 	return nil

@@ -28,8 +28,6 @@ type Identity struct {
 // Owner names the caller as pins do.
 func Owner(id Identity) string { return id.Role + "/" + id.Name }
 
-var errIdentity = errors.New("certificate has no weir://CLUSTER/ROLE/NAME")
-
 // IdentityOf reads whom a certificate names.
 func IdentityOf(cert *x509.Certificate) (Identity, error) {
 	for _, u := range cert.URIs {
@@ -39,7 +37,7 @@ func IdentityOf(cert *x509.Certificate) (Identity, error) {
 				Issuer: sha256.Sum256(cert.AuthorityKeyId)}, nil
 		}
 	}
-	return Identity{}, errIdentity
+	return Identity{}, errors.New("certificate has no weir://CLUSTER/ROLE/NAME")
 }
 
 func peerIdentity(state tls.ConnectionState) (Identity, error) {

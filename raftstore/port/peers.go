@@ -27,14 +27,12 @@ func NewPeers(conf *tls.Config) *Peers {
 	return &Peers{conf: conf.Clone(), conns: make(map[string]*grpc.ClientConn)}
 }
 
-var errClosed = errors.New("node is closed")
-
 // To returns the connection to the node at addr. It connects when first used.
 func (p *Peers) To(addr string) (*grpc.ClientConn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
-		return nil, errClosed
+		return nil, errors.New("node is closed")
 	}
 	if cc := p.conns[addr]; cc != nil {
 		return cc, nil

@@ -10,10 +10,6 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// errPlain says that a node without encryption must not put anything beside what others have encrypted.
-var errPlain = fmt.Errorf("%w: what is in the bucket is encrypted, and no encryption is configured here: give this node the "+
-	"encryption settings of the others (with new_packs: off if new packs are to be in the clear)", keys.ErrKey)
-
 // tendKeys takes all data keys of the bucket into this node's ring, once after Open, and puts those back, wrapped anew, that the
 // wrapping key of today can not unwrap. Nothing is put into the bucket before that has been done: what a node encrypts must be
 // readable to the others, and what others have encrypted to it.
@@ -27,8 +23,9 @@ func (h *shared) tendKeys(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("data keys of the bucket: %w", err)
 	}
-	if len(all) > 0 && h.s.opt.Keys == nil {
-		return errPlain
+	if len(all) > 0 && h.s.opt.Keys == nil { // it must not put anything beside what others have encrypted
+		return fmt.Errorf("%w: what is in the bucket is encrypted, and no encryption is configured here: give this node the "+
+			"encryption settings of the others (with new_packs: off if new packs are to be in the clear)", keys.ErrKey)
 	}
 	for _, id := range all {
 		if err := h.take(ctx, id); err != nil {

@@ -13,7 +13,6 @@ import (
 var (
 	ErrRevoked  = errors.New("was revoked")
 	ErrRemoved  = errors.New("was removed from the cluster")
-	ErrNoMember = errors.New("is no member of the cluster")
 	ErrUnlisted = errors.New("has a key that the cluster does not know, and a machine has left with the authority's key")
 )
 
@@ -40,7 +39,7 @@ func Admit(r meta.Roster, p Peer) (listed bool, err error) {
 	case outside && k.Standing == meta.Removed:
 		return refuse(ErrRemoved, since(k))
 	case outside:
-		return refuse(ErrNoMember, "")
+		return refuse(errors.New("is no member of the cluster"), "")
 	case !listed && r.Closed(p.Authority) && (r.Knows(k.Bearer) || !p.Known()): // else it was away ever since nodes note keys
 		return refuse(ErrUnlisted, "; enter by a token, or run weir cert issue on a cluster node")
 	}
