@@ -105,7 +105,7 @@ func (c *catalog) make(spec VolumeSpec) (*Volume, error) {
 	}
 	t := c.stacks.table.Load()
 	if len(t.volumes) >= checkpoint.VolumesMax {
-		return nil, fmt.Errorf("a group has at most %d volumes; another gateway, with a data folder of its own, takes more: %w", checkpoint.VolumesMax, ErrArgument)
+		return nil, fmt.Errorf("a group has at most %d volumes; make another group for more, with weir group create: %w", checkpoint.VolumesMax, ErrArgument)
 	}
 	info := checkpoint.Volume{Number: t.next, ID: cmp.Or(spec.ID, ident.NewVolumeID()), Name: spec.Name,
 		Size: spec.Size, BlockSize: spec.BlockSize}
