@@ -17,7 +17,8 @@
 //
 // The range is checked and the write tagged; then the log fixes the order (wal.Log.Reserve), the payload is copied to
 // the log's page cache (Write), readers find it (the active layer), and when every earlier record is written too it is
-// acknowledged (Complete). A flush is an fdatasync of the log that serves all who wait.
+// complete (Complete). Volume.answerable then waits for an fdatasync of the log, which serves all who wait, and for brake and throttle.
+// On a volume with cached writes (Volume.SetCached) only flushes and writes with FUA have to wait for that sync.
 //
 // # The parts of a group
 //

@@ -37,7 +37,7 @@ type Bucket struct {
 	Role         bool          // the keys are those of the machine's role
 	RoleEndpoint string        // as in bucket.Account
 	CacheBytes   int64         // of local disk, for what was read; default 1 GiB; below 0: none
-	LiftAfter    time.Duration // how long content stays on the nodes at least; default 1 min
+	LiftAfter    time.Duration // how long a store pack that is not full waits for the bucket; default 1 min
 	LocalMax     int64         // bytes of content that may wait on a node for the bucket; default 8 GiB
 
 	client      bucket.Client // tests replace it

@@ -1,13 +1,13 @@
 package target
 
-// Device is one block device as a door sees it.
+// Device is one block device as a frontend sees it.
 //
-// All offsets and lengths are in bytes. A door may call every method from any number of goroutines at once; the
+// All offsets and lengths are in bytes. A frontend may call every method from any number of goroutines at once; the
 // outcome of overlapping writes that are in flight together is that of one of their orders. A Device never keeps a
 // slice after the call has returned, and never changes the content of a slice given to it for writing.
 //
 // A range outside [0, Size()) is refused with ErrOutOfRange and has no effect. Ranges need not be aligned to
-// BlockSize; doors enforce the alignment that their protocol promises.
+// BlockSize; frontends enforce the alignment that their protocol promises.
 type Device interface {
 	// ReadAt fills p with the content at off. It fills all of p or returns an error; after an error the content of p
 	// is unspecified and must not be sent to a client.
@@ -41,7 +41,7 @@ type Device interface {
 	Extents(off, n int64) ([]Extent, error)
 }
 
-// BatchWriter is implemented by devices that store several writes at the cost of one. A door that has received more
+// BatchWriter is implemented by devices that store several writes at the cost of one. A frontend that has received more
 // than one write hands all of them over together.
 type BatchWriter interface {
 	// WriteBatch stores every op as WriteAt would, in the order of the slice, and sets each op's Err. An op that

@@ -35,4 +35,12 @@
 //   - It deletes a store pack without a live block, after the index was synced (delete.go).
 //
 // Wire packs and objects of the bucket are deleted on the cluster's word, by package raftstore.
+//
+// # Damage
+//
+//   - A read checks each frame by its checksum and each block by its leaf. What fails is a target.MediumError, never content (view.go).
+//   - A scrub reads all that is stored (scrub.go), and repairs what fails from another replica (scrubrepair.go).
+//   - Mend stores content that somebody offers, such as a gateway, for blocks that can not be read and have the right leaf (mend.go).
+//   - A point that can not be made from its wire packs is copied from another replica (copy.go).
+//   - A lost index is made anew from the store packs (rebuild.go).
 package replica

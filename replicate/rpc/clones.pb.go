@@ -301,8 +301,8 @@ type CloneVolume struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Size          int64                  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"` // bytes
 	Place         string                 `protobuf:"bytes,3,opt,name=place,proto3" json:"place,omitempty"`
-	Nbd           string                 `protobuf:"bytes,4,opt,name=nbd,proto3" json:"nbd,omitempty"`     // URI; empty: no such door
-	Iscsi         string                 `protobuf:"bytes,5,opt,name=iscsi,proto3" json:"iscsi,omitempty"` // URI; empty: no such door
+	Nbd           string                 `protobuf:"bytes,4,opt,name=nbd,proto3" json:"nbd,omitempty"`     // URI; empty: no such frontend
+	Iscsi         string                 `protobuf:"bytes,5,opt,name=iscsi,proto3" json:"iscsi,omitempty"` // URI; empty: no such frontend
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -27,7 +27,7 @@ func VolumeOf(iqn string) (string, bool) {
 	return iqn[len(namePrefix):], true
 }
 
-// Targets is what the door needs to know of the volumes. Its methods are called from any number of goroutines.
+// Targets is what the frontend needs to know of the volumes. Its methods are called from any number of goroutines.
 type Targets interface {
 	// Target returns the device that sessions to iqn see. The same device must be returned as long as it is the same
 	// volume: reservations and attentions belong to it.

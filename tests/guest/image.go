@@ -28,7 +28,7 @@ type Recipe struct {
 	Packages []string // that the parts come from; their versions name the image
 }
 
-// Default has the clients of both doors, two file systems and a database.
+// Default has the clients of both frontends, two file systems and a database.
 var Default = Recipe{
 	Kernel:   "linux-image-cloud-amd64",
 	Modules:  []string{"virtio_pci", "virtio_net", "virtio_blk", "virtio-rng", "sd_mod", "iscsi_tcp", "nbd", "xfs", "crc32c-intel"},

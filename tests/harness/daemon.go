@@ -43,7 +43,7 @@ type Daemon struct {
 	exited chan struct{} // closed when the process has ended and its status is known
 }
 
-// Start starts the process and returns when its doors are open. The error of a process that ended holds the end of
+// Start starts the process and returns when its frontends are open. The error of a process that ended holds the end of
 // its log.
 func (s Spec) Start(ctx context.Context) (*Daemon, error) {
 	if err := os.MkdirAll(s.Data, 0o755); err != nil {

@@ -1,4 +1,4 @@
-// Command peers serves memory over the two Go libraries that Weir's doors are measured against: go-nbd over NBD and
+// Command peers serves memory over the two Go libraries that Weir's frontends are measured against: go-nbd over NBD and
 // gotgt over iSCSI. It is a module of its own, so that their dependencies stay out of the product.
 //
 //	peers nbd   ADDR SIZE        export "v" of SIZE bytes with github.com/pojntfx/go-nbd

@@ -13,7 +13,7 @@ import (
 
 const targetName = "iqn.2026-11.io.weir.peers:v"
 
-// serveISCSI serves the file at path, which exists, with gotgt. Put it on a memory file system to measure the door
+// serveISCSI serves the file at path, which exists, with gotgt. Put it on a memory file system to measure the frontend
 // alone.
 func serveISCSI(addr, path string) error {
 	_, portText, err := net.SplitHostPort(addr)

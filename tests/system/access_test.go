@@ -112,7 +112,7 @@ func logOf(t *testing.T, d *harness.Daemon) string {
 	return string(b)
 }
 
-// TLS at the NBD door: who has no certificate of the authority stays outside, names are let in volume by volume, and
+// TLS at the NBD frontend: who has no certificate of the authority stays outside, names are let in volume by volume, and
 // certificates are read again when their files change.
 func TestTLS(t *testing.T) {
 	need(t, "nbdinfo", "qemu-img")
@@ -146,7 +146,7 @@ func TestTLS(t *testing.T) {
 	ca.issue(reader, "client", "backup")
 	run(t, ctx, "nbdinfo", "--is", "read-only", uri(reader))
 
-	next := newAuthority(t) // the door gets a certificate of another authority, and asks for clients of that
+	next := newAuthority(t) // the frontend gets a certificate of another authority, and asks for clients of that
 	next.issue(dir, "server", "gateway")
 	fails(t, ctx, "nbdinfo", "--size", uri(reader))
 	next.issue(dir, "client", "web")
@@ -154,11 +154,11 @@ func TestTLS(t *testing.T) {
 	if err := os.WriteFile(at("server-cert.pem"), []byte("not a certificate"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	run(t, ctx, "nbdinfo", "--size", uri(dir)) // the door goes on with what it has
+	run(t, ctx, "nbdinfo", "--size", uri(dir)) // the frontend goes on with what it has
 	wants(t, logOf(t, d), "the NBD server goes on with the certificates that it has")
 }
 
-// A door without certificates of its own makes one, which a client can trust.
+// A frontend without certificates of its own makes one, which a client can trust.
 func TestOwnCertificate(t *testing.T) {
 	need(t, "nbdinfo", "qemu-img")
 	ctx := testContext(t, 2*time.Minute)
@@ -287,7 +287,7 @@ func inClear(t *testing.T, d *harness.Daemon, secret string) {
 	}
 }
 
-// A second writer, at either door, is refused and told what to do; that helps.
+// A second writer, at either frontend, is refused and told what to do; that helps.
 func TestSecondWriterIsTold(t *testing.T) {
 	need(t, "nbdinfo", "nbdcopy", "qemu-img")
 	ctx := testContext(t, 3*time.Minute)

@@ -21,7 +21,7 @@ import (
 var attachScript string
 
 // weir volume attach gives a volume to a Linux kernel, which works on it; its connections break in the middle of the
-// work, and nothing is lost. A door that requires TLS is refused by name, a mounted device is not detached.
+// work, and nothing is lost. A frontend that requires TLS is refused by name, a mounted device is not detached.
 func TestVolumeAttach(t *testing.T) {
 	need(t, "qemu-system-x86_64", "mkfs.ext4", "busybox")
 	needRoot(t)

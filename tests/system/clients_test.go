@@ -44,7 +44,7 @@ func sampleImage(t *testing.T, size int64) string {
 	return path
 }
 
-// Clients that others wrote find, read and write volumes through both doors, and the disks follow.
+// Clients that others wrote find, read and write volumes through both frontends, and the disks follow.
 func TestForeignClients(t *testing.T) {
 	ctx := testContext(t, 5*time.Minute)
 	dir := t.TempDir()
@@ -90,7 +90,7 @@ func TestForeignClients(t *testing.T) {
 		need(t, "qemu-img")
 		run(t, ctx, "qemu-img", "convert", "-n", "-f", "raw", "-O", "raw", sample, iscsiURI(d, "c"))
 		run(t, ctx, "qemu-img", "compare", "-f", "raw", "-F", "raw", sample, iscsiURI(d, "c"))
-		weir(t, ctx, d, "volume", "access", "set", "c", "--sharing", "on") // for two doors at a time
+		weir(t, ctx, d, "volume", "access", "set", "c", "--sharing", "on") // for two frontends at a time
 		run(t, ctx, "qemu-img", "compare", "-f", "raw", "-F", "raw", nbdURI(d, "c"), iscsiURI(d, "c"))
 	})
 	t.Run("iscsi-ls and iscsi-inq", func(t *testing.T) {

@@ -54,7 +54,7 @@ func TestCrash(t *testing.T) {
 		flags = append(flags, "--volume", v+":32M", "--disk", v+":raw:"+filepath.Join(dir, v))
 	}
 	d := start(t, ctx, upSpec(t, flags...))
-	for _, v := range crashVolumes { // both doors write to each
+	for _, v := range crashVolumes { // both frontends write to each
 		weir(t, ctx, d, "volume", "access", "set", v, "--sharing", "on")
 	}
 	weir(t, ctx, d, "group", "create", "other")

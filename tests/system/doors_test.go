@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/target/nbd"
 )
 
-// targets are devices in memory behind the iSCSI door.
+// targets are devices in memory behind the iSCSI frontend.
 type targets struct {
 	infos []iscsi.TargetInfo
 	devs  map[string]target.Device
@@ -30,7 +30,7 @@ func (s *targets) Target(iqn string) (target.Device, iscsi.TargetInfo, error) {
 
 func (s *targets) List() []iscsi.TargetInfo { return s.infos }
 
-const doorBytes = 4 << 20 // of each device behind a bare door
+const doorBytes = 4 << 20 // of each device behind a bare frontend
 
 // add makes a target called name.
 func (s *targets) add(name string, access iscsi.Access) {
@@ -75,7 +75,7 @@ func portOf(t *testing.T, addr string) string {
 	return port
 }
 
-// export is a device in memory behind the NBD door. It counts the clients that attach.
+// export is a device in memory behind the NBD frontend. It counts the clients that attach.
 type export struct {
 	target.Device
 	readOnly bool

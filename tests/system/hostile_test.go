@@ -21,7 +21,7 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// siege is hostile load on both doors, until its context ends.
+// siege is hostile load on both frontends, until its context ends.
 type siege struct {
 	ctx        context.Context
 	nbd, iscsi string // addresses
@@ -235,7 +235,7 @@ func goodInitiator(ctx context.Context, s *initiator.Session, rnd *rand.Rand) (r
 }
 
 // Thousands of half-open connections, floods of logins, clients that take no answers, that send a byte at a time or
-// rubbish, on both doors at once: fio over NBD, which checks all that it reads, and a good initiator notice nothing.
+// rubbish, on both frontends at once: fio over NBD, which checks all that it reads, and a good initiator notice nothing.
 func TestHostileClients(t *testing.T) {
 	need(t, "fio")
 	ctx := testContext(t, 5*time.Minute)

@@ -13,7 +13,7 @@ import (
 //go:embed testdata/initiator.sh
 var initiatorScript string
 
-// The Linux initiator works through the iSCSI door without and with CHAP, one-way and mutual, with both digests, and
+// The Linux initiator works through the iSCSI frontend without and with CHAP, one-way and mutual, with both digests, and
 // over connections that are cut in the middle of writes. It loses nothing, and nothing of a cut session comes late.
 func TestLinuxInitiator(t *testing.T) {
 	need(t, "qemu-system-x86_64", "iscsid", "busybox")

@@ -179,7 +179,7 @@ func waitDisks(t *testing.T, ctx context.Context, d *harness.Daemon, volumes ...
 	}
 }
 
-// sameAsVolume compares a disk with its volume, byte by byte, through the NBD door.
+// sameAsVolume compares a disk with its volume, byte by byte, through the NBD frontend.
 func sameAsVolume(t *testing.T, d *harness.Daemon, volume, disk string) {
 	t.Helper()
 	f, err := os.Open(disk)

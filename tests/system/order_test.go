@@ -20,7 +20,7 @@ import (
 
 const orderVolumeBytes = 8 << 20
 
-// one is a volume behind both doors.
+// one is a volume behind both frontends.
 type one struct{ *intercept.Volume }
 
 func (o one) Export(string) (target.Device, nbd.ExportInfo, error) {
@@ -28,12 +28,12 @@ func (o one) Export(string) (target.Device, nbd.ExportInfo, error) {
 }
 func (o one) List() []nbd.ExportInfo { return nil }
 
-// ordered is a volume behind both doors.
+// ordered is a volume behind both frontends.
 type ordered struct {
 	g          *intercept.Group
 	v          *intercept.Volume
 	nbd, iscsi string     // addresses
-	sessions   func() int // of both doors together
+	sessions   func() int // of both frontends together
 }
 
 // newOrdered makes one whose log is soon full.
@@ -62,7 +62,7 @@ func newOrdered(t *testing.T) *ordered {
 		sessions: func() int { return len(first.Sessions()) + len(second.Sessions()) }}
 }
 
-// settle ends all connections, and returns when the doors do nothing any more.
+// settle ends all connections, and returns when the frontends do nothing any more.
 func (o *ordered) settle(t *testing.T, ctx context.Context, lines ...*line) {
 	t.Helper()
 	for _, n := range lines {
@@ -151,9 +151,9 @@ func TestSentAgainWhileHeld(t *testing.T) {
 			for i := range int64(blocks) {
 				one := dial()
 				o.g.Hold()
-				silently, beside := i%2 == 0, int64(100) // what else waits: more than the NBD door takes in at a time
+				silently, beside := i%2 == 0, int64(100) // what else waits: more than the NBD frontend takes in at a time
 				if silently {
-					beside = 20 // the line's own system acknowledges all, so the door would believe in a client
+					beside = 20 // the line's own system acknowledges all, so the frontend would believe in a client
 				}
 				for at := range beside {
 					all.Go(func() { _ = one.WriteAt(block(9), (blocks+at)*4096, at%3 == 0) })

@@ -151,7 +151,7 @@ func freePort(t *testing.T) int {
 	return port
 }
 
-// work waits for the guest, writes to its volumes over both doors, and marks the record again and again with the moments
+// work waits for the guest, writes to its volumes over both frontends, and marks the record again and again with the moments
 // of the history.
 func (p *power) work(ctx context.Context, control net.Listener, nbd, iscsi int, seed uint64) error {
 	conn, err := control.Accept()

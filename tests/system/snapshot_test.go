@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// A named point keeps what was there when it was named, and is read through both doors; nothing writes to it.
+// A named point keeps what was there when it was named, and is read through both frontends; nothing writes to it.
 func TestSnapshotIsServed(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:64M", "--epoch", "100ms"))

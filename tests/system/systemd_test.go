@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// Sockets that a service manager has opened are taken over by their names, and it is told when the doors are open and
+// Sockets that a service manager has opened are taken over by their names, and it is told when the frontends are open and
 // when they close.
 func TestSocketActivation(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)

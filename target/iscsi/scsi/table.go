@@ -82,7 +82,7 @@ func withFirst(first int, usage []byte) []byte {
 	return u
 }
 
-// commands lists everything that a unit executes, in the order of operation codes.
+// commands lists everything that a unit executes, by topic. REPORT SUPPORTED OPERATION CODES answers from it.
 var commands []*command
 
 func init() {

@@ -1,4 +1,4 @@
-// Who may come in: tokens of programs at the admin port, rules of a volume at both doors.
+// Who may come in: tokens of programs at the admin port, rules of a volume at both frontends.
 import { scenario, open, step, sees, accessible, firstLogin, run, facts } from "./lib.mjs";
 
 // asks calls the API as a program with a token would.

@@ -1,5 +1,5 @@
 // Command hammer works on a block device for some seconds and then reads all of it back. It runs in a guest, where it
-// shows whether a kernel's initiator and our door together ever lost, mixed up or invented a write.
+// shows whether a kernel's initiator and our frontend together ever lost, mixed up or invented a write.
 //
 //	hammer -seconds N -writers W -seed S DEVICE
 //

@@ -1,4 +1,4 @@
-# Runs in the guest. NBD and SAFE are the doors of two gateways outside, the second of which requires TLS.
+# Runs in the guest. NBD and SAFE are the frontends of two gateways outside, the second of which requires TLS.
 export XDG_CACHE_HOME=/tmp
 
 code=0

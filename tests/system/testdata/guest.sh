@@ -1,4 +1,4 @@
-# Runs in the guest. ISCSI and NBD are the ports of the doors on the machine outside, 10.0.2.2.
+# Runs in the guest. ISCSI and NBD are the ports of the frontends on the machine outside, 10.0.2.2.
 wait_for() {
 	i=0
 	while [ ! -b "$1" ]; do

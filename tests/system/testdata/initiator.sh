@@ -1,4 +1,4 @@
-# Runs in the guest. ISCSI is the port of the door on the machine outside, 10.0.2.2, and CUT one that cuts connections
+# Runs in the guest. ISCSI is the port of the frontend on the machine outside, 10.0.2.2, and CUT one that cuts connections
 # on the way to it.
 
 # node TARGET PORT [SETTING VALUE]... describes a target to the initiator.

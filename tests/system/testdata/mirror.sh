@@ -1,5 +1,5 @@
 # Local disks of a running machine go over to volumes: one behind device-mapper, by a mirror, one of LVM, by pvmove. ISCSI is the
-# port of the door. vda and vdb are local; sda and sdb are volumes d and l.
+# port of the frontend. vda and vdb are local; sda and sdb are volumes d and l.
 export DM_DISABLE_UDEV=1 LVM_SUPPRESS_FD_WARNINGS=1
 mkdir -p /etc/lvm
 echo 'activation { udev_sync=0 udev_rules=0 } devices { use_devicesfile=0 } global { use_lvmpolld=0 }' >/etc/lvm/lvm.conf

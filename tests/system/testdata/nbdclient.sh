@@ -1,4 +1,4 @@
-# Runs in the guest. NBD is the port of the door on the machine outside, 10.0.2.2.
+# Runs in the guest. NBD is the port of the frontend on the machine outside, 10.0.2.2.
 for connections in 1 4; do
 	nbd-client 10.0.2.2 $NBD /dev/nbd0 -N v$connections -C $connections >/dev/null
 	grep -q 'write back' /sys/block/nbd0/queue/write_cache

@@ -1,4 +1,4 @@
-# Runs in the guest. ISCSI and NBD are ports of the doors on the machine outside, 10.0.2.2, which makes both volumes
+# Runs in the guest. ISCSI and NBD are ports of the frontends on the machine outside, 10.0.2.2, which makes both volumes
 # larger when somebody connects to port RESIZE, and hangs up when that is done.
 node="-T iqn.2026-11.io.weir:i -p 10.0.2.2:$ISCSI,1"
 iscsid
