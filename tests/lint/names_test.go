@@ -48,7 +48,7 @@ func declared(f *ast.File) map[string]bool {
 		case *ast.FuncDecl:
 			name := n.Name.Name
 			if n.Recv != nil {
-				name = strings.TrimPrefix(types.ExprString(n.Recv.List[0].Type), "*") + "." + name
+				name = receiver(n) + "." + name
 			}
 			names[name] = true
 		case *ast.TypeSpec:
@@ -61,4 +61,10 @@ func declared(f *ast.File) map[string]bool {
 		return false
 	})
 	return names
+}
+
+// receiver returns the name of a method's type, without star and type parameters.
+func receiver(method *ast.FuncDecl) string {
+	name, _, _ := strings.Cut(strings.TrimPrefix(types.ExprString(method.Recv.List[0].Type), "*"), "[")
+	return name
 }
