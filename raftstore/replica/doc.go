@@ -38,7 +38,7 @@
 //
 // # Damage
 //
-//   - A read checks each frame by its checksum and each block by its leaf. What fails is a target.MediumError, never content (view.go).
+//   - A read checks a frame's checksum, and that it has the leaf which the index names. What fails is a target.MediumError (view.go).
 //   - A scrub reads all that is stored (scrub.go), and repairs what fails from another replica (scrubrepair.go).
 //   - Mend stores content that somebody offers, such as a gateway, for blocks that can not be read and have the right leaf (mend.go).
 //   - A point that can not be made from its wire packs is copied from another replica (copy.go).
