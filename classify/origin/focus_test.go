@@ -1,6 +1,7 @@
 package origin
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -117,5 +118,42 @@ func TestRangeAmongManyFiles(t *testing.T) {
 				t.Error("a free block or a changed file takes too much reading")
 			}
 		})
+	}
+}
+
+// NTFS keeps no record near its blocks: records are read up to the owner's, and none for a free block.
+func TestRangeOnNTFS(t *testing.T) {
+	m := systems[6]
+	path := m.image(t)
+	dir, unmount := fstest.Mount(t, path, m.kind)
+	for i := range 3000 {
+		var content []byte
+		if i == 100 {
+			content = make([]byte, 8192)
+		}
+		name := fmt.Sprintf("%s/%d/%d", dir, i/100, i)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, content, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	unmount()
+	view := &counted{View: fstest.Open(t, path)}
+	cost := func(tree *Tree, err error) (_ *Tree, bytes int64) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		bytes, view.bytes = view.bytes, 0
+		return tree, bytes
+	}
+	_, regions := cost(ReadRanges(t.Context(), view, m.size, nil, 0))
+	all, whole := cost(Read(t.Context(), view, m.size))
+	for what, off := range map[string]int64{"an early file": all.Runs(all.File("/1/100"))[0].Off, "a free block": m.size - 1<<20} {
+		r := target.Range{Off: off, Len: 4096}
+		got, read := cost(ReadRanges(t.Context(), view, m.size, []target.Range{r}, 0))
+		sameParts(t, got, all, r, 1)
+		t.Logf("%s: %d KiB read, for the regions %d, for all files %d", what, read>>10, regions>>10, whole>>10)
+		if 2*(read-regions) > whole-regions {
+			t.Errorf("%s takes too much reading", what)
+		}
 	}
 }
