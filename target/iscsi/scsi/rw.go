@@ -157,7 +157,7 @@ func (b *Batch) Run() {
 	u := b.ops[0].nexus.unit
 	u.ranges.lockWrites(b.ops)
 	fua := slices.ContainsFunc(b.reqs, func(r target.WriteOp) bool { return r.FUA })
-	failed := b.ops[0].nexus.change(u.dev, fua, func(dev target.Device) error {
+	failed := b.ops[0].nexus.inTurn(u.dev, fua, func(dev target.Device) error {
 		target.WriteBatch(dev, b.reqs)
 		return nil
 	})

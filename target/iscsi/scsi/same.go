@@ -51,7 +51,7 @@ func runWriteSame(op *Op, block []byte) {
 		op.repeat(block)
 		return
 	}
-	err := op.nexus.change(u.dev, op.through(), func(dev target.Device) error {
+	err := op.together(func(dev target.Device) error {
 		if op.cdb[1]&bitUnmap != 0 {
 			return dev.Trim(op.off, op.n, op.through())
 		}

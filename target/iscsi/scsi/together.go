@@ -9,19 +9,12 @@ func (op *Op) together(write func(dev target.Device) error) error {
 	return op.nexus.inTurn(op.nexus.unit.dev, op.through(), write)
 }
 
-// change runs write, which makes one call of dev. With fua that has a turn too: it may wait for long, and only a turn knows when
-// the initiator has left.
-func (n *Nexus) change(dev target.Device, fua bool, write func(dev target.Device) error) error {
-	if !fua {
-		return write(dev)
-	}
-	return n.inTurn(dev, true, write)
-}
-
 func (n *Nexus) writeAt(dev target.Device, p []byte, off int64, fua bool) error {
-	return n.change(dev, fua, func(dev target.Device) error { return dev.WriteAt(p, off, fua) })
+	return n.inTurn(dev, fua, func(dev target.Device) error { return dev.WriteAt(p, off, fua) })
 }
 
+// inTurn runs write in a turn of dev, if that has turns. A single call needs one too: it may wait for long, and only a turn knows when
+// the initiator has left.
 func (n *Nexus) inTurn(dev target.Device, fua bool, write func(dev target.Device) error) error {
 	q, ok := dev.(target.Queuer)
 	if !ok {
