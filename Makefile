@@ -85,7 +85,7 @@ test-vm: build packages image ## dm-multipath over two portals, loss of power, t
 
 bench: build ## measure beside nbdkit and qemu-nbd, and count the bytes on the wire
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -seconds $(BENCH_SECONDS) -out docs/benchmarks.md \
-		cells writes neighbours paused sustained cpu latency cutover start extents first-sync nbd-door iscsi-door wire
+		cells writes neighbours paused sustained cpu latency cutover start extents first-sync nbd-alone iscsi-alone wire
 
 model: build ## learn the shipped model of packaging from its recipe again, and judge it
 	bin/weir train --out classify/engine/model.json

@@ -19,8 +19,8 @@ const (
 	hostTwo = "iqn.2026-11.io.weir.test:two"
 )
 
-// doorSystem is a running system with one volume.
-func doorSystem(t *testing.T) *System {
+// oneVolumeSystem is a running system with one volume.
+func oneVolumeSystem(t *testing.T) *System {
 	t.Helper()
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}
@@ -47,7 +47,7 @@ func rule(t *testing.T, s *System, a api.Access) {
 
 // A writer at one frontend keeps writers at the other out; what the second is told names the first; an operator ends it.
 func TestSecondWriter(t *testing.T) {
-	s := doorSystem(t)
+	s := oneVolumeSystem(t)
 	n := dial(t, s, "v")
 	defer func() { _ = n.Close() }()
 	again := dial(t, s, "v") // another connection of the same client
@@ -92,7 +92,7 @@ func TestSecondWriter(t *testing.T) {
 
 // CHAP, names and rights of a volume, changed while it is in use.
 func TestAccessRules(t *testing.T) {
-	s := doorSystem(t)
+	s := oneVolumeSystem(t)
 	const secret = "a secret of the test"
 	rule(t, s, api.Access{
 		Initiators: []api.AccessEntry{{Name: hostOne}, {Name: hostTwo, ReadOnly: true}},
@@ -181,7 +181,7 @@ func TestRulesOfPoints(t *testing.T) {
 
 // A volume is not deleted under clients unless that is asked for; then their sessions end.
 func TestDeleteAttached(t *testing.T) {
-	s := doorSystem(t)
+	s := oneVolumeSystem(t)
 	n := dial(t, s, "v")
 	defer func() { _ = n.Close() }()
 	if err := s.DeleteVolume(t.Context(), "v", false); !errors.Is(err, api.ErrConflict) {
@@ -198,7 +198,7 @@ func TestDeleteAttached(t *testing.T) {
 	}
 }
 
-// Doors at several places, of which one is a Unix socket that a killed process has left.
+// Frontends at several places, of which one is a Unix socket that a killed process has left.
 func TestListeners(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 512}}

@@ -251,8 +251,8 @@ func TestRolesApart(t *testing.T) {
 	}
 }
 
-// TestDoorsOpenWithoutProvider: a provider that can not be reached keeps no frontend shut (G10).
-func TestDoorsOpenWithoutProvider(t *testing.T) {
+// TestFrontendsOpenWithoutProvider: a provider that can not be reached keeps no frontend shut (G10).
+func TestFrontendsOpenWithoutProvider(t *testing.T) {
 	pki := t.TempDir()
 	a, err := certs.NewAuthority(filepath.Join(pki, "ca"), time.Now())
 	if err != nil {

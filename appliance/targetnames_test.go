@@ -111,7 +111,7 @@ func TestOldVolumesKeepTheirNames(t *testing.T) {
 
 // Two machines that were cloned with one initiator name are told of; one with two addresses is not.
 func TestMachinesOfOneName(t *testing.T) {
-	s := doorSystem(t)
+	s := oneVolumeSystem(t)
 	told := func() (n int) {
 		for _, e := range s.journal.Since(0) {
 			if e.Kind == "initiator.shared" {

@@ -62,7 +62,7 @@ func (e Encryption) older() ([]keys.Wrapper, error) {
 
 // open opens the ring in dir; rewrap has every key wrapped anew.
 func (e Encryption) open(ctx context.Context, dir string, rewrap bool, log *slog.Logger) (*keys.Ring, error) {
-	opt := keys.Options{Seal: !e.Off, Rewrap: rewrap, Logger: log}
+	opt := keys.Options{Encrypt: !e.Off, Rewrap: rewrap, Logger: log}
 	w, err := e.wrapper()
 	if err != nil {
 		return nil, fmt.Errorf("encryption: %w", err)
@@ -92,7 +92,7 @@ func openKeys(ctx context.Context, dir string, e Encryption, log *slog.Logger) (
 // ringThere refuses to begin a new key ring, or to go on with an older copy, where store packs are encrypted with keys of one that
 // is gone: who brings that back would lose what was encrypted meanwhile.
 func (s *store) ringThere(set *replica.Set) error {
-	if s.keys == nil || !s.keys.Sealing() && len(s.keys.List()) == 0 {
+	if s.keys == nil || !s.keys.Encrypting() && len(s.keys.List()) == 0 {
 		return nil
 	}
 	err, state := set.MissingKey(), "an older copy"

@@ -154,7 +154,7 @@ func TestBadInput(t *testing.T) {
 }
 
 // The NBD server's certificate is signed by an authority that stays when it is made anew; one of an earlier version stays, too.
-func TestDoor(t *testing.T) {
+func TestNBDCertificate(t *testing.T) {
 	dir, now := t.TempDir(), time.Now()
 	for i, at := range []time.Time{now, now.AddDate(0, 0, leafDays-5)} {
 		w, err := OpenNBD(dir, []string{"localhost"}, at)

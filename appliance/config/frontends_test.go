@@ -26,7 +26,7 @@ func TestParseListeners(t *testing.T) {
 	}
 }
 
-func TestDoorsRefused(t *testing.T) {
+func TestFrontendsRefused(t *testing.T) {
 	for what, change := range map[string]func(*Config){
 		"TLS mode":            func(c *Config) { c.NBDTLS = "yes" },
 		"no TLS mode":         func(c *Config) { c.NBDTLS = "" },
@@ -50,7 +50,7 @@ func TestDoorsRefused(t *testing.T) {
 	}
 }
 
-func TestDoorsInFile(t *testing.T) {
+func TestFrontendsInFile(t *testing.T) {
 	c := Default()
 	if err := c.parse([]byte("data: /d\nnbd: unix:/run/s\nnbd_tls: require\niscsi_portals: 192.0.2.1:3260\n")); err != nil {
 		t.Fatal(err)

@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// BenchmarkSeal encrypts and opens frames of the sizes that occur.
-func BenchmarkSeal(b *testing.B) {
+// BenchmarkEncrypt encrypts and opens frames of the sizes that occur.
+func BenchmarkEncrypt(b *testing.B) {
 	r := openRing(b, vfs.NewMem(), keyFile(b, 1))
 	s := encrypter(b, r, newGroup())
 	for _, size := range []int{4 << 10, 64 << 10, 1 << 20} {

@@ -38,7 +38,7 @@ func keyFile(tb testing.TB, fill byte) *File {
 
 func openRing(tb testing.TB, fs vfs.FS, w Wrapper, older ...Wrapper) *Ring {
 	tb.Helper()
-	r, err := Open(tb.Context(), "keys", Options{FS: fs, Wrapper: w, Older: older, Seal: true})
+	r, err := Open(tb.Context(), "keys", Options{FS: fs, Wrapper: w, Older: older, Encrypt: true})
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -367,7 +367,7 @@ func FuzzRing(f *testing.F) {
 }
 
 func FuzzOpen(f *testing.F) {
-	r, err := Open(f.Context(), "keys", Options{FS: vfs.NewMem(), Wrapper: keyFile(f, 1), Seal: true})
+	r, err := Open(f.Context(), "keys", Options{FS: vfs.NewMem(), Wrapper: keyFile(f, 1), Encrypt: true})
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -32,7 +32,7 @@ type Options struct {
 	Wrapper Wrapper          // wraps new keys; nil: there must be no keys
 	Older   []Wrapper        // unwrap keys that Wrapper did not wrap; these are wrapped anew at Open
 	Rewrap  bool             // wrap every key anew at Open
-	Seal    bool             // new packs are encrypted; otherwise keys only open what was encrypted before
+	Encrypt bool             // new packs are encrypted; otherwise keys only open what was encrypted before
 	Now     func() time.Time // default time.Now; when a key was made is only told
 	Logger  *slog.Logger     // default: discard
 }
@@ -182,13 +182,13 @@ func (r *Ring) enter(e entry, key []byte) error {
 	return nil
 }
 
-// Sealing reports whether new packs are to be encrypted. It may be asked of a nil Ring, which says no.
-func (r *Ring) Sealing() bool { return r != nil && r.opt.Seal && r.opt.Wrapper != nil }
+// Encrypting reports whether new packs are to be encrypted. It may be asked of a nil Ring, which says no.
+func (r *Ring) Encrypting() bool { return r != nil && r.opt.Encrypt && r.opt.Wrapper != nil }
 
 // Encrypter returns what encrypts new packs of a group; nil if they are to be in the clear. The group's first call makes its
 // data key, which is durable on return. Error: ErrKey, or the file system's.
 func (r *Ring) Encrypter(ctx context.Context, group ident.GroupID) (*Encrypter, error) {
-	if !r.Sealing() {
+	if !r.Encrypting() {
 		return nil, nil
 	}
 	if s := r.encrypter(group); s != nil {

@@ -202,7 +202,7 @@ func (s *Store) take(id pack.ID) (release func()) {
 // written again. b is not kept. Errors: pack.ErrCorrupt when b is not the pack, ErrFull, keys.ErrKey, or the file
 // system's.
 func (s *Store) Put(group ident.GroupID, id pack.ID, b []byte) error {
-	late := len(b) > landedBytesMax && len(b) <= pack.MaxBytes && !s.opt.Keys.Sealing() // checked while it is written
+	late := len(b) > landedBytesMax && len(b) <= pack.MaxBytes && !s.opt.Keys.Encrypting() // checked while it is written
 	if !late {
 		if _, err := pack.Open(b, id); err != nil {
 			return fmt.Errorf("put pack: %w", err)

@@ -15,7 +15,7 @@ import (
 // wrapped returns a ring in dir of fsys that is wrapped by the key of the digit, or, if it was by older ones, is now.
 func wrapped(t *testing.T, fsys vfs.FS, dir string, digits ...string) *keys.Ring {
 	t.Helper()
-	opt := keys.Options{FS: fsys, Seal: true}
+	opt := keys.Options{FS: fsys, Encrypt: true}
 	for i, d := range digits {
 		w, err := keys.OpenFile(keystest.File(t, d))
 		if err != nil {

@@ -15,10 +15,10 @@ import (
 	"github.com/weirstor/weir/target/memory"
 )
 
-// BenchmarkDoor measures the frontend over loopback TCP with an in-memory device, through our initiator in the same
+// BenchmarkTarget measures the frontend over loopback TCP with an in-memory device, through our initiator in the same
 // process; with WEIR_ISCSI_PEER it measures another target in the same way. Allocations are those of
 // both sides.
-func BenchmarkDoor(b *testing.B) {
+func BenchmarkTarget(b *testing.B) {
 	for _, cell := range []struct {
 		name  string
 		write bool

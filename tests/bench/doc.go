@@ -1,7 +1,7 @@
 // Command bench measures Weir beside other servers on the machine that it runs on, and counts what Weir sends.
 //
 //	go run ./tests/bench [-seconds N] [-rounds N] [-out FILE] cells writes neighbours paused cpu latency
-//	go run ./tests/bench [-seconds N] [-rounds N] [-out FILE] nbd-door iscsi-door
+//	go run ./tests/bench [-seconds N] [-rounds N] [-out FILE] nbd-alone iscsi-alone
 //	go run ./tests/bench [-rounds N] [-log-bytes N] [-out FILE] start
 //	go run ./tests/bench [-out FILE] sustained extents wire
 //
@@ -16,8 +16,8 @@
 //	admin       processor time per request with pages open and metrics scraped, by that without
 //	latency     percentiles of a 4 KiB write at depth 1, with and without sealing, destaging and packaging beside it
 //	sustained   bursts of a minute with replication on: the rates at start and end, and what was busy
-//	nbd-door    the NBD door alone, on memory, against nbdkit and go-nbd
-//	iscsi-door  the iSCSI door alone, against tgtd
+//	nbd-alone   the NBD server alone, on memory, against nbdkit and go-nbd
+//	iscsi-alone the iSCSI target alone, against tgtd
 //	start       how long a group takes to open with a full log, nothing of it cached, and what the disk itself gives
 //	extents     the memory of ten million dirty extents on a volume of 1 TiB
 //	groups      what 200 idle groups cost gateway and node, and a busy group beside them

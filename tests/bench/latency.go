@@ -10,7 +10,7 @@ import (
 )
 
 // latencyCell writes 4 KiB at depth 1, 4000 times a second: a pace that every server holds, below the one at which
-// background work waits for a pause of the doors, so that all of it runs beside the writes.
+// background work waits for a pause of the frontends, so that all of it runs beside the writes.
 var latencyCell = cell{"randwrite 4k qd1, 4000/s", []string{"--rw=randwrite", "--bs=4k", "--iodepth=1", "--rate_iops=4000", "--refill_buffers=1"}}
 
 // latencyModes are what runs beside the writes. The first one is what the others are compared with.

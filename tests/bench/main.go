@@ -52,7 +52,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, cpu, admin, latency, cutover, nbd-door, iscsi-door, start, extents, groups, memory, night, first-sync, wire, continuous, codec, packaging, truth")
+		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, night, first-sync, wire, continuous, codec, packaging, truth")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -78,10 +78,10 @@ func run(ctx context.Context, o options, jobs []string) error {
 			table, err = measureLatency(ctx, o)
 		case "cutover":
 			table, err = measureCutover(ctx, o)
-		case "nbd-door":
-			table, err = measureNBDDoor(ctx, o)
-		case "iscsi-door":
-			table, err = measureISCSIDoor(ctx, o)
+		case "nbd-alone":
+			table, err = measureNBDAlone(ctx, o)
+		case "iscsi-alone":
+			table, err = measureISCSIAlone(ctx, o)
 		case "start":
 			table, err = measureStart(ctx, o)
 		case "night":

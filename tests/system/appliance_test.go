@@ -210,12 +210,12 @@ func TestAppliance(t *testing.T) {
 	image := applianceImage(t)
 	rng := newRand(t)
 	ctx := testContext(t, 40*time.Minute) // on a machine that is busy a boot takes minutes
-	door := freeAddress(t)
-	m := newMachine(t, image, map[int]string{10809: door})
+	frontend := freeAddress(t)
+	m := newMachine(t, image, map[int]string{10809: frontend})
 	m.seed(t, ctx, "weir:\n  format_data_disk: true\n  roles:\n    up:\n      nbd: 0.0.0.0:10809\n      epoch: 200ms\n      volumes:\n        - {name: v, size: 32M}\n")
 	began := time.Now()
 	m.boot(t, ctx)
-	c := m.dial(t, ctx, door, "v")
+	c := m.dial(t, ctx, frontend, "v")
 	t.Logf("ready %.1f s after power-on by BIOS, with %.1f s of processor time, the data disk formatted", time.Since(began).Seconds(), m.cpu())
 	waits(t, ctx, "the console shows where to go on", func() error {
 		if out := m.console(); !strings.Contains(out, "is ready, data in") || !strings.Contains(out, "/setup?token=") {
@@ -232,7 +232,7 @@ func TestAppliance(t *testing.T) {
 	m.uefi = true
 	began = time.Now()
 	m.boot(t, ctx)
-	c = m.dial(t, ctx, door, "v")
+	c = m.dial(t, ctx, frontend, "v")
 	t.Logf("ready %.1f s after power-on by UEFI, with %.1f s of processor time", time.Since(began).Seconds(), m.cpu())
 	s := stamp.State{}
 	if err := h.ReadState(s, 0, c, c.Size); err != nil {
@@ -266,7 +266,7 @@ func TestAppliances(t *testing.T) {
 	ctx := testContext(t, 40*time.Minute)
 	dir := t.TempDir()
 	run(t, ctx, weirBinary, "cluster", "init", "--out", filepath.Join(dir, "certs"), "--nodes", "p1", "--gateways", "gw1")
-	door, port, export := freeAddress(t), freeAddress(t), freeAddress(t)
+	frontend, port, export := freeAddress(t), freeAddress(t), freeAddress(t)
 	disk := filepath.Join(dir, "disk")
 	if err := os.WriteFile(disk, nil, 0o600); err != nil || os.Truncate(disk, 32<<20) != nil {
 		t.Fatal(err)
@@ -279,13 +279,13 @@ func TestAppliances(t *testing.T) {
 	provider.calls = true
 	provider.boot(t, ctx)
 	provider.run(t, exec.CommandContext(ctx, "nbdkit", "-f", "-i", "127.0.0.1", "-p", exportNumber, "file", disk))
-	gateway := newMachine(t, image, map[int]string{10809: door})
+	gateway := newMachine(t, image, map[int]string{10809: frontend})
 	gateway.seed(t, ctx, "weir:\n  format_data_disk: true\n"+files(t, dir, "gw1")+
 		"  roles:\n    gateway: {certs: /etc/weir/certs, nbd: \"0.0.0.0:10809\", epoch: 200ms, providers: [\"10.0.2.2:"+number+"\"], "+
 		"volumes: [{name: v, size: 32M}], disks: [{volume: v, kind: nbd, place: \"nbd://10.0.2.2:"+exportNumber+"/\", node: p1}]}\n")
 	gateway.calls = true
 	gateway.boot(t, ctx)
-	c := gateway.dial(t, ctx, door, "v")
+	c := gateway.dial(t, ctx, frontend, "v")
 	want := pattern(1, 4<<20)
 	if err := errors.Join(c.WriteAt(want, 8<<20, false), c.Flush(), c.Close()); err != nil {
 		t.Fatal(err)

@@ -183,8 +183,8 @@ func TestApplianceByHand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	door, page := freeAddress(t), freeAddress(t)
-	m := newMachine(t, image, map[int]string{10809: door, 8480: page})
+	frontend, page := freeAddress(t), freeAddress(t)
+	m := newMachine(t, image, map[int]string{10809: frontend, 8480: page})
 	m.keeps, m.reboots, m.disks = true, true, []string{updateOf(t, image, "9.0.1", key, nil)}
 	m.boot(t, ctx)
 	link := m.says(t, ctx, 0, `set up at https://[0-9.]+:8480/\?token=([A-Z2-7]+)`)
@@ -200,7 +200,7 @@ func TestApplianceByHand(t *testing.T) {
 	if code, text := posts(t, ctx, page, link[1], print, strings.Replace(settings, "roles:", "format_data_disk: true\n  roles:", 1)); code != http.StatusOK {
 		t.Fatalf("set up: %d %s", code, text)
 	}
-	c := m.dial(t, ctx, door, "v")
+	c := m.dial(t, ctx, frontend, "v")
 	want := pattern(3, 1<<20)
 	if err := errors.Join(c.WriteAt(want, 4<<20, true), c.Close()); err != nil {
 		t.Fatal(err)
@@ -210,34 +210,34 @@ func TestApplianceByHand(t *testing.T) {
 	n := len(m.console())
 	m.types(t, ctx, "u")
 	m.says(t, ctx, n, `version 9\.0\.1 has come up and is the current one`)
-	m.holds(t, ctx, door, want)
+	m.holds(t, ctx, frontend, want)
 	t.Log("updated to version 9.0.1, which came up and holds what was written")
 
 	n = len(m.console())
 	m.types(t, ctx, "b", `\[yes/no\] |yes`)
 	m.says(t, ctx, n, "version "+own+" is there to go back to")
 	m.says(t, ctx, n, "Weir appliance "+own+"[^,0-9]")
-	m.holds(t, ctx, door, want)
+	m.holds(t, ctx, frontend, want)
 	t.Logf("back at version %s", own)
 
 	m.cut()
 	m.disks = []string{updateOf(t, image, "9.0.0", "", map[string][]byte{"root.squashfs": make([]byte, 1<<20)})}
 	m.boot(t, ctx)
-	m.holds(t, ctx, door, want)
+	m.holds(t, ctx, frontend, want)
 	m.types(t, ctx, "u", "to install it all the same: |no")
 	m.says(t, ctx, 0, "not done: the update file is not signed by a key that this appliance trusts")
 	m.types(t, ctx, "u", "Type unsigned to install it all the same: |unsigned", "Type older to install it all the same: |older")
 	m.says(t, ctx, 0, `version 9\.0\.0 is on trial; the one before is started again`)
 	n = len(m.console())
 	m.says(t, ctx, n, "Weir appliance "+own)
-	m.holds(t, ctx, door, want)
+	m.holds(t, ctx, frontend, want)
 	t.Logf("version 9.0.0 does not start, and %s does again", own)
 }
 
 // holds reads back what was written.
-func (m *machine) holds(t *testing.T, ctx context.Context, door string, want []byte) {
+func (m *machine) holds(t *testing.T, ctx context.Context, frontend string, want []byte) {
 	t.Helper()
-	c := m.dial(t, ctx, door, "v")
+	c := m.dial(t, ctx, frontend, "v")
 	got := make([]byte, len(want))
 	if err := errors.Join(c.ReadAt(got, 4<<20), c.Close()); err != nil || !bytes.Equal(got, want) {
 		t.Fatalf("what was written is not there: %v; console:\n%s", err, m.console())

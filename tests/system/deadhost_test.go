@@ -72,7 +72,7 @@ func TestDeadHostFreesItsVolumes(t *testing.T) {
 		weir(t, ctx, d, "volume", "create", h.volume, "4M")
 	}
 	flushing, asked := context.WithCancel(ctx)
-	late := lateFlush{memory.New(doorBytes, 512), asked, make(chan struct{})}
+	late := lateFlush{memory.New(deviceBytes, 512), asked, make(chan struct{})}
 	bare, _ := exports{"v": {Device: late}}.serve(t, nbd.Options{})
 	l, err := net.Listen("tcp", harness.HubAddress+":0")
 	if err != nil {

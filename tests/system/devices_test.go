@@ -100,7 +100,7 @@ func connections(t *testing.T, ctx context.Context, d *harness.Daemon) (devs []s
 					t.Fatal(err)
 				}
 				if c.Flags&client.FlagMultiConn == 0 {
-					t.Error("the door does not say that a flush on one connection covers the others")
+					t.Error("the frontend does not say that a flush on one connection covers the others")
 				}
 				devs, closers = append(devs, nbdDevice{c}), append(closers, c.Close)
 			}

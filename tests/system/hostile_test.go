@@ -220,7 +220,7 @@ func (s *siege) lift() {
 func goodInitiator(ctx context.Context, s *initiator.Session, rnd *rand.Rand) (rounds int, err error) {
 	p, got := make([]byte, 16<<10), make([]byte, 16<<10)
 	for ; ctx.Err() == nil; rounds++ {
-		off := rnd.Int64N((doorBytes-int64(len(p)))/512) * 512
+		off := rnd.Int64N((deviceBytes-int64(len(p)))/512) * 512
 		for i := 0; i < len(p); i += 8 {
 			binary.BigEndian.PutUint64(p[i:], rnd.Uint64())
 		}

@@ -131,11 +131,11 @@ func pivot(t *testing.T, ctx context.Context, s *site, m api.Migration, disk str
 	t.Helper()
 	dir := t.TempDir()
 	control := filepath.Join(dir, "qmp")
-	door, err := harness.FreeAddress()
+	frontend, err := harness.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}
-	doorHost, doorPort, _ := net.SplitHostPort(door)
+	nbdHost, nbdPort, _ := net.SplitHostPort(frontend)
 	host, port, _ := net.SplitHostPort(s.provider.Addresses.NBD)
 	export := m.Clone.Volumes[0].Attach.NBD[strings.LastIndex(m.Clone.Volumes[0].Attach.NBD, "/")+1:]
 	q := exec.CommandContext(ctx, "qemu-system-x86_64", "-M", "none", "-nodefaults", "-display", "none", "-S",
@@ -152,9 +152,9 @@ func pivot(t *testing.T, ctx context.Context, s *site, m api.Migration, disk str
 	})
 	c := dialQMP(t, ctx, control)
 	c.do(t, `{"execute":"qmp_capabilities"}`)
-	c.do(t, `{"execute":"nbd-server-start","arguments":{"addr":{"type":"inet","data":{"host":"`+doorHost+`","port":"`+doorPort+`"}}}}`)
+	c.do(t, `{"execute":"nbd-server-start","arguments":{"addr":{"type":"inet","data":{"host":"`+nbdHost+`","port":"`+nbdPort+`"}}}}`)
 	c.do(t, `{"execute":"block-export-add","arguments":{"type":"nbd","id":"e","node-name":"disk","name":"disk","writable":true}}`)
-	guest, err := client.Dial(door, "disk")
+	guest, err := client.Dial(frontend, "disk")
 	if err != nil {
 		t.Fatal(err)
 	}

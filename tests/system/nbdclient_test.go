@@ -21,9 +21,9 @@ func TestLinuxNBDClient(t *testing.T) {
 	needRoot(t)
 	ctx := testContext(t, 10*time.Minute)
 	rnd := newRand(t)
-	s := exports{"v1": {Device: memory.New(doorBytes, 4096)}, "v4": {Device: memory.New(doorBytes, 4096)},
-		"readonly": {Device: memory.New(doorBytes, 4096), readOnly: true}}
-	content := make([]byte, doorBytes)
+	s := exports{"v1": {Device: memory.New(deviceBytes, 4096)}, "v4": {Device: memory.New(deviceBytes, 4096)},
+		"readonly": {Device: memory.New(deviceBytes, 4096), readOnly: true}}
+	content := make([]byte, deviceBytes)
 	for i := range content {
 		content[i] = byte(rnd.Uint32())
 	}

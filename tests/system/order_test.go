@@ -80,18 +80,18 @@ func (o *ordered) settle(t *testing.T, ctx context.Context, lines ...*line) {
 // and send again by another path what was not answered, while writes are held, hosts are slowed down and the log runs full.
 // What was answered last is what the volume holds.
 func TestOrderOfWrites(t *testing.T) {
-	for _, doors := range []string{"NBD", "iSCSI", "both"} {
-		t.Run(doors, func(t *testing.T) {
+	for _, frontends := range []string{"NBD", "iSCSI", "both"} {
+		t.Run(frontends, func(t *testing.T) {
 			rng := newRand(t)
 			ctx := testContext(t, time.Minute+time.Duration(*rounds)*20*time.Second)
 			o := newOrdered(t)
 			var lines []*line
 			var dials []func(context.Context, *rand.Rand) (path, error)
-			if doors != "iSCSI" {
+			if frontends != "iSCSI" {
 				lines = append(lines, newLine(t, o.nbd))
 				dials = append(dials, dialNBDPath(lines[0].l.Addr().String()))
 			}
-			if doors != "NBD" {
+			if frontends != "NBD" {
 				lines = append(lines, newLine(t, o.iscsi))
 				dials = append(dials, dialISCSIPath(lines[len(lines)-1].l.Addr().String()))
 			}
@@ -131,14 +131,14 @@ func TestSentAgainWhileHeld(t *testing.T) {
 	rng := newRand(t)
 	ctx := testContext(t, 5*time.Minute)
 	o := newOrdered(t)
-	for name, door := range map[string]struct {
+	for name, frontend := range map[string]struct {
 		addr string
 		dial func(string) func(context.Context, *rand.Rand) (path, error)
 	}{"NBD": {o.nbd, dialNBDPath}, "iSCSI": {o.iscsi, dialISCSIPath}} {
 		t.Run(name, func(t *testing.T) {
-			n := newLine(t, door.addr)
+			n := newLine(t, frontend.addr)
 			dial := func() path {
-				p, err := door.dial(n.l.Addr().String())(ctx, rng)
+				p, err := frontend.dial(n.l.Addr().String())(ctx, rng)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -30,7 +30,7 @@ func Ring(tb testing.TB, fsys vfs.FS, dir string) *keys.Ring {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	r, err := keys.Open(tb.Context(), dir, keys.Options{FS: fsys, Wrapper: w, Seal: true})
+	r, err := keys.Open(tb.Context(), dir, keys.Options{FS: fsys, Wrapper: w, Encrypt: true})
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -42,9 +42,9 @@ type lun struct {
 	lun byte
 }
 
-// measureISCSIDoor compares the bare iSCSI door, and the door with a volume behind it, with Debian's tgtd on a file in
+// measureISCSIAlone compares the bare iSCSI target, and the target with a volume behind it, with Debian's tgtd on a file in
 // memory.
-func measureISCSIDoor(ctx context.Context, o options) (table string, err error) {
+func measureISCSIAlone(ctx context.Context, o options) (table string, err error) {
 	dir, err := os.MkdirTemp("/dev/shm", "weir-bench-")
 	if err != nil {
 		return "", err
@@ -60,7 +60,7 @@ func measureISCSIDoor(ctx context.Context, o options) (table string, err error) 
 	for _, c := range iscsiCells {
 		names = append(names, c.name)
 	}
-	return contest{job: "iscsi-door", servers: servers, cells: names,
+	return contest{job: "iscsi-alone", servers: servers, cells: names,
 		load: func(ctx context.Context, p *process, i int) (figure, error) {
 			l := luns[p.name]
 			s, err := initiator.Dial(ctx, p.addr, l.iqn, initiator.Options{LUN: l.lun})
@@ -82,7 +82,7 @@ func iscsiServers(ctx context.Context, o options, dir string, luns map[string]lu
 		}
 		return err
 	}
-	door, err := buildTool(ctx, dir, ".", "./tests/bench/door")
+	bare, err := buildTool(ctx, dir, ".", "./tests/bench/bare")
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func iscsiServers(ctx context.Context, o options, dir string, luns map[string]lu
 	if err != nil {
 		return nil, err
 	}
-	p, err := startProcess(ctx, "weir bare", addr, door, "iscsi", addr, fmt.Sprint(iscsiBytes))
+	p, err := startProcess(ctx, "weir bare", addr, bare, "iscsi", addr, fmt.Sprint(iscsiBytes))
 	if err := start(p, lun{iscsi.IQN("v"), 0}, err); err != nil {
 		return all, err
 	}

@@ -30,7 +30,7 @@ func (s *targets) Target(iqn string) (target.Device, iscsi.TargetInfo, error) {
 
 func (s *targets) List() []iscsi.TargetInfo { return s.infos }
 
-const doorBytes = 4 << 20 // of each device behind a bare frontend
+const deviceBytes = 4 << 20 // of each device behind a bare frontend
 
 // add makes a target called name.
 func (s *targets) add(name string, access iscsi.Access) {
@@ -39,7 +39,7 @@ func (s *targets) add(name string, access iscsi.Access) {
 	if s.devs == nil {
 		s.devs = make(map[string]target.Device)
 	}
-	s.infos, s.devs[info.IQN] = append(s.infos, info), memory.New(doorBytes, 512)
+	s.infos, s.devs[info.IQN] = append(s.infos, info), memory.New(deviceBytes, 512)
 }
 
 // serve serves them until the test ends.

@@ -14,7 +14,7 @@ import (
 
 func main() {
 	if err := run(os.Args[1:]); err != nil {
-		fmt.Fprintln(os.Stderr, "door:", err)
+		fmt.Fprintln(os.Stderr, "bare:", err)
 		os.Exit(1)
 	}
 }
@@ -42,10 +42,10 @@ func run(args []string) error {
 		defer s.Close()
 		return s.Serve(l)
 	}
-	return fmt.Errorf("there is no door called %q", args[0])
+	return fmt.Errorf("there is no frontend called %q", args[0])
 }
 
-// volume is the one device of both doors.
+// volume is the one device of both frontends.
 type volume struct{ dev target.Device }
 
 type exports struct{ volume }

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// measureNBDDoor compares the bare NBD door with nbdkit's memory plugin and go-nbd's server, all on memory, with one
+// measureNBDAlone compares the bare NBD server with nbdkit's memory plugin and go-nbd's server, all on memory, with one
 // connection and with four.
-func measureNBDDoor(ctx context.Context, o options) (table string, err error) {
+func measureNBDAlone(ctx context.Context, o options) (table string, err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
 		return "", err
@@ -34,7 +34,7 @@ func measureNBDDoor(ctx context.Context, o options) (table string, err error) {
 			names, jobs = append(names, c.name), append(jobs, c)
 		}
 	}
-	return contest{job: "nbd-door", servers: servers, cells: names,
+	return contest{job: "nbd-alone", servers: servers, cells: names,
 		load: func(ctx context.Context, p *process, i int) (figure, error) {
 			if p.name == "go-nbd" && strings.Contains(jobs[i].name, "fsync") {
 				return figure{}, errNoFlush
@@ -51,7 +51,7 @@ func measureNBDDoor(ctx context.Context, o options) (table string, err error) {
 var errNoFlush = errors.New("the server has no flush")
 
 func nbdServers(ctx context.Context, dir string) (all []*process, err error) {
-	door, err := buildTool(ctx, dir, ".", "./tests/bench/door")
+	bare, err := buildTool(ctx, dir, ".", "./tests/bench/bare")
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func nbdServers(ctx context.Context, dir string) (all []*process, err error) {
 		name string
 		argv func(addr, port string) []string
 	}{
-		{"weir bare", func(addr, _ string) []string { return []string{door, "nbd", addr, size} }},
+		{"weir bare", func(addr, _ string) []string { return []string{bare, "nbd", addr, size} }},
 		{"nbdkit memory", func(_, port string) []string { return nbdkit(port, "memory", size) }},
 		{"go-nbd", func(addr, _ string) []string { return []string{peers, "nbd", addr, size} }},
 	} {
