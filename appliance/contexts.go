@@ -3,7 +3,6 @@ package appliance
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -79,9 +78,6 @@ func (c contexts) id() [16]byte {
 	return c.point.volume.UUID
 }
 
-// errHeadUnknown says that the provider that answered does not have the newest point yet.
-var errHeadUnknown = errors.New("the provider that answered does not know the newest committed point yet")
-
 // head returns what of a volume is committed, and the ranges of [off, off+n) where the volume may differ from that. For a
 // point that is the point itself, and nothing. The point is nil while nothing is committed.
 func (c contexts) head(ctx context.Context, off, n int64) (*pointDevice, []intercept.Extent, error) {
@@ -101,7 +97,7 @@ func (c contexts) head(ctx context.Context, off, n int64) (*pointDevice, []inter
 		return nil, nil, fmt.Errorf("%w: %w", target.ErrIO, err)
 	}
 	if len(r.GetPoints()) == 0 || r.GetPoints()[0].GetPoint().GetEnd() < uint64(committed.End) {
-		return nil, nil, fmt.Errorf("%w: %w", target.ErrIO, errHeadUnknown)
+		return nil, nil, fmt.Errorf("%w: the provider that answered does not know the newest committed point yet", target.ErrIO)
 	}
 	p, volume := r.GetPoints()[0], c.id()
 	for _, v := range p.GetVolumes() {

@@ -45,8 +45,6 @@ func (o *outbox) describe(e, before *Epoch) (*Epoch, error) {
 	return e, nil
 }
 
-var errClosing = errors.New("group is being closed")
-
 // await waits for something sealed that is not committed, and pins it.
 func (o *outbox) await(ctx context.Context) (*Epoch, error) {
 	for {
@@ -67,7 +65,7 @@ func (o *outbox) await(ctx context.Context) (*Epoch, error) {
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-o.done:
-			return nil, errClosing
+			return nil, errors.New("group is being closed")
 		case <-changed:
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 const (
@@ -116,7 +117,8 @@ func (m *move) prepare(ctx context.Context) error {
 // awaitForgotten returns when nothing of an earlier stay of the volume is left in the group: files are named by its ID, and the provider builds
 // on what the point before has under it. A restored group does not know what that point has, so one is committed in any case.
 func (m *move) awaitForgotten(ctx context.Context) error {
-	for pause := time.Millisecond; ; pause = min(2*pause, time.Second) {
+	again := backoff.Policy{First: time.Millisecond, Max: time.Second}
+	for pause := again.First; ; pause = again.Next(pause) {
 		if err := m.to.sealer.sealEmpty(ctx); err != nil {
 			return err
 		}
@@ -126,7 +128,9 @@ func (m *move) awaitForgotten(ctx context.Context) error {
 		if !slices.ContainsFunc(m.to.bases.all(), func(b *base) bool { return b.id == m.from.id }) {
 			return nil
 		}
-		time.Sleep(pause)
+		if err := backoff.Sleep(ctx, pause); err != nil {
+			return err
+		}
 	}
 }
 

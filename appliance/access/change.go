@@ -10,9 +10,6 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// errRules is why a client is cut off when the rules change.
-var errRules = errors.New("the access rules of the volume have changed")
-
 // Set replaces the rules of a volume. A user without secret keeps the one that it has. A revision other than 0 has to be
 // that of the rules in force. The rules are on stable storage, and clients that they do not let be as they are, are
 // gone, when it returns; an error of ErrRule or ErrConflict has changed nothing. Sharing can not be taken away while
@@ -114,7 +111,7 @@ func (t *Table) cutLocked(volume ident.UUID, r *Rules) []uint64 {
 		u, _ := r.user(p.Client.User)
 		stays := err == nil && p.Reader == (ro || p.fixed) && (len(r.Users) == 0 || p.Client.Protocol != ISCSI || u.Secret == p.secret)
 		if !stays {
-			p.cut(errRules)
+			p.cut(errors.New("the access rules of the volume have changed"))
 			cut = append(cut, id)
 		}
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -11,9 +10,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 )
-
-// errNotTold says that a test message did not reach everybody.
-var errNotTold = errors.New("a test message did not get there")
 
 func alertCommand() *cobra.Command {
 	r := &remote{}
@@ -37,7 +33,7 @@ func alertCommand() *cobra.Command {
 			}
 			for _, x := range v.Receivers {
 				if x.Error != "" {
-					return fmt.Errorf("%w: %s", errNotTold, x.Name)
+					return fmt.Errorf("a test message did not get there: %s", x.Name)
 				}
 			}
 			return nil

@@ -27,9 +27,6 @@ func (f *daemonFlags) bucketSettings(cfg *config.Config, given func(string) bool
 	}
 }
 
-// errNoBucket says that store packs stay on the node.
-var errNoBucket = errors.New("this daemon keeps store packs on its own disk: it was started without a bucket (weir provider --s3 URL)")
-
 // bucketCommand shows what a provider does with its bucket.
 func bucketCommand(r *remote) *cobra.Command {
 	return remoteCommand(r, &cobra.Command{Use: "bucket", Short: "Show the bucket of the store packs, and how a provider gets on with it", Args: cobra.NoArgs,
@@ -39,7 +36,7 @@ func bucketCommand(r *remote) *cobra.Command {
 				return nil, err
 			}
 			if st.Store == nil || st.Store.Bucket == nil {
-				return nil, errNoBucket
+				return nil, errors.New("this daemon keeps store packs on its own disk: it was started without a bucket (weir provider --s3 URL)")
 			}
 			return st.Store.Bucket, nil
 		}, showBucket)})

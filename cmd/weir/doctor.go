@@ -14,9 +14,6 @@ import (
 	"github.com/weirstor/weir/appliance/doctor"
 )
 
-// errUnfit says that the doctor found something that Weir can not work with.
-var errUnfit = errors.New("something is wrong with this machine")
-
 func doctorCommand() *cobra.Command {
 	var file, data string
 	var asJSON, strict bool
@@ -45,7 +42,7 @@ func doctorCommand() *cobra.Command {
 				return err
 			}
 			if worst := doctor.Worst(found); worst == doctor.Error || strict && worst == doctor.Warning {
-				return errUnfit
+				return errors.New("something is wrong with this machine")
 			}
 			return nil
 		},

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // bufferedMin is the size from which an upload may seem to stand while it goes on: buffers on the way take megabytes at once, and a
@@ -20,7 +22,8 @@ func final(err error) bool {
 // try makes a call until it succeeds, fails for good, or the tries are used up: ErrAway then. written is what a call that
 // succeeds has written, bytes.
 func try[T any](ctx context.Context, b *Bucket, what string, written int, call func(context.Context) (T, error)) (T, error) {
-	wait, limit := b.opt.RetryMin, b.opt.CallTimeout
+	again := backoff.Policy{First: b.opt.RetryMin, Max: time.Minute}
+	wait, limit := time.Duration(0), b.opt.CallTimeout
 	for n := 1; ; n++ {
 		began := time.Now()
 		got, err := whileMoving(ctx, limit, call)
@@ -36,12 +39,10 @@ func try[T any](ctx context.Context, b *Bucket, what string, written int, call f
 		case n == b.opt.Tries:
 			return got, fmt.Errorf("%w: %d tries: %w", ErrAway, n, err)
 		}
-		select {
-		case <-ctx.Done():
-			return got, fmt.Errorf("%w: %w: %w", ErrAway, ctx.Err(), err)
-		case <-time.After(wait/2 + rand.N(wait/2+1)):
+		wait = again.Next(wait)
+		if ended := backoff.Sleep(ctx, wait/2+rand.N(wait/2+1)); ended != nil {
+			return got, fmt.Errorf("%w: %w: %w", ErrAway, ended, err)
 		}
-		wait *= 2
 		if written > bufferedMin && errors.Is(err, errStalled) {
 			limit *= 2
 		}

@@ -55,12 +55,10 @@ type Answer struct {
 	BlocksMax float64 `json:"blocks_lag_max_seconds"`
 }
 
-var errEmpty = errors.New("the trace holds no epoch")
-
 // Simulate says what a link would have done with the epochs.
 func Simulate(epochs []trace.Epoch, name string, link Link, opt Options) (Answer, error) {
 	if len(epochs) == 0 {
-		return Answer{}, errEmpty
+		return Answer{}, errors.New("the trace holds no epoch")
 	}
 	if opt.Interval <= 0 || link <= 0 {
 		return Answer{}, fmt.Errorf("interval %v and link %v have to be above zero", opt.Interval, float64(link))
