@@ -171,11 +171,9 @@ func (f *daemonFlags) run(c *cobra.Command, role api.Role) error {
 // announce tells a person where everything is.
 func announce(out io.Writer, role api.Role, cfg config.Config, r appliance.Ready) {
 	a := r.Addresses
+	a.NBD = prefixed("nbd://", a.NBD)
 	fmt.Fprintf(out, "weir (%s) is ready, data in %s\n", role.Words(), cfg.Data)
-	for _, l := range []struct{ what, where string }{
-		{"NBD", prefixed("nbd://", a.NBD)}, {"iSCSI", a.ISCSI}, {"provider", a.Provider}, {"page", a.Page},
-		{"sha256", r.Fingerprint}, {"set up", r.Setup},
-	} {
+	for _, l := range append(listening(a), address{"sha256", r.Fingerprint}, address{"set up", r.Setup}) {
 		if l.where != "" {
 			fmt.Fprintf(out, "  %-9s %s\n", l.what, l.where)
 		}

@@ -56,10 +56,8 @@ func showStatus(p *printer, s api.Status) {
 	if s.Health.Action != "" {
 		p.line("  do: %s", s.Health.Action)
 	}
-	for _, l := range [][2]string{{"NBD", s.Addresses.NBD}, {"iSCSI", s.Addresses.ISCSI}, {"provider", s.Addresses.Provider}, {"page", s.Addresses.Page}} {
-		if l[1] != "" {
-			p.row("  "+l[0], l[1])
-		}
+	for _, l := range listening(s.Addresses) {
+		p.row("  "+l.what, l.where)
 	}
 	showStore(p, s.Store)
 	showFiring(p, s.Alerts)

@@ -155,10 +155,8 @@ func healthLines(s api.Status, width int) []string {
 		out = append(out, wrapped("  do: "+s.Health.Action, width, 2)...)
 	}
 	var where []string
-	for _, l := range [][2]string{{"NBD", s.Addresses.NBD}, {"iSCSI", s.Addresses.ISCSI}, {"provider", s.Addresses.Provider}, {"page", s.Addresses.Page}} {
-		if l[1] != "" {
-			where = append(where, l[0]+" "+l[1])
-		}
+	for _, l := range listening(s.Addresses) {
+		where = append(where, l.what+" "+l.where)
 	}
 	return append(out, wrapped("  "+strings.Join(where, ", "), width, 2)...)
 }
