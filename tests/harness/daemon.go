@@ -202,13 +202,3 @@ func WaitListening(ctx context.Context, addr string) error {
 		}
 	}
 }
-
-// FreeAddress returns an address of this machine at which nothing listens, for a process that has to come back at the
-// same one.
-func FreeAddress() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	return l.Addr().String(), l.Close()
-}
