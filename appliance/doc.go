@@ -46,6 +46,11 @@
 //	DATA/groups/NAME/              write log and bases of a group, see intercept
 //	DATA/migrations/NAME/          migration.json of a group; that of main is in DATA
 //	DATA/hooks/groups/NAME/        hooks of a group; those of main are in DATA/hooks
+//	DATA/access/                   access rules of volumes, see package access
+//	DATA/reservations/             SCSI reservations that are to outlast a restart
+//	DATA/clones/                   what was written to clones
+//	DATA/traces/                   recorded traces
+//	DATA/web/, DATA/nbd-tls/       certificates that the daemon makes for its admin port and its NBD server
 //	DATA/provider/                 the provider node, see raftstore
 //	DATA/certs/                    certificates; role all makes its own: certs/ca, certs/node, certs/gateway
 package appliance

@@ -3,4 +3,4 @@
 // (errors.go), a client that finds the leader (client.go) and the options of a server (server.go).
 package rpc
 
-//go:generate protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative provider.proto points.proto cluster.proto lending.proto rights.proto
+//go:generate protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative provider.proto points.proto clones.proto cluster.proto lending.proto rights.proto
