@@ -23,12 +23,12 @@ type Server struct {
 	watcher watcher
 	clock   atomic.Int64 // seconds since 1970, about
 	share   atomic.Int64 // bytes that each session may use; see Options.shareOf
+	closed  atomic.Bool  // Close was called; set under mu
 	quit    chan struct{}
 	wg      sync.WaitGroup // watcher, housekeeper and one per connection
 
 	mu struct {
 		sync.Mutex
-		closing   bool
 		listeners map[net.Listener]struct{}
 		conns     map[*conn]struct{}
 		handles   map[uint16]*conn     // sessions by TSIH
@@ -61,7 +61,7 @@ func NewServer(targets Targets, opt Options) *Server {
 func (s *Server) Serve(l net.Listener) error {
 	defer l.Close()
 	s.mu.Lock()
-	if s.mu.closing {
+	if s.closing() {
 		s.mu.Unlock()
 		return ErrClosed
 	}
@@ -98,17 +98,14 @@ func (s *Server) unlisten(l net.Listener) {
 	s.mu.Unlock()
 }
 
-func (s *Server) closing() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.mu.closing
-}
+// closing takes no lock: devices ask through conn.hungUp with their own taken, and a login keeps mu while it reads from the disk.
+func (s *Server) closing() bool { return s.closed.Load() }
 
 // admit starts a connection. When too many have not logged in, the oldest of them ends, so that a flood can not keep
 // good clients out for longer than it keeps going.
 func (s *Server) admit(nc net.Conn) {
 	s.mu.Lock()
-	if s.mu.closing {
+	if s.closing() {
 		s.mu.Unlock()
 		_ = nc.Close()
 		return
@@ -200,12 +197,12 @@ func (s *Server) visit(now int64) {
 // goroutines of the server have ended. Further calls do nothing.
 func (s *Server) Close() error {
 	s.mu.Lock()
-	if s.mu.closing {
+	if s.closing() {
 		s.mu.Unlock()
 		s.wg.Wait()
 		return nil
 	}
-	s.mu.closing = true
+	s.closed.Store(true)
 	for l := range s.mu.listeners {
 		_ = l.Close()
 	}

@@ -111,7 +111,7 @@ func (s *Server) register(c *conn, key sessionKey) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.mu.closing:
+	case s.closing():
 		return refuse(loginUnavailable, "shutting down")
 	case s.mu.sessions[key] != nil && key != sessionKey{}:
 		return refuse(loginTargetError, "another login of the same session is under way")

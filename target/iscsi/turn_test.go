@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/iscsi"
@@ -58,5 +59,48 @@ func TestEveryWriteHasATurn(t *testing.T) {
 		if n := dev.watched.Swap(0); n != 1 {
 			t.Errorf("%s has %d turns, want 1", name, n)
 		}
+	}
+}
+
+// slowStore keeps the second unit that is made waiting for its reservations.
+type slowStore struct {
+	loads          atomic.Int32
+	entered, leave chan struct{}
+}
+
+func (s *slowStore) Load([16]byte) ([]byte, error) {
+	if s.loads.Add(1) == 2 {
+		close(s.entered)
+		<-s.leave
+	}
+	return nil, nil
+}
+
+func (*slowStore) Save([16]byte, []byte) error { return nil }
+
+// A device asks whether an initiator has left while it keeps all its writers waiting, so the answer waits for no login.
+func TestHungUpWaitsForNoLogin(t *testing.T) {
+	store := &slowStore{entered: make(chan struct{}), leave: make(chan struct{})}
+	addr, _ := serve(t, new(shelf).with("v", &queuing{Device: memory.New(mib, 512)}).with("w", memory.New(mib, 512)),
+		iscsi.Options{Reservations: store})
+	s := dial(t, addr, "v", initiator.Options{})
+	done := make(chan error, 1)
+	go func() {
+		other, err := initiator.Dial(t.Context(), addr, iscsi.IQN("w"), initiator.Options{})
+		if err == nil {
+			err = other.Logout()
+		}
+		done <- err
+	}()
+	<-store.entered
+	late := time.AfterFunc(10*time.Second, func() { close(store.leave) })
+	err := s.WriteAt(make([]byte, 512), 0, true)
+	if late.Stop() {
+		close(store.leave)
+	} else {
+		t.Error("the write has waited for the login to another target")
+	}
+	if err := errors.Join(err, <-done); err != nil {
+		t.Fatal(err)
 	}
 }
