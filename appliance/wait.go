@@ -12,13 +12,15 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 const (
-	commitPoll = 5 * time.Millisecond // between two looks at the ledger
-	tellEvery  = time.Second / 4      // between two reports of the same progress
-	diskTurn   = time.Second          // of waiting for disks, between two looks at their state
-	diskGrace  = 15 * time.Second     // that a disk may be out of reach before waiting for it is given up
+	commitPoll = 5 * time.Millisecond  // between two looks at the ledger
+	tellEvery  = time.Second / 4       // between two reports of the same progress
+	diskTurn   = time.Second           // of waiting for disks, between two looks at their state
+	diskPause  = 20 * time.Millisecond // after a look, for the cluster may answer at once that it can not wait
+	diskGrace  = 15 * time.Second      // that a disk may be out of reach before waiting for it is given up
 )
 
 // Wait implements admin.Worker.
@@ -46,7 +48,7 @@ func (s *verifier) Wait(ctx context.Context, volume string, report func(api.Prog
 	if err != nil {
 		return api.WaitResult{}, err
 	}
-	return api.WaitResult{Volume: v.Name(), Point: apiPoint(point), Committed: true, Disks: disks, Seconds: time.Since(began).Seconds()}, nil
+	return api.WaitResult{Volume: v.Name(), Point: apiPoint(g.orSentAnew(point)), Committed: true, Disks: disks, Seconds: time.Since(began).Seconds()}, nil
 }
 
 // committed returns a committed point that holds everything up to end.
@@ -107,20 +109,23 @@ func waitError(ctx context.Context, reason string) error {
 // followed returns the disks of a volume when each shows point or a later one. A disk that will not get there without an
 // operator is an error.
 func (g *group) followed(ctx context.Context, point ident.Point, volume ident.VolumeID, report func(api.Progress)) ([]api.Disk, error) {
-	calls := g.cluster.calls
 	var failing time.Time // since when a disk is out of reach; zero: none is
 	why := "disks have not caught up"
 	for {
-		turn, cancel := context.WithTimeout(ctx, diskTurn)
-		_, err := calls.WaitPoint(turn, &rpc.WaitPointRequest{Point: rpc.FromPoint(point), Disks: true})
-		cancel()
-		if err != nil && !errors.Is(err, context.DeadlineExceeded) && turn.Err() == nil {
-			return nil, clusterError(err)
-		}
+		point = g.orSentAnew(point)
+		all := g.reached(ctx, point, true)
 		disks, listErr := g.disksOf(ctx, volume)
 		switch {
-		case listErr == nil && (err == nil || waitsFor(disks, point) == ""): // disks of other volumes keep nobody
+		case listErr == nil && all:
 			return disks, nil
+		case listErr == nil && waitsFor(disks, point) == "": // disks of other volumes keep nobody
+			if g.reached(ctx, point, false) {
+				return disks, nil
+			}
+			if err := g.stuck(); err != nil {
+				return nil, err
+			}
+			why = "the provider does not have the point any more, and has not got it anew yet"
 		case listErr == nil:
 			if err := refusing(disks, &failing, time.Now()); err != nil {
 				return nil, err
@@ -130,10 +135,27 @@ func (g *group) followed(ctx context.Context, point ident.Point, volume ident.Vo
 		case ctx.Err() == nil && !errors.Is(listErr, context.DeadlineExceeded): // a busy cluster is asked again
 			return nil, listErr
 		}
-		if ctx.Err() != nil {
+		if backoff.Sleep(ctx, diskPause) != nil {
 			return nil, waitError(ctx, g.cluster.blame(why))
 		}
 	}
+}
+
+// reached reports whether the cluster says within diskTurn that it has point, and with disks that all of the group's show it. The ledger
+// can not tell: an idle group learns only from the next check of its session that the cluster went back to an earlier state.
+func (g *group) reached(ctx context.Context, point ident.Point, disks bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, diskTurn)
+	defer cancel()
+	_, err := g.cluster.calls.WaitPoint(ctx, &rpc.WaitPointRequest{Point: rpc.FromPoint(point), Disks: disks})
+	return err == nil
+}
+
+// orSentAnew returns point, or the newest committed one if that is on another timeline: so a cluster that has lost point gets its content again.
+func (g *group) orSentAnew(point ident.Point) ident.Point {
+	if now := g.path.Ledger().Committed; now.Timeline != point.Timeline {
+		return now
+	}
+	return point
 }
 
 func (g *group) disksOf(ctx context.Context, volume ident.VolumeID) ([]api.Disk, error) {

@@ -49,14 +49,17 @@ type packService struct {
 	sending *sending
 }
 
-// replicasFor returns the placement of a group for a session term. A node that lags waits until it knows the term.
+// replicasFor returns the placement of a group for a session term. A node that lags waits until it knows the term. A leader that does not
+// know it was put back to before it, and says so: rpc.ErrUnknown. The gateway would ask for ever otherwise.
 func (s *packService) replicasFor(ctx context.Context, group ident.GroupID, term uint64) (meta.Replicas, error) {
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
+	known := consensus.View(s.raft, func(st *meta.State) bool { return !errors.Is(st.CheckTerm(group, term), rpc.ErrUnknown) })
+	mayLag := known || s.raft.Consistent(ctx) != nil
 	var p meta.Replicas
 	err := s.raft.Wait(ctx, func(st *meta.State) (bool, error) {
 		err := st.CheckTerm(group, term)
-		if errors.Is(err, rpc.ErrUnknown) {
+		if errors.Is(err, rpc.ErrUnknown) && mayLag {
 			return false, nil
 		}
 		if err == nil {
@@ -330,8 +333,11 @@ func (s *packService) HavePacks(ctx context.Context, r *rpc.HavePacksRequest) (*
 		}
 		refs[i].Size = m.GetSize()
 	}
-	if _, err := s.replicasFor(ctx, group, r.GetTerm()); err != nil || len(refs) == 0 {
-		return &rpc.HavePacksReply{}, err
+	if _, err := s.replicasFor(ctx, group, r.GetTerm()); err != nil {
+		return nil, err
+	}
+	if len(refs) == 0 {
+		return &rpc.HavePacksReply{}, s.checkHead(ctx, group, r.GetKnownHead())
 	}
 	t, err := consensus.Try(s.raft, func(st *meta.State) (*meta.Tally, error) { return st.Tally(group, refs) })
 	if err != nil {
@@ -343,6 +349,25 @@ func (s *packService) HavePacks(ctx context.Context, r *rpc.HavePacksRequest) (*
 		reply.Missing = append(reply.Missing, uint32(i))
 	}
 	return reply, nil
+}
+
+// checkHead refuses an idle session whose gateway knows of a later point than the cluster: rpc.ErrUnknown. A cluster that was put back within
+// a session still has its term.
+func (s *packService) checkHead(ctx context.Context, group ident.GroupID, m *rpc.Point) error {
+	known, err := rpc.ToPoint(m)
+	if err != nil {
+		return fmt.Errorf("known head: %w", err)
+	}
+	behind := func() bool {
+		return consensus.View(s.raft, func(st *meta.State) bool { return st.PointsOf(group).Head().Point.Behind(known) })
+	}
+	if !behind() {
+		return nil
+	}
+	if err := s.raft.Consistent(ctx); err != nil || !behind() { // this node may only lag
+		return err
+	}
+	return fmt.Errorf("%w: point %s", rpc.ErrUnknown, known)
 }
 
 // gather finds out which replicas have the packs of a commit; rpc.ErrMissing when those of one are no quorum.

@@ -23,8 +23,9 @@ type Provider interface {
 	// HasPack reports whether a quorum of the group's replicas has the pack on stable storage already.
 	HasPack(ctx context.Context, group ident.GroupID, term uint64, p pack.Ref) (bool, error)
 
-	// CheckSession returns nil while term is the group's present session term; rpc.ErrStaleTerm when it is not.
-	CheckSession(ctx context.Context, group ident.GroupID, term uint64) error
+	// CheckSession returns nil while term is the group's present session term; rpc.ErrStaleTerm when it is not, and
+	// rpc.ErrUnknown when the cluster has forgotten the term, or head.
+	CheckSession(ctx context.Context, group ident.GroupID, term uint64, head ident.Point) error
 
 	// Commit makes c a point, exactly once however often it is called. inline are packs of c that were not put.
 	Commit(ctx context.Context, term uint64, c *Commit, inline []pack.Pack) (number uint64, err error)
@@ -160,8 +161,8 @@ func (r *Remote) HasPack(ctx context.Context, group ident.GroupID, term uint64, 
 	return err == nil && len(reply.GetMissing()) == 0, err
 }
 
-func (r *Remote) CheckSession(ctx context.Context, group ident.GroupID, term uint64) error {
-	_, err := r.calls.HavePacks(ctx, &rpc.HavePacksRequest{Group: group.UUID[:], Term: term})
+func (r *Remote) CheckSession(ctx context.Context, group ident.GroupID, term uint64, head ident.Point) error {
+	_, err := r.calls.HavePacks(ctx, &rpc.HavePacksRequest{Group: group.UUID[:], Term: term, KnownHead: rpc.FromPoint(head)})
 	return err
 }
 

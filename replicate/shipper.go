@@ -292,7 +292,7 @@ func (s *Shipper) session(ctx context.Context) error {
 }
 
 // next waits for an epoch. While there is none, the session is checked now and then, so that a gateway from which the
-// group was taken learns of it before it is written to.
+// group was taken learns of it before it is written to, and a cluster that has lost points gets them again.
 func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, error) {
 	for {
 		wait, cancel := context.WithTimeout(ctx, cmp.Or(s.opt.CheckEvery, s.opt.Pool.nextCheck()))
@@ -304,7 +304,11 @@ func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, erro
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return nil, fmt.Errorf("next epoch: %w", err)
 		}
-		if err := s.opt.Provider.CheckSession(ctx, s.opt.Group.ID(), term); err != nil {
+		var head ident.Point
+		if s.over == nil { // otherwise the cluster is known to have another
+			head = s.opt.Group.Ledger().Committed
+		}
+		if err := s.opt.Provider.CheckSession(ctx, s.opt.Group.ID(), term, head); err != nil {
 			return nil, fmt.Errorf("checking the session: %w", err)
 		}
 	}

@@ -84,7 +84,7 @@ func (s *store) OpenSession(_ context.Context, q SessionRequest) (r Session, err
 	return r, err
 }
 
-func (s *store) CheckSession(_ context.Context, _ ident.GroupID, term uint64) error {
+func (s *store) CheckSession(_ context.Context, _ ident.GroupID, term uint64, _ ident.Point) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.checkLocked(term)
