@@ -32,7 +32,6 @@ type baseWriter struct {
 
 	work, done   int64 // bytes that the layer has to be saved and written for; those that it was
 	unsynced     int64 // bytes that the file at hand was given, a short run counting as runBytesLeast
-	fresh        freshBulk
 	stride       fair.Stride
 	*stepScratch // nil between layers
 }
@@ -87,9 +86,7 @@ func (d *baseWriter) piled() bool {
 // sync makes the file at hand durable, and then leaves the disk to the neighbours whom that has kept waiting.
 func (d *baseWriter) sync(b *base) error {
 	err := d.disk.Sync(d.unsynced, &d.stride, b.sync)
-	if d.unsynced = 0; err == nil {
-		d.fresh.drop(b.file)
-	}
+	d.unsynced = 0
 	time.Sleep(d.disk.Pause())
 	return latchSync(d.log, err)
 }
@@ -121,14 +118,12 @@ func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 		return latchSync(d.log, err)
 	}
 	steps, from := 0, int64(0)
-	d.fresh = d.fresh[:0]
 	for w := range windows(sealed, info.Size) {
 		if b.path == "" && steps%destageWriteback == 0 {
 			if err := d.room(b, sealed, info.Size); err != nil {
 				return err
 			}
 		}
-		d.fresh.note(b.file, l, w)
 		if err := d.window(b, w, info.Size); err != nil {
 			return err
 		}

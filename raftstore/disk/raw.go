@@ -30,10 +30,9 @@ func OpenBacking(ctx context.Context, s Spec, isNew bool) (Backing, bool, error)
 	return nil, false, fmt.Errorf("%w: kind %q is not known", ErrSpec, s.Kind)
 }
 
-// file is a raw file or a block device.
+// file is a raw file or a block device. Safe for concurrent use.
 type file struct {
 	waiting int64 // bytes written since the disk was last asked to begin with them
-	bulk    int64 // bytes of long writes since the last Sync
 
 	f     *os.File
 	path  string
@@ -134,9 +133,6 @@ func (b *file) WriteAt(p []byte, off int64) error {
 	if _, err := b.f.WriteAt(p, off); err != nil {
 		return fmt.Errorf("write disk at %d+%d: %w", off, len(p), err)
 	}
-	if len(p) >= longWriteBytes {
-		b.bulk += int64(len(p))
-	}
 	if b.waiting += int64(len(p)); b.waiting >= writebackBytes {
 		b.waiting = 0
 		// The disk begins to write while more is prepared. It is a hint, and Sync is what counts.
@@ -147,13 +143,6 @@ func (b *file) WriteAt(p []byte, off int64) error {
 
 // writebackBytes is how much is written before the disk is asked to begin with it.
 const writebackBytes = 8 << 20
-
-// After a change with bulkBytes in writes of longWriteBytes or more, the disk leaves the page cache. Nobody reads a burst again soon, and
-// the next one gets the same pages: new ones push the store's out, and cost six times the processor time where a hypervisor has to supply them.
-const (
-	longWriteBytes = 256 << 10
-	bulkBytes      = 16 << 20
-)
 
 // blank implements blanker. A device does it only if it promises zeroes, which a discard does not (fallocate(2)).
 func (b *file) blank(off, n int64) bool {
@@ -181,10 +170,6 @@ func (b *file) Sync() error {
 	if err := unix.Fdatasync(int(b.f.Fd())); err != nil {
 		return fmt.Errorf("sync disk: %w", err)
 	}
-	if b.bulk >= bulkBytes {
-		_ = unix.Fadvise(int(b.f.Fd()), 0, 0, unix.FADV_DONTNEED) // a hint
-	}
-	b.bulk = 0
 	return nil
 }
 
