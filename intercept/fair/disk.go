@@ -26,8 +26,9 @@ const (
 	flushingFor = 2 * time.Second // after a flush
 
 	// payback is how many times as long as it has kept a small sync waiting a group of the same weight pauses. One would be even,
-	// but what was synced is also packaged and stored, on processors and maybe a disk that the same neighbours need.
-	payback  = 4
+	// but what was synced is also packaged and stored, on processors and maybe a disk that the same neighbours need. With this
+	// many, flushes beside a flood keep about half their rate (docs/benchmarks.md).
+	payback  = 12
 	pauseMax = 400 * time.Millisecond
 )
 
