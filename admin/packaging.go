@@ -49,7 +49,7 @@ func packagingRoutes(b Backend) []*route {
 			return api.DecisionList{Items: items}, err
 		}),
 		reporting(calls.RecordTrace, func(ctx context.Context, in calls.RecordTraceIn, report func(api.Progress)) (api.TraceRecorded, error) {
-			limit, size := cmp.Or(in.Seconds, time.Minute), cmp.Or(in.Bytes, 16<<20)
+			limit, size := cmp.Or(in.For, time.Minute), cmp.Or(in.Bytes, 16<<20)
 			if size < 4096 || size > traceBytesMax || limit > traceTimeMax {
 				return api.TraceRecorded{}, fmt.Errorf("%w: want 4096 to %d bytes and at most %v", api.ErrInvalid, traceBytesMax, traceTimeMax)
 			}

@@ -48,6 +48,6 @@ type ListDecisionsIn struct {
 
 // RecordTraceIn is the input of RecordTrace.
 type RecordTraceIn struct {
-	Seconds time.Duration `query:"seconds" doc:"how long; 60 when absent"`
-	Bytes   int64         `query:"bytes" doc:"largest size of the file; 16 MiB when absent"`
+	For   time.Duration `query:"seconds" doc:"how long; 60 when absent"`
+	Bytes int64         `query:"bytes" doc:"largest size of the file; 16 MiB when absent"`
 }

@@ -38,5 +38,5 @@ func (c *Client) Decisions(ctx context.Context, volume string, off, n int64, lim
 // RecordTrace records the decisions of packaging for a time, into a file of at most so many bytes on the gateway. report
 // may be nil.
 func (c *Client) RecordTrace(ctx context.Context, limit time.Duration, bytes int64, report func(api.Progress)) (api.TraceRecorded, error) {
-	return Follow(ctx, c, calls.RecordTrace, calls.RecordTraceIn{Seconds: limit, Bytes: bytes}, report)
+	return Follow(ctx, c, calls.RecordTrace, calls.RecordTraceIn{For: limit, Bytes: bytes}, report)
 }

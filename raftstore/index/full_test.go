@@ -297,7 +297,7 @@ func TestFullDiskRefuses(t *testing.T) {
 		t.Fatalf("with the spare to write to: %v", err)
 	}
 	b.set(0)
-	if err := c.point(5); !errors.Is(err, storepack.ErrFull) || !errors.Is(err, storepack.ErrFull) {
+	if err := c.point(5); !errors.Is(err, storepack.ErrFull) {
 		t.Fatalf("without a spare: %v", err)
 	}
 	c.check(t)
