@@ -252,6 +252,7 @@ func TestTraceInVain(t *testing.T) {
 		e.makeIndex(changes)
 		ep, err := newEpoch(e, changes)
 		if err == nil {
+			now.bytes.Store(0) // what cutting has read is counted by TestCuttingReadsInLongSteps
 			_, err = ep.trace(context.Background())
 		}
 		if n := now.bytes.Load(); err != nil || n == 0 || n > c.most {
