@@ -52,11 +52,7 @@ func TestRecoverForgetsNothing(t *testing.T) {
 					t.Fatal(err, r.Err)
 				}
 			}
-			eventually(t, "the name is noted", func() bool {
-				b, err := os.ReadFile(filepath.Join(c.dir, "n1", consensus.GroupNotes))
-				return err == nil && bytes.Contains(b, []byte("audit"))
-			})
-			c.stop("n1")
+			c.stop("n1") // at once: the notes are not due yet
 			for _, f := range lost.files {
 				if err := os.RemoveAll(filepath.Join(c.dir, "n1", f)); err != nil {
 					t.Fatal(err)

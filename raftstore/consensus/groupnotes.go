@@ -23,7 +23,8 @@ const GroupNotes = "groups"
 // notesInterval is the least time between two writes of the notes.
 const notesInterval = time.Second
 
-// keepNotes writes the notes whenever what they say has changed. While the node hears its own log again, it would write what was long ago.
+// keepNotes writes the notes whenever what they say has changed, also between the last write and a stop. While the node hears its own log
+// again, it would write what was long ago.
 func (s *Server) keepNotes() {
 	for last := s.core.LastIndex(); s.core.AppliedIndex() < last; {
 		if backoff.Sleep(s.ctx, 100*time.Millisecond) != nil {
@@ -32,7 +33,7 @@ func (s *Server) keepNotes() {
 	}
 	var noted *meta.State
 	var count uint64
-	for {
+	for stopping := false; ; {
 		var next *meta.State
 		err := s.Wait(s.ctx, func(st *meta.State) (bool, error) {
 			if st.Cluster().IsZero() || st == noted && st.Descriptions() == count {
@@ -52,9 +53,10 @@ func (s *Server) keepNotes() {
 			s.log.Warn("the names and rules of groups could not be noted beside Raft's folder; weir provider recover would not know them", "err", err)
 			count-- // again
 		}
-		if backoff.Sleep(s.ctx, notesInterval) != nil {
+		if stopping {
 			return
 		}
+		stopping = backoff.Sleep(s.ctx, notesInterval) != nil // Wait looks once more
 	}
 }
 
