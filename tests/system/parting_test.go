@@ -277,12 +277,12 @@ func (n *nemesis) flipBits(t *testing.T, ctx context.Context, name string) {
 	})
 }
 
-// flipSome flips a bit in each of some store packs.
+// flipSome flips a bit in the first store pack, and in some of the others.
 func (n *nemesis) flipSome(t *testing.T, dir string) int {
 	t.Helper()
 	flips := 0
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() || filepath.Ext(path) != ".pack" || n.rng.IntN(2) == 0 || flips == 8 {
+		if err != nil || entry.IsDir() || filepath.Ext(path) != ".pack" || n.rng.IntN(2) == 0 && flips > 0 || flips == 8 {
 			return err
 		}
 		b, err := os.ReadFile(path)
