@@ -39,6 +39,9 @@ func plainDisk(t *testing.T) ([]byte, string) {
 func tool(t *testing.T, name string, args ...string) []byte {
 	t.Helper()
 	if _, err := exec.LookPath(name); err != nil {
+		if os.Getenv("WEIR_REQUIRE_TOOLS") == "1" {
+			t.Fatal(err)
+		}
 		t.Skipf("%s is not installed", name)
 	}
 	out, err := exec.Command(name, args...).Output()

@@ -11,6 +11,9 @@ import (
 // madeVHDX has 5 GiB, so that its table has an entry for a bitmap, and sevens in its last block.
 func madeVHDX(t testing.TB) []byte {
 	if _, err := exec.LookPath("qemu-img"); err != nil {
+		if os.Getenv("WEIR_REQUIRE_TOOLS") == "1" {
+			t.Fatal(err)
+		}
 		t.Skip("qemu-img is not installed")
 	}
 	path := filepath.Join(t.TempDir(), "x")
