@@ -84,13 +84,7 @@ func TestRangeAmongManyFiles(t *testing.T) {
 			}
 			unmount()
 			view := &counted{View: fstest.Open(t, path)}
-			cost := func(tree *Tree, err error) (_ *Tree, bytes int64) {
-				if err != nil {
-					t.Fatal(err)
-				}
-				bytes, view.bytes = view.bytes, 0
-				return tree, bytes
-			}
+			cost := view.cost(t)
 			_, regions := cost(ReadRanges(t.Context(), view, m.size, nil, 0))
 			all, whole := cost(Read(t.Context(), view, m.size))
 			r := target.Range{Off: all.Runs(all.File(asked))[0].Off, Len: 4096}
@@ -138,13 +132,7 @@ func TestRangeOnNTFS(t *testing.T) {
 	}
 	unmount()
 	view := &counted{View: fstest.Open(t, path)}
-	cost := func(tree *Tree, err error) (_ *Tree, bytes int64) {
-		if err != nil {
-			t.Fatal(err)
-		}
-		bytes, view.bytes = view.bytes, 0
-		return tree, bytes
-	}
+	cost := view.cost(t)
 	_, regions := cost(ReadRanges(t.Context(), view, m.size, nil, 0))
 	all, whole := cost(Read(t.Context(), view, m.size))
 	for what, off := range map[string]int64{"an early file": all.Runs(all.File("/1/100"))[0].Off, "a free block": m.size - 1<<20} {
@@ -155,5 +143,16 @@ func TestRangeOnNTFS(t *testing.T) {
 		if 2*(read-regions) > whole-regions {
 			t.Errorf("%s takes too much reading", what)
 		}
+	}
+}
+
+// cost returns a function that passes a tree on, with the bytes that were read since its last call.
+func (view *counted) cost(t *testing.T) func(*Tree, error) (*Tree, int64) {
+	return func(tree *Tree, err error) (_ *Tree, bytes int64) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		bytes, view.bytes = view.bytes, 0
+		return tree, bytes
 	}
 }
