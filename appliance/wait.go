@@ -125,7 +125,7 @@ func (g *group) followed(ctx context.Context, point ident.Point, volume ident.Vo
 			if err := g.stuck(); err != nil {
 				return nil, err
 			}
-			why = "the provider does not have the point any more, and has not got it anew yet"
+			why = "the provider has not confirmed the point; if it has lost it, it is sent anew"
 		case listErr == nil:
 			if err := refusing(disks, &failing, time.Now()); err != nil {
 				return nil, err
