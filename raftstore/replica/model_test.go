@@ -260,6 +260,7 @@ func (n *node) open() {
 	n.tb.Helper()
 	n.openWithoutDisks()
 	n.SetDisks(nil)
+	n.awaitIdle() // until the disks are known nothing is forgotten, and workers look idle although they will be called again
 }
 
 // openWithoutDisks leaves the node without a word on which disks there are, as it is when it has just started.
