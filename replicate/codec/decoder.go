@@ -48,7 +48,8 @@ func Packs(packs ...[]byte) func(i int) ([]byte, error) {
 // Nothing is emitted of a segment (at most 1 MiB of content, 64 MiB of zeroes) whose base or result digest differs:
 // a *BaseMismatchError says that the old content is not what the epoch was encoded against, ErrCorrupt that the packs
 // make no sense. Memory is bounded by two packs and MaxColumnBytes, whatever they contain, and work by the sizes of the
-// volumes where Target.Size is given.
+// volumes where Target.Size is given. Beside the columns of one frame it holds the leaf blocks of one segment twice, MaxRepeat bytes
+// of results, and the S2 block of a split column while that is joined.
 func Decode(ctx context.Context, read func(i int) ([]byte, error), to Target) error {
 	d := decoders.get()
 	defer func() {

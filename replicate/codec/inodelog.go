@@ -60,7 +60,8 @@ func (s *inodeLogs) add(l *inodeLog, x logItem) {
 }
 
 // inodeLog knows where in the log of an XFS file system the newest core of each inode is, and the newest content of other
-// metadata. It is a hint: the log is a ring.
+// metadata. It is a hint: the log is a ring. The log is read once and then followed by the writes to it. Cores are found by magic and
+// inode number, without parsing records, so each find is checked.
 type inodeLog struct {
 	at     map[uint64]logItem // by number of the inode
 	pieces map[uint64]int64   // by piece of the file system

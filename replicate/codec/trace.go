@@ -13,6 +13,9 @@ import (
 // The stream of a gzip or zip file can only be read from its beginning, and lies in any extents, pieces and epochs. So before the pieces
 // are encoded, a tracer finds such streams (here) and reads along them (follow.go). Where their content is known it leaves trails, from which
 // any job can go on by itself (slices.go). All of it is an offer: what is missed, or can not be read, travels as the bytes that it is.
+//
+// The next extent of a stream is guessed, without reading the file system. A wrong guess soon decodes to a match that could have been
+// longer, which these compressors never write.
 const (
 	traceRunMin = 3 * blockSize // shorter runs of written blocks are not looked at
 	traceStride = 128 << 10     // between samples

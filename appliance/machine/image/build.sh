@@ -86,7 +86,8 @@ little() {
 }
 
 # grub makes both boot loaders: core.img, which the boot sector of BIOS machines loads from a partition of its own, and the
-# program for UEFI. Both find the partition WEIR-BOOT and go on with the grub.cfg there.
+# program for UEFI. Both find the partition WEIR-BOOT and go on with the grub.cfg there. Addresses are patched here, since grub-install
+# needs a mounted device and is not reproducible.
 grub() {
 	local modules="part_gpt fat search search_label configfile normal linux loadenv test echo serial terminal reboot sleep minicmd"
 	printf 'search --no-floppy --label --set=root WEIR-BOOT\nset prefix=($root)/grub\nconfigfile $prefix/grub.cfg\n' >"$work/early.cfg"
@@ -149,7 +150,7 @@ disk() {
 	done
 	dd if="$work/boot.img" of="$disk" bs=440 count=1 conv=notrunc status=none
 	dd if="$work/core.img" of="$disk" bs=512 seek=34 conv=notrunc status=none
-	# Small clusters: QEMU unpacks a whole one at each read of a part of it.
+	# Small clusters: QEMU unpacks a whole one at each read of a part of it. With 64 KiB the start would be as slow as from a compressed root.
 	qemu-img convert -c -O qcow2 -o cluster_size=16k "$disk" "$out/weir.qcow2"
 }
 

@@ -7,7 +7,8 @@
 //	previous  the version to go back to
 //
 // These names are kept in boot.env, a file of 1,024 bytes that GRUB reads and writes (GRUB manual, "The GRUB environment block").
-// It is overwritten in place: all that counts is in its first sector, which a disk writes whole or not at all.
+// It is overwritten in place: all that counts is in its first sector, which a disk writes whole or not at all. That happens
+// only after all that it names was synced and read back.
 //
 // An update file is a tar archive whose first entry is the manifest weir-update.json; it may be attached as it is, as a disk.
 package slots
