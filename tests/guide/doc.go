@@ -10,5 +10,6 @@
 //   - a number stands for any number, a size ("1.5 MiB") for any size, a duration ("1m5s", "70 s") for any duration;
 //   - the width of blanks does not count, nor do empty lines.
 //
-// So a test that cares for a figure looks at the output, which it is given.
+// So a test that cares for a figure looks at the output, which it is given. With -v each command is logged with all
+// that it printed, which is where to take lines for a page from.
 package guide

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -28,8 +29,9 @@ type Reader struct {
 	replaced []string          // pairs, the latest first
 }
 
-// Follow begins to follow a page of docs/guide, with binary as "weir". The test fails if it leaves a command out.
-func Follow(t *testing.T, ctx context.Context, binary, page string) *Reader {
+// Follow begins to follow a page of docs/guide, with binary as "weir": all of it, or the sections with these headings.
+// The test fails if it leaves a command out.
+func Follow(t *testing.T, ctx context.Context, binary, page string, sections ...string) *Reader {
 	t.Helper()
 	root, err := harness.Root()
 	if err != nil {
@@ -39,7 +41,7 @@ func Follow(t *testing.T, ctx context.Context, binary, page string) *Reader {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &Reader{Dir: t.TempDir(), t: t, ctx: ctx, page: page, bin: t.TempDir(), left: commands(string(text)), machines: map[string]string{}}
+	r := &Reader{Dir: t.TempDir(), t: t, ctx: ctx, page: page, bin: t.TempDir(), left: commands(string(text), sections...), machines: map[string]string{}}
 	if err := os.Symlink(binary, filepath.Join(r.bin, "weir")); err != nil {
 		t.Fatal(err)
 	}
@@ -89,6 +91,27 @@ func (r *Reader) Await(words string, code int) string {
 		}
 	}
 	return out
+}
+
+// Aside runs a command that the page describes but does not show, as Run and Fails would. It is written as on a page,
+// with its prompt, and shown are the lines that it has to print.
+func (r *Reader) Aside(line string, code int, shown ...string) string {
+	r.t.Helper()
+	r.insert(line, shown)
+	return r.Fails("", code)
+}
+
+// AwaitAside is Aside for a command that is repeated, as by Await.
+func (r *Reader) AwaitAside(line string, code int, shown ...string) string {
+	r.t.Helper()
+	r.insert(line, shown)
+	return r.Await("", code)
+}
+
+// insert makes a command the next one.
+func (r *Reader) insert(line string, shown []string) {
+	machine, text, _ := strings.Cut(line, "$ ")
+	r.left = slices.Insert(r.left, 0, command{machine: machine, text: text, shown: strings.Join(shown, "\n") + "\n"})
 }
 
 // Take returns the words of the next command, without its comment, for a test that has to run it itself: a daemon.
@@ -147,5 +170,6 @@ func (r *Reader) try(c command, code int) (string, error) {
 	case !matches(c.shown, string(out)):
 		return "", fmt.Errorf("%s:%d: %s\nprints:\n%s\nthe page shows:\n%s", r.page, c.line, c.text, out, c.shown)
 	}
+	r.t.Logf("%s$ %s\n%s", c.machine, c.text, out)
 	return string(out), nil
 }

@@ -2,6 +2,7 @@ package guide
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -18,13 +19,16 @@ var (
 	figure = regexp.MustCompile(`\d+(?:\.\d+)? ?(?:[KMGT]i)?B\b|(?:\d+(?:\.\d+)? ?(?:ms|µs|min|[smhd]))+\b|\d+(?:\.\d+)?`)
 )
 
-// commands returns the commands of a page in their order.
-func commands(page string) (all []command) {
-	inBlock := false
+// commands returns the commands of a page in their order: all, or those of the sections with these headings.
+func commands(page string, sections ...string) (all []command) {
+	inBlock, wanted := false, len(sections) == 0
 	for i, line := range strings.Split(page, "\n") {
+		if heading, ok := strings.CutPrefix(line, "## "); ok && len(sections) > 0 {
+			wanted = slices.Contains(sections, heading)
+		}
 		m := prompt.FindStringSubmatch(line)
 		switch {
-		case m != nil:
+		case m != nil && wanted:
 			all, inBlock = append(all, command{line: i + 1, machine: m[1], text: m[2]}), true
 		case line != "" && !strings.HasPrefix(line, "    "):
 			inBlock = false

@@ -13,6 +13,13 @@ func TestCommands(t *testing.T) {
 	}
 }
 
+func TestCommandsOfSections(t *testing.T) {
+	got := commands("    $ one\n## A\n    $ two\n    said\n## B\n    $ three\n    other\n", "A")
+	if want := []command{{3, "", "two", "    said\n"}}; !slices.Equal(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
 func TestMatches(t *testing.T) {
 	for _, c := range []struct {
 		shown, printed string
