@@ -75,14 +75,14 @@ func TestGuideLocks(t *testing.T) {
 	r.On("gw", s.gateway.Data)
 	r.On("p1", node.Data)
 	r.Replace("250G", "250M")
-	r.Replace("400G", "400M")
 	r.Replace("4711", fmt.Sprint(good.Point.End))
 	r.Run("--dry-run")
 	r.Run("--quota")
 
 	s.setClocks(100 * 24 * time.Hour)
 	s.write(2)
-	r.Fails("none --shorten", 8)
+	r.Aside("gw$ weir group lock main none --shorten", 8,
+		"weir: not allowed: a gateway has no say in the lock of its group (run the command at a provider node)")
 	r.Fails("snapshot delete", 5)
 	s.weir("snapshot", "retention", "web", "--keep-last", "1")
 	s.weir("volume", "delete", "web", "--yes")
@@ -103,8 +103,8 @@ func TestGuideLocks(t *testing.T) {
 	for _, image := range []string{"web.img", "at-gateway.img"} {
 		run(t, s.ctx, "qemu-io", "-f", "raw", "-c", "read -P 1 0 1M", filepath.Join(r.Dir, image))
 	}
-	r.Run("group quota")
-	r.Run("none --shorten")
+	r.Aside("p1$ weir group quota main 400M", 0, "group main: … of 400 MiB allowed on each provider node")
+	r.Aside("p1$ weir group lock main none --shorten", 0, "group main has no lock and a quota of 400 MiB")
 	if slices.ContainsFunc(s.points(), func(p api.Snapshot) bool { return !p.LockedUntil.IsZero() }) {
 		t.Error("a point is locked still")
 	}
@@ -116,16 +116,17 @@ func TestGuideLocks(t *testing.T) {
 	})
 }
 
-// TestGuideRetention follows the page. Then three hours pass, and the gateway's clock alone goes through many more, ahead and behind.
+// TestGuideRetention follows that section of points.md. Then three hours pass, and the gateway's clock alone goes through many more, ahead and behind.
 func TestGuideRetention(t *testing.T) {
 	s := startLockSite(t)
 	s.write(1)
-	r := guide.Follow(t, s.ctx, weirBinary, "retention.md")
+	r := guide.Follow(t, s.ctx, weirBinary, "points.md", "Retention")
 	r.On("", s.gateway.Data)
 	r.Run("retention web")
-	r.Await("status", 0)
-	r.Run("--keep-minutely")
-	r.Run("--default")
+	r.AwaitAside("$ weir status", 0, "…", "points reach back to 2026-12-17 23:59:59 (…)", "…")
+	r.Run("--keep-hourly")
+	r.Aside("$ weir snapshot retention web --keep-last 1 --keep-minutely 180", 0, "group main keeps 1 last, 180 minutely, and named points", "…")
+	r.Aside("$ weir snapshot retention web --default", 0, "group main keeps 120 last, 60 minutely, 24 hourly, 9 daily, and named points", "…")
 
 	write := func(provider, gateway time.Duration) api.Snapshot {
 		s.setClock(t, "p1", provider)

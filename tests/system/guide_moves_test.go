@@ -20,21 +20,24 @@ type moveSites struct {
 	*site
 	gw2  *harness.Daemon
 	page *guide.Reader
+	back *guide.Reader // return.md, with which both go on
 	disk string
 }
 
 func startMoveSites(t *testing.T, ctx context.Context, name string) moveSites {
 	t.Helper()
 	need(t, "qemu-img")
-	page := guide.Follow(t, ctx, weirBinary, name)
-	s := moveSites{page: page, disk: filepath.Join(page.Dir, "web.img")}
+	s := moveSites{page: guide.Follow(t, ctx, weirBinary, name), back: guide.Follow(t, ctx, weirBinary, "return.md")}
+	s.disk = filepath.Join(s.page.Dir, "web.img")
 	s.site = startSite(t, ctx, "--volume", "web:8M", "--disk", "web:raw:"+s.disk)
 	s.gw2 = s.startGateway(t, ctx, "gw2")
-	page.On("p1", s.provider.Data)
-	page.On("gw1", s.gateway.Data)
-	page.On("gw2", s.gw2.Data)
-	page.Replace("/srv/standby", page.Dir)
-	page.Replace("gw2.example:8480", s.gw2.Addresses.Admin)
+	for _, page := range []*guide.Reader{s.page, s.back} {
+		page.On("p1", s.provider.Data)
+		page.On("gw1", s.gateway.Data)
+		page.On("gw2", s.gw2.Data)
+		page.Replace("/srv/standby", s.page.Dir)
+		page.Replace("gw2.example:8480", s.gw2.Addresses.Admin)
+	}
 	qemuBlock(t, ctx, "write", nbdURI(s.gateway, "web"), 0, 1)
 	waitDisks(t, ctx, s.gateway, "web")
 	return s
@@ -44,14 +47,14 @@ func startMoveSites(t *testing.T, ctx context.Context, name string) moveSites {
 func (s moveSites) comesBack(t *testing.T, ctx context.Context) {
 	t.Helper()
 	qemuBlock(t, ctx, "write", nbdURI(s.gw2, "web"), 2, 3)
-	s.page.Run("migrate failback")
+	s.back.Run("migrate failback")
 	for block := range 3 {
 		qemuBlock(t, ctx, "read", nbdURI(s.gateway, "web"), block, byte(block+1))
 	}
 	qemuBlock(t, ctx, "write", nbdURI(s.gateway, "web"), 3, 4)
 }
 
-// TestGuideFailover follows failover.md. The old gateway returns while the server runs on its disk: it is fenced, and leaves that disk alone.
+// TestGuideFailover follows failover.md and return.md. The old gateway returns while the server runs on its disk: it is fenced, and leaves that disk alone.
 func TestGuideFailover(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	s := startMoveSites(t, ctx, "failover.md")
@@ -63,20 +66,22 @@ func TestGuideFailover(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.page.Await("weir status", 0)
+	s.page.AwaitAside("p1$ weir status", 0, "…", "do: …; if its site is lost: weir failover gw1/main; if it is retired: weir cluster revoke gw1", "…")
 	s.page.Run("weir failover")
 	s.page.Run("weir failover gw1/main")
-	s.page.Run("migrate domain")
+	s.page.Aside("p1$ weir migrate domain --failover gw1/main --name web --memory 4G --qemu", 0,
+		"qemu-system-x86_64 …", "…", "-blockdev 'driver=file,filename=/srv/standby/web.img,…", "…")
 	qemuBlock(t, ctx, "write", s.disk, 1, 2)
 
 	s.gateway = start(t, ctx, s.gateway.Spec)
-	s.page.Await("weir status", 0)
+	s.page.AwaitAside("gw1$ weir status", 0, "…", "failed over: nothing protects its servers", "…")
 	if _, err := harness.Run(ctx, "qemu-io", "-f", "raw", "-c", "write 0 4k", nbdURI(s.gateway, "web")); err == nil {
 		t.Error("the old gateway takes writes")
 	}
 	if out := weir(t, ctx, s.provider, "disk", "list"); strings.Contains(out, s.disk) {
 		t.Errorf("the server's disk follows again: %s", out)
 	}
-	s.page.Run("group restore")
+	s.back.Run("group restore")
 	qemuBlock(t, ctx, "read", nbdURI(s.gw2, "web"), 1, 2)
 	weir(t, ctx, s.gw2, "volume", "revert", "web@good") // the page's advice for a newest point that is bad
 	qemuBlock(t, ctx, "read", nbdURI(s.gw2, "web"), 1, 0)
@@ -84,26 +89,27 @@ func TestGuideFailover(t *testing.T) {
 	s.comesBack(t, ctx)
 }
 
-// TestGuideMoveAndBack follows move-and-back.md. What the trial writes reaches neither the source nor the disk.
+// TestGuideMoveAndBack follows moving.md and return.md. What the trial writes reaches neither the source nor the disk.
 func TestGuideMoveAndBack(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
-	s := startMoveSites(t, ctx, "move-and-back.md")
+	s := startMoveSites(t, ctx, "moving.md")
 	s.page.Run("migrate start")
 	s.page.Run("snapshot create")
 	s.page.Run("snapshot serve")
 	s.page.Run("migrate domain")
 	qemuBlock(t, ctx, "read", nbdURI(s.provider, "web@trial-run"), 0, 1)
 	qemuBlock(t, ctx, "write", nbdURI(s.provider, "web@trial-run"), 0, 9)
-	s.page.Await("clone delete", 0)
-	s.page.Run("snapshot delete")
+	s.page.AwaitAside("p1$ weir clone delete trial-run", 0)
+	weir(t, ctx, s.gateway, "snapshot", "delete", "web@trial")
 
 	s.page.Run("migrate cutover")
 	qemuBlock(t, ctx, "write", s.disk, 1, 2)
-	s.page.Await("weir status", 0)
-	s.page.Await("weir status", 0)
-	s.page.Run("group restore")
-	s.page.Run("disk add")
-	s.page.Await("weir status", 0)
+	for _, machine := range []string{"gw1", "p1"} {
+		s.back.AwaitAside(machine+"$ weir status", 0, "…", "moved: nothing protects its servers", "…")
+	}
+	s.back.Run("group restore")
+	s.back.Aside("gw2$ weir disk add web raw /srv/standby/web-2.img --node p1", 0, "…")
+	s.back.AwaitAside("gw1$ weir status", 0, "…", "moved: gateway gw2 protects its servers", "…")
 	s.comesBack(t, ctx)
 }
 

@@ -9,11 +9,11 @@ import (
 	"github.com/weirstor/weir/tests/guide"
 )
 
-// TestGuideRegroup follows regroup.md.
+// TestGuideRegroup follows groups.md through the move of a volume and a moment of two groups.
 func TestGuideRegroup(t *testing.T) {
 	need(t, "qemu-io")
 	ctx := testContext(t, 3*time.Minute)
-	page := guide.Follow(t, ctx, weirBinary, "regroup.md")
+	page := guide.Follow(t, ctx, weirBinary, "groups.md", "Move a volume to another group", "One moment of several groups")
 	s := startSite(t, ctx, "--volume", "web:4M", "--volume", "shop/till:1M", "--volume", "billing/ledger:1M")
 	d := s.gateway
 	page.On("gw", d.Data)
@@ -22,13 +22,13 @@ func TestGuideRegroup(t *testing.T) {
 	weir(t, ctx, d, "disk", "add", "web", "raw", filepath.Join(page.Dir, "web.img"), "--node", "p1")
 	qemuBlock(t, ctx, "write", nbdURI(d, "web"), 0, 1)
 	waitDisks(t, ctx, d, "web")
-	page.Run("create web@noon")
+	weir(t, ctx, d, "snapshot", "create", "web@noon")
 	page.Run("volume move")
 	qemuBlock(t, ctx, "write", nbdURI(d, "web"), 0, 2)
-	page.Run("--dry-run")
+	page.Aside("gw$ weir volume revert web@noon --dry-run", 0, "would revert to point noon of …", "…")
 
 	page.Run("create --group")
-	page.Run("snapshot list")
+	page.Aside("gw$ weir snapshot list --group shop close", 0, "GROUP …", "billing close …", "shop close …")
 	if out := weir(t, ctx, s.provider, "snapshot", "list", "--group", "gw1/shop", "close"); !strings.Contains(out, "ledger") {
 		t.Errorf("the moment at the provider:\n%s", out)
 	}
@@ -36,13 +36,15 @@ func TestGuideRegroup(t *testing.T) {
 	declined(t, ctx, d, 5, "snapshot", "list", "--group", "main,shop", "noon")
 	weir(t, ctx, d, "volume", "revert", "main/web@noon")
 	qemuBlock(t, ctx, "read", nbdURI(d, "web"), 0, 1)
-	page.Run("snapshot export")
+	page.Aside("gw$ weir snapshot export --group shop,billing close /srv/audit", 0,
+		"…", "/srv/audit/ledger.raw", "/srv/audit/till.raw", "/srv/audit/web.raw")
 	qemuBlock(t, ctx, "read", filepath.Join(page.Dir, "web.raw"), 0, 2)
-	page.Run("snapshot serve")
+	weir(t, ctx, d, "snapshot", "serve", "--group", "shop,billing", "close", "--name", "drill")
 	run(t, ctx, "qemu-io", "-r", "-f", "raw", "-c", "read -P 2 0 4k", nbdURI(d, "web@drill-shop"))
-	page.Run("delete drill-shop")
-	page.Run("delete drill-billing")
-	page.Fails("delete web@close", 5)
+	weir(t, ctx, d, "clone", "delete", "drill-shop")
+	weir(t, ctx, d, "clone", "delete", "drill-billing")
+	page.Aside("gw$ weir snapshot delete web@close", 5,
+		"weir: conflict: point close is one moment of the groups shop,billing, whose points are kept together (…)")
 	declined(t, ctx, d, 5, "snapshot", "delete", "--group", "shop", "close")
-	page.Run("delete --group")
+	weir(t, ctx, d, "snapshot", "delete", "--group", "shop,billing", "close")
 }

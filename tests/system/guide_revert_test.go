@@ -41,13 +41,14 @@ func TestGuideRevert(t *testing.T) {
 
 	page.Replace("@14:00", "@"+good.Format(time.DateTime))
 	page.Replace("4711", regexp.MustCompile(`\d+`).FindString(page.Run("--dry-run")))
-	page.Run("snapshot ls")
-	page.Run("snapshot get")
+	page.Aside("gw$ weir snapshot ls web@4711 /project", 0, "…", "… plan.txt")
+	page.Aside("gw$ weir snapshot get web@4711 /project/plan.txt --out plan.txt", 0, "…")
 	if got, err := os.ReadFile(at("plan.txt")); !bytes.Equal(got, []byte("the plan\n")) {
 		t.Errorf("the file has %q: %v", got, err)
 	}
 	host := dialNBD(t, d, "web")
-	page.Fails("revert web@14:00", 5)
+	page.Aside("gw$ weir volume revert web@14:00", 5,
+		"weir: conflict: volume web is attached by … (session 3) (unmount and detach it there, or shut that machine down; …)")
 	_ = host.Close()
 	shows("bad.img", 7)
 
@@ -56,15 +57,13 @@ func TestGuideRevert(t *testing.T) {
 
 	// How long the command takes to start is not known, so it goes back to a moment behind which nothing has changed.
 	time.Sleep(time.Second)
-	page.Replace("15 minutes ago", "1 second ago")
-	page.Run("minutes ago")
+	page.Aside(`gw$ weir volume revert "web@1 second ago" --all-volumes`, 0, "reverted to point 1 of …", "web: 0 B written", "db: 0 B written", "…")
 	shows("good.img", 7)
 
 	qemuBlock(t, ctx, "write", nbdURI(d, "db"), 0, 8)
-	page.Replace("before-revert-20261224-131400", before)
-	page.Run("revert web@before-revert")
+	page.Aside("gw$ weir volume revert web@"+before+" --all-volumes", 0, "reverted to point "+before+" of …", "…")
 	shows("bad.img", 7)
-	page.Run("snapshot delete")
+	weir(t, ctx, d, "snapshot", "delete", "web@"+before)
 	verified(t, ctx, d)
 }
 

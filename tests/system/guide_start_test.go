@@ -50,7 +50,7 @@ func TestGuideQuickstart(t *testing.T) {
 
 // TestGuideCluster follows cluster.md: the gateway that has joined commits.
 func TestGuideCluster(t *testing.T) {
-	m := newMachinePark(t, testContext(t, 2*time.Minute), "cluster.md")
+	m := newMachinePark(t, testContext(t, 2*time.Minute), "cluster.md", "Set it up", "Keep the authority's key offline")
 	m.at("p1").Run("cluster init")
 	for _, name := range []string{"p1", "p2", "gw"} {
 		if name != "p1" {

@@ -29,8 +29,8 @@ type machinePark struct {
 	writes  int64
 }
 
-func newMachinePark(t *testing.T, ctx context.Context, page string) *machinePark {
-	m := &machinePark{Reader: guide.Follow(t, ctx, weirBinary, page), t: t, ctx: ctx,
+func newMachinePark(t *testing.T, ctx context.Context, page string, sections ...string) *machinePark {
+	m := &machinePark{Reader: guide.Follow(t, ctx, weirBinary, page, sections...), t: t, ctx: ctx,
 		data: map[string]string{}, listen: map[string]string{}, daemons: map[string]*harness.Daemon{}}
 	for _, name := range []string{"gw", "p1", "p2", "p3"} {
 		addr, err := harness.FreeAddress()
@@ -74,11 +74,11 @@ func (m *machinePark) bootAsShown(name, words string) {
 	m.boot(name, m.at(name).Take(words)[1:]...)
 }
 
-// joinAsShown follows the page through a token and the start of a node with it.
-func (m *machinePark) joinAsShown(name string) {
+// join starts a node with a token that a member makes.
+func (m *machinePark) join(name, member string) {
 	m.t.Helper()
-	m.Replace("TOKEN", lastWordOf(m.Await("weir cluster token", 0)))
-	m.bootAsShown(name, "--token")
+	token := lastWordOf(m.prints(member, "on the new node", "cluster", "token"))
+	m.boot(name, "provider", "--listen", m.listen[name], "--name", name, "--token", token)
 	m.prints(name, "(provider): ok", "status")
 	m.prints("gw", m.listen[name], "cluster", "status")
 }
@@ -104,6 +104,13 @@ func (m *machinePark) prints(name, want string, args ...string) (out string) {
 // noteDisk makes the one standby disk that of the page.
 func (m *machinePark) noteDisk() {
 	m.Replace("DISK_ID", lastWordOf(m.prints("gw", "clean", "disk", "list")))
+}
+
+// moveDisk replaces the disk that was noted by vm-web.img at a node.
+func (m *machinePark) moveDisk(node string) {
+	m.t.Helper()
+	m.Aside("gw$ weir disk detach DISK_ID", 0)
+	m.Aside("gw$ weir disk add web raw /srv/vm/web.img --node "+node, 0, "…")
 }
 
 // write has a host write something new.
@@ -165,10 +172,11 @@ func (m *machinePark) fillDisk() {
 	h := newHog(m.t, m.data["p2"])
 	h.fill()
 	m.write()
-	m.Await("weir status", 0)
+	m.AwaitAside("gw$ weir status", 0, "weir gw (gateway): degraded",
+		"the disk of provider node p2 is full (0 B free of 400 GiB): it stores no new points", "do: make room on the disk of p2, …", "…")
 	m.prints("gw", "node_full", "alert", "list")
 	h.free()
-	m.Await("weir status --check", 0)
+	m.prints("gw", "(gateway): ok", "status", "--check")
 }
 
 func (m *machinePark) loseNode() {
@@ -176,37 +184,38 @@ func (m *machinePark) loseNode() {
 	m.noteDisk()
 	m.must(m.daemons["p3"].Kill())
 	m.write()
-	m.Await("weir cluster status", 0)
+	m.AwaitAside("gw$ weir cluster status", 0, "…", "provider node p3 does not answer", "do: start it again; …: weir cluster replace p3")
 	m.Await("weir cluster replace p3", 0)
-	m.Await("weir disk list", 0)
-	m.Run("weir disk detach")
-	m.Run("weir disk add")
+	m.AwaitAside("gw$ weir disk list", 0, "DISK …", "raw web p3:/srv/standby/web.img failed… 0 DISK_ID",
+		"its node p3 was removed; weir disk detach DISK_ID, then add a disk at another node")
+	m.moveDisk("p2")
 	m.boot("p3", "provider", "--listen", m.listen["p3"])
-	m.Await("weir status", 0)
+	m.AwaitAside("p3$ weir status", 0, "weir p3 (provider): failed", "node p3 was removed from its cluster: …",
+		"do: stop it; to use the machine again, empty its data folder and let it join: …", "…")
 	m.must(m.daemons["p3"].Stop())
-	m.at("p3").Run("rm -r")
-	m.joinAsShown("p3")
-	m.Await("weir cluster placement", 0)
+	m.at("p3").Aside("p3$ rm -r /var/lib/weir/*", 0)
+	m.join("p3", "p1")
+	m.prints("p1", "nothing moves", "cluster", "placement")
 }
 
 func (m *machinePark) loseMajority() {
 	m.must(m.daemons["p2"].Kill(), m.daemons["p3"].Kill())
 	m.write()
-	m.Await("weir cluster replace p2", 3)
+	m.AwaitAside("p1$ weir cluster replace p2", 3,
+		"weir: not available now: the provider cluster has lost its majority …: node p1 has no answer from p2, p3 (…: weir provider recover --force)")
 	m.prints("gw", "weir provider recover --force", "status")
 	m.prints("gw", "lost its majority", "alert", "list")
 	m.must(m.daemons["p1"].Stop())
 	m.at("p1").Run("weir provider recover")
-	m.bootAsShown("p1", "weir provider")
-	m.Await("weir snapshot list", 0)
-	m.Run("weir disk add")
-	m.Run("weir wait")
+	m.boot("p1", "provider", "--listen", m.listen["p1"])
+	m.prints("p1", "before-upgrade", "snapshot", "list")
+	m.Aside("gw$ weir disk add web raw /srv/standby/web-new.img --node p1", 0, "…")
+	m.Aside("gw$ weir wait web", 0, "…")
 	m.nothingLost("web-new.img")
 }
 
 func (m *machinePark) loseBucket(s3 *buckettest.Server) {
 	settings := bucketSettings(m.t, s3)
-	m.Replace("/etc/weir/provider.yaml", settings)
 	m.must(m.daemons["p1"].Stop())
 	m.boot("p1", "provider", "--listen", m.listen["p1"], "--config", settings)
 	(&cluster{nodes: map[string]*harness.Daemon{"p1": m.daemons["p1"]}}).waitInBucket(m.t, m.ctx)
@@ -217,33 +226,33 @@ func (m *machinePark) loseBucket(s3 *buckettest.Server) {
 
 	m.must(os.RemoveAll(s3.Folder()))
 	s3.Start()
-	m.Await("weir status", 0)
+	m.AwaitAside("gw$ weir status", 0, "weir gw (gateway): degraded", "provider node p1 can not use the bucket: …",
+		"do: correct s3.url, or bring the bucket back; …: weir provider recover --force --config FILE", "…")
 	m.must(m.daemons["p1"].Stop(), os.Mkdir(s3.Folder(), 0o755))
 	if _, err := harness.Run(m.ctx, weirBinary, "provider", "recover", "--force", "--data", m.data["p1"]); err == nil {
 		m.t.Fatal("a cluster with a bucket was recovered without its settings")
 	}
-	m.Run("weir provider recover")
-	m.bootAsShown("p1", "weir provider")
-	m.Run("weir wait")
-	m.Run("weir verify")
+	run(m.t, m.ctx, weirBinary, "provider", "recover", "--force", "--data", m.data["p1"], "--config", settings)
+	m.boot("p1", "provider", "--listen", m.listen["p1"], "--config", settings)
+	m.Aside("gw$ weir wait web && weir verify web", 0, "…")
 	m.prints("gw", "", "snapshot", "create", "web@again")
 	if gw := m.daemons["gw"]; !bytes.Equal(readExport(m.t, gw, "web@again"), readExport(m.t, gw, "web")) {
 		m.t.Error("the provider has other content than the volume")
 	}
 }
 
-// TestGuideGrowing follows the page from weir up to a gateway with three nodes.
+// TestGuideGrowing follows cluster.md from weir up to a gateway with three nodes.
 func TestGuideGrowing(t *testing.T) {
-	m := newMachinePark(t, testContext(t, 4*time.Minute), "growing.md")
+	m := newMachinePark(t, testContext(t, 4*time.Minute), "cluster.md", "Grow a cluster from `weir up`")
 	m.boot("gw", "up", "--volume", "web:8M", "--disk", "web:raw:"+filepath.Join(m.Dir, "web.img"))
 	m.keep()
 	m.noteDisk()
 	m.must(m.daemons["gw"].Stop())
 	private := m.daemons["gw"].Spec
 
-	m.bootAsShown("gw", "weir up")
-	m.joinAsShown("p1")
-	m.joinAsShown("p2")
+	m.boot("gw", "up", "--listen", m.listen["gw"])
+	m.join("p1", "gw")
+	m.join("p2", "gw")
 	m.Await("weir cluster placement", 0)
 	m.prints("gw", `"replicas": 3`, "cluster", "placement", "--json")
 
@@ -257,16 +266,18 @@ func TestGuideGrowing(t *testing.T) {
 		m.write()
 	}
 
-	m.joinAsShown("p3")
-	m.Run("weir disk detach")
-	m.Run("weir disk add")
-	m.Await("weir cluster remove local", 0)
+	m.join("p3", "gw")
+	m.moveDisk("p1")
+	if out := m.Await("weir cluster remove local", 0); strings.Contains(out, m.listen["gw"]) {
+		t.Errorf("local is a member still:\n%s", out)
+	}
 	m.write()
-	m.Await("weir status", 0)
+	m.AwaitAside("gw$ weir status", 0, "weir gateway (gateway and provider): degraded", "node local was removed from its cluster: …",
+		"do: stop weir up, and start weir gateway on the same data folder", "…")
 	m.must(m.daemons["gw"].Stop())
 	m.at("gw").Run("rm -r")
 	m.bootAsShown("gw", "weir gateway")
 	m.write()
-	m.Run("weir wait")
+	m.Aside("gw$ weir wait web", 0, "…")
 	m.nothingLost("vm-web.img")
 }

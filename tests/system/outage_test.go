@@ -29,7 +29,6 @@ func TestGuideOutage(t *testing.T) {
 	g.On("gw", gw.Data)
 	g.On("p1", node.Data)
 	g.Replace("/srv/standby/web.img", disk)
-	g.Replace("40G", "40M")
 
 	if err := node.Kill(); err != nil {
 		t.Fatal(err)
@@ -38,7 +37,10 @@ func TestGuideOutage(t *testing.T) {
 	write()
 	written := time.Now()
 	g.Await("weir status", 9)
-	g.Await("weir alert list", 0)
+	g.AwaitAside("gw$ weir status", 0, "…", "do: look at the provider nodes and at the link; …", "…", "group main: replication on, point 1, lag 1s",
+		"…", "raw web p1:/srv/standby/web.img unknown 1 …", "…")
+	g.AwaitAside("gw$ weir alert list", 0, "…", "ERROR provider_unreachable main, since …",
+		"no provider is reached since …; the writes of the last 1s are on this gateway only", "…")
 	for _, name := range []string{"weir_provider_reachable", "weir_node_reachable"} {
 		if v, err := gw.Metric(ctx, name, nil); v != 0 || err != nil {
 			t.Errorf("%s: %v, %v", name, v, err)
@@ -48,9 +50,9 @@ func TestGuideOutage(t *testing.T) {
 		write()
 	}
 	wantOldestWrite(t, ctx, gw, before, written)
-	g.Run("weir volume resize")
-	g.Fails("weir snapshot create", 3)
-	g.Fails("weir wait", 7)
+	weir(t, ctx, gw, "volume", "resize", "web", "40M")
+	g.Aside("gw$ weir snapshot create web@now", 3, "weir: …no provider is reached (…); point now is not made…", "…")
+	g.Aside("gw$ weir wait web --timeout 1s", 7, "weir: timed out: not done after 1s: no provider is reached since …")
 
 	if err := gw.Kill(); err != nil {
 		t.Fatal(err)
@@ -63,13 +65,13 @@ func TestGuideOutage(t *testing.T) {
 
 	start(t, ctx, node.Spec)
 	g.Run("weir wait")
-	g.Await("weir status", 0)
+	g.AwaitAside("gw$ weir status --check", 0, "weir gw (gateway): ok", "…", "group main: replication on, point 1, lag none", "…")
 	sameAsVolume(t, gw, "web", disk)
-	g.Await("weir status", 0)
+	g.AwaitAside("p1$ weir status", 0, "…", "group gw/main: replication on, point 1, lag none", "gateway gw is in contact; newest point …", "…")
 	if err := gw.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	g.Await("weir status", 0)
+	g.AwaitAside("p1$ weir status --check", 0, "weir p1 (provider): ok", "…", "gateway gw was stopped 1s ago; newest point …", "…")
 }
 
 // startTwoSites starts a cluster of one node, and a gateway with a small log that does not wait with its alert.
