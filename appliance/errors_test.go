@@ -1,0 +1,55 @@
+package appliance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/access"
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/raftstore/clone"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
+)
+
+// Programs act on status and type of a problem, and the exit code follows from the type.
+func TestErrorsAsProblems(t *testing.T) {
+	remote := func(err error) error { return clusterError(rpc.FromStatus(rpc.ToStatus(err))) }
+	for _, c := range []struct {
+		way          func(error) error
+		status       int
+		code, prefix string
+		errs         []error
+	}{
+		{remote, 403, "forbidden", "not allowed: ", []error{rpc.ErrDenied, rpc.ErrRevoked}},
+		{remote, 404, "not-found", "not found: ", []error{rpc.ErrUnknown}},
+		{remote, 400, "invalid", "invalid request: ", []error{rpc.ErrBadRequest}},
+		{remote, 409, "conflict", "conflict: ", []error{rpc.ErrExists, rpc.ErrInUse, rpc.ErrOwned, rpc.ErrTooOld}},
+		{remote, 401, "unauthorized", "not authorized: ", []error{rpc.ErrToken}},
+		{remote, 503, "unavailable", "not available now: ", []error{rpc.ErrNoQuorum, rpc.ErrNotIngested}},
+		{remote, 500, "internal", "provider: ", []error{rpc.ErrStaleTerm, rpc.ErrForeign, rpc.ErrNotHead, rpc.ErrFork, rpc.ErrHistory,
+			rpc.ErrOtherGroup, rpc.ErrForgotten, rpc.ErrMissing, rpc.ErrDamaged, rpc.ErrFull, rpc.ErrQuota, rpc.ErrBucketAway}},
+		{clusterError, 503, "unavailable", "not available now: ", []error{&rpc.NotLeader{}, context.Canceled}},
+		{cloneError, 400, "invalid", "invalid request: ", []error{clone.ErrSpec, target.ErrReadOnly}},
+		{cloneError, 409, "conflict", "conflict: ", []error{clone.ErrExists}},
+		{cloneError, 404, "not-found", "not found: ", []error{clone.ErrNotFound}},
+		{cloneError, 500, "internal", "provider: ", []error{clone.ErrDamaged}},
+		{accessError, 400, "invalid", "invalid request: ", []error{access.ErrRule}},
+		{accessError, 409, "conflict", "conflict: ", []error{access.ErrConflict}},
+		{accessError, 500, "internal", "", []error{access.ErrDamaged}},
+		{volumeError, 400, "invalid", "invalid request: ", []error{intercept.ErrArgument, intercept.ErrImage}},
+		{volumeError, 409, "conflict", "conflict: ", []error{intercept.ErrExists, intercept.ErrBusy, intercept.ErrInUse}},
+		{volumeError, 404, "not-found", "not found: ", []error{intercept.ErrNotFound}},
+		{volumeError, 404, "not-found", "", []error{clusterError(rpc.ErrUnknown)}},
+		{volumeError, 500, "internal", "", []error{errors.New("other"), target.ErrOutOfRange, intercept.ErrNotGroup}},
+	} {
+		for _, err := range c.errs {
+			p := api.ProblemOf(c.way(fmt.Errorf("call: %w", err)))
+			if text := c.prefix + "call: " + err.Error(); p.Status != c.status || p.Type != "urn:weir:problem:"+c.code || p.Detail != text {
+				t.Errorf("%d, %s, %q; want %d, %s, %q", p.Status, p.Type, p.Detail, c.status, c.code, text)
+			}
+		}
+	}
+}
