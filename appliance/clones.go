@@ -175,7 +175,7 @@ func (s *clones) CreateClone(ctx context.Context, in api.CloneCreate) (api.Clone
 	}
 	c, err := set.Create(ctx, spec)
 	if err != nil {
-		return api.Clone{}, cloneError(err)
+		return api.Clone{}, clusterError(err)
 	}
 	s.event("info", "clone.created", fmt.Sprintf("clone %s of point %s at %d is served after %d ms", c.Spec().Name, in.Point,
 		info.GetPoint().GetEnd(), time.Since(started).Milliseconds()))
@@ -263,7 +263,7 @@ func (s *clones) DeleteClone(_ context.Context, name string, force bool) error {
 		}
 	}
 	if err := set.Delete(name); err != nil {
-		return cloneError(err)
+		return clusterError(err)
 	}
 	s.event("info", "clone.deleted", "clone "+name+" is not served any more")
 	return nil
@@ -279,7 +279,7 @@ func (s *clones) FillClone(ctx context.Context, name string, report func(api.Pro
 		report(api.Progress{What: "filling " + volume, Done: bytes, Total: size, Unit: "bytes"})
 	})
 	if err != nil {
-		return api.Clone{}, cloneError(err)
+		return api.Clone{}, clusterError(err)
 	}
 	c := set.Find(name)
 	if c == nil {
@@ -287,17 +287,4 @@ func (s *clones) FillClone(ctx context.Context, name string, report func(api.Pro
 	}
 	s.event("info", "clone.filled", "clone "+name+" holds everything itself")
 	return s.describeClone(c), nil
-}
-
-// cloneError gives an error of package clone the meaning that the API knows.
-func cloneError(err error) error {
-	for _, m := range []struct{ from, to error }{
-		{clone.ErrExists, api.ErrConflict}, {clone.ErrSpec, api.ErrInvalid}, {clone.ErrNotFound, api.ErrNotFound},
-		{clone.ErrClosed, api.ErrUnavailable}, {target.ErrReadOnly, api.ErrInvalid},
-	} {
-		if errors.Is(err, m.from) {
-			return fmt.Errorf("%w: %w", m.to, err)
-		}
-	}
-	return clusterError(err)
 }

@@ -3,7 +3,6 @@ package appliance
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -242,28 +241,6 @@ func (c *cluster) ask(ctx context.Context) (*rpc.StatusReply, error) {
 	c.keepLocked(st, asked)
 	c.mu.at = time.Now()
 	return st, nil
-}
-
-// clusterError gives an error of a call the meaning that the API knows.
-func clusterError(err error) error {
-	if err == nil {
-		return nil
-	}
-	if rpc.Unreached(err) || rpc.Unanswered(err) {
-		return unreachedError{err}
-	}
-	for _, m := range []struct{ from, to error }{
-		{rpc.ErrDenied, api.ErrForbidden}, {rpc.ErrUnknown, api.ErrNotFound}, {rpc.ErrBadRequest, api.ErrInvalid},
-		{rpc.ErrExists, api.ErrConflict}, {rpc.ErrInUse, api.ErrConflict}, {rpc.ErrOwned, api.ErrConflict},
-		{rpc.ErrToken, api.ErrUnauthorized}, {rpc.ErrTooOld, api.ErrConflict},
-		{rpc.ErrNotLeader, api.ErrUnavailable}, {rpc.ErrNoQuorum, api.ErrUnavailable}, {rpc.ErrNotIngested, api.ErrUnavailable},
-		{context.DeadlineExceeded, api.ErrUnavailable}, {context.Canceled, api.ErrUnavailable},
-	} {
-		if errors.Is(err, m.from) {
-			return fmt.Errorf("%w: %w", m.to, err)
-		}
-	}
-	return fmt.Errorf("provider: %w", err)
 }
 
 // up returns c, or why it can not be asked.

@@ -2,7 +2,6 @@ package appliance
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -33,19 +32,6 @@ func (s *process) checkImage(path string) error {
 	}
 	if rel, err := filepath.Rel(data, real); err == nil && rel != ".." && !strings.HasPrefix(rel, "../") {
 		return fmt.Errorf("%w: image %s lies in the data folder", api.ErrInvalid, path)
-	}
-	return nil
-}
-
-// imageError says what to do about an image that can not be adopted.
-func imageError(err error) error {
-	switch {
-	case errors.Is(err, intercept.ErrImage):
-		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
-	case errors.Is(err, intercept.ErrBusy):
-		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "bring the provider back, so that it can be committed, and try again")
-	case errors.Is(err, intercept.ErrInUse):
-		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "shut down what uses it, or unmount it, and try again")
 	}
 	return nil
 }

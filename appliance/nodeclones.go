@@ -87,7 +87,7 @@ func (n nodeClones) usable(ctx context.Context, set *clone.Set, r *rpc.ServeClon
 			continue
 		}
 		if err := set.Usable(v); err != nil {
-			return api.Advise(cloneError(err), "free %s on node %s, or begin anew with another place", v.Place, n.name)
+			return api.Advise(clusterError(err), "free %s on node %s, or begin anew with another place", v.Place, n.name)
 		}
 	}
 	return nil

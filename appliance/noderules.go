@@ -52,7 +52,7 @@ func (n nodeClones) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 	table := n.frontends.admission.table
 	changed, err := table.Copy(ctx, group, gateway, volumes)
 	if err != nil {
-		return nil, cloneStatus(accessError(err))
+		return nil, cloneStatus(apiError(err))
 	}
 	reply := &rpc.SetAccessReply{Changed: len(changed) > 0}
 	if reply.Changed {

@@ -2,7 +2,6 @@ package appliance
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 
@@ -39,7 +38,7 @@ func (s *frontends) SetAccess(ctx context.Context, volume string, in api.Access)
 	}
 	r, err := s.admission.table.Set(ctx, id, name, rulesOf(in))
 	if err != nil {
-		return api.Access{}, accessError(err)
+		return api.Access{}, apiError(err)
 	}
 	s.event("info", "access.changed", fmt.Sprintf("access rules of volume %s were changed, to revision %d", name, r.Revision))
 	for _, g := range s.groups.serving() {
@@ -63,16 +62,6 @@ func (s *frontends) ruled(volume string) (ident.UUID, string, error) {
 		return ids[0], volume, nil
 	}
 	return ident.UUID{}, "", err
-}
-
-func accessError(err error) error {
-	switch {
-	case errors.Is(err, access.ErrRule):
-		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
-	case errors.Is(err, access.ErrConflict):
-		return fmt.Errorf("%w: %w", api.ErrConflict, err)
-	}
-	return err
 }
 
 func rulesOf(in api.Access) access.Rules {

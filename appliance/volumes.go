@@ -78,20 +78,17 @@ func (s *volumes) ResizeVolume(_ context.Context, name string, size int64) (api.
 	return g.describe(v), nil
 }
 
+// volumeError is apiError for what the write path refuses, with what to do about it.
 func volumeError(err error) error {
-	if e := imageError(err); e != nil {
-		return e
-	}
-	if errors.Is(err, syscall.EFBIG) {
+	switch {
+	case errors.Is(err, intercept.ErrImage): // it says that itself
+	case errors.Is(err, intercept.ErrBusy):
+		return api.Advise(apiError(err), "bring the provider back, so that it can be committed, and try again")
+	case errors.Is(err, intercept.ErrInUse):
+		return api.Advise(apiError(err), "shut down what uses it, or unmount it, and try again")
+	case errors.Is(err, syscall.EFBIG):
 		return api.At("size", api.Advise(fmt.Errorf("%w: the file system of the data folder takes no file of that size", api.ErrInvalid),
 			"ext4 takes files below 16 TiB; put the data folder on XFS, which takes more"))
 	}
-	for from, to := range map[error]error{
-		intercept.ErrExists: api.ErrConflict, intercept.ErrNotFound: api.ErrNotFound, intercept.ErrArgument: api.ErrInvalid,
-	} {
-		if errors.Is(err, from) {
-			return fmt.Errorf("%w: %w", to, err)
-		}
-	}
-	return err
+	return apiError(err)
 }

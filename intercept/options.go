@@ -11,17 +11,18 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/intercept/wal"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Errors of the package. Those that a Device returns are the sentinels of package target.
 var (
-	ErrExists      = errors.New("exists already")
-	ErrNotFound    = errors.New("does not exist")
+	ErrExists      = errkind.Conflict.Errorf("exists already")
+	ErrNotFound    = errkind.NotFound.Errorf("does not exist")
 	ErrNotGroup    = errors.New("folder holds no group")
-	ErrInUse       = errors.New("in use by another process")
-	ErrArgument    = errors.New("not acceptable")
-	ErrBusy        = errors.New("not possible yet")
-	ErrImage       = errors.New("image can not be adopted")
+	ErrInUse       = errkind.Conflict.Errorf("in use by another process")
+	ErrArgument    = errkind.Invalid.Errorf("not acceptable")
+	ErrBusy        = errkind.Conflict.Errorf("not possible yet")
+	ErrImage       = errkind.Invalid.Errorf("image can not be adopted")
 	ErrOutstanding = errors.New("an epoch is handed out already")
 	ErrUnresolved  = errors.New("it is not known whether the interval that was sent is committed")
 )

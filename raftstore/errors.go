@@ -8,15 +8,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/packs"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
-	"github.com/weirstor/weir/raftstore/replica"
-	"github.com/weirstor/weir/raftstore/room"
-	"github.com/weirstor/weir/replicate/lend"
-	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // statusOf is rpc.ToStatus for what calls return, those included that end because the node or the caller does.
@@ -31,7 +27,7 @@ func (g *gate) statusOf(err error) error {
 	return st
 }
 
-// translate gives errors of the rooms below the meaning that callers know.
+// translate puts the error that stands for its kind on the wire before err, unless it has that.
 func translate(err error) error {
 	if errors.Is(err, storepack.ErrUnreachable) && !errors.Is(err, packs.ErrFull) && !errors.Is(err, rpc.ErrBucketAway) {
 		err = fmt.Errorf("%w: %w", rpc.ErrBucketAway, err)
@@ -41,22 +37,11 @@ func translate(err error) error {
 		return fmt.Errorf("%w: %w", rpc.ErrDamaged, err)
 	}
 	for _, t := range []struct{ from, to error }{
-		{packs.ErrFull, rpc.ErrFull},
-		{storepack.ErrFull, rpc.ErrFull},
-		{room.ErrFull, rpc.ErrFull},
-		{packs.ErrNotFound, rpc.ErrUnknown},
-		{packs.ErrDamaged, rpc.ErrDamaged},
-		{lend.ErrBad, rpc.ErrBadRequest},
-		{pack.ErrCorrupt, rpc.ErrBadRequest},
-		{pack.ErrTruncated, rpc.ErrBadRequest},
-		{pack.ErrVersion, rpc.ErrBadRequest},
-		{replica.ErrNotIngested, rpc.ErrNotIngested},
-		{replica.ErrMismatch, rpc.ErrDamaged},
-		{replica.ErrNoVolume, rpc.ErrUnknown},
-		{replica.ErrNoDisk, rpc.ErrUnknown},
-		{replica.ErrClosed, rpc.ErrNotIngested},
-		{disk.ErrNoPoint, rpc.ErrBadRequest},
-		{target.ErrOutOfRange, rpc.ErrBadRequest},
+		{errkind.Full, rpc.ErrFull}, {storepack.ErrFull, rpc.ErrFull},
+		{errkind.NotFound, rpc.ErrUnknown},
+		{errkind.Damaged, rpc.ErrDamaged},
+		{errkind.Invalid, rpc.ErrBadRequest}, {target.ErrOutOfRange, rpc.ErrBadRequest},
+		{errkind.NotHere, rpc.ErrNotIngested},
 	} {
 		if errors.Is(err, t.from) && !errors.Is(err, t.to) {
 			return fmt.Errorf("%w: %w", t.to, err)

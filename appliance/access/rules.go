@@ -9,10 +9,11 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // ErrRule says that a rule can not be.
-var ErrRule = errors.New("access rule is not valid")
+var ErrRule = errkind.Invalid.Errorf("access rule is not valid")
 
 // Unix is the entry of Hosts that stands for the Unix sockets of this machine.
 const Unix = "unix"

@@ -3,7 +3,6 @@ package access
 import (
 	"context"
 	"crypto/cipher"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -12,10 +11,11 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // ErrConflict says that rules can not be changed as things are.
-var ErrConflict = errors.New("access rules can not be changed so")
+var ErrConflict = errkind.Conflict.Errorf("access rules can not be changed so")
 
 const (
 	leaveTime = 5 * time.Second  // that a writer which has just gone is waited for

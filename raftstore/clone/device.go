@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Device is one volume of a clone for a frontend. Safe for concurrent use.
@@ -45,7 +46,7 @@ func (d *Device) enter(off, n int64, change bool) (leave func(), err error) {
 	}
 	if d.over == nil {
 		if change {
-			return nil, fmt.Errorf("%w: %s", target.ErrReadOnly, d.name)
+			return nil, errkind.Invalid.Errorf("%w: %s", target.ErrReadOnly, d.name)
 		}
 		return func() {}, nil
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Pins keep points in the cluster. Each is known by the ID of its clone.
@@ -235,7 +236,7 @@ func (s *Set) check(spec *Spec) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
-		return ErrClosed
+		return errkind.Unavailable.Errorf("clones are closed")
 	}
 	for _, c := range s.clones {
 		if c.spec.Name == spec.Name {

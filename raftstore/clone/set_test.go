@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // pins is a cluster that keeps pins, and can be away.
@@ -131,7 +132,7 @@ func TestSeveralClones(t *testing.T) {
 		for _, d := range c.Devices() {
 			text := []byte(d.Name())
 			err := d.WriteAt(text, int64(100*i), true)
-			if c.Spec().ReadOnly != errors.Is(err, target.ErrReadOnly) || d.ReadOnly() != c.Spec().ReadOnly {
+			if c.Spec().ReadOnly != (errors.Is(err, target.ErrReadOnly) && errors.Is(err, errkind.Invalid)) || d.ReadOnly() != c.Spec().ReadOnly {
 				t.Errorf("write to %s: %v", d.Name(), err)
 			}
 			want[d.Name()] = bytes.Clone(base.b)

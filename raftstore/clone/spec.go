@@ -3,20 +3,19 @@ package clone
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"regexp"
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // What a caller may have to tell apart.
 var (
-	ErrSpec     = errors.New("clone can not be made so")
-	ErrExists   = errors.New("clone exists already")
-	ErrNotFound = errors.New("no such clone")
-	ErrClosed   = errors.New("clones are closed")
+	ErrSpec     = errkind.Invalid.Errorf("clone can not be made so")
+	ErrExists   = errkind.Conflict.Errorf("clone exists already")
+	ErrNotFound = errkind.NotFound.Errorf("no such clone")
 )
 
 const (

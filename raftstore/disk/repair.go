@@ -2,14 +2,14 @@ package disk
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // ErrNoPoint says that there is no point that a disk could be compared with.
-var ErrNoPoint = errors.New("the disk shows no point")
+var ErrNoPoint = errkind.Invalid.Errorf("the disk shows no point")
 
 // Repair is what Repair has done.
 type Repair struct {

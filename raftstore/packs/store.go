@@ -9,21 +9,21 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/zeebo/xxh3"
-
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/zeebo/xxh3"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // What can go wrong with a pack of the store.
 var (
-	ErrNotFound = errors.New("pack is not in the store")
-	ErrDamaged  = errors.New("stored pack is damaged")
-	ErrFull     = errors.New("pack store is full")
+	ErrNotFound = errkind.NotFound.Errorf("pack is not in the store")
+	ErrDamaged  = errkind.Damaged.Errorf("stored pack is damaged")
+	ErrFull     = errkind.Full.Errorf("pack store is full")
 	ErrClosed   = errors.New("pack store is closed")
 )
 

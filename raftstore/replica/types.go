@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -11,15 +10,16 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // What a caller may have to tell apart.
 var (
-	ErrNotIngested = errors.New("point is not stored by this node")
-	ErrNoVolume    = errors.New("volume is not part of the point")
-	ErrNoDisk      = errors.New("no such disk on this node")
-	ErrMismatch    = errors.New("content does not have the state hash of its commit")
-	ErrClosed      = errors.New("replica is closed")
+	ErrNotIngested = errkind.NotHere.Errorf("point is not stored by this node")
+	ErrNoVolume    = errkind.NotFound.Errorf("volume is not part of the point")
+	ErrNoDisk      = errkind.NotFound.Errorf("no such disk on this node")
+	ErrMismatch    = errkind.Damaged.Errorf("content does not have the state hash of its commit")
+	ErrClosed      = errkind.NotHere.Errorf("replica is closed")
 )
 
 // Disks are described by package disk.

@@ -7,11 +7,13 @@ import (
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/weirstor/weir/raftstore/packs/durable"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // ErrFull says that the disk has no space for what was to be written; nothing was changed.
-var ErrFull = errors.New("disk of the provider is full")
+var ErrFull = errkind.Full.Errorf("disk of the provider is full")
 
 // IsFull reports whether err says that the disk, or the share of it that the process may use, is full.
 func IsFull(err error) bool {

@@ -3,16 +3,16 @@ package lend
 import (
 	"crypto/hmac"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"hash"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // ErrBad says that a message of the conversation says nothing sensible.
-var ErrBad = errors.New("bad message about content to lend")
+var ErrBad = errkind.Invalid.Errorf("bad message about content to lend")
 
 // Limits and sizes of the conversation.
 const (

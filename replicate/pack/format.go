@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/target/crc32c"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Sizes and marks of the format, docs/format-pack.md.
@@ -39,9 +40,9 @@ func (k Kind) String() string {
 
 // What can be wrong with a pack. Each is wrapped with the pack, the offset, got and want.
 var (
-	ErrCorrupt   = errors.New("pack is damaged")
-	ErrVersion   = errors.New("pack is of an unsupported version")
-	ErrTruncated = errors.New("pack is cut off")
+	ErrCorrupt   = errkind.Invalid.Errorf("pack is damaged")
+	ErrVersion   = errkind.Invalid.Errorf("pack is of an unsupported version")
+	ErrTruncated = errkind.Invalid.Errorf("pack is cut off")
 	ErrFull      = errors.New("pack is full")
 )
 

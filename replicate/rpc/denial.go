@@ -1,5 +1,7 @@
 package rpc
 
+import "github.com/weirstor/weir/target/errkind"
+
 // What a provider refuses because of who asks. Both cross the wire as an ErrBadRequest with a mark: builds that do not know
 // the mark take them for that, and give up a restore instead of trying for ever with their volumes closed.
 var (
@@ -15,9 +17,11 @@ var denials = map[string]error{"denied": ErrDenied, "revoked": ErrRevoked}
 
 type denial struct {
 	name, text string
-	kind       error
+	wider      error
 }
 
 func (d *denial) Error() string { return d.text }
 
-func (d *denial) Unwrap() error { return d.kind }
+func (d *denial) Is(target error) bool { return target == errkind.Forbidden }
+
+func (d *denial) Unwrap() error { return d.wider }

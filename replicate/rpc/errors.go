@@ -8,14 +8,16 @@ import (
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // What a provider refuses, and why. They keep their identity across the wire: a server returns them through ToStatus,
 // a client gets them back through FromStatus, wrapped with the server's text.
 var (
-	ErrNotLeader   = errors.New("this node does not lead the cluster")
+	ErrNotLeader   = errkind.Unavailable.Errorf("this node does not lead the cluster")
 	ErrStaleTerm   = errors.New("another gateway session has taken over the group")
-	ErrOwned       = errors.New("the group belongs to another gateway; take it over explicitly")
+	ErrOwned       = errkind.Conflict.Errorf("the group belongs to another gateway; take it over explicitly")
 	ErrForeign     = errors.New("the gateway belongs to another cluster")
 	ErrNotHead     = errors.New("the commit does not build on the head")
 	ErrFork        = errors.New("another commit with the same end exists")
@@ -23,18 +25,18 @@ var (
 	ErrOtherGroup  = errors.New("the cluster holds another group of this gateway and name")
 	ErrForgotten   = errors.New("the cluster went back to before this gateway took over the group")
 	ErrMissing     = errors.New("a pack is not on a quorum of replicas; send it again")
-	ErrNoQuorum    = errors.New("too few replicas are reachable")
-	ErrUnknown     = errors.New("no such object")
-	ErrInUse       = errors.New("in use")
-	ErrExists      = errors.New("exists already")
-	ErrBadRequest  = errors.New("bad request")
-	ErrDamaged     = errors.New("stored data is damaged")
-	ErrFull        = errors.New("no space left on the provider")
+	ErrNoQuorum    = errkind.Unavailable.Errorf("too few replicas are reachable")
+	ErrUnknown     = errkind.NotFound.Errorf("no such object")
+	ErrInUse       = errkind.Conflict.Errorf("in use")
+	ErrExists      = errkind.Conflict.Errorf("exists already")
+	ErrBadRequest  = errkind.Invalid.Errorf("bad request")
+	ErrDamaged     = errkind.Damaged.Errorf("stored data is damaged")
+	ErrFull        = errkind.Full.Errorf("no space left on the provider")
 	ErrQuota       = errors.New("the group is at its quota")
-	ErrNotIngested = errors.New("this node does not hold the point yet")
+	ErrNotIngested = errkind.NotHere.Errorf("this node does not hold the point yet")
 	ErrBucketAway  = errors.New("the content is in the bucket, which can not be used now")
-	ErrToken       = errors.New("the token is not accepted")
-	ErrTooOld      = errors.New("a node of the cluster is too old for it; update that node first")
+	ErrToken       = errkind.Unauthorized.Errorf("the token is not accepted")
+	ErrTooOld      = errkind.Conflict.Errorf("a node of the cluster is too old for it; update that node first")
 )
 
 const errorDomain = "weir"

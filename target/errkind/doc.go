@@ -1,0 +1,8 @@
+// Package errkind lets an error say of what kind it is, from where it is made:
+//
+//	var ErrSpec = errkind.Invalid.Errorf("clone can not be made so")
+//
+// Those in between wrap it with %w and translate nothing; errors.Is(err, errkind.Invalid) finds the kind. Only where an error leaves
+// the process does the kind become something else: a reason of gRPC at a node's port (raftstore/errors.go), a problem at the admin
+// port (appliance/errors.go). An error without a kind is an internal one there.
+package errkind
