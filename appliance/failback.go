@@ -263,7 +263,7 @@ func (f *failback) run(ctx context.Context) {
 		switch {
 		case taken || ctx.Err() != nil:
 			return
-		case err != nil && hopeless(err) && !errors.Is(err, replicate.ErrPartial):
+		case err != nil && hopeless(err) && !errors.Is(err, chain.ErrPartial):
 		case err != nil:
 			g.log.Warn("failback", "error", err)
 			f.change(func(st *api.Failback) { st.Error = err.Error() })

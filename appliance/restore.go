@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -74,7 +75,7 @@ func hopeless(err error) bool {
 	if vfs.IsNoSpace(err) {
 		return true
 	}
-	for _, e := range []error{replicate.ErrEmpty, replicate.ErrPartial, rpc.ErrForeign, rpc.ErrUnknown, rpc.ErrBadRequest, rpc.ErrDamaged,
+	for _, e := range []error{replicate.ErrEmpty, chain.ErrPartial, rpc.ErrForeign, rpc.ErrUnknown, rpc.ErrBadRequest, rpc.ErrDamaged,
 		intercept.ErrArgument, intercept.ErrRestored, intercept.ErrImage, intercept.ErrInUse, os.ErrPermission} {
 		if errors.Is(err, e) {
 			return true

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/appliance/migrate"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/vfs"
-	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/target"
 )
 
@@ -131,7 +131,7 @@ func TestHopeless(t *testing.T) {
 		err  error
 		want bool
 	}{
-		{fmt.Errorf("base at 0: %w", syscall.ENOSPC), true}, {fmt.Errorf("volume: %w", replicate.ErrPartial), true},
+		{fmt.Errorf("base at 0: %w", syscall.ENOSPC), true}, {fmt.Errorf("volume: %w", chain.ErrPartial), true},
 		{fmt.Errorf("taking the group: %w", context.DeadlineExceeded), false},
 	} {
 		if got := hopeless(c.err); got != c.want {

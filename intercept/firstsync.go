@@ -20,6 +20,7 @@ import (
 	"github.com/weirstor/weir/intercept/todo"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/intercept/wal"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // firstSyncs is the volumes of which the provider does not have everything yet. Each epoch takes a piece of what is missing
@@ -171,7 +172,7 @@ func (s *firstSyncs) loadTodo(name string, end ident.Seq) (*todo.Map, error) {
 	}
 	m, at, err := todo.Decode(b)
 	switch {
-	case errors.Is(err, todo.ErrVersion):
+	case errors.Is(err, errkind.Version):
 		return nil, fmt.Errorf("%s: %w", name, err)
 	case err == nil && at != end:
 		err = fmt.Errorf("it is the map of the point that ends at %d", at)

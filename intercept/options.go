@@ -16,15 +16,13 @@ import (
 
 // Errors of the package. Those that a Device returns are the sentinels of package target.
 var (
-	ErrExists      = errkind.Conflict.Errorf("exists already")
-	ErrNotFound    = errkind.NotFound.Errorf("does not exist")
-	ErrNotGroup    = errors.New("folder holds no group")
-	ErrInUse       = errkind.Conflict.Errorf("in use by another process")
-	ErrArgument    = errkind.Invalid.Errorf("not acceptable")
-	ErrBusy        = errkind.Conflict.Errorf("not possible yet")
-	ErrImage       = errkind.Invalid.Errorf("image can not be adopted")
-	ErrOutstanding = errors.New("an epoch is handed out already")
-	ErrUnresolved  = errors.New("it is not known whether the interval that was sent is committed")
+	ErrExists   = errkind.Conflict.Errorf("exists already")
+	ErrNotFound = errkind.NotFound.Errorf("does not exist")
+	ErrNotGroup = errors.New("folder holds no group")
+	ErrInUse    = errkind.Conflict.Errorf("in use by another process")
+	ErrArgument = errkind.Invalid.Errorf("not acceptable")
+	ErrBusy     = errkind.Conflict.Errorf("not possible yet")
+	ErrImage    = errkind.Invalid.Errorf("image can not be adopted")
 )
 
 // DamageError names damage in what had been made durable; Open returns it and the group does not open.

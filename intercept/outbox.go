@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/wal"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // outbox hands sealed epochs to replication and takes their outcome. An epoch goes
@@ -48,7 +49,7 @@ type outbox struct {
 // Next blocks until an epoch is sealed that is not committed, and returns the oldest; further ones that wait behind it
 // are merged into it, but never across a named point, nor beyond enough large writes (bulk.go).
 // Its end is on stable storage. One epoch is out at a time: until
-// Committed or Return, Next fails with ErrOutstanding. ErrUnresolved while Ledger().Sent waits for ResolveSent;
+// Committed or Return, Next fails with errkind.Conflict. errkind.Unavailable while Ledger().Sent waits for ResolveSent;
 // otherwise the error of ctx or of the group. Of what was destaged before it was committed, because the log ran full or
 // replication was off, whole blocks are named, with a tag that says nothing.
 func (g *Group) Next(ctx context.Context) (*Epoch, error) { return g.outbox.next(ctx) }
@@ -71,9 +72,9 @@ func (o *outbox) beginTaking() error {
 	defer o.handed.Unlock()
 	switch {
 	case o.handed.epoch != nil || o.handed.taking:
-		return ErrOutstanding
+		return errkind.Conflict.Errorf("an epoch is handed out already")
 	case ledger.Sent != nil:
-		return fmt.Errorf("%w: %s", ErrUnresolved, ledger.Sent)
+		return errkind.Unavailable.Errorf("it is not known whether the interval that was sent is committed: %s", ledger.Sent)
 	}
 	o.handed.taking = true
 	return nil

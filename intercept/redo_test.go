@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/intercept/wal"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // A block of the base that is damaged, and then overwritten in part, stays damaged though the process restarts before
@@ -208,7 +209,7 @@ func TestDecodeRedo(t *testing.T) {
 		}
 	}
 	b[offRedoVersion] = 2
-	if _, err := decodeRedo(b); !errors.Is(err, wal.ErrVersion) || !strings.Contains(err.Error(), "format 2") {
+	if _, err := decodeRedo(b); !errors.Is(err, errkind.Version) || !strings.Contains(err.Error(), "format 2") {
 		t.Errorf("newer: %v", err)
 	}
 }

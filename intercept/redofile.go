@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
-	"github.com/weirstor/weir/intercept/wal"
 	"github.com/weirstor/weir/target/crc32c"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // redo is what is going to become of the blocks that are overwritten in part.
@@ -71,7 +71,7 @@ func decodeRedo(b []byte) (*redo, error) {
 		return nil, errRedo
 	}
 	if v := le.Uint32(b[offRedoVersion:]); v > redoVersion {
-		return nil, fmt.Errorf("%w: redo format %d, this one knows %d", wal.ErrVersion, v, redoVersion)
+		return nil, errkind.Version.Errorf("written by a newer version of weir: redo format %d, this one knows %d", v, redoVersion)
 	}
 	n := le.Uint64(b[offRedoCount:])
 	if n > uint64(len(b)-redoHeaderBytes)/redoEntryBytes {

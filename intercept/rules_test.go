@@ -21,6 +21,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // memGroup is a new group on a file system in memory.
@@ -169,7 +170,7 @@ func TestMerging(t *testing.T) {
 	if e.First() != 1 || e.End() != ends[2] || e.Name() != "monday" {
 		t.Fatalf("first epoch is %d to %d, %q", e.First(), e.End(), e.Name())
 	}
-	if _, err := g.Next(context.Background()); !errors.Is(err, ErrOutstanding) {
+	if _, err := g.Next(context.Background()); !errors.Is(err, errkind.Conflict) {
 		t.Fatalf("a second epoch: %v", err)
 	}
 	vol := e.Volumes()[0]
@@ -229,7 +230,7 @@ func TestSentSurvivesRestart(t *testing.T) {
 		if l := g.Ledger(); l.Sent == nil || *l.Sent != p || !l.Committed.IsZero() {
 			t.Fatalf("ledger %+v", l)
 		}
-		if _, err := g.Next(context.Background()); !errors.Is(err, ErrUnresolved) {
+		if _, err := g.Next(context.Background()); !errors.Is(err, errkind.Unavailable) {
 			t.Fatalf("next: %v", err)
 		}
 		states := map[ident.VolumeID]leaf.State{g.Volumes()[0].ID(): {Lo: 5}}

@@ -7,6 +7,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 )
 
@@ -78,7 +79,7 @@ func (s *Shipper) packOver(ctx context.Context, term uint64) error {
 	volumes := append([]intercept.EpochVolume(nil), e.Volumes()...)
 	for i := range volumes {
 		if volumes[i].Partial && !ident.Arriving(volumes[i].Name) {
-			return fmt.Errorf("%w: volume %s: delete it here and add it anew, or restore", ErrPartial, volumes[i].Name)
+			return fmt.Errorf("%w: volume %s: delete it here and add it anew, or restore", chain.ErrPartial, volumes[i].Name)
 		}
 		if err := s.compare(ctx, &volumes[i], was[volumes[i].ID]); err != nil {
 			return fmt.Errorf("volume %s: comparing with %s: %w", volumes[i].Name, s.over.head, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
@@ -241,7 +242,7 @@ func TestPartialIsNotTaken(t *testing.T) {
 	term := r.store.term
 	r.store.mu.Unlock()
 	opt := RestoreOptions{Group: r.group.ID(), Provider: r.store, Content: r.store, Gateway: ident.NewUUID(), Dir: t.TempDir() + "/x"}
-	if _, err := Restore(t.Context(), opt); !errors.Is(err, ErrPartial) {
+	if _, err := Restore(t.Context(), opt); !errors.Is(err, chain.ErrPartial) {
 		t.Errorf("restored with %v", err)
 	}
 	r.store.mu.Lock()

@@ -48,9 +48,6 @@ type Filled struct {
 // ErrEmpty says that the cluster stores no point of a group, so that nothing can be restored.
 var ErrEmpty = errors.New("the cluster holds no point of the group")
 
-// ErrPartial says that the first sync of a volume was never completed, so that no side but the source has all of it.
-var ErrPartial = chain.ErrPartial
-
 // Restore takes the group from whichever gateway owns it, which is fenced by that, and fills a folder from the newest
 // point. When it returns nil the folder is a group whose last commit is that point; a Shipper with Act Restored
 // goes on from there. Called again after a failure it uses what it has left, by hash.
@@ -94,7 +91,7 @@ func takeForRestore(ctx context.Context, opt RestoreOptions, holder ident.UUID) 
 		if err == nil {
 			_, err = originOf(opt.Group, h.Point, h.Volumes)
 		}
-		if errors.Is(err, ErrPartial) {
+		if errors.Is(err, chain.ErrPartial) {
 			return Session{}, intercept.Origin{}, err
 		}
 	}
@@ -120,7 +117,7 @@ func originOf(group ident.GroupID, head ident.Point, volumes []VolumeState) (int
 			continue // the group that it comes from has the volume
 		}
 		if v.Partial {
-			return origin, fmt.Errorf("%w: volume %s at %s", ErrPartial, v.Name, head)
+			return origin, fmt.Errorf("%w: volume %s at %s", chain.ErrPartial, v.Name, head)
 		}
 		origin.Volumes = append(origin.Volumes, intercept.OriginVolume{
 			ID: v.Volume, Name: v.Name, Size: v.Size, BlockSize: v.BlockSize, State: v.State,

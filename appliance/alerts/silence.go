@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Bounds of silences.
@@ -17,11 +19,8 @@ const (
 	reasonMax   = 200 // bytes
 )
 
-// Errors of silences.
-var (
-	ErrSilence   = errors.New("silence not valid")
-	ErrNoSilence = errors.New("no such silence")
-)
+// ErrSilence says that a silence can not be.
+var ErrSilence = errors.New("silence not valid")
 
 // Silence keeps receivers from being told of alerts for a while. Events, lists and metrics show them all the same.
 type Silence struct {
@@ -65,12 +64,12 @@ func (e *Engine) ruleNames() (out []string) {
 	return out
 }
 
-// EndSilence ends a silence before its time; ErrNoSilence.
+// EndSilence ends a silence before its time; errkind.NotFound.
 func (e *Engine) EndSilence(id string) error {
 	n := len(e.silences)
 	e.silences = slices.DeleteFunc(e.silences, func(s Silence) bool { return s.ID == id })
 	if len(e.silences) == n {
-		return fmt.Errorf("%w: %q", ErrNoSilence, id)
+		return errkind.NotFound.Errorf("no such silence: %q", id)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // TestRuleNames: the configuration knows the rules that there are.
@@ -132,7 +133,7 @@ func TestSilence(t *testing.T) {
 	if err := errors.Join(w.e.EndSilence(all.ID)); err != nil {
 		t.Error(err)
 	}
-	if err := w.e.EndSilence(all.ID); !errors.Is(err, ErrNoSilence) {
+	if err := w.e.EndSilence(all.ID); !errors.Is(err, errkind.NotFound) {
 		t.Errorf("ended twice: %v", err)
 	}
 }

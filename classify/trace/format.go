@@ -18,11 +18,8 @@ const MaxBytes = 64 << 20
 // maxLine bounds a line, bytes.
 const maxLine = 64 << 10
 
-// Errors of Read.
-var (
-	ErrVersion = errors.New("trace of a version that this build does not read")
-	ErrCorrupt = errors.New("damaged trace")
-)
+// ErrCorrupt is what Read says of a file that is no whole trace; of another version it says errkind.Version.
+var ErrCorrupt = errors.New("damaged trace")
 
 // line is one line of the file; exactly one field is set.
 type line struct {

@@ -8,6 +8,7 @@ import (
 	"io"
 
 	"github.com/weirstor/weir/classify/engine"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Read reads a trace. One that was cut off is read as far as it goes and is not Complete. More than MaxBytes is
@@ -48,7 +49,8 @@ func (t *Trace) add(n int, b []byte) error {
 	switch {
 	case l.Header != nil:
 		if *l.Header != (Header{Format, Version, engine.ModelVersion}) {
-			return fmt.Errorf("%w: %+v, want %+v", ErrVersion, *l.Header, Header{Format, Version, engine.ModelVersion})
+			return errkind.Version.Errorf("trace of a version that this build does not read: %+v, want %+v",
+				*l.Header, Header{Format, Version, engine.ModelVersion})
 		}
 	case l.Run != nil:
 		return addSample(&t.Runs, &engine.SearchQuestion, l.Run)

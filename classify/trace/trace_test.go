@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/classify/engine"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // fill writes a trace of n decisions of each kind and returns it.
@@ -61,8 +62,8 @@ func TestReadRefuses(t *testing.T) {
 		name, from, to string
 		want           error
 	}{
-		{"another version", `"version":1`, `"version":9`, ErrVersion},
-		{"other features", `"features_version":`, `"features_version":9`, ErrVersion},
+		{"another version", `"version":1`, `"version":9`, errkind.Version},
+		{"other features", `"features_version":`, `"features_version":9`, errkind.Version},
 		{"no header", `{"header"`, `{"run"`, ErrCorrupt},
 		{"an unknown key", `{"epoch"`, `{"content"`, ErrCorrupt},
 		{"too few features", `{"x":[0,`, `{"x":[`, ErrCorrupt},

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/intercept/wal"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 const specFile = "../../docs/format-write-log.md"
@@ -109,7 +110,7 @@ func TestSlots(t *testing.T) {
 	corrupt(100)
 	expect(6)
 	corrupt(SlotBytes + offVersion + 1)
-	if _, _, err := Open(fs, "/d"); !errors.Is(err, ErrVersion) {
+	if _, _, err := Open(fs, "/d"); !errors.Is(err, errkind.Version) {
 		t.Fatalf("newer version: %v", err)
 	}
 }

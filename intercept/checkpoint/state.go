@@ -21,11 +21,8 @@ const (
 	cutsMax      = 4096
 )
 
-// Errors of the decoder.
-var (
-	ErrCorrupt = errors.New("checkpoint does not check")
-	ErrVersion = errors.New("checkpoint written by a newer version of weir")
-)
+// ErrCorrupt is what the decoder says of damage; of a newer format it says errkind.Version.
+var ErrCorrupt = errors.New("checkpoint does not check")
 
 // Volume is one entry of the volume table.
 type Volume struct {

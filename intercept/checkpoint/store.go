@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target/crc32c"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Layout of the file: two slots of SlotBytes, each a header of HeaderBytes and an encoded State.
@@ -125,7 +126,7 @@ func DecodeSlot(b []byte) (State, error) {
 	}
 	le := binary.LittleEndian
 	if v := le.Uint32(b[offVersion:]); v > Version {
-		return State{}, fmt.Errorf("%w: format %d, this one knows %d", ErrVersion, v, Version)
+		return State{}, errkind.Version.Errorf("checkpoint written by a newer version of weir: format %d, this one knows %d", v, Version)
 	}
 	n := le.Uint64(b[offLength:])
 	if n > uint64(len(b)-HeaderBytes) {

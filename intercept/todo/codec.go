@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/crc32c"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Layout of a file: a header, then the words of the map, little-endian.
@@ -24,11 +25,8 @@ const (
 	offTotal   = 40
 )
 
-// Errors of the decoder.
-var (
-	ErrCorrupt = errors.New("map of what is to do does not check")
-	ErrVersion = errors.New("map of what is to do written by a newer version of weir")
-)
+// ErrCorrupt is what the decoder says of damage; of a newer format it says errkind.Version.
+var ErrCorrupt = errors.New("map of what is to do does not check")
 
 // Encode returns the file of m at the point that ends at end.
 func (m *Map) Encode(end ident.Seq) []byte {
@@ -58,7 +56,7 @@ func Decode(b []byte) (*Map, ident.Seq, error) {
 		return nil, 0, fmt.Errorf("%w: %d bytes, it begins with %q", ErrCorrupt, len(b), b[:min(len(b), len(magic))])
 	}
 	if v := le.Uint32(b[offVersion:]); v != Version {
-		return nil, 0, fmt.Errorf("%w: format %d, this one knows %d", ErrVersion, v, Version)
+		return nil, 0, errkind.Version.Errorf("map of what is to do written by a newer version of weir: format %d, this one knows %d", v, Version)
 	}
 	if want, got := le.Uint32(b[offCRC:]), checksum(b); want != got {
 		return nil, 0, fmt.Errorf("%w: checksum %08x, want %08x", ErrCorrupt, got, want)

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // A map agrees with a slice of booleans whatever is done, and survives its file.
@@ -80,7 +82,7 @@ func TestDecodeRefuses(t *testing.T) {
 		"empty":     {func([]byte) []byte { return nil }, ErrCorrupt},
 		"bit":       {func(b []byte) []byte { b[headerBytes] ^= 1; return b }, ErrCorrupt},
 		"cut off":   {func(b []byte) []byte { return b[:len(b)-1] }, ErrCorrupt},
-		"newer":     {func(b []byte) []byte { b[offVersion] = 9; return b }, ErrVersion},
+		"newer":     {func(b []byte) []byte { b[offVersion] = 9; return b }, errkind.Version},
 		"too large": {func(b []byte) []byte { b[headerBytes+5] = 1; return resum(b) }, ErrCorrupt},
 		"no size":   {func(b []byte) []byte { clear(b[offSize : offSize+8]); return resum(b) }, ErrCorrupt},
 	} {

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/intercept/fair"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // fixture is a log on a file system in memory, and its durable start.
@@ -408,7 +409,7 @@ func TestNewerVersion(t *testing.T) {
 	if err := m.Corrupt("/log/log-000000.seg", offHdrVersion+1, 1); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := f.recover(m); !errors.Is(err, ErrVersion) {
+	if _, _, err := f.recover(m); !errors.Is(err, errkind.Version) {
 		t.Fatal(err)
 	}
 }

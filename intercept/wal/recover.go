@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // DamageError is damage in what had been made durable: the group does not open.
@@ -170,7 +171,7 @@ func (r *recovery) openFile(name string, page []byte) (*segment, error) {
 	}
 	h, err := DecodeHeader(page)
 	switch {
-	case errors.Is(err, ErrVersion):
+	case errors.Is(err, errkind.Version):
 		f.Close()
 		return nil, fmt.Errorf("%s: %w", name, err)
 	case err == nil && h.Group == r.log.opt.Group && h.Bytes == r.log.opt.SegmentBytes:

@@ -8,6 +8,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target/crc32c"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Layout of a segment: a page of header, records, and a last page that is kept for the end record.
@@ -40,11 +41,8 @@ type Header struct {
 	Synced      ident.Seq // a sequence that was synced when the segment was made ready
 }
 
-// Errors of the segment header.
-var (
-	ErrNotSegment = errors.New("not a segment of a write log")
-	ErrVersion    = errors.New("written by a newer version of weir")
-)
+// ErrNotSegment is what the decoder says of a header that is none; of a newer format it says errkind.Version.
+var ErrNotSegment = errors.New("not a segment of a write log")
 
 func (h *Header) encode() []byte {
 	b := vfs.AlignedBuffer(PageBytes)
@@ -72,7 +70,7 @@ func DecodeHeader(b []byte) (Header, error) {
 	}
 	le := binary.LittleEndian
 	if v := le.Uint32(b[offHdrVersion:]); v > Version {
-		return Header{}, fmt.Errorf("%w: segment format %d, this one knows %d", ErrVersion, v, Version)
+		return Header{}, errkind.Version.Errorf("written by a newer version of weir: segment format %d, this one knows %d", v, Version)
 	}
 	if want, got := le.Uint32(b[offHdrCRC:]), headerCRC(b); want != got {
 		return Header{}, fmt.Errorf("%w: header checksum %08x, want %08x", ErrNotSegment, got, want)

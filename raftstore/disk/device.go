@@ -7,10 +7,8 @@ import (
 
 	intercept "github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/raftstore/packs/durable"
+	"github.com/weirstor/weir/target/errkind"
 )
-
-// ErrOther says that the name of a disk has come to another device than the one that follows.
-var ErrOther = errors.New("another device has the name of the disk")
 
 // identityBytesMax bounds what is remembered of a device.
 const identityBytesMax = 64 << 10
@@ -46,7 +44,8 @@ func (r *records) sameDevice(b Backing) error {
 	case err != nil:
 		return fmt.Errorf("identity of the device: %w", err)
 	case string(want) != got:
-		return fmt.Errorf("%w: it is %q, the disk is %q; give the disk its name back, or detach it and add this one", ErrOther, got, want)
+		return errkind.Conflict.Errorf("another device has the name of the disk: it is %q, the disk is %q; "+
+			"give the disk its name back, or detach it and add this one", got, want)
 	}
 	return nil
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // TestOtherDevice has the name of a block device come to another one while the node was away: that one is left alone, and the disk goes on
@@ -26,7 +28,7 @@ func TestOtherDevice(t *testing.T) {
 	p.device, p.content = "wwid:naa.2", bytes.Repeat([]byte{7}, 64<<10)
 	r.open()
 	next := h.add(bytes.Repeat([]byte{2}, 64<<10))
-	r.refuses(ErrOther)
+	r.refuses(errkind.Conflict)
 	if !bytes.Equal(p.content, bytes.Repeat([]byte{7}, 64<<10)) {
 		t.Error("the other device was written to")
 	}

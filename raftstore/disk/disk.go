@@ -121,14 +121,11 @@ func (d *Disk) needs() []uint64 {
 	return []uint64{d.side.From.Number}
 }
 
-// ErrClosed says that the disk was let go: it may belong to somebody else by now.
-var ErrClosed = errors.New("disk was let go")
-
 // Leave has the disk stay at the point that it shows, or is being brought to: Follow begins no other change. It does not wait.
 func (d *Disk) Leave() { d.leave() }
 
 // Close ends the use of the disk, also in the middle of a change. Its content and sidecar stay. What is called afterwards fails with
-// ErrClosed.
+// errkind.Unavailable: the disk may belong to somebody else by then.
 func (d *Disk) Close() error {
 	d.end()
 	d.work.Lock()

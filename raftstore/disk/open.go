@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Open takes the disk for this process and reads its sidecar. Follow does it too.
@@ -16,7 +17,7 @@ func (d *Disk) Open(ctx context.Context) error {
 
 func (d *Disk) open(ctx context.Context) error {
 	if d.closed {
-		return ErrClosed
+		return errkind.Unavailable.Errorf("disk was let go")
 	}
 	replaced := d.backing != nil && d.backing.moved()
 	if replaced {

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // TestRepair finds what somebody else has written to a disk, writes the point there again, keeps what was replaced, and has
@@ -133,13 +134,13 @@ func TestRepairLetGo(t *testing.T) {
 	r.close()
 	r.tamper(3)
 	before := bytes.Clone(p.content)
-	if _, err := r.Repair(context.Background(), h); !errors.Is(err, ErrClosed) {
-		t.Errorf("repair: %v, want %v", err, ErrClosed)
+	if _, err := r.Repair(context.Background(), h); !errors.Is(err, errkind.Unavailable) {
+		t.Errorf("repair: %v, want %v", err, errkind.Unavailable)
 	}
 	if !bytes.Equal(before, p.content) {
 		t.Error("the disk was changed")
 	}
-	if _, err := r.Verify(context.Background(), h); !errors.Is(err, ErrClosed) {
-		t.Errorf("verify: %v, want %v", err, ErrClosed)
+	if _, err := r.Verify(context.Background(), h); !errors.Is(err, errkind.Unavailable) {
+		t.Errorf("verify: %v, want %v", err, errkind.Unavailable)
 	}
 }

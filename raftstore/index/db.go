@@ -20,11 +20,8 @@ import (
 // written: builds that could not read one refuse it from then on.
 const FormatVersion = 2
 
-// What opening or a lookup can come back with.
-var (
-	ErrNoPoint = errors.New("point is not in the snapshot index")
-	ErrVersion = errors.New("snapshot index is of an unsupported version")
-)
+// ErrNoPoint is what a lookup says of a point that is not there.
+var ErrNoPoint = errors.New("point is not in the snapshot index")
 
 // Options configure a DB. The zero value is usable.
 type Options struct {

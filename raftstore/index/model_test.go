@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // at is a slot of a volume.
@@ -441,7 +442,7 @@ func TestVersion(t *testing.T) {
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open("index", Options{FS: fs}); !errors.Is(err, ErrVersion) {
+	if _, err := Open("index", Options{FS: fs}); !errors.Is(err, errkind.Version) {
 		t.Fatal(err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Volumes gives out the numbers by which entries know volumes, and remembers whose each is. It calls nothing but the database.
@@ -80,7 +81,7 @@ func (t *Volumes) checkFormat() error {
 		return fmt.Errorf("%w: format record of %d bytes", ErrDamaged, len(v))
 	}
 	if t.version = binary.LittleEndian.Uint32(v); t.version < 1 || t.version > FormatVersion {
-		return fmt.Errorf("%w: %d, this build reads 1 to %d", ErrVersion, t.version, FormatVersion)
+		return errkind.Version.Errorf("snapshot index is of an unsupported version: %d, this build reads 1 to %d", t.version, FormatVersion)
 	}
 	t.leased = binary.LittleEndian.Uint32(v[4:])
 	t.last = t.leased

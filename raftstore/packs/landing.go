@@ -83,7 +83,7 @@ func (l *landing) append(id pack.ID, kind byte, b []byte) (location, error) {
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
-		return location{}, ErrClosed
+		return location{}, errors.New("pack store is closed")
 	}
 	l.waiting = append(l.waiting, r)
 	lead := !l.running

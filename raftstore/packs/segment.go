@@ -8,6 +8,7 @@ import (
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/target/crc32c"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Sizes and marks of a segment of the landing log, docs/format-store.md, section 1.1.
@@ -31,9 +32,6 @@ const (
 
 // errSegment says that the head of a segment is not one.
 var errSegment = errors.New("segment of the landing log is damaged")
-
-// ErrVersion says that a later version of Weir has written here.
-var ErrVersion = errors.New("pack store is of an unsupported version")
 
 // segmentHead is the first thing in a segment.
 type segmentHead struct {
@@ -72,7 +70,7 @@ func parseSegmentHead(b []byte, no uint32) (segmentHead, error) {
 		return segmentHead{}, fmt.Errorf("%w: segment %d: checksum of the head %08x, want %08x", errSegment, no, got, sum)
 	}
 	if v := binary.LittleEndian.Uint32(b[8:]); v < 1 || v > segmentVersion {
-		return segmentHead{}, fmt.Errorf("%w: landing log %d, this build reads 1 to %d", ErrVersion, v, segmentVersion)
+		return segmentHead{}, errkind.Version.Errorf("pack store is of an unsupported version: landing log %d, this build reads 1 to %d", v, segmentVersion)
 	}
 	h := segmentHead{
 		no:          binary.LittleEndian.Uint32(b[12:]),

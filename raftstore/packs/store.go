@@ -24,7 +24,6 @@ var (
 	ErrNotFound = errkind.NotFound.Errorf("pack is not in the store")
 	ErrDamaged  = errkind.Damaged.Errorf("stored pack is damaged")
 	ErrFull     = errkind.Full.Errorf("pack store is full")
-	ErrClosed   = errors.New("pack store is closed")
 )
 
 // Options configure a Store. The zero value is usable.

@@ -113,7 +113,7 @@ func (c *conn) serve() {
 func (c *conn) read(mark uint64) {
 	var h wire.Header
 	if mark != 0 && c.hungUp() { // another goroutine was kept by the device, and what it has read lay there meanwhile
-		c.finishReading(errHungUp)
+		c.finishReading(errors.New("initiator has closed the connection"))
 		return
 	}
 	for {
@@ -150,9 +150,6 @@ func (c *conn) next(h *wire.Header, mark *uint64) error {
 	c.pinged.Store(false)
 	return c.handle(h, ahs, mark)
 }
-
-// errHungUp ends a session whose initiator has closed the connection without a logout.
-var errHungUp = errors.New("initiator has closed the connection")
 
 func (c *conn) hungUp() bool { return !c.srv.closing() && target.HungUp(c.nc) }
 

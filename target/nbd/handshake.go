@@ -17,9 +17,8 @@ const (
 )
 
 var (
-	errAborted   = errors.New("client ended the handshake")
-	errProtocol  = errors.New("protocol violation")
-	errTLSNeeded = errors.New("client did not start TLS, which is required")
+	errAborted  = errors.New("client ended the handshake")
+	errProtocol = errors.New("protocol violation")
 )
 
 // handshake is the negotiation with one client, up to the transmission phase; proto.md, "Handshake".

@@ -3,6 +3,7 @@ package nbd
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 
 	"github.com/weirstor/weir/target"
@@ -44,7 +45,7 @@ func (h *handshake) startTLS(ctx context.Context, data []byte) error {
 // demandTLS refuses any other option as long as TLS is required and has not begun.
 func (h *handshake) demandTLS(o option) error {
 	if o == optExportName || !h.fixed {
-		return errTLSNeeded
+		return errors.New("client did not start TLS, which is required")
 	}
 	return h.reply(o, repErrTLSReqd, nil)
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/appliance/machine/slots"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // TestAsked is an appliance without a seed: it asks, is told, and remembers.
@@ -131,7 +132,7 @@ func TestUpdateFile(t *testing.T) {
 	}
 	b := newBench(t)
 	b.disk(t, "vda", 1<<20)
-	if _, err := b.UpdateFile(nil); !errors.Is(err, ErrNoUpdate) {
+	if _, err := b.UpdateFile(nil); !errors.Is(err, errkind.NotFound) {
 		t.Errorf("without one: %v", err)
 	}
 	for _, x := range []struct {

@@ -1,17 +1,14 @@
 package firstboot
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/weirstor/weir/appliance/machine/slots"
+	"github.com/weirstor/weir/target/errkind"
 )
-
-// ErrNoUpdate says that no attached disk is an update file.
-var ErrNoUpdate = errors.New("no attached disk is an update file: attach weir.update as it is, as a raw disk")
 
 // UpdateFile opens the attached disk that is an update file: of those signed with one of keys the newest, or if there is none, the only
 // other one. So nothing that a server writes to its disk is in the way, not even an old file with a good signature.
@@ -40,7 +37,7 @@ func (m *Machine) UpdateFile(keys []slots.PublicKey) (*os.File, error) {
 	case signed != "":
 		return os.Open(signed)
 	case len(others) == 0:
-		return nil, ErrNoUpdate
+		return nil, errkind.NotFound.Errorf("no attached disk is an update file: attach weir.update as it is, as a raw disk")
 	case len(others) > 1:
 		return nil, fmt.Errorf("%s are all update files that nobody trusted has signed: attach one only", strings.Join(others, ", "))
 	}

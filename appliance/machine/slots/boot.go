@@ -9,16 +9,11 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/target/errkind"
 )
 
-var (
-	// ErrNoPrevious says that there is no version to go back to.
-	ErrNoPrevious = errors.New("there is no version before this one on the boot partition")
-	// ErrRuns says that a version runs and can not be replaced.
-	ErrRuns = errors.New("this version is the current one")
-	// ErrOlder says that an update file holds a version older than one that has come up already. A person may install it all the same.
-	ErrOlder = errors.New("the update file is older than what this appliance has run already")
-)
+// ErrOlder says that an update file holds a version older than one that has come up already. A person may install it all the same.
+var ErrOlder = errors.New("the update file is older than what this appliance has run already")
 
 // Boot is the boot partition of an appliance. Its methods must not be called concurrently.
 type Boot struct {
@@ -88,7 +83,7 @@ func (b *Boot) Back(ctx context.Context) (string, error) {
 	to := ""
 	err := b.change(ctx, func(e *Env) error {
 		if e.Previous == "" {
-			return ErrNoPrevious
+			return errkind.NotFound.Errorf("there is no version before this one on the boot partition")
 		}
 		for name := range parts {
 			if _, err := os.Stat(filepath.Join(b.folder(e.Previous), name)); err != nil {

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // newBoot is a boot partition with one version, 1.
@@ -92,7 +94,7 @@ func updateFile(t *testing.T, name string, change func(m *Manifest, entries map[
 func TestUpdate(t *testing.T) {
 	ctx := t.Context()
 	b := newBoot(t, "weir.version=1")
-	if _, err := b.Back(ctx); !errors.Is(err, ErrNoPrevious) {
+	if _, err := b.Back(ctx); !errors.Is(err, errkind.NotFound) {
 		t.Errorf("back from the first version: %v", err)
 	}
 	if err := b.SetDataDisk(ctx, "a-disk"); err != nil {
@@ -224,7 +226,7 @@ func TestBadUpdates(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newBoot(t, "weir.version=1")
 			_, err := b.Install(t.Context(), bytes.NewReader(updateFile(t, "2", change)), Agreed{Unsigned: true})
-			if !errors.Is(err, ErrUpdate) && !errors.Is(err, ErrRuns) {
+			if !errors.Is(err, ErrUpdate) && !errors.Is(err, errkind.Conflict) {
 				t.Errorf("installed: %v", err)
 			}
 			b.wants(t, Env{Current: "1"})

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // ErrUpdate says that an update file is none, or is damaged.
@@ -113,7 +114,7 @@ func (b *Boot) Install(ctx context.Context, r io.Reader, agreed Agreed) (Manifes
 		return m, err
 	}
 	if m.Version == e.Current || m.Version == b.Running() {
-		return m, fmt.Errorf("version %s: %w", m.Version, ErrRuns)
+		return m, errkind.Conflict.Errorf("version %s: this version is the current one", m.Version)
 	}
 	if b.OnTrial() && b.Running() != e.Current {
 		return m, fmt.Errorf("version %s: the version that runs is still on trial: wait until it is confirmed", b.Running())
