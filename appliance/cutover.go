@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // Hooks of a cutover, programs in DATA/hooks: before writes are held, when they go on because nothing came of it, and to
@@ -107,10 +108,8 @@ func (c *cutover) takenIn(ctx context.Context, point ident.Point) error {
 		if slices.ContainsFunc(r.GetPoints(), func(p *rpc.PointInfo) bool { return p.GetVerified() && p.GetPoint().GetEnd() >= uint64(point.End) }) {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, firstReadRetry) != nil {
 			return waitError(ctx, "the provider has not taken in what was committed")
-		case <-time.After(firstReadRetry):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // reached returns when the node of a disk that was just added has reached it. One that it can not use is taken off the list again.
@@ -31,10 +32,8 @@ func (c *cluster) reached(ctx context.Context, id string, group ident.GroupID) e
 		case r.GetDisks()[i].GetOpened() || r.GetDisks()[i].GetState() != "new":
 			return nil
 		}
-		select {
-		case <-waits.Done():
+		if backoff.Sleep(waits, reachPoll) != nil {
 			return ctx.Err() // a busy node reaches it later, and its state says how that went
-		case <-time.After(reachPoll):
 		}
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
@@ -18,6 +17,7 @@ import (
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // The steps of a failover, as its progress names them.
@@ -185,10 +185,8 @@ func (f *failover) until(ctx context.Context, done func() (bool, error)) error {
 		if ok, err := done(); ok || err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, tellEvery) != nil {
 			return waitError(ctx, "the disks are not ready")
-		case <-time.After(tellEvery):
 		}
 	}
 }

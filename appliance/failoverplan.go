@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // released is what a node remembers of a failover, in DATA/failovers/GROUP/released.json: the cluster forgets a disk that is detached.
@@ -65,11 +66,9 @@ func awaitLeader(ctx context.Context, calls rpc.ProviderClient) error {
 		if st, err := calls.Status(ctx, &rpc.StatusRequest{}); err == nil && st.GetLeader() != "" {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, tellEvery) != nil {
 			return api.Advise(fmt.Errorf("%w: the cluster has no leader, and a failover takes a majority of its nodes", api.ErrUnavailable),
 				"weir status says which are missing, and what to do if they are lost")
-		case <-time.After(tellEvery):
 		}
 	}
 }

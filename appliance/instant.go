@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/appliance/migrate"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 const fillPoll = 200 * time.Millisecond
@@ -129,10 +130,8 @@ func (c *cutover) Fill(ctx context.Context, to *migrate.Clone) error {
 		case !st.GetFilling():
 			return fmt.Errorf("%w: node %s stopped filling: %s", api.ErrUnavailable, to.Node, st.GetError())
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, fillPoll) != nil {
 			return fmt.Errorf("%w: node %s goes on filling: %w", api.ErrUnavailable, to.Node, ctx.Err())
-		case <-time.After(fillPoll):
 		}
 	}
 }
@@ -146,10 +145,8 @@ func (c *cutover) verifiedPoint(ctx context.Context, id ident.GroupID, point str
 		if err != nil || p.GetVerified() {
 			return p, err
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, firstReadRetry) != nil {
 			return nil, fmt.Errorf("%w: the provider has not verified point %s", api.ErrUnavailable, point)
-		case <-time.After(firstReadRetry):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 const (
@@ -84,10 +85,8 @@ func (a *missingDisks) run(ctx context.Context) {
 		if a.note(d, err) {
 			continue
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, addDiskRetry) != nil {
 			return
-		case <-time.After(addDiskRetry):
 		}
 	}
 }

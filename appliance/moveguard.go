@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // moveGuard keeps the moves that a group takes part in apart from work that needs its volumes to stay, and ends them before the group
@@ -168,7 +169,7 @@ func (s *groupSet) staying(g *group, v *intercept.Volume) error {
 // awaitDisksMoved returns when the standby disks of a volume belong to its present group.
 func (s *groupSet) awaitDisksMoved(ctx context.Context, v *intercept.Volume) error {
 	for s.leftBy(v.ID().String()) != nil {
-		if !pause(ctx, movePoll) {
+		if backoff.Sleep(ctx, movePoll) != nil {
 			return waitError(ctx, "the move of volume "+v.Name()+" is not finished")
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 const (
@@ -64,7 +65,7 @@ func (s *mover) awaitEarlier(ctx context.Context, name string, report func(api.P
 		if !told {
 			report(api.Progress{What: "finishing its earlier move"})
 		}
-		if !pause(ctx, movePoll) {
+		if backoff.Sleep(ctx, movePoll) != nil {
 			return nil, nil, waitError(ctx, "its earlier move is not finished")
 		}
 	}
@@ -106,7 +107,7 @@ func (s *mover) finishAll(ctx context.Context) {
 			defer cancel()
 			if err := m.run(ctx, m.finish); err != nil && !errors.Is(err, api.ErrConflict) {
 				to.log.Warn("a move is not finished yet", "volume", c.Name, "group", to.name, "error", err)
-				pause(ctx, 5*time.Second)
+				_ = backoff.Sleep(ctx, 5*time.Second)
 			}
 		})
 	}
@@ -127,15 +128,5 @@ func (gw *gateway) recoverMoves(groups []*group) {
 	}
 	if err != nil {
 		gw.event("error", "volume.not_moved", fmt.Sprintf("a move that was cut off waits for the next start: %v", err))
-	}
-}
-
-// pause reports whether d has passed before ctx ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }

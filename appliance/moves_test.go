@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // moving is a system with the volumes web and db in main, and till in shop. web has random content and a standby disk.
@@ -274,7 +275,7 @@ func BenchmarkMove(b *testing.B) {
 	slowest := make(chan time.Duration)
 	go func() {
 		var most time.Duration
-		for pause(writing, time.Millisecond) {
+		for backoff.Sleep(writing, time.Millisecond) == nil {
 			began := time.Now()
 			if err := host.WriteAt(p[:4096], rand.Int64N(size>>12)<<12, false); err != nil {
 				b.Error(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/raftstore/clone"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // nodeClones serves points at this node for others, such as a gateway that is cut over.
@@ -145,10 +146,8 @@ func firstRead(ctx context.Context, d *clone.Device, base clone.Base) error {
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, firstReadRetry) != nil {
 			return fmt.Errorf("%w: reading %s: %w", api.ErrUnavailable, d.Name(), err)
-		case <-time.After(firstReadRetry):
 		}
 	}
 }

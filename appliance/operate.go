@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/nodehealth"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // majorityPatience is how long a call waits before it is asked whether the cluster can answer it at all.
@@ -48,10 +49,8 @@ func operate[T any](ctx context.Context, s *membership, timeout time.Duration, c
 // awaitLostMajority returns an error with advice once the cluster has no majority, and nil when ctx ends.
 func awaitLostMajority(ctx context.Context, calls rpc.ProviderClient) error {
 	for {
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, majorityPatience) != nil {
 			return nil
-		case <-time.After(majorityPatience):
 		}
 		st, _ := calls.Status(ctx, &rpc.StatusRequest{}) // no answer tells nothing of a majority
 		if fault, lost := nodehealth.Majority(st); lost {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // owe notes a hook that gives the source back to its applications, before something keeps them from it: whatever happens to
@@ -52,10 +52,8 @@ func (h *hooks) startOwed(c *closing) {
 // returned runs the hook of a group that has come back, once its volumes can be attached and the group is the gateway's.
 func (h *hooks) returned(ctx context.Context) {
 	for h.phase() == api.HealthStarting || !h.owner.serves(h.name) || h.record.get().Act != actNone {
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, hookPoll) != nil {
 			return
-		case <-time.After(hookPoll):
 		}
 	}
 	if err := h.parted.get(); err != nil {

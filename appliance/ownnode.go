@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // privateListen is where a node listens that only its own gateway calls.
@@ -100,10 +101,8 @@ func applyReplicas(ctx context.Context, s *process, node ownNode) {
 		if first {
 			s.event("warning", "replicas.waiting", fmt.Sprintf("the setting replicas could not be applied; it is tried again until other nodes join: %v", err))
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, time.Second) != nil {
 			return
-		case <-time.After(time.Second):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/raftstore/clone"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // A file system answers one failed read by going read-only or shutting down, and bears a slow disk. So a host waits for a bucket or a
@@ -28,28 +29,18 @@ func (d *pointDevice) AwaitAt(p []byte, off int64, closing func() bool) error {
 	ctx, end := context.WithCancelCause(limited)
 	defer end(nil)
 	go func() {
-		for hostPause(ctx) {
+		for backoff.Sleep(ctx, hostWaitStep) == nil {
 			if closing() || d.phase() == api.HealthStopping {
 				end(target.ErrClosed)
 			}
 		}
 	}()
 	err := d.read(ctx, p, off)
-	for errors.Is(err, rpc.ErrBucketAway) && hostPause(ctx) {
+	for errors.Is(err, rpc.ErrBucketAway) && backoff.Sleep(ctx, hostWaitStep) == nil {
 		err = d.read(ctx, p, off)
 	}
 	if err != nil && errors.Is(context.Cause(ctx), target.ErrClosed) {
 		return fmt.Errorf("%w: %s", target.ErrClosed, d.name)
 	}
 	return err
-}
-
-// hostPause reports whether ctx has outlived one step.
-func hostPause(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(hostWaitStep):
-		return true
-	}
 }

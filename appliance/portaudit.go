@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/audit"
 	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // Bounds of what one caller writes to the audit log through the provider's port, so that nobody pushes out what others did: at
@@ -57,10 +58,8 @@ func (a *portAudit) Begin(ctx context.Context, c raftstore.Change) (func(error),
 		return func(error) {}, nil
 	}
 	for wait := a.changes.Take(callerOf(c), 1); wait > 0; wait = a.changes.Take(callerOf(c), 1) {
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(wait):
+		if err := backoff.Sleep(ctx, wait); err != nil {
+			return nil, err
 		}
 	}
 	end := a.write(c)

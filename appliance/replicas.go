@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // checkReplicas warns if a node's setting replicas is not what its cluster keeps. Only a leader knows that for sure, and the start
@@ -30,10 +31,8 @@ func awaitReplicas(ctx context.Context, calls rpc.ClusterClient) int {
 		if r, err := calls.Placement(ctx, &rpc.PlacementRequest{}); err == nil && r.GetReplicas() != 0 {
 			return int(r.GetReplicas())
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, time.Second) != nil {
 			return 0
-		case <-time.After(time.Second):
 		}
 	}
 }

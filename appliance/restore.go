@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 const restoreRetry = 2 * time.Second
@@ -63,10 +64,7 @@ func (r *restorer) restoreIfDecided(ctx context.Context) error {
 			return r.record.change(func(f *groupFile) { f.Act, f.From, f.Disks = actNone, ident.GroupID{}, nil })
 		}
 		r.event("warning", "group.restoring", fmt.Sprintf("restoring group %s: %v; trying again", r.name, err))
-		select {
-		case <-ctx.Done():
-		case <-time.After(restoreRetry):
-		}
+		_ = backoff.Sleep(ctx, restoreRetry) // the loop looks at ctx
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // errReverting refuses what would make a point of volumes that are being reverted.
@@ -164,10 +165,8 @@ func (x reverting) readable(ctx context.Context, p *rpc.PointInfo) (replicate.Ke
 			return kept, clusterError(err)
 		}
 		x.report(api.Progress{What: fmt.Sprintf("the provider takes in point %d", kept.Point.End)})
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, firstReadRetry) != nil {
 			return kept, waitError(ctx, "the provider has not taken in what was committed")
-		case <-time.After(firstReadRetry):
 		}
 	}
 }

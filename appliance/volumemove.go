@@ -19,6 +19,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // volumeMove is one volume on its way between two groups.
@@ -142,7 +143,7 @@ func (m *volumeMove) copy(ctx context.Context, v *intercept.Volume) (intercept.M
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watching.Go(func() {
-		for pause(ctx, tellEvery) {
+		for backoff.Sleep(ctx, tellEvery) == nil {
 			if err := cmp.Or(m.from.stuck(), m.to.stuck(), m.fits(0)); err != nil {
 				cancel(err)
 			}

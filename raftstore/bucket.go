@@ -26,6 +26,7 @@ import (
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // Bucket says where the nodes of a cluster keep their store packs together. All nodes of a cluster have the same one.
@@ -187,10 +188,8 @@ func (p *sharedPacks) firstIdentity(ctx context.Context) (ident.UUID, error) {
 		if id, err := p.Bucket.Identity(ctx, false); !errors.Is(err, bucket.ErrNotFound) {
 			return id, err
 		}
-		select {
-		case <-ctx.Done():
-			return ident.UUID{}, ctx.Err()
-		case <-time.After(namingPoll):
+		if err := backoff.Sleep(ctx, namingPoll); err != nil {
+			return ident.UUID{}, err
 		}
 	}
 	return ident.UUID{}, errUnnamed

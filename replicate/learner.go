@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // learner reads what the volumes of a group held before its encoder was made, after a restart for one, so that copies of that are
@@ -109,10 +110,7 @@ func (l *learner) read(ctx context.Context, s *codec.Scan) error {
 		}
 		began := time.Now()
 		more = s.Read()
-		select {
-		case <-ctx.Done():
-		case <-time.After(learnRest * time.Since(began)):
-		}
+		_ = backoff.Sleep(ctx, learnRest*time.Since(began)) // the loop looks at ctx
 		<-learning
 	}
 	return ctx.Err()

@@ -207,10 +207,7 @@ func (s *Shipper) Run(ctx context.Context) error {
 		if time.Since(began) > reconnectDelayMax {
 			delay = reconnectDelayMin
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(delay):
-		}
+		_ = backoff.Sleep(ctx, delay) // the loop looks at ctx
 		delay = backoff.Policy{First: reconnectDelayMin, Max: reconnectDelayMax}.Next(delay)
 	}
 }

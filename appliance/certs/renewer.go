@@ -36,10 +36,8 @@ type Renewer struct {
 func (r *Renewer) Keep(ctx context.Context) {
 	var tried time.Time
 	for wait := lookEvery; ; {
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, lookEvery) != nil {
 			return
-		case <-time.After(lookEvery):
 		}
 		left := r.Loaded.leaf().NotAfter.Sub(r.Now())
 		if left < 0 {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstor/weir/raftstore/enroll"
 	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // Protocols of the port, as the TLS handshake names them.
@@ -86,10 +87,8 @@ func (p *Port) accept() {
 				return
 			}
 			p.log.Warn("accept", "err", err)
-			select {
-			case <-p.ctx.Done():
+			if backoff.Sleep(p.ctx, acceptRetryDelay) != nil { // out of file descriptors, most likely
 				return
-			case <-time.After(acceptRetryDelay): // out of file descriptors, most likely
 			}
 			continue
 		}

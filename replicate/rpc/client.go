@@ -113,11 +113,9 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 			}
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, delay) != nil {
 			account.noteRetry(err, time.Since(began))
 			return fmt.Errorf("%w (last: %w)", ctx.Err(), err)
-		case <-time.After(delay):
 		}
 		account.noteRetry(err, time.Since(began))
 		delay = backoff.Policy{First: retryDelayMin, Max: retryDelayMax}.Next(delay)

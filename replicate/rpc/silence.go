@@ -9,6 +9,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/weirstor/weir/target/backoff"
 )
 
 const (
@@ -52,10 +54,7 @@ func (c *Client) lookAfter(ctx context.Context, leave context.CancelCauseFunc, a
 			leave(&NotLeader{Address: leader})
 			return
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(again):
-		}
+		_ = backoff.Sleep(ctx, again) // the loop looks at ctx
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // errHungUp ends a connection whose client has closed it without NBD_CMD_DISC while requests waited. They are not served:
@@ -86,10 +87,8 @@ func (c *conn) watchHost() (stop func()) {
 	go func() {
 		defer close(ended)
 		for silent := time.Duration(0); silent < limit; c.tr.Socket(func(fd int) { silent = target.SocketSilence(fd) }) {
-			select {
-			case <-c.ctx.Done():
+			if backoff.Sleep(c.ctx, limit-silent) != nil {
 				return
-			case <-time.After(limit - silent):
 			}
 		}
 		c.fail(fmt.Errorf("client's host has not answered for %v", limit))

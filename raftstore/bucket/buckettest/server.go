@@ -15,6 +15,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // The account and the bucket of a Server.
@@ -114,12 +116,10 @@ func (s *Server) Start() {
 			}
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, 10*time.Millisecond) != nil {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.t.Fatalf("the S3 server does not answer: %v\n%s", err, &s.log)
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }
