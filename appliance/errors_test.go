@@ -53,3 +53,14 @@ func TestErrorsAsProblems(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitTellsTheLastRefusal(t *testing.T) {
+	var said lastRefusal
+	silent := said.note(context.DeadlineExceeded)
+	want := silent + " (last error: refused by the cluster)"
+	for _, err := range []error{rpc.ErrDenied, context.DeadlineExceeded, context.Canceled} {
+		if got := said.note(err); got != want {
+			t.Errorf("after %v: %q, want %q", err, got, want)
+		}
+	}
+}

@@ -110,22 +110,24 @@ func waitError(ctx context.Context, reason string) error {
 // operator is an error.
 func (g *group) followed(ctx context.Context, point ident.Point, volume ident.VolumeID, report func(api.Progress)) ([]api.Disk, error) {
 	var failing time.Time // since when a disk is out of reach; zero: none is
+	var said lastRefusal
 	why := "disks have not caught up"
 	for {
 		point = g.orSentAnew(point)
-		all := g.reached(ctx, point, true)
+		all := g.confirm(ctx, point, true) == nil
 		disks, listErr := g.disksOf(ctx, volume)
 		switch {
 		case listErr == nil && all:
 			return disks, nil
 		case listErr == nil && waitsFor(disks, point) == "": // disks of other volumes keep nobody
-			if g.reached(ctx, point, false) {
+			err := g.confirm(ctx, point, false)
+			if err == nil {
 				return disks, nil
 			}
 			if err := g.stuck(); err != nil {
 				return nil, err
 			}
-			why = "the provider has not confirmed the point; if it has lost it, it is sent anew"
+			why = said.note(err)
 		case listErr == nil:
 			if err := refusing(disks, &failing, time.Now()); err != nil {
 				return nil, err
@@ -141,13 +143,28 @@ func (g *group) followed(ctx context.Context, point ident.Point, volume ident.Vo
 	}
 }
 
-// reached reports whether the cluster says within diskTurn that it has point, and with disks that all of the group's show it. The ledger
+// confirm returns nil if the cluster says within diskTurn that it has point, and with disks that all of the group's show it. The ledger
 // can not tell: an idle group learns only from the next check of its session that the cluster went back to an earlier state.
-func (g *group) reached(ctx context.Context, point ident.Point, disks bool) bool {
+func (g *group) confirm(ctx context.Context, point ident.Point, disks bool) error {
 	ctx, cancel := context.WithTimeout(ctx, diskTurn)
 	defer cancel()
 	_, err := g.cluster.calls.WaitPoint(ctx, &rpc.WaitPointRequest{Point: rpc.FromPoint(point), Disks: disks})
-	return err == nil
+	return err
+}
+
+// lastRefusal is the last answer of the cluster that has not confirmed a point. A call that merely ran out of time is none.
+type lastRefusal struct{ err error }
+
+// note takes the error of confirm, and returns why the wait goes on.
+func (r *lastRefusal) note(err error) string {
+	if !rpc.Unanswered(err) && !errors.Is(err, context.Canceled) {
+		r.err = err
+	}
+	why := "the provider has not confirmed the point; if it has lost it, it is sent anew"
+	if r.err != nil {
+		why += fmt.Sprintf(" (last error: %v)", r.err)
+	}
+	return why
 }
 
 // orSentAnew returns point, or the newest committed one if that is on another timeline: so a cluster that has lost point gets its content again.
