@@ -25,7 +25,7 @@ const (
 // replaced is a head that the gateway's content replaces.
 type replaced struct {
 	head    ident.Point
-	volumes []VolumeState
+	volumes []chain.VolumeState
 }
 
 // acted makes durable that the operator's act is done, once it is.
@@ -72,7 +72,7 @@ func (s *Shipper) replace(ctx context.Context, session Session) error {
 func (s *Shipper) packOver(ctx context.Context, term uint64) error {
 	e := s.current.epoch
 	states := make(map[ident.VolumeID]leaf.State)
-	was := make(map[ident.VolumeID]VolumeState)
+	was := make(map[ident.VolumeID]chain.VolumeState)
 	for _, v := range s.over.volumes {
 		was[v.Volume], states[v.Volume] = v, v.State
 	}
@@ -105,7 +105,7 @@ func (distant) Start(_ context.Context, _ int64, work func()) (func(), error) {
 
 // compare makes v the change from was, a volume at the replaced head, to what v is now. was is zero when the volume is
 // not there.
-func (s *Shipper) compare(ctx context.Context, v *intercept.EpochVolume, was VolumeState) error {
+func (s *Shipper) compare(ctx context.Context, v *intercept.EpochVolume, was chain.VolumeState) error {
 	if was.Size > v.Size {
 		return fmt.Errorf("the cluster's volume has %d bytes, this one %d; a volume can only grow: resize it first", was.Size, v.Size)
 	}

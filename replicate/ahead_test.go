@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -41,7 +42,7 @@ type lateStore struct {
 	once sync.Once
 }
 
-func (s *lateStore) Commit(ctx context.Context, term uint64, c *Commit, inline []pack.Pack) (uint64, error) {
+func (s *lateStore) Commit(ctx context.Context, term uint64, c *chain.Commit, inline []pack.Pack) (uint64, error) {
 	if c.Name == "point-1" {
 		s.once.Do(func() {
 			eventually(s.t, "the next epoch is put before the commit", func() bool {

@@ -17,7 +17,7 @@ type commitSender struct {
 
 // send makes the call for c, which q has encoded. A node that can not use the delta is sent the whole: it is of an earlier
 // build, or has made the point already.
-func (s *commitSender) send(ctx context.Context, calls rpc.ProviderClient, q *rpc.CommitRequest, c *Commit) (*rpc.CommitReply, error) {
+func (s *commitSender) send(ctx context.Context, calls rpc.ProviderClient, q *rpc.CommitRequest, c *chain.Commit) (*rpc.CommitReply, error) {
 	whole := q.Commit
 	if last, ok := s.last.LoadAndDelete(c.Group); ok && sha256.Sum256(last.([]byte)) == c.Previous.Digest {
 		q.Commit = chain.Delta(whole, last.([]byte))

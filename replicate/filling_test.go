@@ -42,7 +42,7 @@ func (r *rig) head() Head {
 	defer r.store.mu.Unlock()
 	h := Head{Point: r.store.headLocked()}
 	for _, v := range r.group.Volumes() {
-		h.Volumes = append(h.Volumes, VolumeState{Volume: v.ID(), Name: v.Name(), Size: v.Size(), BlockSize: v.BlockSize(),
+		h.Volumes = append(h.Volumes, chain.VolumeState{Volume: v.ID(), Name: v.Name(), Size: v.Size(), BlockSize: v.BlockSize(),
 			State: r.group.Ledger().States[v.ID()]})
 	}
 	return h

@@ -13,7 +13,7 @@ import (
 // Head is the newest point of a group, and whom the group belongs to.
 type Head struct {
 	Point   ident.Point // zero: there is none
-	Volumes []VolumeState
+	Volumes []chain.VolumeState
 	Gateway ident.UUID // that owns the group; zero: the provider does not say
 	Name    string     // of that gateway
 }

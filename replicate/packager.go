@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
 )
@@ -33,7 +34,7 @@ const mapHeadBytes = 2 << 20
 // pack encodes e, whose volumes are given, on top of the previous point and hands each pack to put in stream order.
 // states are the state hashes at the previous point. The commit names every volume of the group at the epoch's end.
 func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []intercept.EpochVolume, previous ident.Point, group ident.GroupID,
-	timeline ident.Timeline, states map[ident.VolumeID]leaf.State, put func(pack.Pack) error) (*Commit, error) {
+	timeline ident.Timeline, states map[ident.VolumeID]leaf.State, put func(pack.Pack) error) (*chain.Commit, error) {
 	sensitivity, traced := p.steer.now()
 	changes := make([]codec.VolumeChange, len(volumes))
 	for i, v := range volumes {
@@ -49,7 +50,7 @@ func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []inter
 	if err != nil {
 		return nil, fmt.Errorf("packaging the epoch that ends at %d: %w", e.End(), err)
 	}
-	c := &Commit{
+	c := &chain.Commit{
 		Group: group, Timeline: timeline, Previous: previous,
 		First: e.First(), End: e.End(), Time: e.SealedAt().UnixNano(), Name: e.Name(),
 		Packs: sum.Packs,
@@ -58,7 +59,7 @@ func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []inter
 	p.scrambled = make(map[ident.VolumeID]uint64)
 	for i, v := range volumes {
 		p.encodings[v.ID], p.scrambled[v.ID] = sum.Volumes[i].Encodings, sum.Volumes[i].Scrambled
-		c.Volumes = append(c.Volumes, VolumeState{
+		c.Volumes = append(c.Volumes, chain.VolumeState{
 			Volume: v.ID, Name: v.Name, Size: v.Size, BlockSize: v.BlockSize,
 			State: sum.Volumes[i].State, Counts: sum.Volumes[i].Counts, Partial: v.Partial,
 		})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -28,7 +29,7 @@ type Provider interface {
 	CheckSession(ctx context.Context, group ident.GroupID, term uint64, head ident.Point) error
 
 	// Commit makes c a point, exactly once however often it is called. inline are packs of c that were not put.
-	Commit(ctx context.Context, term uint64, c *Commit, inline []pack.Pack) (number uint64, err error)
+	Commit(ctx context.Context, term uint64, c *chain.Commit, inline []pack.Pack) (number uint64, err error)
 }
 
 // SessionRequest says who asks for a group.
@@ -53,7 +54,7 @@ type Session struct {
 	Term    uint64
 	Head    ident.Point
 	States  map[ident.VolumeID]leaf.State // at Head
-	Volumes []VolumeState                 // at Head, without counts
+	Volumes []chain.VolumeState           // at Head, without counts
 
 	FormatMax uint32 // highest format of packs that all members decode; 0: the oldest
 }
@@ -113,14 +114,14 @@ func (r *Remote) OpenSession(ctx context.Context, q SessionRequest) (Session, er
 }
 
 // toVolumes reads volumes as the provider tells of them, without counts.
-func toVolumes(list []*rpc.VolumeState) ([]VolumeState, error) {
-	var out []VolumeState
+func toVolumes(list []*rpc.VolumeState) ([]chain.VolumeState, error) {
+	var out []chain.VolumeState
 	for _, v := range list {
 		id, err := rpc.ToUUID(v.GetVolume())
 		if err != nil || len(v.GetStateHash()) != 16 {
 			return nil, fmt.Errorf("%w: ID of %d, state hash of %d bytes", rpc.ErrBadRequest, len(v.GetVolume()), len(v.GetStateHash()))
 		}
-		out = append(out, VolumeState{
+		out = append(out, chain.VolumeState{
 			Volume: ident.VolumeID{UUID: id}, Name: v.GetName(), Size: v.GetSize(), BlockSize: int(v.GetBlockSize()),
 			State: leaf.StateOf([16]byte(v.GetStateHash())), Partial: v.GetPartial(),
 		})
@@ -166,7 +167,7 @@ func (r *Remote) CheckSession(ctx context.Context, group ident.GroupID, term uin
 	return err
 }
 
-func (r *Remote) Commit(ctx context.Context, term uint64, c *Commit, inline []pack.Pack) (uint64, error) {
+func (r *Remote) Commit(ctx context.Context, term uint64, c *chain.Commit, inline []pack.Pack) (uint64, error) {
 	q := &rpc.CommitRequest{Group: c.Group.UUID[:], Term: term, Commit: c.Encode()}
 	if r.Now != nil {
 		q.Clock = r.Now().UnixNano()

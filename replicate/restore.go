@@ -107,7 +107,7 @@ func takeForRestore(ctx context.Context, opt RestoreOptions, holder ident.UUID) 
 }
 
 // originOf describes what a folder is filled with.
-func originOf(group ident.GroupID, head ident.Point, volumes []VolumeState) (intercept.Origin, error) {
+func originOf(group ident.GroupID, head ident.Point, volumes []chain.VolumeState) (intercept.Origin, error) {
 	origin := intercept.Origin{Point: head}
 	if head.IsZero() {
 		return origin, fmt.Errorf("%w: %s", ErrEmpty, group)

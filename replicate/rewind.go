@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
@@ -24,7 +25,7 @@ const (
 // Kept is a point that the provider keeps, with its volumes.
 type Kept struct {
 	Point   ident.Point
-	Volumes []VolumeState
+	Volumes []chain.VolumeState
 }
 
 // KeptOf reads what the provider tells of a point.
@@ -63,7 +64,7 @@ type Rewind struct {
 	Content Content
 	Volume  Present
 	Point   ident.Point
-	Was     VolumeState // at Point; not larger than Volume, of which the rest becomes zeroes
+	Was     chain.VolumeState // at Point; not larger than Volume, of which the rest becomes zeroes
 
 	// Write is given each write, one at a time and in any order: n bytes at off, at most 1 MiB; zeroes when data is nil.
 	Write  func(off, n int64, data []byte) error

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -25,7 +26,7 @@ type shipment struct {
 	epoch   *intercept.Epoch
 	effort  effort
 	packing *packing
-	commit  *Commit
+	commit  *chain.Commit
 	point   ident.Point
 	inline  []pack.Pack // small enough to travel with the commit
 	sent    bool        // MarkSent has returned: the interval is frozen
@@ -41,7 +42,7 @@ type packing struct {
 	out    *outbox
 	cancel context.CancelFunc
 	done   chan struct{}
-	commit *Commit // nil: err says why
+	commit *chain.Commit // nil: err says why
 	err    error
 }
 
@@ -153,7 +154,7 @@ func (s *Shipper) enter(stage stages.Stage) {
 }
 
 // statesOf returns the state hashes at the point that c makes.
-func statesOf(c *Commit) map[ident.VolumeID]leaf.State {
+func statesOf(c *chain.Commit) map[ident.VolumeID]leaf.State {
 	states := make(map[ident.VolumeID]leaf.State, len(c.Volumes))
 	for _, v := range c.Volumes {
 		states[v.Volume] = v.State

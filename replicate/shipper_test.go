@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -31,7 +32,7 @@ type store struct {
 	term    uint64
 	cluster ident.ClusterID
 	packs   map[pack.ID][]byte
-	commits []*Commit
+	commits []*chain.Commit
 	kept    []ident.Point
 	content map[ident.VolumeID][]byte
 
@@ -120,7 +121,7 @@ func (s *store) PutPack(_ context.Context, _ ident.GroupID, term uint64, p pack.
 	})
 }
 
-func (s *store) Commit(_ context.Context, term uint64, c *Commit, inline []pack.Pack) (number uint64, err error) {
+func (s *store) Commit(_ context.Context, term uint64, c *chain.Commit, inline []pack.Pack) (number uint64, err error) {
 	err = s.around("commit", func() error {
 		if err := s.checkLocked(term); err != nil {
 			return err
@@ -146,7 +147,7 @@ func (s *store) Commit(_ context.Context, term uint64, c *Commit, inline []pack.
 }
 
 // applyLocked decodes c onto the content and checks its state hashes.
-func (s *store) applyLocked(c *Commit) error {
+func (s *store) applyLocked(c *chain.Commit) error {
 	var packs [][]byte
 	for _, r := range c.Packs {
 		b, ok := s.packs[r.ID]

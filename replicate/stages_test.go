@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/replicate/stages"
@@ -32,7 +33,7 @@ func (s *slowStore) PutPack(ctx context.Context, g ident.GroupID, term uint64, p
 	return s.store.PutPack(ctx, g, term, p)
 }
 
-func (s *slowStore) Commit(ctx context.Context, term uint64, c *Commit, inline []pack.Pack) (uint64, error) {
+func (s *slowStore) Commit(ctx context.Context, term uint64, c *chain.Commit, inline []pack.Pack) (uint64, error) {
 	s.wait(ctx)
 	return s.store.Commit(ctx, term, c, inline)
 }

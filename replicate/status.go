@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 )
 
@@ -62,7 +63,7 @@ func (s *Status) addScrambled(of map[ident.VolumeID]uint64) {
 	}
 }
 
-func (s *Status) add(c *Commit, number uint64) {
+func (s *Status) add(c *chain.Commit, number uint64) {
 	s.Head, s.HeadNumber = c.Point(), number
 	s.HeadSealed = time.Unix(0, c.Time)
 	s.Commits++

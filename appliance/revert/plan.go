@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 )
 
 // recently is how long a host that has left may be one that has only lost its connection.
@@ -42,7 +43,7 @@ type Request struct {
 
 // item is one volume of a revert. Volumes are matched by name.
 type item struct {
-	was    replicate.VolumeState
+	was    chain.VolumeState
 	volume *intercept.Volume // nil: it was deleted
 	id     ident.VolumeID    // of volume, or of the one that will be made
 }
@@ -129,10 +130,10 @@ func (it item) possible() error {
 }
 
 // at returns the item's volume at a later point; false unless it is the same volume at both.
-func (it item) at(p replicate.Kept) (replicate.VolumeState, bool) {
-	i := slices.IndexFunc(p.Volumes, func(v replicate.VolumeState) bool { return v.Volume == it.was.Volume })
+func (it item) at(p replicate.Kept) (chain.VolumeState, bool) {
+	i := slices.IndexFunc(p.Volumes, func(v chain.VolumeState) bool { return v.Volume == it.was.Volume })
 	if i < 0 || it.volume == nil || it.volume.ID() != it.was.Volume {
-		return replicate.VolumeState{}, false
+		return chain.VolumeState{}, false
 	}
 	return p.Volumes[i], true
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 )
 
@@ -106,7 +107,7 @@ func (p *tapped) PutPack(ctx context.Context, group ident.GroupID, term uint64, 
 	return p.die(p.gateway.at(PutPack))
 }
 
-func (p *tapped) Commit(ctx context.Context, term uint64, c *replicate.Commit, inline []pack.Pack) (uint64, error) {
+func (p *tapped) Commit(ctx context.Context, term uint64, c *chain.Commit, inline []pack.Pack) (uint64, error) {
 	n, err := p.Provider.Commit(ctx, term, c, inline)
 	if err != nil {
 		return 0, err
