@@ -95,11 +95,11 @@ func (a *alerting) look(now time.Time) {
 
 // lagRule is the rule by which the lag of a group is judged: each has its own objective.
 func (a *alerting) lagRule(group string) (alerts.Rule, bool) {
-	slot := a.groups.named(group)
-	if slot == nil {
+	entry := a.groups.named(group)
+	if entry == nil {
 		return alerts.Rule{}, false
 	}
-	rules, _ := alerts.Rules(a.cfg.Alerts, slot.objective()) // the start has checked them
+	rules, _ := alerts.Rules(a.cfg.Alerts, entry.objective()) // the start has checked them
 	i := slices.IndexFunc(rules, func(r alerts.Rule) bool { return r.Name == alerts.RuleLag })
 	if i < 0 {
 		return alerts.Rule{}, false
@@ -110,9 +110,9 @@ func (a *alerting) lagRule(group string) (alerts.Rule, bool) {
 // lagRules returns those that are not the configured one, by group.
 func (a *alerting) lagRules() map[string]alerts.Rule {
 	out := make(map[string]alerts.Rule)
-	for _, slot := range a.groups.all() {
-		if slot.objective() != time.Duration(a.cfg.RPO) {
-			out[slot.name], _ = a.lagRule(slot.name)
+	for _, entry := range a.groups.all() {
+		if entry.objective() != time.Duration(a.cfg.RPO) {
+			out[entry.name], _ = a.lagRule(entry.name)
 		}
 	}
 	return out

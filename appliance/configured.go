@@ -36,9 +36,9 @@ func (gw *gateway) makeConfiguredVolumes(groups []*group, errs []error) {
 			if slices.ContainsFunc(left, func(c leftCopy) bool { return c.Name == want.Name }) {
 				continue // it is on its way to a group that is not among these
 			}
-			for _, slot := range gw.groups.all() {
-				if slot.has(want.Name) {
-					want.Group = slot.name
+			for _, entry := range gw.groups.all() {
+				if entry.has(want.Name) {
+					want.Group = entry.name
 				}
 			}
 			missing[want.Group] = append(missing[want.Group], want)

@@ -77,21 +77,21 @@ func (g *group) choices() []string {
 
 // DecideGroup implements admin.Groups. It notes the decision, and has the group opened anew with it; no other group notices.
 func (gw *gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct) (d api.GroupDecision, err error) {
-	slot, err := gw.groups.slot(group)
+	entry, err := gw.groups.entry(group)
 	if err != nil {
 		return d, err
 	}
-	slot.deciding.Lock()
-	defer slot.deciding.Unlock()
-	was := slot.state.Load()
-	if err := gw.checkDecision(slot, was, a); err != nil {
+	entry.deciding.Lock()
+	defer entry.deciding.Unlock()
+	was := entry.state.Load()
+	if err := gw.checkDecision(entry, was, a); err != nil {
 		return d, err
 	}
 	d = api.GroupDecision{Act: a.Act, Group: was.id.String()}
 	var from ident.GroupID
 	if a.Act == api.ActRestore {
-		if from, err = slot.source(ctx, a.From, was.id); err == nil {
-			err = gw.fits(ctx, slot.groupHome, from)
+		if from, err = entry.source(ctx, a.From, was.id); err == nil {
+			err = gw.fits(ctx, entry.groupHome, from)
 		}
 		if err != nil {
 			return d, err
@@ -108,10 +108,10 @@ func (gw *gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 			return d, err
 		}
 	}
-	return d, gw.noteDecision(slot, was, a, from)
+	return d, gw.noteDecision(entry, was, a, from)
 }
 
-func (gw *gateway) checkDecision(slot *groupSlot, was *slotState, a api.GroupAct) error {
+func (gw *gateway) checkDecision(entry *groupEntry, was *entryState, a api.GroupAct) error {
 	if !gw.cfg.Replication {
 		return api.Advise(fmt.Errorf("%w: replication is off", api.ErrConflict), "start with --replication on")
 	}
@@ -121,8 +121,8 @@ func (gw *gateway) checkDecision(slot *groupSlot, was *slotState, a api.GroupAct
 			return err
 		}
 		own = g.path.Volumes()
-	} else if was.err == nil || slot.unreadable || a.Act != api.ActRestore {
-		_, err := slot.serving()
+	} else if was.err == nil || entry.unreadable || a.Act != api.ActRestore {
+		_, err := entry.serving()
 		return cmp.Or(err, api.ErrUnavailable)
 	}
 	for volume, path := range a.Disks {
@@ -140,17 +140,17 @@ func (gw *gateway) checkDecision(slot *groupSlot, was *slotState, a api.GroupAct
 }
 
 // noteDecision is the point of no return. The names of the volumes that a restore brings are the group's from here on.
-func (gw *gateway) noteDecision(slot *groupSlot, was *slotState, a api.GroupAct, from ident.GroupID) error {
+func (gw *gateway) noteDecision(entry *groupEntry, was *entryState, a api.GroupAct, from ident.GroupID) error {
 	gw.groups.changes.Lock()
 	defer gw.groups.changes.Unlock()
-	if slot.state.Load() != was {
-		return fmt.Errorf("%w: group %s has just been opened anew", api.ErrConflict, slot.name)
+	if entry.state.Load() != was {
+		return fmt.Errorf("%w: group %s has just been opened anew", api.ErrConflict, entry.name)
 	}
-	coming, err := gw.coming(slot.groupHome, from)
+	coming, err := gw.coming(entry.groupHome, from)
 	if err != nil {
 		return err
 	}
-	err = slot.record.change(func(f *groupFile) {
+	err = entry.record.change(func(f *groupFile) {
 		f.Act, f.From, f.Disks, f.Filled, f.Volumes = groupAct(a.Act), from, a.Disks, "", slices.Concat(f.Volumes, coming)
 		if g := was.group; g != nil && a.Act != api.ActTakeover && errors.Is(g.parted.get(), rpc.ErrForeign) {
 			f.Cluster = ident.ClusterID{}
@@ -159,8 +159,8 @@ func (gw *gateway) noteDecision(slot *groupSlot, was *slotState, a api.GroupAct,
 	if err != nil {
 		return err
 	}
-	slot.event("warning", "group.decided", fmt.Sprintf("an operator decided to %s group %s; it is opened anew for that", a.Act, slot.name))
-	gw.reopenLocked(slot, was)
+	entry.event("warning", "group.decided", fmt.Sprintf("an operator decided to %s group %s; it is opened anew for that", a.Act, entry.name))
+	gw.reopenLocked(entry, was)
 	return nil
 }
 
@@ -176,9 +176,9 @@ func (gw *gateway) fits(ctx context.Context, home *groupHome, from ident.GroupID
 
 // coming is fits by the latest look at the cluster, and returns the volumes that are new to home. from may be zero.
 func (gw *gateway) coming(home *groupHome, from ident.GroupID) (volumes []notedVolume, err error) {
-	for _, slot := range gw.groups.all() {
-		if slot.groupHome != home && !from.IsZero() && (slot.state.Load().id == from || slot.record.get().From == from) {
-			return nil, api.Advise(fmt.Errorf("%w: this gateway has that group already, as %s", api.ErrConflict, slot.name), "decide about %s", slot.name)
+	for _, entry := range gw.groups.all() {
+		if entry.groupHome != home && !from.IsZero() && (entry.state.Load().id == from || entry.record.get().From == from) {
+			return nil, api.Advise(fmt.Errorf("%w: this gateway has that group already, as %s", api.ErrConflict, entry.name), "decide about %s", entry.name)
 		}
 	}
 	seen, _, _ := gw.cluster.latestOf(from)

@@ -13,7 +13,7 @@
 //	cluster       the cluster as seen from here: one look a second, for all groups
 //	frontends     NBD server and iSCSI target; admission lets hosts in, devices finds what they name
 //	gateway       opens, makes and deletes groups, and carries out decisions about them
-//	groupSet      finds groups and volumes by name; groupSlot has the states of a group
+//	groupSet      finds groups and volumes by name; groupEntry has the states of a group
 //	group         one open group: write path, shipper, limiter, hooks, migration, failback, revert
 //	shared        all that groups have in common; a group knows no other
 //	clones, pins  points that are served as disks, and points that are kept for work

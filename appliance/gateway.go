@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// gateway opens, makes, deletes and closes groups, and owns what they share. It alone changes the set, and the states of its slots.
+// gateway opens, makes, deletes and closes groups, and owns what they share. It alone changes the set, and the states of its entries.
 type gateway struct {
 	*shared
 	groups *groupSet
@@ -18,7 +18,7 @@ type gateway struct {
 	life     context.Context // ends when the gateway stops
 	endLife  context.CancelFunc
 	entering sync.Mutex     // from the look at life until working counts
-	working  sync.WaitGroup // on slots in state opening
+	working  sync.WaitGroup // on entries in state opening
 }
 
 // sideBySide is how many groups are opened or closed at a time: that is mostly waiting for the disk.
@@ -35,22 +35,22 @@ func (gw *gateway) start(ctx context.Context) error {
 	}
 	gw.life, gw.endLife = context.WithCancel(context.Background())
 	gw.closing.add("groups", gw.close)
-	if err := gw.loadSlots(); err != nil {
+	if err := gw.loadEntries(); err != nil {
 		return err
 	}
-	var now, later []*groupSlot
-	for _, slot := range gw.groups.all() {
-		if f := slot.record.get(); f.Act == actRestore && f.Deleted == nil && len(gw.groups.all()) > 1 { // which takes hours, or waits for the cluster
-			later = append(later, slot)
-		} else if slot.state.Load().err == nil {
-			now = append(now, slot)
+	var now, later []*groupEntry
+	for _, entry := range gw.groups.all() {
+		if f := entry.record.get(); f.Act == actRestore && f.Deleted == nil && len(gw.groups.all()) > 1 { // which takes hours, or waits for the cluster
+			later = append(later, entry)
+		} else if entry.state.Load().err == nil {
+			now = append(now, entry)
 		}
 	}
 	if err := gw.open(ctx, now...); err != nil && (len(gw.groups.serving())+len(later) == 0 || ctx.Err() != nil) {
 		return err
 	}
-	for _, slot := range later {
-		gw.working.Go(func() { _ = gw.open(gw.life, slot) }) // the slot tells of a failure
+	for _, entry := range later {
+		gw.working.Go(func() { _ = gw.open(gw.life, entry) }) // the entry tells of a failure
 	}
 	if lostMemory {
 		gw.each((*group).tellLost)
@@ -68,32 +68,32 @@ func (gw *gateway) each(f func(*group)) {
 	}
 }
 
-// open takes slots from state opening to serving or failed. All are recovered before the first starts, so that it is known where
+// open takes entries from state opening to serving or failed. All are recovered before the first starts, so that it is known where
 // each volume is before one is made.
-func (gw *gateway) open(ctx context.Context, slots ...*groupSlot) error {
-	groups, errs := make([]*group, len(slots)), make([]error, len(slots))
-	inParallel(len(slots), func(i int) {
-		slot := slots[i]
-		if errs[i] = (&restorer{slot.groupHome, slot.report}).restoreIfDecided(ctx); errs[i] == nil {
-			groups[i], errs[i] = recoverGroup(slot.groupHome, slot.state.Load().opened)
+func (gw *gateway) open(ctx context.Context, entries ...*groupEntry) error {
+	groups, errs := make([]*group, len(entries)), make([]error, len(entries))
+	inParallel(len(entries), func(i int) {
+		entry := entries[i]
+		if errs[i] = (&restorer{entry.groupHome, entry.report}).restoreIfDecided(ctx); errs[i] == nil {
+			groups[i], errs[i] = recoverGroup(entry.groupHome, entry.state.Load().opened)
 		}
 	})
 	gw.recoverMoves(groups)
 	gw.makeConfiguredVolumes(groups, errs)
-	inParallel(len(slots), func(i int) {
+	inParallel(len(entries), func(i int) {
 		g := groups[i]
 		if errs[i] == nil {
 			errs[i] = g.start(ctx)
 		}
 		if errs[i] == nil {
-			slots[i].serve(g)
+			entries[i].serve(g)
 			return
 		}
 		if g != nil {
 			errs[i] = errors.Join(errs[i], g.closing.close())
 		}
-		slots[i].setFailed(errs[i])
-		errs[i] = fmt.Errorf("group %s: %w", slots[i].name, errs[i])
+		entries[i].setFailed(errs[i])
+		errs[i] = fmt.Errorf("group %s: %w", entries[i].name, errs[i])
 	})
 	return errors.Join(errs...)
 }
@@ -111,7 +111,7 @@ func inParallel(n int, f func(i int)) {
 	running.Wait()
 }
 
-// enter counts work on a slot until working.Done; false when the gateway stops.
+// enter counts work on an entry until working.Done; false when the gateway stops.
 func (gw *gateway) enter() bool {
 	gw.entering.Lock()
 	defer gw.entering.Unlock()
@@ -124,28 +124,28 @@ func (gw *gateway) enter() bool {
 
 // reopen has a group closed and opened again, which carries out what its record says. From its return no call finds g.
 func (gw *gateway) reopen(g *group) {
-	slot := gw.groups.named(g.name)
+	entry := gw.groups.named(g.name)
 	for gw.life.Err() == nil {
-		st := slot.state.Load()
+		st := entry.state.Load()
 		if st.err != nil || !st.opened.Equal(g.opened) {
 			return
 		}
 		if st.group == g && gw.up() == nil {
 			gw.groups.changes.Lock()
 			defer gw.groups.changes.Unlock()
-			gw.reopenLocked(slot, st)
+			gw.reopenLocked(entry, st)
 			return
 		}
 		time.Sleep(hookPoll) // a failback that goes on after a restart may be through before the start is
 	}
 }
 
-// reopenLocked does nothing if the slot has left the state was, or the gateway stops: the next opening reads the record anyway.
-func (gw *gateway) reopenLocked(slot *groupSlot, was *slotState) {
+// reopenLocked does nothing if the entry has left the state was, or the gateway stops: the next opening reads the record anyway.
+func (gw *gateway) reopenLocked(entry *groupEntry, was *entryState) {
 	if !gw.enter() {
 		return
 	}
-	if !slot.begin(was, "the group is opened anew") {
+	if !entry.begin(was, "the group is opened anew") {
 		gw.working.Done()
 		return
 	}
@@ -156,7 +156,7 @@ func (gw *gateway) reopenLocked(slot *groupSlot, was *slotState) {
 				g.event("warning", "group.closed", fmt.Sprintf("group %s was not closed in order, and its log is recovered: %v", g.name, err))
 			}
 		}
-		_ = gw.open(gw.life, slot) // the slot tells of a failure
+		_ = gw.open(gw.life, entry) // the entry tells of a failure
 	}()
 }
 
@@ -167,7 +167,7 @@ func (gw *gateway) serves(group string) bool {
 
 func (gw *gateway) volumeAt(d config.Disk) string { return gw.groups.volumeAt(d) }
 
-// finish returns when no slot changes its state any more, and end was called for each group that serves.
+// finish returns when no entry changes its state any more, and end was called for each group that serves.
 func (gw *gateway) finish(end func(*group) error) error {
 	gw.entering.Lock()
 	gw.endLife()

@@ -14,12 +14,12 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// loadSlots fills the set with main, the groups that have a record, and the configured ones. A folder without a record is no group: it
+// loadEntries fills the set with main, the groups that have a record, and the configured ones. A folder without a record is no group: it
 // may be somebody's copy of one.
-func (gw *gateway) loadSlots() error {
+func (gw *gateway) loadEntries() error {
 	gw.groups.changes.Lock()
 	defer gw.groups.changes.Unlock()
-	main := gw.newSlot(api.DefaultGroup, gw.started)
+	main := gw.newEntry(api.DefaultGroup, gw.started)
 	gw.groups.addLocked(main)
 	files, err := os.ReadDir(filepath.Join(gw.cfg.Data, recordsFolder))
 	if errors.Is(err, os.ErrNotExist) {
@@ -32,10 +32,10 @@ func (gw *gateway) loadSlots() error {
 		if !ok || name == api.DefaultGroup || config.CheckGroupName(name) != nil {
 			continue
 		}
-		slot := gw.newSlot(name, gw.started)
-		gw.groups.addLocked(slot)
-		if slot.record.get().Deleted != nil {
-			_ = gw.eraseLocked(slot) // the slot tells of a failure
+		entry := gw.newEntry(name, gw.started)
+		gw.groups.addLocked(entry)
+		if entry.record.get().Deleted != nil {
+			_ = gw.eraseLocked(entry) // the entry tells of a failure
 		}
 	}
 	for _, name := range gw.cfg.GroupNames() {
@@ -48,25 +48,25 @@ func (gw *gateway) loadSlots() error {
 	return nil
 }
 
-// newSlot reads the record of a group, if it has one. The slot is in state opening, or failed.
-func (gw *gateway) newSlot(name string, now time.Time) *groupSlot {
-	slot := &groupSlot{groupHome: &groupHome{shared: gw.shared, name: name, configured: gw.cfg.Group(name)}}
+// newEntry reads the record of a group, if it has one. The entry is in state opening, or failed.
+func (gw *gateway) newEntry(name string, now time.Time) *groupEntry {
+	entry := &groupEntry{groupHome: &groupHome{shared: gw.shared, name: name, configured: gw.cfg.Group(name)}}
 	var err error
 	if name == api.DefaultGroup {
-		slot.record = mainRecord(gw.file)
+		entry.record = mainRecord(gw.file)
 	} else {
-		slot.record, err = readRecord[groupFile](slot.recordPath())
+		entry.record, err = readRecord[groupFile](entry.recordPath())
 	}
-	st := &slotState{opened: now}
-	if last := slot.record.get().Session; last != nil {
+	st := &entryState{opened: now}
+	if last := entry.record.get().Session; last != nil {
 		st.id = last.Group
 	}
-	slot.state.Store(st)
-	if slot.unreadable = err != nil && !errors.Is(err, os.ErrNotExist); slot.unreadable {
-		slot.record.refuse(err)
-		slot.setFailed(err)
+	entry.state.Store(st)
+	if entry.unreadable = err != nil && !errors.Is(err, os.ErrNotExist); entry.unreadable {
+		entry.record.refuse(err)
+		entry.setFailed(err)
 	}
-	return slot
+	return entry
 }
 
 // CreateGroup implements admin.Groups.
@@ -85,41 +85,41 @@ func (gw *gateway) CreateGroup(_ context.Context, in api.GroupCreate) (api.Group
 	}
 	defer gw.working.Done()
 	gw.groups.changes.Lock()
-	slot, err := gw.createLocked(in)
+	entry, err := gw.createLocked(in)
 	gw.groups.changes.Unlock()
 	if err != nil {
 		return api.Group{}, err
 	}
-	if err := gw.open(gw.life, slot); err != nil {
+	if err := gw.open(gw.life, entry); err != nil {
 		return api.Group{}, api.Advise(err, "remove the cause; then weir group delete %s, and create it again", in.Name)
 	}
-	out, _ := slot.describe()
+	out, _ := entry.describe()
 	return out, nil
 }
 
-// createLocked writes the record of a new group, and returns its slot in state opening.
-func (gw *gateway) createLocked(in api.GroupCreate) (*groupSlot, error) {
+// createLocked writes the record of a new group, and returns its entry in state opening.
+func (gw *gateway) createLocked(in api.GroupCreate) (*groupEntry, error) {
 	if gw.groups.named(in.Name) != nil {
 		return nil, api.At("name", fmt.Errorf("%w: group %q exists", api.ErrConflict, in.Name))
 	}
 	if len(gw.groups.all()) >= config.GroupsMax {
 		return nil, api.Advise(fmt.Errorf("%w: a gateway has at most %d groups", api.ErrConflict, config.GroupsMax), "delete one, or use another gateway")
 	}
-	slot := gw.newSlot(in.Name, time.Now())
-	if there, err := exists(slot.folder()); err != nil {
+	entry := gw.newEntry(in.Name, time.Now())
+	if there, err := exists(entry.folder()); err != nil {
 		return nil, err
 	} else if there {
-		return nil, api.Advise(fmt.Errorf("%w: %s is there, without the record of a group", api.ErrConflict, slot.folder()),
-			"move it away; or, if it is this group's, write {} into %s and restart the gateway", slot.recordPath())
+		return nil, api.Advise(fmt.Errorf("%w: %s is there, without the record of a group", api.ErrConflict, entry.folder()),
+			"move it away; or, if it is this group's, write {} into %s and restart the gateway", entry.recordPath())
 	}
-	if err := gw.makeFolder(filepath.Dir(slot.recordPath())); err != nil {
+	if err := gw.makeFolder(filepath.Dir(entry.recordPath())); err != nil {
 		return nil, err
 	}
 	// With the cluster of main it sends nothing to another one that the gateway is pointed at by mistake.
-	if err := slot.record.change(func(f *groupFile) { *f = groupFile{Weight: in.Weight, Cluster: gw.file.get().Cluster} }); err != nil {
+	if err := entry.record.change(func(f *groupFile) { *f = groupFile{Weight: in.Weight, Cluster: gw.file.get().Cluster} }); err != nil {
 		return nil, err
 	}
-	gw.groups.addLocked(slot)
-	slot.event("info", "group.created", "group "+in.Name+" was made")
-	return slot, nil
+	gw.groups.addLocked(entry)
+	entry.event("info", "group.created", "group "+in.Name+" was made")
+	return entry, nil
 }

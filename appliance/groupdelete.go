@@ -22,17 +22,17 @@ type deletion struct {
 // DeleteGroup implements admin.Groups. It destroys no content: points stay at the provider, and the folder of a group whose volumes
 // can not be deleted, because it is read-only or damaged, is put aside.
 func (gw *gateway) DeleteGroup(ctx context.Context, name string) error {
-	slot, err := gw.groups.slot(name)
+	entry, err := gw.groups.entry(name)
 	if err != nil {
 		return err
 	}
-	if slot.name == api.DefaultGroup {
-		return fmt.Errorf("%w: group %s takes the volumes for which no group is named, and stays", api.ErrConflict, slot.name)
+	if entry.name == api.DefaultGroup {
+		return fmt.Errorf("%w: group %s takes the volumes for which no group is named, and stays", api.ErrConflict, entry.name)
 	}
-	slot.deciding.Lock()
-	defer slot.deciding.Unlock()
-	was := slot.state.Load()
-	if _, err := slot.serving(); err != nil && (was.err == nil || slot.unreadable) {
+	entry.deciding.Lock()
+	defer entry.deciding.Unlock()
+	was := entry.state.Load()
+	if _, err := entry.serving(); err != nil && (was.err == nil || entry.unreadable) {
 		return err
 	}
 	if g := was.group; g != nil {
@@ -44,7 +44,7 @@ func (gw *gateway) DeleteGroup(ctx context.Context, name string) error {
 		return errStopping
 	}
 	defer gw.working.Done()
-	if err := gw.noteDeletion(slot, was); err != nil {
+	if err := gw.noteDeletion(entry, was); err != nil {
 		return err
 	}
 	if g := was.group; g != nil {
@@ -54,7 +54,7 @@ func (gw *gateway) DeleteGroup(ctx context.Context, name string) error {
 	}
 	gw.groups.changes.Lock()
 	defer gw.groups.changes.Unlock()
-	return gw.eraseLocked(slot)
+	return gw.eraseLocked(entry)
 }
 
 // deletable says why the group is still needed.
@@ -97,13 +97,13 @@ func (g *group) lastCommit(ctx context.Context) error {
 }
 
 // noteDeletion is the point of no return.
-func (gw *gateway) noteDeletion(slot *groupSlot, was *slotState) error {
+func (gw *gateway) noteDeletion(entry *groupEntry, was *entryState) error {
 	gw.groups.changes.Lock()
 	defer gw.groups.changes.Unlock()
-	if slot.state.Load() != was {
-		return fmt.Errorf("%w: group %s has just been opened anew", api.ErrConflict, slot.name)
+	if entry.state.Load() != was {
+		return fmt.Errorf("%w: group %s has just been opened anew", api.ErrConflict, entry.name)
 	}
-	d := &deletion{Aside: branchName(slot.name, time.Now())}
+	d := &deletion{Aside: branchName(entry.name, time.Now())}
 	if g := was.group; g != nil {
 		if err := g.deletable(); err != nil {
 			return err
@@ -112,25 +112,25 @@ func (gw *gateway) noteDeletion(slot *groupSlot, was *slotState) error {
 			d.Aside = ""
 		}
 	}
-	if slot.record.get().Deleted == nil {
-		if err := slot.record.change(func(f *groupFile) { f.Deleted = d }); err != nil {
+	if entry.record.get().Deleted == nil {
+		if err := entry.record.change(func(f *groupFile) { f.Deleted = d }); err != nil {
 			return err
 		}
 	}
-	slot.begin(was, "")
+	entry.begin(was, "")
 	return nil
 }
 
 // eraseLocked removes a closed group whose deletion is noted.
-func (gw *gateway) eraseLocked(slot *groupSlot) error {
-	slot.record.refuse(fmt.Errorf("%w: group %q was deleted", api.ErrNotFound, slot.name)) // a late call must not bring it back
-	text, gone := "group "+slot.name+" was deleted", []string{slot.restoringFolder(), slot.migrationFolder(), slot.recordPath()}
+func (gw *gateway) eraseLocked(entry *groupEntry) error {
+	entry.record.refuse(fmt.Errorf("%w: group %q was deleted", api.ErrNotFound, entry.name)) // a late call must not bring it back
+	text, gone := "group "+entry.name+" was deleted", []string{entry.restoringFolder(), entry.migrationFolder(), entry.recordPath()}
 	var err error
-	if aside := slot.record.get().Deleted.Aside; aside == "" {
-		gone = slices.Insert(gone, 0, slot.folder())
+	if aside := entry.record.get().Deleted.Aside; aside == "" {
+		gone = slices.Insert(gone, 0, entry.folder())
 	} else {
 		text += "; the content of its volumes is kept in " + gw.groupFolder(aside) + " until you remove that"
-		err = unlessMissing(durable.Rename(slot.folder(), gw.groupFolder(aside)))
+		err = unlessMissing(durable.Rename(entry.folder(), gw.groupFolder(aside)))
 	}
 	for _, path := range gone {
 		if err == nil {
@@ -138,14 +138,14 @@ func (gw *gateway) eraseLocked(slot *groupSlot) error {
 		}
 	}
 	if err != nil {
-		slot.setFailed(fmt.Errorf("its deletion is not finished: %w", err))
+		entry.setFailed(fmt.Errorf("its deletion is not finished: %w", err))
 		return err
 	}
-	gw.groups.removeLocked(slot)
-	if slices.Contains(gw.cfg.GroupNames(), slot.name) {
+	gw.groups.removeLocked(entry)
+	if slices.Contains(gw.cfg.GroupNames(), entry.name) {
 		text += "; the configuration names it, so a start makes it anew"
 	}
-	slot.event("info", "group.deleted", text)
+	entry.event("info", "group.deleted", text)
 	return nil
 }
 

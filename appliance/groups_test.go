@@ -247,7 +247,7 @@ func TestCreateAndDeleteGroups(t *testing.T) {
 		t.Errorf("%d groups, and the folders %v; want main, new, and shop's put aside", len(s.groups.all()), left)
 	}
 	for i := len(s.groups.all()); i < config.GroupsMax; i++ {
-		s.groups.addLocked(s.newSlot(fmt.Sprint("g", i), time.Now()))
+		s.groups.addLocked(s.newEntry(fmt.Sprint("g", i), time.Now()))
 	}
 	conflict(s.CreateGroup(ctx, api.GroupCreate{Name: "onemore"}))
 }

@@ -20,9 +20,9 @@ import (
 type groupSet struct {
 	*process
 	cluster *cluster
-	changes sync.Mutex                   // one change of volumes, or of the set, at a time: a name is given once
-	lists   sync.RWMutex                 // locked while a volume passes from one group to another, which who looks for it would miss
-	slots   atomic.Pointer[[]*groupSlot] // sorted by name; replaced, never changed
+	changes sync.Mutex                    // one change of volumes, or of the set, at a time: a name is given once
+	lists   sync.RWMutex                  // locked while a volume passes from one group to another, which who looks for it would miss
+	entries atomic.Pointer[[]*groupEntry] // sorted by name; replaced, never changed
 }
 
 // up says why there are no groups to ask.
@@ -33,27 +33,27 @@ func (s *groupSet) up() error {
 	return s.process.up()
 }
 
-func (s *groupSet) all() []*groupSlot {
-	if list := s.slots.Load(); list != nil {
+func (s *groupSet) all() []*groupEntry {
+	if list := s.entries.Load(); list != nil {
 		return *list
 	}
 	return nil
 }
 
-func (s *groupSet) addLocked(slot *groupSlot) {
-	list := append(slices.Clone(s.all()), slot)
-	slices.SortFunc(list, func(a, b *groupSlot) int { return strings.Compare(a.name, b.name) })
-	s.slots.Store(&list)
+func (s *groupSet) addLocked(entry *groupEntry) {
+	list := append(slices.Clone(s.all()), entry)
+	slices.SortFunc(list, func(a, b *groupEntry) int { return strings.Compare(a.name, b.name) })
+	s.entries.Store(&list)
 }
 
-func (s *groupSet) removeLocked(slot *groupSlot) {
-	list := slices.DeleteFunc(slices.Clone(s.all()), func(x *groupSlot) bool { return x == slot })
-	s.slots.Store(&list)
+func (s *groupSet) removeLocked(entry *groupEntry) {
+	list := slices.DeleteFunc(slices.Clone(s.all()), func(x *groupEntry) bool { return x == entry })
+	s.entries.Store(&list)
 }
 
 func (s *groupSet) serving() (out []*group) {
-	for _, slot := range s.all() {
-		if g := slot.state.Load().group; g != nil {
+	for _, entry := range s.all() {
+		if g := entry.state.Load().group; g != nil {
 			out = append(out, g)
 		}
 	}
@@ -68,11 +68,11 @@ func (s *groupSet) byID() map[ident.UUID]*group {
 	return out
 }
 
-// named returns the slot with a name or UUID; nil: there is none.
-func (s *groupSet) named(name string) *groupSlot {
-	for _, slot := range s.all() {
-		if id := slot.state.Load().id; slot.name == name || !id.IsZero() && isUUID(name, id.UUID) {
-			return slot
+// named returns the entry with a name or UUID; nil: there is none.
+func (s *groupSet) named(name string) *groupEntry {
+	for _, entry := range s.all() {
+		if id := entry.state.Load().id; entry.name == name || !id.IsZero() && isUUID(name, id.UUID) {
+			return entry
 		}
 	}
 	return nil
@@ -80,30 +80,30 @@ func (s *groupSet) named(name string) *groupSlot {
 
 // fetches reports whether a restore or a failback is to bring the cluster's group with a UUID.
 func (s *groupSet) fetches(id string) bool {
-	return slices.ContainsFunc(s.all(), func(slot *groupSlot) bool {
-		f := slot.record.get()
+	return slices.ContainsFunc(s.all(), func(entry *groupEntry) bool {
+		f := entry.record.get()
 		return isUUID(id, f.From.UUID) || f.Failback != nil && isUUID(id, f.Failback.UUID)
 	})
 }
 
-// slot is named for a call from outside.
-func (s *groupSet) slot(name string) (*groupSlot, error) {
+// entry is named for a call from outside.
+func (s *groupSet) entry(name string) (*groupEntry, error) {
 	if err := s.up(); err != nil {
 		return nil, err
 	}
-	if slot := s.named(name); slot != nil {
-		return slot, nil
+	if entry := s.named(name); entry != nil {
+		return entry, nil
 	}
 	return nil, fmt.Errorf("%w: group %q", api.ErrNotFound, name)
 }
 
 // find returns a group that serves, by name or UUID.
 func (s *groupSet) find(name string) (*group, error) {
-	slot, err := s.slot(name)
+	entry, err := s.entry(name)
 	if err != nil {
 		return nil, err
 	}
-	return slot.serving()
+	return entry.serving()
 }
 
 // id finds a group by name or UUID: the gateway's own, or, on a provider, any.
@@ -169,10 +169,10 @@ func (s *groupSet) lookUp(name string) (in *group, found *intercept.Volume, err 
 	s.lists.RLock()
 	defer s.lists.RUnlock()
 	err = noVolume(name)
-	for _, slot := range s.all() {
-		g, closed := slot.serving()
+	for _, entry := range s.all() {
+		g, closed := entry.serving()
 		if closed != nil {
-			if slot.has(name) {
+			if entry.has(name) {
 				err = fmt.Errorf("volume %s: %w", name, closed)
 			}
 			continue
@@ -201,11 +201,11 @@ func (s *groupSet) free(name string, except *groupHome) error {
 	if except == nil && s.leftBy(name) != nil { // a group that is restored may bring it
 		return errMoving(name)
 	}
-	for _, slot := range s.all() {
-		switch g := slot.state.Load().group; {
-		case slot.groupHome == except:
-		case g == nil && slot.has(name), g != nil && volumeIn(g.path, name) != nil:
-			return fmt.Errorf("%w: volume %q exists, in group %s", api.ErrConflict, name, slot.name)
+	for _, entry := range s.all() {
+		switch g := entry.state.Load().group; {
+		case entry.groupHome == except:
+		case g == nil && entry.has(name), g != nil && volumeIn(g.path, name) != nil:
+			return fmt.Errorf("%w: volume %q exists, in group %s", api.ErrConflict, name, entry.name)
 		case g != nil:
 			if err := g.imports.free(name); err != nil {
 				return err
@@ -222,14 +222,14 @@ func (s *groupSet) namesakes(g *group, recovered []*group) error {
 		if g.has(v.Name()) {
 			continue
 		}
-		for _, slot := range s.all() {
-			other := slot.state.Load().group
-			if i := slices.IndexFunc(recovered, func(o *group) bool { return o != nil && o.name == slot.name }); i >= 0 {
+		for _, entry := range s.all() {
+			other := entry.state.Load().group
+			if i := slices.IndexFunc(recovered, func(o *group) bool { return o != nil && o.name == entry.name }); i >= 0 {
 				other = recovered[i]
 			}
 			// The notes of a closed group may still have a volume that has moved here.
-			if slot.has(v.Name()) && (other == nil && !slot.has(v.ID().String()) || other != nil && volumeIn(other.path, v.Name()) != nil) {
-				return fmt.Errorf("%w: it has a volume %s, and so has group %s; a gateway has each name once", api.ErrConflict, v.Name(), slot.name)
+			if entry.has(v.Name()) && (other == nil && !entry.has(v.ID().String()) || other != nil && volumeIn(other.path, v.Name()) != nil) {
+				return fmt.Errorf("%w: it has a volume %s, and so has group %s; a gateway has each name once", api.ErrConflict, v.Name(), entry.name)
 			}
 		}
 	}
@@ -238,9 +238,9 @@ func (s *groupSet) namesakes(g *group, recovered []*group) error {
 
 // unreadable says why it is not known which names are taken; nil if it is.
 func (s *groupSet) unreadable() error {
-	for _, slot := range s.all() {
-		if slot.unreadable {
-			_, err := slot.serving()
+	for _, entry := range s.all() {
+		if entry.unreadable {
+			_, err := entry.serving()
 			return fmt.Errorf("the names of some volumes are not known: %w", err)
 		}
 	}
@@ -249,19 +249,19 @@ func (s *groupSet) unreadable() error {
 
 // pointDevice finds a volume at a point: in the group that has the volume, else in those that had it.
 func (s *groupSet) pointDevice(volume, point string) (d *pointDevice, err error) {
-	var asked []*groupSlot
-	for _, slot := range s.all() {
-		if g := slot.state.Load().group; slot.has(volume) || g != nil && volumeIn(g.path, volume) != nil {
-			asked = slices.Insert(asked, 0, slot)
-		} else if slot.had(volume) {
-			asked = append(asked, slot)
+	var asked []*groupEntry
+	for _, entry := range s.all() {
+		if g := entry.state.Load().group; entry.has(volume) || g != nil && volumeIn(g.path, volume) != nil {
+			asked = slices.Insert(asked, 0, entry)
+		} else if entry.had(volume) {
+			asked = append(asked, entry)
 		}
 	}
 	if len(asked) == 0 { // it was deleted before notes were kept
 		asked = append(asked, s.named(api.DefaultGroup))
 	}
-	for _, slot := range asked {
-		g, closed := slot.serving()
+	for _, entry := range asked {
+		g, closed := entry.serving()
 		if closed != nil {
 			return nil, closed
 		}
@@ -283,20 +283,20 @@ func (s *groupSet) blame(group string, err error) error {
 // health tells of the group that is worst off. The gateway has failed only when all groups with volumes have: who restarts a failed
 // gateway would take the others from their hosts.
 func (s *groupSet) health() api.Health {
-	slots := s.all()
-	if len(slots) == 1 {
-		return slots[0].health(slots[0].state.Load())
+	entries := s.all()
+	if len(entries) == 1 {
+		return entries[0].health(entries[0].state.Load())
 	}
 	worst, name, unwell, works := api.Health{State: api.HealthOK}, "", 0, false
-	for _, slot := range slots {
-		st := slot.state.Load()
-		h := slot.health(st)
+	for _, entry := range entries {
+		st := entry.state.Load()
+		h := entry.health(st)
 		works = works || h.State != api.HealthFailed && (st.group == nil || len(st.group.path.Volumes()) > 0)
 		if h.State == api.HealthOK || h.State == api.HealthStarting && st.what == "" {
 			continue
 		}
 		if unwell++; unwell == 1 || h.State == api.HealthFailed && worst.State != api.HealthFailed {
-			worst, name = h, slot.name
+			worst, name = h, entry.name
 		}
 	}
 	if unwell == 0 {

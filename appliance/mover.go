@@ -79,9 +79,9 @@ func (s *mover) takeBack(name string, to *group) (warnings []string, err error) 
 	if _, v, _ := s.groups.lookUp(name); v != nil || c == nil || c.in != to {
 		return nil, nil
 	}
-	for _, slot := range s.groups.all() {
-		if _, err := slot.serving(); err != nil {
-			return nil, fmt.Errorf("group %s may have volume %s: %w", slot.name, c.Name, err)
+	for _, entry := range s.groups.all() {
+		if _, err := entry.serving(); err != nil {
+			return nil, fmt.Errorf("group %s may have volume %s: %w", entry.name, c.Name, err)
 		}
 	}
 	if err := c.Show(); err != nil {

@@ -61,7 +61,7 @@ func newParts(p *process) *parts {
 	x.overview = &overview{process: p, cluster: c, groups: groups, node: node, alerts: x.alerting, sessions: x.frontends.Sessions}
 
 	// The few calls that go back to a part further down this list.
-	c.self.slots, x.pins.needed, x.clones.hosts, x.alerting.overview = groups.all, x.clones.needs, x.frontends, x.overview
+	c.self.entries, x.pins.needed, x.clones.hosts, x.alerting.overview = groups.all, x.clones.needs, x.frontends, x.overview
 	x.gateway.owner = x.gateway
 	return x
 }

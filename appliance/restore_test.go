@@ -26,13 +26,13 @@ func gatewayFolder(t *testing.T) *group { return groupIn(t, testConfig(t)) }
 func groupIn(t *testing.T, c config.Config) *group {
 	t.Helper()
 	gw := newParts(&process{cfg: c, log: slog.New(slog.DiscardHandler), journal: admin.NewJournal()}).gateway
-	if err := errors.Join(gw.shared.open(), gw.loadSlots()); err != nil {
+	if err := errors.Join(gw.shared.open(), gw.loadEntries()); err != nil {
 		t.Fatal(err)
 	}
-	slot := gw.groups.named(api.DefaultGroup)
-	g := &group{groupHome: slot.groupHome}
+	entry := gw.groups.named(api.DefaultGroup)
+	g := &group{groupHome: entry.groupHome}
 	g.hooks = &hooks{groupHome: g.groupHome, parted: &g.parted}
-	slot.state.Store(&slotState{group: g})
+	entry.state.Store(&entryState{group: g})
 	return g
 }
 

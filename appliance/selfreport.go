@@ -14,15 +14,15 @@ const farewellTimeout = 2 * time.Second
 
 // selfReport is what a gateway tells the cluster of itself with each look at it. Safe for concurrent use.
 type selfReport struct {
-	slots   func() []*groupSlot
+	entries func() []*groupEntry
 	stopped atomic.Bool // by an operator; a gateway that fails or starts anew is still waited for
 }
 
 func (r *selfReport) request() *rpc.StatusRequest {
-	slots := r.slots()
-	m := &rpc.GatewayReport{Complete: len(slots) > 0}
-	for _, slot := range slots {
-		st := slot.state.Load()
+	entries := r.entries()
+	m := &rpc.GatewayReport{Complete: len(entries) > 0}
+	for _, entry := range entries {
+		st := entry.state.Load()
 		l := &rpc.GroupLag{Group: st.id.UUID[:]}
 		if g := st.group; g == nil { // what its log has is not known, and it must not pass for being up to date
 			l.LagMs = max(time.Since(st.opened).Milliseconds(), 1)
@@ -34,7 +34,7 @@ func (r *selfReport) request() *rpc.StatusRequest {
 		}
 		switch {
 		case st.id.IsZero():
-		case slot.name == api.DefaultGroup: // where nodes of every version look
+		case entry.name == api.DefaultGroup: // where nodes of every version look
 			m.Group, m.LagMs, m.Moved = l.Group, l.LagMs, l.Moved
 		case l.LagMs > 0 || l.Moved:
 			m.More = append(m.More, l)
@@ -45,7 +45,7 @@ func (r *selfReport) request() *rpc.StatusRequest {
 
 // farewell tells the cluster that the gateway was stopped, if it was. It has to be the last call.
 func (r *selfReport) farewell(calls rpc.ProviderClient) {
-	if !r.stopped.Load() || len(r.slots()) == 0 {
+	if !r.stopped.Load() || len(r.entries()) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), farewellTimeout)

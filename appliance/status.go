@@ -68,10 +68,10 @@ func (s *overview) Status() api.Status {
 	st.Outage, st.Disks = s.cluster.outage(), describeDisks(disks, seen)
 	switch {
 	case s.hasGateway():
-		slots := s.groups.all()
-		st.Groups = slices.Grow(st.Groups, len(slots))
-		for _, slot := range slots {
-			g, volumes := slot.describe()
+		entries := s.groups.all()
+		st.Groups = slices.Grow(st.Groups, len(entries))
+		for _, entry := range entries {
+			g, volumes := entry.describe()
 			st.Groups, st.Volumes = append(st.Groups, g), append(st.Volumes, volumes...)
 		}
 		if len(st.Groups) == 1 { // programs that know one group see by these two how far a decision about it is

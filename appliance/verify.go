@@ -42,14 +42,14 @@ func (s *verifier) Verify(ctx context.Context, volume string, report func(api.Pr
 	if err := s.groups.up(); err != nil {
 		return api.VerifyResult{}, err
 	}
-	slots := s.groups.all()
-	for _, slot := range slots {
-		g, err := slot.serving()
-		if err == nil && (len(slots) == 1 || !g.moved() && len(g.path.Volumes()) > 0) {
+	entries := s.groups.all()
+	for _, entry := range entries {
+		g, err := entry.serving()
+		if err == nil && (len(entries) == 1 || !g.moved() && len(g.path.Volumes()) > 0) {
 			err = s.verifyGroup(ctx, g, g.path.Volumes(), &out, report)
 		}
 		if err != nil {
-			return out, s.groups.blame(slot.name, err)
+			return out, s.groups.blame(entry.name, err)
 		}
 	}
 	return out, nil

@@ -26,7 +26,7 @@ type baseWriter struct {
 	disk    *fair.User
 	breathe func(done float64) // between steps, with the share of the layer that is done
 
-	redoSlots redoSlots
+	redoFiles redoFiles
 	redo      redo // what the layer that is being destaged makes of blocks that it overwrites in part
 	halves    []*half
 

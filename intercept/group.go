@@ -92,6 +92,6 @@ func (g *Group) closeFiles() {
 	for _, s := range *g.shadows.chain.Load() {
 		s.close()
 	}
-	g.destager.writer.redoSlots.close()
+	g.destager.writer.redoFiles.close()
 	g.ledger.store.Close()
 }

@@ -35,7 +35,7 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 		catalog: g.catalog, arrivals: g.arrivals, brake: g.brake,
 		logger: logger, recordCost: opt.Pool.recordCost, retry: opt.retry, foreground: opt.foreground, done: g.done}
 	g.destager.writer = &baseWriter{folder: g.folder, log: g.log, bases: g.bases, shadows: g.shadows, content: g.content,
-		disk: g.disk, logger: logger, breathe: g.destager.breathe, redoSlots: redoSlots{folder: g.folder}}
+		disk: g.disk, logger: logger, breathe: g.destager.breathe, redoFiles: redoFiles{folder: g.folder}}
 }
 
 // logOptions are those of the group's log, which tells the parts what happens to it.

@@ -80,7 +80,7 @@ func (d *baseWriter) intend(l *layer) error {
 	for _, h := range d.halves {
 		d.bases.get(h.number).setHalf(h)
 	}
-	return latchSync(d.log, d.redoSlots.store(&d.redo))
+	return latchSync(d.log, d.redoFiles.store(&d.redo))
 }
 
 // partly calls fn for each block below size of which m holds a part but not all, in order, until fn returns false.
@@ -225,7 +225,7 @@ func (d *baseWriter) whole() {
 // resume finishes the blocks that the last process may have been writing, and returns the layers with those merged that it
 // destaged as one.
 func (d *baseWriter) resume(layers []*layer) ([]*layer, error) {
-	r, err := d.redoSlots.load()
+	r, err := d.redoFiles.load()
 	if r == nil || err != nil {
 		return layers, err
 	}

@@ -89,14 +89,14 @@ func decodeRedo(b []byte) (*redo, error) {
 	return r, nil
 }
 
-// redoSlots are the two files that take turns, so that what was true before survives a crash while one is written.
-type redoSlots struct {
+// redoFiles are the two files that take turns, so that what was true before survives a crash while one is written.
+type redoFiles struct {
 	folder *folder
 	files  [2]vfs.File // nil: not made yet
 	last   int         // the one that was written last
 }
 
-func (s *redoSlots) close() {
+func (s *redoFiles) close() {
 	for _, f := range s.files {
 		if f != nil {
 			f.Close()
@@ -109,7 +109,7 @@ func redoPath(dir string, slot int) string {
 }
 
 // store writes r over the older of the two files; durable on return.
-func (s *redoSlots) store(r *redo) error {
+func (s *redoFiles) store(r *redo) error {
 	slot := 1 - s.last
 	f := s.files[slot]
 	if f == nil {
@@ -133,7 +133,7 @@ func (s *redoSlots) store(r *redo) error {
 }
 
 // load returns what the last process was about; nil if nothing is left of that.
-func (s *redoSlots) load() (*redo, error) {
+func (s *redoFiles) load() (*redo, error) {
 	var newest *redo
 	for slot := range s.files {
 		name := redoPath(s.folder.path, slot)

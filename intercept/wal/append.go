@@ -110,7 +110,7 @@ func (l *Log) numberLocked(b *Batch, start int64) {
 	b.End = b.seg.pos(start)
 	b.ticket = l.mu.next
 	l.mu.next++
-	l.mu.flight[b.ticket%maxInFlight] = slot{last: b.Last(), bytes: b.need, wake: b.wake}
+	l.mu.flight[b.ticket%maxInFlight] = flyingBatch{last: b.Last(), bytes: b.need, wake: b.wake}
 }
 
 // Write copies the records of b to the log's page cache. A failure latches the log. Complete must follow, whatever

@@ -47,8 +47,8 @@ type Log struct {
 		off        int64 // in cur, where the next record may begin
 		context    any   // given to every batch reserved from now on
 		since      Usage // reserved since the context was set
-		flight     [maxInFlight]slot
-		head, next uint64 // tickets in flight: [head, next); a ticket's slot is ticket mod maxInFlight
+		flight     [maxInFlight]flyingBatch
+		head, next uint64 // tickets in flight: [head, next); a ticket's index is ticket mod maxInFlight
 		start      Pos    // of what matters
 		startSeq   ident.Seq
 		earlier    int64 // bytes from start to the beginning of cur; below 0 when start is in cur
@@ -63,8 +63,8 @@ type Usage struct {
 	Began   time.Time // when the first of them was
 }
 
-// slot is a batch in flight.
-type slot struct {
+// flyingBatch is a batch in flight.
+type flyingBatch struct {
 	last  ident.Seq
 	bytes int64
 	wake  chan struct{}

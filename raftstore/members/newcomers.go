@@ -32,14 +32,14 @@ func (e *Enrolment) Serve() {
 
 // serveNewcomers answers those who come with a token.
 func (e *Enrolment) serveNewcomers() {
-	slots := make(chan struct{}, newcomersAtOnce)
+	running := make(chan struct{}, newcomersAtOnce)
 	for {
 		conn, err := e.port.Join.Accept()
 		if err != nil {
 			return
 		}
 		select {
-		case slots <- struct{}{}:
+		case running <- struct{}{}:
 		case <-e.ctx.Done():
 			_ = conn.Close()
 			return
@@ -47,7 +47,7 @@ func (e *Enrolment) serveNewcomers() {
 		e.wg.Add(1)
 		go func() {
 			defer e.wg.Done()
-			defer func() { <-slots }()
+			defer func() { <-running }()
 			defer func() { _ = conn.Close() }() // what was to be said was said
 			if err := e.greetNewcomer(conn); err != nil {
 				e.log.Info("a newcomer was not served", "peer", conn.RemoteAddr(), "err", err)

@@ -75,15 +75,15 @@ func (t *objectTable) push(r objectRow) {
 
 // enter makes a row known by its name.
 func (t *objectTable) enter(row int) {
-	i := t.slot(t.row(row).id)
+	i := t.start(t.row(row).id)
 	for t.byID[i] != 0 {
 		i = (i + 1) % len(t.byID)
 	}
 	t.byID[i] = uint32(row + 1)
 }
 
-// slot is where the search for a name begins. Names are digests; what tests make up is mixed too.
-func (t *objectTable) slot(id pack.ID) int {
+// start is where the search for a name begins. Names are digests; what tests make up is mixed too.
+func (t *objectTable) start(id pack.ID) int {
 	h := binary.LittleEndian.Uint64(id[1:]) ^ binary.LittleEndian.Uint64(id[len(id)-8:])*0x9e3779b97f4a7c15
 	h *= 0x9e3779b97f4a7c15
 	return int(h>>32) % len(t.byID)
@@ -94,7 +94,7 @@ func (t *objectTable) named(id pack.ID) *objectRow {
 	if len(t.byID) == 0 {
 		return nil
 	}
-	for i := t.slot(id); t.byID[i] != 0; i = (i + 1) % len(t.byID) {
+	for i := t.start(id); t.byID[i] != 0; i = (i + 1) % len(t.byID) {
 		if r := t.row(int(t.byID[i] - 1)); r.id == id && !r.dead {
 			return r
 		}

@@ -99,8 +99,8 @@ func weekOf(t time.Time) int   { return int((t.Unix()/86400 + 3) / 7) } // 1970-
 func monthOf(t time.Time) int  { return t.Year()*12 + int(t.Month()) }
 func yearOf(t time.Time) int   { return t.Year() }
 
-// slots is one calendar part of a rule at work, from the newest point to older ones.
-type slots struct {
+// periods is one calendar part of a rule at work, from the newest point to older ones.
+type periods struct {
 	left  uint32
 	of    bucket
 	last  int // bucket of the point before
@@ -109,7 +109,7 @@ type slots struct {
 
 // takes reports whether the part keeps a point of time t: the newest of its hour, day, …. An hour that comes twice, because
 // the clock went back, counts twice: the later points do not stand in for the earlier ones.
-func (s *slots) takes(t time.Time) bool {
+func (s *periods) takes(t time.Time) bool {
 	if s.left == 0 {
 		return false
 	}
@@ -124,11 +124,11 @@ func (s *slots) takes(t time.Time) bool {
 // keeper decides for one point after the other, from the newest on, whether the rule keeps it.
 type keeper struct {
 	last  uint32
-	parts [6]slots
+	parts [6]periods
 }
 
 func (r Rule) keeper() *keeper {
-	return &keeper{last: r.Last, parts: [6]slots{
+	return &keeper{last: r.Last, parts: [6]periods{
 		{left: r.Minutely, of: minuteOf}, {left: r.Hourly, of: hourOf}, {left: r.Daily, of: dayOf}, {left: r.Weekly, of: weekOf},
 		{left: r.Monthly, of: monthOf}, {left: r.Yearly, of: yearOf},
 	}}

@@ -108,8 +108,8 @@ type greeting struct {
 	conns []net.Conn
 }
 
-// begin gives conn a slot until done is called. When all are taken the oldest connection ends: a peer that means it needs
-// its slot for milliseconds, and strangers who say nothing must not keep it waiting.
+// begin counts conn among the handshakes until done is called. When they are too many the oldest connection ends: a peer that means it needs
+// only milliseconds, and strangers who say nothing must not keep it waiting.
 func (g *greeting) begin(conn net.Conn) (done func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -34,7 +34,7 @@ type Attempt struct {
 	Cut func(why error)
 }
 
-// Attachment is the slot that an Attempt was given.
+// Attachment is the admission that an Attempt was given.
 type Attachment interface {
 	// Detach is called once, when no request of the client is with the device any more.
 	Detach()
@@ -109,7 +109,7 @@ func (p Peer) String() string {
 	return p.Addr.String()
 }
 
-// attach asks for a slot for t, which its end gives back.
+// attach asks that t be admitted until its end.
 func (h *handshake) attach(ctx context.Context, t *terms) error {
 	if h.opt.Attach != nil {
 		h.leash.hold(func(error) { _ = h.conn.Close() })
@@ -125,7 +125,7 @@ func (h *handshake) attach(ctx context.Context, t *terms) error {
 	return nil
 }
 
-// end gives back what t has of device and slot.
+// end gives back what t has of device and admission.
 func (t *terms) end() {
 	t.intake.Leave()
 	if t.attachment != nil {

@@ -163,7 +163,7 @@ func (s *Server) Sessions() []SessionInfo {
 }
 
 // admit starts the goroutine of a new connection. When too many handshakes are under way, the oldest is dropped: an
-// honest client needs its slot for milliseconds only.
+// honest client is there for milliseconds only.
 func (s *Server) admit(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -185,7 +185,7 @@ func (s *Server) admit(conn net.Conn) {
 	}()
 }
 
-// greeted ends the slot of conn among the handshakes.
+// greeted takes conn out of the handshakes.
 func (s *Server) greeted(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/replicate"
 )
 
-// groupSlot is a group's entry in the set, and guards its state:
+// groupEntry is a group's entry in the set, and guards its state:
 //
 //	opening -> serving   it was recovered and started
 //	opening -> failed    it could not be; the others go on
@@ -22,15 +22,15 @@ import (
 //	failed  -> opening   a restore, or its deletion
 //
 // Who has put it into state opening owns the group's files until it leaves that state.
-type groupSlot struct {
+type groupEntry struct {
 	*groupHome
 	unreadable bool       // its record: nothing is known of it, and it stays failed
 	deciding   sync.Mutex // one decision or deletion at a time
-	state      atomic.Pointer[slotState]
+	state      atomic.Pointer[entryState]
 }
 
-// slotState is replaced, never changed.
-type slotState struct {
+// entryState is replaced, never changed.
+type entryState struct {
 	group *group // serving
 	err   error  // failed
 
@@ -40,33 +40,33 @@ type slotState struct {
 	progress *api.Progress
 }
 
-// begin enters state opening from was; false if the slot has left that.
-func (s *groupSlot) begin(was *slotState, what string) bool {
-	return s.state.CompareAndSwap(was, &slotState{id: was.id, opened: time.Now(), what: what})
+// begin enters state opening from was; false if the entry has left that.
+func (s *groupEntry) begin(was *entryState, what string) bool {
+	return s.state.CompareAndSwap(was, &entryState{id: was.id, opened: time.Now(), what: what})
 }
 
 // report says how far an opening is.
-func (s *groupSlot) report(what string, p *api.Progress) {
+func (s *groupEntry) report(what string, p *api.Progress) {
 	st := *s.state.Load()
 	st.what, st.progress = what, p
 	s.state.Store(&st)
 	s.setOpening(what, p)
 }
 
-func (s *groupSlot) serve(g *group) {
-	s.state.Store(&slotState{group: g, id: g.path.ID(), opened: g.opened})
+func (s *groupEntry) serve(g *group) {
+	s.state.Store(&entryState{group: g, id: g.path.ID(), opened: g.opened})
 }
 
-func (s *groupSlot) setFailed(err error) {
+func (s *groupEntry) setFailed(err error) {
 	was := s.state.Load()
-	s.state.Store(&slotState{err: err, id: was.id, opened: was.opened})
+	s.state.Store(&entryState{err: err, id: was.id, opened: was.opened})
 	if !errors.Is(err, context.Canceled) {
 		s.event("error", "group.failed", fmt.Sprintf("group %s is not served: %v", s.name, err))
 	}
 }
 
 // serving returns the group, or why there is none.
-func (s *groupSlot) serving() (*group, error) {
+func (s *groupEntry) serving() (*group, error) {
 	switch st := s.state.Load(); {
 	case st.group != nil:
 		return st.group, nil
@@ -76,7 +76,7 @@ func (s *groupSlot) serving() (*group, error) {
 	return nil, api.Advise(fmt.Errorf("%w: group %s is being opened", api.ErrUnavailable, s.name), "weir group show %s says how far it is", s.name)
 }
 
-func (s *groupSlot) health(st *slotState) api.Health {
+func (s *groupEntry) health(st *entryState) api.Health {
 	switch {
 	case st.group != nil:
 		return st.group.status().health()
@@ -91,7 +91,7 @@ func (s *groupSlot) health(st *slotState) api.Health {
 }
 
 // describe returns what is known of the group, and of the volumes that it serves.
-func (s *groupSlot) describe() (out api.Group, volumes []api.Volume) {
+func (s *groupEntry) describe() (out api.Group, volumes []api.Volume) {
 	st := s.state.Load()
 	if g := st.group; g != nil {
 		described := g.describer()
