@@ -11,7 +11,7 @@ const bootFile = "/proc/sys/kernel/random/boot_id"
 
 // noteBoot notes in which run of the machine the gateway works, until it has ended in order. lostMemory says that the one
 // before ended with its machine: what it had in memory alone is gone.
-func (g *shared) noteBoot() (lostMemory bool, err error) {
+func (g *common) noteBoot() (lostMemory bool, err error) {
 	b, err := os.ReadFile(bootFile)
 	if err != nil {
 		return false, fmt.Errorf("which run of the machine this is: %w", err)

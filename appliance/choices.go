@@ -24,7 +24,7 @@ func without[V any](m map[ident.UUID]V, id ident.UUID) map[ident.UUID]V {
 }
 
 // forgetChoices drops what was chosen for a volume that is deleted.
-func (g *shared) forgetChoices(id ident.UUID) error {
+func (g *common) forgetChoices(id ident.UUID) error {
 	return g.file.change(func(f *gatewayFile) {
 		f.Sensitivity, f.Writes, f.Modes = without(f.Sensitivity, id), without(f.Writes, id), without(f.Modes, id)
 	})

@@ -15,7 +15,7 @@
 //	gateway       opens, makes and deletes groups, and carries out decisions about them
 //	groupSet      finds groups and volumes by name; groupEntry has the states of a group
 //	group         one open group: write path, shipper, limiter, hooks, migration, failback, revert
-//	shared        all that groups have in common; a group knows no other
+//	common        all that groups use together; a group knows no other
 //	clones, pins  points that are served as disks, and points that are kept for work
 //	alerting      what is wrong, and who is told
 //

@@ -31,7 +31,7 @@ type frontends struct {
 }
 
 // startForVolumes opens the frontends of a gateway that are configured.
-func (s *frontends) startForVolumes(of *shared) error {
+func (s *frontends) startForVolumes(of *common) error {
 	s.admit(of.access)
 	served := devices{s.groups, s.clones}
 	if err := s.startNBD(exports{served}, "nbd", "NBD server", s.cfg.NBD); err != nil {
@@ -81,7 +81,7 @@ func (s *frontends) startNBD(e nbd.Exports, name, title, addresses string) error
 	return nil
 }
 
-func (s *frontends) startISCSI(served devices, of *shared) error {
+func (s *frontends) startISCSI(served devices, of *common) error {
 	list, err := s.listeners("iscsi", "iSCSI target", s.cfg.ISCSI)
 	if err != nil || len(list) == 0 {
 		return err

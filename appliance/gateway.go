@@ -12,7 +12,7 @@ import (
 
 // gateway opens, makes, deletes and closes groups, and owns what they share. It alone changes the set, and the states of its entries.
 type gateway struct {
-	*shared
+	*common
 	groups *groupSet
 
 	life     context.Context // ends when the gateway stops
@@ -26,7 +26,7 @@ const sideBySide = 16
 
 // start opens the groups. One that can not be opened keeps no other from its hosts; without any the start fails.
 func (gw *gateway) start(ctx context.Context) error {
-	if err := gw.shared.open(); err != nil {
+	if err := gw.common.open(); err != nil {
 		return err
 	}
 	lostMemory, err := gw.noteBoot()

@@ -17,7 +17,7 @@ import (
 )
 
 // group is one consistency group from its opening to its close: its write path, and what carries that to the provider. Its entry owns
-// it. It calls what is shared and knows no other group. Its fields are set before it serves; each part guards its own state.
+// it. It calls what is common and knows no other group. Its fields are set before it serves; each part guards its own state.
 type group struct {
 	*groupHome
 	opened  time.Time

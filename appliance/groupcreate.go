@@ -50,7 +50,7 @@ func (gw *gateway) loadEntries() error {
 
 // newEntry reads the record of a group, if it has one. The entry is in state opening, or failed.
 func (gw *gateway) newEntry(name string, now time.Time) *groupEntry {
-	entry := &groupEntry{groupHome: &groupHome{shared: gw.shared, name: name, configured: gw.cfg.Group(name)}}
+	entry := &groupEntry{groupHome: &groupHome{common: gw.common, name: name, configured: gw.cfg.Group(name)}}
 	var err error
 	if name == api.DefaultGroup {
 		entry.record = mainRecord(gw.file)

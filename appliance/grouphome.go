@@ -16,7 +16,7 @@ import (
 
 // groupHome is what a group has also while it is closed: name, record, settings, and where its files lie.
 type groupHome struct {
-	*shared
+	*common
 	name       string
 	record     *record[groupFile]
 	configured config.Group

@@ -43,7 +43,7 @@ func newParts(p *process) *parts {
 	x.pins = &pins{process: p, cluster: c}
 	x.clones = &clones{process: p, cluster: c, groups: groups, pins: x.pins, fills: newFills()}
 	x.frontends = &frontends{process: p, groups: groups, clones: x.clones}
-	x.gateway = &gateway{groups: groups, shared: &shared{process: p, cluster: c, pins: x.pins, renewals: x.renewals,
+	x.gateway = &gateway{groups: groups, common: &common{process: p, cluster: c, pins: x.pins, renewals: x.renewals,
 		dropSessions: x.frontends.dropSessions, cloned: x.clones.cloned}}
 	x.groupControl = &groupControl{groups: groups}
 	x.volumes = &volumes{process: p, groups: groups}

@@ -26,7 +26,7 @@ func gatewayFolder(t *testing.T) *group { return groupIn(t, testConfig(t)) }
 func groupIn(t *testing.T, c config.Config) *group {
 	t.Helper()
 	gw := newParts(&process{cfg: c, log: slog.New(slog.DiscardHandler), journal: admin.NewJournal()}).gateway
-	if err := errors.Join(gw.shared.open(), gw.loadEntries()); err != nil {
+	if err := errors.Join(gw.common.open(), gw.loadEntries()); err != nil {
 		t.Fatal(err)
 	}
 	entry := gw.groups.named(api.DefaultGroup)

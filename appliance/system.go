@@ -168,7 +168,7 @@ func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
 // open opens the frontends, says so, and leaves the run files.
 func (s *System) open() error {
 	if s.hasGateway() {
-		if err := s.frontends.startForVolumes(s.gateway.shared); err != nil {
+		if err := s.frontends.startForVolumes(s.gateway.common); err != nil {
 			return err
 		}
 		s.closing.add("what hosts wait for", s.gateway.release)

@@ -24,7 +24,7 @@ type baseWriter struct {
 	content *content
 	logger  *slog.Logger
 	disk    *fair.User
-	breathe func(done float64) // between steps, with the share of the layer that is done
+	breathe func(done float64) // between steps, with the fraction of the layer that is done
 
 	redoFiles redoFiles
 	redo      redo // what the layer that is being destaged makes of blocks that it overwrites in part

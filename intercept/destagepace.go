@@ -45,7 +45,7 @@ func (d *destager) yields() bool {
 
 func (d *destager) busy() bool { return !d.foreground && d.pace.look(d.log.Logged(), time.Now()) }
 
-// breathe notes which share of a layer is done, and waits while destaging shall yield.
+// breathe notes which fraction of a layer is done, and waits while destaging shall yield.
 func (d *destager) breathe(share float64) {
 	d.brake.advance(share)
 	for d.yields() && d.pause(paceTick) {

@@ -48,7 +48,7 @@ func (l *Latency) Ops() (n uint64) {
 	return n
 }
 
-// Quantile estimates below which duration the share q of the operations stayed, 0 < q <= 1: in the bucket where it falls
+// Quantile estimates below which duration the fraction q of the operations stayed, 0 < q <= 1: in the bucket where it falls
 // they count as evenly spread. Without operations it is 0; beyond the last bound it is that bound.
 func (l *Latency) Quantile(q float64) time.Duration {
 	rank, below := q*float64(l.Ops()), 0.0

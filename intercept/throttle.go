@@ -25,9 +25,9 @@ type throttle struct {
 }
 
 const (
-	throttleShare   = 0.8     // of the rate at which epochs are committed
-	hurryShare      = 0.25    // of it, in a hurry
-	throttleRateMin = 1 << 20 // bytes per second; nobody is slowed down below
+	throttleFraction = 0.8     // of the rate at which epochs are committed
+	hurryFraction    = 0.25    // of it, in a hurry
+	throttleRateMin  = 1 << 20 // bytes per second; nobody is slowed down below
 
 	// throttleWaitMax is how long an answer waits at most: hosts take one that is not answered in 30 s for lost, and frontends
 	// that close wait for it.
@@ -92,11 +92,11 @@ func (t *throttle) allowed() float64 {
 	case draining == 0:
 		return 0
 	case t.hurry.Load():
-		return max(draining*hurryShare, throttleRateMin)
+		return max(draining*hurryFraction, throttleRateMin)
 	case used < budget/2 && t.ledger.baseEnd.Load() <= t.ledger.committed.Load():
 		return 0
 	}
-	return max(draining*throttleShare, throttleRateMin)
+	return max(draining*throttleFraction, throttleRateMin)
 }
 
 // take reserves n bytes at rate and returns how long to wait for them, at most throttleWaitMax, and what is closed when

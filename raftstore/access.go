@@ -91,7 +91,7 @@ func (n *Node) ApplyReplicationFactor(ctx context.Context) error {
 	return n.members.Membership.ApplyReplicationFactor(ctx)
 }
 
-// Status describes the cluster as this node knows it. Other nodes are asked for their share; one that does not answer
+// Status describes the cluster as this node knows it. Other nodes are asked for their part; one that does not answer
 // within two seconds is unreachable.
 func (n *Node) Status(ctx context.Context) (*rpc.StatusReply, error) {
 	return n.services.status.describe(ctx, meta.Bearer{}, nil)

@@ -70,8 +70,8 @@ func (b *Bucket) complete() {
 	}
 }
 
-// sharedPacks is the cluster's bucket as this node uses it.
-type sharedPacks struct {
+// clusterBucket is the cluster's bucket as this node uses it.
+type clusterBucket struct {
 	*bucket.Bucket
 
 	raft  *consensus.Server
@@ -83,7 +83,7 @@ type sharedPacks struct {
 	id ident.UUID // of the bucket, once it was read
 }
 
-var _ replica.Shared = (*sharedPacks)(nil)
+var _ replica.Bucket = (*clusterBucket)(nil)
 
 // connect returns the part of the bucket that belongs to the cluster of a node's folder. It makes no call.
 func (b *Bucket) connect(f consensus.FolderIdentity, cache *bucket.Cache, log *slog.Logger) (*bucket.Bucket, error) {
@@ -108,7 +108,7 @@ func (b *Bucket) connect(f consensus.FolderIdentity, cache *bucket.Cache, log *s
 
 // identity returns the identity of the bucket, which it compares with the one that the cluster has agreed on. Only a
 // cluster that has nothing in a bucket yet gives one an identity.
-func (p *sharedPacks) identity(ctx context.Context) (ident.UUID, error) {
+func (p *clusterBucket) identity(ctx context.Context) (ident.UUID, error) {
 	if consensus.View(p.raft, (*meta.State).Cluster).IsZero() {
 		return ident.UUID{}, fmt.Errorf("%w: this node does not know yet what the cluster has agreed on", rpc.ErrNoQuorum)
 	}
@@ -141,7 +141,7 @@ func (p *sharedPacks) identity(ctx context.Context) (ident.UUID, error) {
 
 // identityNow is identity of a bucket that may have been given to another cluster since: before anything is deleted there, or told of
 // groups.
-func (p *sharedPacks) identityNow(ctx context.Context) (ident.UUID, error) {
+func (p *clusterBucket) identityNow(ctx context.Context) (ident.UUID, error) {
 	p.mu.Lock()
 	p.id = ident.UUID{}
 	p.mu.Unlock()
@@ -162,7 +162,7 @@ var errUnnamed = fmt.Errorf("%w: the leader of the cluster has not used it yet; 
 
 // name gives a bucket that the cluster has not agreed on yet its identity. Only the leader does, so that a node with the address of
 // another bucket finds none there; with the first object Raft makes it the cluster's.
-func (p *sharedPacks) name(ctx context.Context) error {
+func (p *clusterBucket) name(ctx context.Context) error {
 	p.mu.Lock()
 	known := !p.id.IsZero()
 	p.mu.Unlock()
@@ -180,7 +180,7 @@ func (p *sharedPacks) name(ctx context.Context) error {
 }
 
 // firstIdentity waits for the identity that the leader gives.
-func (p *sharedPacks) firstIdentity(ctx context.Context) (ident.UUID, error) {
+func (p *clusterBucket) firstIdentity(ctx context.Context) (ident.UUID, error) {
 	if err := p.forgotten(ctx); err != nil {
 		return ident.UUID{}, err
 	}
@@ -196,7 +196,7 @@ func (p *sharedPacks) firstIdentity(ctx context.Context) (ident.UUID, error) {
 }
 
 // forgotten returns errForgotten when the bucket tells of groups that this cluster does not know.
-func (p *sharedPacks) forgotten(ctx context.Context) error {
+func (p *clusterBucket) forgotten(ctx context.Context) error {
 	groups, err := past.Groups(ctx, p.Bucket)
 	for _, g := range groups {
 		if consensus.View(p.raft, func(s *meta.State) bool { _, err := s.Group(g); return err != nil && !s.Deleted(g) }) {
@@ -209,24 +209,24 @@ func (p *sharedPacks) forgotten(ctx context.Context) error {
 // errOtherBucket says that what is configured is not where the cluster's store packs are. What it lacks is not lost.
 var errOtherBucket = fmt.Errorf("%w: this is not the bucket of the cluster", bucket.ErrRefused)
 
-// Fetch implements replica.Shared. That another bucket lacks an object says nothing.
-func (p *sharedPacks) Fetch(ctx context.Context, id pack.ID, off, n uint32) ([]byte, error) {
+// Fetch implements replica.Bucket. That another bucket lacks an object says nothing.
+func (p *clusterBucket) Fetch(ctx context.Context, id pack.ID, off, n uint32) ([]byte, error) {
 	if _, err := p.identity(ctx); err != nil {
 		return nil, err
 	}
 	return p.Bucket.Fetch(ctx, id, off, n)
 }
 
-// Check implements replica.Shared.
-func (p *sharedPacks) Check(ctx context.Context, id pack.ID, size uint32) error {
+// Check implements replica.Bucket.
+func (p *clusterBucket) Check(ctx context.Context, id pack.ID, size uint32) error {
 	if _, err := p.identity(ctx); err != nil {
 		return err
 	}
 	return p.Bucket.Check(ctx, id, size)
 }
 
-// Put implements replica.Shared.
-func (p *sharedPacks) Put(ctx context.Context, content []byte) (pack.ID, error) {
+// Put implements replica.Bucket.
+func (p *clusterBucket) Put(ctx context.Context, content []byte) (pack.ID, error) {
 	if _, err := p.identity(ctx); err != nil {
 		return pack.ID{}, err
 	}
@@ -240,24 +240,24 @@ func (p *sharedPacks) Put(ctx context.Context, content []byte) (pack.ID, error) 
 	return id, err
 }
 
-// Keys implements replica.Shared.
-func (p *sharedPacks) Keys(ctx context.Context) ([]keys.ID, error) {
+// Keys implements replica.Bucket.
+func (p *clusterBucket) Keys(ctx context.Context) ([]keys.ID, error) {
 	if _, err := p.identity(ctx); err != nil {
 		return nil, err
 	}
 	return p.Bucket.Keys(ctx)
 }
 
-// Key implements replica.Shared.
-func (p *sharedPacks) Key(ctx context.Context, id keys.ID) ([]byte, error) {
+// Key implements replica.Bucket.
+func (p *clusterBucket) Key(ctx context.Context, id keys.ID) ([]byte, error) {
 	if _, err := p.identity(ctx); err != nil {
 		return nil, err
 	}
 	return p.Bucket.Key(ctx, id)
 }
 
-// PutKey implements replica.Shared.
-func (p *sharedPacks) PutKey(ctx context.Context, id keys.ID, wrapped []byte, fresh bool) error {
+// PutKey implements replica.Bucket.
+func (p *clusterBucket) PutKey(ctx context.Context, id keys.ID, wrapped []byte, fresh bool) error {
 	if _, err := p.identity(ctx); err != nil {
 		return err
 	}
@@ -271,8 +271,8 @@ func (p *sharedPacks) PutKey(ctx context.Context, id keys.ID, wrapped []byte, fr
 	return err
 }
 
-// About implements replica.Shared: by a snapshot of what the State knows of the group.
-func (p *sharedPacks) About(g ident.GroupID) ([]byte, error) {
+// About implements replica.Bucket: by a snapshot of what the State knows of the group.
+func (p *clusterBucket) About(g ident.GroupID) ([]byte, error) {
 	if !p.raft.Running() {
 		return nil, fmt.Errorf("%w: this node does not know yet what the cluster has agreed on", rpc.ErrNoQuorum)
 	}
@@ -285,8 +285,8 @@ func (p *sharedPacks) About(g ident.GroupID) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// PutPast implements replica.Shared.
-func (p *sharedPacks) PutPast(ctx context.Context, name string, content []byte) error {
+// PutPast implements replica.Bucket.
+func (p *clusterBucket) PutPast(ctx context.Context, name string, content []byte) error {
 	if _, err := p.identityNow(ctx); err != nil {
 		return err
 	}
@@ -300,16 +300,16 @@ func (p *sharedPacks) PutPast(ctx context.Context, name string, content []byte) 
 	return err
 }
 
-// DeletePast implements replica.Shared.
-func (p *sharedPacks) DeletePast(ctx context.Context, name string) error {
+// DeletePast implements replica.Bucket.
+func (p *clusterBucket) DeletePast(ctx context.Context, name string) error {
 	if _, err := p.identityNow(ctx); err != nil {
 		return err
 	}
 	return p.Bucket.DeletePast(ctx, name)
 }
 
-// Add implements replica.Shared.
-func (p *sharedPacks) Add(ctx context.Context, g ident.GroupID, o storepack.Object) (uint32, error) {
+// Add implements replica.Bucket.
+func (p *clusterBucket) Add(ctx context.Context, g ident.GroupID, o storepack.Object) (uint32, error) {
 	id, err := p.identity(ctx)
 	if err != nil {
 		return 0, err
@@ -329,7 +329,7 @@ func (p *sharedPacks) Add(ctx context.Context, g ident.GroupID, o storepack.Obje
 		})
 	}
 	if err == nil {
-		err = p.fault(stepShared)
+		err = p.fault(stepObjectAgreed)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("have object %s agreed on: %w", o.ID, err)
@@ -337,11 +337,11 @@ func (p *sharedPacks) Add(ctx context.Context, g ident.GroupID, o storepack.Obje
 	return r.GetNumber() | storepack.Shared, nil
 }
 
-// Self implements replica.Shared.
-func (p *sharedPacks) Self() ident.UUID { return p.raft.FolderID() }
+// Self implements replica.Bucket.
+func (p *clusterBucket) Self() ident.UUID { return p.raft.FolderID() }
 
-// Turn implements replica.Shared: the replicas of a group in an order of its own.
-func (p *sharedPacks) Turn(g ident.GroupID) int {
+// Turn implements replica.Bucket: the replicas of a group in an order of its own.
+func (p *clusterBucket) Turn(g ident.GroupID) int {
 	info, err := consensus.Try(p.raft, func(s *meta.State) (meta.Group, error) { return s.Group(g) })
 	if err != nil {
 		return -1

@@ -36,7 +36,7 @@ func startBucketCluster(t testing.TB, nodes int, client bucket.Client, change fu
 func (c *testCluster) inBucket() {
 	c.t.Helper()
 	for name, n := range c.nodes {
-		eventually(c.t, "the store packs of "+name+" are in the bucket", func() bool { return n.store.copies.(sharedCopies).LocalBytes() == 0 })
+		eventually(c.t, "the store packs of "+name+" are in the bucket", func() bool { return n.store.copies.(bucketCopies).LocalBytes() == 0 })
 	}
 }
 

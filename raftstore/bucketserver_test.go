@@ -103,7 +103,7 @@ func (c *testCluster) collected() {
 	eventually(c.t, "the bucket holds what is needed and nothing else", func() bool {
 		known := c.objects()
 		for _, n := range c.nodes {
-			u, err := n.store.copies.(sharedCopies).ObjectUse(func(ident.GroupID) bool { return true }, 100)
+			u, err := n.store.copies.(bucketCopies).ObjectUse(func(ident.GroupID) bool { return true }, 100)
 			if err != nil || len(u.Dead)+len(u.Confirmed)+len(u.Needed)+u.Past > 0 {
 				return false
 			}
@@ -169,7 +169,7 @@ func (w *writer) readsAsNamed(t *testing.T, n *Node, bad []bool) {
 // every point stays readable, and nothing is left in the bucket that nobody knows of.
 func TestBucketSteps(t *testing.T) {
 	t.Parallel()
-	for _, at := range []step{stepLift, stepLifted, stepShared, stepTell, stepTold, stepUnlift, stepUnlifted} {
+	for _, at := range []step{stepLift, stepLifted, stepObjectAgreed, stepTell, stepTold, stepUnlift, stepUnlifted} {
 		t.Run(string(at), func(t *testing.T) {
 			t.Parallel()
 			mem := buckettest.New()
@@ -183,8 +183,8 @@ func TestBucketSteps(t *testing.T) {
 			who := leader // deletes
 			if at != stepUnlift && at != stepUnlifted {
 				for name, n := range c.nodes {
-					eventually(t, "the group is placed", func() bool { return n.store.shared.Turn(w.group) >= 0 })
-					if n.store.shared.Turn(w.group) == 0 {
+					eventually(t, "the group is placed", func() bool { return n.store.bucket.Turn(w.group) >= 0 })
+					if n.store.bucket.Turn(w.group) == 0 {
 						who = name
 					}
 				}

@@ -32,8 +32,8 @@ func (s stagedPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
 
 // waiting returns packs.ErrFull while too much waits for the bucket.
 func (s *store) waiting() error {
-	c, ok := s.copies.(sharedCopies)
-	if s.shared == nil || !ok {
+	c, ok := s.copies.(bucketCopies)
+	if s.bucket == nil || !ok {
 		return nil
 	}
 	_, wire := s.packs.Usage()
@@ -55,24 +55,24 @@ func (s *store) intakeWaits() bool {
 	return slices.ContainsFunc(s.followed(), func(g ident.GroupID) bool { return errors.Is(s.copies.Err(g), storepack.ErrUnreachable) })
 }
 
-// sharedCopies is what copies offer whose store packs are in a bucket.
-type sharedCopies interface {
-	SetObjects(all []replica.SharedObject)
-	ChangeObjects(changed []replica.SharedObject, gone []uint32)
+// bucketCopies is what copies offer whose store packs are in a bucket.
+type bucketCopies interface {
+	SetObjects(all []replica.BucketObject)
+	ChangeObjects(changed []replica.BucketObject, gone []uint32)
 	ObjectUse(follows func(ident.GroupID) bool, limit int) (replica.Objects, error)
-	SharedErr() error
+	BucketErr() error
 	LocalBytes() int64
 	Untold() (groups int)
 }
 
 // BucketErr returns what keeps this node from using the bucket; nil if nothing does, or there is none.
 func (s *store) BucketErr() error {
-	if s.shared == nil {
+	if s.bucket == nil {
 		return nil
 	}
-	err := s.shared.Stats().Err
-	if c, ok := s.copies.(sharedCopies); ok {
-		if own := c.SharedErr(); own != nil {
+	err := s.bucket.Stats().Err
+	if c, ok := s.copies.(bucketCopies); ok {
+		if own := c.BucketErr(); own != nil {
 			err = own
 		}
 	}
@@ -93,11 +93,11 @@ type BucketUse struct {
 
 // BucketUse returns what this node does with the bucket; nil if it has none. It makes no call.
 func (s *store) BucketUse() *BucketUse {
-	if s.shared == nil {
+	if s.bucket == nil {
 		return nil
 	}
-	u := &BucketUse{Stats: s.shared.Stats(), Address: s.opt.Bucket.Address, BucketErr: s.BucketErr()}
-	if c, ok := s.copies.(sharedCopies); ok {
+	u := &BucketUse{Stats: s.bucket.Stats(), Address: s.opt.Bucket.Address, BucketErr: s.BucketErr()}
+	if c, ok := s.copies.(bucketCopies); ok {
 		u.Waiting, u.Untold = c.LocalBytes(), c.Untold()
 	}
 	s.raft.Read(func(st *meta.State) {
@@ -111,11 +111,11 @@ func (s *store) BucketUse() *BucketUse {
 
 // ProbeBucket writes, reads and deletes an object, and says what does not work. Without a bucket it is nil.
 func (s *store) ProbeBucket(ctx context.Context) error {
-	if s.shared == nil {
+	if s.bucket == nil {
 		return nil
 	}
-	if _, err := s.shared.identity(ctx); err != nil {
+	if _, err := s.bucket.identity(ctx); err != nil {
 		return err
 	}
-	return s.shared.Probe(ctx)
+	return s.bucket.Probe(ctx)
 }

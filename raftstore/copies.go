@@ -19,8 +19,8 @@ var _ packStore = (*packs.Store)(nil)
 // replicaNice is the niceness of the threads that take points in: the frontends of a gateway in the same process come first.
 const replicaNice = 15
 
-// restShare is the part of Bucket.LocalMax that packs may take which only tell of points that the bucket was not told of yet.
-const restShare = 8
+// lingerDivisor is the part of Bucket.LocalMax that packs may take which only tell of points that the bucket was not told of yet.
+const lingerDivisor = 8
 
 // ownCopies are copies kept by package replica.
 type ownCopies struct{ *replica.Set }
@@ -32,8 +32,8 @@ func (s *store) openCopies() (copies, error) {
 		Dir: s.folder.Path("replica"), Packs: s.packs, Keys: s.keys, ReserveBytes: s.opt.ReserveBytes, Fetch: s.remote.fetch, Peer: s.remote,
 		Node: s.raft.Name(), Logger: s.opt.Logger, MemoryBytes: s.opt.MemoryBytes / 3 * 2, Nice: replicaNice, OpenBacking: s.openDisk,
 	}
-	if s.shared != nil {
-		opt.Shared, opt.LiftAfter, opt.RestBytes = s.shared, s.opt.Bucket.LiftAfter, s.opt.Bucket.LocalMax/restShare
+	if s.bucket != nil {
+		opt.Bucket, opt.LiftAfter, opt.RestBytes = s.bucket, s.opt.Bucket.LiftAfter, s.opt.Bucket.LocalMax/lingerDivisor
 	}
 	set, err := replica.Open(opt)
 	if err != nil {

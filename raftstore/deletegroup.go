@@ -58,13 +58,13 @@ func (s *sessionService) DeleteGroup(ctx context.Context, r *rpc.DeleteGroupRequ
 // clearDeleted takes deleted groups out of the bucket. What it tells of them goes first, so that a recovery finds no point without its
 // content. No node is asked: none reads such a group.
 func (k *objectKeeper) clearDeleted(ctx context.Context, deleted []ident.GroupID) error {
-	told, err := past.Groups(ctx, k.shared)
+	told, err := past.Groups(ctx, k.bucket)
 	if err != nil {
 		return err
 	}
 	for _, g := range deleted {
 		if slices.Contains(told, g) {
-			if err := past.Delete(ctx, k.shared, g); err != nil {
+			if err := past.Delete(ctx, k.bucket, g); err != nil {
 				return err
 			}
 		}

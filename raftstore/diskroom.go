@@ -15,19 +15,19 @@ func diskRoom(dir string) (size, free uint64) {
 
 // What is kept back of a disk, and how large a segment of Raft's log is, of which one and an eighth more is kept back.
 const (
-	reserveShare    = 8 // of the file system is the reserve at most
-	segmentShare    = 8 // of the reserve
+	reserveDivisor  = 8 // of the file system is the reserve at most
+	segmentDivisor  = 8 // of the reserve
 	segmentBytesMin = 1 << 20
 	segmentBytesMax = 16 << 20
 )
 
-// reserveOf is how much of a file system of that size is left free when so much is wanted: no more than a share of it, so that a
+// reserveOf is how much of a file system of that size is left free when so much is wanted: no more than a fraction of it, so that a
 // small disk has room for what it is there for. 0: the size is not known.
 func reserveOf(want int64, size uint64) int64 {
 	if size == 0 {
 		return want
 	}
-	return min(want, int64(size/reserveShare))
+	return min(want, int64(size/reserveDivisor))
 }
 
 // Reserve is what a node with Options.ReserveBytes leaves free of the file system of dir.
@@ -41,5 +41,5 @@ func segmentOf(reserve int64) int {
 	if reserve <= 0 {
 		return segmentBytesMax
 	}
-	return int(min(max(reserve/segmentShare, segmentBytesMin), segmentBytesMax))
+	return int(min(max(reserve/segmentDivisor, segmentBytesMin), segmentBytesMax))
 }

@@ -207,22 +207,22 @@ func (l *herald) Take(present bool) (tell func()) {
 // objectNews is what was agreed on objects of the bucket and not told to the node's copy yet.
 type objectNews struct {
 	all     bool // changed is everything
-	changed []replica.SharedObject
+	changed []replica.BucketObject
 	gone    []uint32
 }
 
-func sharedObject(o meta.Object) replica.SharedObject {
-	return replica.SharedObject{Group: o.Group, Condemned: o.Condemned, Object: storepack.Object{
+func bucketObject(o meta.Object) replica.BucketObject {
+	return replica.BucketObject{Group: o.Group, Condemned: o.Condemned, Object: storepack.Object{
 		Pack: o.Number | storepack.Shared, ID: o.ID, Size: o.Size, Catalogue: o.Catalogue, Newest: o.Newest}}
 }
 
 func (w *objectNews) agreed(s *meta.State, r meta.Result) {
 	if r.Object.Number != 0 && !r.Repeat {
-		w.changed = append(w.changed, sharedObject(r.Object))
+		w.changed = append(w.changed, bucketObject(r.Object))
 	}
 	for _, no := range r.Marked {
 		if o, ok := s.Objects.Numbered(no); ok {
-			w.changed = append(w.changed, sharedObject(o))
+			w.changed = append(w.changed, bucketObject(o))
 		} else {
 			w.gone = append(w.gone, no|storepack.Shared)
 		}
@@ -232,12 +232,12 @@ func (w *objectNews) agreed(s *meta.State, r meta.Result) {
 func (w *objectNews) restored(s *meta.State) {
 	*w = objectNews{all: true}
 	for _, o := range s.Objects.All() {
-		w.changed = append(w.changed, sharedObject(o))
+		w.changed = append(w.changed, bucketObject(o))
 	}
 }
 
 func (w *objectNews) deliver(to follower) {
-	c, ok := to.(sharedCopies)
+	c, ok := to.(bucketCopies)
 	switch {
 	case !ok:
 	case w.all:

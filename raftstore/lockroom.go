@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	lockedShare    = 0.8 // of a node's disk, that the quotas of locked groups may take together
-	advisedShare   = 0.7 // of the advised quota, that ordinary work fills: above it an alert tells
-	measureTimeout = 20 * time.Second
-	day            = 24 * time.Hour
+	lockedFraction  = 0.8 // of a node's disk, that the quotas of locked groups may take together
+	advisedFraction = 0.7 // of the advised quota, that ordinary work fills: above it an alert tells
+	measureTimeout  = 20 * time.Second
+	day             = 24 * time.Hour
 )
 
 // lockRoom finds out, at the leader, how much room a lock of a group needs, and how much there is.
@@ -46,7 +46,7 @@ func (l lockRoom) measure(ctx context.Context, days uint32) *rpc.LockRoom {
 		}
 	}
 	usual := r.Held + uint64(days)*r.Daily
-	r.Least, r.Advised = roundUp(r.Held+r.Content), roundUp(max(usual+r.Content, uint64(float64(usual)/advisedShare)))
+	r.Least, r.Advised = roundUp(r.Held+r.Content), roundUp(max(usual+r.Content, uint64(float64(usual)/advisedFraction)))
 	l.s.raft.Read(func(s *meta.State) { r.Most = l.most(s) })
 	return r
 }
@@ -127,7 +127,7 @@ func (l lockRoom) most(s *meta.State) uint64 {
 		if r.DiskBytes == 0 {
 			continue
 		}
-		share, free := uint64(lockedShare*float64(r.DiskBytes)), r.FreeBytes
+		share, free := uint64(lockedFraction*float64(r.DiskBytes)), r.FreeBytes
 		for _, o := range s.Groups() {
 			if quota := s.QuotaOf(o.ID); o.ID != l.g.ID && o.LockDays > 0 && slices.Contains(o.Replicas, name) {
 				share -= min(share, quota)

@@ -77,14 +77,14 @@ func (n *Node) open() error {
 		Noted: n.folder.NotedRoster(), Report: report.report, Contacts: n.contacts, Audit: o.Audit, Now: o.Now, Clock: o.clock, Logger: n.log,
 	})
 	n.members = m
-	objects := &objectKeeper{raft: n.raft, reports: m.Reports, levels: m.Levels, bucket: o.Bucket, fault: o.fault, log: n.log}
+	objects := &objectKeeper{raft: n.raft, reports: m.Reports, levels: m.Levels, settings: o.Bucket, fault: o.fault, log: n.log}
 	if o.Bucket.set() {
 		b, err := o.Bucket.open(n.folder, n.log)
 		if err != nil {
 			return err
 		}
-		objects.shared = &sharedPacks{Bucket: b, raft: n.raft, peers: n.peers, fault: o.fault, share: objects.Share}
-		n.store.shared = objects.shared
+		objects.bucket = &clusterBucket{Bucket: b, raft: n.raft, peers: n.peers, fault: o.fault, share: objects.Share}
+		n.store.bucket = objects.bucket
 	}
 	if err := n.store.open(n.ctx, n.log); err != nil {
 		return err

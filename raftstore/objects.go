@@ -31,13 +31,13 @@ const (
 //	stored -Share-> agreed <-markObjects-> condemned -deleteObjects-> gone
 //	stored -deleteStrays-> banned, gone
 type objectKeeper struct {
-	raft    *consensus.Server
-	reports *members.Reports
-	levels  *members.Levels
-	shared  *sharedPacks // nil: no bucket is configured
-	fault   func(step) error
-	log     *slog.Logger
-	bucket  Bucket
+	raft     *consensus.Server
+	reports  *members.Reports
+	levels   *members.Levels
+	bucket   *clusterBucket // nil: no bucket is configured
+	fault    func(step) error
+	log      *slog.Logger
+	settings Bucket
 }
 
 // Share implements peer.PeerServer. The leader looks itself whether the object is in the bucket, before it proposes it.
@@ -59,10 +59,10 @@ func (k *objectKeeper) Share(ctx context.Context, r *peer.ShareRequest) (*peer.S
 	if err := k.levels.RequireLevel(ctx, members.LevelObjects); err != nil {
 		return nil, err
 	}
-	err = k.shared.has(ctx, id, o)
+	err = k.bucket.has(ctx, id, o)
 	var encrypted bool
 	if err == nil {
-		encrypted, err = k.shared.encrypted(ctx, o)
+		encrypted, err = k.bucket.encrypted(ctx, o)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("leader %s: %w", k.raft.Name(), err)
@@ -80,7 +80,7 @@ func (k *objectKeeper) Share(ctx context.Context, r *peer.ShareRequest) (*peer.S
 }
 
 // has looks whether the bucket of the identity, which must be this node's, has an object whole.
-func (p *sharedPacks) has(ctx context.Context, id ident.UUID, o meta.Object) error {
+func (p *clusterBucket) has(ctx context.Context, id ident.UUID, o meta.Object) error {
 	if p == nil {
 		return fmt.Errorf("%w: no bucket is configured here; all nodes need the same", rpc.ErrBadRequest)
 	}
@@ -102,7 +102,7 @@ func (p *sharedPacks) has(ctx context.Context, id ident.UUID, o meta.Object) err
 }
 
 // encrypted looks whether an object is encrypted, which nodes of older builds take for damage.
-func (p *sharedPacks) encrypted(ctx context.Context, o meta.Object) (bool, error) {
+func (p *clusterBucket) encrypted(ctx context.Context, o meta.Object) (bool, error) {
 	n := uint32(storepack.FrameTypeBytes)
 	if o.Catalogue > o.Size || o.Size-o.Catalogue < n {
 		return false, fmt.Errorf("%w: object %s of %d bytes has no catalogue at %d", rpc.ErrBadRequest, o.ID, o.Size, o.Catalogue)
@@ -165,14 +165,14 @@ func (k *objectKeeper) markObjects() []meta.Command {
 // keepBucket deletes from the bucket, while this node leads, what is not needed any more. The function that it returns
 // waits until that has ended.
 func (k *objectKeeper) keepBucket(ctx context.Context) (wait func()) {
-	if k.shared == nil {
+	if k.bucket == nil {
 		return func() {}
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		looked, cleared := time.Now(), 0
 		for goOn := true; goOn; goOn = backoff.Sleep(ctx, bucketInterval) == nil {
-			if err := k.shared.name(ctx); err != nil { // calls that fail show in BucketErr
+			if err := k.bucket.name(ctx); err != nil { // calls that fail show in BucketErr
 				k.log.Debug("naming the bucket", "err", err)
 			}
 			err := k.deleteObjects(ctx)
@@ -181,7 +181,7 @@ func (k *objectKeeper) keepBucket(ctx context.Context) (wait func()) {
 					cleared = len(deleted)
 				}
 			}
-			if err == nil && time.Since(looked) >= k.bucket.strayEvery {
+			if err == nil && time.Since(looked) >= k.settings.strayEvery {
 				err = k.deleteStrays(ctx)
 				looked, cleared = time.Now(), 0 // a node that lagged may have told of a deleted group again
 			}
@@ -210,14 +210,14 @@ func (k *objectKeeper) drop(ctx context.Context, todo []meta.Object) error {
 	if len(todo) == 0 {
 		return nil
 	}
-	if _, err := k.shared.identityNow(ctx); err != nil {
+	if _, err := k.bucket.identityNow(ctx); err != nil {
 		return err
 	}
 	drop := &meta.MarkObjects{Mark: meta.Drop}
 	var failed error
 	for _, o := range todo {
 		if failed = k.fault(stepUnlift); failed == nil {
-			failed = k.shared.Delete(ctx, o.ID)
+			failed = k.bucket.Delete(ctx, o.ID)
 		}
 		if failed == nil {
 			failed = k.fault(stepUnlifted)
@@ -240,15 +240,15 @@ var errEnough = errors.New("enough objects were found")
 // deleteStrays deletes objects that were stored and never agreed on. They are banned first, so that nobody can agree on
 // them meanwhile.
 func (k *objectKeeper) deleteStrays(ctx context.Context) error {
-	if _, err := k.shared.identityNow(ctx); err != nil {
+	if _, err := k.bucket.identityNow(ctx); err != nil {
 		return err
 	}
-	if err := k.shared.forgotten(ctx); err != nil { // what looks like strays may be all that is left of a group
+	if err := k.bucket.forgotten(ctx); err != nil { // what looks like strays may be all that is left of a group
 		return err
 	}
 	ban := &meta.BanObjects{}
-	err := k.shared.List(ctx, func(f bucket.Found) error {
-		if f.Age < k.bucket.strayAge || consensus.View(k.raft, func(s *meta.State) bool { return s.Objects.Knows(f.ID) }) {
+	err := k.bucket.List(ctx, func(f bucket.Found) error {
+		if f.Age < k.settings.strayAge || consensus.View(k.raft, func(s *meta.State) bool { return s.Objects.Knows(f.ID) }) {
 			return nil
 		}
 		if ban.IDs = append(ban.IDs, f.ID); len(ban.IDs) == objectsPerRound {
@@ -271,7 +271,7 @@ func (k *objectKeeper) deleteStrays(ctx context.Context) error {
 
 func (k *objectKeeper) deleteBanned(ctx context.Context, ids []pack.ID) error {
 	for _, id := range ids {
-		if err := k.shared.Delete(ctx, id); err != nil {
+		if err := k.bucket.Delete(ctx, id); err != nil {
 			return err
 		}
 	}

@@ -94,15 +94,15 @@ const (
 	stepProposed  step = "commit proposed"
 	stepCommitted step = "committed, not answered"
 
-	stepKey      step = "data key to be stored"
-	stepKeyed    step = "data key stored"
-	stepLift     step = "object to be stored"
-	stepLifted   step = "object stored"
-	stepShared   step = "object agreed on"
-	stepTell     step = "past to be stored"
-	stepTold     step = "part of a past stored"
-	stepUnlift   step = "object to be deleted"
-	stepUnlifted step = "object deleted"
+	stepKey          step = "data key to be stored"
+	stepKeyed        step = "data key stored"
+	stepLift         step = "object to be stored"
+	stepLifted       step = "object stored"
+	stepObjectAgreed step = "object agreed on"
+	stepTell         step = "past to be stored"
+	stepTold         step = "part of a past stored"
+	stepUnlift       step = "object to be deleted"
+	stepUnlifted     step = "object deleted"
 )
 
 func noFault(step) error { return nil }

@@ -96,8 +96,8 @@ func BucketAdvice(err error) string {
 
 // reportObjects adds to a report which objects nothing here refers to.
 func (rp *reporter) reportObjects(r *peer.ReportReply) {
-	c, ok := rp.store.copies.(sharedCopies)
-	if !ok || rp.store.shared == nil {
+	c, ok := rp.store.copies.(bucketCopies)
+	if !ok || rp.store.bucket == nil {
 		return
 	}
 	follows := map[ident.GroupID]bool{}

@@ -44,7 +44,7 @@ func (n *Node) newServices() (s services) {
 	s.lending = &lendingService{raft: n.raft, copies: st.copies, wire: s.wire, lenders: newLenders(), lending: o.Lending, encrypted: st.keys != nil}
 	s.points = &pointService{raft: n.raft, reports: m.Reports, levels: m.Levels, store: st}
 	s.reads = &readService{raft: n.raft, copies: st.copies, remote: st.remote, log: n.log}
-	s.locks = &lockService{raft: n.raft, reports: m.Reports, levels: m.Levels, reads: s.reads, inBucket: st.shared != nil}
+	s.locks = &lockService{raft: n.raft, reports: m.Reports, levels: m.Levels, reads: s.reads, inBucket: st.bucket != nil}
 	s.disks = &diskService{raft: n.raft, levels: m.Levels, peers: n.peers, copies: st.copies, log: n.log}
 	s.scrubs = &scrubService{ctx: n.ctx, raft: n.raft, peers: n.peers, copies: st.copies, now: o.Now, log: n.log,
 		scrubs: openScrubs(n.folder.Path("scrubs"), o.ScrubEvery, o.Now, n.log)}

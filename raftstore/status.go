@@ -46,7 +46,7 @@ func (s *statusService) Status(ctx context.Context, r *rpc.StatusRequest) (*rpc.
 	return st, err
 }
 
-// describe describes the cluster as this node knows it. Other nodes are asked for their share; one that does not answer
+// describe describes the cluster as this node knows it. Other nodes are asked for their part; one that does not answer
 // within two seconds is unreachable.
 func (s *statusService) describe(ctx context.Context, who meta.Bearer, q *rpc.StatusRequest) (*rpc.StatusReply, error) {
 	cluster := s.raft.Cluster()

@@ -17,7 +17,7 @@ import (
 type store struct {
 	raft   *consensus.Server
 	remote *otherReplicas
-	shared *sharedPacks // nil: no bucket is configured
+	bucket *clusterBucket // nil: no bucket is configured
 	opt    *Options
 	folder *consensus.Folder
 

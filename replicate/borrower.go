@@ -23,7 +23,7 @@ const (
 	borrowAlways = 64 << 20 // one with so many is, however often the answer was nothing
 	askBlocks    = 8192     // written blocks that one question is about
 	askNear      = 256      // blocks before and after a hit that are asked for too
-	hookShare    = 8        // one block in so many is asked for first of all
+	hookDivisor  = 8        // one block in so many is asked for first of all
 	vainMax      = 5        // after so many vain epochs, one in 2^vainMax is asked for
 
 	askTimeout = 20 * time.Second // then the epoch is sent as it is
@@ -112,7 +112,7 @@ func (b borrower) Stored(ctx context.Context, off, end int64) (map[int64]pack.Lo
 		}
 		var hooks []int
 		for i, l := range leaves {
-			if l != 0 && l%hookShare == 0 {
+			if l != 0 && l%hookDivisor == 0 {
 				hooks = append(hooks, i)
 			}
 		}

@@ -54,11 +54,11 @@ type groupView struct {
 type volumeRow struct {
 	api.Volume
 	Now    sample
-	Shares []share
+	Shares []barPart
 }
 
-// share is one piece of a bar.
-type share struct {
+// barPart is one piece of a bar.
+type barPart struct {
 	Class   string
 	Bytes   uint64
 	Percent float64
@@ -120,7 +120,7 @@ func groupViews(v *visit, groups ...api.Group) []groupView {
 		}
 		for i := range x.Vols {
 			w := &x.Vols[i]
-			w.Now, w.Shares = v.site.history.volumeRate(w.ID, v.status.Now), sharesOf(w.Chunks)
+			w.Now, w.Shares = v.site.history.volumeRate(w.ID, v.status.Now), barOf(w.Chunks)
 			x.Writing += float64(w.Now.Written)
 			if i == 0 && !g.Moved {
 				x.Unused = w.Name
@@ -158,9 +158,9 @@ func savedPercent(host, wire uint64) float64 {
 	return 100 * (1 - float64(wire)/float64(host))
 }
 
-// sharesOf sums chunks by class.
-func sharesOf(chunks []api.ChunkCount) []share {
-	var out []share
+// barOf sums chunks by class.
+func barOf(chunks []api.ChunkCount) []barPart {
+	var out []barPart
 	total, at := 0.0, 0.0
 	sum := classBytes(chunks)
 	for _, n := range sum {
@@ -169,7 +169,7 @@ func sharesOf(chunks []api.ChunkCount) []share {
 	for i, n := range sum {
 		if n > 0 {
 			p := 100 * float64(n) / total
-			out = append(out, share{classOrder[i], n, p, at})
+			out = append(out, barPart{classOrder[i], n, p, at})
 			at += p
 		}
 	}

@@ -34,7 +34,7 @@ type pointView struct {
 // pointVolume is a volume within a point.
 type pointVolume struct {
 	api.SnapshotVolume
-	Shares []share
+	Shares []barPart
 }
 
 func openPoint(ctx context.Context, v *visit) error {
@@ -62,7 +62,7 @@ func pointOf(ctx context.Context, v *visit) (pointView, error) {
 		view.Scope = g.Name + "/"
 	}
 	for _, x := range p.Volumes {
-		view.Rows = append(view.Rows, pointVolume{x, sharesOf(x.Chunks)})
+		view.Rows = append(view.Rows, pointVolume{x, barOf(x.Chunks)})
 	}
 	clones, err := remember(v, "clones", pointEvery, func() ([]api.Clone, error) { return src.Clones(ctx) })
 	if err != nil && !errors.Is(err, api.ErrUnsupported) {

@@ -164,22 +164,22 @@ func (s *Site) diffFragment() *page {
 				return nil, fmt.Errorf("%w: say which volume and from which point on", api.ErrInvalid)
 			}
 			d, err := v.site.opt.Source.Diff(ctx, q.Get("volume"), q.Get("from"), q.Get("to"), diffFilesMax, report)
-			return diffView{d, sharesOfBytes(d.Classes), q.Get("from"), q.Get("to")}, err
+			return diffView{d, barOfBytes(d.Classes), q.Get("from"), q.Get("to")}, err
 		}}
 }
 
 // diffView is what two points differ in.
 type diffView struct {
 	api.SnapshotDiff
-	Shares   []share
+	Shares   []barPart
 	FromName string
 	ToName   string // empty: as it is now
 }
 
-func sharesOfBytes(classes []api.ClassBytes) []share {
+func barOfBytes(classes []api.ClassBytes) []barPart {
 	var chunks []api.ChunkCount
 	for _, c := range classes {
 		chunks = append(chunks, api.ChunkCount{Class: c.Class, Bytes: uint64(max(c.Bytes, 0))})
 	}
-	return sharesOf(chunks)
+	return barOf(chunks)
 }

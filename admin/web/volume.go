@@ -84,7 +84,7 @@ func volumeParts(ctx context.Context, v *visit) ([]part, error) {
 	if err != nil {
 		return []part{{"gone", "gone", name}}, nil // the reader learns that it was deleted
 	}
-	view := volumeView{volumeRow: volumeRow{x, v.site.history.volumeRate(x.ID, v.status.Now), sharesOf(x.Chunks)}}
+	view := volumeView{volumeRow: volumeRow{x, v.site.history.volumeRate(x.ID, v.status.Now), barOf(x.Chunks)}}
 	for _, g := range v.status.Groups {
 		if g.Has(x) {
 			view.Group = groupViews(v, g)[0]

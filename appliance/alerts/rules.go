@@ -41,8 +41,8 @@ const (
 	RuleHealth        = "health"
 )
 
-// clearShare is how far below its limit a value has to fall, so that it does not swing about it.
-const clearShare = 0.9
+// clearFraction is how far below its limit a value has to fall, so that it does not swing about it.
+const clearFraction = 0.9
 
 // defaults are the rules without configuration. Limits of 0 are for states: any value above is wrong.
 var defaults = []Rule{
@@ -93,7 +93,7 @@ func Rules(c config.Alerts, rpo time.Duration) ([]Rule, error) {
 		if set.For != nil {
 			r.For = time.Duration(*set.For)
 		}
-		r.Clear = r.Limit * clearShare
+		r.Clear = r.Limit * clearFraction
 		if r.Limit <= 0 {
 			r.Clear = r.Limit
 		}

@@ -9,10 +9,10 @@ import (
 
 // How a rise is told from what a volume always does.
 const (
-	riseWindow = 5 * time.Minute
-	riseShare  = 0.3 // of what was changed in the window
-	riseTimes  = 4   // the most that an earlier window of the last day had
-	riseDays   = 24 * time.Hour
+	riseWindow   = 5 * time.Minute
+	riseFraction = 0.3 // of what was changed in the window
+	riseTimes    = 4   // the most that an earlier window of the last day had
+	riseDays     = 24 * time.Hour
 )
 
 // Sample is what a volume had come to when one of its points was committed.
@@ -33,7 +33,7 @@ type Rise struct {
 
 // sudden reports whether it is much of what is written, and much more than ever.
 func (r Rise) sudden() bool {
-	return float64(r.Scrambled) >= riseShare*float64(r.Changed) && r.Scrambled >= riseTimes*r.Usual
+	return float64(r.Scrambled) >= riseFraction*float64(r.Changed) && r.Scrambled >= riseTimes*r.Usual
 }
 
 // bytes is the value that the rule looks at.

@@ -43,15 +43,15 @@ func (r *RuleName) Set(s string) error {
 // UnmarshalYAML implements yaml.Unmarshaler.
 func (r *RuleName) UnmarshalYAML(n *yaml.Node) error { return scalar(n, r) }
 
-// shareRules are the rules whose limit is a share, from 0 to 1.
-var shareRules = []RuleName{"log_budget", "capacity", "quota", "lock_room"}
+// fractionRules are the rules whose limit is a fraction, from 0 to 1.
+var fractionRules = []RuleName{"log_budget", "capacity", "quota", "lock_room"}
 
 func (r RuleName) limitKey() string { return "alerts.rules." + string(r) + ".limit" }
 
-// checkShares finds limits at which an alert would never fire, or never end.
-func (a *Alerts) checkShares() error {
+// checkFractions finds limits at which an alert would never fire, or never end.
+func (a *Alerts) checkFractions() error {
 	var errs []error
-	for _, r := range shareRules {
+	for _, r := range fractionRules {
 		if l := a.Rules[r].Limit; l != nil && !(*l >= 0 && *l <= 1) {
 			errs = append(errs, in(fmt.Errorf("alerts: the limit of %s is %v, want a share such as 0.9 or 90%%; off: true ends the rule", r, *l), r.limitKey()))
 		}

@@ -43,8 +43,8 @@ func normalize(path string, n *yaml.Node) {
 	case "alerts.rules.lag.limit":
 		rewrite(n, inSeconds)
 	}
-	if slices.ContainsFunc(shareRules, func(r RuleName) bool { return path == r.limitKey() }) {
-		rewrite(n, asShare)
+	if slices.ContainsFunc(fractionRules, func(r RuleName) bool { return path == r.limitKey() }) {
+		rewrite(n, asFraction)
 	}
 }
 
@@ -115,8 +115,8 @@ func inSeconds(s string) string {
 	return s
 }
 
-// asShare reads 95% and 95 as 0.95. A number a little above 1 may be meant as a share that is never reached, and stays.
-func asShare(s string) string {
+// asFraction reads 95% and 95 as 0.95. A number a little above 1 may be meant as a fraction that is never reached, and stays.
+func asFraction(s string) string {
 	number, percent := strings.CutSuffix(s, "%")
 	if f, err := strconv.ParseFloat(strings.TrimSpace(number), 64); err == nil && (percent || f >= 10 && f <= 100) {
 		return strconv.FormatFloat(f/100, 'f', -1, 64)

@@ -18,7 +18,7 @@ import (
 // Ineffective names, each with its line, the settings that would not do what they say under a command: up, gateway or provider.
 // Unlike what the Check methods find, they do not keep a daemon from running.
 func (c *Config) Ineffective(command string) error {
-	errs := []error{c.otherRoles(command), c.source.mistyped(), c.Alerts.checkShares()}
+	errs := []error{c.otherRoles(command), c.source.mistyped(), c.Alerts.checkFractions()}
 	if command != "provider" {
 		errs = append(errs, c.checkLimit(), in(checkPortals(c.ISCSIPortals), "iscsi_portals"))
 	}

@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	syncs      = 50
-	syncSlow   = 20 * time.Millisecond // median
-	freeLeast  = 1 << 30
-	freeShare  = 0.1
-	certSoon   = 14 * 24 * time.Hour
-	syncBounds = 5 * time.Second // of all syncs
+	syncs        = 50
+	syncSlow     = 20 * time.Millisecond // median
+	freeLeast    = 1 << 30
+	freeFraction = 0.1
+	certSoon     = 14 * 24 * time.Hour
+	syncBounds   = 5 * time.Second // of all syncs
 )
 
 // fileSystems are those that are known by their magic number (statfs(2)), with what is wrong with them for logs.
@@ -79,7 +79,7 @@ func (r *report) space(dir string, free, size uint64) {
 	switch {
 	case free < freeLeast:
 		r.add("disk", Error, action, "%s has %s left", dir, humanize.IBytes(free))
-	case float64(free) < freeShare*float64(size):
+	case float64(free) < freeFraction*float64(size):
 		r.add("disk", Warning, action, "%s has %s left of %s", dir, humanize.IBytes(free), humanize.IBytes(size))
 	default:
 		r.add("disk", OK, "", "%s has %s left of %s", dir, humanize.IBytes(free), humanize.IBytes(size))

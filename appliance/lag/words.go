@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// starved is the share of a processor below which packaging is held up by something else than its own work.
+// starved is the fraction of a processor below which packaging is held up by something else than its own work.
 const starved = 0.6
 
 // words says what the bottleneck is, with its figures, and what to do about it.
@@ -28,7 +28,7 @@ func (f *Facts) words(bottleneck string, t stages.Times) (reason, action string)
 	case api.LagPackaging:
 		return f.packaging(t)
 	case api.LagGatewayDisk:
-		return fmt.Sprintf("the gateway's own disk: recording what is sent and what came of it took %s of the time", share(t, stages.Log)) + f.rates(),
+		return fmt.Sprintf("the gateway's own disk: recording what is sent and what came of it took %s of the time", percentOf(t, stages.Log)) + f.rates(),
 			"look for what else writes to the disk of the data folder, or put it on a faster one"
 	case api.LagLink:
 		return f.link(t)
@@ -36,7 +36,7 @@ func (f *Facts) words(bottleneck string, t stages.Times) (reason, action string)
 		if f.noRoom() {
 			return f.room()
 		}
-		return fmt.Sprintf("the provider's disk: waiting until what was sent is on stable storage took %s of the time", share(t, stages.ProviderDisk)) + f.rates(),
+		return fmt.Sprintf("the provider's disk: waiting until what was sent is on stable storage took %s of the time", percentOf(t, stages.ProviderDisk)) + f.rates(),
 			"weir doctor on the provider measures its disk; look for what else writes there, or move the data folder to a faster one"
 	}
 	return f.quorum(t)
@@ -47,7 +47,7 @@ func (f *Facts) keepsUp(t stages.Times) string {
 	if f.Lag <= 0 {
 		return "it is not behind: everything that hosts wrote is committed"
 	}
-	return fmt.Sprintf("it is not behind: epochs are sealed every %v, and replication waited for hosts %s of the time", f.Interval, share(t, stages.Idle))
+	return fmt.Sprintf("it is not behind: epochs are sealed every %v, and replication waited for hosts %s of the time", f.Interval, percentOf(t, stages.Idle))
 }
 
 func (f *Facts) packaging(t stages.Times) (reason, action string) {
@@ -55,7 +55,7 @@ func (f *Facts) packaging(t stages.Times) (reason, action string) {
 	if d := t[stages.Packaging]; d > 0 {
 		cpu = float64(f.Stages.Recent.CPU) / float64(d)
 	}
-	reason = fmt.Sprintf("packaging on the gateway: it took %s of the time", share(t, stages.Packaging))
+	reason = fmt.Sprintf("packaging on the gateway: it took %s of the time", percentOf(t, stages.Packaging))
 	if cpu < starved {
 		return reason + fmt.Sprintf(" and got %.0f %% of a processor; the rest it waited, for old content from the disk or for a processor", 100*cpu) + f.rates(),
 			"look for other work on the gateway (packaging gives way to everything), and at the disk of the data folder"
@@ -75,7 +75,7 @@ func (f *Facts) link(t stages.Times) (reason, action string) {
 		return reason, "look at the network and at the providers; it is tried again by itself, and in mode async hosts go on writing; " +
 			"if all providers have moved, start the gateway with --providers HOST:PORT of one that runs"
 	}
-	reason = fmt.Sprintf("the link to the provider: bytes on their way took %s of the time", share(t, stages.Link))
+	reason = fmt.Sprintf("the link to the provider: bytes on their way took %s of the time", percentOf(t, stages.Link))
 	if d := t[stages.Link].Seconds(); d > 0 && f.Stages.Recent.PackBytes > 0 {
 		reason += fmt.Sprintf(", it carried %s/s", size(float64(f.Stages.Recent.PackBytes)/d))
 	}
@@ -118,7 +118,7 @@ func (f *Facts) quorum(t stages.Times) (reason, action string) {
 		}
 		return reason, action
 	}
-	reason = fmt.Sprintf("the provider cluster's quorum: waiting for other nodes took %s of the time", share(t, stages.Quorum)) + f.rates()
+	reason = fmt.Sprintf("the provider cluster's quorum: waiting for other nodes took %s of the time", percentOf(t, stages.Quorum)) + f.rates()
 	if f.Nodes > 0 && f.Reachable < f.Nodes {
 		reason += fmt.Sprintf("; %d of %d nodes answer", f.Reachable, f.Nodes)
 	}
@@ -133,7 +133,7 @@ func (f *Facts) rates() string {
 	return fmt.Sprintf(". Hosts write %s/s, %s/s of that is committed", size(f.Dirtying), size(f.Draining))
 }
 
-func share(t stages.Times, s stages.Stage) string {
+func percentOf(t stages.Times, s stages.Stage) string {
 	all := t.Sum()
 	if all <= 0 {
 		return "0 %"

@@ -85,13 +85,13 @@ func (p *pair) search(ctx context.Context, changed, content fs.Ranges) error {
 	if err := p.new.paths(ctx); err != nil {
 		return err
 	}
-	if err := p.share(p.new, p.old); err != nil {
+	if err := p.copyUnchanged(p.new, p.old); err != nil {
 		return err
 	}
 	if err := p.old.paths(ctx); err != nil {
 		return err
 	}
-	return p.share(p.old, p.new)
+	return p.copyUnchanged(p.old, p.new)
 }
 
 // compareInodes keeps the inodes that differ. An inode can also change while its bytes on the volume do not: in a journal, or with a
@@ -127,8 +127,8 @@ func (p *pair) compareInodes(changed fs.Ranges) error {
 	return cmp.Or(errOld, errNew)
 }
 
-// share gives to the unchanged inodes that from has kept: Compare takes a file that only one side has for created or deleted.
-func (p *pair) share(from, to *search) error {
+// copyUnchanged gives to the unchanged inodes that from has kept: Compare takes a file that only one side has for created or deleted.
+func (p *pair) copyUnchanged(from, to *search) error {
 	for number := range from.inodes {
 		if p.differ[number] || to.inodes[number] != nil {
 			continue

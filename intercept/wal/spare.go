@@ -12,16 +12,16 @@ import (
 // written down first. So some of the disk is kept back in a file, and such a start takes from that, and makes do with a tiny segment.
 
 const (
-	spareName = "spare"
-	spareMost = 1 << 20 // bytes
-	tinyShare = 4       // part of the file that a tiny segment takes
+	spareName   = "spare"
+	spareMost   = 1 << 20 // bytes
+	tinyDivisor = 4       // part of the file that a tiny segment takes
 )
 
 func (m maker) spareBytes() int64 { return min(spareMost, align(m.opt.SegmentBytes/2, PageBytes)) }
 
 // tinyBytes is the length of a tiny segment.
 func (m maker) tinyBytes() int64 {
-	return min(m.opt.SegmentBytes, max(SegmentBytesMin, align(m.spareBytes()/tinyShare, PageBytes)))
+	return min(m.opt.SegmentBytes, max(SegmentBytesMin, align(m.spareBytes()/tinyDivisor, PageBytes)))
 }
 
 // keepSpare keeps space back, if there is enough left beside it; false if it is to be tried again.

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	filesLeast = 4  // that a log gets whatever the budget says: with fewer, writers would wait for each destage
-	readyMost  = 32 // segments
-	readyShare = 8  // part of the log's limit that is made ready at most
+	filesLeast   = 4  // that a log gets whatever the budget says: with fewer, writers would wait for each destage
+	readyMost    = 32 // segments
+	readyDivisor = 8  // part of the log's limit that is made ready at most
 )
 
 // supply keeps segments ready ahead of need. A file goes
@@ -173,7 +173,7 @@ func (p *supply) noteLocked(reason error) {
 // unless the log is busy and its limit has room for several long ones.
 func (p *supply) planLocked(diskRoom int64, now time.Time) (files []logFile) {
 	least, limit := p.opt.roomFor(p.need), p.share.Limit()
-	size, missing := least, min(p.appetite.ahead(now), limit/readyShare)
+	size, missing := least, min(p.appetite.ahead(now), limit/readyDivisor)
 	if missing > p.opt.ShortBytes && limit >= filesLeast*p.opt.SegmentBytes && p.reason == nil {
 		size = p.opt.SegmentBytes
 	}

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	warmShare = 8         // one part of so many of the machine's memory
-	warmLeast = 256 << 20 // bytes
+	warmDivisor = 8         // one part of so many of the machine's memory
+	warmLeast   = 256 << 20 // bytes
 )
 
 // warmBytes is how much of the free files of a log stays in the page cache. A write to pages that the cache still has is
@@ -20,7 +20,7 @@ func warmBytes() int64 {
 	if err := unix.Sysinfo(&info); err != nil {
 		return warmLeast // it can not fail with a valid pointer; less warmth is no harm
 	}
-	return max(warmLeast, int64(info.Totalram)*int64(info.Unit)/warmShare)
+	return max(warmLeast, int64(info.Totalram)*int64(info.Unit)/warmDivisor)
 }
 
 // cool drops the cached pages of free files, but of those that are used next. It is called by upkeep, which alone

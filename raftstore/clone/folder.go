@@ -14,8 +14,8 @@ import (
 // clone is gone.
 const folderName = "folder.id"
 
-// sharedBytes is how much of the folder's identity an ID begins with.
-const sharedBytes = 8
+// idPrefixBytes is how much of the folder's identity an ID begins with.
+const idPrefixBytes = 8
 
 // loadFolder reads the folder's identity, or gives it one, durably.
 func (s *Set) loadFolder() error {
@@ -41,14 +41,14 @@ func (s *Set) loadFolder() error {
 // newID returns an ID for a clone of this folder.
 func (s *Set) newID() ident.UUID {
 	id := ident.NewUUID()
-	copy(id[:sharedBytes], s.folder[:])
+	copy(id[:idPrefixBytes], s.folder[:])
 	return id
 }
 
 // owns reports whether a pin is of a clone that was made in this folder, or ended by this process. Pins of clones from
 // before folders had identities are only known by the latter.
 func (s *Set) owns(id ident.UUID) bool {
-	if [sharedBytes]byte(id[:sharedBytes]) == [sharedBytes]byte(s.folder[:sharedBytes]) {
+	if [idPrefixBytes]byte(id[:idPrefixBytes]) == [idPrefixBytes]byte(s.folder[:idPrefixBytes]) {
 		return true
 	}
 	s.mu.Lock()

@@ -37,9 +37,9 @@ func (b *file) lockMachines() error {
 	return nil
 }
 
-// shared implements shared, by asking for a lease, which the kernel grants only on a file that nobody else has open (fcntl(2),
+// openElsewhere implements openElsewhere, by asking for a lease, which the kernel grants only on a file that nobody else has open (fcntl(2),
 // F_SETLEASE). Where it can not be asked for, somebody may.
-func (b *file) shared() bool {
+func (b *file) openElsewhere() bool {
 	if b.block {
 		return true
 	}

@@ -27,8 +27,8 @@ type stamp struct {
 // stamped is a Backing that tells its stamp. With fresh it gets a new one, which no write of the same moment has too.
 type stamped interface{ stamp(fresh bool) stamp }
 
-// shared is a Backing that can tell whether somebody else has it open.
-type shared interface{ shared() bool }
+// openElsewhere is a Backing that can tell whether somebody else has it open.
+type openElsewhere interface{ openElsewhere() bool }
 
 func (b *file) stamp(fresh bool) stamp {
 	if b.block { // a device has the times of its name, which others change
@@ -83,7 +83,7 @@ func (w *watch) touched() bool {
 // checkAlone says that the disk can only be called whole while nobody else has it open: what he writes beside a change that is under way
 // leaves no trace of its own.
 func (w *watch) checkAlone() {
-	if b, ok := w.backing.(shared); !ok || b.shared() {
+	if b, ok := w.backing.(openElsewhere); !ok || b.openElsewhere() {
 		w.whole = false
 	}
 }

@@ -70,11 +70,11 @@ func (r *rolling) epoch() {
 func fullMemtable(tb testing.TB, db *DB) {
 	big := make([]byte, memTableBytes*7/16)
 	for range 5 {
-		if err := db.db.Set([]byte{keyShared}, big, pebble.NoSync); err != nil {
+		if err := db.db.Set([]byte{keyObjectUsed}, big, pebble.NoSync); err != nil {
 			tb.Fatal(err)
 		}
 	}
-	if err := db.db.Delete([]byte{keyShared}, pebble.NoSync); err != nil {
+	if err := db.db.Delete([]byte{keyObjectUsed}, pebble.NoSync); err != nil {
 		tb.Fatal(err)
 	}
 	if got := db.db.Metrics().MemTable.Size; got < memTableBytes {

@@ -12,17 +12,17 @@ import (
 
 // The first byte of a key says what it is; docs/format-store.md has the table. Numbers in keys are big-endian.
 const (
-	keyFormat   = 'f' // format version and numbers given out
-	keyPoint    = 'p' // group, number: a point
-	keyIdentity = 'i' // group, timeline, end, digest: number of the point
-	keyIntake   = 'w' // group: a point that is being written
-	keySlot     = 'v' // volume, slot, ^number: a Slot
-	keyChanged  = 'c' // volume, number, part: slots that a point changed
-	keyPack     = 's' // pack: live and total blocks
-	keyLoose    = 'l' // pack that is to be compressed again
-	keyShared   = 'o' // pack in the bucket whose blocks entries refer to
-	keyVolume   = 'n' // number of a volume: its group and ID, also when no point knows it by the number any more
-	keyPast     = 't' // group: packs in the bucket that its past names, as the bucket tells it
+	keyFormat     = 'f' // format version and numbers given out
+	keyPoint      = 'p' // group, number: a point
+	keyIdentity   = 'i' // group, timeline, end, digest: number of the point
+	keyIntake     = 'w' // group: a point that is being written
+	keySlot       = 'v' // volume, slot, ^number: a Slot
+	keyChanged    = 'c' // volume, number, part: slots that a point changed
+	keyPack       = 's' // pack: live and total blocks
+	keyLoose      = 'l' // pack that is to be compressed again
+	keyObjectUsed = 'o' // pack in the bucket whose blocks entries refer to
+	keyVolume     = 'n' // number of a volume: its group and ID, also when no point knows it by the number any more
+	keyPast       = 't' // group: packs in the bucket that its past names, as the bucket tells it
 )
 
 const (

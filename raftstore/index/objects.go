@@ -17,13 +17,13 @@ import (
 // the database alone.
 type Objects struct{ kv *kv }
 
-func sharedKey(no uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyShared}, no) }
+func objectUsedKey(no uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyObjectUsed}, no) }
 
 // Indexed lists the packs in the bucket whose blocks the entries refer to, as far as they have them, each with its nonce if that
 // is known.
 func (o *Objects) Indexed() (map[uint32]storepack.Nonce, error) {
 	out := map[uint32]storepack.Nonce{}
-	err := o.kv.scan([]byte{keyShared}, func(k, v []byte) error {
+	err := o.kv.scan([]byte{keyObjectUsed}, func(k, v []byte) error {
 		var nonce storepack.Nonce
 		if len(k) != 5 || len(v) != 0 && len(v) != len(nonce) {
 			return fmt.Errorf("%w: %x with %d bytes is not the key of a indexed pack", ErrDamaged, k, len(v))
@@ -41,7 +41,7 @@ func (o *Objects) PutIndexed(no uint32, nonce storepack.Nonce) error {
 	if nonce != (storepack.Nonce{}) {
 		value = nonce[:]
 	}
-	if err := o.kv.db.Set(sharedKey(no), value, pebble.NoSync); err != nil {
+	if err := o.kv.db.Set(objectUsedKey(no), value, pebble.NoSync); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
 	return nil
@@ -49,7 +49,7 @@ func (o *Objects) PutIndexed(no uint32, nonce storepack.Nonce) error {
 
 // ForgetObject removes what is known of a pack in the bucket that is deleted.
 func (d *DB) ForgetObject(no uint32) error {
-	if err := d.db.Delete(sharedKey(no), pebble.NoSync); err != nil {
+	if err := d.db.Delete(objectUsedKey(no), pebble.NoSync); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
 	return d.Packs.Forget(no)

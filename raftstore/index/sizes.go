@@ -20,20 +20,20 @@ type Size struct {
 
 // born counts blocks, fresh of which were written with so many bytes; what a history takes up again counts as the mean.
 func (h *Size) born(blocks, fresh, bytes int64) {
-	h.Bytes = max(0, h.Bytes+bytes+h.share(blocks-fresh))
+	h.Bytes = max(0, h.Bytes+bytes+h.meanBytes(blocks-fresh))
 	h.Blocks += blocks
 }
 
 func (h *Size) dead(blocks int64) {
-	h.Bytes -= h.share(blocks)
+	h.Bytes -= h.meanBytes(blocks)
 	h.Blocks -= blocks
 	if h.Blocks <= 0 {
 		*h = Size{}
 	}
 }
 
-// share is what so many blocks of the mean take.
-func (h *Size) share(blocks int64) int64 {
+// meanBytes is what so many blocks of the mean take.
+func (h *Size) meanBytes(blocks int64) int64 {
 	if h.Blocks <= 0 {
 		return 0
 	}
@@ -140,15 +140,15 @@ func (d *DB) BeginCount(g ident.GroupID) (*Count, error) {
 	return c, nil
 }
 
-// Run reads all entries of the group; share returns how many bytes a block of a pack takes. Sizes knows the group from then on. It
+// Run reads all entries of the group; blockBytes returns how many bytes a block of a pack takes. Sizes knows the group from then on. It
 // ends the Count; when it fails, the group is not known.
-func (c *Count) Run(ctx context.Context, share func(pack uint32) float64) error {
+func (c *Count) Run(ctx context.Context, blockBytes func(pack uint32) float64) error {
 	blocks, bytes := int64(0), 0.0
 	var err error
 	for volume := range c.volumes {
 		if err = c.volume(ctx, volume, func(pack uint32) {
 			blocks++
-			bytes += share(pack)
+			bytes += blockBytes(pack)
 		}); err != nil {
 			break
 		}

@@ -17,10 +17,10 @@ const (
 	newSuffix     = ".new" // a file without content that matters
 )
 
-// From finishedMin finished segments on, the emptiest one is emptied when less than one part in finishedShare of all is live.
+// From finishedMin finished segments on, the emptiest one is emptied when less than one part in finishedDivisor of all is live.
 const (
-	finishedMin   = 8
-	finishedShare = 4
+	finishedMin     = 8
+	finishedDivisor = 4
 )
 
 func (l *landing) path(no uint32, suffix string) string {
@@ -136,7 +136,7 @@ func (l *landing) victim() (no uint32, ok bool) {
 			live += s.bytes
 		}
 	}
-	if len(finished) < finishedMin || live*finishedShare >= int64(len(finished))*l.segmentBytes {
+	if len(finished) < finishedMin || live*finishedDivisor >= int64(len(finished))*l.segmentBytes {
 		return 0, false
 	}
 	return slices.MinFunc(finished, func(a, b *segment) int { return cmp.Compare(a.bytes, b.bytes) }).no, true

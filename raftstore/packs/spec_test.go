@@ -29,7 +29,7 @@ func TestSpecification(t *testing.T) {
 		"landedBytesMax":   landedBytesMax,
 		"zeroStep":         zeroStep,
 		"finishedMin":      finishedMin,
-		"finishedShare":    finishedShare,
+		"finishedShare":    finishedDivisor,
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("the specification says %v, the code %v", got, want)

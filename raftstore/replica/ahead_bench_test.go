@@ -19,7 +19,7 @@ func BenchmarkReadBucket(b *testing.B) {
 	}
 	q := src.seal()
 	m := &member{pool: p, Bucket: realBucket(b)}
-	n := newNode(b, vfs.NewMem(), src, func(o *Options) { o.Shared, o.LiftAfter, o.frameCacheBytes = m, time.Hour, 1 })
+	n := newNode(b, vfs.NewMem(), src, func(o *Options) { o.Bucket, o.LiftAfter, o.frameCacheBytes = m, time.Hour, 1 })
 	p.nodes = []*node{n}
 	n.Advance(q.entry)
 	n.wait(q, false)

@@ -17,7 +17,7 @@ const bookFolder = "book."
 // bucketBook finds blocks of a group in the bucket for points that are copied from a peer. It is used by the group's worker, from the
 // first such point until nothing waits to be taken in.
 type bucketBook struct {
-	h      *shared
+	h      *bucketView
 	book   *index.Book
 	pinned map[uint32]bool // whether entries may refer to an object: asked once for each point
 }
@@ -25,10 +25,10 @@ type bucketBook struct {
 // bookOf returns the group's book, which it makes for a group of which this node has nothing yet; nil: there is none, and content
 // is copied. The group's work is locked.
 func (in *ingester) bookOf(ctx context.Context, g *group, newest *stored) (*bucketBook, error) {
-	if g.book != nil || in.shared == nil || newest != nil {
+	if g.book != nil || in.bucket == nil || newest != nil {
 		return g.book, nil
 	}
-	objects := in.shared.objectsOf(g.id)
+	objects := in.bucket.objectsOf(g.id)
 	if len(objects) == 0 {
 		return nil, nil
 	}
@@ -37,38 +37,38 @@ func (in *ingester) bookOf(ctx context.Context, g *group, newest *stored) (*buck
 		return nil, err
 	}
 	for _, o := range objects {
-		c, err := in.shared.catalogue(ctx, o)
+		c, err := in.bucket.catalogue(ctx, o)
 		if isDamage(err) {
 			in.s.opt.Logger.Warn("replica: an object of the bucket is passed over", "object", o.ID, "err", err)
 			continue
 		}
 		if err == nil {
-			in.shared.noteNonce(o.Pack, c.Nonce)
+			in.bucket.noteNonce(o.Pack, c.Nonce)
 			err = book.Add(o.Pack, c)
 		}
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("find out what the bucket has of the group: %w", err), book.Close())
 		}
 	}
-	g.book = &bucketBook{h: in.shared, book: book, pinned: map[uint32]bool{}}
+	g.book = &bucketBook{h: in.bucket, book: book, pinned: map[uint32]bool{}}
 	in.s.opt.Logger.Info("replica: a group is taken in from the bucket's catalogues", "group", g.id, "objects", len(objects))
 	return g.book, nil
 }
 
 // objectsOf lists the objects of a group that entries may begin to refer to.
-func (h *shared) objectsOf(id ident.GroupID) []SharedObject {
+func (h *bucketView) objectsOf(id ident.GroupID) []BucketObject {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	var out []SharedObject
+	var out []BucketObject
 	for _, o := range h.objects {
 		if o.Group == id && !o.Condemned {
-			out = append(out, o.SharedObject)
+			out = append(out, o.BucketObject)
 		}
 	}
 	return out
 }
 
-func (h *shared) noteNonce(no uint32, nonce storepack.Nonce) {
+func (h *bucketView) noteNonce(no uint32, nonce storepack.Nonce) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if o := h.objects[no]; o != nil {

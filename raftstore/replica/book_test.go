@@ -94,7 +94,7 @@ func TestJoinFromBucket(t *testing.T) {
 		b.takeIn(src)
 		held := b.stores.index.Packs.Sum().Live * leaf.BlockSize
 		local := b.local() * leaf.BlockSize
-		read := b.opt.Shared.(*member).Stats().Read
+		read := b.opt.Bucket.(*member).Stats().Read
 		whole := &countedPeer{peer: peer{a}}
 		c := p.node(src, 1, func(o *Options) { o.Peer, o.assemblyBytes = whole, assembly })
 		p.nodes = p.nodes[:2]

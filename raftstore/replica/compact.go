@@ -14,9 +14,9 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// A store pack with less than one block in compactShare live is rewritten: what it still has goes to a new pack, and
+// A store pack with less than one block in compactDivisor live is rewritten: what it still has goes to a new pack, and
 // the file goes. So a block is written at most once more for each time that as many blocks beside it have died.
-const compactShare = 2
+const compactDivisor = 2
 
 // compactor rewrites store packs that are mostly dead. It works on one group at a time, under the group's lock, so that
 // a point being taken in or forgotten never sees a block that moves; readers look up again what has moved. The Set owns it and its
@@ -104,7 +104,7 @@ func (c *compactor) victims() []uint32 {
 	usage := c.s.index.Packs.All()
 	var out []uint32
 	for no, u := range usage {
-		if u.Live <= 0 || u.Live*compactShare > u.Total || !c.s.store.Closed(no) {
+		if u.Live <= 0 || u.Live*compactDivisor > u.Total || !c.s.store.Closed(no) {
 			continue
 		}
 		if live, tried := c.left[no]; !tried || live != u.Live {

@@ -117,7 +117,7 @@ func TestCompactRandom(t *testing.T) {
 			n.compact()
 			n.checkCounts(64 * 16)
 			for no, u := range n.stores.index.Packs.All() {
-				if u.Live > 0 && u.Live*compactShare <= u.Total && n.stores.store.Closed(no) {
+				if u.Live > 0 && u.Live*compactDivisor <= u.Total && n.stores.store.Closed(no) {
 					t.Errorf("pack %d has %d live blocks of %d", no, u.Live, u.Total)
 				}
 			}

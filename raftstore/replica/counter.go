@@ -27,15 +27,15 @@ func (s *Set) StoredBytes(id ident.GroupID) (bytes int64, ok bool) {
 type counter struct {
 	s      *stores
 	groups *groups
-	shared *shared       // nil: there is no bucket
+	bucket *bucketView   // nil: there is no bucket
 	wake   chan struct{} // buffers one
 
 	mu    sync.Mutex
 	asked map[ident.GroupID]bool
 }
 
-func newCounter(s *stores, groups *groups, shared *shared) *counter {
-	return &counter{s: s, groups: groups, shared: shared, wake: make(chan struct{}, 1), asked: map[ident.GroupID]bool{}}
+func newCounter(s *stores, groups *groups, inBucket *bucketView) *counter {
+	return &counter{s: s, groups: groups, bucket: inBucket, wake: make(chan struct{}, 1), asked: map[ident.GroupID]bool{}}
 }
 
 func (c *counter) ask(id ident.GroupID) {
@@ -88,31 +88,31 @@ func (c *counter) count(id ident.GroupID) error {
 	if err != nil {
 		return err
 	}
-	return count.Run(c.s.ctx, c.shares())
+	return count.Run(c.s.ctx, c.blockBytes())
 }
 
-// shares returns what a block takes, on the mean, of a pack: of its size, what all blocks that were written to it have in equal
+// blockBytes returns what a block takes, on the mean, of a pack: of its size, what all blocks that were written to it have in equal
 // parts. Of a pack that is written to meanwhile the blocks are counted before the size is looked up, so that what comes in between
 // makes a share too large, and at most a whole block, rather than too small.
-func (c *counter) shares() func(pack uint32) float64 {
+func (c *counter) blockBytes() func(pack uint32) float64 {
 	known := map[uint32]float64{}
 	return func(pack uint32) float64 {
-		share, ok := known[pack]
+		each, ok := known[pack]
 		if ok {
-			return share
+			return each
 		}
 		total := c.s.index.Packs.Usage(pack).Total
 		size := c.s.store.Size(pack)
-		if storepack.IsShared(pack) && c.shared != nil {
-			if o, err := c.shared.find(pack); err == nil {
+		if storepack.IsShared(pack) && c.bucket != nil {
+			if o, err := c.bucket.find(pack); err == nil {
 				size = int64(o.Size)
 			}
 		}
-		share = leaf.BlockSize // of a pack that is gone since
+		each = leaf.BlockSize // of a pack that is gone since
 		if size > 0 && total > 0 {
-			share = min(share, float64(size)/float64(total))
+			each = min(each, float64(size)/float64(total))
 		}
-		known[pack] = share
-		return share
+		known[pack] = each
+		return each
 	}
 }

@@ -46,7 +46,7 @@ func (d *deleter) deleteIfDead(no uint32) error {
 	if d.s.index.Packs.Usage(no).Live > 0 { // what was appended to it last has come into the index since it was taken for dead
 		return nil
 	}
-	if d.s.opt.Shared != nil {
+	if d.s.opt.Bucket != nil {
 		if d.s.store.Closed(no) && d.rest(no, d.s.store.Size(no)) {
 			return nil
 		}

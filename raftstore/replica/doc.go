@@ -14,7 +14,7 @@
 //	scheduler  which group is worked on next, in a lane for small points and one for large ones
 //	crew       helps with a large point: decompresses its frames, stores its parcels
 //	groups     for each group its queue, its newest point and what is kept
-//	shared     the objects of the bucket
+//	bucketView the objects of the bucket
 //	disks      the standby disks, with a follower for each
 //	deleter    deletes store packs
 //	compactor  empties store packs: mostly dead ones, and those written in a hurry (repack.go)

@@ -16,8 +16,8 @@ import (
 
 // How many times as long as it took to write the past of a group passes before it is written again, or tried again.
 const (
-	pastShare      = 100
-	pastShareTried = 10
+	pastDivisor      = 100
+	pastDivisorTried = 10
 )
 
 // pastPin keeps the point that is to be told, as the pins of disks keep theirs.
@@ -27,7 +27,7 @@ var pastPin = ident.UUID{'p', 'a', 's', 't'}
 // are lost. It picks the newest point of a group, keeps it until its blocks are in the bucket, and writes down that point and
 // all that are kept before it. Objects that the past names stay until the next one is there.
 type historian struct {
-	h       *shared
+	h       *bucketView
 	groups  *groups
 	deleter *deleter
 	told    map[ident.GroupID]*telling
@@ -45,7 +45,7 @@ type telling struct {
 	wait   time.Time         // until then nothing is done
 }
 
-func newHistorian(h *shared, groups *groups, deleter *deleter) *historian {
+func newHistorian(h *bucketView, groups *groups, deleter *deleter) *historian {
 	return &historian{h: h, groups: groups, deleter: deleter,
 		told: map[ident.GroupID]*telling{}, others: map[ident.GroupID]bool{}, before: map[ident.GroupID]string{}}
 }
@@ -165,12 +165,12 @@ func (t *historian) tell(ctx context.Context, g *group, k *telling, now time.Tim
 	about, err := t.write(ctx, g, k.next)
 	took := time.Since(began)
 	if err != nil {
-		k.wait = later(k.wait, now.Add(pastShareTried*took))
+		k.wait = later(k.wait, now.Add(pastDivisorTried*took))
 		return err
 	}
 	k.number, k.upTo, k.next, k.about = k.next, k.picked, 0, sha256.Sum256(about)
 	t.h.noteTold(g.id, k.number)
-	k.wait = later(k.wait, now.Add(pastShare*took))
+	k.wait = later(k.wait, now.Add(pastDivisor*took))
 	g.unpin(pastPin)
 	g.schedule()
 	return nil
@@ -216,7 +216,7 @@ func (t *historian) write(ctx context.Context, g *group, upTo uint64) (about []b
 }
 
 // keepPast has objects stay beside those that the past of the group named before.
-func (h *shared) keepPast(id ident.GroupID, objects *roaring64.Bitmap) error {
+func (h *bucketView) keepPast(id ident.GroupID, objects *roaring64.Bitmap) error {
 	h.mu.Lock()
 	both := objects.Clone()
 	if h.pasts[id] != nil {
@@ -238,7 +238,7 @@ func (h *shared) keepPast(id ident.GroupID, objects *roaring64.Bitmap) error {
 }
 
 // setPast has the objects stay that the past of the group names now, and no others.
-func (h *shared) setPast(id ident.GroupID, objects *roaring64.Bitmap) error {
+func (h *bucketView) setPast(id ident.GroupID, objects *roaring64.Bitmap) error {
 	if err := h.s.index.Objects.PutPast(id, objects); err != nil {
 		return err
 	}
@@ -248,14 +248,14 @@ func (h *shared) setPast(id ident.GroupID, objects *roaring64.Bitmap) error {
 	return nil
 }
 
-func (h *shared) keepsPast(id ident.GroupID) bool {
+func (h *bucketView) keepsPast(id ident.GroupID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.pasts[id] != nil
 }
 
 // forgetPast has no object stay for the past of the group.
-func (h *shared) forgetPast(id ident.GroupID) error {
+func (h *bucketView) forgetPast(id ident.GroupID) error {
 	h.mu.Lock()
 	_, told := h.pasts[id]
 	delete(h.pasts, id)
@@ -267,7 +267,7 @@ func (h *shared) forgetPast(id ident.GroupID) error {
 	return h.s.index.Objects.ForgetPast(id)
 }
 
-func (h *shared) noteTold(id ident.GroupID, number uint64) {
+func (h *bucketView) noteTold(id ident.GroupID, number uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.told[id] = number
@@ -275,24 +275,24 @@ func (h *shared) noteTold(id ident.GroupID, number uint64) {
 
 // Told returns the number of the newest point of a group of which this node has told the bucket since it was opened; 0: none.
 func (s *Set) Told(id ident.GroupID) uint64 {
-	if s.shared == nil {
+	if s.bucket == nil {
 		return 0
 	}
-	s.shared.mu.Lock()
-	defer s.shared.mu.Unlock()
-	return s.shared.told[id]
+	s.bucket.mu.Lock()
+	defer s.bucket.mu.Unlock()
+	return s.bucket.told[id]
 }
 
 // Untold is how many groups of which this node tells the bucket have a newer point than the newest that the bucket knows of.
 func (s *Set) Untold() (groups int) {
-	if s.shared == nil {
+	if s.bucket == nil {
 		return 0
 	}
 	for _, g := range s.groups.all() {
 		g.mu.Lock()
 		newest := g.newest
 		g.mu.Unlock()
-		if newest != nil && newest.Number != s.Told(g.id) && s.shared.via.Turn(g.id) == 0 {
+		if newest != nil && newest.Number != s.Told(g.id) && s.bucket.via.Turn(g.id) == 0 {
 			groups++
 		}
 	}
@@ -300,7 +300,7 @@ func (s *Set) Untold() (groups int) {
 }
 
 // pastHasDead reports whether the past of a group keeps objects that no entry refers to.
-func (h *shared) pastHasDead(id ident.GroupID) bool {
+func (h *bucketView) pastHasDead(id ident.GroupID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.pasts[id] == nil {

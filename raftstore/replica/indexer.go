@@ -24,7 +24,7 @@ const indexBatch = 1024
 // compacted and deleted. The Set owns it and its goroutine; it writes entries with the work of their group locked.
 type indexer struct {
 	s         *stores
-	h         *shared
+	h         *bucketView
 	groups    *groups
 	compactor *compactor
 	deleter   *deleter
@@ -95,7 +95,7 @@ type slotOf struct {
 	slot   uint64
 }
 
-func offersOf(o SharedObject, c *storepack.Catalogue) map[slotOf]*offers {
+func offersOf(o BucketObject, c *storepack.Catalogue) map[slotOf]*offers {
 	out := map[slotOf]*offers{}
 	for i := range c.Frames {
 		f := &c.Frames[i]
@@ -122,7 +122,7 @@ func offersOf(o SharedObject, c *storepack.Catalogue) map[slotOf]*offers {
 }
 
 // index has the entries of a group refer to the blocks of an object where they have the same.
-func (x *indexer) index(ctx context.Context, g *group, o SharedObject) error {
+func (x *indexer) index(ctx context.Context, g *group, o BucketObject) error {
 	c, err := x.h.catalogue(ctx, o)
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ import (
 // locked. What belongs to one point is in its assembly.
 type ingester struct {
 	s      *stores
-	shared *shared // nil: there is no bucket
+	bucket *bucketView // nil: there is no bucket
 	crew   *crew
 }
 

@@ -29,7 +29,7 @@ const (
 // between leaves an object in the bucket that nobody knows of, which is deleted in time. The Set owns it and its goroutine, which
 // alone has its state and that of its historian.
 type lifter struct {
-	h       *shared
+	h       *bucketView
 	groups  *groups
 	deleter *deleter
 	seen    map[uint32]time.Time              // when a pack was first seen
@@ -37,7 +37,7 @@ type lifter struct {
 	tried   map[uint32]int64                  // live blocks of objects that could not be emptied
 }
 
-func newLifter(h *shared, groups *groups, deleter *deleter) *lifter {
+func newLifter(h *bucketView, groups *groups, deleter *deleter) *lifter {
 	return &lifter{h: h, groups: groups, deleter: deleter,
 		seen: map[uint32]time.Time{}, of: map[uint32]map[ident.GroupID]bool{}, tried: map[uint32]int64{}}
 }
@@ -367,11 +367,11 @@ func (l *lifter) refresh(ctx context.Context) error {
 	var bad error
 	usage := h.s.index.Packs.All()
 	h.mu.Lock()
-	var victims []SharedObject
+	var victims []BucketObject
 	for no, o := range h.objects {
 		u := usage[no]
-		if o.indexed && !o.Condemned && u.Live > 0 && u.Live*compactShare <= u.Total && l.tried[no] != u.Live {
-			victims = append(victims, o.SharedObject)
+		if o.indexed && !o.Condemned && u.Live > 0 && u.Live*compactDivisor <= u.Total && l.tried[no] != u.Live {
+			victims = append(victims, o.BucketObject)
 		}
 	}
 	h.mu.Unlock()
@@ -400,7 +400,7 @@ func (l *lifter) refresh(ctx context.Context) error {
 }
 
 // framesOf lists the frames of an object with the volume numbers of this node's index.
-func (l *lifter) framesOf(ctx context.Context, o SharedObject) ([]frameAt, error) {
+func (l *lifter) framesOf(ctx context.Context, o BucketObject) ([]frameAt, error) {
 	c, err := l.h.catalogue(ctx, o)
 	if err != nil {
 		return nil, err

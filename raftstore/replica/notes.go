@@ -22,7 +22,7 @@ func (s *stores) saveNotes(no uint32) (stays bool, err error) {
 		}
 		return false, err
 	}
-	if s.index.Packs.OnlyNotes(no) && int64(n.b.Len())*compactShare > s.store.Size(no) {
+	if s.index.Packs.OnlyNotes(no) && int64(n.b.Len())*compactDivisor > s.store.Size(no) {
 		return true, nil
 	}
 	_, batch, err := s.store.Append(&n.b)

@@ -53,7 +53,7 @@ func manyPoints(b *testing.B, kept int, s3 bool) (*node, *sourceVolume, ident.Po
 	mem := vfs.NewMem()
 	n := newNode(b, mem, src, func(o *Options) {
 		if s3 {
-			o.Shared, o.LiftAfter = m, time.Hour
+			o.Bucket, o.LiftAfter = m, time.Hour
 			p.nodes = append(p.nodes, nil)
 		}
 	})

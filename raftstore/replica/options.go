@@ -28,7 +28,7 @@ type Options struct {
 	Node  string       // name for logs
 	Keys  *keys.Ring   // encrypts frames, and opens those that are; nil: all are in the clear
 
-	Shared    Shared        // where store packs end up; nil: they stay in Dir
+	Bucket    Bucket        // where store packs end up; nil: they stay in Dir
 	LiftAfter time.Duration // how long a store pack that is not full waits for the bucket; default 1 min
 
 	RestBytes int64 // of store packs that are not needed may stay until the bucket is told of their points; 0: none

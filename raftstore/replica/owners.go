@@ -28,7 +28,7 @@ func (s *stores) owners() (*owners, error) {
 	err := s.index.Volumes.All(func(g ident.GroupID, v index.Volume, entries bool) {
 		// All blocks go to the bucket. Without one, frames under numbers that no point has stay where they are: to make the index anew
 		// takes the records beside them.
-		if entries || s.opt.Shared != nil {
+		if entries || s.opt.Bucket != nil {
 			of := volumeOf{g, v.ID}
 			o.volumes[v.Number] = of
 			same[of] = append(same[of], v.Number)

@@ -30,7 +30,7 @@ func (n *node) tell(t *historian) {
 // pasts is what the bucket tells of a source's group.
 func (p *pool) pasts(n *node, src *source) []index.Past {
 	p.tb.Helper()
-	m := n.opt.Shared.(*member)
+	m := n.opt.Bucket.(*member)
 	r, err := past.Open(context.Background(), m, src.group, n.opt.Keys)
 	if err != nil {
 		p.tb.Fatal(err)
@@ -99,7 +99,7 @@ func TestPastOfNode(t *testing.T) {
 				}
 			})
 			var keep []*sourcePoint
-			historian := newHistorian(n.shared, n.groups, n.deleter)
+			historian := newHistorian(n.bucket, n.groups, n.deleter)
 			for i := range 16 {
 				src.step(len(keep) > 3, keep)
 				q := src.seal()
@@ -127,7 +127,7 @@ func TestPastOfNode(t *testing.T) {
 				told := historian.told[src.group].number
 				all := i%8 == 6
 				out := p.remake(n, src, all)
-				historian = newHistorian(n.shared, n.groups, n.deleter)
+				historian = newHistorian(n.bucket, n.groups, n.deleter)
 				t.Logf("all lost: %v; told up to %d of %d; %d points, %d kept; left out: %v", all, told, q.entry.Number, out.Points, len(keep), out.Left)
 				var left []*sourcePoint
 				for _, k := range keep {
@@ -177,18 +177,18 @@ func TestPastIsHandedOver(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 72)
 	first, second := p.pair(src)
-	before, after := newHistorian(first.shared, first.groups, first.deleter), newHistorian(second.shared, second.groups, second.deleter)
+	before, after := newHistorian(first.bucket, first.groups, first.deleter), newHistorian(second.bucket, second.groups, second.deleter)
 	first.tell(before)
-	first.opt.Shared.(*member).turn, second.opt.Shared.(*member).turn = 1, 0
+	first.opt.Bucket.(*member).turn, second.opt.Bucket.(*member).turn = 1, 0
 	for range 2 {
 		first.tell(before)
-		if !first.shared.keepsPast(src.group) {
+		if !first.bucket.keepsPast(src.group) {
 			t.Fatal("what the only past names may be deleted")
 		}
 	}
 	second.tell(after)
 	first.tell(before)
-	if first.shared.keepsPast(src.group) || !second.shared.keepsPast(src.group) {
+	if first.bucket.keepsPast(src.group) || !second.bucket.keepsPast(src.group) {
 		t.Error("both keep what the past names, or the wrong one")
 	}
 }
@@ -199,14 +199,14 @@ func TestPastWasHandedOver(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 73)
 	first, second := p.pair(src)
-	first.tell(newHistorian(first.shared, first.groups, first.deleter))
-	first.opt.Shared.(*member).turn, second.opt.Shared.(*member).turn = 1, 0
-	second.tell(newHistorian(second.shared, second.groups, second.deleter))
-	again := newHistorian(first.shared, first.groups, first.deleter)
+	first.tell(newHistorian(first.bucket, first.groups, first.deleter))
+	first.opt.Bucket.(*member).turn, second.opt.Bucket.(*member).turn = 1, 0
+	second.tell(newHistorian(second.bucket, second.groups, second.deleter))
+	again := newHistorian(first.bucket, first.groups, first.deleter)
 	for range 3 {
 		first.tell(again)
 	}
-	if first.shared.keepsPast(src.group) || !second.shared.keepsPast(src.group) {
+	if first.bucket.keepsPast(src.group) || !second.bucket.keepsPast(src.group) {
 		t.Error("both keep what the past names, or the wrong one")
 	}
 }

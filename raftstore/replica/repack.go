@@ -13,7 +13,7 @@ const repackPacks = 64
 // Options.RepackAfter. It returns when it is to be called again; 0: nothing is left. Blocks that go to a bucket are compressed again
 // on their way.
 func (c *compactor) repack(ctx context.Context) (again time.Duration, err error) {
-	if c.s.opt.Shared != nil {
+	if c.s.opt.Bucket != nil {
 		return 0, nil
 	}
 	if wait := c.untilCalm(); wait > 0 {

@@ -57,7 +57,7 @@ func (s *Set) ScrubLocal(ctx context.Context, bytesPerSecond int64) (ScrubReport
 }
 
 func (s *Set) scrub(ctx context.Context, bytesPerSecond int64, local bool) (ScrubReport, error) {
-	k := &scrub{s: s.stores, groups: s.groups, shared: s.shared, ctx: ctx, local: local,
+	k := &scrub{s: s.stores, groups: s.groups, bucket: s.bucket, ctx: ctx, local: local,
 		pace: pace{rate: bytesPerSecond}, bad: map[uint32]bool{}, known: map[storepack.Ref]error{}}
 	if err := k.readPacks(); err != nil {
 		return k.report, err
@@ -75,7 +75,7 @@ func (s *Set) scrub(ctx context.Context, bytesPerSecond int64, local bool) (Scru
 type scrub struct {
 	s      *stores
 	groups *groups
-	shared *shared // nil: there is no bucket
+	bucket *bucketView // nil: there is no bucket
 	ctx    context.Context
 	local  bool // objects of the bucket are not read
 	pace   pace

@@ -20,7 +20,7 @@ type Set struct {
 	deleter   *deleter
 	compactor *compactor
 	counter   *counter
-	shared    *shared // nil: store packs stay on this node
+	bucket    *bucketView // nil: store packs stay on this node
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -35,8 +35,8 @@ func Open(opt Options) (*Set, error) {
 	}
 	s := newSet(opt)
 	var remote storepack.Remote
-	if s.shared != nil {
-		remote = s.shared
+	if s.bucket != nil {
+		remote = s.bucket
 	}
 	if err := s.stores.open(remote); err != nil {
 		s.cancel()
@@ -54,14 +54,14 @@ func Open(opt Options) (*Set, error) {
 func newSet(opt Options) *Set {
 	s := &Set{stores: &stores{opt: opt}, sched: newScheduler()}
 	s.stores.ctx, s.cancel = context.WithCancel(context.Background())
-	if opt.Shared != nil {
-		s.shared = newShared(s.stores, opt.Shared)
+	if opt.Bucket != nil {
+		s.bucket = newBucketView(s.stores, opt.Bucket)
 	}
 	s.groups = &groups{s: s.stores, sched: s.sched, byID: map[ident.GroupID]*group{}}
 	s.disks = newDisks(s.stores, s.groups)
 	s.deleter = &deleter{s: s.stores}
 	s.compactor = newCompactor(s.stores, s.groups, s.deleter)
-	s.counter = newCounter(s.stores, s.groups, s.shared)
+	s.counter = newCounter(s.stores, s.groups, s.bucket)
 	return s
 }
 
@@ -81,8 +81,8 @@ func (s *Set) load() error {
 		}
 		g.schedule()
 	}
-	if s.shared != nil {
-		if err := s.shared.load(); err != nil {
+	if s.bucket != nil {
+		if err := s.bucket.load(); err != nil {
 			return err
 		}
 	}
@@ -104,7 +104,7 @@ func (s *Set) start() {
 		})
 	}
 	w := &workers{s: s.stores, sched: s.sched, turns: make(chan struct{}, opt.smallPoints), ingested: s.disks.wake,
-		ingester: &ingester{s: s.stores, shared: s.shared, crew: c}, compactor: s.compactor,
+		ingester: &ingester{s: s.stores, bucket: s.bucket, crew: c}, compactor: s.compactor,
 		forgetter: &forgetter{s: s.stores, disksKnown: s.disks.knownOf, compactor: s.compactor, deleter: s.deleter}}
 	for range opt.smallPoints * waitersPerWorker {
 		s.wg.Go(func() { w.work(small) })
@@ -117,9 +117,9 @@ func (s *Set) start() {
 	s.wg.Go(s.deleter.run)
 	s.wg.Go(s.disks.run)
 	s.wg.Go(s.disks.watch)
-	if s.shared != nil {
-		s.wg.Go((&indexer{s: s.stores, h: s.shared, groups: s.groups, compactor: s.compactor, deleter: s.deleter}).run)
-		s.wg.Go(newLifter(s.shared, s.groups, s.deleter).run)
+	if s.bucket != nil {
+		s.wg.Go((&indexer{s: s.stores, h: s.bucket, groups: s.groups, compactor: s.compactor, deleter: s.deleter}).run)
+		s.wg.Go(newLifter(s.bucket, s.groups, s.deleter).run)
 	}
 }
 

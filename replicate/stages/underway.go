@@ -12,7 +12,7 @@ const (
 type UnderWay struct {
 	HostBytes int64         // that hosts wrote in it; 0: there is none
 	For       time.Duration // since it was begun
-	Packaged  float64       // the share of it that packs were made of
+	Packaged  float64       // the fraction of it that packs were made of
 	Made      int64         // bytes of these packs that the link has to carry
 	Offered   int64         // bytes of them that it was given: the others wait for answers of the provider
 	Carried   int64         // bytes that it has carried
@@ -68,7 +68,7 @@ func (m *Meter) Begin(hostBytes int64, link func() int64) {
 	m.mu.progress = p
 }
 
-// Made notes one more pack, and the share of the epoch that is packaged with it.
+// Made notes one more pack, and the fraction of the epoch that is packaged with it.
 func (m *Meter) Made(bytes int64, packaged float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

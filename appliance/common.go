@@ -16,9 +16,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// shared is all that a group may use beside what is its own. The gateway owns it and fills it before the first group is opened. Each
+// common is all that a group may use beside what is its own. The gateway owns it and fills it before the first group is opened. Each
 // member is safe for concurrent use, and none leads to another group.
-type shared struct {
+type common struct {
 	*process
 	cluster  *cluster
 	pins     *pins
@@ -46,7 +46,7 @@ type groupOwner interface {
 	volumeAt(config.Disk) string
 }
 
-func (g *shared) open() (err error) {
+func (g *common) open() (err error) {
 	if g.file, err = openGatewayFile(g.cfg.Data); err != nil {
 		return err
 	}
@@ -65,10 +65,10 @@ func (g *shared) open() (err error) {
 	return nil
 }
 
-func (g *shared) groupFolder(name string) string { return filepath.Join(g.cfg.Data, "groups", name) }
+func (g *common) groupFolder(name string) string { return filepath.Join(g.cfg.Data, "groups", name) }
 
 // makeFolder makes a folder up to two levels below the data folder, durably.
-func (g *shared) makeFolder(dir string) error {
+func (g *common) makeFolder(dir string) error {
 	if dir == g.cfg.Data {
 		return nil
 	}

@@ -15,7 +15,7 @@ import (
 // readObjects reads all objects of the bucket that entries of this node refer to, and compares them with their names. A scrub that
 // is local takes them as sound.
 func (k *scrub) readObjects() error {
-	h := k.shared
+	h := k.bucket
 	if h == nil {
 		return nil
 	}

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// sharedBytesMax bounds the file of one shared key.
-const sharedBytesMax = ringFixed + 10 + entryFixed + 10 + wrappedBytesMax + 4
+// exportBytesMax bounds the file of one shared key.
+const exportBytesMax = ringFixed + 10 + entryFixed + 10 + wrappedBytesMax + 4
 
 // Export returns one key of the ring, wrapped, as a file that other rings can Import: a ring of one key, which does not encrypt.
 func (r *Ring) Export(id ID) ([]byte, error) {
@@ -26,8 +26,8 @@ func (r *Ring) Export(id ID) ([]byte, error) {
 // not encrypt anything new. stale says that Wrapper can not unwrap b, so that what Export returns now should take its place.
 // It may be asked of a nil Ring, which has no keys. Errors: ErrKey when it can not be unwrapped, ErrRing, ErrVersion.
 func (r *Ring) Import(ctx context.Context, b []byte) (stale bool, err error) {
-	if len(b) > sharedBytesMax {
-		return false, fmt.Errorf("%w: a shared key of %d bytes, at most %d", ErrRing, len(b), sharedBytesMax)
+	if len(b) > exportBytesMax {
+		return false, fmt.Errorf("%w: a shared key of %d bytes, at most %d", ErrRing, len(b), exportBytesMax)
 	}
 	l, err := decodeRing(b)
 	if err == nil && len(l) != 1 {

@@ -19,9 +19,9 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Shared is the bucket in which the nodes of a cluster keep store packs together, and the agreement on what is in it.
+// Bucket is the bucket in which the nodes of a cluster keep store packs together, and the agreement on what is in it.
 // Errors are those of package bucket.
-type Shared interface {
+type Bucket interface {
 	// Put stores an object, durable on return.
 	Put(ctx context.Context, content []byte) (pack.ID, error)
 	// Fetch reads n bytes of an object at off.
@@ -48,18 +48,18 @@ type Shared interface {
 	Turn(g ident.GroupID) int
 }
 
-// SharedObject is an object that the cluster has agreed on.
-type SharedObject struct {
+// BucketObject is an object that the cluster has agreed on.
+type BucketObject struct {
 	storepack.Object
 	Group     ident.GroupID
 	Condemned bool // entries must not begin to refer to it
 }
 
-// shared is what a Set knows of the objects in the bucket, and reads them for the store. The Set owns it; lifter, indexer and
+// bucketView is what a Set knows of the objects in the bucket, and reads them for the store. The Set owns it; lifter, indexer and
 // historian work by it. It calls the bucket and the stores, and guards the table of objects and the data keys.
-type shared struct {
+type bucketView struct {
 	s   *stores
-	via Shared
+	via Bucket
 
 	atOpen map[uint32]storepack.Nonce // objects that were indexed when the set was opened
 
@@ -82,7 +82,7 @@ type shared struct {
 
 // object is one object, and this node's use of it.
 type object struct {
-	SharedObject
+	BucketObject
 	indexed bool
 	synced  bool            // that nothing refers to it was seen on stable storage
 	pins    int             // entries that refer to it are being written
@@ -90,32 +90,32 @@ type object struct {
 	nonce   storepack.Nonce // once it is known, if frames are bound to it
 }
 
-var _ storepack.Remote = (*shared)(nil)
+var _ storepack.Remote = (*bucketView)(nil)
 
-func newShared(s *stores, via Shared) *shared {
-	return &shared{s: s, via: via, wake: make(chan struct{}, 1), objects: map[uint32]*object{}, unindexed: map[uint32]bool{},
+func newBucketView(s *stores, via Bucket) *bucketView {
+	return &bucketView{s: s, via: via, wake: make(chan struct{}, 1), objects: map[uint32]*object{}, unindexed: map[uint32]bool{},
 		catalogues: map[pack.ID]*storepack.Catalogue{}, news: make(chan struct{}), err: map[string]error{}, published: map[keys.ID]bool{},
 		pasts: map[ident.GroupID]*roaring64.Bitmap{}, told: map[ident.GroupID]uint64{}}
 }
 
-func (h *shared) signal() {
+func (h *bucketView) signal() {
 	select {
 	case h.wake <- struct{}{}:
 	default:
 	}
 }
 
-func (h *shared) find(no uint32) (SharedObject, error) {
+func (h *bucketView) find(no uint32) (BucketObject, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if o := h.objects[no]; o != nil {
-		return o.SharedObject, nil
+		return o.BucketObject, nil
 	}
-	return SharedObject{}, fmt.Errorf("%w: object %d is not known to the cluster", storepack.ErrNotFound, no&^storepack.Shared)
+	return BucketObject{}, fmt.Errorf("%w: object %d is not known to the cluster", storepack.ErrNotFound, no&^storepack.Shared)
 }
 
 // Cached implements storepack.Remote.
-func (h *shared) Cached(no uint32, off, n uint32) []byte {
+func (h *bucketView) Cached(no uint32, off, n uint32) []byte {
 	o, err := h.find(no)
 	if err != nil {
 		return nil
@@ -124,14 +124,14 @@ func (h *shared) Cached(no uint32, off, n uint32) []byte {
 }
 
 // Keep implements storepack.Remote.
-func (h *shared) Keep(no uint32, off uint32, content []byte) {
+func (h *bucketView) Keep(no uint32, off uint32, content []byte) {
 	if o, err := h.find(no); err == nil {
 		h.via.Keep(o.ID, off, content)
 	}
 }
 
 // Fetch implements storepack.Remote.
-func (h *shared) Fetch(no uint32, off, n uint32) ([]byte, error) {
+func (h *bucketView) Fetch(no uint32, off, n uint32) ([]byte, error) {
 	o, err := h.find(no)
 	if err != nil {
 		return nil, err
@@ -141,7 +141,7 @@ func (h *shared) Fetch(no uint32, off, n uint32) ([]byte, error) {
 }
 
 // End implements storepack.Remote.
-func (h *shared) End(no uint32) uint32 {
+func (h *bucketView) End(no uint32) uint32 {
 	o, err := h.find(no)
 	if err != nil {
 		return 0
@@ -150,7 +150,7 @@ func (h *shared) End(no uint32) uint32 {
 }
 
 // named gives errors of the bucket the meaning that those of store packs have.
-func named(o SharedObject, err error) error {
+func named(o BucketObject, err error) error {
 	kind := storepack.ErrUnreachable
 	switch {
 	case err == nil:
@@ -166,13 +166,13 @@ func named(o SharedObject, err error) error {
 }
 
 // SetObjects tells which objects there are, all of them.
-func (s *Set) SetObjects(all []SharedObject) {
-	if s.shared != nil {
-		s.shared.set(all)
+func (s *Set) SetObjects(all []BucketObject) {
+	if s.bucket != nil {
+		s.bucket.set(all)
 	}
 }
 
-func (h *shared) set(all []SharedObject) {
+func (h *bucketView) set(all []BucketObject) {
 	there := make(map[uint32]bool, len(all))
 	for _, o := range all {
 		there[o.Pack] = true
@@ -189,21 +189,21 @@ func (h *shared) set(all []SharedObject) {
 }
 
 // ChangeObjects tells of objects that are new or condemned or spared, and of such as are deleted.
-func (s *Set) ChangeObjects(changed []SharedObject, gone []uint32) {
-	if s.shared != nil {
-		s.shared.change(changed, gone)
+func (s *Set) ChangeObjects(changed []BucketObject, gone []uint32) {
+	if s.bucket != nil {
+		s.bucket.change(changed, gone)
 	}
 }
 
-func (h *shared) change(changed []SharedObject, gone []uint32) {
+func (h *bucketView) change(changed []BucketObject, gone []uint32) {
 	h.mu.Lock()
 	for _, c := range changed {
 		if o := h.objects[c.Pack]; o != nil {
-			o.SharedObject, o.synced = c, false
+			o.BucketObject, o.synced = c, false
 			o.touched++
 			continue
 		}
-		o := &object{SharedObject: c}
+		o := &object{BucketObject: c}
 		o.nonce, o.indexed = h.atOpen[c.Pack]
 		h.objects[c.Pack] = o
 		if !o.indexed {
@@ -225,7 +225,7 @@ func (h *shared) change(changed []SharedObject, gone []uint32) {
 }
 
 // pin keeps an object from being deleted while entries that refer to it are written; false: it is condemned or gone.
-func (h *shared) pin(no uint32) bool {
+func (h *bucketView) pin(no uint32) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	o := h.objects[no]
@@ -238,7 +238,7 @@ func (h *shared) pin(no uint32) bool {
 	return true
 }
 
-func (h *shared) unpin(no uint32) {
+func (h *bucketView) unpin(no uint32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if o := h.objects[no]; o != nil {
@@ -257,13 +257,13 @@ type Objects struct {
 // ObjectUse looks at the objects of the groups for which follows is true, at most limit of each kind. While the disk of the
 // index is full it confirms only what it has confirmed before.
 func (s *Set) ObjectUse(follows func(ident.GroupID) bool, limit int) (Objects, error) {
-	if s.shared == nil {
+	if s.bucket == nil {
 		return Objects{}, nil
 	}
-	return s.shared.confirmedUse(follows, limit)
+	return s.bucket.confirmedUse(follows, limit)
 }
 
-func (h *shared) confirmedUse(follows func(ident.GroupID) bool, limit int) (Objects, error) {
+func (h *bucketView) confirmedUse(follows func(ident.GroupID) bool, limit int) (Objects, error) {
 	u, fresh := h.use(follows, limit)
 	if len(fresh) == 0 {
 		return u, nil
@@ -295,7 +295,7 @@ type unreferred struct {
 
 // use finds what ObjectUse tells. Of condemned objects that nothing refers to it returns apart those of which that was not
 // synced yet.
-func (h *shared) use(follows func(ident.GroupID) bool, limit int) (u Objects, fresh []unreferred) {
+func (h *bucketView) use(follows func(ident.GroupID) bool, limit int) (u Objects, fresh []unreferred) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, no := range slices.Sorted(maps.Keys(h.objects)) {
@@ -323,14 +323,14 @@ func (h *shared) use(follows func(ident.GroupID) bool, limit int) (u Objects, fr
 	return u, fresh
 }
 
-func (h *shared) usedLocked(o *object) bool {
+func (h *bucketView) usedLocked(o *object) bool {
 	told := h.pasts[o.Group]
 	return o.pins > 0 || h.s.index.Packs.Usage(o.Pack).Live > 0 || told != nil && told.Contains(uint64(o.Pack))
 }
 
 // confirm takes note that nothing refers to the objects, on stable storage, and returns those of which that is true: none that
 // was spared or referred to meanwhile.
-func (h *shared) confirm(fresh []unreferred) []uint32 {
+func (h *bucketView) confirm(fresh []unreferred) []uint32 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var out []uint32
@@ -347,7 +347,7 @@ func (h *shared) confirm(fresh []unreferred) []uint32 {
 }
 
 // fail notes what does not work, or with nil that it does.
-func (h *shared) fail(what string, err error) {
+func (h *bucketView) fail(what string, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if err == nil {
@@ -360,16 +360,16 @@ func (h *shared) fail(what string, err error) {
 	h.err[what] = err
 }
 
-// SharedErr returns what keeps this node from using the bucket; nil if nothing does.
-func (s *Set) SharedErr() error {
-	if s.shared == nil {
+// BucketErr returns what keeps this node from using the bucket; nil if nothing does.
+func (s *Set) BucketErr() error {
+	if s.bucket == nil {
 		return nil
 	}
-	s.shared.mu.Lock()
-	defer s.shared.mu.Unlock()
+	s.bucket.mu.Lock()
+	defer s.bucket.mu.Unlock()
 	var errs []error
-	for _, what := range slices.Sorted(maps.Keys(s.shared.err)) {
-		errs = append(errs, fmt.Errorf("%s: %w", what, s.shared.err[what]))
+	for _, what := range slices.Sorted(maps.Keys(s.bucket.err)) {
+		errs = append(errs, fmt.Errorf("%s: %w", what, s.bucket.err[what]))
 	}
 	return errors.Join(errs...)
 }
@@ -381,7 +381,7 @@ func (s *Set) LocalBytes() int64 {
 }
 
 // catalogue returns what is in an object.
-func (h *shared) catalogue(ctx context.Context, o SharedObject) (*storepack.Catalogue, error) {
+func (h *bucketView) catalogue(ctx context.Context, o BucketObject) (*storepack.Catalogue, error) {
 	h.mu.Lock()
 	c := h.catalogues[o.ID]
 	h.mu.Unlock()
@@ -402,7 +402,7 @@ func (h *shared) catalogue(ctx context.Context, o SharedObject) (*storepack.Cata
 }
 
 // wait returns when an object is indexed here, or is gone, or that takes too long.
-func (h *shared) wait(ctx context.Context, no uint32) error {
+func (h *bucketView) wait(ctx context.Context, no uint32) error {
 	timer := time.NewTimer(indexWait)
 	defer timer.Stop()
 	known := false
@@ -427,7 +427,7 @@ func (h *shared) wait(ctx context.Context, no uint32) error {
 }
 
 // load reads what the index has noted of the bucket.
-func (h *shared) load() (err error) {
+func (h *bucketView) load() (err error) {
 	if h.atOpen, err = h.s.index.Objects.Indexed(); err == nil {
 		h.pasts, err = h.s.index.Objects.Pasts()
 	}
@@ -435,14 +435,14 @@ func (h *shared) load() (err error) {
 }
 
 // toIndex lists the objects that entries do not refer to yet.
-func (h *shared) toIndex() []uint32 {
+func (h *bucketView) toIndex() []uint32 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Sorted(maps.Keys(h.unindexed))
 }
 
 // noteIndexed takes note that entries refer to an object wherever they can.
-func (h *shared) noteIndexed(o SharedObject, nonce storepack.Nonce) {
+func (h *bucketView) noteIndexed(o BucketObject, nonce storepack.Nonce) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if known := h.objects[o.Pack]; known != nil {

@@ -25,13 +25,13 @@ type pool struct {
 
 	mu    sync.Mutex
 	last  uint32
-	all   map[uint32]SharedObject
+	all   map[uint32]BucketObject
 	nodes []*node
 	deny  error // of Add
 }
 
 func newPool(tb testing.TB) *pool {
-	return &pool{tb: tb, mem: buckettest.New(), all: map[uint32]SharedObject{}}
+	return &pool{tb: tb, mem: buckettest.New(), all: map[uint32]BucketObject{}}
 }
 
 // member is the pool as one node sees it.
@@ -52,8 +52,8 @@ func (m *member) Add(_ context.Context, g ident.GroupID, o storepack.Object) (ui
 	}
 	m.last++
 	o.Pack = m.last | storepack.Shared
-	m.all[o.Pack] = SharedObject{Object: o, Group: g}
-	m.tellLocked([]SharedObject{m.all[o.Pack]}, nil)
+	m.all[o.Pack] = BucketObject{Object: o, Group: g}
+	m.tellLocked([]BucketObject{m.all[o.Pack]}, nil)
 	return o.Pack, nil
 }
 
@@ -61,7 +61,7 @@ func (m *member) Turn(ident.GroupID) int { return m.turn }
 
 func (m *member) About(g ident.GroupID) ([]byte, error) { return []byte("about " + g.String()), nil }
 
-func (p *pool) tellLocked(changed []SharedObject, gone []uint32) {
+func (p *pool) tellLocked(changed []BucketObject, gone []uint32) {
 	for _, n := range p.nodes {
 		if n.Set != nil {
 			n.ChangeObjects(changed, gone)
@@ -76,7 +76,7 @@ func (p *pool) mark(no uint32, condemned bool) {
 	o := p.all[no]
 	o.Condemned = condemned
 	p.all[no] = o
-	p.tellLocked([]SharedObject{o}, nil)
+	p.tellLocked([]BucketObject{o}, nil)
 }
 
 // node adds a node that does nothing by itself: lift has it lift.
@@ -86,7 +86,7 @@ func (p *pool) node(src *source, turn int, change func(*Options)) *node {
 		p.tb.Fatal(err)
 	}
 	n := newNode(p.tb, vfs.NewMem(), src, func(o *Options) {
-		o.Shared, o.LiftAfter = &member{p, b, turn, ident.NewUUID()}, time.Hour
+		o.Bucket, o.LiftAfter = &member{p, b, turn, ident.NewUUID()}, time.Hour
 		if change != nil {
 			change(o)
 		}
@@ -99,7 +99,7 @@ func (p *pool) node(src *source, turn int, change func(*Options)) *node {
 func (p *pool) join(n *node) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var all []SharedObject
+	var all []BucketObject
 	for _, o := range p.all {
 		all = append(all, o)
 	}
@@ -114,7 +114,7 @@ func (n *node) lift() error {
 	n.tb.Helper()
 	n.seal()
 	n.awaitIdle()
-	return newLifter(n.shared, n.groups, n.deleter).round(context.Background(), time.Now())
+	return newLifter(n.bucket, n.groups, n.deleter).round(context.Background(), time.Now())
 }
 
 func (n *node) mustLift() {
@@ -128,9 +128,9 @@ func (n *node) mustLift() {
 func (p *pool) indexed(n *node) {
 	p.tb.Helper()
 	eventually(p.tb, "all objects are indexed", func() bool {
-		n.shared.mu.Lock()
-		defer n.shared.mu.Unlock()
-		return len(n.shared.unindexed) == 0
+		n.bucket.mu.Lock()
+		defer n.bucket.mu.Unlock()
+		return len(n.bucket.unindexed) == 0
 	})
 }
 
@@ -184,7 +184,7 @@ func TestLift(t *testing.T) {
 			n.check(q)
 		}
 		n.checkCounts(8)
-		if err := n.SharedErr(); err != nil {
+		if err := n.BucketErr(); err != nil {
 			t.Error(err)
 		}
 	}
@@ -199,8 +199,8 @@ func TestLift(t *testing.T) {
 	for _, q := range src.points {
 		b.check(q)
 	}
-	if len(b.shared.unindexed) != 0 {
-		t.Errorf("%d objects are not known to be indexed after a restart", len(b.shared.unindexed))
+	if len(b.bucket.unindexed) != 0 {
+		t.Errorf("%d objects are not known to be indexed after a restart", len(b.bucket.unindexed))
 	}
 	if r := mustScrub(t, b); len(r.Damages) != 0 || r.Packs == 0 {
 		t.Errorf("scrub of a sound bucket: %+v", r)
@@ -432,7 +432,7 @@ func TestRepairFromCache(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o.Shared.(*member).Bucket = b
+		o.Bucket.(*member).Bucket = b
 	})
 	p.mem.Lose(name)
 	n.check(src.points[0])
@@ -481,7 +481,7 @@ func TestObjectUse(t *testing.T) {
 	if u := use(); !slices.Equal(u.Confirmed, []uint32{no}) {
 		t.Fatalf("a condemned object: %+v", u)
 	}
-	if n.shared.pin(no) {
+	if n.bucket.pin(no) {
 		t.Error("a condemned object is referred to")
 	}
 	n.ChangeObjects(nil, []uint32{no})
@@ -503,7 +503,7 @@ func TestRefresh(t *testing.T) {
 	n.mustLift()
 	n.Reconcile(src.group, []Entry{q.entry})
 	eventually(t, "the point is forgotten", func() bool { return n.stores.index.Packs.Usage(1|storepack.Shared).Live == 8 })
-	if err := newLifter(n.shared, n.groups, n.deleter).refresh(t.Context()); err != nil {
+	if err := newLifter(n.bucket, n.groups, n.deleter).refresh(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	p.indexed(n)

@@ -13,7 +13,7 @@ import (
 // tendKeys takes all data keys of the bucket into this node's ring, once after Open, and puts those back, wrapped anew, that the
 // wrapping key of today can not unwrap. Nothing is put into the bucket before that has been done: what a node encrypts must be
 // readable to the others, and what others have encrypted to it.
-func (h *shared) tendKeys(ctx context.Context) error {
+func (h *bucketView) tendKeys(ctx context.Context) error {
 	h.keying.Lock()
 	defer h.keying.Unlock()
 	if h.tended {
@@ -37,7 +37,7 @@ func (h *shared) tendKeys(ctx context.Context) error {
 }
 
 // take takes one data key of the bucket into the ring.
-func (h *shared) take(ctx context.Context, id keys.ID) error {
+func (h *bucketView) take(ctx context.Context, id keys.ID) error {
 	ring := h.s.opt.Keys
 	b, err := h.via.Key(ctx, id)
 	if errors.Is(err, bucket.ErrNotFound) {
@@ -65,7 +65,7 @@ func (h *shared) take(ctx context.Context, id keys.ID) error {
 }
 
 // publish puts a data key of this node into the bucket, before anything that is encrypted with it.
-func (h *shared) publish(ctx context.Context, id keys.ID) error {
+func (h *bucketView) publish(ctx context.Context, id keys.ID) error {
 	h.keying.Lock()
 	defer h.keying.Unlock()
 	if h.published[id] {
@@ -83,7 +83,7 @@ func (h *shared) publish(ctx context.Context, id keys.ID) error {
 }
 
 // Open implements storepack.Remote: a key that the ring does not have yet is looked for in the bucket.
-func (h *shared) Open(encrypted, with []byte) ([]byte, error) {
+func (h *bucketView) Open(encrypted, with []byte) ([]byte, error) {
 	ring := h.s.opt.Keys
 	if ring.Has(encrypted) != nil {
 		_, id, err := keys.Owner(encrypted)
@@ -98,7 +98,7 @@ func (h *shared) Open(encrypted, with []byte) ([]byte, error) {
 }
 
 // Nonce implements storepack.Remote. Of an object that was indexed by a build that did not note it, the catalogue tells.
-func (h *shared) Nonce(no uint32) (storepack.Nonce, error) {
+func (h *bucketView) Nonce(no uint32) (storepack.Nonce, error) {
 	h.mu.Lock()
 	var nonce storepack.Nonce
 	if o := h.objects[no]; o != nil {

@@ -66,7 +66,7 @@ func TestShare(t *testing.T) {
 	if e, err = wrapping(t.Context(), first, e, make([]byte, KeyBytes)); err != nil {
 		t.Fatal(err)
 	}
-	for _, b := range [][]byte{encodeRing([]entry{e}), encodeRing(nil), encodeRing([]entry{e, e}), shared[:len(shared)-1], nil, make([]byte, sharedBytesMax+1)} {
+	for _, b := range [][]byte{encodeRing([]entry{e}), encodeRing(nil), encodeRing([]entry{e, e}), shared[:len(shared)-1], nil, make([]byte, exportBytesMax+1)} {
 		if _, err := a.Import(t.Context(), b); !errors.Is(err, ErrRing) {
 			t.Errorf("%d bytes: %v", len(b), err)
 		}
