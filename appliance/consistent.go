@@ -20,13 +20,13 @@ const (
 func (s *points) ConsistentSnapshot(ctx context.Context, group, name string) (api.Snapshot, error) {
 	g, err := s.groups.find(group)
 	if err == nil {
-		err = g.canRest()
+		err = g.canFreeze()
 	}
 	if err != nil {
 		return api.Snapshot{}, err
 	}
 	return g.makePoint(ctx, name, func(ctx context.Context, name string) (end ident.Seq, err error) {
-		err = g.atRest(ctx, name, func() (err error) {
+		err = g.whileFrozen(ctx, name, func() (err error) {
 			end, err = g.path.Seal(ctx, name)
 			return err
 		})
@@ -34,8 +34,8 @@ func (s *points) ConsistentSnapshot(ctx context.Context, group, name string) (ap
 	})
 }
 
-// canRest refuses a group that lacks one of the hooks.
-func (g *group) canRest() error {
+// canFreeze refuses a group that lacks one of the hooks.
+func (g *group) canFreeze() error {
 	for _, hook := range []string{hookFreeze, hookThaw} {
 		path := g.hooks.path(hook)
 		if _, err := os.Stat(path); err != nil {
@@ -46,10 +46,10 @@ func (g *group) canRest() error {
 	return nil
 }
 
-// atRest calls seal between freeze and thaw. It thaws whatever came of the rest, for a freeze that failed may be half done. One
+// whileFrozen calls seal between freeze and thaw. It thaws whatever came of the rest, for a freeze that failed may be half done. One
 // that does not thaw is an error, and the point is there all the same; it thaws again at the next start, as it does when the
 // process ends meanwhile. One at a time: the thaw of one would end the rest of another.
-func (g *group) atRest(ctx context.Context, name string, seal func() error) (err error) {
+func (g *group) whileFrozen(ctx context.Context, name string, seal func() error) (err error) {
 	if !g.hooks.resting.TryLock() {
 		return api.Advise(fmt.Errorf("%w: the applications of the source are being brought to rest, or given back", api.ErrConflict), "try again in a moment")
 	}

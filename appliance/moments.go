@@ -41,7 +41,7 @@ func (s *points) CreateMoment(ctx context.Context, in api.MomentCreate) (api.Mom
 	if in.Consistent {
 		for _, g := range slices.Backward(groups) {
 			inner := seal
-			seal = func() error { return g.atRest(ctx, in.Name, inner) }
+			seal = func() error { return g.whileFrozen(ctx, in.Name, inner) }
 		}
 	}
 	if err := firstFailure(groups, errs); err != nil {
@@ -86,7 +86,7 @@ func (s *points) momentGroups(in api.MomentCreate) (groups []*group, err error) 
 			return nil, api.At("groups", fmt.Errorf("%w: group %s is named twice", api.ErrInvalid, g.name))
 		}
 		if err = g.migration.following(); err == nil && in.Consistent {
-			err = g.canRest()
+			err = g.canFreeze()
 		}
 		if err != nil {
 			return nil, fmt.Errorf("group %s: %w", g.name, err)

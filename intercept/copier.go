@@ -81,8 +81,8 @@ func (c *copier) round(ctx context.Context, paced bool, report func(copied, left
 	return nil
 }
 
-// rest copies until nothing is left, or stop is closed.
-func (c *copier) rest(stop <-chan struct{}) (err error) {
+// copyRest copies until nothing is left, or stop is closed.
+func (c *copier) copyRest(stop <-chan struct{}) (err error) {
 	for err == nil && c.todo.bytes() > 0 {
 		select {
 		case <-stop:

@@ -10,7 +10,7 @@ type meter struct {
 	sync.Mutex
 	wrote     uint64 // bytes at the last sample
 	at        time.Time
-	rested    int       // samples in a row without a write
+	quiet     int       // samples in a row without a write
 	dirtying  float64   // bytes per second, of late
 	committed time.Time // when the last epoch was
 	draining  float64   // bytes per second, of the last epochs; 0: none was committed yet
@@ -19,7 +19,7 @@ type meter struct {
 const (
 	meterEvery = time.Second
 	meterFresh = 0.3 // weight of the newest value
-	meterRest  = 6   // samples without a write that end a burst: more than a journal waits between commits
+	meterQuiet = 6   // samples without a write that end a burst: more than a journal waits between commits
 )
 
 // blend is the moving average of rates; the first is taken as it is.
@@ -37,10 +37,10 @@ func (m *meter) sample(wrote uint64, now time.Time) {
 	took := now.Sub(m.at).Seconds()
 	if !m.at.IsZero() && took > 0 && wrote >= m.wrote {
 		rate := float64(wrote-m.wrote) / took
-		if m.rested++; rate > 0 {
-			m.rested = 0
+		if m.quiet++; rate > 0 {
+			m.quiet = 0
 		}
-		if m.dirtying = blend(m.dirtying, rate); m.dirtying < 1 || m.rested >= meterRest {
+		if m.dirtying = blend(m.dirtying, rate); m.dirtying < 1 || m.quiet >= meterQuiet {
 			m.dirtying = 0
 		}
 	}

@@ -202,7 +202,7 @@ func (m *move) tryToEnd(ctx context.Context) (done bool, err error) {
 	timer := time.AfterFunc(moveHoldMax, release)
 	select {
 	case <-empty:
-		err = m.copier.rest(released)
+		err = m.copier.copyRest(released)
 	case <-released:
 	}
 	err = errors.Join(err, ctx.Err())

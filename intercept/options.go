@@ -54,7 +54,7 @@ type Options struct {
 	retry      time.Duration // between tries after a failure that may pass; 0: 1 s
 	foreground bool          // the destager does not yield to hosts
 	shortBytes int64         // length of the files of a quiet log; 0: 2 MiB, at most a segment
-	rest       time.Duration // after which a quiet log gives its room back; 0: 30 s
+	idle       time.Duration // after which a quiet log gives its room back; 0: 30 s
 	pieceMin   int64         // bytes of a first sync that an epoch takes along at least; 0: 32 MiB
 	pieceMax   int64         // and at most; 0: 1 GiB
 }
@@ -65,7 +65,7 @@ const (
 	defaultSpaceWait    = 20 * time.Second
 	defaultRetry        = time.Second
 	defaultShortBytes   = 2 << 20
-	defaultRest         = 30 * time.Second
+	defaultIdle         = 30 * time.Second
 )
 
 // withDefaults fills in what is not set.
@@ -120,7 +120,7 @@ func (o Options) forLog(dir string, s *checkpoint.State, disk *fair.User) wal.Op
 		Disk:         disk,
 		BytesMax:     min(o.LogBudget, o.Pool.budget),
 		RecordCost:   o.Pool.recordCost,
-		Rest:         cmp.Or(o.rest, defaultRest),
+		Idle:         cmp.Or(o.idle, defaultIdle),
 		LeaveBytes:   o.LeaveBytes,
 		SpaceWait:    o.SpaceWait,
 		Retry:        o.retry,

@@ -133,7 +133,7 @@ func TestIdleGroupRests(t *testing.T) {
 			if _, n := logFiles(t, m, "/g"); n < mib {
 				t.Fatalf("%d bytes of files after a burst", n)
 			}
-			time.Sleep(3 * defaultRest)
+			time.Sleep(3 * defaultIdle)
 			if files, n := logFiles(t, m, "/g"); files != 2 || n > 3*opt.shortBytes {
 				t.Errorf("%d files of %d bytes at rest", files, n)
 			}
@@ -276,6 +276,6 @@ func crowdedPool() *Pool { return NewPool(PoolOptions{LogBudget: 320 << 10}) }
 // crowdedOptions are scenarioOptions in a pool, with a log that rests at once.
 func crowdedOptions(m *vfs.Mem, p *Pool) Options {
 	opt := scenarioOptions(m)
-	opt.Pool, opt.shortBytes, opt.rest, opt.SpaceWait = p, wal.SegmentBytesMin, 200*time.Microsecond, time.Minute
+	opt.Pool, opt.shortBytes, opt.idle, opt.SpaceWait = p, wal.SegmentBytesMin, 200*time.Microsecond, time.Minute
 	return opt
 }

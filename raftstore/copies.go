@@ -33,7 +33,7 @@ func (s *store) openCopies() (copies, error) {
 		Node: s.raft.Name(), Logger: s.opt.Logger, MemoryBytes: s.opt.MemoryBytes / 3 * 2, Nice: replicaNice, OpenBacking: s.openDisk,
 	}
 	if s.bucket != nil {
-		opt.Bucket, opt.LiftAfter, opt.RestBytes = s.bucket, s.opt.Bucket.LiftAfter, s.opt.Bucket.LocalMax/lingerDivisor
+		opt.Bucket, opt.LiftAfter, opt.LingerBytes = s.bucket, s.opt.Bucket.LiftAfter, s.opt.Bucket.LocalMax/lingerDivisor
 	}
 	set, err := replica.Open(opt)
 	if err != nil {

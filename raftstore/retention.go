@@ -35,10 +35,10 @@ func roomForAWeek(r members.Report) bool {
 const walkedPerRound = 256
 
 // thinning spaces the walks over all points that a rule with a calendar takes, so that a round costs the same however many points there are.
-// Points then stay a little longer: a round for each walkedPerRound points. It has the groups that rest.
-type thinning map[ident.GroupID]rest
+// Points then stay a little longer: a round for each walkedPerRound points. It has the groups that wait.
+type thinning map[ident.GroupID]nextWalk
 
-type rest struct {
+type nextWalk struct {
 	rule   meta.Rule
 	rounds int
 	idle   mark // at which a walk has found nothing to delete, now or when a disk moves on; zero: it has
@@ -51,10 +51,10 @@ type mark struct{ number, descriptions uint64 }
 func (t thinning) excess(s *meta.State, g meta.Group, limit int, inUse func(uint64) bool) []uint64 {
 	rule, now := s.RuleOf(g.ID), mark{g.Number, s.Descriptions()}
 	if r := t[g.ID]; r.rule == rule && (r.rounds > 0 || r.idle == now) {
-		t[g.ID] = rest{rule, max(r.rounds-1, 0), r.idle}
+		t[g.ID] = nextWalk{rule, max(r.rounds-1, 0), r.idle}
 		return nil
 	}
-	next := rest{rule: rule, idle: now}
+	next := nextWalk{rule: rule, idle: now}
 	drop := s.Excess(g.ID, limit, func(number uint64) bool {
 		next.idle = mark{}
 		return inUse(number)

@@ -14,7 +14,7 @@ import (
 
 // learner reads what the volumes of a group held before its encoder was made, after a restart for one, so that copies of that are
 // found. It begins with the first epoch: a group that nobody writes to is left alone. One learner of the process reads at a time, on a
-// thread of low priority, and rests for learnRest times as long as it took: what delays it, a busy disk or processor, makes it slower.
+// thread of low priority, and pauses for learnPause times as long as it took: what delays it, a busy disk or processor, makes it slower.
 type learner struct {
 	group   *intercept.Group
 	encoder *codec.Encoder
@@ -27,7 +27,7 @@ type learner struct {
 	using sync.Mutex
 }
 
-const learnRest = 9
+const learnPause = 9
 
 // learning is the turn to read.
 var learning = make(chan struct{}, 1)
@@ -110,7 +110,7 @@ func (l *learner) read(ctx context.Context, s *codec.Scan) error {
 		}
 		began := time.Now()
 		more = s.Read()
-		_ = backoff.Sleep(ctx, learnRest*time.Since(began)) // the loop looks at ctx
+		_ = backoff.Sleep(ctx, learnPause*time.Since(began)) // the loop looks at ctx
 		<-learning
 	}
 	return ctx.Err()

@@ -7,12 +7,12 @@ const (
 	zeroRate  = 40e6                   // bytes a second, from which on zeroes in new files take more from writers than they give
 )
 
-// appetite is how fast writers fill segments. The zero appetite is that of a log at rest.
+// appetite is how fast writers fill segments. The zero appetite is that of an idle log.
 type appetite struct {
 	began time.Time // the present segment
 	room  int64     // bytes of it
 	last  float64   // bytes a second in the one before
-	burst int64     // bytes of the segments that were begun since the log was at rest
+	burst int64     // bytes of the segments that were begun since the log was idle
 }
 
 // begin notes that a segment of room bytes is begun.

@@ -35,7 +35,7 @@ const (
 
 func (f *fixture) options() Options {
 	return Options{FS: f.fs, Dir: "/log", Group: f.group, SegmentBytes: testSegment, ShortBytes: testSegment,
-		Space: fair.NewSpace(testSegments * testSegment), BytesMax: testSegments * testSegment, Disk: fair.NewDisk().Join(), Rest: time.Hour,
+		Space: fair.NewSpace(testSegments * testSegment), BytesMax: testSegments * testSegment, Disk: fair.NewDisk().Join(), Idle: time.Hour,
 		SpaceWait: 200 * time.Millisecond, Retry: 10 * time.Millisecond, Logger: slog.New(slog.DiscardHandler)}
 }
 

@@ -26,7 +26,7 @@ type Options struct {
 
 	SpaceWait time.Duration // how long Reserve waits in a full log
 	Retry     time.Duration // between tries to make a segment after one failed
-	Rest      time.Duration // without a new segment, after which the log gives back what it does not need
+	Idle      time.Duration // without a new segment, after which the log gives back what it does not need
 
 	// Each of these may be nil.
 	OnFirst   func() // the first record of a context is reserved; called under the log's lock

@@ -391,7 +391,7 @@ func (r *recovery) nextSegment() (*segment, error) {
 func (r *recovery) account() {
 	l, first := r.log, r.chain[0]
 	l.mu.start, l.mu.startSeq = r.start.Pos, r.start.Seq
-	data, err := first.file.NextData(PageBytes) // the log may have rested in it
+	data, err := first.file.NextData(PageBytes) // the log may have shrunk it
 	if err != nil {
 		data = first.room
 	}

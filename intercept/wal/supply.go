@@ -277,11 +277,11 @@ func (p *supply) shed(all bool) bool {
 	return true
 }
 
-// rest keeps one ready segment, made short, and frees the others; false if a segment was begun within Options.Rest, or one is lacking.
-func (p *supply) rest() (trim, bool) {
+// shrink keeps one ready segment, made short, and frees the others; false if a segment was begun within Options.Idle, or one is lacking.
+func (p *supply) shrink() (trim, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.ready) == 0 || p.need > 0 || time.Since(p.appetite.began) < p.opt.Rest {
+	if len(p.ready) == 0 || p.need > 0 || time.Since(p.appetite.began) < p.opt.Idle {
 		return trim{}, false
 	}
 	p.giveLocked(p.ready[1:])
@@ -289,8 +289,8 @@ func (p *supply) rest() (trim, bool) {
 	return p.ready[0].shrink(0, p.opt.ShortBytes, 0), true
 }
 
-// resting reports whether no segment was begun since the start or the last rest.
-func (p *supply) resting() bool {
+// idle reports whether no segment was begun since the start or the last shrink.
+func (p *supply) idle() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.appetite.burst == 0

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// upkeep is the log's only goroutine: it runs the supply, and lets a log rest that has become quiet. Then no timer runs.
+// upkeep is the log's only goroutine: it runs the supply, and shrinks a log that has become quiet. Then no timer runs.
 func (l *Log) upkeep() {
-	var retry, rest <-chan time.Time
+	var retry, idle <-chan time.Time
 	limit, spare := l.share.Limit(), false
 	for {
-		rested := false
+		shrunk := false
 		select {
 		case <-l.done:
 			return
@@ -18,10 +18,10 @@ func (l *Log) upkeep() {
 		case <-retry:
 			retry = nil
 			l.supply.retry()
-		case <-rest:
-			rest, rested = nil, l.rest()
+		case <-idle:
+			idle, shrunk = nil, l.shrink()
 		}
-		l.resupply(rested)
+		l.resupply(shrunk)
 		l.supply.cool()
 		spare = spare || l.supply.maker.keepSpare()
 		was := limit
@@ -31,31 +31,31 @@ func (l *Log) upkeep() {
 		if _, reason := l.supply.lack(); reason != nil && retry == nil && l.Err() == nil {
 			retry = time.After(l.opt.Retry)
 		}
-		if !rested && rest == nil && l.Err() == nil {
-			rest = time.After(l.opt.Rest)
+		if !shrunk && idle == nil && l.Err() == nil {
+			idle = time.After(l.opt.Idle)
 		}
 	}
 }
 
-// resupply makes segments ready and removes free files, all of them if the log has just come to rest. Removing is slow on some disks,
+// resupply makes segments ready and removes free files, all of them if the log has just shrunk. Removing is slow on some disks,
 // so writers come first after each file.
-func (l *Log) resupply(rested bool) {
+func (l *Log) resupply(shrunk bool) {
 	for l.Err() == nil {
 		if l.supply.replenish() {
 			l.mu.Lock()
 			l.queue.changedLocked()
 			l.mu.Unlock()
-		} else if !l.supply.shed(rested && l.supply.resting()) {
+		} else if !l.supply.shed(shrunk && l.supply.idle()) {
 			return
 		}
 	}
 }
 
-// rest gives back the parts of its files that a quiet log does not need: what lies before its start, after a cut, and far beyond its
+// shrink gives back the parts of its files that a quiet log does not need: what lies before its start, after a cut, and far beyond its
 // tail. It writes no record, so that no point is made. false: the log is not quiet.
-func (l *Log) rest() bool {
+func (l *Log) shrink() bool {
 	l.mu.Lock()
-	ready, ok := l.supply.rest()
+	ready, ok := l.supply.shrink()
 	if !ok {
 		l.mu.Unlock()
 		return false

@@ -46,7 +46,7 @@ func (a Account) Credentials() (Credentials, error) {
 
 const (
 	roleTimeout = 10 * time.Second // of one request for keys
-	roleRest    = time.Second      // between two of them, at least
+	rolePause   = time.Second      // between two of them, at least
 	roleRetry   = time.Minute      // after one that failed, while the keys of before are taken
 )
 
@@ -100,7 +100,7 @@ func (k *keyring) RetrieveWithCredContext(cc *credentials.CredContext) (credenti
 func (k *keyring) dueLocked() bool {
 	since := time.Since(k.asked)
 	switch {
-	case since < roleRest:
+	case since < rolePause:
 		return false
 	case k.refused || k.keys.AccessKeyID == "":
 		return true

@@ -65,20 +65,20 @@ func (s *Server) ElectSelf() {
 	}
 }
 
-// restTime is how long Raft's goroutines get to come to rest before and after an address changes.
-const restTime = 50 * time.Millisecond
+// calmTime is how long Raft's goroutines get to calm down before and after an address changes.
+const calmTime = 50 * time.Millisecond
 
 // Quiet lets Raft send nothing to a member whose address is about to change, until resume has seen the change:
 // hashicorp/raft v1.7.3 reads the member without its lock when an answer of it comes in.
 func (s *Server) Quiet(node meta.Node) (resume func()) {
 	release := s.stream.Block(node.Name)
-	_ = backoff.Sleep(s.ctx, restTime) // a node that closes changes no address
+	_ = backoff.Sleep(s.ctx, calmTime) // a node that closes changes no address
 	return func() {
 		defer release()
 		for deadline := time.Now().Add(ProposeTimeout); time.Now().Before(deadline); {
 			m, ok := s.where.member(raft.ServerID(node.ID))
 			changed := !ok || string(m.Address) == node.Address
-			if backoff.Sleep(s.ctx, restTime) != nil || changed || !s.Elected() {
+			if backoff.Sleep(s.ctx, calmTime) != nil || changed || !s.Elected() {
 				return
 			}
 		}

@@ -16,7 +16,7 @@ type copier struct {
 	finishing context.Context // of Disk.begin: for a change that is under way
 }
 
-// steps are buffers for one step, so that a disk at rest has none.
+// steps are buffers for one step, so that an idle disk has none.
 var steps = sync.Pool{New: func() any { return new([stepBlocks * leaf.BlockSize]byte) }}
 
 // withBuffer lends a buffer of n bytes, at most those of a step, until done is called.

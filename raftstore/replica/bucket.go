@@ -377,7 +377,7 @@ func (s *Set) BucketErr() error {
 // LocalBytes is the size of the store packs on this node that wait for the bucket, bytes.
 func (s *Set) LocalBytes() int64 {
 	_, n := s.stores.store.Usage()
-	return n - s.deleter.restingBytes()
+	return n - s.deleter.lingeringBytes()
 }
 
 // catalogue returns what is in an object.

@@ -11,12 +11,12 @@ import (
 )
 
 // deleter deletes the store packs that have no live block. The Set owns it; whoever has made blocks die or move calls it. It calls
-// nothing but the stores, and guards the packs that rest.
+// nothing but the stores, and guards the packs that linger.
 type deleter struct {
 	s *stores
 
-	mu      sync.Mutex
-	resting resting
+	mu        sync.Mutex
+	lingering lingering
 }
 
 // deleteDead deletes store packs without a live block. What the packs were deleted for is made durable before. After an error the next
@@ -47,7 +47,7 @@ func (d *deleter) deleteIfDead(no uint32) error {
 		return nil
 	}
 	if d.s.opt.Bucket != nil {
-		if d.s.store.Closed(no) && d.rest(no, d.s.store.Size(no)) {
+		if d.s.store.Closed(no) && d.linger(no, d.s.store.Size(no)) {
 			return nil
 		}
 	} else if d.s.store.Closed(no) {

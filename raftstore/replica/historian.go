@@ -78,7 +78,7 @@ func (t *historian) round(ctx context.Context, now time.Time) error {
 			break
 		}
 	}
-	t.deleter.wakeResting(t.upTo(groups, now))
+	t.deleter.endLingering(t.upTo(groups, now))
 	return errors.Join(errs...)
 }
 

@@ -31,7 +31,7 @@ type Options struct {
 	Bucket    Bucket        // where store packs end up; nil: they stay in Dir
 	LiftAfter time.Duration // how long a store pack that is not full waits for the bucket; default 1 min
 
-	RestBytes int64 // of store packs that are not needed may stay until the bucket is told of their points; 0: none
+	LingerBytes int64 // of store packs that are not needed may stay until the bucket is told of their points; 0: none
 
 	Decode      DecodeFunc           // default codec.Decode
 	OpenBacking disk.OpenBackingFunc // default disk.OpenBacking

@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-// resting are closed store packs without a live block that stay for a while where there is a bucket: what they say of points that the
+// lingering are closed store packs without a live block that stay for a while where there is a bucket: what they say of points that the
 // bucket was not told of yet is nowhere else, should the index be lost. Guarded by deleter.mu.
-type resting struct {
+type lingering struct {
 	since map[uint32]time.Time
 	bytes map[uint32]int64
 	sum   int64
 }
 
-// rest reports whether a pack that could be deleted stays until wakeResting.
-func (d *deleter) rest(no uint32, bytes int64) bool {
+// linger reports whether a pack that could be deleted stays until endLingering.
+func (d *deleter) linger(no uint32, bytes int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	r := &d.resting
-	if _, known := r.since[no]; known || d.s.opt.RestBytes <= 0 {
+	r := &d.lingering
+	if _, known := r.since[no]; known || d.s.opt.LingerBytes <= 0 {
 		return known
 	}
 	if r.since == nil {
@@ -31,14 +31,14 @@ func (d *deleter) rest(no uint32, bytes int64) bool {
 	return true
 }
 
-// wakeResting ends the rest of packs that came to it before told, and of the oldest while there are more than Options.RestBytes.
-func (d *deleter) wakeResting(told time.Time) {
+// endLingering deletes the packs that began to linger before told, and the oldest while there are more than Options.LingerBytes.
+func (d *deleter) endLingering(told time.Time) {
 	d.mu.Lock()
-	r := &d.resting
+	r := &d.lingering
 	order := slices.SortedFunc(maps.Keys(r.since), func(a, b uint32) int { return cmp.Or(r.since[a].Compare(r.since[b]), cmp.Compare(a, b)) })
 	var out []uint32
 	for _, no := range order {
-		if !r.since[no].Before(told) && r.sum <= d.s.opt.RestBytes {
+		if !r.since[no].Before(told) && r.sum <= d.s.opt.LingerBytes {
 			break
 		}
 		r.sum -= r.bytes[no]
@@ -54,9 +54,9 @@ func (d *deleter) wakeResting(told time.Time) {
 	}
 }
 
-// restingBytes is the size of the packs that rest.
-func (d *deleter) restingBytes() int64 {
+// lingeringBytes is the size of the packs that linger.
+func (d *deleter) lingeringBytes() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.resting.sum
+	return d.lingering.sum
 }
