@@ -43,7 +43,7 @@ func (g *Group) logOptions(s *checkpoint.State) wal.Options {
 	o := g.opt.forLog(g.folder.path, s, g.disk)
 	o.OnFull, o.OnFail = func() { g.sealer.pressure() }, g.stacks.notify
 	o.OnFirst, o.OnSqueeze = g.activity.note, g.stacks.notify
-	o.BeforeTrim = func() error { return g.ledger.update(func(*checkpoint.State) {}) } // then both slots have the same start
+	o.BeforeShrink = func() error { return g.ledger.update(func(*checkpoint.State) {}) } // then both slots have the same start
 	return o
 }
 

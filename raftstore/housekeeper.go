@@ -16,7 +16,7 @@ import (
 const (
 	houseInterval   = time.Second
 	deletesPerEntry = 4096
-	trimsPerRound   = 8 // while more points are to be deleted than fit an entry
+	prunesPerRound  = 8 // while more points are to be deleted than fit an entry
 	// lagMax is how many points a replica may lag before wire packs are released without it. It takes the
 	// content from another replica then.
 	lagMax = 1024
@@ -56,7 +56,7 @@ func (h *housekeeper) run(ctx context.Context) {
 	locks, turns := &lockClock{}, thinning{}
 	for backoff.Sleep(ctx, houseInterval) == nil {
 		h.membership.Tend(ctx)
-		if err := h.trim(ctx, turns); err != nil {
+		if err := h.prune(ctx, turns); err != nil {
 			h.log.Info("housekeeping", "err", err)
 		}
 		cmds := consensus.View(h.raft, func(s *meta.State) []meta.Command {
@@ -79,10 +79,10 @@ func (h *housekeeper) run(ctx context.Context) {
 	}
 }
 
-// trim deletes and releases what can be, as far as it comes in one round.
-func (h *housekeeper) trim(ctx context.Context, turns thinning) error {
-	for range trimsPerRound {
-		cmd, more := h.planTrim(turns)
+// prune deletes and releases what can be, as far as it comes in one round.
+func (h *housekeeper) prune(ctx context.Context, turns thinning) error {
+	for range prunesPerRound {
+		cmd, more := h.planPrune(turns)
 		if len(cmd.Groups) == 0 || ctx.Err() != nil {
 			return nil
 		}
@@ -127,14 +127,14 @@ func (h *housekeeper) move(s *meta.State, g meta.Group, nodes map[string]string)
 	return nil
 }
 
-// planTrim decides what can be deleted and released; more says that not all of that fitted the entry.
-func (h *housekeeper) planTrim(turns thinning) (cmd *meta.Trim, more bool) {
-	cmd = &meta.Trim{}
+// planPrune decides what can be deleted and released; more says that not all of that fitted the entry.
+func (h *housekeeper) planPrune(turns thinning) (cmd *meta.Prune, more bool) {
+	cmd = &meta.Prune{}
 	budget := deletesPerEntry
 	h.raft.Read(func(s *meta.State) {
 		nodes := members.NodeIDs(s)
 		for _, g := range s.Groups() {
-			t := meta.TrimGroup{Group: g.ID}
+			t := meta.PruneGroup{Group: g.ID}
 			if r := h.releasable(g, nodes); r > g.Released {
 				t.Release = r
 			}

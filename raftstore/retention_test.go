@@ -47,7 +47,7 @@ func (m *stateModel) commit(at time.Time) {
 func (m *stateModel) round() int {
 	g := m.s.Groups()[0]
 	drop := m.turns.excess(m.s, g, deletesPerEntry, func(uint64) bool { return false })
-	m.apply(&meta.Trim{Groups: []meta.TrimGroup{{Group: g.ID, Delete: drop, Release: g.Number}}})
+	m.apply(&meta.Prune{Groups: []meta.PruneGroup{{Group: g.ID, Delete: drop, Release: g.Number}}})
 	return len(drop)
 }
 

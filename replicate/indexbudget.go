@@ -102,8 +102,8 @@ func (b *indexBudget) evictLocked() int64 {
 	return c.evictLocked()
 }
 
-// trimIdle makes the small indexes of idle groups go that are too many, the oldest first.
-func (b *indexBudget) trimIdle() {
+// dropIdle makes the small indexes of idle groups go that are too many, the oldest first.
+func (b *indexBudget) dropIdle() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var idle []*indexClaim

@@ -61,7 +61,7 @@ func (p *Pool) nextCheck() time.Duration {
 	if !p.round.at.After(now) {
 		every := time.Duration(p.running.Load()) * time.Second / checksPerSecond
 		p.round.at = now.Add(min(max(every, checkEveryDefault), checkEveryMax))
-		p.indexes.trimIdle()
+		p.indexes.dropIdle()
 	}
 	return p.round.at.Sub(now)
 }

@@ -169,7 +169,7 @@ func TestManyIdleIndexes(t *testing.T) {
 		c.report(bytes)
 		claims, now = append(claims, c), now.Add(indexIdle)
 	}
-	b.trimIdle()
+	b.dropIdle()
 	for i, c := range claims {
 		if c.evicted != (i > 0 && i <= 190) {
 			t.Errorf("index %d goes: %v", i, c.evicted)

@@ -33,8 +33,8 @@ type Options struct {
 	OnFull    func() // a writer begins to wait for room that only the owner can make; must not block
 	OnSqueeze func() // the log's limit has fallen
 	OnFail    func() // the log has latched a failure; called once, without locks
-	// BeforeTrim makes sure that no recovery falls back to an earlier Start than the present one: its records are about to go.
-	BeforeTrim func() error
+	// BeforeShrink makes sure that no recovery falls back to an earlier Start than the present one: its records are about to go.
+	BeforeShrink func() error
 }
 
 // roomFor is the length of a file that takes a batch of n bytes.

@@ -278,11 +278,11 @@ func (p *supply) shed(all bool) bool {
 }
 
 // shrink keeps one ready segment, made short, and frees the others; false if a segment was begun within Options.Idle, or one is lacking.
-func (p *supply) shrink() (trim, bool) {
+func (p *supply) shrink() (shrunkFile, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.ready) == 0 || p.need > 0 || time.Since(p.appetite.began) < p.opt.Idle {
-		return trim{}, false
+		return shrunkFile{}, false
 	}
 	p.giveLocked(p.ready[1:])
 	p.ready, p.appetite = p.ready[:1], appetite{}

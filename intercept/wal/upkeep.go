@@ -60,7 +60,7 @@ func (l *Log) shrink() bool {
 		l.mu.Unlock()
 		return false
 	}
-	trims := []trim{ready}
+	files := []shrunkFile{ready}
 	for _, s := range *l.live.Load() {
 		end := s.room
 		if s == l.mu.cur {
@@ -68,15 +68,15 @@ func (l *Log) shrink() bool {
 		} else if s.cut > 0 {
 			end = align(s.cut, PageBytes)
 		}
-		trims = append(trims, s.shrink(s.before(l.mu.start), end, l.opt.ShortBytes/2))
+		files = append(files, s.shrink(s.before(l.mu.start), end, l.opt.ShortBytes/2))
 	}
 	l.countLocked()
 	l.mu.Unlock()
-	trims = slices.DeleteFunc(trims, func(t trim) bool { return t.gain == 0 })
-	if len(trims) == 0 || l.Err() != nil || l.opt.BeforeTrim != nil && l.opt.BeforeTrim() != nil {
+	files = slices.DeleteFunc(files, func(t shrunkFile) bool { return t.gain == 0 })
+	if len(files) == 0 || l.Err() != nil || l.opt.BeforeShrink != nil && l.opt.BeforeShrink() != nil {
 		return true
 	}
-	for _, t := range trims {
+	for _, t := range files {
 		if err := t.apply(); err != nil { // no record is harmed
 			l.opt.Logger.Warn("a quiet log keeps room that it does not need", "file", t.name, "reason", err)
 		}
@@ -85,25 +85,25 @@ func (l *Log) shrink() bool {
 	return true
 }
 
-// trim is a file as it is to become.
-type trim struct {
+// shrunkFile is a file as it is to become.
+type shrunkFile struct {
 	logFile
 	gain int64 // bytes
 }
 
 // shrink gives up what f has outside its header and [from, end), if that is more than least bytes. The disk follows with apply.
-func (f *logFile) shrink(from, end, least int64) trim {
-	t := trim{logFile: *f}
+func (f *logFile) shrink(from, end, least int64) shrunkFile {
+	t := shrunkFile{logFile: *f}
 	t.room = min(f.room, end)
 	t.punched = max(f.punched, min(from, t.room)/PageBytes*PageBytes-PageBytes)
 	if t.gain = f.taken() - t.taken(); t.gain <= least {
-		return trim{}
+		return shrunkFile{}
 	}
 	f.room, f.punched = t.room, t.punched
 	return t
 }
 
-func (t trim) apply() error {
+func (t shrunkFile) apply() error {
 	if err := t.file.Truncate(t.room); err != nil || t.punched == 0 {
 		return err
 	}

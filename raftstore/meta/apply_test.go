@@ -215,7 +215,7 @@ func TestRetention(t *testing.T) {
 	if part := c.s.Excess(g, 2, pinned); len(part) != 2 {
 		t.Errorf("excess limited to 2 is %v", part)
 	}
-	r := c.must(&Trim{Groups: []TrimGroup{{Group: g, Delete: append(excess, 2, 10)}, {Group: groupID(7), Release: 3}}})
+	r := c.must(&Prune{Groups: []PruneGroup{{Group: g, Delete: append(excess, 2, 10)}, {Group: groupID(7), Release: 3}}})
 	if len(r.Forgotten) != 1 || !slices.Equal(r.Forgotten[0].Numbers, excess) {
 		t.Errorf("trimmed %v; named 2 and head 10 must stay", r.Forgotten)
 	}
@@ -230,14 +230,14 @@ func TestRetention(t *testing.T) {
 	if n := c.s.Number(made[4].Point); n != 5 {
 		t.Errorf("hidden point has number %d, want 5", n)
 	}
-	r = c.must(&Trim{Groups: []TrimGroup{{Group: g, Release: 8}}})
+	r = c.must(&Prune{Groups: []PruneGroup{{Group: g, Release: 8}}})
 	if len(r.Freed) != 8 {
 		t.Errorf("release freed %d packs, want 8", len(r.Freed))
 	}
 	if chain = c.s.PointsOf(g).Chain(); len(chain) != 2 || c.s.Number(made[4].Point) != 0 {
 		t.Errorf("after release the chain has %d points, want 2", len(chain))
 	}
-	c.must(&Trim{Groups: []TrimGroup{{Group: g, Release: 5}, {Group: g, Release: 99}}})
+	c.must(&Prune{Groups: []PruneGroup{{Group: g, Release: 5}, {Group: g, Release: 99}}})
 	if i, _ := c.s.Group(g); i.Released != 8 || i.Points != 5 {
 		t.Errorf("released %d with %d points, want 8 and 5", i.Released, i.Points)
 	}
@@ -254,10 +254,10 @@ func TestDeletePoints(t *testing.T) {
 	if !c.s.Packs.Referenced(packID(1)) {
 		t.Error("pack of a deleted point that is not released counts as unreferenced")
 	}
-	if r := c.must(&Trim{Groups: []TrimGroup{{Group: groupID(1), Release: 1}}}); len(r.Freed) > 0 {
+	if r := c.must(&Prune{Groups: []PruneGroup{{Group: groupID(1), Release: 1}}}); len(r.Freed) > 0 {
 		t.Errorf("released %v, which the second point needs too", r.Freed)
 	}
-	if r := c.must(&Trim{Groups: []TrimGroup{{Group: groupID(1), Release: 3}}}); len(r.Freed) != 2 {
+	if r := c.must(&Prune{Groups: []PruneGroup{{Group: groupID(1), Release: 3}}}); len(r.Freed) != 2 {
 		t.Errorf("released %v, want both packs", r.Freed)
 	}
 	c.must(&DeletePoints{Points: []ident.Point{b.Point}})

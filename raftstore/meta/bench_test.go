@@ -66,10 +66,10 @@ func (s *benchState) apply(b []byte) {
 
 // release lets the wire packs of all points go, as housekeeping does behind the replicas.
 func (s *benchState) release() {
-	t := &Trim{}
+	t := &Prune{}
 	for n := range benchGroups {
 		if g, err := s.s.Group(benchGroup(n)); err == nil && g.Number > g.Released {
-			t.Groups = append(t.Groups, TrimGroup{Group: g.ID, Release: g.Number})
+			t.Groups = append(t.Groups, PruneGroup{Group: g.ID, Release: g.Number})
 		}
 	}
 	s.must(t)

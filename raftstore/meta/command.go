@@ -32,7 +32,7 @@ const (
 	KindCommit       Kind = 5
 	KindNamePoint    Kind = 6
 	KindDeletePoints Kind = 7
-	KindTrim         Kind = 8
+	KindPrune        Kind = 8
 	KindSetRetention Kind = 9
 	KindAddDisk      Kind = 10
 	KindRemoveDisk   Kind = 11
@@ -120,11 +120,11 @@ type NamePoint struct {
 // DeletePoints forgets points at an operator's request, named ones too.
 type DeletePoints struct{ Points []ident.Point }
 
-// Trim is the leader's housekeeping for many groups at once.
-type Trim struct{ Groups []TrimGroup }
+// Prune is the leader's housekeeping for many groups at once.
+type Prune struct{ Groups []PruneGroup }
 
-// TrimGroup deletes unnamed points of a group by number, and releases the wire packs of all points up to a number.
-type TrimGroup struct {
+// PruneGroup deletes unnamed points of a group by number, and releases the wire packs of all points up to a number.
+type PruneGroup struct {
 	Group   ident.GroupID
 	Delete  []uint64
 	Release uint64 // 0: none
@@ -159,7 +159,7 @@ func (*OpenSession) Kind() Kind  { return KindOpenSession }
 func (*Commit) Kind() Kind       { return KindCommit }
 func (*NamePoint) Kind() Kind    { return KindNamePoint }
 func (*DeletePoints) Kind() Kind { return KindDeletePoints }
-func (*Trim) Kind() Kind         { return KindTrim }
+func (*Prune) Kind() Kind        { return KindPrune }
 func (*SetRetention) Kind() Kind { return KindSetRetention }
 func (*AddDisk) Kind() Kind      { return KindAddDisk }
 func (*RemoveDisk) Kind() Kind   { return KindRemoveDisk }
@@ -182,8 +182,8 @@ func newCommand(k Kind) Command {
 		return &NamePoint{}
 	case KindDeletePoints:
 		return &DeletePoints{}
-	case KindTrim:
-		return &Trim{}
+	case KindPrune:
+		return &Prune{}
 	case KindSetRetention:
 		return &SetRetention{}
 	case KindAddDisk:
@@ -311,8 +311,8 @@ func (m *DeletePoints) code(c *coder) {
 	list(c, &m.Points, MaxListItems, 65, func(p *ident.Point) { codePoint(c, p) })
 }
 
-func (m *Trim) code(c *coder) {
-	list(c, &m.Groups, MaxListItems, 18, func(g *TrimGroup) {
+func (m *Prune) code(c *coder) {
+	list(c, &m.Groups, MaxListItems, 18, func(g *PruneGroup) {
 		c.fixed(g.Group.UUID[:])
 		list(c, &g.Delete, MaxListItems, 1, c.uvarint)
 		c.uvarint(&g.Release)

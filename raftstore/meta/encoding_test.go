@@ -19,7 +19,7 @@ func samples() []Command {
 		&Commit{Group: groupID(1), Term: 3, Data: []byte{1, 2, 3}, Acks: []Ack{{"a/1", 9}}, Masks: []uint64{1}},
 		&NamePoint{Point: ident.Point{Group: groupID(1), End: 7}, Name: "n"},
 		&DeletePoints{Points: []ident.Point{{Group: groupID(1), End: 7}}},
-		&Trim{Groups: []TrimGroup{{Group: groupID(1), Delete: []uint64{1, 300}, Release: 5}}},
+		&Prune{Groups: []PruneGroup{{Group: groupID(1), Delete: []uint64{1, 300}, Release: 5}}},
 		&SetRetention{Group: groupID(1), KeepLast: 5},
 		&AddDisk{Disk{ID: id(1), Group: groupID(1), Volume: ident.VolumeID{UUID: id(3)}, VolumeName: "v", Node: "a", Kind: "raw", Place: "/x", Policy: "refuse"}},
 		&RemoveDisk{ID: id(1)},

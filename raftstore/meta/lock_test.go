@@ -21,7 +21,7 @@ func upgraded(t testing.TB, r Rule) *cluster {
 // thinned deletes what the rule of group 1 does not keep, and returns the rest.
 func (c *cluster) thinned() []Entry {
 	g := groupID(1)
-	c.must(&Trim{[]TrimGroup{{Group: g, Delete: c.s.Excess(g, MaxListItems, inUseNever), Release: c.s.groups[g].numbers}}})
+	c.must(&Prune{[]PruneGroup{{Group: g, Delete: c.s.Excess(g, MaxListItems, inUseNever), Release: c.s.groups[g].numbers}}})
 	kept := c.s.PointsOf(g).List(0)
 	return kept
 }
@@ -42,7 +42,7 @@ func TestLockedPointStaysForItsTime(t *testing.T) {
 		c.commit(1)
 		if step < 2*24*7 {
 			c.refused(&DeletePoints{[]ident.Point{first.Point}}, rpc.ErrInUse)
-			c.must(&Trim{[]TrimGroup{{Group: g, Delete: []uint64{first.Number}}}})
+			c.must(&Prune{[]PruneGroup{{Group: g, Delete: []uint64{first.Number}}}})
 		}
 		kept := c.thinned()
 		if there := kept[0].Point == first.Point; there != (step < 2*24*7) || len(kept) > 48+7+1 {

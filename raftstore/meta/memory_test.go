@@ -34,7 +34,7 @@ func TestMemory(t *testing.T) {
 			}
 			if i%100 == 99 {
 				c.index++
-				c.s.Apply(c.index, Encode(&Trim{Groups: []TrimGroup{{Group: groupID(1), Release: uint64(i + 1)}}}))
+				c.s.Apply(c.index, Encode(&Prune{Groups: []PruneGroup{{Group: groupID(1), Release: uint64(i + 1)}}}))
 			}
 		}
 		c.s.Packs.deletions = deletions{} // of bounded size, whatever the number of packs

@@ -129,10 +129,10 @@ func (m *machine) CommitAgain(t *rapid.T) {
 	}
 }
 
-func (m *machine) Trim(t *rapid.T) {
+func (m *machine) Prune(t *rapid.T) {
 	n, g := m.pick(t)
 	number := rapid.Uint64Range(0, uint64(len(g.points)))
-	cmd := TrimGroup{Group: groupID(n), Delete: rapid.SliceOfN(number, 0, 4).Draw(t, "delete"), Release: number.Draw(t, "release")}
+	cmd := PruneGroup{Group: groupID(n), Delete: rapid.SliceOfN(number, 0, 4).Draw(t, "delete"), Release: number.Draw(t, "release")}
 	for i := range g.points {
 		p := &g.points[i]
 		if slices.Contains(cmd.Delete, p.number) && p.name == "" && i != len(g.points)-1 {
@@ -142,7 +142,7 @@ func (m *machine) Trim(t *rapid.T) {
 	before := m.referenced()
 	g.released = max(g.released, cmd.Release)
 	after := m.referenced()
-	r := m.apply(&Trim{Groups: []TrimGroup{cmd}})
+	r := m.apply(&Prune{Groups: []PruneGroup{cmd}})
 	for id := range before {
 		if freed := slices.Contains(r.Freed, id); freed == after[id] {
 			t.Fatalf("pack %s: freed %v, still referenced %v", id, freed, after[id])
@@ -187,7 +187,7 @@ func (m *machine) CloneStaysAsItWas(t *rapid.T) {
 	before := snapshotOf(m.c.t, clone)
 	if len(m.groups) > 0 {
 		m.Commit(t)
-		m.Trim(t)
+		m.Prune(t)
 	}
 	if !bytes.Equal(before, snapshotOf(m.c.t, clone)) {
 		t.Fatal("later commands changed a clone")

@@ -32,7 +32,7 @@ func TestPins(t *testing.T) {
 	if got := c.s.Excess(groupID(1), 10, inUseNever); !slices.Equal(got, []uint64{2}) {
 		t.Errorf("excess is %v with point 1 pinned", got)
 	}
-	if r := c.must(&Trim{[]TrimGroup{{Group: groupID(1), Delete: []uint64{1, 2}}}}); len(r.Forgotten) != 1 || !slices.Equal(r.Forgotten[0].Numbers, []uint64{2}) {
+	if r := c.must(&Prune{[]PruneGroup{{Group: groupID(1), Delete: []uint64{1, 2}}}}); len(r.Forgotten) != 1 || !slices.Equal(r.Forgotten[0].Numbers, []uint64{2}) {
 		t.Errorf("trimmed %+v", r.Forgotten)
 	}
 	b := snapshotOf(t, c.s)
@@ -80,7 +80,7 @@ func TestCalendarRule(t *testing.T) {
 				t.Errorf("rule is %+v", c.s.RuleOf(groupID(1)))
 			}
 			drop := c.s.Excess(groupID(1), 100, inUseNever)
-			c.must(&Trim{[]TrimGroup{{Group: groupID(1), Delete: drop}}})
+			c.must(&Prune{[]PruneGroup{{Group: groupID(1), Delete: drop}}})
 			kept := c.s.PointsOf(groupID(1)).List(0)
 			var got []string
 			for _, e := range slices.Backward(kept) {
@@ -112,7 +112,7 @@ func TestClockAheadOnce(t *testing.T) {
 		c.at(1, day.AddDate(0, 0, i).Add(time.Hour))
 		c.at(1, day.AddDate(0, 0, i).Add(2*time.Hour))
 	}
-	c.must(&Trim{[]TrimGroup{{Group: groupID(1), Delete: c.s.Excess(groupID(1), 100, inUseNever)}}})
+	c.must(&Prune{[]PruneGroup{{Group: groupID(1), Delete: c.s.Excess(groupID(1), 100, inUseNever)}}})
 	kept := c.s.PointsOf(groupID(1)).List(0)
 	var got []uint64
 	for _, e := range kept {

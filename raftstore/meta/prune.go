@@ -77,14 +77,14 @@ func (ps *Points) forget(p stored) {
 }
 
 // apply leaves out what has become wrong since the leader decided: groups that are gone, points that got a name.
-func (m *Trim) apply(s *State, _ uint64) Result {
+func (m *Prune) apply(s *State, _ uint64) Result {
 	var r Result
 	for _, t := range m.Groups {
 		g := s.groups[t.Group]
 		if g == nil {
 			continue
 		}
-		if gone := g.trim(t.Delete, s.protected(g)); len(gone) > 0 {
+		if gone := g.prune(t.Delete, s.protected(g)); len(gone) > 0 {
 			r.Forgotten = append(r.Forgotten, Forgotten{g.id, gone})
 		}
 		s.release(g, t.Release, &r)
@@ -92,9 +92,9 @@ func (m *Trim) apply(s *State, _ uint64) Result {
 	return r
 }
 
-// trim deletes the points with the numbers, named and protected ones and the head excepted, and returns those that it
+// prune deletes the points with the numbers, named and protected ones and the head excepted, and returns those that it
 // deleted.
-func (ps *Points) trim(numbers []uint64, protected map[uint64]bool) (gone []uint64) {
+func (ps *Points) prune(numbers []uint64, protected map[uint64]bool) (gone []uint64) {
 	for _, n := range slices.Backward(slices.Sorted(slices.Values(numbers))) { // so no point that goes inherits first
 		p, ok := ps.tree.GetAt(ps.from(n))
 		if ok && p.number() == n && !protected[n] && !p.hidden && ps.names[n] == "" && n != ps.numbers {
