@@ -49,7 +49,7 @@ func (g *guard) before(next http.Handler) http.Handler {
 		}
 		caller := g.gate.Identify(r, login.CookieName(r))
 		if err := g.admit(r, caller); err != nil {
-			g.turnAway(w, r, err)
+			g.sendAway(w, r, err)
 			return
 		}
 		ctx, done, err := g.gate.Enter(r.Context(), caller)
@@ -132,8 +132,8 @@ func forbidden(c auth.Caller, need auth.Role) error {
 	return api.Advise(err, "an admin can change the role: weir user role %s %s", c.Name, need)
 }
 
-// turnAway sends a browser that wants a page to where it can log in, and tells others what is wrong.
-func (g *guard) turnAway(w http.ResponseWriter, r *http.Request, err error) {
+// sendAway sends a browser that wants a page to where it can log in, and tells others what is wrong.
+func (g *guard) sendAway(w http.ResponseWriter, r *http.Request, err error) {
 	if !errors.Is(err, api.ErrUnauthorized) {
 		refuse(w, err)
 		return

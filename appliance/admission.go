@@ -78,7 +78,7 @@ func addressOf(a net.Addr) netip.Addr {
 // authorize is asked by the NBD server before an export is shown.
 func (g *admission) authorize(p nbd.Peer, e nbd.ExportInfo) (nbd.Access, error) {
 	ro, err := g.table.Check(e.Owner, e.Name, nbdClient(p))
-	return nbd.Access{ReadOnly: ro}, g.turnedAway("nbd", e.Name, nbdClient(p), err)
+	return nbd.Access{ReadOnly: ro}, g.refused("nbd", e.Name, nbdClient(p), err)
 }
 
 // attachNBD is asked by the NBD server before the first request.
@@ -86,7 +86,7 @@ func (g *admission) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachmen
 	c := nbdClient(a.Peer)
 	p, err := g.table.Attach(ctx, a.Export.Owner, a.Export.Name, c, a.Access.ReadOnly, a.Cut)
 	if err != nil {
-		return nil, g.turnedAway("nbd", a.Export.Name, c, err)
+		return nil, g.refused("nbd", a.Export.Name, c, err)
 	}
 	if p.Reader != a.Access.ReadOnly { // the rules have changed since the export was shown
 		p.Detach()
@@ -102,10 +102,10 @@ func (g *admission) attachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 	p, err := g.table.Attach(context.Background(), a.Target.Owner, name, c, g.readOnly(name), func(error) { a.Cut() })
 	var r *access.Refusal
 	if errors.As(err, &r) && r.Busy {
-		return nil, fmt.Errorf("%w: %w", iscsi.ErrBusy, g.turnedAway("iscsi", name, c, err))
+		return nil, fmt.Errorf("%w: %w", iscsi.ErrBusy, g.refused("iscsi", name, c, err))
 	}
 	if err != nil {
-		return nil, g.turnedAway("iscsi", name, c, err)
+		return nil, g.refused("iscsi", name, c, err)
 	}
 	if g.clones.hasGateway() {
 		g.twins.look(g, p, a.Replaced)
@@ -122,8 +122,8 @@ func (g *admission) readOnly(name string) bool {
 	return isPoint
 }
 
-// turnedAway tells operators of a client that was refused, and gives the client its reason.
-func (g *admission) turnedAway(frontend, volume string, c access.Client, err error) error {
+// refused tells operators of a client that was refused, and gives the client its reason.
+func (g *admission) refused(frontend, volume string, c access.Client, err error) error {
 	var r *access.Refusal
 	if !errors.As(err, &r) {
 		return err

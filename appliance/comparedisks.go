@@ -39,14 +39,14 @@ func (c *cutover) compare(ctx context.Context, disks []migrate.Disk) error {
 		defer close(done)
 		comparing.Wait()
 	}()
-	turn := time.NewTicker(diskTurn)
-	defer turn.Stop()
+	tick := time.NewTicker(diskWait)
+	defer tick.Stop()
 	var failing time.Time
 	for {
 		select {
 		case <-done:
 			return context.Cause(ctx)
-		case <-turn.C:
+		case <-tick.C:
 		}
 		if have, err := c.g.disks(ctx); err == nil { // a busy cluster is asked again
 			if err := refusing(have, &failing, time.Now()); err != nil {

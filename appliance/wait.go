@@ -18,7 +18,7 @@ import (
 const (
 	commitPoll = 5 * time.Millisecond  // between two looks at the ledger
 	tellEvery  = time.Second / 4       // between two reports of the same progress
-	diskTurn   = time.Second           // of waiting for disks, between two looks at their state
+	diskWait   = time.Second           // of waiting for disks, between two looks at their state
 	diskPause  = 20 * time.Millisecond // after a look, for the cluster may answer at once that it can not wait
 	diskGrace  = 15 * time.Second      // that a disk may be out of reach before waiting for it is given up
 )
@@ -143,10 +143,10 @@ func (g *group) followed(ctx context.Context, point ident.Point, volume ident.Vo
 	}
 }
 
-// confirm returns nil if the cluster says within diskTurn that it has point, and with disks that all of the group's show it. The ledger
+// confirm returns nil if the cluster says within diskWait that it has point, and with disks that all of the group's show it. The ledger
 // can not tell: an idle group learns only from the next check of its session that the cluster went back to an earlier state.
 func (g *group) confirm(ctx context.Context, point ident.Point, disks bool) error {
-	ctx, cancel := context.WithTimeout(ctx, diskTurn)
+	ctx, cancel := context.WithTimeout(ctx, diskWait)
 	defer cancel()
 	_, err := g.cluster.calls.WaitPoint(ctx, &rpc.WaitPointRequest{Point: rpc.FromPoint(point), Disks: disks})
 	return err

@@ -340,8 +340,8 @@ func (p *clusterBucket) Add(ctx context.Context, g ident.GroupID, o storepack.Ob
 // Self implements replica.Bucket.
 func (p *clusterBucket) Self() ident.UUID { return p.raft.FolderID() }
 
-// Turn implements replica.Bucket: the replicas of a group in an order of its own.
-func (p *clusterBucket) Turn(g ident.GroupID) int {
+// Rank implements replica.Bucket: the replicas of a group in an order of its own.
+func (p *clusterBucket) Rank(g ident.GroupID) int {
 	info, err := consensus.Try(p.raft, func(s *meta.State) (meta.Group, error) { return s.Group(g) })
 	if err != nil {
 		return -1

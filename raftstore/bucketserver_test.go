@@ -183,8 +183,8 @@ func TestBucketSteps(t *testing.T) {
 			who := leader // deletes
 			if at != stepUnlift && at != stepUnlifted {
 				for name, n := range c.nodes {
-					eventually(t, "the group is placed", func() bool { return n.store.bucket.Turn(w.group) >= 0 })
-					if n.store.bucket.Turn(w.group) == 0 {
+					eventually(t, "the group is placed", func() bool { return n.store.bucket.Rank(w.group) >= 0 })
+					if n.store.bucket.Rank(w.group) == 0 {
 						who = name
 					}
 				}

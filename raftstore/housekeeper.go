@@ -53,10 +53,10 @@ func (h *housekeeper) releasable(g meta.Group, nodes map[string]string) uint64 {
 // run runs while this node leads.
 func (h *housekeeper) run(ctx context.Context) {
 	defer h.objects.keepBucket(ctx)()
-	locks, turns := &lockClock{}, thinning{}
+	locks, walks := &lockClock{}, thinning{}
 	for backoff.Sleep(ctx, houseInterval) == nil {
 		h.membership.Tend(ctx)
-		if err := h.prune(ctx, turns); err != nil {
+		if err := h.prune(ctx, walks); err != nil {
 			h.log.Info("housekeeping", "err", err)
 		}
 		cmds := consensus.View(h.raft, func(s *meta.State) []meta.Command {
@@ -80,9 +80,9 @@ func (h *housekeeper) run(ctx context.Context) {
 }
 
 // prune deletes and releases what can be, as far as it comes in one round.
-func (h *housekeeper) prune(ctx context.Context, turns thinning) error {
+func (h *housekeeper) prune(ctx context.Context, walks thinning) error {
 	for range prunesPerRound {
-		cmd, more := h.planPrune(turns)
+		cmd, more := h.planPrune(walks)
 		if len(cmd.Groups) == 0 || ctx.Err() != nil {
 			return nil
 		}
@@ -128,7 +128,7 @@ func (h *housekeeper) move(s *meta.State, g meta.Group, nodes map[string]string)
 }
 
 // planPrune decides what can be deleted and released; more says that not all of that fitted the entry.
-func (h *housekeeper) planPrune(turns thinning) (cmd *meta.Prune, more bool) {
+func (h *housekeeper) planPrune(walks thinning) (cmd *meta.Prune, more bool) {
 	cmd = &meta.Prune{}
 	budget := deletesPerEntry
 	h.raft.Read(func(s *meta.State) {
@@ -138,7 +138,7 @@ func (h *housekeeper) planPrune(turns thinning) (cmd *meta.Prune, more bool) {
 			if r := h.releasable(g, nodes); r > g.Released {
 				t.Release = r
 			}
-			t.Delete = turns.excess(s, g, budget, func(number uint64) bool { return h.reports.Shown(g.ID, number) })
+			t.Delete = walks.excess(s, g, budget, func(number uint64) bool { return h.reports.Shown(g.ID, number) })
 			budget -= len(t.Delete)
 			if t.Release > 0 || len(t.Delete) > 0 {
 				cmd.Groups = append(cmd.Groups, t)

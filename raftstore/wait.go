@@ -98,9 +98,9 @@ func (s *diskService) waitListed(ctx context.Context, p ident.Point, disks []met
 			cancel()
 		}
 	})
-	waits, turn := errgroup.WithContext(ctx)
+	waits, waiting := errgroup.WithContext(ctx)
 	for name, ids := range nodes {
-		waits.Go(func() error { return s.waitDisksAt(turn, name, ids, p) })
+		waits.Go(func() error { return s.waitDisksAt(waiting, name, ids, p) })
 	}
 	err = waits.Wait()
 	cancel()

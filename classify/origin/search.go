@@ -105,7 +105,7 @@ func blocksIn(in fs.Ranges, ino *fs.Inode) fs.Ranges {
 	return fs.Union(out)
 }
 
-// paths keeps directories until every inode has a way to the root. It goes up level by level, so that a directory is not read for
+// paths keeps directories until every inode has a way to the root. It goes up step by step, so that a directory is not read for
 // each of its entries.
 func (s *search) paths(ctx context.Context) error {
 	for _, ino := range s.inodes {
@@ -114,8 +114,8 @@ func (s *search) paths(ctx context.Context) error {
 		}
 	}
 	for len(s.unnamed) > 0 {
-		level := slices.Sorted(maps.Keys(s.unnamed))
-		for _, number := range level {
+		nameless := slices.Sorted(maps.Keys(s.unnamed))
+		for _, number := range nameless {
 			if err := cmp.Or(ctx.Err(), s.findDir(ctx, s.inodes[number])); err != nil {
 				return err
 			}

@@ -70,15 +70,15 @@ func (s *Space) change(fn func()) {
 	for _, h := range s.shares {
 		kept, demand, weights = kept+h.kept(), demand+h.demand(), weights+h.weight
 	}
-	most, level := s.budget, s.budget/max(weights, 1)
+	most, perWeight := s.budget, s.budget/max(weights, 1)
 	if len(s.shares) > 1 {
 		most -= s.budget / headroom
 	}
 	if demand > s.budget {
-		level = s.levelLocked(weights)
+		perWeight = s.perWeightLocked(weights)
 	}
 	for _, h := range s.shares {
-		fair := max(level*h.weight, s.budget-(demand-h.demand()))
+		fair := max(perWeight*h.weight, s.budget-(demand-h.demand()))
 		limit := max(h.least, min(fair, s.budget-(kept-h.kept()), most, h.most))
 		if was := h.limit.Swap(limit); limit < was && max(h.files, 2*h.used) > limit || limit > was && h.wants {
 			h.wake()
@@ -86,17 +86,17 @@ func (s *Space) change(fn func()) {
 	}
 }
 
-// levelLocked returns the bytes for each unit of weight at which the budget is used up, if nobody gets more than it demands.
-func (s *Space) levelLocked(weights int64) (level int64) {
+// perWeightLocked returns the bytes for each unit of weight at which the budget is used up, if nobody gets more than it demands.
+func (s *Space) perWeightLocked(weights int64) (perWeight int64) {
 	slices.SortFunc(s.shares, func(a, b *Share) int { return cmp.Compare(a.demand()/a.weight, b.demand()/b.weight) })
 	left := s.budget
 	for _, h := range s.shares {
-		if level = left / weights; h.demand() > level*h.weight {
+		if perWeight = left / weights; h.demand() > perWeight*h.weight {
 			break
 		}
 		left, weights = left-h.demand(), weights-h.weight
 	}
-	return level
+	return perWeight
 }
 
 // kept is what the others can not have now: an empty log has files too.

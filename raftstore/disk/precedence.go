@@ -44,7 +44,7 @@ type Precedence struct {
 type job struct {
 	of      *Precedence
 	free    time.Time // until then it does not give way; belongs to the goroutine that works
-	level   urgency   // while nobody waits for the disk
+	usual   urgency   // while nobody waits for the disk
 	waiting *int      // who waits for it
 	moved   time.Time // when its latest step began: one that stands still delays nobody
 }
@@ -64,7 +64,7 @@ func (p *Precedence) begin(waiting *int) *job {
 func (j *job) end() { j.of.change(func() { delete(j.of.jobs, j) }) }
 
 // become says how urgent the work is while nobody waits for the disk.
-func (j *job) become(u urgency) { j.of.change(func() { j.level = u }) }
+func (j *job) become(u urgency) { j.of.change(func() { j.usual = u }) }
 
 // change makes a change and has those that give way look again.
 func (p *Precedence) change(f func()) {
@@ -127,7 +127,7 @@ func (j *job) urgencyLocked() urgency {
 	if *j.waiting > 0 {
 		return awaited
 	}
-	return j.level
+	return j.usual
 }
 
 // Hurry has other disks of the same Precedence give way to this one until release is called.

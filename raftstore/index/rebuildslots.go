@@ -53,20 +53,20 @@ func (s *slotHistory) set(volume uint32, number uint64, now *Slot) {
 	s.entries[volume] = append(entries, Entry{Number: number, Slot: *now})
 }
 
-// turn is a point that does not simply go on where the one before it stood: a history was left for an older point, or the
+// branch is a point that does not simply go on where the one before it stood: a history was left for an older point, or the
 // volume goes on under another number.
-type turn struct {
+type branch struct {
 	number uint64 // of the point
 	volume uint32 // what the point calls the volume
 	base   uint64 // number of the point that it was built on
 	from   uint32 // what that called the volume; 0: it had none
 }
 
-// turns returns the turns of a volume, ascending.
-func (r *rebuild) turns(g ident.GroupID, v *history) []turn {
-	var out []turn
+// branches returns the branches of a volume, ascending.
+func (r *rebuild) branches(g ident.GroupID, v *history) []branch {
+	var out []branch
 	for _, p := range v.points {
-		t := turn{number: p.Number, volume: p.Find(v.id).Number, base: p.Base}
+		t := branch{number: p.Number, volume: p.Find(v.id).Number, base: p.Base}
 		t.from = t.volume
 		if base := r.records[g][p.Base]; base != nil {
 			t.from = 0
@@ -130,7 +130,7 @@ func (r *rebuild) slots(g ident.GroupID, v *history, f func(slot uint64, s *slot
 	for _, p := range v.points {
 		numbers[p.Find(v.id).Number] = true
 	}
-	turns := r.turns(g, v)
+	branches := r.branches(g, v)
 	var its []*frames
 	defer func() {
 		for _, it := range its {
@@ -172,19 +172,19 @@ func (r *rebuild) slots(g ident.GroupID, v *history, f func(slot uint64, s *slot
 			}
 			return 0
 		})
-		if err := f(slot, replay(changes, turns)); err != nil {
+		if err := f(slot, replay(changes, branches)); err != nil {
 			return err
 		}
 	}
 }
 
-// replay makes the history of a slot from what frames brought and from where histories turned.
-func replay(changes []change, turns []turn) *slotHistory {
+// replay makes the history of a slot from what frames brought and from where histories branched.
+func replay(changes []change, branches []branch) *slotHistory {
 	s := &slotHistory{entries: map[uint32][]Entry{}}
-	for len(changes) > 0 || len(turns) > 0 {
-		if len(turns) > 0 && (len(changes) == 0 || turns[0].number <= changes[0].number) {
-			t := turns[0]
-			turns = turns[1:]
+	for len(changes) > 0 || len(branches) > 0 {
+		if len(branches) > 0 && (len(changes) == 0 || branches[0].number <= changes[0].number) {
+			t := branches[0]
+			branches = branches[1:]
 			now := noSlot
 			if t.from != 0 {
 				now = *s.at(t.from, t.base)

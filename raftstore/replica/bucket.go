@@ -43,9 +43,9 @@ type Bucket interface {
 	past.Bucket
 	// Self is the identity of this node's folder.
 	Self() ident.UUID
-	// Turn returns how many replicas of the group should put its blocks into the bucket rather than this node; below 0:
+	// Rank returns how many replicas of the group should put its blocks into the bucket rather than this node; below 0:
 	// this node should not.
-	Turn(g ident.GroupID) int
+	Rank(g ident.GroupID) int
 }
 
 // BucketObject is an object that the cluster has agreed on.

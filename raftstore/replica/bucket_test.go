@@ -57,7 +57,7 @@ func (m *member) Add(_ context.Context, g ident.GroupID, o storepack.Object) (ui
 	return o.Pack, nil
 }
 
-func (m *member) Turn(ident.GroupID) int { return m.turn }
+func (m *member) Rank(ident.GroupID) int { return m.turn }
 
 func (m *member) About(g ident.GroupID) ([]byte, error) { return []byte("about " + g.String()), nil }
 

@@ -55,11 +55,11 @@ func (t *historian) round(ctx context.Context, now time.Time) error {
 	var errs []error
 	groups := t.groups.all()
 	for _, g := range groups {
-		turn := t.h.via.Turn(g.id)
-		if t.others[g.id] = turn > 0; turn > 0 {
+		rank := t.h.via.Rank(g.id)
+		if t.others[g.id] = rank > 0; rank > 0 {
 			errs = append(errs, t.handOver(ctx, g))
 		}
-		if turn != 0 { // below 0: what the cluster has agreed on may not be known yet
+		if rank != 0 { // below 0: what the cluster has agreed on may not be known yet
 			continue
 		}
 		delete(t.before, g.id)
@@ -292,7 +292,7 @@ func (s *Set) Untold() (groups int) {
 		g.mu.Lock()
 		newest := g.newest
 		g.mu.Unlock()
-		if newest != nil && newest.Number != s.Told(g.id) && s.bucket.via.Turn(g.id) == 0 {
+		if newest != nil && newest.Number != s.Told(g.id) && s.bucket.via.Rank(g.id) == 0 {
 			groups++
 		}
 	}

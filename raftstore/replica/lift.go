@@ -21,7 +21,7 @@ import (
 const (
 	liftLookMax  = 5 * time.Second // between two looks at what may be lifted
 	indexWait    = time.Minute     // for this node to index what it has lifted
-	turnPatience = 2               // LiftAfters that a replica waits for each one whose turn is before its own
+	rankPatience = 2               // LiftAfters that a replica waits for each one whose rank is before its own
 )
 
 // lifter puts blocks of this node's store packs into objects of the bucket, and has the cluster agree on them. An object
@@ -131,8 +131,8 @@ func (l *lifter) due(now time.Time) (map[ident.GroupID][]frameAt, error) {
 }
 
 func (l *lifter) isDue(id ident.GroupID, no uint32, now time.Time) bool {
-	turn := l.h.via.Turn(id)
-	return turn >= 0 && now.Sub(l.seen[no]) >= time.Duration(turn*turnPatience)*l.h.s.opt.LiftAfter
+	rank := l.h.via.Rank(id)
+	return rank >= 0 && now.Sub(l.seen[no]) >= time.Duration(rank*rankPatience)*l.h.s.opt.LiftAfter
 }
 
 // anyDue reports whether a pack may have frames that are due.
@@ -376,7 +376,7 @@ func (l *lifter) refresh(ctx context.Context) error {
 	}
 	h.mu.Unlock()
 	for _, o := range victims {
-		if h.via.Turn(o.Group) != 0 {
+		if h.via.Rank(o.Group) != 0 {
 			continue
 		}
 		if !h.pin(o.Pack) {
