@@ -30,7 +30,7 @@ const adminFolder = "admin"
 type adminPort struct {
 	*process
 	token    string
-	sessions *auth.Sessions
+	browsers *auth.Sessions
 	audit    *audit.Log // nil while the port is off
 	setup    string     // where the first user is made, with the setup token; empty when there are users
 	web      *serverTLS // nil without TLS
@@ -54,7 +54,7 @@ func (s *adminPort) start(backend admin.Backend) error {
 	}
 	log := s.log.With("room", "admin")
 	dir := filepath.Join(s.cfg.Data, adminFolder)
-	gate, err := auth.Open(auth.Options{Dir: dir, Local: s.token, Sessions: s.sessions, Logger: log})
+	gate, err := auth.Open(auth.Options{Dir: dir, Local: s.token, Sessions: s.browsers, Logger: log})
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}

@@ -21,7 +21,7 @@ var _ nbd.Exports = cloneExports{}
 
 // startForClones opens the frontends of a provider that are configured.
 func (s *frontends) startForClones() error {
-	rules, err := openNodeRules(s.process)
+	rules, err := openNodeAccess(s.process)
 	if err != nil {
 		return err
 	}
@@ -64,14 +64,14 @@ func (c cloneExports) Export(name string) (target.Device, nbd.ExportInfo, error)
 	if err != nil {
 		return nil, nbd.ExportInfo{}, err
 	}
-	return d, nbd.ExportInfo{Name: name, Owner: rulesKey(d)}, nil
+	return d, nbd.ExportInfo{Name: name, Owner: accessKey(d)}, nil
 }
 
 // List implements nbd.Exports.
 func (c cloneExports) List() []nbd.ExportInfo {
 	var out []nbd.ExportInfo
 	for _, d := range c.clones.cloneDevices() {
-		out = append(out, nbd.ExportInfo{Name: d.Name(), Description: "clone", Owner: rulesKey(d)})
+		out = append(out, nbd.ExportInfo{Name: d.Name(), Description: "clone", Owner: accessKey(d)})
 	}
 	return out
 }
@@ -79,7 +79,7 @@ func (c cloneExports) List() []nbd.ExportInfo {
 // cloneTargets shows the same to the iSCSI target.
 type cloneTargets struct {
 	exports cloneExports
-	rules   *access.Table
+	access  *access.Table
 }
 
 var _ iscsi.Targets = cloneTargets{}
@@ -114,5 +114,5 @@ func (t cloneTargets) List() []iscsi.TargetInfo {
 
 func (t cloneTargets) info(d *clone.Device) iscsi.TargetInfo {
 	return iscsi.TargetInfo{IQN: targetName(d.Name(), ownerOf(d)), Unit: unitName(d.Name(), ownerOf(d), d.ID()), Alias: d.Name(), ID: d.ID(),
-		Owner: rulesKey(d), Access: iscsiAccess(t.rules.Rules(rulesKey(d)))}
+		Owner: accessKey(d), Access: iscsiAccess(t.access.Rules(accessKey(d)))}
 }

@@ -231,7 +231,7 @@ func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) er
 	if err != nil {
 		return clusterError(err)
 	}
-	return c.g.rules.prepare(ctx, c.to.Node)
+	return c.g.accessSender.prepare(ctx, c.to.Node)
 }
 
 // Fence ends writing here first, then takes the group in the cluster, under the migration's own ID, so that no gateway

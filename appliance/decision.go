@@ -25,7 +25,7 @@ const (
 	actRestore   groupAct = api.ActRestore
 	actTakeover  groupAct = api.ActTakeover
 	actOverwrite groupAct = api.ActOverwrite
-	actRestored  groupAct = "restored" // the folder is filled; the next session takes the group for good
+	actRestored  groupAct = "restored" // the folder is filled; the next term takes the group for good
 )
 
 // act is the decision that the shipper carries out.

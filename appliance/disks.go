@@ -92,7 +92,7 @@ func (c *cluster) disks(ctx context.Context, group []byte) ([]api.Disk, error) {
 		return nil, clusterError(err)
 	}
 	r, err := c.calls.Disks(ctx, &rpc.DisksRequest{Group: group})
-	if err != nil && !errors.Is(err, rpc.ErrUnknown) { // a group before its first session has none
+	if err != nil && !errors.Is(err, rpc.ErrUnknown) { // a group before its first term has none
 		return nil, clusterError(err)
 	}
 	return describeDisks(r.GetDisks(), st), nil

@@ -14,7 +14,7 @@ const exposedTold = 5
 func (s *frontends) tellExposed() {
 	open := 0
 	look := func(name string, r access.Rules) {
-		if text, action := api.Exposure(name, describeRules(r), s.Addresses()); text != "" {
+		if text, action := api.Exposure(name, describeAccess(r), s.Addresses()); text != "" {
 			if open++; open <= exposedTold {
 				s.event("warning", "access.open", text+"; to restrict it: "+action)
 			}
@@ -30,7 +30,7 @@ func (s *frontends) tellExposed() {
 		}
 	} else {
 		for _, d := range s.clones.cloneDevices() {
-			look(d.Name(), s.admission.table.Rules(rulesKey(d)))
+			look(d.Name(), s.admission.table.Rules(accessKey(d)))
 		}
 	}
 	if open > exposedTold {

@@ -87,7 +87,7 @@ func (s *frontends) startISCSI(served devices, of *common) error {
 		return err
 	}
 	first, all := addressesOf(list)
-	t := &targets{devices: served, rules: of.access}
+	t := &targets{devices: served, access: of.access}
 	t.mu.points = make(map[string]weak.Pointer[pointDevice])
 	s.iscsi = iscsi.NewServer(t, iscsi.Options{
 		Logger: s.log.With("room", "iscsi"), Attach: s.admission.attachISCSI, Reservations: of.reservations, Modes: keptModes{of.file, s.groups},

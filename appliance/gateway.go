@@ -57,7 +57,7 @@ func (gw *gateway) start(ctx context.Context) error {
 	}
 	gw.cluster.onLook(func() { gw.each(func(g *group) { g.forecast.look() }) })
 	gw.closing.every("limits of the link", limitTick, func(context.Context) { gw.each(func(g *group) { g.limiter.step(time.Now()) }) })
-	gw.closing.every("sending of access rules", clusterPoll, func(ctx context.Context) { gw.each(func(g *group) { g.rules.spread(ctx) }) })
+	gw.closing.every("sending of access rules", clusterPoll, func(ctx context.Context) { gw.each(func(g *group) { g.accessSender.spread(ctx) }) })
 	gw.closing.every("finishing of moves", clusterPoll, (&mover{gw.groups}).finishAll)
 	return gw.knownVolumes()
 }

@@ -23,19 +23,19 @@ type group struct {
 	opened  time.Time
 	closing closing
 
-	path      *intercept.Group
-	parted    parted
-	imports   *imports
-	hooks     *hooks
-	limiter   *limiter
-	reverter  *revert.Reverter
-	migration *migration
-	failbacks failbacks
-	forecast  *forecast
-	missing   *missingDisks
-	rules     *ruleSender
-	late      *latePoints
-	moves     moveGuard
+	path         *intercept.Group
+	parted       parted
+	imports      *imports
+	hooks        *hooks
+	limiter      *limiter
+	reverter     *revert.Reverter
+	migration    *migration
+	failbacks    failbacks
+	forecast     *forecast
+	missing      *missingDisks
+	accessSender *accessSender
+	late         *latePoints
+	moves        moveGuard
 
 	// Nil with replication off:
 	shipper   *replicate.Shipper
@@ -56,7 +56,7 @@ func recoverGroup(home *groupHome, opened time.Time) (_ *group, err error) {
 		return nil, err
 	}
 	g.closing.add("write path", g.closeGroup)
-	g.hooks, g.rules, g.forecast, g.imports = &hooks{groupHome: home, parted: &g.parted}, &ruleSender{g: g}, newForecast(g), newImports()
+	g.hooks, g.accessSender, g.forecast, g.imports = &hooks{groupHome: home, parted: &g.parted}, &accessSender{g: g}, newForecast(g), newImports()
 	g.closing.add("imports", g.imports.close)
 	return g, nil
 }
@@ -148,7 +148,7 @@ func (g *group) startShipper() error {
 			return g.record.change(func(f *groupFile) { f.Cluster = c })
 		},
 		Act: g.act(file), Holder: file.holder(g.gatewayID), OnAct: g.actDone,
-		Term: file.Session.termOf(g.path.ID()), OnTerm: g.keepTerm, OnWentBack: g.clusterWentBack,
+		Term: file.Granted.termOf(g.path.ID()), OnTerm: g.keepTerm, OnWentBack: g.clusterWentBack,
 		Pool: g.shippers, Weight: g.weight(), Limited: g.traffic.Limited,
 		SendAll: g.cfg.Lending == "off", Codec: packaging, Carried: g.traffic.Carried,
 		Logger: g.log.With("room", "replicate", "group", g.name),

@@ -58,7 +58,7 @@ func (gw *gateway) newEntry(name string, now time.Time) *groupEntry {
 		entry.record, err = readRecord[groupFile](entry.recordPath())
 	}
 	st := &entryState{opened: now}
-	if last := entry.record.get().Session; last != nil {
+	if last := entry.record.get().Granted; last != nil {
 		st.id = last.Group
 	}
 	entry.state.Store(st)

@@ -43,7 +43,7 @@ func (x *migration) checkInstant(ctx context.Context, in api.MigrationStart) (*m
 	if err != nil {
 		return nil, clusterError(err)
 	}
-	if err := x.g.rules.prepare(ctx, c.GetNode()); err != nil {
+	if err := x.g.accessSender.prepare(ctx, c.GetNode()); err != nil {
 		return nil, err
 	}
 	return &migrate.Clone{Node: c.GetNode(), Places: in.Places}, nil

@@ -89,7 +89,7 @@ func (g *group) nameFree(ctx context.Context, id ident.GroupID, name string) err
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	switch _, err := findPoint(ctx, g.cluster.calls, id.UUID[:], name); {
-	case errors.Is(err, api.ErrNotFound): // or the first session of the group has not begun yet
+	case errors.Is(err, api.ErrNotFound): // or the first term of the group has not begun yet
 		return nil
 	case err != nil:
 		return fmt.Errorf("%w; point %s is not made", err, name)

@@ -170,7 +170,7 @@ func (g *group) addDisk(ctx context.Context, d config.Disk) (string, error) {
 	}}
 	added, err := calls.AddDisk(ctx, q)
 	if errors.Is(err, rpc.ErrUnknown) && g.path.Ledger().Committed.IsZero() {
-		// The cluster knows a group from its first session on.
+		// The cluster knows a group from its first term on.
 		end, sealErr := g.path.Seal(ctx, "")
 		if sealErr != nil {
 			return "", fmt.Errorf("sealing: %w", sealErr)

@@ -23,7 +23,7 @@ func (s *points) PointOutline(ctx context.Context, group string) (out api.PointO
 	}
 	r, err := c.calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Outline: true, Brief: true, Paged: true})
 	if s.hasGateway() && errors.Is(err, rpc.ErrUnknown) {
-		return out, nil // the first session of the group has not begun yet
+		return out, nil // the first term of the group has not begun yet
 	}
 	if err != nil {
 		return out, clusterError(err)

@@ -31,8 +31,8 @@ type gatewayFile struct {
 // groupFile is DATA/group-records/NAME.json: what was set for a group, and decided about it. It lies outside the group's folder,
 // which a restore replaces. A group exists exactly while it has one.
 type groupFile struct {
-	Cluster ident.ClusterID `json:"cluster"`           // of the first session; zero: none yet
-	Session *session        `json:"session,omitempty"` // the last with the cluster
+	Cluster ident.ClusterID `json:"cluster"`           // of the first term; zero: none yet
+	Granted *grantedTerm    `json:"session,omitempty"` // the last with the cluster
 	Volumes []notedVolume   `json:"volumes,omitempty"`
 
 	Act      groupAct          `json:"act,omitempty"`

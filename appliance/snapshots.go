@@ -53,7 +53,7 @@ func (s *points) SnapshotsBefore(ctx context.Context, group string, before uint6
 	}
 	r, err := pointsBefore(ctx, c.calls, id, before, limit, false)
 	if s.hasGateway() && errors.Is(err, rpc.ErrUnknown) {
-		return []api.Snapshot{}, false, nil // the first session of the group has not begun yet
+		return []api.Snapshot{}, false, nil // the first term of the group has not begun yet
 	}
 	if err != nil {
 		return nil, false, clusterError(err)

@@ -39,13 +39,13 @@ func Start(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logg
 type lasting struct {
 	token    string // of the admin port
 	journal  *admin.Journal
-	sessions *auth.Sessions
+	browsers *auth.Sessions
 
 	ownsProcess bool // nothing else runs in it
 }
 
 func newLasting() lasting {
-	return lasting{token: runfile.NewToken(), journal: admin.NewJournal(), sessions: auth.NewSessions()}
+	return lasting{token: runfile.NewToken(), journal: admin.NewJournal(), browsers: auth.NewSessions()}
 }
 
 func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.Logger, l lasting) (*System, error) {
@@ -73,7 +73,7 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 		log.Info("memory is bounded", "memory", config.Size(p.memory.total))
 	}
 	p.mu.phase = api.HealthStarting
-	s := &System{process: p, parts: newParts(p), adminPort: &adminPort{process: p, token: l.token, sessions: l.sessions}}
+	s := &System{process: p, parts: newParts(p), adminPort: &adminPort{process: p, token: l.token, browsers: l.browsers}}
 	if err := s.start(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("start of the %s: %w", role.Words(), explainStart(cfg, err)), s.Close())
 	}

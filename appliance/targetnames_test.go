@@ -122,7 +122,7 @@ func TestMachinesOfOneName(t *testing.T) {
 	}
 	attempt := func(from, alias string) iscsi.Attempt {
 		t.Helper()
-		_, info, err := (&targets{devices: devices{s.groups, s.clones}, rules: s.access}).Target(iscsi.IQN("v"))
+		_, info, err := (&targets{devices: devices{s.groups, s.clones}, access: s.access}).Target(iscsi.IQN("v"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -17,7 +17,7 @@ import (
 // targets shows the same to the iSCSI target.
 type targets struct {
 	devices devices
-	rules   *access.Table
+	access  *access.Table
 	mu      struct {
 		sync.Mutex
 		points map[string]weak.Pointer[pointDevice] // devices in use by name: sessions to one point share its device
@@ -44,7 +44,7 @@ func (t *targets) Target(iqn string) (target.Device, iscsi.TargetInfo, error) {
 		return nil, iscsi.TargetInfo{}, fmt.Errorf("%w: %s is another volume now", iscsi.ErrUnknownTarget, name)
 	}
 	info := iscsi.TargetInfo{IQN: targetName(name, owner), Alias: name, Owner: owner}
-	info.Access = iscsiAccess(t.rules.Rules(info.Owner))
+	info.Access = iscsiAccess(t.access.Rules(info.Owner))
 	switch d := d.(type) {
 	case *intercept.Handle:
 		info.ID = d.Volume().ID().UUID
@@ -83,12 +83,12 @@ func (t *targets) List() []iscsi.TargetInfo {
 	for _, v := range t.devices.groups.volumes() {
 		id := v.ID().UUID
 		out = append(out, iscsi.TargetInfo{IQN: targetName(v.Name(), id), Alias: v.Name(), ID: id, Owner: id,
-			Access: iscsiAccess(t.rules.Rules(id))})
+			Access: iscsiAccess(t.access.Rules(id))})
 	}
 	for _, d := range t.devices.clones.cloneDevices() {
 		owner := ownerOf(d)
 		out = append(out, iscsi.TargetInfo{IQN: targetName(d.Name(), owner), Alias: d.Name(), ID: d.ID(), Owner: owner,
-			Access: iscsiAccess(t.rules.Rules(owner))})
+			Access: iscsiAccess(t.access.Rules(owner))})
 	}
 	return out
 }

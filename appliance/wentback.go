@@ -8,14 +8,14 @@ import (
 	"github.com/weirstor/weir/replicate"
 )
 
-// session is the newest that the cluster has given to the gateway for a group. A cluster that does not know of it was put back to an earlier
+// grantedTerm is the newest term that the cluster has given to the gateway for a group. A cluster that does not know of it was put back to an earlier
 // state.
-type session struct {
+type grantedTerm struct {
 	Group ident.GroupID `json:"group"`
 	Term  uint64        `json:"term"`
 }
 
-func (s *session) termOf(g ident.GroupID) uint64 {
+func (s *grantedTerm) termOf(g ident.GroupID) uint64 {
 	if s == nil || s.Group != g {
 		return 0
 	}
@@ -23,7 +23,7 @@ func (s *session) termOf(g ident.GroupID) uint64 {
 }
 
 func (g *group) keepTerm(term uint64) error {
-	return g.record.change(func(f *groupFile) { f.Session = &session{g.path.ID(), term} })
+	return g.record.change(func(f *groupFile) { f.Granted = &grantedTerm{g.path.ID(), term} })
 }
 
 func (g *group) clusterWentBack(head, committed ident.Point) {

@@ -12,15 +12,15 @@ const (
 	paceLayers = 8        // layers that wait at most: every read looks through all of them
 )
 
-// pacer knows how busy the frontends are. It is used by the destager alone.
-type pacer struct {
+// hostLoad knows how busy the frontends are. It is used by the destager alone.
+type hostLoad struct {
 	at   time.Time // of the last look
 	tail int64     // bytes that were logged by then
 	busy bool
 }
 
 // look takes note of how far the log has grown by now, and reports whether the frontends are busy.
-func (p *pacer) look(tail int64, now time.Time) bool {
+func (p *hostLoad) look(tail int64, now time.Time) bool {
 	passed := now.Sub(p.at)
 	if passed < paceTick {
 		return p.busy

@@ -6,7 +6,7 @@ import (
 )
 
 func TestPacer(t *testing.T) {
-	var p pacer
+	var p hostLoad
 	now, tail := time.Unix(1, 0), int64(5<<20)
 	for i, step := range []struct {
 		after time.Duration

@@ -31,7 +31,7 @@ type destager struct {
 	done       <-chan struct{}
 
 	overflowing bool
-	pace        pacer
+	pace        hostLoad
 	space       space
 }
 

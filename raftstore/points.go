@@ -85,7 +85,7 @@ func (s *pointService) SetRule(ctx context.Context, r *rpc.SetRuleRequest) (*rpc
 	if err := s.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
-	cmd := meta.SetRule{Group: group, Rule: toRule(r.GetRule())}
+	cmd := meta.SetRule{Group: group, Rule: toRetention(r.GetRule())}
 	if cmd.Rule.Minutely == 0 {
 		_, err = s.raft.Propose(&cmd)
 	} else if err = s.levels.RequireInForce(ctx, members.LevelLocks); err == nil {
@@ -106,12 +106,12 @@ func (s *pointService) Rule(ctx context.Context, r *rpc.RuleRequest) (*rpc.RuleR
 	rule, drops := consensus.Try(s.raft, func(st *meta.State) (meta.Rule, []uint64) {
 		rule := st.RuleOf(group)
 		if r.GetInstead() != nil {
-			rule = toRule(r.GetInstead())
+			rule = toRetention(r.GetInstead())
 		}
 		return rule, st.ExcessBy(group, rule, math.MaxInt, s.diskShows(group))
 	})
 	listed := min(len(drops), deletesMax)
-	return &rpc.RuleReply{Rule: fromRule(rule), Drops: drops[:listed], Unlisted: uint64(len(drops) - listed)}, nil
+	return &rpc.RuleReply{Rule: fromRetention(rule), Drops: drops[:listed], Unlisted: uint64(len(drops) - listed)}, nil
 }
 
 // diskShows reports of points of a group whether a disk shows them, as far as is known.
@@ -119,11 +119,11 @@ func (s *pointService) diskShows(group ident.GroupID) func(number uint64) bool {
 	return func(number uint64) bool { return s.reports.Shown(group, number) }
 }
 
-func toRule(m *rpc.RetentionRule) meta.Rule {
+func toRetention(m *rpc.RetentionRule) meta.Rule {
 	return meta.Rule{Last: m.GetLast(), Minutely: m.GetMinutely(), Hourly: m.GetHourly(), Daily: m.GetDaily(), Weekly: m.GetWeekly(),
 		Monthly: m.GetMonthly(), Yearly: m.GetYearly()}
 }
 
-func fromRule(r meta.Rule) *rpc.RetentionRule {
+func fromRetention(r meta.Rule) *rpc.RetentionRule {
 	return &rpc.RetentionRule{Last: r.Last, Minutely: r.Minutely, Hourly: r.Hourly, Daily: r.Daily, Weekly: r.Weekly, Monthly: r.Monthly, Yearly: r.Yearly}
 }

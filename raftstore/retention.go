@@ -77,4 +77,4 @@ func keptOf(s *meta.State, g meta.Group, stored uint64) *rpc.Kept {
 }
 
 // DefaultRule returns the retention rule of new groups, unless Options.KeepLast says otherwise.
-func DefaultRule() *rpc.RetentionRule { return fromRule(members.DefaultRule) }
+func DefaultRule() *rpc.RetentionRule { return fromRetention(members.DefaultRule) }

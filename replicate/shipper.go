@@ -138,7 +138,7 @@ func (s *Shipper) Status() Status {
 }
 
 // Stages returns where the time of replication went. Safe for concurrent use.
-func (s *Shipper) Stages() stages.Snapshot { return s.stages.Snapshot() }
+func (s *Shipper) Stages() stages.Reading { return s.stages.Reading() }
 
 // Retry makes a Blocked shipper try again.
 func (s *Shipper) Retry() {

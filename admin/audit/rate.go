@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// bucketsMax bounds the callers that a Rate remembers.
-const bucketsMax = 4096
+// allowancesMax bounds the callers that a Rate remembers.
+const allowancesMax = 4096
 
 // Rate bounds what each caller may write to the log over time: Burst at once, and Each per second from then on. Without
 // it, whoever may change anything could push out what others did. Safe for concurrent use.
@@ -16,12 +16,12 @@ type Rate struct {
 
 	mu struct {
 		sync.Mutex
-		by map[string]bucket
+		by map[string]allowance
 	}
 }
 
-// bucket is what a caller had left at a moment.
-type bucket struct {
+// allowance is what a caller had left at a moment.
+type allowance struct {
 	left float64
 	at   time.Time
 }
@@ -34,7 +34,7 @@ func (r *Rate) Take(caller string, n float64) time.Duration {
 	b, ok := r.mu.by[caller]
 	if !ok {
 		r.roomLocked(now)
-		b = bucket{r.Burst, now}
+		b = allowance{r.Burst, now}
 	}
 	b = r.filled(b, now)
 	wait := time.Duration(0)
@@ -47,16 +47,16 @@ func (r *Rate) Take(caller string, n float64) time.Duration {
 	return wait
 }
 
-func (r *Rate) filled(b bucket, now time.Time) bucket {
-	return bucket{min(r.Burst, b.left+max(now.Sub(b.at), 0).Seconds()*r.Each), now}
+func (r *Rate) filled(b allowance, now time.Time) allowance {
+	return allowance{min(r.Burst, b.left+max(now.Sub(b.at), 0).Seconds()*r.Each), now}
 }
 
 // roomLocked forgets callers who have everything left; when there are none, all: callers are those that admins made.
 func (r *Rate) roomLocked(now time.Time) {
 	if r.mu.by == nil {
-		r.mu.by = make(map[string]bucket)
+		r.mu.by = make(map[string]allowance)
 	}
-	if len(r.mu.by) < bucketsMax {
+	if len(r.mu.by) < allowancesMax {
 		return
 	}
 	for k, b := range r.mu.by {
@@ -64,7 +64,7 @@ func (r *Rate) roomLocked(now time.Time) {
 			delete(r.mu.by, k)
 		}
 	}
-	if len(r.mu.by) >= bucketsMax {
+	if len(r.mu.by) >= allowancesMax {
 		clear(r.mu.by)
 	}
 }

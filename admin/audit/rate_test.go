@@ -28,10 +28,10 @@ func TestRate(t *testing.T) {
 	if wait := r.Take("a", 4); wait != 500*time.Millisecond {
 		t.Errorf("more than the burst at once: %v", wait)
 	}
-	for i := range 2 * bucketsMax {
+	for i := range 2 * allowancesMax {
 		r.Take(fmt.Sprint(i), 1)
 	}
-	if len(r.mu.by) > bucketsMax {
+	if len(r.mu.by) > allowancesMax {
 		t.Errorf("%d callers are remembered", len(r.mu.by))
 	}
 }

@@ -30,7 +30,7 @@ func TestSlowLink(t *testing.T) {
 			m.Offered(packs / 2)
 		}
 		f := behind(nil)
-		f.Waiting, f.Dirtying, f.Draining, f.Stages = host, 0, 100<<20, m.Snapshot()
+		f.Waiting, f.Dirtying, f.Draining, f.Stages = host, 0, 100<<20, m.Reading()
 		got, want := Explain(f), float64(packs/link-second)
 		if second == 1 {
 			want = notKnown

@@ -27,7 +27,7 @@ type Facts struct {
 	Dirtying float64 // bytes per second that hosts write
 	Draining float64 // bytes per second of that which are committed
 
-	Stages  stages.Snapshot
+	Stages  stages.Reading
 	Trouble rpc.Trouble // why calls are tried again
 	Queued  int64       // bytes that the kernel holds for the link
 

@@ -8,7 +8,7 @@
 //
 // A DB owns five parts, none of which calls another: Points (their records), Volumes (their numbers), Packs (live blocks of each
 // store pack), Sizes (what a group stores) and Objects (notes on the bucket). Entries are read by a Reader, and written by an Intake
-// (a new point), a forgetter (a point that goes) or a Mover (blocks that go to another pack), which then tell the parts.
+// (a new point), an entryRemover (a point that goes) or a Mover (blocks that go to another pack), which then tell the parts.
 //
 // Everything here can be made again from the store packs and the group's list of points.
 package index

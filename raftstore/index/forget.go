@@ -12,9 +12,9 @@ import (
 // forgetBatch is the number of entries removed with one batch.
 const forgetBatch = 4096
 
-// forgetter removes entries and counts off the blocks that die with them. The batch says so key by key: a deletion of a range for every
+// entryRemover removes entries and counts off the blocks that die with them. The batch says so key by key: a deletion of a range for every
 // point would overlap with those before it, and each reader would pay for all pairs of them.
-type forgetter struct {
+type entryRemover struct {
 	d     *DB
 	group ident.GroupID
 	r     *Reader
@@ -26,12 +26,12 @@ type forgetter struct {
 	a     around
 }
 
-func (d *DB) newForgetter(g ident.GroupID) (*forgetter, error) {
+func (d *DB) newEntryRemover(g ident.GroupID) (*entryRemover, error) {
 	lists, err := d.newLists()
 	if err != nil {
 		return nil, err
 	}
-	e := &forgetter{d: d, group: g, lists: lists, usage: usageDelta{}}
+	e := &entryRemover{d: d, group: g, lists: lists, usage: usageDelta{}}
 	if err := e.renew(); err != nil {
 		return nil, errors.Join(err, lists.Close())
 	}
@@ -39,7 +39,7 @@ func (d *DB) newForgetter(g ident.GroupID) (*forgetter, error) {
 }
 
 // renew begins a batch, with a Reader that sees what is left.
-func (e *forgetter) renew() (err error) {
+func (e *entryRemover) renew() (err error) {
 	if e.r, err = e.d.NewReader(); err == nil {
 		e.batch = e.d.db.NewBatch()
 	}
@@ -49,7 +49,7 @@ func (e *forgetter) renew() (err error) {
 // lookAround finds the entry of the slot that is visible at the point with the number, and its neighbours if it was written above
 // floor. A point sees each entry, so the one before is what the point before that entry sees: to step there would be to pass the
 // remains of all that were forgotten in between.
-func (e *forgetter) lookAround(volume uint32, slot, number, floor uint64) (err error) {
+func (e *entryRemover) lookAround(volume uint32, slot, number, floor uint64) (err error) {
 	a := &e.a
 	*a = around{}
 	if a.number, err = e.r.find(volume, slot, number, &a.entry); err != nil || a.number <= floor {
@@ -68,7 +68,7 @@ func (e *forgetter) lookAround(volume uint32, slot, number, floor uint64) (err e
 // forgetEntry removes the entry of the slot that is visible at the point with the number if it was written above floor.
 // A block dies with the entry unless the entry before or the one after has it at the same location too: a block keeps its
 // location as long as it is not changed.
-func (e *forgetter) forgetEntry(volume uint32, slot, number, floor uint64) error {
+func (e *entryRemover) forgetEntry(volume uint32, slot, number, floor uint64) error {
 	if err := e.lookAround(volume, slot, number, floor); err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (e *forgetter) forgetEntry(volume uint32, slot, number, floor uint64) error
 }
 
 // remove has the batch delete a key.
-func (e *forgetter) remove(key []byte) error {
+func (e *entryRemover) remove(key []byte) error {
 	if err := e.batch.Delete(key, nil); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
@@ -105,7 +105,7 @@ func (e *forgetter) remove(key []byte) error {
 
 // forgetWritten forgets what is visible at the point with the number of the slots that points above from, up to and including to, have
 // written.
-func (e *forgetter) forgetWritten(volume uint32, from, to, number, floor uint64) error {
+func (e *entryRemover) forgetWritten(volume uint32, from, to, number, floor uint64) error {
 	slots, err := changed(e.lists, volume, from, to)
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (e *forgetter) forgetWritten(volume uint32, from, to, number, floor uint64)
 }
 
 // forgetLists removes the lists of changed slots of the points from first to last.
-func (e *forgetter) forgetLists(volume uint32, first, last uint64) error {
+func (e *entryRemover) forgetLists(volume uint32, first, last uint64) error {
 	e.lists.SetBounds(changedKey(volume, first, 0), changedKey(volume, last+1, 0))
 	for ok := e.lists.First(); ok; ok = e.lists.Next() {
 		if err := e.remove(e.lists.Key()); err != nil {
@@ -131,7 +131,7 @@ func (e *forgetter) forgetLists(volume uint32, first, last uint64) error {
 }
 
 // commit applies what was forgotten so far.
-func (e *forgetter) commit() error {
+func (e *entryRemover) commit() error {
 	err := e.usage.write(e.batch)
 	if err == nil {
 		err = e.batch.Commit(pebble.NoSync)
@@ -147,12 +147,12 @@ func (e *forgetter) commit() error {
 }
 
 // finish applies the rest and ends the use of e.
-func (e *forgetter) finish() error { return errors.Join(e.commit(), e.close()) }
+func (e *entryRemover) finish() error { return errors.Join(e.commit(), e.close()) }
 
 // close ends the use of e, without what was forgotten since the last commit.
-func (e *forgetter) close() error { return errors.Join(e.closeBatch(), e.lists.Close()) }
+func (e *entryRemover) close() error { return errors.Join(e.closeBatch(), e.lists.Close()) }
 
-func (e *forgetter) closeBatch() error {
+func (e *entryRemover) closeBatch() error {
 	var err error
 	if e.batch != nil {
 		err = e.batch.Close()
@@ -221,7 +221,7 @@ func (d *DB) forget(g ident.GroupID, number uint64, last bool, hidden func()) er
 
 // forgetVolumes removes the entries that only the point sees, and its record with the last of them.
 func (d *DB) forgetVolumes(p, before, next *Point) error {
-	e, err := d.newForgetter(p.Group)
+	e, err := d.newEntryRemover(p.Group)
 	if err != nil {
 		return err
 	}
@@ -243,7 +243,7 @@ func (d *DB) forgetVolumes(p, before, next *Point) error {
 // forgetVolume removes the entries of a volume that only the point with the number sees. Of a slot that was written again up to the
 // next point those are the ones above the point before; of a volume that the next point lacks, all of those. The lists of changed slots
 // go with the volume's oldest point: what that one has is not compared with anything older.
-func (e *forgetter) forgetVolume(v *Volume, number uint64, before, next *Point) error {
+func (e *entryRemover) forgetVolume(v *Volume, number uint64, before, next *Point) error {
 	floor, end := uint64(0), number
 	if before != nil {
 		floor = before.Number
@@ -267,7 +267,7 @@ func (e *forgetter) forgetVolume(v *Volume, number uint64, before, next *Point) 
 	return e.forgetLists(v.Number, first, end)
 }
 
-func (e *forgetter) forgetAll(volume uint32, number, floor uint64) error {
+func (e *entryRemover) forgetAll(volume uint32, number, floor uint64) error {
 	r, err := e.d.NewReader()
 	if err != nil {
 		return err

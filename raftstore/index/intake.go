@@ -213,7 +213,7 @@ func (d *DB) ForgetUnfinished(g ident.GroupID) error {
 }
 
 func (d *DB) cleanVolume(g ident.GroupID, volume uint32, number uint64) error {
-	e, err := d.newForgetter(g)
+	e, err := d.newEntryRemover(g)
 	if err != nil {
 		return err
 	}

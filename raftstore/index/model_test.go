@@ -170,7 +170,7 @@ func (m *model) cutOff() {
 	before, next, err := m.db.Points.neighbours(m.group, n)
 	m.must(err)
 	m.must(m.db.Points.beginForget(p))
-	e, err := m.db.newForgetter(m.group)
+	e, err := m.db.newEntryRemover(m.group)
 	m.must(err)
 	m.must(e.forgetVolume(&p.Volumes[0], n, before, next))
 	m.must(e.finish())

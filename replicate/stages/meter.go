@@ -159,8 +159,8 @@ func (m *Meter) endLocked(hostBytes, packBytes int64) Times {
 	return e.Times
 }
 
-// Snapshot is what a Meter knows at one moment.
-type Snapshot struct {
+// Reading is what a Meter knows at one moment.
+type Reading struct {
 	Stage  Stage         // present
 	For    time.Duration // since when
 	Epochs int           // that ended within Window
@@ -171,14 +171,14 @@ type Snapshot struct {
 	UnderWay UnderWay
 }
 
-// Snapshot sums up the epochs that ended within Window and the one under way. Stages that have gone on for longer than
+// Reading sums up the epochs that ended within Window and the one under way. Stages that have gone on for longer than
 // Window count as Window.
-func (m *Meter) Snapshot() Snapshot {
+func (m *Meter) Reading() Reading {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := m.now()
 	open := m.mu.open
-	s := Snapshot{Stage: m.stageLocked(), For: max(now.Sub(m.mu.since), 0), UnderWay: m.mu.progress.at(now)}
+	s := Reading{Stage: m.stageLocked(), For: max(now.Sub(m.mu.since), 0), UnderWay: m.mu.progress.at(now)}
 	open.Times[m.stageLocked()] += s.For
 	s.Totals = m.mu.counted
 	s.Totals.Times = m.mu.total
@@ -212,7 +212,7 @@ func (m *Meter) Snapshot() Snapshot {
 // LimitedBy reports whether a stage took three quarters of the last minute: what hosts write has to wait for it. A group that is
 // younger than half a minute is limited by nothing.
 func (m *Meter) LimitedBy(s Stage) bool {
-	times, all := m.Snapshot().Recent.Times, time.Duration(0)
+	times, all := m.Reading().Recent.Times, time.Duration(0)
 	for _, t := range times {
 		all += t
 	}

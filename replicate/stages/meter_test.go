@@ -40,7 +40,7 @@ func TestStagesOfAnEpoch(t *testing.T) {
 	m.Enter(Sending)
 	c.pass(6 * time.Second) // not answered: the link's
 	m.End(1000, 100)
-	s := m.Snapshot()
+	s := m.Reading()
 	want := times(map[Stage]int{Connecting: 1, Idle: 2, Packaging: 3, Log: 5, Link: 1 + 6, ProviderDisk: 2, Quorum: 1})
 	if s.Recent.Times != want || s.Totals.Times != want {
 		t.Errorf("times %v, totals %v, want %v", s.Recent.Times, s.Totals.Times, want)
@@ -49,7 +49,7 @@ func TestStagesOfAnEpoch(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	c.pass(Window + time.Second)
-	s = m.Snapshot()
+	s = m.Reading()
 	if s.Epochs != 0 || s.Recent.Times != times(map[Stage]int{Idle: 60}) {
 		t.Errorf("an old epoch is counted: %+v", s)
 	}
@@ -80,7 +80,7 @@ func TestTimesAddUp(t *testing.T) {
 				m.End(1, 1)
 			}
 		}
-		totals := m.Snapshot().Totals
+		totals := m.Reading().Totals
 		if got, want := totals.Times.Sum(), c.at.Sub(began); got != want {
 			t.Fatalf("stages took %v, %v passed", got, want)
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// rulesToWire puts a volume's rules into a message, secrets included.
-func rulesToWire(v access.Volume) *rpc.VolumeAccess {
+// accessToWire puts a volume's rules into a message, secrets included.
+func accessToWire(v access.Volume) *rpc.VolumeAccess {
 	entries := func(list []access.Entry) (out []*rpc.AccessEntry) {
 		for _, e := range list {
 			out = append(out, &rpc.AccessEntry{Name: e.Name, ReadOnly: e.ReadOnly})
@@ -29,8 +29,8 @@ func rulesToWire(v access.Volume) *rpc.VolumeAccess {
 	return m
 }
 
-// rulesFromWire is the reverse; the rules themselves are checked by the table that takes them.
-func rulesFromWire(m *rpc.VolumeAccess) (access.Volume, error) {
+// accessFromWire is the reverse; the rules themselves are checked by the table that takes them.
+func accessFromWire(m *rpc.VolumeAccess) (access.Volume, error) {
 	id, err := rpc.ToUUID(m.GetVolume())
 	if err = errors.Join(err, config.CheckVolumeName(m.GetName())); err != nil {
 		return access.Volume{}, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)

@@ -21,29 +21,29 @@ import (
 )
 
 const (
-	rulesAgain = 10 * time.Minute // until a node gets the same rules again: its folder may have been put back unseen
-	rulesRetry = 10 * time.Second // until one that has not taken them does
+	accessAgain = 10 * time.Minute // until a node gets the same rules again: its folder may have been put back unseen
+	accessRetry = 10 * time.Second // until one that has not taken them does
 )
 
-// ruleSender keeps the cluster's nodes supplied with the access rules of a group's volumes. A node needs them for its clones,
+// accessSender keeps the cluster's nodes supplied with the access rules of a group's volumes. A node needs them for its clones,
 // most of all when the gateway is gone. They do not go through Raft, whose log would keep each secret that there ever was.
-type ruleSender struct {
+type accessSender struct {
 	g     *group
 	aside atomic.Uint64 // sendings outside the rounds
 
-	mu   sync.Mutex           // locked through a round, so that older rules do not overtake newer ones
-	sent map[string]sentRules // by ID of the node
+	mu   sync.Mutex            // locked through a round, so that older rules do not overtake newer ones
+	sent map[string]sentAccess // by ID of the node
 }
 
-// sentRules is the latest attempt at one node.
-type sentRules struct {
+// sentAccess is the latest attempt at one node.
+type sentAccess struct {
 	version uint64
 	next    time.Time // when it is repeated
 	failed  bool
 }
 
 // current returns the rules of the volumes that points of the group may have, and a number that changes when they are to be sent.
-func (r *ruleSender) current() (volumes []access.Volume, version uint64) {
+func (r *accessSender) current() (volumes []access.Volume, version uint64) {
 	present := make(map[ident.UUID]bool)
 	for _, v := range r.g.path.Volumes() {
 		id := v.ID().UUID
@@ -66,7 +66,7 @@ func (r *ruleSender) current() (volumes []access.Volume, version uint64) {
 }
 
 // nodes returns those that answer; none unless the cluster knows the group as this gateway's.
-func (r *ruleSender) nodes() []*rpc.NodeStatus {
+func (r *accessSender) nodes() []*rpc.NodeStatus {
 	st, _, err := r.g.cluster.latest()
 	g, _, _ := r.g.cluster.latestOf(r.g.path.ID())
 	alone := r.g.role == api.RoleAll && len(st.GetNodes()) == 1
@@ -77,7 +77,7 @@ func (r *ruleSender) nodes() []*rpc.NodeStatus {
 }
 
 // spread sends the rules to each node that answers and may lack them. What a node was sent is forgotten while it is away.
-func (r *ruleSender) spread(ctx context.Context) {
+func (r *accessSender) spread(ctx context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	nodes := r.nodes()
@@ -86,7 +86,7 @@ func (r *ruleSender) spread(ctx context.Context) {
 		return
 	}
 	volumes, version := r.current()
-	sent := make([]sentRules, len(nodes))
+	sent := make([]sentAccess, len(nodes))
 	var sending sync.WaitGroup
 	for i, n := range nodes {
 		if sent[i] = r.sent[n.GetId()]; len(volumes) == 0 || sent[i].version == version && time.Now().Before(sent[i].next) {
@@ -97,18 +97,18 @@ func (r *ruleSender) spread(ctx context.Context) {
 			defer cancel()
 			_, err := r.send(ctx, n.GetName(), volumes)
 			if err == nil {
-				sent[i] = sentRules{version, time.Now().Add(rulesAgain), false}
+				sent[i] = sentAccess{version, time.Now().Add(accessAgain), false}
 				return
 			}
-			if !sent[i].failed && anyRules(volumes) {
+			if !sent[i].failed && anyAccessRules(volumes) {
 				r.g.log.Warn("a node has not taken the access rules for its clones yet", "node", n.GetName(), "error", err)
 			}
-			sent[i] = sentRules{version, time.Now().Add(rulesRetry), true}
+			sent[i] = sentAccess{version, time.Now().Add(accessRetry), true}
 		})
 	}
 	sending.Wait()
 	if r.sent == nil {
-		r.sent = make(map[string]sentRules)
+		r.sent = make(map[string]sentAccess)
 	}
 	clear(r.sent)
 	for i, n := range nodes {
@@ -116,28 +116,28 @@ func (r *ruleSender) spread(ctx context.Context) {
 	}
 }
 
-func anyRules(volumes []access.Volume) bool {
+func anyAccessRules(volumes []access.Volume) bool {
 	return slices.ContainsFunc(volumes, func(v access.Volume) bool { return v.Rules.Revision > 0 })
 }
 
 // send gives a node the rules, and returns the volumes that it could serve to nobody.
-func (r *ruleSender) send(ctx context.Context, node string, volumes []access.Volume) (shut []string, err error) {
+func (r *accessSender) send(ctx context.Context, node string, volumes []access.Volume) (shut []string, err error) {
 	group, gateway := r.g.path.ID(), r.g.gatewayID
 	q := &rpc.SetAccessRequest{Node: node, Group: group.UUID[:], Gateway: gateway[:]}
 	for _, v := range volumes {
-		q.Volumes = append(q.Volumes, rulesToWire(v))
+		q.Volumes = append(q.Volumes, accessToWire(v))
 	}
 	reply, err := rpc.NewClonesClient(r.g.cluster.client).SetAccess(ctx, q)
 	return reply.GetShut(), err
 }
 
 // prepare makes sure that the node of an instant cutover has the rules, and can let somebody in by them.
-func (r *ruleSender) prepare(ctx context.Context, node string) error {
+func (r *accessSender) prepare(ctx context.Context, node string) error {
 	var volumes []access.Volume
 	for _, v := range r.g.path.Volumes() {
 		volumes = append(volumes, access.Volume{ID: v.ID().UUID, Name: v.Name(), Rules: r.g.access.Rules(v.ID().UUID)})
 	}
-	if !anyRules(volumes) {
+	if !anyAccessRules(volumes) {
 		return nil
 	}
 	// Writes may be waiting, so this does not wait for a round. It may cross one, which the next round puts right.

@@ -20,7 +20,7 @@ func (s *frontends) Access(_ context.Context, volume string) (api.Access, error)
 	if err != nil {
 		return api.Access{}, err
 	}
-	return describeRules(s.admission.table.Rules(id)), nil
+	return describeAccess(s.admission.table.Rules(id)), nil
 }
 
 // SetAccess implements admin.Access.
@@ -36,17 +36,17 @@ func (s *frontends) SetAccess(ctx context.Context, volume string, in api.Access)
 		return api.Access{}, api.Advise(fmt.Errorf("%w: rules of client certificates, and this daemon knows no authority of clients: nobody could attach", api.ErrInvalid),
 			"start it with --nbd-tls require (or allow) and --nbd-tls-clients FILE")
 	}
-	r, err := s.admission.table.Set(ctx, id, name, rulesOf(in))
+	r, err := s.admission.table.Set(ctx, id, name, accessRulesOf(in))
 	if err != nil {
 		return api.Access{}, apiError(err)
 	}
 	s.event("info", "access.changed", fmt.Sprintf("access rules of volume %s were changed, to revision %d", name, r.Revision))
 	for _, g := range s.groups.serving() {
 		if _, err := g.volume(id.String()); err == nil || g.had(id.String()) {
-			g.rules.spread(ctx)
+			g.accessSender.spread(ctx)
 		}
 	}
-	return describeRules(r), nil
+	return describeAccess(r), nil
 }
 
 // ruled finds a volume by name or UUID; of deleted volumes the points may still be there, and so are the rules.
@@ -64,7 +64,7 @@ func (s *frontends) ruled(volume string) (ident.UUID, string, error) {
 	return ident.UUID{}, "", err
 }
 
-func rulesOf(in api.Access) access.Rules {
+func accessRulesOf(in api.Access) access.Rules {
 	r := access.Rules{Initiators: entriesOf(in.Initiators), TLS: entriesOf(in.TLS), Hosts: entriesOf(in.Hosts),
 		ReadOnly: in.ReadOnly, Sharing: in.Sharing, Revision: in.Revision}
 	for _, u := range in.Users {
@@ -84,8 +84,8 @@ func entriesOf(in []api.AccessEntry) []access.Entry {
 	return out
 }
 
-// describeRules leaves the secrets out.
-func describeRules(r access.Rules) api.Access {
+// describeAccess leaves the secrets out.
+func describeAccess(r access.Rules) api.Access {
 	out := api.Access{Initiators: describeEntries(r.Initiators), TLS: describeEntries(r.TLS), Hosts: describeEntries(r.Hosts),
 		ReadOnly: r.ReadOnly, Sharing: r.Sharing, Revision: r.Revision}
 	for _, u := range r.Users {

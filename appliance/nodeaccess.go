@@ -18,8 +18,8 @@ import (
 
 var _ raftstore.CloneAccess = nodeClones{}
 
-// openNodeRules reads what a cluster node was told of who may attach which volume.
-func openNodeRules(s *process) (*access.Table, error) {
+// openNodeAccess reads what a cluster node was told of who may attach which volume.
+func openNodeAccess(s *process) (*access.Table, error) {
 	dir := filepath.Join(s.cfg.Data, "access")
 	table, err := access.OpenCopy(dir)
 	if err != nil {
@@ -43,7 +43,7 @@ func (n nodeClones) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 	}
 	var volumes []access.Volume
 	for _, m := range r.GetVolumes() {
-		v, err := rulesFromWire(m)
+		v, err := accessFromWire(m)
 		if err != nil {
 			return nil, err
 		}
@@ -71,8 +71,8 @@ func attachable(r access.Rules, at api.Addresses, knowsTLSClients bool) bool {
 	return at.ISCSIListeners != "" && r.Opens(access.ISCSI) || at.NBDListeners != "" && r.Opens(access.NBD) && (len(r.TLS) == 0 || knowsTLSClients)
 }
 
-// rulesKey names the rules of a clone's volume at a node.
-func rulesKey(d *clone.Device) ident.UUID { return access.Key(d.Group().UUID, d.Spec().ID.UUID) }
+// accessKey names the rules of a clone's volume at a node.
+func accessKey(d *clone.Device) ident.UUID { return access.Key(d.Group().UUID, d.Spec().ID.UUID) }
 
 // clonedVolume finds the rules of a volume that a node serves a clone of, by VOLUME or VOLUME@CLONE.
 func clonedVolume(served []*clone.Device, name string) (key ident.UUID, volume string, err error) {
@@ -81,8 +81,8 @@ func clonedVolume(served []*clone.Device, name string) (key ident.UUID, volume s
 	if len(served) == 0 {
 		return key, "", api.Advise(fmt.Errorf("%w: this is a provider, and serves no clone of volume %q", api.ErrUnsupported, name), "ask the gateway")
 	}
-	key = rulesKey(served[0])
-	if slices.ContainsFunc(served, func(d *clone.Device) bool { return rulesKey(d) != key }) {
+	key = accessKey(served[0])
+	if slices.ContainsFunc(served, func(d *clone.Device) bool { return accessKey(d) != key }) {
 		return key, "", api.Advise(fmt.Errorf("%w: clones of several volumes called %s are served here", api.ErrConflict, name), "name one, such as %s", served[0].Name())
 	}
 	return key, volume, nil
