@@ -36,8 +36,8 @@
 //
 // # Small things, once
 //
-// target.Range for bytes and leaf.Run for blocks, target/crc32c for checksums, target/backoff for trying again. They lie in the first
-// room, where all may look.
+// target.Range for bytes and leaf.Run for blocks, target/crc32c for checksums, target/backoff for trying again, target/errkind for
+// what an error means. They lie in the first room, where all may look.
 //
 // admin knows the system only through the interface that it declares; appliance implements it.
 package weir
