@@ -106,12 +106,14 @@ func (s *volumes) ImportVolume(ctx context.Context, name string, in api.VolumeIm
 		return api.Volume{}, err
 	}
 	defer end()
-	v, err := s.importVolume(ctx, g, name, in, report)
+	v, trims, err := s.importVolume(ctx, g, name, in, report)
 	if err != nil {
 		return api.Volume{}, importError(err)
 	}
 	g.event("info", "volume.imported", fmt.Sprintf("volume %s of %s was imported from %s; its first sync has begun", name, config.Size(v.Size()), in.Source))
-	return g.describe(v), nil
+	out := g.describe(v)
+	out.Trims = trims
+	return out, nil
 }
 
 // beginImport claims a name, against all groups, until end is called.
@@ -125,46 +127,58 @@ func (s *volumes) beginImport(ctx context.Context, g *group, name string) (_ con
 }
 
 // importVolume copies the content into a file that is not a volume, and makes one of it when it is whole.
-func (s *volumes) importVolume(ctx context.Context, g *group, name string, in api.VolumeImport, report func(api.Progress)) (v *intercept.Volume, err error) {
+func (s *volumes) importVolume(ctx context.Context, g *group, name string, in api.VolumeImport, report func(api.Progress)) (v *intercept.Volume, trims []api.Trim, err error) {
 	report(api.Progress{What: "looking at the source"})
 	src, err := importer.Options{Format: in.Format, Others: in.Others, Scratch: g.cfg.Data}.Open(ctx, in.Source)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer func() { err = errors.Join(err, src.Close()) }()
 	sectors, err := importer.SectorsOf(src)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if in.BlockSize == 0 {
 		in.BlockSize = sectors.Size()
 	}
 	block := int64(in.BlockSize)
 	if block != 512 && block != 4096 {
-		return nil, fmt.Errorf("%w: block size %d, 512 or 4096 wanted", intercept.ErrArgument, block)
+		return nil, nil, fmt.Errorf("%w: block size %d, 512 or 4096 wanted", intercept.ErrArgument, block)
 	}
 	to, err := g.path.NewImport((src.Size() + block - 1) / block * block)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer func() { err = errors.Join(err, to.Close()) }()
 	err = importer.Copy(ctx, to, src, func(done, total int64) {
 		report(api.Progress{What: "copying", Done: done, Total: total, Unit: "bytes"})
 	})
+	if err == nil && in.Trim {
+		report(api.Progress{What: "trimming"})
+		trims, err = trimImport(ctx, to)
+	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	s.groups.changes.Lock()
 	defer s.groups.changes.Unlock()
 	if now, _ := s.groups.find(g.name); now != g {
-		return nil, fmt.Errorf("%w: group %s was closed during the import", api.ErrConflict, g.name)
+		return nil, nil, fmt.Errorf("%w: group %s was closed during the import", api.ErrConflict, g.name)
 	}
 	v, err = g.path.CreateVolume(intercept.VolumeSpec{Name: name, BlockSize: in.BlockSize, Import: to})
 	if err == nil {
 		g.noteVolumes()
 		g.tellSectors(v, sectors)
 	}
-	return v, err
+	return v, trims, err
+}
+
+func trimImport(ctx context.Context, i *intercept.Import) (trims []api.Trim, err error) {
+	all, err := importer.Trim(ctx, i)
+	for _, t := range all {
+		trims = append(trims, api.Trim(t))
+	}
+	return trims, err
 }
 
 // importError says what to do about a source that could not be brought in.

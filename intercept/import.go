@@ -65,6 +65,25 @@ func (i *Import) WriteAt(p []byte, off int64) error {
 	return nil
 }
 
+// Size is in bytes.
+func (i *Import) Size() int64 { return i.size }
+
+// ReadAt fills p from off on, with zeroes beyond the end.
+func (i *Import) ReadAt(p []byte, off int64) error {
+	if err := readFull(i.file, p, off); err != nil {
+		return fmt.Errorf("import at %d: %w", off, err)
+	}
+	return nil
+}
+
+// Discard makes a hole of r, which lies inside the import. Not durable: CreateVolume is.
+func (i *Import) Discard(r target.Range) error {
+	if err := i.file.Punch(r.Off, r.Len); err != nil {
+		return fmt.Errorf("import: %w", err)
+	}
+	return nil
+}
+
 // Sync makes what was written durable and gives its pages back.
 func (i *Import) Sync() error {
 	if err := i.file.Datasync(); err != nil {

@@ -5,6 +5,15 @@ type VolumeImport struct {
 	Source    string `json:"source" query:"source" required:"true" doc:"an NBD URI, or the absolute path of an image or block device of the gateway"`
 	Format    string `json:"format,omitempty" query:"format" doc:"of an image, as QEMU calls it: qcow2, vmdk, vdi, vhdx, vpc and others; raw takes the file as it is; found out when absent"`
 	Others    bool   `json:"others,omitempty" query:"others" doc:"read the files too that the image names, such as a backing file; otherwise such an image is refused"`
+	Trim      bool   `json:"trim,omitempty" query:"trim" doc:"make zeroes of the free space of ext4, XFS and NTFS in the copy, so that it is not replicated"`
 	BlockSize int    `json:"block_size,omitempty" query:"block_size" doc:"512 or 4096; that of the source when absent"`
 	Group     string `json:"group,omitempty" query:"group" doc:"a group that exists; main when absent"`
+}
+
+// Trim is what an import did to the free space of one file system.
+type Trim struct {
+	Kind  string `json:"kind" enum:"ext4,xfs,ntfs"`
+	Place string `json:"place,omitempty" doc:"such as partition 2; absent for the whole volume"`
+	Bytes int64  `json:"bytes" doc:"free space that is zeroes now"`
+	Doubt string `json:"doubt,omitempty" doc:"why the file system was left as it is"`
 }

@@ -19,6 +19,7 @@ type Volume struct {
 	Image     string       `json:"image,omitempty" doc:"path of the image or device that was adopted and is the volume's base"`
 	FirstSync *FirstSync   `json:"first_sync,omitempty" doc:"how far the first sending of an adopted image is; absent when the provider has all of it"`
 	MovingTo  string       `json:"moving_to,omitempty" doc:"the group that it is being copied to"`
+	Trims     []Trim       `json:"trims,omitempty" doc:"only in the result of an import with trim: one for each file system found"`
 }
 
 // HostCounters is what source hosts did to a volume since the process started.

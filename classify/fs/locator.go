@@ -1,5 +1,8 @@
 package fs
 
+// NotUnmounted is the usual answer of FreeMatters.
+const NotUnmounted = "it was not unmounted cleanly"
+
 // Locator is the part of a FileSystem that searches by offset. File systems have no map from blocks to files, but most put a file's
 // content near its inode, and that near the inode of its directory.
 type Locator interface {
@@ -9,9 +12,11 @@ type Locator interface {
 	InodesAt(in Ranges, visit func(*Inode)) error
 	// InodesNear is Inodes for those only whose content is most likely to lie at off, the likelier ones first.
 	InodesNear(off int64, visit func(*Inode) bool) error
-	// Free returns at least those parts of the ranges that the file system lists as free, if its lists are understood. It is for
-	// reports: the lists of a mounted file system are older than its data.
+	// Free returns at least those parts of the ranges that the file system lists as free, if its lists are understood.
 	Free(in Ranges) (Ranges, error)
+	// FreeMatters says for people why what Free returns may hold something that is needed, as in a mounted file system, whose lists are
+	// older than its data; "" if it holds nothing.
+	FreeMatters() (why string, err error)
 	// Parent returns the number of the directory that an inode says it is in; 0 if it does not say.
 	Parent(ino *Inode) (uint64, error)
 }

@@ -81,6 +81,7 @@ func FuzzRead(f *testing.F) {
 	f.Add(byte(2), []byte{0x30, 0, 0, 0, 1, 1})
 	f.Fuzz(func(t *testing.T, which byte, patches []byte) {
 		view := images[int(which)%len(images)].patched(patches)
+		checkUnused(t, view)
 		tree, err := Read(context.Background(), view, int64(len(view)))
 		if err != nil {
 			t.Fatal(err)
@@ -107,4 +108,18 @@ func FuzzRead(f *testing.F) {
 			t.Fatal(err)
 		}
 	})
+}
+
+// checkUnused holds what an import would discard to the volume.
+func checkUnused(t *testing.T, view memView) {
+	found, err := layout.Find(view, int64(len(view)), false, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range found.Systems {
+		unused, _, err := s.Unused(t.Context())
+		if outside := unused.Without(fs.Ranges{{Len: int64(len(view))}}); err != nil || len(outside) > 0 {
+			t.Fatalf("unused beyond the volume: %v, %v", outside, err)
+		}
+	}
 }

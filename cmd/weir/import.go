@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -21,12 +22,14 @@ type importing struct {
 	blockSize  int
 	background bool
 	others     bool
+	trim       bool
 }
 
 func (i *importing) flags(c *cobra.Command) {
 	c.Flags().String("group", "", "`GROUP` of the volume, which can also be written GROUP/NAME (default: main)")
 	c.Flags().StringVar(&i.format, "format", "", "of the image, as QEMU calls it: qcow2, vmdk, vdi, vhdx, vpc and others; raw takes the file as it is (default: found out)")
 	c.Flags().BoolVar(&i.others, "with-backing", false, "read the files too that the image names, such as a backing file: only of images that you trust")
+	c.Flags().BoolVar(&i.trim, "trim", false, "make zeroes of the free space of ext4, XFS and NTFS in the copy, so that it is not replicated; deleted files can not be recovered from it")
 	c.Flags().BoolVar(&i.background, "background", false, "print the job instead of waiting for it")
 }
 
@@ -56,7 +59,7 @@ func (i *importing) run(c *cobra.Command, r *remote, name, source string) error 
 	if err != nil {
 		return err
 	}
-	in := calls.ImportVolumeIn{Volume: name, VolumeImport: api.VolumeImport{Source: source, Format: i.format, Others: i.others, BlockSize: i.blockSize, Group: group}}
+	in := calls.ImportVolumeIn{Volume: name, VolumeImport: api.VolumeImport{Source: source, Format: i.format, Others: i.others, Trim: i.trim, BlockSize: i.blockSize, Group: group}}
 	var j api.Job
 	err = r.do(func(d *client.Client) (err error) {
 		if group != "" { // a daemon from before groups would overlook the parameter
@@ -82,7 +85,26 @@ func (i *importing) run(c *cobra.Command, r *remote, name, source string) error 
 	if err := json.Unmarshal(j.Result, &v); err != nil {
 		return fmt.Errorf("job %s: %w", j.ID, err)
 	}
-	return r.print(c, v, func(p *printer) { showVolume(p, v) })
+	return r.print(c, v, func(p *printer) {
+		showVolume(p, v)
+		if i.trim {
+			showTrims(p, v.Trims)
+		}
+	})
+}
+
+func showTrims(p *printer, trims []api.Trim) {
+	if len(trims) == 0 {
+		p.row("not trimmed", "no ext4, XFS or NTFS was found")
+	}
+	for _, t := range trims {
+		what := t.Kind + " on " + cmp.Or(t.Place, "the whole volume")
+		if t.Doubt != "" {
+			p.row("not trimmed", what+": "+t.Doubt)
+		} else {
+			p.row("trimmed", what+": "+size(t.Bytes)+" of free space")
+		}
+	}
 }
 
 func (i *importing) wait(c *cobra.Command, r *remote, d *client.Client, j *api.Job) error {

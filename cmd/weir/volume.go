@@ -42,6 +42,8 @@ func volumeCommand() *cobra.Command {
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(c *cobra.Command, args []string) error {
 			switch {
+			case from == "" && source.trim:
+				return api.Advise(fmt.Errorf("%w: --trim is for a copy, made with --from", errUsage), "to trim an adopted volume, run fstrim on its host")
 			case from == "":
 				return zeroed(c, args)
 			case len(args) > 1:

@@ -3,6 +3,7 @@ package system
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"net"
 	"os"
@@ -205,4 +206,51 @@ func noImport(ctx context.Context, d *harness.Daemon) error {
 		err = jerr
 	}
 	return err
+}
+
+// With --trim, what a deleted file has left in free space does not cross the link, and the file system on the standby disk is whole.
+func TestImportTrims(t *testing.T) {
+	need(t, "mkfs.ext4", "debugfs", "e2fsck")
+	ctx := testContext(t, 4*time.Minute)
+	dir := t.TempDir()
+	image, kept, deleted, disk := filepath.Join(dir, "image"), filepath.Join(dir, "kept"), filepath.Join(dir, "deleted"), filepath.Join(dir, "disk")
+	for path, n := range map[string]int{kept: 1 << 20, deleted: 32 << 20} {
+		b := make([]byte, n)
+		_, _ = rand.Read(b) // it does not fail
+		if err := os.WriteFile(path, b, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	run(t, ctx, "mkfs.ext4", "-q", "-b", "4096", image, "128M")
+	for _, step := range []string{"write " + deleted + " deleted", "write " + kept + " kept", "rm deleted"} {
+		run(t, ctx, "debugfs", "-w", "-R", step, image)
+	}
+	d := start(t, ctx, upSpec(t))
+	sent := func(args ...string) (string, uint64) {
+		out := weir(t, ctx, d, append([]string{"volume", "import"}, args...)...)
+		weir(t, ctx, d, "wait", args[0])
+		status, err := d.Client.Status(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return out, status.Groups[0].Wire.SentBytes
+	}
+	out, trimmed := sent("trimmed", image, "--trim")
+	run(t, ctx, "debugfs", "-w", "-R", "ssv state 0", image)
+	refused, both := sent("whole", image, "--trim")
+	whole := both - trimmed
+	t.Logf("%d bytes sent of the trimmed image, %d of the other", trimmed, whole)
+	if trimmed > 2<<20 || !strings.Contains(out, "ext4 on the whole volume: ") || strings.Contains(out, "not trimmed") {
+		t.Errorf("%d bytes sent for a file of 1 MiB:\n%s", trimmed, out)
+	}
+	if whole < 32<<20 || !strings.Contains(refused, "not unmounted cleanly") {
+		t.Errorf("%d bytes sent of a file system that is in use:\n%s", whole, refused)
+	}
+	sameContent(t, d, "whole", image)
+	weir(t, ctx, d, "disk", "add", "trimmed", "raw", disk)
+	waitDisks(t, ctx, d, "trimmed")
+	run(t, ctx, "e2fsck", "-fn", disk)
+	run(t, ctx, "debugfs", "-R", "dump kept "+kept+".back", disk)
+	run(t, ctx, "cmp", kept, kept+".back")
+	declined(t, ctx, d, 2, "volume", "create", "adopted", "--adopt", image, "--trim")
 }

@@ -94,3 +94,12 @@ func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
 	})
 	return fs.Union(out), err
 }
+
+// FreeMatters implements fs.Locator, from s_state. One that is frozen, as for a snapshot, says the same as one that is unmounted.
+func (f *FileSystem) FreeMatters() (string, error) {
+	const unmounted = 1 // and without errors
+	if f.recover || le16(f.sb[:], 0x3a) != unmounted {
+		return fs.NotUnmounted, nil
+	}
+	return "", nil
+}

@@ -1,10 +1,13 @@
 package fstest
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 // Mount mounts an image and returns the folder and a function that unmounts it, which the end of the test calls
@@ -28,10 +31,27 @@ func Mount(t testing.TB, path, kind string) (dir string, unmount func()) {
 		mounted = false
 		if out, err := exec.Command("umount", dir).CombinedOutput(); err != nil {
 			t.Errorf("umount: %v: %s", err, out)
+		} else if kind == "ntfs" {
+			awaitUnlocked(t, path)
 		}
 	}
 	t.Cleanup(unmount)
 	return dir, unmount
+}
+
+// awaitUnlocked returns when ntfs-3g has let go of an image: it goes on writing after umount has returned.
+func awaitUnlocked(t testing.TB, path string) {
+	t.Helper()
+	lock := unix.Flock_t{Type: unix.F_RDLCK}
+	f := Open(t, path).File
+	err := error(unix.EINTR)
+	for errors.Is(err, unix.EINTR) {
+		err = unix.FcntlFlock(f.Fd(), unix.F_SETLKW, &lock)
+	}
+	lock.Type = unix.F_UNLCK
+	if err = errors.Join(err, unix.FcntlFlock(f.Fd(), unix.F_SETLK, &lock)); err != nil {
+		t.Errorf("wait for ntfs-3g: %v", err)
+	}
 }
 
 // mountLoop mounts by a loop device, which goes when the mount does.

@@ -36,6 +36,7 @@ type Found struct {
 	Replayed fs.Replay // what its journal brought
 	View     fs.View   // the file system as a mount would show it, by its own offsets
 	on       *layer
+	beside   bool // its volume group has logical volumes that are not linear
 }
 
 // OnVolume calls f for the pieces of n bytes at off of the file system: the offset there and that on the volume.

@@ -28,12 +28,15 @@ func (l *Layout) physical(on *layer, label string, depth int) (bool, error) {
 	if err != nil {
 		return true, wrap(err, "LVM metadata", label)
 	}
-	before := len(l.names)
+	before, first := len(l.names), len(l.Systems)
 	vg := parseVG(text, pv.uuid)
 	for _, lv := range vg.volumes {
 		if err := l.look(on.within(vg.segmentsOf(lv)), join(label, "lvm "+vg.name+"/"+lv.name), depth+1); err != nil {
 			return true, err
 		}
+	}
+	for i := first; i < len(l.Systems) && len(vg.others) > 0; i++ {
+		l.Systems[i].beside = true
 	}
 	for _, name := range vg.others {
 		l.addUnread(Unread{"logical volume", join(label, "lvm "+vg.name+"/"+name), "it is not linear, or not on this volume alone"})

@@ -14,11 +14,23 @@ func (u Unread) MayBeRoot() bool {
 
 const notUnderstood = "it is larger than its place, damaged, or has features that are not known"
 
-// signatures are looked for on a device on which nothing can be read; the first that fits counts.
-var signatures = []struct {
+// signature is how a device tells what fills it.
+type signature struct {
 	off              int64
 	magic, kind, why string
-}{
+}
+
+func (s signature) on(l *layer) (bool, error) {
+	b := make([]byte, len(s.magic))
+	if s.off+int64(len(b)) > l.size() {
+		return false, nil
+	}
+	err := l.ReadAt(b, s.off)
+	return string(b) == s.magic, err
+}
+
+// signatures are looked for on a device on which nothing can be read; the first that fits counts.
+var signatures = []signature{
 	{0, "LUKS\xba\xbe", "luks", ""},
 	{3, "-FVE-FS-", "bitlocker", ""},
 	{3, "EXFAT   ", "exfat", ""},
@@ -38,15 +50,15 @@ var signatures = []struct {
 
 // unread names what fills a device.
 func (l *Layout) unread(on *layer, label string) error {
+	if !l.replay {
+		return nil
+	}
 	for _, s := range signatures {
-		b := make([]byte, len(s.magic))
-		if !l.replay || s.off+int64(len(b)) > on.size() {
-			continue
-		}
-		if err := on.ReadAt(b, s.off); err != nil {
+		is, err := s.on(on)
+		if err != nil {
 			return wrap(err, "signature", label)
 		}
-		if string(b) == s.magic {
+		if is {
 			l.addUnread(Unread{s.kind, label, s.why})
 			break
 		}

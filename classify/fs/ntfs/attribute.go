@@ -11,6 +11,7 @@ const (
 	attrStandard = 0x10
 	attrList     = 0x20
 	attrName     = 0x30
+	attrVolume   = 0x70
 	attrData     = 0x80
 	attrRoot     = 0x90
 	attrIndex    = 0xa0
@@ -33,6 +34,7 @@ type file struct {
 	bitmap  stream
 	root    []byte // index root of a directory
 	list    []byte // attribute list
+	volume  []byte // version and flags, in the record of the volume
 	parent  uint64 // a directory that names it
 
 	elsewhere string // why the data is not the file's content, by its reparse point
@@ -139,6 +141,8 @@ func (w *file) attribute(kind uint32, a []byte) {
 		}
 	case attrReparse:
 		w.reparse(a)
+	case attrVolume:
+		w.volume = resident(a)
 	case attrRoot:
 		w.root = resident(a)
 	case attrIndex:

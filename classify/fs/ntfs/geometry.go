@@ -14,6 +14,7 @@ const (
 	recordMFT     = 0
 	recordMirror  = 1
 	recordLog     = 2
+	recordVolume  = 3
 	recordRoot    = 5
 	recordBitmap  = 6
 	recordSecure  = 9

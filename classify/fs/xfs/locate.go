@@ -107,3 +107,21 @@ func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
 	}
 	return fs.Union(out), nil
 }
+
+// FreeMatters implements fs.Locator: the log must end with the record that an unmount writes.
+func (f *FileSystem) FreeMatters() (string, error) {
+	span := f.fsSpan(f.logStart, f.logBlocks)
+	if f.logStart == 0 || span.Len == 0 {
+		return "its log is on another device", nil
+	}
+	l := &logRing{f: f, off: span.Off, sectors: span.Len / logSector}
+	head, err := l.head()
+	if err != nil {
+		return "", err
+	}
+	last, err := l.last(head)
+	if last == nil || !last.unmount() || (last.at+last.sectors)%l.sectors != head {
+		return fs.NotUnmounted, err
+	}
+	return "", nil
+}

@@ -210,10 +210,10 @@ func (l *logRing) record(at int64) (*record, error) {
 }
 
 // sound checks the checksum of a record: CRC-32C of the headers, with zeroes in its place, and the payload as it is on disk.
-// In version 4 there may be none.
+// In version 4 there may be none, and mkfs writes none for the record that stands for an unmount.
 func (l *logRing) sound(headers, payload []byte) bool {
 	want := le32(headers, 32)
-	if want == 0 && !l.f.v5 {
+	if want == 0 && (!l.f.v5 || (&record{ops: be32(headers, 40), payload: payload}).unmount()) {
 		return true
 	}
 	var first [headerSums]byte
