@@ -57,7 +57,7 @@ func (d *baseWriter) intend(l *layer) error {
 			off := block * leaf.BlockSize
 			p := d.buf[:leaf.BlockSize]
 			entries := sealed.Append(nil, off, min(off+leaf.BlockSize, info.Size))
-			if err = d.fill(b, p, off, entries); err != nil {
+			if err = d.fill(b, p, off, info.Size, entries); err != nil {
 				return false
 			}
 			x := redoBlock{number: info.Number, block: block, leaf: leaf.Of(p)}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/extent"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/internal/spec"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
@@ -86,39 +87,7 @@ func destageCut(t *testing.T, seed uint64, k int, spoil bool) bool {
 	if err := v.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	start, fired := m.Ops(), make(chan struct{})
-	m.SetHook(func(op vfs.Op) error {
-		if op.Number < start+k {
-			return nil
-		}
-		if op.Number == start+k {
-			close(fired)
-		}
-		return vfs.ErrPowerLost
-	})
-	g.SetReplication(false)
-	cut := false
-	for done := false; !done; {
-		g.stacks.Lock()
-		changed, first := g.stacks.changed, g.stacks.current.Load().layers[0].first
-		g.stacks.Unlock()
-		select {
-		case <-fired:
-			cut, done = true, true
-		case <-changed:
-		default:
-			done = first > end
-			if !done {
-				select {
-				case <-fired:
-				case <-changed:
-				}
-			}
-		}
-	}
-	m.PowerOff()
-	_ = g.Close()
-	if !cut {
+	if !destageUntil(m, g, end, k) {
 		return false
 	}
 	m = m.AfterPowerLoss()
@@ -151,6 +120,71 @@ func destageCut(t *testing.T, seed uint64, k int, spoil bool) bool {
 	}
 	closeGroup(t, g)
 	return true
+}
+
+// destageUntil has g destage up to end, cuts the power at operation k of that, and closes g; false when it was through before.
+func destageUntil(m *vfs.Mem, g *Group, end ident.Seq, k int) bool {
+	start, fired := m.Ops(), make(chan struct{})
+	m.SetHook(func(op vfs.Op) error {
+		if op.Number < start+k {
+			return nil
+		}
+		if op.Number == start+k {
+			close(fired)
+		}
+		return vfs.ErrPowerLost
+	})
+	g.SetReplication(false)
+	cut := false
+	for done := false; !done; {
+		g.stacks.Lock()
+		changed, first := g.stacks.changed, g.stacks.current.Load().layers[0].first
+		g.stacks.Unlock()
+		select {
+		case <-fired:
+			cut, done = true, true
+		case <-changed:
+		default:
+			done = first > end
+			if !done {
+				select {
+				case <-fired:
+				case <-changed:
+				}
+			}
+		}
+	}
+	m.PowerOff()
+	_ = g.Close()
+	return cut
+}
+
+// The last block of a volume may be short. A write of all that it has keeps nothing of it: a crash while that is destaged leaves
+// no damage, and damage that was there is gone.
+func TestShortLastBlock(t *testing.T) {
+	for k, cut := 1, true; cut; k++ {
+		for _, spoiled := range []bool{false, true} {
+			g, m := memGroup(t)
+			v := mustCreateVolume(t, g, "v", leaf.BlockSize+1024)
+			g.SetReplication(false)
+			mustWrite(t, v, 0, fill(1, int(v.Size())))
+			awaitDestaged(t, g, seal(t, g, ""))
+			if raw, _ := baseNames(scenarioDir, v.id); spoiled {
+				must(t, m.Corrupt(raw, leaf.BlockSize+100, 4))
+			}
+			g.SetReplication(true)
+			mustWrite(t, v, leaf.BlockSize, fill(2, 1024))
+			end := seal(t, g, "")
+			must(t, v.Flush())
+			cut = destageUntil(m, g, end, k)
+			g, err := Open(scenarioDir, scenarioOptions(m.AfterKill()))
+			must(t, err)
+			g.SetReplication(false)
+			awaitDestaged(t, g, seal(t, g, "last"))
+			expect(t, fmt.Sprintf("operation %d, spoiled %v", k, spoiled), volume(t, g, "v"), leaf.BlockSize, fill(2, 1024))
+			closeGroup(t, g)
+		}
+	}
 }
 
 // partly names exactly the blocks that are touched and not covered.

@@ -70,7 +70,7 @@ func alignUp(n int64) int64 { return (n + leaf.BlockSize - 1) / leaf.BlockSize *
 // run writes the blocks [off, end), each of which entries touch, and notes their leaves.
 func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) error {
 	p := d.buf[:end-off]
-	if err := d.fill(b, p, off, entries); err != nil {
+	if err := d.fill(b, p, off, size, entries); err != nil {
 		return err
 	}
 	zero := true
@@ -96,12 +96,15 @@ func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) 
 	return nil
 }
 
-// fill composes the new content of whole blocks: what entries say over what the base has.
-func (d *baseWriter) fill(b *base, p []byte, off int64, entries []extent.Entry) error {
+// fill composes the new content of whole blocks: what entries say over what the base has. What lies beyond the volume's size is zeroes and
+// not kept, so it takes the same blocks for wholly covered as partly does.
+func (d *baseWriter) fill(b *base, p []byte, off, size int64, entries []extent.Entry) error {
 	d.bad = d.bad[:0]
+	end := min(off+int64(len(p)), size)
+	clear(p[end-off:])
 	at, next := off, off
 	for i := 0; i <= len(entries); i++ {
-		gap := off + int64(len(p))
+		gap := end
 		if i < len(entries) {
 			gap = entries[i].Off
 		}
