@@ -52,3 +52,15 @@ func TestReference(t *testing.T) {
 		}
 	}
 }
+
+// What job classes replaces is still in the code.
+func TestClassUses(t *testing.T) {
+	for _, u := range classUses {
+		if u.file == "" {
+			continue
+		}
+		if _, err := u.source("../.."); err != nil {
+			t.Errorf("%s: %v", u.name, err)
+		}
+	}
+}

@@ -26,7 +26,7 @@ func (c contest) table(ctx context.Context, o options) (string, error) {
 		head = append(head, s.name)
 	}
 	for _, s := range c.servers[1:] {
-		head = append(head, "rate ÷ "+s.name, "CPU ÷ "+s.name)
+		head = append(head, "rate ÷ "+s.name)
 	}
 	row(&b, head)
 	b.WriteString("|---" + strings.Repeat("|---:", len(head)-1) + "|\n")
@@ -79,7 +79,7 @@ func (c contest) line(cell string, figures [][]figure) []string {
 		line = append(line, fmt.Sprintf("%.0f (%.1f)", median(column(f, figure.getRate)), median(column(f, figure.getCPU))))
 	}
 	for _, f := range figures[1:] {
-		line = append(line, medianRatio(figures[0], f, figure.getRate), medianRatio(figures[0], f, figure.getCPU))
+		line = append(line, medianRatio(figures[0], f))
 	}
 	return line
 }
@@ -95,14 +95,14 @@ func column(all []figure, get func(figure) float64) []float64 {
 	return v
 }
 
-// medianRatio is the median, over the rounds, of ours by theirs.
-func medianRatio(ours, theirs []figure, get func(figure) float64) string {
+// medianRatio is the median, over the rounds, of our rate by theirs.
+func medianRatio(ours, theirs []figure) string {
 	if len(theirs) == 0 {
 		return "–"
 	}
 	var v []float64
 	for i := range theirs {
-		v = append(v, get(ours[i])/get(theirs[i]))
+		v = append(v, ours[i].rate/theirs[i].rate)
 	}
 	return fmt.Sprintf("%.2f", median(v))
 }

@@ -25,24 +25,15 @@ func measureContinuous(ctx context.Context, o options) (table string, err error)
 			return "", fmt.Errorf("epochs of %s: %w", epoch, err)
 		}
 	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "`go run ./tests/bench continuous`, %s\n\n", machine())
-	row(&b, []string{"step", "one epoch for each step, KiB", "an epoch each second, KiB", "ratio"})
-	b.WriteString("|---|---:|---:|---:|\n")
 	var sum [2]float64
-	line := func(name string, one, many float64) {
-		cells := []string{name, fmt.Sprintf("%.1f", one), fmt.Sprintf("%.1f", many), fmt.Sprintf("%.2f", many/one)}
-		row(&b, cells)
-		fmt.Println(strings.Join(cells, "  "))
-	}
 	for _, step := range steps {
-		line(step, sent[0][step], sent[1][step])
+		fmt.Printf("%s  %.1f  %.1f\n", step, sent[0][step], sent[1][step])
 		if step != wire.Incompressible {
 			sum[0], sum[1] = sum[0]+sent[0][step], sum[1]+sent[1][step]
 		}
 	}
-	line("**sum without "+wire.Incompressible+"**", sum[0], sum[1])
-	return b.String(), nil
+	return fmt.Sprintf("With a sync and an epoch each second, the sum is %.2f times as much (`go run ./tests/bench continuous`, %s).\n",
+		sum[1]/sum[0], strings.TrimSuffix(machine(), ".")), nil
 }
 
 // sentBySteps runs all steps and returns what was sent for each, in KiB.

@@ -23,6 +23,7 @@
 //	groups      what 200 idle groups cost gateway and node, and a busy group beside them
 //	memory      the most that gateway and node take under load, at their least setting
 //	first-sync  an image of -image-mib through gateway and node to a standby disk, beside zstd and a plain copy
+//	classes     the same with and without each use of the class of a write
 //	wire        the wire workload on an ext4 file system: bytes of the provider connection, one epoch for each step
 //
 // With -out the tables replace those of earlier runs in FILE, between the marks that name them.

@@ -52,7 +52,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, night, first-sync, wire, continuous, codec, packaging, truth")
+		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, night, first-sync, classes, wire, continuous, codec, packaging, truth")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -94,6 +94,8 @@ func run(ctx context.Context, o options, jobs []string) error {
 			table, err = measureExtents(ctx, o)
 		case "first-sync":
 			table, err = measureFirstSync(ctx, o)
+		case "classes":
+			table, err = measureClasses(ctx, o)
 		case "wire":
 			table, err = measureWire(ctx, o)
 		case "codec":

@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"time"
 
@@ -38,7 +37,7 @@ type variant struct {
 	enc   *codec.Encoder
 	wire  int64 // of all steps but the incompressible one, bytes
 	host  int64
-	work  time.Duration // of the thread that packages
+	work  time.Duration // processor time
 	bytes int64         // of the latest step
 	anew  bool          // a new encoder for each step, which has read nothing: the gateway was restarted
 }
@@ -111,7 +110,7 @@ func packageSteps(ctx context.Context, b *strings.Builder, w *wire.Workload, pat
 		return err
 	}
 	list := variants()
-	head := []string{kind + ": step", "changed, KiB"}
+	head := []string{kind, "changed, KiB"}
 	for _, v := range list {
 		head = append(head, v.name+", KiB")
 	}
@@ -141,12 +140,12 @@ func packageSteps(ctx context.Context, b *strings.Builder, w *wire.Workload, pat
 		if step != wire.Incompressible {
 			changed, patch = changed+n, patch+p
 		}
-		packagingRow(b, step, n, list, p, func(v *variant) int64 { return v.bytes })
+		printFigures(step, n, list, p, func(v *variant) int64 { return v.bytes })
 		if err := os.Rename(path+".new", path+".old"); err != nil {
 			return err
 		}
 	}
-	packagingRow(b, "**sum without "+wire.Incompressible+"**", changed, list, patch, func(v *variant) int64 { return v.wire })
+	row(b, printFigures("sum without "+wire.Incompressible, changed, list, patch, func(v *variant) int64 { return v.wire }))
 	line := []string{"of patch-from", ""}
 	for _, v := range list {
 		line = append(line, fmt.Sprintf("%.3f", float64(v.wire)/1024/patch))
@@ -161,14 +160,15 @@ func packageSteps(ctx context.Context, b *strings.Builder, w *wire.Workload, pat
 	return nil
 }
 
-func packagingRow(b *strings.Builder, name string, changed int64, list []*variant, patch float64, of func(*variant) int64) {
+// printFigures prints those of a step, or of all, and returns them as cells.
+func printFigures(name string, changed int64, list []*variant, patch float64, of func(*variant) int64) []string {
 	line := []string{name, fmt.Sprint(changed / 1024)}
 	for _, v := range list {
 		line = append(line, fmt.Sprintf("%.1f", float64(of(v))/1024))
 	}
 	line = append(line, fmt.Sprintf("%.0f", patch))
-	row(b, line)
 	fmt.Println(strings.Join(line, "  "))
+	return line
 }
 
 // snapshotImage copies what the file system has written to its image.
@@ -216,8 +216,6 @@ func packageStep(ctx context.Context, list []*variant, path string, counts bool)
 
 // encode packages one epoch; all old content is known to the index before, unless the encoder is new.
 func (v *variant) encode(ctx context.Context, c codec.VolumeChange, changed int64) error {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
 	ch := []codec.VolumeChange{c}
 	if v.anew {
 		v.enc = codec.NewEncoder(codec.Options{})
@@ -225,7 +223,7 @@ func (v *variant) encode(ctx context.Context, c codec.VolumeChange, changed int6
 		return err
 	}
 	v.bytes = 0
-	begin, err := threadTime()
+	begin, err := processTime()
 	if err != nil {
 		return err
 	}
@@ -234,15 +232,15 @@ func (v *variant) encode(ctx context.Context, c codec.VolumeChange, changed int6
 		return err
 	}
 	v.enc.Accept()
-	end, err := threadTime()
+	end, err := processTime()
 	v.work, v.host = v.work+end-begin, v.host+changed
 	return err
 }
 
-// threadTime is the processor time of this thread.
-func threadTime() (time.Duration, error) {
+// processTime is the processor time of this process: the pieces of an epoch are packaged on several threads.
+func processTime() (time.Duration, error) {
 	var t unix.Timespec
-	err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t)
+	err := unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t)
 	return time.Duration(t.Nano()), err
 }
 

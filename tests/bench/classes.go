@@ -1,0 +1,106 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/weirstor/weir/tests/harness"
+)
+
+// classUse is a way to use the class of a write, or not to. The product has no switch for that: a use is left out by building it with
+// one expression replaced.
+type classUse struct {
+	name           string
+	file, old, new string
+	flags          []string // of the gateway
+}
+
+var classUses = []classUse{
+	{name: "as built"},
+	{name: "epochs of `LargeData` unbounded", file: "intercept/bulk.go", old: "return !e.Zero() &&", new: "return false &&"},
+	{name: "`LargeData` at the effort of the rest", file: "replicate/codec/pieces.go", old: "return p.large > p.bytes/2", new: "return false"},
+	{name: "metadata not first", file: "replicate/codec/encoder.go", old: "if kind.IsMetadata() {\n\t\treturn passMeta", new: "if kind.IsMetadata() {\n\t\treturn passData"},
+	{name: "packaging begins after 14 MiB", flags: []string{"--epoch-bytes", "14MiB"}},
+}
+
+// source returns the file of u as it is built.
+func (u classUse) source(root string) ([]byte, error) {
+	b, err := os.ReadFile(filepath.Join(root, u.file))
+	if n := strings.Count(string(b), u.old); err == nil && n != 1 {
+		err = fmt.Errorf("%s has %q %d times", u.file, u.old, n)
+	}
+	return []byte(strings.Replace(string(b), u.old, u.new, 1)), err
+}
+
+// build makes the binary of u at path.
+func (u classUse) build(ctx context.Context, root, path string) error {
+	replaced := map[string]string{}
+	if u.file != "" {
+		b, err := u.source(root)
+		if err := errors.Join(err, os.WriteFile(path+".go", b, 0o600)); err != nil {
+			return err
+		}
+		replaced[filepath.Join(root, u.file)] = path + ".go"
+	}
+	overlay, err := json.Marshal(map[string]any{"Replace": replaced})
+	if err := errors.Join(err, os.WriteFile(path+".json", overlay, 0o600)); err != nil {
+		return err
+	}
+	_, err = harness.Run(ctx, "env", "CGO_ENABLED=0", "go", "build", "-C", root, "-trimpath", "-overlay", path+".json", "-o", path, "./cmd/weir")
+	return err
+}
+
+// measureClasses runs the first sync of programs with each use in turn: on loopback in rounds, and once on a slow link.
+func measureClasses(ctx context.Context, o options) (table string, err error) {
+	dir, err := os.MkdirTemp("", "weir-bench-")
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	root, err := harness.Root()
+	if err != nil {
+		return "", err
+	}
+	image, err := imageKinds[0].in(ctx, o, dir)
+	if err != nil {
+		return "", err
+	}
+	binary := func(i int) string { return filepath.Join(dir, fmt.Sprint("weir", i)) }
+	for i, u := range classUses {
+		if err := u.build(ctx, root, binary(i)); err != nil {
+			return "", fmt.Errorf("%s: %w", u.name, err)
+		}
+	}
+	rates, sent := make([][]float64, len(classUses)), make([][]float64, len(classUses))
+	for round := range o.rounds + 1 {
+		for i, u := range classUses {
+			f := firstSync{options: o, flags: u.flags}
+			if f.binary = binary(i); round == o.rounds {
+				f.flags = append([]string{"--limit", "100Mbit"}, u.flags...)
+			}
+			t, err := carrier{run: f.run}.measure(ctx, filepath.Join(dir, "run"), image)
+			if err != nil {
+				return "", fmt.Errorf("%s: %w", u.name, err)
+			}
+			rates[i], sent[i] = append(rates[i], float64(o.imageMiB<<20)/1e6/t.took.Seconds()), append(sent[i], float64(t.sent)/1e6)
+			fmt.Printf("%s: %.0f MB/s, %.1f MB\n", u.name, rates[i][round], sent[i][round])
+		}
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "`go run ./tests/bench -image-mib %d -rounds %d classes`, %s\n\n", o.imageMiB, o.rounds, machine())
+	row(&b, []string{"first sync of programs", "loopback: MB/s", "MB sent", "100 Mbit/s: MB/s", "MB sent"})
+	b.WriteString("|---|---:|---:|---:|---:|\n")
+	for i, u := range classUses {
+		line := []string{u.name}
+		for _, f := range []float64{median(rates[i][:o.rounds]), median(sent[i][:o.rounds]), rates[i][o.rounds], sent[i][o.rounds]} {
+			line = append(line, fmt.Sprintf("%.0f", f))
+		}
+		row(&b, line)
+	}
+	return b.String(), nil
+}
