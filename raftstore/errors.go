@@ -37,7 +37,7 @@ func translate(err error) error {
 		return fmt.Errorf("%w: %w", rpc.ErrDamaged, err)
 	}
 	for _, t := range []struct{ from, to error }{
-		{errkind.Full, rpc.ErrFull}, {storepack.ErrFull, rpc.ErrFull},
+		{errkind.Full, rpc.ErrFull},
 		{errkind.NotFound, rpc.ErrUnknown},
 		{errkind.Damaged, rpc.ErrDamaged},
 		{errkind.Invalid, rpc.ErrBadRequest}, {target.ErrOutOfRange, rpc.ErrBadRequest},

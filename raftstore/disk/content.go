@@ -47,13 +47,13 @@ type Volume interface {
 	Changed(from, to Content, f func(first, count uint64) error) error
 }
 
-// Backing is what a disk is kept in. One goroutine uses it at a time; Close may be called meanwhile too.
+// Backing is what a disk is kept in. One goroutine uses it at a time; Close of an export may be called meanwhile too.
 type Backing interface {
-	ReadAt(p []byte, off int64) error // fills p; beyond the end it reads as zeroes
-	WriteAt(p []byte, off int64) error
-	Zero(off, n int64) error // makes the range read as zeroes
-	Sync() error             // everything written is on stable storage on return
-	Close() error            // a call that waits for a server ends with an error
+	ReadAt(p []byte, off int64) error  // fills p; beyond the end it reads as zeroes
+	WriteAt(p []byte, off int64) error // if it fails, a later WriteAt or Sync may be the one that says so
+	Zero(off, n int64) error           // makes the range read as zeroes
+	Sync() error                       // everything written is on stable storage on return
+	Close() error                      // a call that waits for a server ends with an error
 
 	// Grow makes room for size bytes; the bytes that come into being read as zeroes, unless Grow found them there.
 	Grow(size int64) error

@@ -30,13 +30,18 @@ func OpenBacking(ctx context.Context, s Spec, isNew bool) (Backing, bool, error)
 	return nil, false, fmt.Errorf("%w: kind %q is not known", ErrSpec, s.Kind)
 }
 
-// file is a raw file or a block device. Safe for concurrent use.
+// file is a raw file or a block device.
 type file struct {
 	waiting int64 // bytes written since the disk was last asked to begin with them
+	direct  direct
 
 	f     *os.File
 	path  string
 	block bool // a device: its size is given, and holes can not be asked for
+}
+
+func newFile(f *os.File, path string, block bool) *file {
+	return &file{f: f, path: path, block: block, direct: direct{f: f, on: suitsDirect(f, block)}}
 }
 
 func openRaw(path string, isNew bool) (Backing, bool, error) {
@@ -61,7 +66,7 @@ func openRaw(path string, isNew bool) (Backing, bool, error) {
 	if err != nil {
 		return nil, false, fmt.Errorf("open disk: %w", err)
 	}
-	b := &file{f: f, path: path}
+	b := newFile(f, path, false)
 	if err := b.lock(path, func(m fs.FileMode) bool { return m.IsRegular() }); err != nil {
 		return nil, false, errors.Join(err, f.Close())
 	}
@@ -81,7 +86,7 @@ func openBlock(path string) (Backing, bool, error) {
 	if err != nil {
 		return nil, false, fmt.Errorf("open disk: %w", err)
 	}
-	b := &file{f: f, path: path, block: true}
+	b := newFile(f, path, true)
 	isBlock := func(m fs.FileMode) bool { return m&fs.ModeDevice != 0 && m&fs.ModeCharDevice == 0 }
 	if err := b.lock(path, isBlock); err != nil {
 		return nil, false, errors.Join(err, f.Close())
@@ -118,6 +123,7 @@ func (b *file) moved() bool {
 }
 
 func (b *file) ReadAt(p []byte, off int64) error {
+	b.direct.wait()
 	n, err := b.f.ReadAt(p, off)
 	if errors.Is(err, io.EOF) {
 		clear(p[n:])
@@ -130,6 +136,12 @@ func (b *file) ReadAt(p []byte, off int64) error {
 }
 
 func (b *file) WriteAt(p []byte, off int64) error {
+	switch started, err := b.direct.start(p, off); {
+	case err != nil:
+		return err
+	case started:
+		return nil
+	}
 	if _, err := b.f.WriteAt(p, off); err != nil {
 		return fmt.Errorf("write disk at %d+%d: %w", off, len(p), err)
 	}
@@ -146,6 +158,7 @@ const writebackBytes = 8 << 20
 
 // blank implements blanker. A device does it only if it promises zeroes, which a discard does not (fallocate(2)).
 func (b *file) blank(off, n int64) bool {
+	b.direct.wait()
 	return unix.Fallocate(int(b.f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, off, n) == nil
 }
 
@@ -167,15 +180,19 @@ func (b *file) Zero(off, n int64) error {
 }
 
 func (b *file) Sync() error {
+	if err := b.direct.finish(); err != nil {
+		return err
+	}
 	if err := unix.Fdatasync(int(b.f.Fd())); err != nil {
 		return fmt.Errorf("sync disk: %w", err)
 	}
 	return nil
 }
 
-func (b *file) Close() error { return b.f.Close() }
+func (b *file) Close() error { return errors.Join(b.direct.finish(), b.f.Close()) }
 
 func (b *file) Size() (int64, error) {
+	b.direct.wait()
 	n, err := b.f.Seek(0, io.SeekEnd)
 	if err != nil {
 		return 0, fmt.Errorf("size of disk: %w", err)
@@ -214,6 +231,7 @@ func (b *file) nextData(off, end int64) (from, to int64) {
 	if b.block {
 		return off, end
 	}
+	b.direct.wait()
 	from, err := b.f.Seek(off, unix.SEEK_DATA)
 	switch {
 	case errors.Is(err, unix.ENXIO), err == nil && from >= end:

@@ -16,13 +16,14 @@ import (
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // What can go wrong with the store. ErrDamaged is wrapped around what was found.
 var (
 	ErrNotFound = errors.New("store pack is not there")
 	ErrDamaged  = errors.New("store pack is damaged")
-	ErrFull     = errors.New("no space left for store packs")
+	ErrFull     = errkind.Full.Errorf("no space left for store packs")
 	ErrClosed   = errors.New("store of packs is closed")
 
 	ErrUnreachable = errors.New("the bucket can not be reached")
