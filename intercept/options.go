@@ -34,8 +34,8 @@ type Options struct {
 	Weight int   // in the pool; 0: 1
 
 	LogBudget     int64         // bytes that the log may take on disk; 0: all of the pool's
-	SegmentBytes  int64         // length of a log segment, fixed when the group is created; 0: 32 MiB, less if the budget is small
-	EpochInterval time.Duration // a epoch that holds anything is sealed after this time; 0: only by size and on request
+	SegmentBytes  int64         // most bytes of a log segment, fixed when the group is created; 0: 32 MiB, less if the budget is small
+	EpochInterval time.Duration // an epoch that holds anything is sealed after this time; 0: only by size and on request
 	EpochBytes    int64         // an epoch is sealed when it takes this much of the log; 0: 64 MiB, at most a quarter of what the log may use
 	LeaveBytes    int64         // of the disk, that volumes and a growing log leave free; 0: 16 MiB
 	SpaceWait     time.Duration // how long a write waits for room in the log before target.ErrNoSpace; 0: 20 s

@@ -76,8 +76,8 @@ type packStore interface {
 	Usage() (count int, bytes int64)
 }
 
-// follower is the node's copy of groups as the agreed order of events drives it. None of its calls blocks.
-type follower interface {
+// audience is the node's copy of groups as the agreed order of events drives it. None of its calls blocks.
+type audience interface {
 	Advance(e replica.Entry)
 	Reconcile(group ident.GroupID, kept []replica.Entry)
 	Forget(group ident.GroupID, numbers ...uint64)
@@ -86,7 +86,7 @@ type follower interface {
 
 // copies is the node's copy of groups as callers see it.
 type copies interface {
-	follower
+	audience
 	Point(p ident.Point) (reader, error)
 	Verified(group ident.GroupID) ident.Point
 	WaitApplied(ctx context.Context, p ident.Point, disks ...ident.UUID) error

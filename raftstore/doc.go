@@ -38,7 +38,7 @@
 // The leader answers calls that change or list metadata; others answer rpc.ErrNotLeader with its address. Any node
 // takes packs, and reads points or passes the read on to a replica that has them. The FSM (package meta) decides; the
 // leader only saves work by looking first. Retention, release of wire packs and deletion are the leader's
-// housekeeping: at most one Raft entry each second for all groups.
+// housekeeping, in one round each second for all groups.
 //
 // # Store packs in a bucket
 //

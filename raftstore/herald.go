@@ -19,7 +19,7 @@ type herald struct {
 	node    string
 	log     *slog.Logger
 	removal *wireRemoval
-	content follower
+	content audience
 
 	state     *meta.State
 	entries   []replica.Entry
@@ -236,7 +236,7 @@ func (w *objectNews) restored(s *meta.State) {
 	}
 }
 
-func (w *objectNews) deliver(to follower) {
+func (w *objectNews) deliver(to audience) {
 	c, ok := to.(bucketCopies)
 	switch {
 	case !ok:

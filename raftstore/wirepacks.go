@@ -172,7 +172,7 @@ func waited(took, disk time.Duration) rpc.Spent {
 }
 
 // tooFew names what kept replicas from a quorum. That one is full, the group at its quota, or the pack not what it says, must reach
-// the gateway as such.
+// the gateway, and not be taken for replicas that are away.
 func tooFew(errs []error) error {
 	err := errors.Join(errs...)
 	for _, kind := range []error{packs.ErrFull, rpc.ErrFull, rpc.ErrQuota, rpc.ErrStaleTerm, pack.ErrCorrupt} {

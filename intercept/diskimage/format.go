@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -136,7 +137,7 @@ func quoted(s string) string {
 func Names() []string {
 	out := []string{"raw"}
 	for _, f := range formats {
-		if f.Kind == Image && f.QEMU != out[len(out)-1] {
+		if f.Kind == Image && !slices.Contains(out, f.QEMU) {
 			out = append(out, f.QEMU)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// A store pack with less than one block in compactDivisor live is rewritten: what it still has goes to a new pack, and
+// A store pack with at most one block in compactDivisor live is rewritten: what it still has goes to a new pack, and
 // the file goes. So a block is written at most once more for each time that as many blocks beside it have died.
 const compactDivisor = 2
 

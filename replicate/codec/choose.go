@@ -216,7 +216,7 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 	if inodes {
 		a, b = widen(w, a, b, int(min(int64(to*blockSize), j.changes[i].Size-w.off)))
 	}
-	level := j.level(i, pass, w, from, to, a, b, more)
+	level := j.chooseSearch(i, pass, w, from, to, a, b, more)
 	matches, whole := j.matcher.cover(w, a, b), false
 	if pass == passData && level == engine.SearchInner {
 		u, end := j.unpacker, j.dataUpTo(to)
@@ -256,8 +256,8 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 	return to, j.grown(int64((to - from) * blockSize))
 }
 
-// level decides where copies for the chunk [a, b) of w are looked for, and tells the matcher.
-func (j *job) level(i, pass int, w *window, from, to, a, b int, more bool) engine.Search {
+// chooseSearch decides where copies for the chunk [a, b) of w are looked for, and tells the matcher.
+func (j *job) chooseSearch(i, pass int, w *window, from, to, a, b int, more bool) engine.Search {
 	opt, x := &j.enc.opt, j.features(i, pass, w, from, to, a, b)
 	level := j.pace().search(opt.Model.Search(j.sensitivity, &x))
 	if opt.Recorder != nil || opt.TryAll {
