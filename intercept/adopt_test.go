@@ -418,36 +418,40 @@ func TestDeleteAdopted(t *testing.T) {
 
 // What an image has beyond the end of the volume when it is made longer is not shown: what a volume grows by reads as zeroes.
 func TestGrownImage(t *testing.T) {
-	const size = 3*leaf.BlockSize + 512
+	for _, synced := range []bool{true, false} {
+		t.Run(fmt.Sprint("after the first sync: ", synced), func(t *testing.T) { growImage(t, synced) })
+	}
+}
+
+func growImage(t *testing.T, synced bool) {
+	const size = 3*leaf.BlockSize + 1024
 	m := vfs.NewMem(rand.Uint64())
 	image := fill(1, size)
 	putImage(t, m, image)
 	g, err := Create(scenarioDir, scenarioOptions(m))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	v, err := g.CreateVolume(VolumeSpec{Name: "v", BlockSize: 512, Adopt: imagePath})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	f := &follower{t: t, content: map[string][]byte{}}
 	ship := func() {
-		seal(t, g, "grown")
+		end := seal(t, g, "grown")
 		e := next(t, g)
 		f.take(e)
 		commit(t, g, e)
+		awaitDestaged(t, g, end)
 	}
-	ship()
+	if synced {
+		ship()
+	}
 	file, err := m.Open(imagePath)
-	if err == nil {
-		_, err = file.WriteAt(fill(2, size), size)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := v.Resize(2 * size); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	_, err = file.WriteAt(fill(2, size), size)
+	must(t, err)
+	same(t, "volume in the longer image", contentOf(t, v), image)
+	copy(image[size-512:], fill(3, 512))
+	mustWrite(t, v, size-512, image[size-512:])
+	ship()
+	must(t, v.Resize(2*size))
 	ship()
 	want := append(image, make([]byte, size)...)
 	same(t, "grown volume", contentOf(t, v), want)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
@@ -23,6 +24,8 @@ type base struct {
 	leaves *leaf.Table
 	leafF  vfs.File
 	path   string // of the image that was adopted; "": the file is the group's own
+
+	size atomic.Int64 // of the volume, bytes; 0: not known, as for a shadow or a volume that is deleted
 
 	fileSyncs, leafSyncs syncs
 

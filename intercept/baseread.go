@@ -114,7 +114,7 @@ func (b *base) content(p []byte, off int64, expected []leaf.Entry) error {
 			return nil
 		}
 	}
-	if err := readFull(b.file, p, off); err != nil {
+	if err := b.readBlocks(p, off); err != nil {
 		return fmt.Errorf("base at %d: %w", off, err)
 	}
 	return nil
@@ -123,6 +123,16 @@ func (b *base) content(p []byte, off int64, expected []leaf.Entry) error {
 func mayHoldData(e leaf.Entry) bool {
 	l, known := e.Leaf()
 	return !known || l != 0
+}
+
+// readBlocks fills p, whole blocks, from the file, with zeroes beyond the volume's end: an image that was made longer has anything there.
+func (b *base) readBlocks(p []byte, off int64) error {
+	size := b.size.Load() // before the read, as that room is blanked before the size is raised
+	err := readFull(b.file, p, off)
+	if size > 0 && size < off+int64(len(p)) {
+		clear(p[max(size-off, 0):])
+	}
+	return err
 }
 
 // readFull fills p from f at off, with zeroes beyond the end of the file.

@@ -113,6 +113,7 @@ func (c *catalog) make(spec VolumeSpec) (*Volume, error) {
 	if err != nil {
 		return nil, fmt.Errorf("volume %q: %w", spec.Name, err)
 	}
+	b.size.Store(info.Size)
 	c.bases.put(b)
 	if err := c.change(tableChange{op: tableCreate, volume: info}); err != nil {
 		if c.log.Err() == nil { // it did not reach the log
@@ -222,6 +223,7 @@ func (c *catalog) resize(v *Volume, size int64) error {
 	if err != nil {
 		return fmt.Errorf("volume %q: %w", v.name, latchSync(c.log, err))
 	}
+	v.base.size.Store(size)
 	info := *c.stacks.table.Load().find(v.number)
 	info.Size = size
 	if err := c.change(tableChange{op: tableResize, volume: info}); err != nil {

@@ -132,6 +132,9 @@ func (g *Group) resume(r *replay, cuts []wal.Cut) (err error) {
 		if err != nil {
 			return err
 		}
+		if info := r.table.find(number); info != nil {
+			b.size.Store(info.Size)
+		}
 		g.bases.put(b)
 	}
 	if err := g.firstSyncs.load(g.ledger.committedEnd()); err != nil {

@@ -117,7 +117,7 @@ func (c *chooser) learn(off, unit int64) (int64, error) {
 func (b *base) learn(p []byte, first int64) error {
 	b.writing.Lock()
 	defer b.writing.Unlock()
-	if err := readFull(b.file, p, first*leaf.BlockSize); err != nil {
+	if err := b.readBlocks(p, first*leaf.BlockSize); err != nil {
 		return fmt.Errorf("base at %d: %w", first*leaf.BlockSize, err)
 	}
 	entries := make([]leaf.Entry, len(p)/leaf.BlockSize)

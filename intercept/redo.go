@@ -83,13 +83,11 @@ func (d *baseWriter) intend(l *layer) error {
 	return latchSync(d.log, d.redoFiles.store(&d.redo))
 }
 
-// partly calls fn for each block below size of which m holds a part but not all, in order, until fn returns false.
+// partly calls fn for each block below size of which m holds a part but not all, in order, until fn returns false. A short last block is
+// always among them: the volume may grow, and after a crash the epoch be destaged as one with that.
 func partly(m *extent.Sealed, size int64, fn func(block int64) bool) {
 	last, covered := int64(-1), int64(0) // of block last
-	flush := func() bool {
-		whole := min(leaf.BlockSize, size-last*leaf.BlockSize)
-		return last < 0 || covered >= whole || fn(last)
-	}
+	flush := func() bool { return last < 0 || covered >= leaf.BlockSize || fn(last) }
 	for e := range m.All() {
 		for at, end := e.Off, min(e.End(), size); at < end; {
 			block := at / leaf.BlockSize
@@ -168,7 +166,7 @@ func (d *baseWriter) finishBlock(b *base, x redoBlock, run []*layer) (bool, erro
 	defer b.writing.Unlock()
 	off := x.block * leaf.BlockSize
 	p := make([]byte, leaf.BlockSize)
-	if err := readFull(b.file, p, off); err != nil {
+	if err := b.readBlocks(p, off); err != nil {
 		return false, fmt.Errorf("base at %d: %w", off, err)
 	}
 	var entry [1]leaf.Entry

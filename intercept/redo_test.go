@@ -160,28 +160,34 @@ func destageUntil(m *vfs.Mem, g *Group, end ident.Seq, k int) bool {
 }
 
 // The last block of a volume may be short. A write of all that it has keeps nothing of it: a crash while that is destaged leaves
-// no damage, and damage that was there is gone.
+// no damage, also if the volume has grown since, and damage that was there is gone.
 func TestShortLastBlock(t *testing.T) {
-	for k, cut := 1, true; cut; k++ {
-		for _, spoiled := range []bool{false, true} {
+	for _, c := range []struct{ spoiled, grown bool }{{}, {spoiled: true}, {grown: true}} {
+		for k, cut := 1, true; cut; k++ {
 			g, m := memGroup(t)
 			v := mustCreateVolume(t, g, "v", leaf.BlockSize+1024)
 			g.SetReplication(false)
 			mustWrite(t, v, 0, fill(1, int(v.Size())))
 			awaitDestaged(t, g, seal(t, g, ""))
-			if raw, _ := baseNames(scenarioDir, v.id); spoiled {
+			if raw, _ := baseNames(scenarioDir, v.id); c.spoiled {
 				must(t, m.Corrupt(raw, leaf.BlockSize+100, 4))
 			}
 			g.SetReplication(true)
 			mustWrite(t, v, leaf.BlockSize, fill(2, 1024))
 			end := seal(t, g, "")
+			if c.grown {
+				must(t, v.Resize(2*leaf.BlockSize))
+			}
 			must(t, v.Flush())
 			cut = destageUntil(m, g, end, k)
 			g, err := Open(scenarioDir, scenarioOptions(m.AfterKill()))
 			must(t, err)
+			v = volume(t, g, "v")
+			want := append(fill(2, 1024), make([]byte, v.Size()-leaf.BlockSize-1024)...)
+			expect(t, fmt.Sprintf("operation %d, %+v, after the restart", k, c), v, leaf.BlockSize, want)
 			g.SetReplication(false)
 			awaitDestaged(t, g, seal(t, g, "last"))
-			expect(t, fmt.Sprintf("operation %d, spoiled %v", k, spoiled), volume(t, g, "v"), leaf.BlockSize, fill(2, 1024))
+			expect(t, fmt.Sprintf("operation %d, %+v, after destaging", k, c), v, leaf.BlockSize, want)
 			closeGroup(t, g)
 		}
 	}
@@ -209,13 +215,13 @@ func TestPartly(t *testing.T) {
 		var got, want []int64
 		partly(a.Seal(), size, func(block int64) bool { got = append(got, block); return true })
 		for b := range int64(blocks) {
-			n, whole := 0, min(leaf.BlockSize, size-b*leaf.BlockSize)
-			for _, h := range have[b*leaf.BlockSize : b*leaf.BlockSize+whole] {
+			n := 0
+			for _, h := range have[b*leaf.BlockSize : min(size, (b+1)*leaf.BlockSize)] {
 				if h {
 					n++
 				}
 			}
-			if n > 0 && n < int(whole) {
+			if n > 0 && n < leaf.BlockSize {
 				want = append(want, b)
 			}
 		}

@@ -97,7 +97,7 @@ func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) 
 }
 
 // fill composes the new content of whole blocks: what entries say over what the base has. What lies beyond the volume's size is zeroes and
-// not kept, so it takes the same blocks for wholly covered as partly does.
+// not kept, so a short last block that is wholly written needs nothing of the base.
 func (d *baseWriter) fill(b *base, p []byte, off, size int64, entries []extent.Entry) error {
 	d.bad = d.bad[:0]
 	end := min(off+int64(len(p)), size)
@@ -132,7 +132,7 @@ func (d *baseWriter) keep(b *base, p []byte, off int64) error {
 	if len(p) == 0 {
 		return nil
 	}
-	if err := readFull(b.file, p, off); err != nil {
+	if err := b.readBlocks(p, off); err != nil {
 		return fmt.Errorf("base at %d: %w", off, err)
 	}
 	first := off / leaf.BlockSize
