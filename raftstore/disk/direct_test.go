@@ -34,7 +34,7 @@ func TestDirectWritesKeepTheirOrder(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	const step = stepBlocks * leaf.BlockSize
-	rng, want := rand.New(rand.NewPCG(seed, 0)), make([]byte, 2*step)
+	rng, want := rand.New(rand.NewPCG(seed, 0)), make([]byte, 2*step+3*leaf.BlockSize)
 	f := directFile(t, int64(len(want)))
 	for i := range 200 {
 		off, n := rng.Int64N(stepBlocks)*leaf.BlockSize, directMin+rng.Int64N(4)*directMin

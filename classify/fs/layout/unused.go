@@ -13,8 +13,9 @@ const (
 )
 
 // Unused returns, in offsets of the volume, what of a file system can become zeroes without loss: up to fs.MaxRuns ranges that its lists
-// call free. A mistake here destroys files, so the lists alone are not believed: all inodes are read, and on any doubt there are no ranges,
-// and doubt says why, for people. The volume must not change meanwhile. Errors are those of reading it, and of ctx.
+// call free. A mistake here destroys files, so the lists alone are not believed: the content of every file that can be read must avoid them,
+// and on any doubt there are no ranges, and doubt says why, for people. The volume must not change meanwhile.
+// Errors are those of reading it, and of ctx.
 func (s Found) Unused(ctx context.Context) (unused fs.Ranges, doubt string, err error) {
 	if doubt, err = s.doubt(); doubt != "" || err != nil {
 		return nil, doubt, err
