@@ -17,14 +17,27 @@ type call struct {
 	answer  wire.Header
 	data    []byte // data segment of the answer
 	outcome error
+	asked   chan burst    // what the target has asked for and has not been sent
 	done    chan struct{} // one token when the call has ended
 }
 
-var callPool = sync.Pool{New: func() any { return &call{done: make(chan struct{}, 1)} }}
+// burst is a part of a call's data-out that an R2T asks for.
+type burst struct {
+	ttt      uint32
+	from, to int
+}
+
+// burstsMax is the most R2Ts of a call that wait for their data.
+const burstsMax = 64
+
+var callPool = sync.Pool{New: func() any { return &call{asked: make(chan burst, burstsMax), done: make(chan struct{}, 1)} }}
 
 func (s *Session) newCall() *call {
 	c := callPool.Get().(*call)
 	c.in, c.out, c.got, c.outcome, c.data = nil, nil, 0, nil, c.data[:0]
+	for len(c.asked) > 0 {
+		<-c.asked
+	}
 	return c
 }
 
@@ -87,13 +100,25 @@ func (s *Session) find(itt uint32) *call {
 	return s.calls[itt]
 }
 
-// exchange sends h with data and waits for the answer, which is in c then.
+// exchange sends h with data, and what the target asks for, until the answer has come, which is in c then.
 func (s *Session) exchange(c *call, h *wire.Header, data []byte) error {
 	if err := s.submit(c, h, data); err != nil {
 		return err
 	}
-	<-c.done
-	return c.outcome
+	for {
+		select {
+		case <-c.done:
+			return c.outcome
+		case b := <-c.asked:
+			s.write.Lock()
+			s.putData(c, b.ttt, b.from, b.to)
+			err := s.writeOut()
+			s.write.Unlock()
+			if err != nil {
+				s.fail(err) // ends c too
+			}
+		}
+	}
 }
 
 // submit sends h with data, and what more of c's data-out may go unsolicited.
@@ -208,20 +233,24 @@ func (s *Session) onDataIn(h *wire.Header) error {
 	return nil
 }
 
-// onR2T sends the data that the target asks for (RFC 7143, section 11.8).
+// onR2T has the caller send the data that the target asks for (RFC 7143, section 11.8).
 func (s *Session) onR2T(h *wire.Header) error {
 	off, n := int(h.Word(wire.OffBufferOff)), int(h.Word(wire.OffLength))
-	c := s.find(h.ITT())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.calls[h.ITT()]
 	if c == nil {
 		return nil // aborted
 	}
 	if n <= 0 || off < 0 || n > len(c.out)-off {
 		return fmt.Errorf("%w: R2T for %d+%d of %d bytes", ErrProtocol, off, n, len(c.out))
 	}
-	s.write.Lock()
-	defer s.write.Unlock()
-	s.putData(c, h.Word(wire.OffTTT), off, off+n)
-	return s.writeOut()
+	select {
+	case c.asked <- burst{h.Word(wire.OffTTT), off, off + n}:
+		return nil
+	default:
+		return fmt.Errorf("%w: more than %d R2Ts of a command at a time", ErrProtocol, burstsMax)
+	}
 }
 
 // putData appends a sequence of Data-Out PDUs for c.out[from:to].

@@ -33,7 +33,7 @@ type Options struct {
 	MaxRecv    int // longest data segment taken, in bytes; default 256 KiB
 	MaxBurst   int // default 1 MiB
 	FirstBurst int // default 256 KiB
-	MaxR2T     int // default 8
+	MaxR2T     int // default 8, at most 64
 
 	LoginTimeout time.Duration // for connecting and logging in; default 15 s
 }
@@ -54,6 +54,7 @@ func (o Options) withDefaults() Options {
 	orElse(&o.MaxBurst, 1<<20)
 	orElse(&o.FirstBurst, 256<<10)
 	orElse(&o.MaxR2T, 8)
+	o.MaxR2T = min(o.MaxR2T, burstsMax)
 	if o.LoginTimeout <= 0 {
 		o.LoginTimeout = defaultTimeout
 	}

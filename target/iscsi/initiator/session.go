@@ -37,7 +37,8 @@ type Session struct {
 	expStatSN uint32
 	err       error // why the session ended
 
-	wg sync.WaitGroup // reader and its helpers
+	wg     sync.WaitGroup // reader and its helpers
+	asides chan struct{}  // a token for each helper
 }
 
 // Dial connects to addr (host:port), logs in to the target and reads its capacity.
@@ -66,7 +67,7 @@ func connect(ctx context.Context, addr, iqn string, opt Options) (*Session, erro
 		return nil, fmt.Errorf("connecting to %s: %w", addr, err)
 	}
 	s := &Session{opt: opt, iqn: iqn, nc: nc, rd: wire.NewReader(nc, 128<<10), calls: make(map[uint32]*call),
-		neg: defaultNegotiated()}
+		neg: defaultNegotiated(), asides: make(chan struct{}, asideMax)}
 	s.room = sync.NewCond(&s.mu)
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	err = s.login()
@@ -131,7 +132,7 @@ func (s *Session) fail(err error) {
 	s.mu.Unlock()
 }
 
-// read takes PDUs until the connection ends.
+// read takes PDUs until the connection ends. It never writes: a target whose answers are not taken stops reading, and both would wait.
 func (s *Session) read() {
 	var h wire.Header
 	for {
@@ -161,7 +162,8 @@ func (s *Session) handle(h *wire.Header) error {
 		if err := s.rd.Data(nil, n); err != nil {
 			return err
 		}
-		return s.onAsync(h)
+		s.onAsync(h)
+		return nil
 	case wire.Reject:
 		data := make([]byte, n)
 		if err := s.rd.Data(data, n); err != nil {
@@ -207,16 +209,30 @@ func (s *Session) onNopIn(h *wire.Header) error {
 	r.SetLUN(h.LUN())
 	r.SetITT(wire.NoTag)
 	r.SetWord(wire.OffTTT, h.Word(wire.OffTTT))
-	return s.send(&r, nil)
+	s.aside(func() error { return s.send(&r, nil) })
+	return nil
+}
+
+// asideMax is the most answers to the target that wait to be written.
+const asideMax = 16
+
+// aside writes for the reader.
+func (s *Session) aside(write func() error) {
+	s.asides <- struct{}{}
+	s.wg.Go(func() {
+		if err := write(); err != nil {
+			s.fail(err)
+		}
+		<-s.asides
+	})
 }
 
 // onAsync logs out when the target asks for it (RFC 7143, section 11.9.1); the session then ends when the target
 // closes the connection. Other events change nothing here.
-func (s *Session) onAsync(h *wire.Header) error {
-	if h[36] != 1 {
-		return nil
+func (s *Session) onAsync(h *wire.Header) {
+	if h[36] == 1 {
+		s.aside(func() error { return s.requestLogout(s.newCall()) })
 	}
-	return s.requestLogout(s.newCall())
 }
 
 // onReject ends the call whose PDU was rejected (RFC 7143, section 11.17).
