@@ -45,14 +45,26 @@ func writeBeside(t *testing.T, place string) {
 	}
 }
 
-// TestChangedDiskIsNotHandedOver: somebody has written to a standby disk where the source does not write. Neither a detach nor a cutover
-// gives it away as the volume's content; repaired, it goes.
+// TestDiskInDoubtIsNotDetached: only by force. A file that is gone stays in doubt; one that was written to is in conflict soon after,
+// and may be detached then.
+func TestDiskInDoubtIsNotDetached(t *testing.T) {
+	s, id, place := standby(t)
+	if err := os.Remove(place); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.DetachDisk(t.Context(), id, false); !errors.Is(err, api.ErrConflict) {
+		t.Errorf("a disk whose file is gone is detached as if it held its point: %v", err)
+	}
+	if err := s.DetachDisk(t.Context(), id, true); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestChangedDiskIsNotHandedOver: somebody has written to a standby disk where the source does not write. A cutover does not
+// give it away as the volume's content; repaired, it goes.
 func TestChangedDiskIsNotHandedOver(t *testing.T) {
 	s, id, place := standby(t)
 	writeBeside(t, place)
-	if err := s.DetachDisk(t.Context(), id, false); !errors.Is(err, api.ErrConflict) {
-		t.Errorf("a disk that was written to is detached as if it held its point: %v", err)
-	}
 	c := &cutover{g: s.main(), report: quiet}
 	disks := []migrate.Disk{{ID: id, Volume: "v", Kind: "raw", Place: place}}
 	if err := c.Drain(t.Context(), disks); !errors.Is(err, api.ErrConflict) && !errors.Is(err, api.ErrDiffers) {

@@ -47,6 +47,21 @@ func detachDiskCommand(r *remote) *cobra.Command {
 	var in calls.DetachDiskIn
 	c := fromCall(r, calls.DetachDisk, &in, nil, &cobra.Command{Use: "detach", Short: "Stop following; the disk keeps the point that it shows"})
 	c.Flags().BoolVar(&in.Force, "force", false, "even though others may have changed what the disk has")
+	detach := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		var changed []api.Disk
+		_ = r.do(func(d *client.Client) (err error) { // what keeps this from being known, the detach tells
+			changed, err = conflicts(c.Context(), d, args[0])
+			return err
+		})
+		if err := detach(c, args); err != nil {
+			return err
+		}
+		for _, x := range changed {
+			fmt.Fprintf(c.ErrOrStderr(), "weir: disk %q was in conflict: it does not hold what the volume had\n", x.Place)
+		}
+		return nil
+	}
 	return c
 }
 

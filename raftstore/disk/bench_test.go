@@ -100,7 +100,7 @@ func BenchmarkApply(b *testing.B) {
 }
 
 func benchDisk(b *testing.B, v *benchVolume, order *Precedence) *Disk {
-	d, err := New(Spec{ID: ident.NewUUID(), Group: v.group, Volume: v.volume, Kind: Raw, Place: filepath.Join(b.TempDir(), "disk")}, Options{Precedence: order})
+	d, err := New(Spec{ID: ident.NewUUID(), Group: v.group, Volume: v.volume, Kind: Raw, Place: filepath.Join(b.TempDir(), "disk")}, Options{Dir: b.TempDir(), Precedence: order})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -51,6 +51,7 @@ type Disk struct {
 	leave   context.CancelFunc
 
 	remote  atomic.Pointer[patient] // an export that is open
+	looks   atomic.Int32            // calls of Look that are under way
 	waiting int                     // callers of Hurry; guarded by the lock of opt.Precedence
 }
 
@@ -188,6 +189,7 @@ func (d *Disk) disconnect() error {
 		return nil
 	}
 	d.remote.Store(nil)
+	d.watch.set(nil, stamp{}, false)
 	err := d.backing.Close()
 	d.backing = nil
 	return err
@@ -208,24 +210,38 @@ func (d *Disk) failed(err error) error {
 	return fmt.Errorf("disk %s at %s: %w", d.spec.ID, d.spec.Place, err)
 }
 
+// looksMax bounds the calls of Look that wait for a file system that does not answer.
+const looksMax = 16
+
 // Look finds out, without reading the disk, whether it may have become another one since it was called clean: its file was taken away
 // or replaced, or somebody has written to it. It is not called clean any more then, and Follow finds out what it has. So it does when a
-// file that was gone is back. A disk that is being worked at is not looked at.
+// file that was gone is back. Look waits for no work on the disk, and finds nothing while Weir itself writes to it.
 func (d *Disk) Look() (changed bool) {
-	if !d.work.TryLock() {
+	defer d.looks.Add(-1)
+	if d.looks.Add(1) > looksMax {
 		return false
 	}
-	defer d.work.Unlock()
 	st := d.Status()
 	if errors.Is(st.Err, ErrNoFile) {
 		_, err := os.Stat(d.spec.Place)
 		return err == nil
 	}
-	if d.closed || d.backing == nil || st.State != Clean || !d.backing.moved() && !d.watch.touched() {
+	if !st.resting() {
 		return false
 	}
-	d.board.doubted()
-	return true
+	d.watch.look(func(differs bool) {
+		d.board.set(func(s *Status) {
+			if changed = differs && s.resting(); changed {
+				s.State, s.Doubted = Checking, true
+			}
+		})
+	})
+	return changed
+}
+
+// resting reports whether the disk has shown a point, and Weir does not write to it.
+func (s Status) resting() bool {
+	return (s.State == Clean || s.State == Checking) && !s.Point.IsZero()
 }
 
 // begin takes the disk for work until end is called. The context that it returns ends with ctx and with Close; a call to a server

@@ -200,7 +200,7 @@ func (d *Disk) grow(size int64) error {
 // the point that it was going to is gone, the blocks are written as newest has them, with those that newest has changed.
 func (d *Disk) redo(ctx context.Context, v Volume, newest Content) error {
 	d.board.set(func(s *Status) { s.State, s.Target = Applying, d.side.To.Point })
-	d.watch.seen, d.watch.whole = stamp{}, false // who else has written to it since can not be told
+	d.watch.set(d.backing.b, stamp{}, false) // who else has written to it since can not be told
 	to, err := v.At(d.side.To.Point)
 	if err == nil {
 		d.side.To.State = to.State()
@@ -317,14 +317,21 @@ func (d *Disk) written() error {
 	if d.doubt = !d.side.From.Point.IsZero(); !d.doubt {
 		d.side = nil // it has not shown a point yet: whatever it has now is looked at as if it was new
 	}
+	d.board.set(func(s *Status) { s.Doubted = d.doubt })
 	return fmt.Errorf("%w: it was written to while it was being compared", ErrBusy)
 }
 
-// clean says that the disk shows what its sidecar says.
+// clean says that the disk shows what its sidecar says. It does not take back a doubt that Look has had meanwhile.
 func (d *Disk) clean() {
-	d.board.set(func(s *Status) {
-		s.State, s.Err, s.Conflicts, s.Target, s.Doubted = Clean, nil, nil, ident.Point{}, false
-		s.Point, s.Number = d.side.From.Point, d.side.From.Number
+	d.watch.look(func(changed bool) {
+		d.board.set(func(s *Status) {
+			if s.Doubted = s.Doubted && changed; s.Doubted {
+				s.State = Checking
+				return
+			}
+			s.State, s.Err, s.Conflicts, s.Target = Clean, nil, nil, ident.Point{}
+			s.Point, s.Number = d.side.From.Point, d.side.From.Number
+		})
 	})
 }
 

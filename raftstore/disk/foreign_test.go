@@ -136,6 +136,35 @@ func TestFilePutBack(t *testing.T) {
 	r.shows(m)
 }
 
+// slowVolume lets something happen while a disk asks for the newest point.
+type slowVolume struct {
+	Volume
+	meanwhile func()
+}
+
+func (v slowVolume) Newest(needs ...uint64) (Content, error) {
+	v.meanwhile()
+	return v.Volume.Newest(needs...)
+}
+
+// TestLookBesideWork: a foreign write is noticed while the disk is worked at, and the end of that work does not call it clean.
+func TestLookBesideWork(t *testing.T) {
+	r := newRealDisk(t, Refuse)
+	r.shows(r.h.add(bytes.Repeat([]byte{1}, 64<<10)))
+	err := r.Follow(t.Context(), slowVolume{r.h, func() {
+		r.scribble(7)
+		if !r.Look() {
+			t.Error("a write beside the disk's work is not noticed")
+		}
+	}})
+	if s := r.Status(); err != nil || s.State == Clean || !s.Doubted {
+		t.Errorf("after that work: %+v, %v; want a disk in doubt", s, err)
+	}
+	if err := r.Follow(t.Context(), r.h); !errors.Is(err, ErrConflict) {
+		t.Errorf("the next time: %v, want a conflict", err)
+	}
+}
+
 // TestForeignWrite: somebody writes to a disk where no change of the volume will look: noticed at once, and after a restart.
 func TestForeignWrite(t *testing.T) {
 	for _, restart := range []bool{false, true} {

@@ -50,7 +50,8 @@ func (d *Disk) open(ctx context.Context) error {
 		d.remote.Store(d.backing)
 	}
 	d.board.set(func(s *Status) { s.Opened = true })
-	d.doubt, d.watch, d.copier.backing = replaced, watch{backing: b}, d.backing
+	d.doubt, d.copier.backing = replaced, d.backing
+	d.watch.set(b, stamp{}, false)
 	if side != nil {
 		d.recognise()
 	}
@@ -62,7 +63,8 @@ func (d *Disk) recognise() {
 	if d.side.Disk != d.spec.ID {
 		d.left, d.doubt = d.side.Disk, true
 	}
-	if d.watch.seen, d.watch.whole = d.side.seen(); d.watch.touched() {
+	seen, whole := d.side.seen()
+	if d.watch.set(d.backing.b, seen, whole); d.watch.touched() {
 		d.opt.Logger.Warn("the disk was written to while it was not followed: all of it is compared")
 		d.doubt = true
 	}

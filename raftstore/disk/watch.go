@@ -2,6 +2,7 @@ package disk
 
 import (
 	"fmt"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -10,11 +11,13 @@ import (
 )
 
 // watch notices, without reading a disk, that somebody else may have written to it. It belongs to a Disk, which uses it with its work
-// locked and begins another whenever the disk is opened.
+// locked; only look needs no such lock.
 type watch struct {
-	backing Backing
-	seen    stamp // that the disk keeps while nobody else writes to it
-	whole   bool  // nobody else can have written to it since all of it was known to have its point
+	whole bool // nobody else can have written to the disk since all of it was known to have its point
+
+	mu      sync.Mutex // locked to change what follows, and by look
+	backing Backing    // nil while the disk is not open
+	seen    stamp      // that the disk keeps while nobody else writes to it
 }
 
 // stamp is what a file system tells of a file that changes whenever somebody writes to it. The zero stamp is not known.
@@ -66,8 +69,25 @@ func (s *sidecar) seen() (st stamp, whole bool) {
 	return stamp{File: s.To.Number, Size: s.To.Size, Changed: int64(s.To.Point.End)}, s.To.Point.Digest[0] == 1
 }
 
+// set has the watch go by a stamp that b had earlier. With the zero stamp it notices no writes, and with no backing nothing.
+func (w *watch) set(b Backing, seen stamp, whole bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.backing, w.seen, w.whole = b, seen, whole
+}
+
+// look tells f whether the disk was written to, taken away or replaced. It gets no new stamp until f returns.
+func (w *watch) look(f func(changed bool)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	m, ok := w.backing.(movable)
+	f(ok && m.moved() || w.touched())
+}
+
 // fresh gives the disk a new stamp, which it keeps as long as nobody else writes to it.
 func (w *watch) fresh() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	w.seen = stamp{}
 	if b, ok := w.backing.(stamped); ok {
 		w.seen = b.stamp(true)

@@ -20,16 +20,20 @@ import (
 func TestConflictIsResolved(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	ours, theirs := filepath.Join(t.TempDir(), "ours"), filepath.Join(t.TempDir(), "theirs")
-	d := start(t, ctx, upSpec(t, "--volume", "v:8M", "--disk", "v:raw:"+ours, "--disk", "v:raw:"+theirs))
+	detached := filepath.Join(t.TempDir(), "detached")
+	d := start(t, ctx, upSpec(t, "--volume", "v:8M", "--disk", "v:raw:"+ours, "--disk", "v:raw:"+theirs, "--disk", "v:raw:"+detached))
 	writeBlock(t, d, 1)
 	waitDisks(t, ctx, d, "v")
 	foreign := bytes.Repeat([]byte("mine"), 1024)
-	for _, place := range []string{ours, theirs} {
+	for _, place := range []string{ours, theirs, detached} {
 		putAt(t, place, foreign)
 	}
 	writeBlock(t, d, 2)
 	weir(t, ctx, d, "snapshot", "create", "v@second")
-	byPlace := inConflict(t, ctx, d, ours, theirs)
+	byPlace := inConflict(t, ctx, d, ours, theirs, detached)
+	if out := weir(t, ctx, d, "disk", "detach", byPlace[detached]); !strings.Contains(out, "was in conflict") {
+		t.Errorf("a disk in conflict is detached as if it held its point: %q", out)
+	}
 	eventually(t, ctx, "the status names the way out", func() error {
 		if out := weir(t, ctx, d, "status"); !strings.Contains(out, "weir disk conflict resolve") {
 			return fmt.Errorf("%s", out)
