@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -155,7 +156,7 @@ func (d *Daemon) Stop() error {
 	select {
 	case <-d.exited:
 	case <-timer.C:
-		return errors.Join(fmt.Errorf("weir %s does not end after SIGTERM\n%s", d.Args[0], d.LogTail()), d.Kill())
+		return errors.Join(fmt.Errorf("weir %s does not end after SIGTERM\n%s", d.Args[0], d.stacks()), d.Kill())
 	}
 	if !d.cmd.ProcessState.Success() {
 		return fmt.Errorf("weir %s: %v\n%s", d.Args[0], d.cmd.ProcessState, d.LogTail())
@@ -201,4 +202,20 @@ func WaitListening(ctx context.Context, addr string) error {
 		case <-tick.C:
 		}
 	}
+}
+
+// stacks ends a process that hangs, and returns where its goroutines were.
+func (d *Daemon) stacks() string {
+	if err := d.cmd.Process.Signal(syscall.SIGQUIT); err != nil {
+		return err.Error()
+	}
+	select {
+	case <-d.exited:
+	case <-time.After(5 * time.Second):
+	}
+	b, err := os.ReadFile(d.Log)
+	if _, stacks, ok := bytes.Cut(b, []byte("SIGQUIT")); err == nil && ok {
+		return string(stacks)
+	}
+	return d.LogTail()
 }
