@@ -2,7 +2,9 @@ package raftstore
 
 import (
 	"testing"
+	"time"
 
+	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -52,4 +54,43 @@ func TestThreeNodes(t *testing.T) {
 	eventually(t, "the node that was away catches up", func() bool {
 		return c.nodes[leader].store.copies.Verified(g.group) == last.Point()
 	})
+}
+
+// The store is closed after Raft, and may propose until then: it is refused, and does not keep the node from ending.
+func TestProposalsWhileClosing(t *testing.T) {
+	c := newTestCluster(t)
+	c.startNodes(1)
+	n := c.nodes["n1"]
+	w := newWriter(t, c.gateway(), 1<<20, 1)
+	w.mustOpen()
+	const callers = 32
+	closed, ended := make(chan struct{}), make(chan error, callers)
+	for range callers {
+		go func() {
+			for last := false; ; {
+				select {
+				case <-closed:
+					last = true
+				default:
+				}
+				_, err := n.raft.Propose(&meta.SetQuota{Group: w.group, Bytes: 1 << 40})
+				if _ = n.raft.Barrier(); last {
+					ended <- err
+					return
+				}
+			}
+		}()
+	}
+	c.stop("n1")
+	close(closed)
+	for range callers {
+		select {
+		case err := <-ended:
+			if err == nil {
+				t.Error("a node that is closed has taken a proposal")
+			}
+		case <-time.After(time.Minute):
+			t.Fatal("a proposal to a node that closes is never answered")
+		}
+	}
 }

@@ -133,7 +133,7 @@ func (s *Server) RequireLeader(ctx context.Context) error {
 // while others went on would refuse by what has long changed; and a gateway that is told that it was replaced, or that its
 // history is another one, takes no writes until an operator decides.
 func (s *Server) Refusal(err error) error {
-	if err != nil && s.core.VerifyLeader().Error() != nil {
+	if err != nil && s.verifyLeader() != nil {
 		return s.NotLeader()
 	}
 	return err
@@ -151,6 +151,10 @@ func (s *Server) NotLeader() error {
 // Propose has cmd agreed on and returns what the State made of it. After NotLeader it is unknown whether cmd took
 // effect; commands may be proposed again.
 func (s *Server) Propose(cmd meta.Command) (meta.Result, error) {
+	if !s.calls.begin() {
+		return meta.Result{}, s.NotLeader()
+	}
+	defer s.calls.end()
 	f := s.core.Apply(meta.Encode(cmd), ProposeTimeout)
 	if err := s.hooks.Proposed(cmd.Kind()); err != nil {
 		return meta.Result{}, err
@@ -174,7 +178,7 @@ func (s *Server) Consistent(ctx context.Context) error {
 	if err := s.RequireLeader(ctx); err != nil {
 		return err
 	}
-	if err := s.core.VerifyLeader().Error(); err != nil {
+	if err := s.verifyLeader(); err != nil {
 		return s.NotLeader()
 	}
 	return nil
@@ -196,4 +200,9 @@ func (s *Server) LeaderAddress() string {
 func (s *Server) Elected() bool { return s.Running() && s.core.State() == raft.Leader }
 
 // Barrier returns when all that was proposed before is applied.
-func (s *Server) Barrier() error { return s.core.Barrier(ProposeTimeout).Error() }
+func (s *Server) Barrier() error {
+	return s.calls.await(func() raft.Future { return s.core.Barrier(ProposeTimeout) })
+}
+
+// verifyLeader returns nil if a majority still takes this node for its leader.
+func (s *Server) verifyLeader() error { return s.calls.await(s.core.VerifyLeader) }

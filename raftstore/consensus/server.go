@@ -79,6 +79,7 @@ type Server struct {
 	transport *hearing
 	core      *raft.Raft
 	started   atomic.Bool // the fields above are set
+	calls     calls
 	lead      *leadership
 	wg        sync.WaitGroup
 }
@@ -112,6 +113,7 @@ func (s *Server) Close() (err error) {
 	s.lead.stop()
 	if s.core != nil {
 		s.wal.Leave() // only a term waits for room on a full disk
+		s.calls.close()
 		stopped := s.core.Shutdown()
 		s.stream.Shut() // Raft waits for its goroutines, and those for peers that may never answer
 		err = stopped.Error()

@@ -1,0 +1,44 @@
+package consensus
+
+import (
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+// calls are those who wait for an answer of Raft. It is shut down only when there are none, and none can come: hashicorp/raft v1.7.3
+// never answers what lies in its queues then, or is put there later.
+type calls struct {
+	mu      sync.Mutex
+	closed  bool
+	waiting sync.WaitGroup
+}
+
+// begin reports whether Raft may be called; end has to follow then.
+func (c *calls) begin() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		c.waiting.Add(1)
+	}
+	return !c.closed
+}
+
+func (c *calls) end() { c.waiting.Done() }
+
+// await makes a call and returns its outcome.
+func (c *calls) await(call func() raft.Future) error {
+	if !c.begin() {
+		return raft.ErrRaftShutdown
+	}
+	defer c.end()
+	return call().Error()
+}
+
+// close returns when the last call is answered. A leader that has no majority answers them when its lease ends.
+func (c *calls) close() {
+	c.mu.Lock()
+	c.closed = true
+	c.mu.Unlock()
+	c.waiting.Wait()
+}
