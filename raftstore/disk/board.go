@@ -41,5 +41,14 @@ func (b *board) silence() error {
 	return nil
 }
 
+// suspect is doubted for a disk that may have failed, or be in conflict: it stays so.
+func (b *board) suspect() {
+	b.set(func(s *Status) {
+		if s.Doubted = s.State != Conflict; s.State == Clean {
+			s.State = Checking
+		}
+	})
+}
+
 // doubted says that the disk may not have what it showed.
 func (b *board) doubted() { b.set(func(s *Status) { s.State, s.Doubted = Checking, true }) }

@@ -317,7 +317,7 @@ func (d *Disk) written() error {
 	if d.doubt = !d.side.From.Point.IsZero(); !d.doubt {
 		d.side = nil // it has not shown a point yet: whatever it has now is looked at as if it was new
 	}
-	d.board.set(func(s *Status) { s.Doubted = d.doubt })
+	d.board.set(func(s *Status) { s.Doubted = s.Doubted || d.doubt })
 	return fmt.Errorf("%w: it was written to while it was being compared", ErrBusy)
 }
 

@@ -165,6 +165,37 @@ func TestLookBesideWork(t *testing.T) {
 	}
 }
 
+// awayVolume can not be read.
+type awayVolume struct{ Volume }
+
+var errAway = errors.New("the store is away")
+
+func (awayVolume) Newest(...uint64) (Content, error) { return nil, errAway }
+func (awayVolume) At(ident.Point) (Content, error)   { return nil, errAway }
+
+// TestDoubtIsTold: whichever call comes upon a foreign write says so in the status, also when it gets no further.
+func TestDoubtIsTold(t *testing.T) {
+	for name, call := range map[string]func(*realDisk) error{
+		"follow": func(r *realDisk) error { return r.Follow(t.Context(), awayVolume{}) },
+		"verify": func(r *realDisk) error { _, err := r.Verify(t.Context(), awayVolume{}); return err },
+		"repair": func(r *realDisk) error { _, err := r.Repair(t.Context(), awayVolume{}); return err },
+		"open":   func(r *realDisk) error { r.restart(); return r.Open(t.Context()) },
+	} {
+		r := newRealDisk(t, Refuse)
+		r.shows(r.h.add(bytes.Repeat([]byte{1}, 64<<10)))
+		r.scribble(7)
+		if err := call(r); err != nil && !errors.Is(err, errAway) {
+			t.Fatal(err)
+		}
+		if s := r.Status(); s.State == Clean || !s.Doubted {
+			t.Errorf("%s: %+v, want a disk in doubt", name, s)
+		}
+		if err := r.Follow(t.Context(), r.h); !errors.Is(err, ErrConflict) {
+			t.Errorf("after %s: %v, want a conflict", name, err)
+		}
+	}
+}
+
 // TestForeignWrite: somebody writes to a disk where no change of the volume will look: noticed at once, and after a restart.
 func TestForeignWrite(t *testing.T) {
 	for _, restart := range []bool{false, true} {

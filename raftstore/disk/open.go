@@ -19,6 +19,11 @@ func (d *Disk) open(ctx context.Context) error {
 	if d.closed {
 		return errkind.Unavailable.Errorf("disk was let go")
 	}
+	defer func() {
+		if d.doubt {
+			d.board.suspect()
+		}
+	}()
 	replaced := d.backing != nil && d.backing.moved()
 	if replaced {
 		d.opt.Logger.Warn("the disk was removed or replaced while it was followed; what is at its place now is followed instead")
