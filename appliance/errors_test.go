@@ -54,6 +54,36 @@ func TestErrorsAsProblems(t *testing.T) {
 	}
 }
 
+// A gateway acts on the reason for which a node refuses a call about clones, and tries again for some.
+func TestCloneErrorsOnTheWire(t *testing.T) {
+	for _, c := range []struct {
+		reason error
+		prefix string
+		errs   []error
+	}{
+		{rpc.ErrInUse, "in use: ", []error{api.ErrConflict, clusterError(clone.ErrExists), apiError(access.ErrConflict), clusterError(rpc.ErrTooOld)}},
+		{rpc.ErrBadRequest, "bad request: ", []error{api.ErrInvalid, clusterError(clone.ErrSpec), apiError(access.ErrRule)}},
+		{rpc.ErrUnknown, "no such object: ", []error{api.ErrNotFound, clusterError(clone.ErrNotFound), clusterError(rpc.ErrUnknown)}},
+		{rpc.ErrNotIngested, "this node does not hold the point yet: ", []error{errStopping, clusterError(context.DeadlineExceeded)}},
+		{rpc.ErrNoQuorum, "this node does not hold the point yet: ", []error{clusterError(rpc.ErrNoQuorum)}},
+		{rpc.ErrDenied, "", []error{clusterError(rpc.ErrDenied)}},
+		{rpc.ErrToken, "", []error{clusterError(rpc.ErrToken)}},
+		{rpc.ErrBadRequest, "", []error{rpc.ErrBadRequest}},
+	} {
+		for _, err := range c.errs {
+			got := rpc.FromStatus(rpc.ToStatus(cloneStatus(err)))
+			if text := c.prefix + err.Error(); !errors.Is(got, c.reason) || got.Error() != text {
+				t.Errorf("%q, want %q for the reason %q", got, text, c.reason)
+			}
+		}
+	}
+	for _, err := range []error{nil, api.ErrUnsupported, clusterError(clone.ErrDamaged)} {
+		if got := cloneStatus(err); got != err {
+			t.Errorf("%v became %v", err, got)
+		}
+	}
+}
+
 func TestWaitTellsTheLastRefusal(t *testing.T) {
 	var said lastRefusal
 	silent := said.note(context.DeadlineExceeded)

@@ -19,6 +19,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Gateways and nodes of other versions act on code and reason, and show the text.
@@ -44,6 +45,8 @@ func TestErrorsOnTheWire(t *testing.T) {
 		{codes.ResourceExhausted, "QUOTA", "", []error{rpc.ErrQuota}},
 		{codes.InvalidArgument, "BAD_REQUEST", "", []error{rpc.ErrDenied, both(rpc.ErrBadRequest, pack.ErrCorrupt)}},
 		{codes.Internal, "", "", []error{errors.New("other"), index.ErrDamaged, storepack.ErrNotFound, disk.ErrSpec, pack.ErrFull}},
+		// A standby disk whose device was swapped, or that was let go, is not in use, and no other node would answer for it.
+		{codes.Internal, "", "", []error{errkind.Conflict.Errorf("swapped"), errkind.Unavailable.Errorf("let go"), errkind.Version.Errorf("newer")}},
 	} {
 		for _, err := range c.errs {
 			st := status.Convert(rpc.ToStatus(translate(fmt.Errorf("call: %w", err))))
