@@ -10,14 +10,20 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// problems has the API's error for each kind that callers can act on. The first row that fits counts.
+// problems has the API's error for each kind that callers can act on, and the reason that stands for it at a node's port.
+// The first row that fits counts.
 var problems = []struct {
-	kind errkind.Kind
-	err  error
+	kind   errkind.Kind
+	err    error
+	reason error // nil: only errors of rpc are of the kind, and they are reasons themselves
 }{
-	{errkind.Forbidden, api.ErrForbidden}, {errkind.NotFound, api.ErrNotFound}, {errkind.Invalid, api.ErrInvalid},
-	{errkind.Conflict, api.ErrConflict}, {errkind.Unauthorized, api.ErrUnauthorized},
-	{errkind.Unavailable, api.ErrUnavailable}, {errkind.NotHere, api.ErrUnavailable},
+	{errkind.Forbidden, api.ErrForbidden, nil},
+	{errkind.NotFound, api.ErrNotFound, rpc.ErrUnknown},
+	{errkind.Invalid, api.ErrInvalid, rpc.ErrBadRequest},
+	{errkind.Conflict, api.ErrConflict, rpc.ErrInUse},
+	{errkind.Unauthorized, api.ErrUnauthorized, nil},
+	{errkind.Unavailable, api.ErrUnavailable, rpc.ErrNotIngested},
+	{errkind.NotHere, api.ErrUnavailable, rpc.ErrNotIngested},
 }
 
 // problemFor returns the API's error for the kind of err; nil if there is none.
@@ -34,6 +40,16 @@ func problemFor(err error) error {
 func apiError(err error) error {
 	if p := problemFor(err); p != nil && !errors.Is(err, p) {
 		return fmt.Errorf("%w: %w", p, err)
+	}
+	return err
+}
+
+// nodeError puts the reason for its problem before err. It is for the calls at a node's port that are answered by what serves the API.
+func nodeError(err error) error {
+	for _, p := range problems {
+		if p.reason != nil && errors.Is(err, p.err) {
+			return fmt.Errorf("%w: %w", p.reason, err)
+		}
 	}
 	return err
 }

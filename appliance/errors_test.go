@@ -43,7 +43,7 @@ func TestErrorsAsProblems(t *testing.T) {
 		{volumeError, 409, "conflict", "conflict: ", []error{intercept.ErrExists, intercept.ErrBusy, intercept.ErrInUse}},
 		{volumeError, 404, "not-found", "not found: ", []error{intercept.ErrNotFound}},
 		{volumeError, 404, "not-found", "", []error{clusterError(rpc.ErrUnknown)}},
-		{volumeError, 500, "internal", "", []error{errors.New("other"), target.ErrOutOfRange, intercept.ErrNotGroup}},
+		{volumeError, 500, "internal", "", []error{errors.New("other"), target.ErrOutOfRange, target.ErrNoSpace, intercept.ErrNotGroup}},
 	} {
 		for _, err := range c.errs {
 			p := api.ProblemOf(c.way(fmt.Errorf("call: %w", err)))
@@ -71,14 +71,14 @@ func TestCloneErrorsOnTheWire(t *testing.T) {
 		{rpc.ErrBadRequest, "", []error{rpc.ErrBadRequest}},
 	} {
 		for _, err := range c.errs {
-			got := rpc.FromStatus(rpc.ToStatus(cloneStatus(err)))
+			got := rpc.FromStatus(rpc.ToStatus(nodeError(err)))
 			if text := c.prefix + err.Error(); !errors.Is(got, c.reason) || got.Error() != text {
 				t.Errorf("%q, want %q for the reason %q", got, text, c.reason)
 			}
 		}
 	}
 	for _, err := range []error{nil, api.ErrUnsupported, clusterError(clone.ErrDamaged)} {
-		if got := cloneStatus(err); got != err {
+		if got := nodeError(err); got != err {
 			t.Errorf("%v became %v", err, got)
 		}
 	}

@@ -31,7 +31,7 @@ func openNodeAccess(s *process) (*access.Table, error) {
 // SetAccess implements raftstore.CloneAccess.
 func (n nodeClones) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rpc.SetAccessReply, error) {
 	if _, err := n.s.clonesUp(); err != nil {
-		return nil, cloneStatus(err)
+		return nil, nodeError(err)
 	}
 	group, err1 := rpc.ToUUID(r.GetGroup())
 	gateway, err2 := rpc.ToUUID(r.GetGateway())
@@ -52,7 +52,7 @@ func (n nodeClones) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 	table := n.frontends.admission.table
 	changed, err := table.Copy(ctx, group, gateway, volumes)
 	if err != nil {
-		return nil, cloneStatus(apiError(err))
+		return nil, nodeError(apiError(err))
 	}
 	reply := &rpc.SetAccessReply{Changed: len(changed) > 0}
 	if reply.Changed {

@@ -12,7 +12,6 @@ import (
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/raftstore/clone"
 	"github.com/weirstor/weir/replicate/rpc"
-	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -31,6 +30,11 @@ const firstReadRetry = 20 * time.Millisecond
 // ServeClone implements raftstore.Clones. A clone of the same name that nobody is attached to is replaced: it is what an
 // attempt left that came to nothing.
 func (n nodeClones) ServeClone(ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.Clone, error) {
+	c, err := n.serve(ctx, r)
+	return c, nodeError(err)
+}
+
+func (n nodeClones) serve(ctx context.Context, r *rpc.ServeCloneRequest) (*rpc.Clone, error) {
 	set, err := n.s.clonesUp()
 	if err == nil {
 		err = n.ready(ctx, r.GetPlaces())
@@ -39,23 +43,23 @@ func (n nodeClones) ServeClone(ctx context.Context, r *rpc.ServeCloneRequest) (*
 		err = n.usable(ctx, set, r)
 	}
 	if err != nil || r.GetCheck() {
-		return &rpc.Clone{Node: n.name}, cloneStatus(err)
+		return &rpc.Clone{Node: n.name}, err
 	}
 	if c := set.Find(r.GetName()); c != nil && servesPoint(c, r.GetPoint()) {
 		return n.served(ctx, c)
 	} else if c != nil {
 		if err := n.s.DeleteClone(ctx, r.GetName(), false); err != nil {
-			return nil, cloneStatus(err)
+			return nil, err
 		}
 	}
 	end, err := byEnd(ctx, n.s.cluster.calls, r.GetPoint())
 	if err != nil {
-		return nil, cloneStatus(err)
+		return nil, err
 	}
 	_, err = n.s.CreateClone(ctx, api.CloneCreate{Group: uuidText(r.GetPoint().GetGroup()), Point: end,
 		Name: r.GetName(), Writable: true, Places: r.GetPlaces()})
 	if err != nil {
-		return nil, cloneStatus(err)
+		return nil, err
 	}
 	return n.served(ctx, set.Find(r.GetName()))
 }
@@ -104,7 +108,7 @@ func servesPoint(c *clone.Clone, point *rpc.Point) bool {
 func (n nodeClones) served(ctx context.Context, c *clone.Clone) (*rpc.Clone, error) {
 	for _, d := range c.Devices() {
 		if err := firstRead(ctx, d, n.s.basePoint(c.Spec().Point, d.Spec())); err != nil {
-			return nil, cloneStatus(err)
+			return nil, err
 		}
 	}
 	return n.describe(c), nil
@@ -178,13 +182,13 @@ func (n nodeClones) FillClone(_ context.Context, r *rpc.FindCloneRequest) (*rpc.
 
 // DeleteClone implements raftstore.Clones.
 func (n nodeClones) DeleteClone(ctx context.Context, r *rpc.FindCloneRequest) (*rpc.DeleteCloneReply, error) {
-	return &rpc.DeleteCloneReply{}, cloneStatus(n.s.DeleteClone(ctx, r.GetName(), false))
+	return &rpc.DeleteCloneReply{}, nodeError(n.s.DeleteClone(ctx, r.GetName(), false))
 }
 
 func (n nodeClones) find(name string) (*clone.Clone, error) {
 	set, err := n.s.clonesUp()
 	if err != nil {
-		return nil, cloneStatus(err)
+		return nil, nodeError(err)
 	}
 	if c := set.Find(name); c != nil {
 		return c, nil
@@ -206,17 +210,4 @@ func (n nodeClones) describe(c *clone.Clone) *rpc.Clone {
 		out.Volumes = append(out.Volumes, &rpc.CloneVolume{Name: v.Name, Size: v.Size, Place: v.Place, Nbd: at.NBD, Iscsi: at.ISCSI})
 	}
 	return out
-}
-
-// cloneStatus gives an error of this node the meaning that callers know over the wire.
-func cloneStatus(err error) error {
-	for _, m := range []struct{ from, to error }{
-		{api.ErrConflict, rpc.ErrInUse}, {api.ErrInvalid, rpc.ErrBadRequest}, {api.ErrNotFound, rpc.ErrUnknown},
-		{api.ErrUnavailable, rpc.ErrNotIngested}, {target.ErrNoSpace, rpc.ErrFull},
-	} {
-		if errors.Is(err, m.from) {
-			return fmt.Errorf("%w: %w", m.to, err)
-		}
-	}
-	return err
 }

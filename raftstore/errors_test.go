@@ -31,7 +31,7 @@ func TestErrorsOnTheWire(t *testing.T) {
 		errs           []error
 	}{
 		{codes.ResourceExhausted, "FULL", "no space left on the provider: ",
-			[]error{packs.ErrFull, storepack.ErrFull, room.ErrFull, both(packs.ErrFull, storepack.ErrUnreachable)}},
+			[]error{packs.ErrFull, storepack.ErrFull, room.ErrFull, target.ErrNoSpace, both(packs.ErrFull, storepack.ErrUnreachable)}},
 		{codes.NotFound, "UNKNOWN", "no such object: ", []error{packs.ErrNotFound, replica.ErrNoVolume, replica.ErrNoDisk}},
 		{codes.DataLoss, "DAMAGED", "stored data is damaged: ",
 			[]error{packs.ErrDamaged, replica.ErrMismatch, both(packs.ErrDamaged, pack.ErrCorrupt), &target.MediumError{Err: packs.ErrNotFound}}},

@@ -3,13 +3,15 @@ package target
 import (
 	"errors"
 	"fmt"
+
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // The errors that a Device may return, for frontends to translate. Anything else is treated as ErrIO.
 var (
 	ErrOutOfRange = errors.New("range lies outside the device")
 	ErrReadOnly   = errors.New("device is read-only")
-	ErrNoSpace    = errors.New("no space left for the write")
+	ErrNoSpace    = errkind.Full.Errorf("no space left for the write")
 	ErrNotFast    = errors.New("zeroes can not be written faster than data")
 	ErrFenced     = errors.New("writes are not accepted any more")
 	ErrClosed     = errors.New("device is closed")
