@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Sizes of the format, docs/format-keys.md, section 1.
@@ -29,7 +30,7 @@ const (
 var (
 	ErrKey     = errors.New("data key can not be had")
 	ErrDamaged = errors.New("sealed bytes are damaged")
-	ErrVersion = errors.New("keys are of an unsupported version")
+	ErrVersion = errkind.Version.Errorf("keys are of an unsupported version")
 )
 
 // ID names a data key.

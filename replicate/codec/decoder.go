@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Target is what an epoch is decoded against, and where the result goes.
@@ -164,7 +165,8 @@ func (d *decoder) pack(ctx context.Context, b []byte) error {
 // readable refuses a frame of a type that this build does not know.
 func readable(f pack.Frame) error {
 	if f.Type < oldestFrameType || f.Type > FrameType {
-		return fmt.Errorf("%w: frame type %d at %d, this build reads %d to %d", ErrVersion, f.Type, f.At, oldestFrameType, FrameType)
+		return errkind.Version.Errorf("encoded epoch is of an unsupported version: frame type %d at %d, this build reads %d to %d",
+			f.Type, f.At, oldestFrameType, FrameType)
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // text fills p with words that repeat, of a vocabulary of its own for each seed.
@@ -251,7 +252,7 @@ func TestWrongEnvelope(t *testing.T) {
 	}{
 		{"cut off", []byte("WEIR"), pack.ErrTruncated},
 		{"a store pack", pack.AppendHeader(nil, pack.Store), ErrCorrupt},
-		{"a later frame type", pack.AppendFrame(pack.AppendHeader(nil, pack.Wire), FrameType+1, nil), ErrVersion},
+		{"a later frame type", pack.AppendFrame(pack.AppendHeader(nil, pack.Wire), FrameType+1, nil), errkind.Version},
 	} {
 		err := Decode(context.Background(), Packs(c.b), target(nil, 4096, new([]Chunk)))
 		if !errors.Is(err, c.want) {

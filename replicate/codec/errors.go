@@ -7,10 +7,9 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// What can be wrong with an epoch's packs. Each is wrapped with the frame and what was found.
+// What can be wrong with an epoch's packs. Each is wrapped with the frame and what was found. A newer format is errkind.Version.
 var (
 	ErrCorrupt      = errors.New("encoded epoch is damaged")
-	ErrVersion      = errors.New("encoded epoch is of an unsupported version")
 	ErrBaseMismatch = errors.New("old content differs from what the epoch was encoded against")
 )
 

@@ -124,7 +124,7 @@ func decodeCatalogue(b []byte, end uint32) (*Catalogue, error) {
 		return nil, fmt.Errorf("%w: catalogue of %d bytes", ErrFrame, len(b))
 	}
 	if b[0] != catalogueVersion {
-		return nil, fmt.Errorf("%w: catalogue %d, this build reads %d", ErrVersion, b[0], catalogueVersion)
+		return nil, unsupported("catalogue %d, this build reads %d", b[0], catalogueVersion)
 	}
 	c := &Catalogue{}
 	copy(c.Group.UUID[:], b[1:])

@@ -57,7 +57,7 @@ func expand(p []byte, typ uint8, body []byte) (err error) {
 		}
 		body, err = s2.Decode(p, body)
 	default:
-		return fmt.Errorf("%w: type %d has no blocks", ErrVersion, typ)
+		return unsupported("type %d has no blocks", typ)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: decompress to %d bytes: %w", ErrFrame, len(p), err)

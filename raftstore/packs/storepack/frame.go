@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Sizes and marks of the format, docs/format-store.md.
@@ -32,11 +33,12 @@ const (
 	TypeLoose     = 7 // blocks compressed together in a hurry; never in an object
 )
 
-// What can be wrong with a frame.
-var (
-	ErrFrame   = errors.New("store frame is damaged")
-	ErrVersion = errors.New("store frame is of an unsupported version")
-)
+// ErrFrame is what the decoder says of damage; of a newer format it says errkind.Version.
+var ErrFrame = errors.New("store frame is damaged")
+
+func unsupported(format string, args ...any) error {
+	return errkind.Version.Errorf("store frame is of an unsupported version: %s", fmt.Sprintf(format, args...))
+}
 
 // encryptedWith is what is bound to an encrypted frame.
 func encryptedWith(typ uint8) []byte { return append([]byte("store frame "), typ) }
@@ -100,7 +102,7 @@ func (h *Head) parse(b []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%w: head of %d bytes, want %d", ErrFrame, len(b), frameFixed)
 	}
 	if b[0] != frameVersion {
-		return nil, fmt.Errorf("%w: %d, this build reads %d", ErrVersion, b[0], frameVersion)
+		return nil, unsupported("%d, this build reads %d", b[0], frameVersion)
 	}
 	h.Volume = binary.LittleEndian.Uint32(b[1:])
 	h.Point = binary.LittleEndian.Uint64(b[5:])

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -164,8 +165,8 @@ func TestBadFrames(t *testing.T) {
 	}{
 		"empty":             {TypeZstd, nil, ErrFrame},
 		"cut off":           {TypeZstd, good[:frameFixed+3], ErrFrame},
-		"version":           {TypeZstd, change(0, 9), ErrVersion},
-		"type":              {TypePoint, good, ErrVersion},
+		"version":           {TypeZstd, change(0, 9), errkind.Version},
+		"type":              {TypePoint, good, errkind.Version},
 		"no slots":          {TypeZstd, change(frameFixed, 0), ErrFrame},
 		"data and zero":     {TypeZstd, change(frameFixed+4, 5), ErrFrame},
 		"class":             {TypeZstd, change(frameFixed+6, 200), ErrFrame},
