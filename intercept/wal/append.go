@@ -19,7 +19,7 @@ func (l *Log) Reserve(b *Batch) error {
 		if !b.More {
 			l.Leave(t)
 		}
-		return fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, b.need, BatchBytesMax(l.opt.SegmentBytes))
+		return fmt.Errorf("batch is longer than a segment: %d bytes, at most %d", b.need, BatchBytesMax(l.opt.SegmentBytes))
 	}
 	if b.wake == nil {
 		b.wake = make(chan struct{}, 1)

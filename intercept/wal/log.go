@@ -16,8 +16,6 @@ var (
 	ErrFull = errors.New("write log is full")
 	// ErrClosed: Close has been called.
 	ErrClosed = errors.New("write log is closed")
-	// ErrTooLarge: the batch does not fit in a segment.
-	ErrTooLarge = errors.New("batch is longer than a segment")
 	// ErrHungUp: the batch stood in the queue, and Turn.HungUp said that its writer's connection is closed.
 	ErrHungUp = errors.New("the connection was closed while the write waited")
 )

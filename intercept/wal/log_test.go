@@ -444,7 +444,7 @@ func TestFull(t *testing.T) {
 	if err := <-waiting; err != nil {
 		t.Fatalf("after a segment was freed: %v", err)
 	}
-	if _, err := f.append(1, testSegment); !errors.Is(err, ErrTooLarge) {
+	if _, err := f.append(1, testSegment); err == nil || !strings.Contains(err.Error(), "longer than a segment") {
 		t.Fatalf("a batch longer than a segment: %v", err)
 	}
 }

@@ -15,10 +15,6 @@ const (
 	bansMax         = 1 << 12   // banned objects that are remembered
 )
 
-// ErrBanned says that an object was taken for one that nobody needs before it was agreed on: it has to be stored again,
-// under another name. It is an rpc.ErrMissing.
-var ErrBanned = fmt.Errorf("object was deleted as one that nobody needs: %w", rpc.ErrMissing)
-
 // Object is a store pack in the bucket that all nodes share. Its name is its ID; its number, given when it is agreed on,
 // is what indexes say.
 //
@@ -127,7 +123,8 @@ func (m *AddObject) apply(s *State, _ uint64) Result {
 	case known != nil:
 		return Result{Object: o.known.object(known), Repeat: true}
 	case slices.Contains(o.bans, x.ID):
-		return Result{Err: fmt.Errorf("%w: %s", ErrBanned, x.ID)}
+		// It was taken for one that nobody needs before it was agreed on: it has to be stored again, under another name.
+		return Result{Err: fmt.Errorf("object was deleted as one that nobody needs: %w: %s", rpc.ErrMissing, x.ID)}
 	case x.Newest > g.numbers:
 		return refuse(rpc.ErrBadRequest, "object %s holds point %d of group %s, which has %d", x.ID, x.Newest, x.Group, g.numbers)
 	case o.last == MaxObjectNumber:

@@ -58,7 +58,7 @@ func TestObjects(t *testing.T) {
 	if !slices.Equal(r.Banned, ids(4)) {
 		t.Errorf("banned %v, want the one that is not known", r.Banned)
 	}
-	if err := c.do(add(4)).Err; !errors.Is(err, ErrBanned) || !errors.Is(err, rpc.ErrMissing) {
+	if err := c.do(add(4)).Err; !errors.Is(err, rpc.ErrMissing) {
 		t.Errorf("a banned object: %v", err)
 	}
 	var b bytes.Buffer
@@ -80,7 +80,7 @@ func TestObjects(t *testing.T) {
 	if n := c.must(add(1)).Object.Number; n != 3 {
 		t.Errorf("the next object has number %d, want 3", n)
 	}
-	if err := c.do(add(4)).Err; !errors.Is(err, ErrBanned) {
+	if err := c.do(add(4)).Err; !errors.Is(err, rpc.ErrMissing) {
 		t.Errorf("a banned object after a snapshot: %v", err)
 	}
 	for n := range bansMax {

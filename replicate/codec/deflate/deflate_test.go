@@ -5,7 +5,6 @@ import (
 	"compress/flate"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -137,7 +136,7 @@ func TestNotEqual(t *testing.T) {
 func TestInflateLimits(t *testing.T) {
 	z := NewCompressor().Append(nil, make([]byte, 100000), 6)
 	f := NewInflater()
-	if _, _, err := f.Append(nil, z, 99999); !errors.Is(err, ErrTooLong) {
+	if _, _, err := f.Append(nil, z, 99999); err == nil || !strings.Contains(err.Error(), "too long") {
 		t.Errorf("one byte too many: %v", err)
 	}
 	for n := range len(z) {

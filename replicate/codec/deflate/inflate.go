@@ -9,9 +9,6 @@ import (
 	"github.com/klauspost/compress/flate"
 )
 
-// ErrTooLong says that a stream contains more than the caller wants.
-var ErrTooLong = errors.New("deflate stream is too long")
-
 // Inflater decompresses one stream after the other. Not safe for concurrent use.
 type Inflater struct {
 	in bytes.Reader
@@ -36,7 +33,7 @@ func (f *Inflater) Append(dst, src []byte, limit int) (out []byte, used int, err
 		n, err := f.r.Read(dst[len(dst):cap(dst)])
 		dst = dst[:len(dst)+n]
 		if len(dst)-from > limit {
-			return dst[:from], 0, ErrTooLong
+			return dst[:from], 0, errors.New("deflate stream is too long")
 		}
 		if errors.Is(err, io.EOF) {
 			return dst, len(src) - f.in.Len(), nil
