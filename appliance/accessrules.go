@@ -65,8 +65,8 @@ func (s *frontends) ruled(volume string) (ident.UUID, string, error) {
 }
 
 func accessRulesOf(in api.Access) access.Rules {
-	r := access.Rules{Initiators: entriesOf(in.Initiators), TLS: entriesOf(in.TLS), Hosts: entriesOf(in.Hosts),
-		ReadOnly: in.ReadOnly, Sharing: in.Sharing, Revision: in.Revision}
+	r := access.Rules{Initiators: entriesAs[access.Entry](in.Initiators), TLS: entriesAs[access.Entry](in.TLS),
+		Hosts: entriesAs[access.Entry](in.Hosts), ReadOnly: in.ReadOnly, Sharing: in.Sharing, Revision: in.Revision}
 	for _, u := range in.Users {
 		r.Users = append(r.Users, access.User{Name: u.Name, ReadOnly: u.ReadOnly, Secret: access.Secret(u.Secret)})
 	}
@@ -76,31 +76,24 @@ func accessRulesOf(in api.Access) access.Rules {
 	return r
 }
 
-func entriesOf(in []api.AccessEntry) []access.Entry {
-	var out []access.Entry
+// entriesAs converts between the entries of the API and those of the table, which have the same fields.
+func entriesAs[To, From access.Entry | api.AccessEntry](in []From) []To {
+	var out []To
 	for _, e := range in {
-		out = append(out, access.Entry{Name: e.Name, ReadOnly: e.ReadOnly})
+		out = append(out, To(e))
 	}
 	return out
 }
 
 // describeAccess leaves the secrets out.
 func describeAccess(r access.Rules) api.Access {
-	out := api.Access{Initiators: describeEntries(r.Initiators), TLS: describeEntries(r.TLS), Hosts: describeEntries(r.Hosts),
-		ReadOnly: r.ReadOnly, Sharing: r.Sharing, Revision: r.Revision}
+	out := api.Access{Initiators: entriesAs[api.AccessEntry](r.Initiators), TLS: entriesAs[api.AccessEntry](r.TLS),
+		Hosts: entriesAs[api.AccessEntry](r.Hosts), ReadOnly: r.ReadOnly, Sharing: r.Sharing, Revision: r.Revision}
 	for _, u := range r.Users {
 		out.Users = append(out.Users, api.AccessUser{Name: u.Name, ReadOnly: u.ReadOnly})
 	}
 	if r.Mutual != nil {
 		out.Mutual = &api.AccessUser{Name: r.Mutual.Name}
-	}
-	return out
-}
-
-func describeEntries(in []access.Entry) []api.AccessEntry {
-	var out []api.AccessEntry
-	for _, e := range in {
-		out = append(out, api.AccessEntry{Name: e.Name, ReadOnly: e.ReadOnly})
 	}
 	return out
 }
