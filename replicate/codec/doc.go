@@ -12,7 +12,7 @@
 // What becomes of a changed block is decided in job.blocksOf (choose.go), from the class that look (granularity.go) gives it.
 //
 // Two searches improve on the matcher where there is time: for rows that have moved (rows.go), and for gzip and zip files of known
-// content (trace.go).
+// content (findstreams.go).
 //
 // A new encoding is an op in format.go, a search that yields matches for it (matcher.go, lookup.go and unpack.go are the
 // present ones), and its case in frameWriter.copy and decoder.apply.
