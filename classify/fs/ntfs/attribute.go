@@ -98,7 +98,7 @@ func (s stream) describe(ino *fs.Inode) {
 	for _, r := range s.runs {
 		covered += r.Len
 	}
-	ino.Partial = ino.Partial || s.flags&flagSparse == 0 && covered < min(s.size, s.written)
+	ino.Partial = ino.Partial || s.flags&(flagSparse|flagCompressed) == 0 && covered < min(s.size, s.written)
 	ino.Unwritten = max(s.size-s.written, 0)
 }
 
