@@ -69,6 +69,9 @@ type Inode struct {
 	Partial    bool           // some of Runs is missing: too many, or damaged
 	Opaque     string         // why what lies at Runs is not what a reader of the file gets: "compressed", …; "" if it is
 	Unwritten  int64          // so many bytes at the end read as zeroes, whatever lies there
+
+	Extra        []target.Range // its places besides Record, Runs and Nodes: extended attributes, named streams, indexes, lists of attributes
+	ExtraPartial bool           // some of Extra is missing, which says nothing of the content
 }
 
 // MaxRuns bounds the runs that one inode is read with; a file with more is marked Partial.

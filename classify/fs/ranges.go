@@ -26,6 +26,19 @@ func Union(lists ...[]target.Range) Ranges {
 	return out
 }
 
+// Places returns where runs lie.
+func Places(runs []Run) (out []target.Range) {
+	for _, r := range runs {
+		out = append(out, target.Range{Off: r.Off, Len: r.Len})
+	}
+	return out
+}
+
+// Touches reports whether the set has a byte of any of the ranges.
+func (s Ranges) Touches(ranges ...target.Range) bool {
+	return slices.ContainsFunc(ranges, func(r target.Range) bool { return len(s.Within(r.Off, r.Len)) > 0 })
+}
+
 // Within returns what the set has of n bytes at off.
 func (s Ranges) Within(off, n int64) (out Ranges) {
 	i := sort.Search(len(s), func(i int) bool { return s[i].End() > off })

@@ -155,6 +155,11 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 	case 0xa:
 		ino.Type = fs.Symlink
 	}
+	if block := f.attributeBlock(raw); f.inTree(block) {
+		ino.Extra = []target.Range{f.span(block, 1)}
+	} else {
+		ino.ExtraPartial = block != 0
+	}
 	flags, iblock := le32(raw, 0x20), raw[0x28:0x28+60]
 	if flags&flagEncrypted != 0 {
 		ino.Opaque = "encrypted"
@@ -174,6 +179,15 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 		return ino, w.file(iblock, flags)
 	}
 	return ino, nil
+}
+
+// attributeBlock is i_file_acl: the block of the extended attributes that have no room in the inode, or 0.
+func (f *FileSystem) attributeBlock(raw []byte) uint64 {
+	block := uint64(le32(raw, 0x68))
+	if le32(f.sb[:], 0x60)&incompat64Bit != 0 {
+		block |= uint64(le16(raw, 0x76)) << 32
+	}
+	return block
 }
 
 // modified is the time of the last change of content, to nanoseconds where the inode has room for them.

@@ -92,13 +92,8 @@ func (s Found) filesAvoid(ctx context.Context, free fs.Ranges) (bool, error) {
 	avoid, rooted := true, false
 	err := s.Inodes(func(ino *fs.Inode) bool {
 		rooted = rooted || ino.Number == s.Root() && ino.Type == fs.Dir
-		avoid = !ino.Partial && len(free.Within(ino.Record.Off, ino.Record.Len)) == 0
-		for _, r := range ino.Runs {
-			avoid = avoid && len(free.Within(r.Off, r.Len)) == 0
-		}
-		for _, r := range ino.Nodes {
-			avoid = avoid && len(free.Within(r.Off, r.Len)) == 0
-		}
+		avoid = !ino.Partial && !ino.ExtraPartial && !free.Touches(ino.Record) &&
+			!free.Touches(fs.Places(ino.Runs)...) && !free.Touches(ino.Nodes...) && !free.Touches(ino.Extra...)
 		return avoid && ctx.Err() == nil
 	})
 	if err == nil {

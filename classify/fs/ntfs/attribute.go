@@ -32,6 +32,7 @@ type file struct {
 	named   stream // the others, for their places
 	entries stream // index allocation: of a directory, or of all indexes of a system file
 	bitmap  stream
+	extra   stream // all attributes but the content of ino, for their places
 	root    []byte // index root of a directory
 	list    []byte // attribute list
 	volume  []byte // version and flags, in the record of the volume
@@ -117,6 +118,9 @@ func (w *file) attributes(raw []byte) {
 
 func (w *file) attribute(kind uint32, a []byte) {
 	named := a[9] != 0
+	if isContent := w.ino.Type == fs.Dir && kind == attrIndex || w.ino.Type == fs.File && kind == attrData && !named; !isContent {
+		w.f.content(a, &w.extra)
+	}
 	switch kind {
 	case attrStandard:
 		if v := resident(a); len(v) >= 16 {

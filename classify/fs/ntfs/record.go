@@ -68,6 +68,7 @@ func (f *FileSystem) inode(n uint64, fuel *fs.Fuel) (*fs.Inode, error) {
 		}
 	}
 	ino.Runs, ino.Size = content.runs, content.size
+	ino.Extra, ino.ExtraPartial = fs.Places(rec.extra.runs), len(rec.extra.runs) >= fs.MaxRuns
 	return ino, nil
 }
 

@@ -175,15 +175,26 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 	} else if flags2&^flags2Known != 0 {
 		ino.Opaque = "stored in a way that is not known"
 	}
-	fork := raw[core:]
+	fork, attributes := raw[core:], []byte(nil)
 	if n := int(raw[82]) * 8; n > 0 && n <= len(fork) {
-		fork = fork[:n]
+		fork, attributes = fork[:n], fork[n:]
 	}
-	extents := uint64(be32(raw, 76))
+	extents, attributeExtents := uint64(be32(raw, 76)), uint64(be16(raw, 80))
 	if flags2&flag2NRext64 != 0 {
-		extents = be64(raw, 24)
+		extents, attributeExtents = be64(raw, 24), uint64(be32(raw, 76))
 	}
-	return ino, f.fork(ino, raw[5], fork, extents, fuel)
+	if err := f.fork(ino, raw[5], fork, extents, fuel); err != nil || raw[82] == 0 {
+		return ino, err
+	}
+	return ino, f.attributeFork(ino, raw[83], attributes, attributeExtents, fuel)
+}
+
+// attributeFork fills Extra. The extended attributes are mapped as the content of a file is.
+func (f *FileSystem) attributeFork(ino *fs.Inode, format byte, fork []byte, extents uint64, fuel *fs.Fuel) error {
+	mapped := fs.Inode{Type: fs.File}
+	err := f.fork(&mapped, format, fork, extents, fuel)
+	ino.Extra, ino.ExtraPartial = append(mapped.Nodes, fs.Places(mapped.Runs)...), mapped.Partial
+	return err
 }
 
 // fork fills what the data fork tells of the content.
