@@ -1,5 +1,7 @@
 package fs
 
+import "context"
+
 // NotUnmounted is the usual answer of FreeMatters.
 const NotUnmounted = "it was not unmounted cleanly"
 
@@ -17,6 +19,9 @@ type Locator interface {
 	// FreeMatters says for people why what Free returns may hold something that is needed, as in a mounted file system, whose lists are
 	// older than its data; "" if it holds nothing.
 	FreeMatters() (why string, err error)
+	// Audit reports whether Inodes can be trusted to show all that has a place in free: the lists of free blocks and inodes agree with their
+	// counts and with the records, and no record that Inodes may pass over points into free. It is for a file system whose FreeMatters is "".
+	Audit(ctx context.Context, free Ranges) (sound bool, err error)
 	// Parent returns the number of the directory that an inode says it is in; 0 if it does not say.
 	Parent(ino *Inode) (uint64, error)
 }

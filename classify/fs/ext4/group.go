@@ -15,6 +15,9 @@ type group struct {
 	inodeTable  uint64
 	used        uint64 // inodes from the first of the group that may be in use
 	untouched   bool   // no file has a block here, and the bitmap of blocks was never written
+	noInodes    bool   // the bitmap of inodes was never written
+	freeBlocks  uint64
+	freeInodes  uint64
 }
 
 // visitGroups reads all group descriptors in order.
@@ -46,18 +49,14 @@ func (f *FileSystem) readGroup(g uint64) (group, error) {
 func (f *FileSystem) parseDesc(d []byte) group {
 	g := group{
 		blockBitmap: f.descField(d, 0x0, 0x20), inodeBitmap: f.descField(d, 0x4, 0x24), inodeTable: f.descField(d, 0x8, 0x28),
-		used: f.inodesPerGroup,
+		used: f.inodesPerGroup, freeBlocks: f.descCount(d, 0xc, 0x2c), freeInodes: f.descCount(d, 0xe, 0x2e),
 	}
 	if !f.unused {
 		return g
 	}
-	unused := uint64(le16(d, 0x1c))
-	if f.descSize >= 64 {
-		unused |= uint64(le16(d, 0x32)) << 16
-	}
-	g.untouched = le16(d, 0x12)&groupBlocksUninit != 0
-	g.used -= min(unused, g.used)
-	if le16(d, 0x12)&groupInodesUninit != 0 {
+	g.untouched, g.noInodes = le16(d, 0x12)&groupBlocksUninit != 0, le16(d, 0x12)&groupInodesUninit != 0
+	g.used -= min(f.descCount(d, 0x1c, 0x32), g.used)
+	if g.noInodes {
 		g.used = 0
 	}
 	return g
@@ -67,6 +66,14 @@ func (f *FileSystem) descField(d []byte, lo, hi int) uint64 {
 	v := uint64(le32(d, lo))
 	if f.descSize >= 64 {
 		v |= uint64(le32(d, hi)) << 32
+	}
+	return v
+}
+
+func (f *FileSystem) descCount(d []byte, lo, hi int) uint64 {
+	v := uint64(le16(d, lo))
+	if f.descSize >= 64 {
+		v |= uint64(le16(d, hi)) << 16
 	}
 	return v
 }

@@ -72,9 +72,14 @@ func (f *FileSystem) InodesAt(in fs.Ranges, visit func(*fs.Inode)) error {
 	return t.all()
 }
 
+// clustered reports whether a bit of the block bitmaps stands for more than a block.
+func (f *FileSystem) clustered() bool {
+	return le32(f.sb[:], 0x1c) != le32(f.sb[:], 0x18) || f.blocksPerGroup > 8*uint64(f.block)
+}
+
 // Free implements fs.Locator. Bitmaps of clusters ("Bigalloc") are not read.
 func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
-	if le32(f.sb[:], 0x1c) != le32(f.sb[:], 0x18) || f.blocksPerGroup > 8*uint64(f.block) {
+	if f.clustered() {
 		return nil, nil
 	}
 	var out []target.Range

@@ -13,7 +13,7 @@ const (
 )
 
 // Unused returns, in offsets of the volume, what of a file system can become zeroes without loss: up to fs.MaxRuns ranges that its lists
-// call free. A mistake here destroys files, so the lists alone are not believed: the content of every file that can be read must avoid them,
+// call free. A mistake here destroys files, so the lists alone are not believed: they must pass an audit, all places of every file must avoid them,
 // and on any doubt there are no ranges, and doubt says why, for people. The volume must not change meanwhile.
 // Errors are those of reading it, and of ctx.
 func (s Found) Unused(ctx context.Context) (unused fs.Ranges, doubt string, err error) {
@@ -23,6 +23,9 @@ func (s Found) Unused(ctx context.Context) (unused fs.Ranges, doubt string, err 
 	free, err := s.listedFree(ctx)
 	if err != nil {
 		return nil, "", err
+	}
+	if sound, err := s.Audit(ctx, free); !sound || err != nil {
+		return nil, "it is damaged: its lists of what is in use do not agree with each other", err
 	}
 	if agree, err := s.filesAvoid(ctx, free); !agree || err != nil {
 		return nil, "it is damaged: its files do not agree with its list of free space", err

@@ -150,10 +150,14 @@ func (f *FileSystem) visitChunk(c chunk, fuel *fs.Fuel, visit func(*fs.Inode) bo
 	return true, nil
 }
 
+// inUse reports whether a record is an inode of a known version that has a mode.
+func inUse(raw []byte) bool {
+	return string(raw[:2]) == "IN" && be16(raw, 2) != 0 && raw[4] >= 2 && raw[4] <= 3
+}
+
 // parseInode returns nil for what is no inode in use.
 func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, fuel *fs.Fuel) (*fs.Inode, error) {
-	mode := be16(raw, 2)
-	if string(raw[:2]) != "IN" || mode == 0 || raw[4] < 2 || raw[4] > 3 {
+	if !inUse(raw) {
 		return nil, nil
 	}
 	core, flags2 := 100, uint64(0)
@@ -162,7 +166,7 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 	}
 	ino := &fs.Inode{Number: number, Generation: uint64(be32(raw, 92)), Links: be32(raw, 16), Record: record, Digest: digest(raw),
 		Size: int64(be64(raw, 56) &^ (1 << 63)), Modified: modified(raw, flags2)}
-	switch mode >> 12 {
+	switch be16(raw, 2) >> 12 {
 	case 0x8:
 		ino.Type = fs.File
 	case 0x4:

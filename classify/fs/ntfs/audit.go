@@ -1,0 +1,65 @@
+package ntfs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/weirstor/weir/classify/fs"
+)
+
+// recordSpare is the first of the records before recordFirst that are kept for later. Programs mark them in different ways.
+const recordSpare = 12
+
+// Audit implements fs.Locator. Inodes passes over records that are torn or do not say that they are in use, so they are held to the bitmap
+// of $MFT. It finds extension records only by an attribute list, and only so many, so each is held to free by itself.
+func (f *FileSystem) Audit(ctx context.Context, free fs.Ranges) (bool, error) {
+	raw, err := f.readRecord(recordMFT)
+	if err != nil || raw == nil {
+		return false, err
+	}
+	table := &file{f: f, fuel: fs.NewFuel(maxExtensions), ino: &fs.Inode{}}
+	table.attributes(raw)
+	if err := table.extensions(recordMFT); err != nil {
+		return false, err
+	}
+	const step = 256 // bytes of the bitmap; no cluster is smaller
+	bitmap := make([]byte, step)
+	for n := range max(f.records, 8*min(table.bitmap.size, f.total/f.record/8)) {
+		if n%(8*step) == 0 {
+			if err := cmp.Or(ctx.Err(), f.readStep(table.bitmap, bitmap, n/8)); err != nil {
+				return false, err
+			}
+		}
+		raw, err := f.readRecord(uint64(n))
+		if err != nil {
+			return false, err
+		}
+		inUse, listed := raw != nil && le16(raw, 0x16)&flagInUse != 0, bitmap[n/8%step]>>(n%8)&1 != 0
+		if inUse != listed && (n < recordSpare || n >= recordFirst) {
+			return false, nil
+		}
+		if inUse && le64(raw, 0x20) != 0 {
+			w := &file{f: f, ino: &fs.Inode{}} // of no type, so that all is extra
+			w.attributes(raw)
+			if free.Touches(fs.Places(w.extra.runs)...) {
+				return false, nil
+			}
+		}
+	}
+	return true, nil
+}
+
+// readStep fills p from an offset of a stream, within one cluster. What the stream does not have is zeroes.
+func (f *FileSystem) readStep(s stream, p []byte, at int64) error {
+	clear(p)
+	copy(p, s.inline[min(at, int64(len(s.inline))):])
+	off, n := offsetOf(s.runs, at)
+	if n = min(n, int64(len(p)), min(s.size, s.written)-at); n <= 0 {
+		return nil
+	}
+	if err := f.r.ReadAt(p[:n], off); err != nil {
+		return fmt.Errorf("ntfs attribute at %d: %w", off, err)
+	}
+	return nil
+}
