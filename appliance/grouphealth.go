@@ -91,7 +91,7 @@ func (g *groupStatus) spaceHealth() api.Health {
 			Action: "make room there, have hosts discard what they do not need (fstrim), or keep fewer points if their store is on that disk; it goes on by itself"}
 	case !p.FullSince.IsZero() && time.Since(p.FullSince) > fullGrace && g.shipper != nil:
 		return api.Health{State: api.HealthDegraded, Reason: "the write log is full: writes wait, and fail when that takes too long",
-			Action: "bring the provider back, or make room for what waits; a larger --log-budget gives more time"}
+			Action: "make room on the disk of the data folder, or have hosts write less; a larger --log-budget gives more time"}
 	}
 	return api.Health{State: api.HealthOK}
 }

@@ -15,7 +15,7 @@ func groupQuota(r *remote) *cobra.Command {
 		Use: "quota GROUP [BYTES|none]", Short: "Show or set how many bytes a group's points may take at the provider", Args: cobra.RangeArgs(1, 2),
 		Long: "The bytes are those of each provider node that has the group, as they are stored: compressed, and only what a kept\n" +
 			"point needs. At the quota the nodes refuse what the gateway sends of this group: hosts go on while the gateway's\n" +
-			"log has room, and replication goes on by itself once the quota is raised or retention has freed space. No point is\n" +
+			"disk has room, and replication goes on by itself once the quota is raised or retention has freed space. No point is\n" +
 			"deleted for a quota. BYTES takes units, such as 500G.",
 		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Quota, error) {
 			if len(args) == 1 {
