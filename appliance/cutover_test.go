@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
@@ -92,5 +93,21 @@ func TestHostsWaitForLittle(t *testing.T) {
 	t.Logf("%d bytes waited before, %d when writes were held: %+v", before, left, m.Steps)
 	if left > before/2 {
 		t.Errorf("writes were held while %d bytes waited, of %d before", left, before)
+	}
+}
+
+// TestFailedResumeIsTold: a cutover that could not give the source back to its applications does not say that it goes on.
+func TestFailedResumeIsTold(t *testing.T) {
+	s, _, _ := standby(t)
+	if _, err := s.StartMigration(t.Context(), api.DefaultGroup, api.MigrationStart{}); err != nil {
+		t.Fatal(err)
+	}
+	hook(t, s.cfg.Data, hookQuiesce, "exit 1")
+	for script, want := range map[string]string{"exit 0": "the source goes on", "exit 1": "may still be at rest"} {
+		hook(t, s.cfg.Data, hookResume, script)
+		_, err := s.Cutover(t.Context(), api.DefaultGroup, quiet)
+		if err == nil || !strings.Contains(api.ProblemOf(err).Action, want) {
+			t.Errorf("resume does %q: %v, want advice with %q", script, err, want)
+		}
 	}
 }

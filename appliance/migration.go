@@ -351,6 +351,10 @@ func cutoverError(m *migrate.Migration, err error) error {
 	if m.State == migrate.Fenced {
 		return api.Advise(fmt.Errorf("cutover: %w", err), "the source is fenced; remove the cause and go on with: weir migrate cutover")
 	}
+	if errors.Is(err, migrate.ErrResume) {
+		return api.Advise(fmt.Errorf("cutover: %w", err),
+			"nothing was given away, but the source's applications may still be at rest: start them by hand; then remove the cause and try again")
+	}
 	return api.Advise(fmt.Errorf("cutover: %w", err), "nothing was given away and the source goes on; remove the cause and try again")
 }
 

@@ -34,6 +34,9 @@ type System interface {
 	Fill(ctx context.Context, c *Clone) error
 }
 
+// ErrResume says that a cutover was undone but for the source's applications, which may still be at rest.
+var ErrResume = errors.New("resuming the source")
+
 // Cutover takes m through its steps; a step that was done beyond the point of no return is not repeated. Before that
 // point a failure, or the end of ctx, undoes what was done and leaves the migration following; beyond it the migration
 // stays fenced, and Cutover is called again. report is called as each step begins; m is saved before and after each.
@@ -54,7 +57,7 @@ func Cutover(ctx context.Context, sys System, store Store, m *Migration, report 
 	if m.State == Cutting {
 		m.State = Following
 		if rerr := sys.Resume(); rerr != nil {
-			err = errors.Join(err, fmt.Errorf("resuming the source: %w", rerr))
+			err = errors.Join(err, fmt.Errorf("%w: %w", ErrResume, rerr))
 		}
 		if m.Clone != nil {
 			if uerr := sys.Unserve(m.Clone); uerr != nil {
