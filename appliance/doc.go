@@ -30,10 +30,13 @@
 //
 //	admin      first, so that a person sees why a start takes long; last to go, so that a shutdown can be watched
 //	provider   before the gateway that ships to it; after it to go, so that the last commit can still be answered
+//	clones     behind the calls to the cluster, from which they read
 //	groups     recovery of the write logs, side by side; each is closed when nothing writes to it or reads epochs from it any more
 //	shippers   after all groups; joined before their group is closed. What is not committed stays in the log
 //	disks      added in the background: a provider that can not be reached never keeps hosts out (G10)
-//	frontends  last, when everything that they answer for is there; first to go, so that no write is acknowledged that no log has
+//	alerts     when all that they look at is there
+//	frontends  last, when everything that they answer for is there; early to go, so that no write is acknowledged that no log has.
+//	           Just before, gateway.release ends what hosts may wait for: cutovers, moves, and flushes that wait for a commit
 //	run files  when the frontends are open; withdrawn before they close
 //
 // # Data folder

@@ -18,7 +18,7 @@
 // The range is checked and the write tagged; then the log fixes the order (wal.Log.Reserve), the payload is copied to
 // the log's page cache (Write), readers find it (the active layer), and when every earlier record is written too it is
 // complete (Complete). Volume.answerable then waits for an fdatasync of the log, which serves all who wait, and for brake and throttle.
-// On a volume with cached writes (Volume.SetCached) only flushes and writes with FUA have to wait for that sync.
+// On a volume with cached writes (Volume.SetCached) flushes and writes with FUA wait for that sync, others only while much is not synced.
 //
 // # The parts of a group
 //
@@ -51,4 +51,6 @@
 //	log-NNNNNN.seg     segments of the write log, see package wal
 //	base-ID.raw        content of a volume below the log; sparse
 //	base-ID.leaf       its leaf table, see package leaf
+//
+// docs/format-write-log.md lists the files that are there only at times.
 package intercept

@@ -13,9 +13,9 @@
 // A frontend at which none of the rules of a volume can be checked is shut for it. Each rule lets a client read and write,
 // or only read; if one of those that a client meets is for reading only, it reads only.
 //
-// # Places
+// # Sessions
 //
-// A client that is attached has a session: one for each NBD connection and each iSCSI session. Places with the right to
+// A client that is attached has a session: one for each NBD connection and each iSCSI session. Sessions with the right to
 // write are of one client, unless the volume is shared: the second client is refused. One client is one iSCSI
 // initiator name, one address with one certificate at the NBD server's TCP ports, or one process at its Unix sockets. So
 // several connections and paths of one client are no conflict, and a client that comes again does not wait for the
