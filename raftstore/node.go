@@ -167,6 +167,7 @@ func (n *Node) close() []error {
 	if n.raft.Elected() && len(n.raft.Voters()) > 1 {
 		n.members.Membership.HandOver()
 	}
+	defer n.raft.Withdraw()()
 	n.stopServing()
 	n.wg.Wait()
 	return []error{n.raft.Close(), ignoreClosed(n.port.Close()), n.store.close(), n.peers.Close(), n.folder.Close()}

@@ -1,6 +1,10 @@
 package raftstore
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -92,5 +96,52 @@ func TestProposalsWhileClosing(t *testing.T) {
 		case <-time.After(time.Minute):
 			t.Fatal("a proposal to a node that closes is never answered")
 		}
+	}
+}
+
+// A leader whose follower answers but stores nothing can not commit, and keeps its lease. It ends all the same.
+func TestCloseBesideAFollowerThatStoresNothing(t *testing.T) {
+	c := startCluster(t, 2)
+	leader := c.nodes[c.leader()]
+	eventually(t, "both nodes vote", func() bool { return len(leader.raft.Voters()) == 2 })
+	for name, n := range c.nodes {
+		if delete(c.nodes, name); n == leader {
+			continue
+		}
+		defer func() { _ = n.Close() }()                                         // it fails on its folder
+		if err := os.RemoveAll(filepath.Join(c.dir, name, "raft")); err != nil { // its log gets no further segment
+			t.Fatal(err)
+		}
+	}
+	answered, ended := make(chan struct{}, 1), make(chan struct{})
+	go func() {
+		defer close(ended)
+		large := &meta.NamePoint{Name: strings.Repeat("x", 512<<10)} // refused when it is applied
+		for {
+			if _, err := leader.raft.Propose(large); errors.As(err, new(*rpc.NotLeader)) {
+				return
+			}
+			select {
+			case answered <- struct{}{}:
+			default:
+			}
+		}
+	}()
+	for stuck := false; !stuck; {
+		select {
+		case <-answered:
+		case <-time.After(2 * time.Second):
+			stuck = true
+		}
+	}
+	closed := make(chan error, 1)
+	go func() { closed <- leader.Close() }()
+	select {
+	case err := <-closed:
+		if <-ended; err != nil {
+			t.Error(err)
+		}
+	case <-time.After(time.Minute):
+		t.Fatal("the leader does not end")
 	}
 }

@@ -35,7 +35,7 @@ func (c *calls) await(call func() raft.Future) error {
 	return call().Error()
 }
 
-// close returns when the last call is answered. A leader that has no majority answers them when its lease ends.
+// close returns when the last call is answered. A leader that can not commit answers them when its lease ends: see Withdraw.
 func (c *calls) close() {
 	c.mu.Lock()
 	c.closed = true

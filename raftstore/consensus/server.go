@@ -107,6 +107,15 @@ func (s *Server) Start(h Hooks) error {
 	return nil
 }
 
+// Withdraw cuts Raft's connections after ProposeTimeout, unless cancel is called first. A node that closes waits for its proposals, and a
+// leader whose followers answer but store nothing would keep them for ever; cut off, it steps down and refuses them.
+func (s *Server) Withdraw() (cancel func() bool) {
+	if !s.Running() {
+		return func() bool { return false }
+	}
+	return time.AfterFunc(ProposeTimeout, s.stream.Shut).Stop
+}
+
 // Close returns when nothing is applied any more. The context must have ended.
 func (s *Server) Close() (err error) {
 	s.wg.Wait()
@@ -147,6 +156,7 @@ func (s *Server) raftConfig() *raft.Config {
 	c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = snapshotThreshold, snapshotInterval, trailingLogs
 	c.MaxAppendEntries = AppendEntriesMax
 	c.BatchApplyCh = true
+	c.ShutdownOnRemove = false // only Close does that, when no call waits
 	c.NoLegacyTelemetry = true
 	return c
 }
