@@ -27,7 +27,10 @@ func (d *Disk) follow(ctx context.Context, v Volume) error {
 		return err
 	}
 	if newest == nil {
-		return nil
+		if d.doubt && d.side != nil && d.side.Phase == phaseClean && !d.side.From.Point.IsZero() && !d.regrouped() {
+			_, err = d.recheck(ctx, v)
+		}
+		return err
 	}
 	if d.side == nil {
 		return d.adopt(ctx, v, newest)

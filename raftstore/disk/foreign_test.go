@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -194,6 +197,41 @@ func TestDoubtIsTold(t *testing.T) {
 			t.Errorf("after %s: %v, want a conflict", name, err)
 		}
 	}
+}
+
+// pointless is a volume that its group's newest point does not have.
+type pointless struct{ Volume }
+
+func (pointless) Newest(...uint64) (Content, error) { return nil, nil }
+
+// TestDoubtEndsWithoutANewPoint: a sound disk is compared and called clean again, although there is nothing to bring it to.
+func TestDoubtEndsWithoutANewPoint(t *testing.T) {
+	r := newRealDisk(t, Refuse)
+	r.shows(r.h.add(bytes.Repeat([]byte{1}, 64<<10)))
+	r.restart()
+	if err := errors.Join(os.Chtimes(r.spec.Place, time.Time{}, time.Unix(1, 0)), r.Follow(t.Context(), pointless{r.h})); err != nil {
+		t.Fatal(err)
+	}
+	if s := r.Status(); s.State != Clean || s.Doubted {
+		t.Errorf("%+v, want a clean disk", s)
+	}
+}
+
+// TestDoubtOutlastsAConnection: an export has no stamp, so what Verify has found must be remembered when it is opened again.
+func TestDoubtOutlastsAConnection(t *testing.T) {
+	h := newHistory(1)
+	h.add(h.filled(4))
+	r := newRig(t, h, newPlatter(), vfs.NewMem(), Refuse)
+	defer r.close()
+	r.follow()
+	r.p.content[0]++
+	if rep, err := r.Verify(t.Context(), h); err != nil || rep.Differing != 1 {
+		t.Fatalf("%+v, %v", rep, err)
+	}
+	if err := r.disconnect(); err != nil {
+		t.Fatal(err)
+	}
+	_ = r.refuses(ErrConflict)
 }
 
 // TestForeignWrite: somebody writes to a disk where no change of the volume will look: noticed at once, and after a restart.

@@ -20,7 +20,7 @@ func (d *Disk) open(ctx context.Context) error {
 		return errkind.Unavailable.Errorf("disk was let go")
 	}
 	defer func() {
-		if d.doubt {
+		if d.doubt && (d.side == nil || d.side.Phase != phaseApplying) { // a change that failed has touched the disk itself
 			d.board.suspect()
 		}
 	}()
@@ -55,7 +55,7 @@ func (d *Disk) open(ctx context.Context) error {
 		d.remote.Store(d.backing)
 	}
 	d.board.set(func(s *Status) { s.Opened = true })
-	d.doubt, d.copier.backing = replaced, d.backing
+	d.doubt, d.copier.backing = d.doubt || replaced, d.backing
 	d.watch.set(b, stamp{}, false)
 	if side != nil {
 		d.recognise()
