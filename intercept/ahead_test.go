@@ -71,9 +71,11 @@ func TestAhead(t *testing.T) {
 		f.take(e)
 		commit(t, g, e)
 		write(1)
-		e = next(t, g)
-		f.take(e)
-		commit(t, g, e)
+		for last := seal(t, g, ""); e.end < last; { // one that is being destaged is not merged with those behind it
+			e = next(t, g)
+			f.take(e)
+			commit(t, g, e)
+		}
 		if same(t, "the provider", f.content["v"], image); promoted == 0 {
 			t.Errorf("seed %d: no epoch was taken ahead", seed)
 		}
