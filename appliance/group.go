@@ -91,7 +91,7 @@ func (g *group) start(ctx context.Context) (err error) {
 	}
 	g.late = newLatePoints()
 	g.closing.add("points on their way", g.late.close)
-	g.missing = addMissingDisks(g)
+	g.missing = addMissingDisks(g, g.cfg.Disks)
 	g.closing.add("adding of disks", g.missing.close)
 	g.hooks.startOwed(&g.closing)
 	g.closing.add("moves of volumes", g.moves.close)

@@ -35,10 +35,10 @@ type missingDisks struct {
 	}
 }
 
-func addMissingDisks(g *group) *missingDisks {
+func addMissingDisks(g *group, configured []config.Disk) *missingDisks {
 	ctx, cancel := context.WithCancel(context.Background())
 	a := &missingDisks{g: g, cancel: cancel, joined: make(chan struct{})}
-	for _, d := range g.cfg.Disks {
+	for _, d := range configured {
 		if _, err := g.volume(d.Volume); err == nil {
 			a.mu.missing = append(a.mu.missing, d)
 		}

@@ -137,8 +137,7 @@ func TestVolumeIsNotItsOwnDisk(t *testing.T) {
 	if _, err := s.AddDisk(t.Context(), api.DiskAdd{Volume: "v", Kind: "raw", Place: image}); !errors.Is(err, api.ErrInvalid) {
 		t.Errorf("added: %v", err)
 	}
-	s.cfg.Disks = []config.Disk{{Volume: "v", Kind: "raw", Place: image}}
-	a := addMissingDisks(s.main()) // as when the group is opened again
+	a := addMissingDisks(s.main(), []config.Disk{{Volume: "v", Kind: "raw", Place: image}}) // as when the group is opened again
 	if err := a.wait(t.Context(), "v"); err != nil {
 		t.Error(err)
 	}

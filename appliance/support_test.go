@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/support"
 )
 
 // TestSupportBundle makes a system with a secret of each kind, and looks for all of them, and for every file of the data
@@ -27,7 +29,10 @@ func TestSupportBundle(t *testing.T) {
 	defer stop(t, s)
 	rule(t, s, api.Access{Users: []api.AccessUser{{Name: "alice", Secret: chap}}})
 	s.event("info", "test", "disk NBD://alice:p@"+user+"@host/x and token "+s.adminPort.token+" and Authorization: Bearer "+argument)
-	s.cfg.Encryption.Command = []string{"/usr/bin/vault", argument}
+	c.Encryption.Command = []string{"/usr/bin/vault", argument} // not of the running system, which would call it
+	if shown := fmt.Sprint(support.Redact(c).Encryption.Command); strings.Contains(shown, argument) {
+		t.Errorf("the key's command is shown as %s", shown)
+	}
 	var b bytes.Buffer
 	if err := s.SupportBundle(t.Context(), &b, []byte("metrics\n"), []byte(eventTexts(s))); err != nil {
 		t.Fatal(err)
