@@ -31,6 +31,7 @@ func TestAlertsOfASystem(t *testing.T) {
 	c.Alerts.Rules = map[config.RuleName]config.AlertRule{alerts.RuleCapacity: {Limit: &full}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
+	until(t, "the cluster has answered", func() bool { return s.Health().State == api.HealthOK })
 	now := time.Now()
 	s.alerting.verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
 	s.alerting.look(now)

@@ -52,7 +52,8 @@ func TestTopFiles(t *testing.T) {
 	if err != nil || len(top.Files) != 3 || top.Omitted == 0 || len(top.Elsewhere) == 0 || top.Forgotten != 0 {
 		t.Fatalf("%+v, %v", top, err)
 	}
-	if f := top.Files[0]; f.Path != "/media" || f.Inode < 11 || f.Wire < 2<<20 || f.Changed < 2<<20-20000 || len(f.Classes) != 2 || f.Classes[1].Class != "LargeData" {
+	// A chunk's cost is shared by length among what lies in it, so a neighbour may bear a little of the file's.
+	if f := top.Files[0]; f.Path != "/media" || f.Inode < 11 || f.Wire < 2<<20-100<<10 || f.Changed < 2<<20-20000 || len(f.Classes) != 2 || f.Classes[1].Class != "LargeData" {
 		t.Errorf("the dearest file is %+v", f)
 	}
 	for i := range top.Files {

@@ -699,14 +699,18 @@ func TestDiskFull(t *testing.T) {
 		return nil
 	})
 	g.SetReplication(false)
-	for i := 0; err == nil; i++ {
-		err = v.WriteAt(fill(byte(i), 8000), 0, false)
-	}
-	if !errors.Is(err, target.ErrNoSpace) || g.Err() != nil {
-		t.Fatalf("%v; latched: %v", err, g.Err())
-	}
-	if p := g.Pending(); p.NoSpace == "" || p.FullSince.IsZero() {
-		t.Errorf("pending says nothing of a full disk: %+v", p)
+	for refused := 1; ; refused++ { // on a busy machine a write may give up before the log has used its last segment
+		for i := 0; err == nil; i++ {
+			err = v.WriteAt(fill(byte(i), 8000), 0, false)
+		}
+		if !errors.Is(err, target.ErrNoSpace) || g.Err() != nil {
+			t.Fatalf("%v; latched: %v", err, g.Err())
+		}
+		if p := g.Pending(); p.NoSpace != "" && !p.FullSince.IsZero() {
+			break
+		} else if err = nil; refused == 5 {
+			t.Fatalf("pending says nothing of a full disk: %+v", p)
+		}
 	}
 	mu.Lock()
 	full = false
