@@ -56,6 +56,13 @@ func (b *brake) advance(share float64) {
 	b.done = b.bytes * min(share, 1)
 }
 
+// rested notes that destaging has stood still by its own choice, which says nothing of what the disk can do.
+func (b *brake) rested(d time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.began = b.began.Add(d)
+}
+
 func (b *brake) end(now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -38,3 +38,20 @@ func TestBrake(t *testing.T) {
 		}
 	}
 }
+
+// The time for which the destager has yielded to hosts does not make the disk look slow.
+func TestBrakeAfterRest(t *testing.T) {
+	waitAfter := func(rest time.Duration) time.Duration {
+		b, began := &brake{used: func() (int64, int64) { return 3 << 30, 4 << 30 }}, time.Unix(0, 0)
+		b.begin(200*mib, began)
+		b.rested(rest)
+		b.advance(0.5)
+		var own schedule
+		now := began.Add(time.Second + rest)
+		b.wait(4*mib, &own, 1, now)
+		return b.wait(4*mib, &own, 1, now)
+	}
+	if got, want := waitAfter(8*time.Second), waitAfter(0); got != want || want == 0 {
+		t.Errorf("a write waits %v after a rest, and %v without", got, want)
+	}
+}

@@ -148,7 +148,11 @@ func (c *catalog) unlist(v *Volume) {
 
 // forget closes and removes the files of a volume that nothing needs any more.
 func (c *catalog) forget(b *base) {
-	b.close()
+	if b.path != "" {
+		b.close() // an image is free for others once the volume is gone
+	} else {
+		defer c.folder.free(b)
+	}
 	b.remove(c.folder.fs, c.folder.path)
 	c.firstSyncs.forget(b)
 	c.bases.drop(b) // last: from here on a volume that moves back makes files of the same names

@@ -48,6 +48,11 @@ func (d *destager) busy() bool { return !d.foreground && d.pace.look(d.log.Logge
 // breathe notes which fraction of a layer is done, and waits while destaging shall yield.
 func (d *destager) breathe(share float64) {
 	d.brake.advance(share)
-	for d.yields() && d.pause(paceTick) {
+	for d.yields() {
+		began := time.Now()
+		if !d.pause(paceTick) {
+			return
+		}
+		d.brake.rested(time.Since(began))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"sync"
 	"syscall"
 
 	"github.com/weirstor/weir/intercept/checkpoint"
@@ -22,6 +23,8 @@ type folder struct {
 	path  string
 	leave int64     // bytes of the disk that volumes leave free
 	lock  io.Closer // nil: given up
+
+	freeing sync.WaitGroup // files without a name that are being closed
 }
 
 // lockFolder takes the folder dir; nothing is read yet.
@@ -39,6 +42,7 @@ func lockFolder(dir string, opt Options) (*folder, error) {
 }
 
 func (dir *folder) unlock() {
+	dir.freeing.Wait()
 	dir.lock.Close()
 	dir.lock = nil
 }
@@ -67,6 +71,10 @@ func (dir *folder) remove(names []string, doomed func(name string) bool) error {
 	}
 	return nil
 }
+
+// free closes the files of b, whose names are removed, and does not wait for that. A file system gives the space back at the last close,
+// which takes seconds for a file of many extents: the destager would leave hosts with a full log meanwhile, and nothing would be sent.
+func (dir *folder) free(b *base) { dir.freeing.Go(b.close) }
 
 func isSegment(name string) bool {
 	ok, _ := filepath.Match("log-*.seg", name)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
 )
 
 // shadow keeps what the base had at one point, where the base has gone on since: of each block that changed, the old
@@ -64,18 +66,32 @@ func (s *shadow) file(dir *folder, info *checkpoint.Volume, create bool) (*base,
 	return b, nil
 }
 
-// discard closes and removes the files of a shadow that nothing needs any more.
+// readRun fills p with blocks that b, a file of the shadow, has from number first on, and compares them with their entries.
+func (s *shadow) readRun(b *base, p []byte, first int64, entries []leaf.Entry) error {
+	off := first * leaf.BlockSize
+	if err := readFull(b.file, p, off); err != nil {
+		return fmt.Errorf("shadow %d at %d: %w", s.id, off, err)
+	}
+	for i, e := range entries {
+		if at := i * leaf.BlockSize; !e.Matches(leaf.Of(p[at : at+leaf.BlockSize])) {
+			return &target.MediumError{Off: off + int64(at), Len: leaf.BlockSize, Err: fmt.Errorf("%w (shadow %d of volume %s)", errLeaf, s.id, b.id)}
+		}
+	}
+	return nil
+}
+
+// discard removes and closes the files of a shadow that nothing needs any more.
 func (s *shadow) discard(dir *folder) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, b := range s.files {
-		if b != nil {
-			b.close()
-		}
-	}
 	for i := range s.table.volumes {
 		raw, leaves := shadowNames(dir.path, s.id, s.table.volumes[i].ID)
 		_, _ = dir.fs.Remove(raw), dir.fs.Remove(leaves) // what stays is removed when the group is next opened
+	}
+	for _, b := range s.files {
+		if b != nil {
+			dir.free(b)
+		}
 	}
 }
 

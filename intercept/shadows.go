@@ -9,7 +9,6 @@ import (
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/target"
 )
 
 // shadows is the chain of shadows, in the order of their ends. The state at a point is, for each block, what the first
@@ -173,19 +172,17 @@ func (sh *shadows) read(data []byte, number uint32, first int64, end ident.Seq, 
 		if err := b.leaves.Load(entries, first); err != nil {
 			return err
 		}
-		for i, e := range entries {
-			if done[i] || !e.Set() {
+		for i := 0; i < len(entries); i++ {
+			from := i
+			for ; i < len(entries) && !done[i] && entries[i].Set(); i++ {
+				done[i] = true
+			}
+			if from == i {
 				continue
 			}
-			off := (first + int64(i)) * leaf.BlockSize
-			block := data[i*leaf.BlockSize : (i+1)*leaf.BlockSize]
-			if err := readFull(b.file, block, off); err != nil {
-				return fmt.Errorf("shadow %d at %d: %w", s.id, off, err)
+			if err := s.readRun(b, data[from*leaf.BlockSize:i*leaf.BlockSize], first+int64(from), entries[from:i]); err != nil {
+				return err
 			}
-			if !e.Matches(leaf.Of(block)) {
-				return &target.MediumError{Off: off, Len: leaf.BlockSize, Err: fmt.Errorf("%w (shadow %d of volume %s)", errLeaf, s.id, b.id)}
-			}
-			done[i] = true
 		}
 	}
 	return nil

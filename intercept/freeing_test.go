@@ -1,0 +1,90 @@
+package intercept
+
+import (
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/intercept/vfs"
+)
+
+// slowToFree is the file system of the machine, on which the content of a base or a shadow is freed only when freed is closed. As in
+// Linux, that is the work of whichever comes last: removing the name, or closing the file.
+type slowToFree struct {
+	vfs.OS
+	freed   chan struct{}
+	waiting atomic.Int32
+	holds   sync.Map // by name: *atomic.Int32, of the name and the open file
+}
+
+func (s *slowToFree) Create(name string) (vfs.File, error) {
+	f, err := s.OS.Create(name)
+	if err != nil || !strings.HasSuffix(name, rawSuffix) {
+		return f, err
+	}
+	holds := new(atomic.Int32)
+	holds.Store(2)
+	s.holds.Store(name, holds)
+	return &slowFile{File: f, release: func() { s.release(holds) }}, nil
+}
+
+func (s *slowToFree) Remove(name string) error {
+	if holds, ok := s.holds.LoadAndDelete(name); ok {
+		s.release(holds.(*atomic.Int32))
+	}
+	return s.OS.Remove(name)
+}
+
+func (s *slowToFree) release(holds *atomic.Int32) {
+	if holds.Add(-1) == 0 {
+		s.waiting.Add(1)
+		<-s.freed
+	}
+}
+
+type slowFile struct {
+	vfs.File
+	release func()
+}
+
+func (f *slowFile) Close() error {
+	f.release()
+	return f.File.Close()
+}
+
+// Epochs are committed and destaged while the file system frees a shadow and a deleted volume.
+func TestNothingWaitsForFreeing(t *testing.T) {
+	disk := &slowToFree{freed: make(chan struct{})}
+	free := sync.OnceFunc(func() { close(disk.freed) })
+	defer time.AfterFunc(time.Minute, func() {
+		t.Error("the group waits until a file is freed")
+		free()
+	}).Stop()
+	opt := testOptions()
+	opt.FS = disk
+	g, _ := create(t, opt)
+	v := mustCreateVolume(t, g, "v", mib)
+	mustCreateVolume(t, g, "w", mib)
+	step := func(content byte, overflow bool) {
+		mustWrite(t, v, 0, fill(content, 5000))
+		end := seal(t, g, "")
+		if g.SetReplication(!overflow); overflow {
+			awaitDestaged(t, g, end)
+		}
+		commit(t, g, next(t, g))
+		awaitDestaged(t, g, end)
+	}
+	step(1, false)
+	step(2, true)
+	if err := g.DeleteVolume("w"); err != nil {
+		t.Fatal(err)
+	}
+	for content := byte(3); disk.waiting.Load() < 2 && !t.Failed(); content++ {
+		step(content, false)
+	}
+	step(0xff, false)
+	free()
+	closeGroup(t, g)
+}
