@@ -32,6 +32,15 @@ type past struct {
 	end     ident.Seq
 }
 
+// read replaces the blocks of data that have changed since the point, and tells which; nil: there is no point, or no shadow.
+func (at *past) read(data []byte, volume uint32, first int64) (kept []bool, err error) {
+	if at == nil || len(*at.shadows.chain.Load()) == 0 {
+		return nil, nil
+	}
+	kept = make([]bool, len(data)/leaf.BlockSize)
+	return kept, at.shadows.read(data, volume, first, at.end, kept)
+}
+
 // read fills p with the content at off and checks it. What the file does not have reads as zeroes. With at, blocks that
 // changed since that point are taken from its shadows.
 func (b *base) read(p []byte, off int64, at *past) error {
@@ -64,27 +73,34 @@ func (b *base) readSome(p []byte, off int64, at *past, h *half) error {
 		data = sc.edge[:n]
 	}
 	sc.entries = slices.Grow(sc.entries[:0], int(end-first))[:end-first]
-	if err := b.leaves.Load(sc.entries, first); err != nil {
-		return err
-	}
-	if err := b.content(data, from, sc.entries); err != nil {
-		return err
-	}
-	var kept []bool
-	// The base is read first: a block that is not in a shadow then was not overwritten when it was read.
-	if at != nil && len(*at.shadows.chain.Load()) > 0 {
-		kept = make([]bool, end-first)
-		if err := at.shadows.read(data, b.number, first, at.end, kept); err != nil {
-			return err
-		}
-	}
-	if err := b.check(data, sc.entries, first, kept, h); err != nil {
+	if err := b.readWhole(data, sc.entries, first, at, h); err != nil {
 		return err
 	}
 	if n != len(p) {
 		copy(p, data[off-from:])
 	}
 	return nil
+}
+
+// readWhole is readSome of whole blocks from number first on, with room for their entries.
+func (b *base) readWhole(data []byte, entries []leaf.Entry, first int64, at *past, h *half) error {
+	if len(data) >= holeMin { // a long run has often gone to a shadow as a whole
+		if kept, err := at.read(data, b.number, first); err != nil || kept != nil && !slices.Contains(kept, false) {
+			return err
+		}
+	}
+	if err := b.leaves.Load(entries, first); err != nil {
+		return err
+	}
+	if err := b.content(data, first*leaf.BlockSize, entries); err != nil {
+		return err
+	}
+	// Shadows are read after the base: a block that is not in one then was not overwritten when it was read.
+	kept, err := at.read(data, b.number, first)
+	if err != nil {
+		return err
+	}
+	return b.check(data, entries, first, kept, h)
 }
 
 // check compares whole blocks, the first of which is number first, with what the leaf table has, except those in skip.

@@ -33,6 +33,7 @@ type baseWriter struct {
 	work, done   int64 // bytes that the layer has to be saved and written for; those that it was
 	unsynced     int64 // bytes that the file at hand was given, a short run counting as runBytesLeast
 	stride       fair.Stride
+	passing      passing
 	*stepScratch // nil between layers
 }
 
@@ -55,6 +56,7 @@ const (
 // begin makes ready for l, with or without saving the old content first; end follows.
 func (d *baseWriter) begin(l *layer, saves bool) {
 	d.stepScratch, d.work, d.done, d.unsynced = stepPool.Get().(*stepScratch), 1, 0, 0
+	d.passing = passing{on: l.large >= passingLeast && !saves} // one that saves is still to be packaged, from the base
 	for i := range l.after.volumes {
 		for e := range l.sealed(l.after.volumes[i].Number).All() {
 			d.work += workOf(e)
@@ -86,7 +88,9 @@ func (d *baseWriter) piled() bool {
 // sync makes the file at hand durable, and then leaves the disk to the neighbours whom that has kept waiting.
 func (d *baseWriter) sync(b *base) error {
 	err := d.disk.Sync(d.unsynced, &d.stride, b.sync)
-	d.unsynced = 0
+	if d.unsynced = 0; err == nil {
+		d.passing.drop(b)
+	}
 	time.Sleep(d.disk.Pause())
 	return latchSync(d.log, err)
 }

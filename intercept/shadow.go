@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -68,6 +69,10 @@ func (s *shadow) file(dir *folder, info *checkpoint.Volume, create bool) (*base,
 
 // readRun fills p with blocks that b, a file of the shadow, has from number first on, and compares them with their entries.
 func (s *shadow) readRun(b *base, p []byte, first int64, entries []leaf.Entry) error {
+	if !slices.ContainsFunc(entries, mayHoldData) { // zeroes are not written to a shadow
+		clear(p)
+		return nil
+	}
 	off := first * leaf.BlockSize
 	if err := readFull(b.file, p, off); err != nil {
 		return fmt.Errorf("shadow %d at %d: %w", s.id, off, err)

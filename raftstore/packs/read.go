@@ -8,16 +8,18 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/zeebo/xxh3"
 
 	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/replicate/pack"
 )
 
 // Get returns the whole pack, checked against its ID; the caller owns the bytes. Errors: ErrNotFound, or ErrDamaged
 // with what is wrong, after which Has denies the pack and Put replaces it.
 func (s *Store) Get(id pack.ID) ([]byte, error) {
-	b, e, err := s.stored(nil, id)
+	b, e, err := s.stored(nil, id, false)
 	if err != nil {
 		return nil, err
 	}
@@ -27,7 +29,7 @@ func (s *Store) Get(id pack.ID) ([]byte, error) {
 // Read is Get for the node's own use, into buf if that is large enough. A pack that Put has checked against its ID since Open is
 // compared with the checksum that it had then, which finds the same damage at a tenth of the cost.
 func (s *Store) Read(buf []byte, id pack.ID) ([]byte, error) {
-	b, e, err := s.stored(buf, id)
+	b, e, err := s.stored(buf, id, true)
 	if err != nil {
 		return nil, err
 	}
@@ -37,8 +39,9 @@ func (s *Store) Read(buf []byte, id pack.ID) ([]byte, error) {
 	return s.content(id, b, e)
 }
 
-// stored returns the bytes that are stored for the pack, unchecked, in buf if that is large enough.
-func (s *Store) stored(buf []byte, id pack.ID) ([]byte, entry, error) {
+// stored returns the bytes that are stored for the pack, unchecked, in buf if that is large enough. With last, nobody is expected to read
+// it again, and a pack that has a file of its own leaves the page cache.
+func (s *Store) stored(buf []byte, id pack.ID, last bool) ([]byte, entry, error) {
 	o, err := s.open(id)
 	if err != nil {
 		return nil, entry{}, err
@@ -47,6 +50,9 @@ func (s *Store) stored(buf []byte, id pack.ID) ([]byte, entry, error) {
 	b := slices.Grow(buf[:0], int(o.size))[:o.size]
 	if _, err := io.ReadFull(io.NewSectionReader(o, 0, int64(o.size)), b); err != nil {
 		return nil, o.entry, s.damaged(id, o.entry, err)
+	}
+	if f, own := o.ReaderAt.(vfs.File); own && last {
+		durable.Drop(f)
 	}
 	return b, o.entry, nil
 }

@@ -181,7 +181,7 @@ func (s *Store) move(id pack.ID, no uint32) error {
 	if !here {
 		return nil
 	}
-	b, e, err := s.stored(nil, id)
+	b, e, err := s.stored(nil, id, false)
 	if err == nil {
 		_, err = s.content(id, b, e)
 	}

@@ -11,6 +11,9 @@ func Reread(fsys vfs.FS, dir string, which func(name string) bool) error {
 	return durable.Reread(files{fsys}, dir, which)
 }
 
+// Drop forgets the cached pages of f that are on the disk.
+func Drop(f vfs.File) { file{f}.Drop(0, 0) }
+
 // files is a file system of the store as the module's functions for durable files use it.
 type files struct{ vfs.FS }
 
@@ -39,7 +42,7 @@ func (f file) Datasync() error { return f.SyncData() }
 // Drop forgets the file's cached pages. A file without a descriptor is one of a test, which may have some too.
 func (f file) Drop(off, n int64) {
 	if fd := f.Fd(); fd != vfs.InvalidFd {
-		_ = unix.Fadvise(int(fd), off, n, unix.FADV_DONTNEED) // of pages that were just synced
+		_ = unix.Fadvise(int(fd), off, n, unix.FADV_DONTNEED) // advice
 	} else if c, ok := f.File.(interface{ Drop(off, n int64) }); ok {
 		c.Drop(off, n)
 	}

@@ -130,6 +130,9 @@ func (s *Store) Append(b *Builder) ([]Ref, Batch, error) {
 		// A hint. It does not wait, and so leaves the errors of the disk to Sync.
 		_ = unix.SyncFileRange(int(fd), at, int64(len(b.out)), unix.SYNC_FILE_RANGE_WRITE)
 	}
+	if b.Bulk {
+		s.wroteBulk(a.no)
+	}
 	refs := make([]Ref, len(b.refs))
 	for i, r := range b.refs {
 		refs[i] = Ref{Pack: a.no, At: uint32(at) + r.At, Len: r.Len}

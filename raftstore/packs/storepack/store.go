@@ -77,6 +77,8 @@ type Store struct {
 	active *active // nil: the next Append begins a pack
 	next   uint32
 	closed bool
+
+	passing []uint32 // packs that are to leave the page cache, in that order (passing.go)
 }
 
 // info is what is known of one pack.
@@ -84,6 +86,7 @@ type info struct {
 	bytes    int64 // size, as far as written
 	pending  int   // appends whose index entries are not written yet
 	finished bool
+	passes   uint8 // through the page cache
 }
 
 // Open opens the store in dir, which it creates durably if absent. Packs of earlier runs are never appended to.

@@ -1,0 +1,55 @@
+package storepack
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
+)
+
+// Of packs that were written in bulk only the last stay in the page cache, also when a disk reads all of them late. What is read again
+// after that stays, as do the packs of small points.
+func TestBulkPassesThroughTheCache(t *testing.T) {
+	fs := &durabletest.Drops{FS: vfs.NewMem()}
+	s := open(t, fs, Options{BytesMax: 6 << 10, FilesMax: 1}) // a frame a pack
+	defer closeStore(t, s)
+	write := func(bulk bool) (refs []Ref, paths []string) {
+		for i := range uint64(3 * passingPacks) {
+			b := Builder{Bulk: bulk}
+			b.Start(1, 1)
+			b.Add(0, []Block{block(0, 2*i+1, leaf.BlockSize)})
+			made, batch, err := s.Append(&b)
+			if err != nil {
+				t.Fatal(err)
+			}
+			batch.Release()
+			refs, paths = append(refs, made[0]), append(paths, s.path(made[0].Pack))
+		}
+		return refs, paths
+	}
+	read := func(refs []Ref) {
+		for _, ref := range refs {
+			if _, err := s.ReadAnew(ref); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	expect := func(what string, want []string) {
+		t.Helper()
+		if got := fs.Take(); !slices.Equal(got, want) {
+			t.Errorf("%s drops %v, want %v", what, got, want)
+		}
+	}
+	small, _ := write(false)
+	read(small)
+	expect("small points", nil)
+	refs, paths := write(true)
+	expect("writing in bulk", paths[:2*passingPacks])
+	read(refs)
+	expect("the first reading", slices.Concat(paths[2*passingPacks:], paths[:2*passingPacks]))
+	read(refs)
+	expect("the second reading", nil)
+}
