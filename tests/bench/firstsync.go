@@ -22,6 +22,7 @@ type transfer struct {
 	sent   int64    // bytes
 	cpu    []string // seconds, of each process
 	memory []string // MiB at most, of each process
+	stolen float64  // share of all processors, also while the run was set up and checked
 }
 
 // carrier is one way to do that; dir is an empty folder.
@@ -38,6 +39,7 @@ func carriers(o options) []carrier {
 		{"Weir, adopted", 0, firstSync{o, nil, true}.run},
 		{"`zstd -1 -T0`", 0, zstdAt("-1")},
 		{"`zstd -3 -T0`", 0, zstdAt("-3")},
+		{"`zstd -3`, one core", 1, zstdAt("-3")},
 		{"1 Gbit/s: Weir", 0, firstSync{o, []string{"--limit", "1000Mbit"}, false}.run},
 		{"1 Gbit/s: `nbdcopy` to nbdkit", 0, plainCopy},
 		{"100 Mbit/s: Weir", 0, firstSync{o, []string{"--limit", "100Mbit"}, false}.run},
@@ -52,8 +54,8 @@ func measureFirstSync(ctx context.Context, o options) (table string, err error) 
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -image-mib %d first-sync`, %s\n\n", o.imageMiB, machine())
-	row(&b, []string{"content", "by", "MB/s", "MB sent", "processor s, gateway + node", "MiB at most"})
-	b.WriteString("|---|---|---:|---:|---:|---:|\n")
+	row(&b, []string{"content", "by", "MB/s", "MB sent", "processor s, gateway + node", "MiB at most", "stolen"})
+	b.WriteString("|---|---|---:|---:|---:|---:|---:|\n")
 	for _, kind := range imageKinds {
 		for _, c := range carriers(o) {
 			if !strings.Contains(kind.name+" "+c.name, o.cells) {
@@ -68,7 +70,7 @@ func measureFirstSync(ctx context.Context, o options) (table string, err error) 
 				return "", fmt.Errorf("%s, %s: %w", kind.name, c.name, err)
 			}
 			cells := []string{kind.name, c.name, fmt.Sprintf("%.0f", float64(o.imageMiB<<20)/1e6/t.took.Seconds()),
-				fmt.Sprintf("%.1f", float64(t.sent)/1e6), strings.Join(t.cpu, " + "), strings.Join(t.memory, " + ")}
+				fmt.Sprintf("%.1f", float64(t.sent)/1e6), strings.Join(t.cpu, " + "), strings.Join(t.memory, " + "), fmt.Sprintf("%.0f %%", 100*t.stolen)}
 			row(&b, cells)
 			fmt.Println(strings.Join(cells, " | "))
 		}
@@ -93,7 +95,14 @@ func (c carrier) measure(ctx context.Context, dir, image string) (t transfer, er
 	if err := unix.SchedSetaffinity(0, &some); err != nil {
 		return t, err
 	}
-	return c.run(ctx, dir, image)
+	before, err := readLoad()
+	if err != nil {
+		return t, err
+	}
+	t, err = c.run(ctx, dir, image)
+	after, loadErr := readLoad()
+	t.stolen = after.stolenSince(before)
+	return t, errors.Join(err, loadErr)
 }
 
 // firstSync brings an image through a gateway and a node to a standby disk, and compares that.

@@ -12,6 +12,7 @@ import (
 type machineLoad struct {
 	at          time.Time
 	idle, total uint64            // ticks of all processors
+	stolen      uint64            // of total, by a hypervisor
 	disks       map[string]uint64 // ms that each whole disk was busy
 }
 
@@ -30,6 +31,9 @@ func readLoad() (machineLoad, error) {
 		}
 		if i == 3 || i == 4 { // idle, and idle for a disk
 			l.idle += n
+		}
+		if i == 7 {
+			l.stolen = n
 		}
 		if i < 8 { // guests are counted as users too
 			l.total += n
@@ -66,4 +70,9 @@ func (l machineLoad) since(before machineLoad) (processors, disk float64) {
 		}
 	}
 	return processors, disk
+}
+
+// stolenSince returns which share of all processors a hypervisor has given to others since before.
+func (l machineLoad) stolenSince(before machineLoad) float64 {
+	return float64(l.stolen-before.stolen) / float64(max(l.total-before.total, 1))
 }
