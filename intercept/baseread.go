@@ -32,12 +32,12 @@ type past struct {
 	end     ident.Seq
 }
 
-// read replaces the blocks of data that have changed since the point, and tells which; nil: there is no point, or no shadow.
-func (at *past) read(data []byte, volume uint32, first int64) (kept []bool, err error) {
+// read tells which of n blocks have changed since the point, and replaces them in data unless that is nil. kept is nil without a point or a shadow.
+func (at *past) read(data []byte, volume uint32, first int64, n int) (kept []bool, err error) {
 	if at == nil || len(*at.shadows.chain.Load()) == 0 {
 		return nil, nil
 	}
-	kept = make([]bool, len(data)/leaf.BlockSize)
+	kept = make([]bool, n)
 	return kept, at.shadows.read(data, volume, first, at.end, kept)
 }
 
@@ -84,10 +84,12 @@ func (b *base) readSome(p []byte, off int64, at *past, h *half) error {
 
 // readWhole is readSome of whole blocks from number first on, with room for their entries.
 func (b *base) readWhole(data []byte, entries []leaf.Entry, first int64, at *past, h *half) error {
-	if len(data) >= holeMin { // a long run has often gone to a shadow as a whole
-		if kept, err := at.read(data, b.number, first); err != nil || kept != nil && !slices.Contains(kept, false) {
-			return err
-		}
+	shadowed := func(into []byte) bool { // an error comes again below
+		kept, err := at.read(into, b.number, first, len(entries))
+		return err == nil && kept != nil && !slices.Contains(kept, false)
+	}
+	if len(data) >= holeMin && shadowed(nil) && shadowed(data) { // a long run has often gone to a shadow as a whole
+		return nil
 	}
 	if err := b.leaves.Load(entries, first); err != nil {
 		return err
@@ -96,7 +98,7 @@ func (b *base) readWhole(data []byte, entries []leaf.Entry, first int64, at *pas
 		return err
 	}
 	// Shadows are read after the base: a block that is not in one then was not overwritten when it was read.
-	kept, err := at.read(data, b.number, first)
+	kept, err := at.read(data, b.number, first, len(entries))
 	if err != nil {
 		return err
 	}

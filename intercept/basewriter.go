@@ -53,10 +53,10 @@ const (
 	unsyncedMost  = 128 << 20 // bytes while nobody flushes: what the first flush may find, and the brake not know of
 )
 
-// begin makes ready for l, with or without saving the old content first; end follows.
-func (d *baseWriter) begin(l *layer, saves bool) {
+// begin makes ready for l, with or without saving the old content first; end follows. awaited: l will be packaged from the base.
+func (d *baseWriter) begin(l *layer, saves, awaited bool) {
 	d.stepScratch, d.work, d.done, d.unsynced = stepPool.Get().(*stepScratch), 1, 0, 0
-	d.passing = passing{on: l.large >= passingLeast && !saves} // one that saves is still to be packaged, from the base
+	d.passing = passing{on: l.large >= passingLeast && !awaited}
 	for i := range l.after.volumes {
 		for e := range l.sealed(l.after.volumes[i].Number).All() {
 			d.work += workOf(e)

@@ -146,14 +146,14 @@ func (c *catalog) unlist(v *Volume) {
 	c.list = slices.DeleteFunc(c.list, func(o *Volume) bool { return o == v })
 }
 
-// forget closes and removes the files of a volume that nothing needs any more.
+// forget removes and closes the files of a volume that nothing needs any more.
 func (c *catalog) forget(b *base) {
+	b.remove(c.folder.fs, c.folder.path)
 	if b.path != "" {
 		b.close() // an image is free for others once the volume is gone
 	} else {
-		defer c.folder.free(b)
+		c.folder.free(b)
 	}
-	b.remove(c.folder.fs, c.folder.path)
 	c.firstSyncs.forget(b)
 	c.bases.drop(b) // last: from here on a volume that moves back makes files of the same names
 }

@@ -46,7 +46,7 @@ func (c *copier) survey(ctx context.Context) error {
 // roomForCopy refuses n more bytes that would take the room of hosts' writes.
 func roomForCopy(g *Group, n int64) error {
 	spare := importSpare + g.opt.LeaveBytes
-	if free, ok := g.folder.fs.Free(g.folder.path); ok && free < n+spare {
+	if free, short := g.folder.lacks(n + spare); short {
 		return fmt.Errorf("%w: %d bytes for a copy and %d to spare are wanted, %d are free", target.ErrNoSpace, n, spare, free)
 	}
 	return nil

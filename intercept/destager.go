@@ -151,7 +151,7 @@ func (d *destager) recycle() {
 func (d *destager) destage(l *layer, kept ident.Seq) error {
 	d.brake.begin(d.logBytes(l), time.Now())
 	defer func() { d.brake.end(time.Now()) }()
-	d.writer.begin(l, kept != 0)
+	d.writer.begin(l, kept != 0, l.end > d.ledger.committedEnd() && d.ledger.replicating.Load())
 	defer d.writer.end()
 	if err := d.log.Sync(l.end); err != nil {
 		return err

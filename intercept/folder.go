@@ -24,7 +24,7 @@ type folder struct {
 	leave int64     // bytes of the disk that volumes leave free
 	lock  io.Closer // nil: given up
 
-	freeing sync.WaitGroup // files without a name that are being closed
+	freeing sync.RWMutex // read-locked for each file without a name that is being closed
 }
 
 // lockFolder takes the folder dir; nothing is read yet.
@@ -42,7 +42,7 @@ func lockFolder(dir string, opt Options) (*folder, error) {
 }
 
 func (dir *folder) unlock() {
-	dir.freeing.Wait()
+	dir.awaitFreed()
 	dir.lock.Close()
 	dir.lock = nil
 }
@@ -74,7 +74,19 @@ func (dir *folder) remove(names []string, doomed func(name string) bool) error {
 
 // free closes the files of b, whose names are removed, and does not wait for that. A file system gives the space back at the last close,
 // which takes seconds for a file of many extents: the destager would leave hosts with a full log meanwhile, and nothing would be sent.
-func (dir *folder) free(b *base) { dir.freeing.Go(b.close) }
+func (dir *folder) free(b *base) {
+	dir.freeing.RLock()
+	go func() {
+		defer dir.freeing.RUnlock()
+		b.close()
+	}()
+}
+
+// awaitFreed returns when the disk has the space of all that free was given.
+func (dir *folder) awaitFreed() {
+	dir.freeing.Lock()
+	defer dir.freeing.Unlock()
+}
 
 func isSegment(name string) bool {
 	ok, _ := filepath.Match("log-*.seg", name)
@@ -85,10 +97,20 @@ func isSegment(name string) bool {
 // else lives there and could not go on, or start, without room.
 const leaveBytes = 16 << 20
 
+// lacks reports whether the disk has less than n bytes free, and how many, once it has got back what is being freed.
+func (dir *folder) lacks(n int64) (free int64, short bool) {
+	free, ok := dir.fs.Free(dir.path)
+	if ok && free < n {
+		dir.awaitFreed()
+		free, ok = dir.fs.Free(dir.path)
+	}
+	return free, ok && free < n
+}
+
 // room fails when the volumes of the group have to leave the rest of the disk alone.
 func (dir *folder) room() error {
-	free, ok := dir.fs.Free(dir.path)
-	if !ok || free >= dir.leave {
+	free, short := dir.lacks(dir.leave)
+	if !short {
 		return nil
 	}
 	return fmt.Errorf("base: %w: %d bytes are free in %s, and volumes leave %d", syscall.ENOSPC, free, dir.path, dir.leave)

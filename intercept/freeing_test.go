@@ -68,9 +68,10 @@ func TestNothingWaitsForFreeing(t *testing.T) {
 	v := mustCreateVolume(t, g, "v", mib)
 	mustCreateVolume(t, g, "w", mib)
 	step := func(content byte, overflow bool) {
+		g.SetReplication(!overflow)
 		mustWrite(t, v, 0, fill(content, 5000))
 		end := seal(t, g, "")
-		if g.SetReplication(!overflow); overflow {
+		if overflow {
 			awaitDestaged(t, g, end)
 		}
 		commit(t, g, next(t, g))
@@ -88,3 +89,31 @@ func TestNothingWaitsForFreeing(t *testing.T) {
 	free()
 	closeGroup(t, g)
 }
+
+// A disk that is short of room is not called full while it is getting some back.
+func TestRoomWaitsForFreeing(t *testing.T) {
+	disk := &shortUntilFreed{asked: make(chan struct{}, 2)}
+	dir := &folder{fs: disk, leave: mib}
+	dir.free(&base{file: &slowFile{File: nothingToClose{}, release: func() {
+		<-disk.asked
+		disk.free.Store(mib)
+	}}})
+	if err := dir.room(); err != nil {
+		t.Error(err)
+	}
+}
+
+type shortUntilFreed struct {
+	vfs.FS
+	free  atomic.Int64
+	asked chan struct{}
+}
+
+func (s *shortUntilFreed) Free(string) (int64, bool) {
+	defer func() { s.asked <- struct{}{} }()
+	return s.free.Load(), true
+}
+
+type nothingToClose struct{ vfs.File }
+
+func (nothingToClose) Close() error { return nil }

@@ -87,7 +87,7 @@ func (c *content) dataBelow(layers []*layer, b *base, off, end int64, at *past) 
 	return end, nil
 }
 
-// dataFrom is dataFrom of the base as it was at the point at, if that is not nil. As for a read, the base is asked first: a block that is
+// dataFrom is dataFrom of the base as it was at the point at, if that is not nil. The base is asked first: a block that is
 // in no shadow then was not overwritten when it was looked at.
 func (sh *shadows) dataFrom(b *base, off, end int64, at *past) (int64, error) {
 	first, err := b.dataFrom(off, end)

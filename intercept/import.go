@@ -47,7 +47,7 @@ func (g *Group) NewImport(size int64) (*Import, error) {
 
 // Room returns target.ErrNoSpace unless n more bytes fit beside what hosts need of the same file system.
 func (i *Import) Room(n int64) error {
-	if free, ok := i.folder.fs.Free(i.folder.path); ok && free < n+importSpare {
+	if free, short := i.folder.lacks(n + importSpare); short {
 		return fmt.Errorf("%w: %d bytes of an import and %d to spare are wanted, %d are free", target.ErrNoSpace, n, int64(importSpare), free)
 	}
 	return nil

@@ -154,7 +154,7 @@ func (sh *shadows) tableAtLocked(committed ident.Seq) (*table, error) {
 }
 
 // read replaces the blocks in data, the first of which is number first, that a shadow at or after end has, and
-// sets their entry in done.
+// sets their entry in done. data may be nil.
 func (sh *shadows) read(data []byte, number uint32, first int64, end ident.Seq, done []bool) error {
 	entries := make([]leaf.Entry, len(done))
 	for _, s := range *sh.chain.Load() {
@@ -177,7 +177,7 @@ func (sh *shadows) read(data []byte, number uint32, first int64, end ident.Seq, 
 			for ; i < len(entries) && !done[i] && entries[i].Set(); i++ {
 				done[i] = true
 			}
-			if from == i {
+			if from == i || data == nil {
 				continue
 			}
 			if err := s.readRun(b, data[from*leaf.BlockSize:i*leaf.BlockSize], first+int64(from), entries[from:i]); err != nil {

@@ -39,8 +39,8 @@ func (s *Store) Read(buf []byte, id pack.ID) ([]byte, error) {
 	return s.content(id, b, e)
 }
 
-// stored returns the bytes that are stored for the pack, unchecked, in buf if that is large enough. With last, nobody is expected to read
-// it again, and a pack that has a file of its own leaves the page cache.
+// stored returns the bytes that are stored for the pack, unchecked, in buf if that is large enough. With last, it is seldom read
+// again, and a pack that has a file of its own leaves the page cache.
 func (s *Store) stored(buf []byte, id pack.ID, last bool) ([]byte, entry, error) {
 	o, err := s.open(id)
 	if err != nil {

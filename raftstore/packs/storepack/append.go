@@ -131,7 +131,7 @@ func (s *Store) Append(b *Builder) ([]Ref, Batch, error) {
 		_ = unix.SyncFileRange(int(fd), at, int64(len(b.out)), unix.SYNC_FILE_RANGE_WRITE)
 	}
 	if b.Bulk {
-		s.wroteBulk(a.no)
+		s.passing.wrote(a.no)
 	}
 	refs := make([]Ref, len(b.refs))
 	for i, r := range b.refs {

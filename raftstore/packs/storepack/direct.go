@@ -19,6 +19,7 @@ func (s *Store) ReadBlocks(ref Ref, first int, leaves []leaf.Leaf, p []byte) boo
 	if count < directBlocksMin || first+len(leaves) > count || s.opt.Keys != nil || IsShared(ref.Pack) || s.cache.has(ref) {
 		return false
 	}
+	s.passing.read(ref.Pack)
 	h, err := s.files.get(ref.Pack)
 	if err != nil {
 		return false
@@ -45,6 +46,7 @@ func (s *Store) ReadWhole(ref Ref, leaves []leaf.Leaf, p []byte) bool {
 	if IsShared(ref.Pack) || s.cache.has(ref) {
 		return false
 	}
+	s.passing.read(ref.Pack)
 	buf := frameBuffers.Get().(*[FrameBytesMax]byte)
 	defer frameBuffers.Put(buf)
 	typ, payload, err := s.readRaw(buf[:], ref)

@@ -2,40 +2,69 @@ package storepack
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/weirstor/weir/raftstore/packs/durable"
 )
 
-// Packs that are written in bulk only pass through the page cache. Else a first sync would push all else out of it, and new pages cost
-// several times the processor time of used ones.
-
-// passingPacks is how many of them stay there, for standby disks to read: several epochs of a burst.
+// passingPacks is how many packs stay in the page cache, for standby disks to read: several epochs of a burst.
 const passingPacks = 48
 
-// wroteBulk notes that pack no has got frames in bulk.
-func (s *Store) wroteBulk(no uint32) { s.pass(no, func(i *info) bool { return i.passes == 0 }) }
+// passing takes packs that were written in bulk out of the page cache. Else a first sync would push all else out of it, and new pages cost
+// several times the processor time of used ones. Safe for concurrent use.
+type passing struct {
+	drop func(no uint32)
 
-// opened notes that pack no is about to be read. A disk that has fallen behind reads what was dropped, which then passes a second time.
-func (s *Store) opened(no uint32) {
-	s.pass(no, func(i *info) bool { return i.passes == 1 && !slices.Contains(s.passing, no) })
+	mu      sync.Mutex
+	cached  []passage       // the oldest first
+	dropped map[uint32]bool // once, and not read since
 }
 
-// pass makes no the newest of the packs that pass, if it is due, and drops the oldest.
-func (s *Store) pass(no uint32, due func(*info) bool) {
-	var old uint32
-	s.mu.Lock()
-	if i := s.packs[no]; i != nil && due(i) {
-		i.passes++
-		s.passing = append(s.passing, no)
+type passage struct {
+	no    uint32
+	again bool
+}
+
+// wrote notes that pack no has got frames in bulk.
+func (p *passing) wrote(no uint32) {
+	p.pass(passage{no: no}, func() bool { return !slices.Contains(p.cached, passage{no: no}) })
+}
+
+// read notes that whole frames of pack no are read. A disk that has fallen behind reads what was dropped, which then passes again.
+func (p *passing) read(no uint32) {
+	p.pass(passage{no, true}, func() bool { return p.dropped[no] })
+}
+
+// pass makes n the newest if it is due, which is asked with the lock, and drops the oldest.
+func (p *passing) pass(n passage, due func() bool) {
+	var old passage
+	p.mu.Lock()
+	if due() {
+		delete(p.dropped, n.no)
+		p.cached = append(p.cached, n)
 	}
-	if len(s.passing) > passingPacks {
-		old, s.passing = s.passing[0], s.passing[1:]
+	if len(p.cached) > passingPacks {
+		if old, p.cached = p.cached[0], p.cached[1:]; !old.again {
+			p.dropped[old.no] = true
+		}
 	}
-	s.mu.Unlock()
-	if old == 0 {
-		return
+	p.mu.Unlock()
+	if old.no != 0 {
+		p.drop(old.no)
 	}
-	if f, err := s.opt.FS.Open(s.path(old)); err == nil { // else it was deleted
+}
+
+// forget is for a pack that is deleted.
+func (p *passing) forget(no uint32) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.dropped, no)
+	p.cached = slices.DeleteFunc(p.cached, func(n passage) bool { return n.no == no })
+}
+
+// uncache is passing.drop.
+func (s *Store) uncache(no uint32) {
+	if f, err := s.open(no); err == nil { // else it only stays cached
 		durable.Drop(f)
 		_ = f.Close() // read only
 	}

@@ -14,13 +14,14 @@ import (
 // after that stays, as do the packs of small points.
 func TestBulkPassesThroughTheCache(t *testing.T) {
 	fs := &durabletest.Drops{FS: vfs.NewMem()}
-	s := open(t, fs, Options{BytesMax: 6 << 10, FilesMax: 1}) // a frame a pack
+	s := open(t, fs, Options{BytesMax: 6 << 10}) // a frame a pack
 	defer closeStore(t, s)
+	content := block(0, 1, leaf.BlockSize)
 	write := func(bulk bool) (refs []Ref, paths []string) {
-		for i := range uint64(3 * passingPacks) {
+		for range 3 * passingPacks {
 			b := Builder{Bulk: bulk}
 			b.Start(1, 1)
-			b.Add(0, []Block{block(0, 2*i+1, leaf.BlockSize)})
+			b.Add(0, []Block{content})
 			made, batch, err := s.Append(&b)
 			if err != nil {
 				t.Fatal(err)
@@ -32,8 +33,8 @@ func TestBulkPassesThroughTheCache(t *testing.T) {
 	}
 	read := func(refs []Ref) {
 		for _, ref := range refs {
-			if _, err := s.ReadAnew(ref); err != nil {
-				t.Fatal(err)
+			if !s.cache.has(ref) && !s.ReadWhole(ref, []leaf.Leaf{content.Leaf}, make([]byte, leaf.BlockSize)) {
+				t.Fatalf("%+v can not be read", ref)
 			}
 		}
 	}

@@ -82,7 +82,6 @@ func (s *Store) open(no uint32) (vfs.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open store pack %d: %w", no, err)
 	}
-	s.opened(no)
 	return f, nil
 }
 

@@ -72,13 +72,13 @@ type Store struct {
 	ahead *ahead // nil: there is no bucket
 	files *files
 
+	passing passing
+
 	mu     sync.Mutex
 	packs  map[uint32]*info
 	active *active // nil: the next Append begins a pack
 	next   uint32
 	closed bool
-
-	passing []uint32 // packs that are to leave the page cache, in that order (passing.go)
 }
 
 // info is what is known of one pack.
@@ -86,7 +86,6 @@ type info struct {
 	bytes    int64 // size, as far as written
 	pending  int   // appends whose index entries are not written yet
 	finished bool
-	passes   uint8 // through the page cache
 }
 
 // Open opens the store in dir, which it creates durably if absent. Packs of earlier runs are never appended to.
@@ -94,6 +93,7 @@ func Open(dir string, opt Options) (*Store, error) {
 	opt.fill()
 	s := &Store{dir: dir, opt: opt, packs: map[uint32]*info{}, next: 1, cache: newCache(opt.CacheBytes)}
 	s.files = newFiles(opt.FilesMax, s.open)
+	s.passing.drop, s.passing.dropped = s.uncache, map[uint32]bool{}
 	if opt.Remote != nil {
 		s.ahead = &ahead{remote: opt.Remote}
 	}
@@ -196,6 +196,7 @@ func (s *Store) Delete(no uint32) (bool, error) {
 	}
 	s.files.drop(no)
 	s.cache.drop(no)
+	s.passing.forget(no)
 	err := s.opt.FS.Remove(s.path(no))
 	if err == nil || errors.Is(err, fs.ErrNotExist) { // an earlier attempt may not have been durable
 		err = durable.SyncDir(s.opt.FS, s.dir)
