@@ -1,11 +1,13 @@
 package intercept
 
 import (
+	"cmp"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
@@ -85,4 +87,22 @@ func TestOverflowedFillReadsNoOldContent(t *testing.T) {
 		t.Errorf("%d bytes were read", n)
 	}
 	commit(t, g, e)
+}
+
+// A fill that overflows the log stays cached: it is still to be packaged, from the base.
+func TestOverflowedFillStaysCached(t *testing.T) {
+	use := new(cacheUse)
+	g, _ := create(t, Options{FS: use, LogBudget: 4 * passingLeast, EpochBytes: 128 * mib, foreground: true})
+	defer closeGroup(t, g)
+	const size = 8 * passingLeast
+	v, content := mustCreateVolume(t, g, "v", size), fill(1, passingLeast)
+	var first ident.Seq
+	for off := int64(0); off < size; off += passingLeast {
+		mustWrite(t, v, off, content)
+		first = cmp.Or(first, seal(t, g, ""))
+	}
+	awaitDestaged(t, g, first)
+	if n := use.dropped.Load(); n > 0 {
+		t.Errorf("%d bytes were dropped", n)
+	}
 }
