@@ -50,8 +50,7 @@ type Store struct {
 	busy       map[pack.ID]chan struct{} // packs being written or deleted; closed when done
 	condensing bool                      // somebody moves packs within the landing log
 
-	making sync.Mutex
-	made   map[string]bool // folders that are durable; guarded by making
+	made sync.Map // has the folders that are durable
 }
 
 type entry struct {
@@ -91,7 +90,7 @@ func Open(dir string, opt Options) (*Store, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
-	s := &Store{dir: dir, opt: opt, have: map[pack.ID]entry{}, busy: map[pack.ID]chan struct{}{}, made: map[string]bool{}}
+	s := &Store{dir: dir, opt: opt, have: map[pack.ID]entry{}, busy: map[pack.ID]chan struct{}{}}
 	s.landing = newLanding(opt.FS, s.path("landing"), opt.Logger)
 	s.landing.encrypts = opt.Keys != nil
 	if opt.segmentBytes > 0 {
@@ -282,20 +281,22 @@ func (s *Store) room(n int64) error {
 	return nil
 }
 
-// makeFolder makes a folder of packs, durably. That it is there does not say so: another Put may have made it just now.
-func (s *Store) makeFolder(dir string) error {
-	s.making.Lock()
-	defer s.making.Unlock()
-	if s.made[dir] {
-		return nil
+// inFolder makes a folder of packs and calls write; after that the folder is durable. That it is there does not say so: another Put may
+// have made it just now. Its name is synced last, when the sync of the pack has left the file system little to do.
+func (s *Store) inFolder(dir string, write func() error) error {
+	if _, made := s.made.Load(dir); made {
+		return write()
 	}
 	if err := s.opt.FS.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if err := write(); err != nil {
 		return err
 	}
 	if err := durable.SyncDir(s.opt.FS, s.dir); err != nil {
 		return err
 	}
-	s.made[dir] = true
+	s.made.Store(dir, nil)
 	return nil
 }
 
@@ -312,17 +313,16 @@ func (s *Store) write(id pack.ID, b []byte, encrypter *keys.Encrypter) (entry, e
 		e.location, err = s.landing.append(id, e.kind(), b)
 		return e, err
 	}
-	if err := s.makeFolder(s.folder(id)); err != nil {
-		return e, err
-	}
 	s.mu.Lock()
 	s.writes++
 	temp := s.path("tmp", strconv.FormatUint(s.writes, 10))
 	s.mu.Unlock()
-	if e.encrypted {
-		return e, durable.WriteFile(s.opt.FS, s.file(id, true), temp, b)
-	}
-	return e, durable.WriteChecked(s.opt.FS, s.file(id, false), temp, b, pack.Checker(b, id))
+	return e, s.inFolder(s.folder(id), func() error {
+		if e.encrypted {
+			return durable.WriteFile(s.opt.FS, s.file(id, true), temp, b)
+		}
+		return durable.WriteChecked(s.opt.FS, s.file(id, false), temp, b, pack.Checker(b, id))
+	})
 }
 
 // forget takes a pack whose write failed out of the store: it is not known to be durable.
