@@ -105,6 +105,9 @@ func (x *anchors) skip(at int) {
 	x.vain = 0
 }
 
+// leap leaves out the anchors before at.
+func (x *anchors) leap(at int) { x.done, x.upto = max(x.done, at), max(x.upto, at) }
+
 // next returns the first anchor that was not looked at; if none is known it searches content before b as far as p.
 // Otherwise it returns one that lies at no position at all.
 func (x *anchors) next(content []byte, p, b int, known *index) anchor {

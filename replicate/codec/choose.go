@@ -269,7 +269,7 @@ func (j *job) chooseSearch(i, pass int, w *window, from, to, a, b int, more bool
 			level = engine.Search(fewest(out[:]))
 		}
 	}
-	j.matcher.level = level
+	j.matcher.level, j.matcher.allowance.on = level, j.pace() == rushed
 	j.traits, j.answer = x, level
 	return level
 }

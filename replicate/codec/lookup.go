@@ -48,6 +48,7 @@ func (m *matcher) try(w *window, x anchor, loc uint32, a, b, than int) match {
 	if !ok {
 		return match{}
 	}
+	m.allowance.read()
 	c := m.trial
 	c.aim(origin{number, 0}, view, w.off)
 	old, err := c.ahead(off)

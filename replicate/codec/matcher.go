@@ -52,6 +52,8 @@ type matcher struct {
 	anchors anchors
 	tatters tatters
 	last    lastChunk
+
+	allowance allowance
 }
 
 // lastChunk is where a chunk ended, and how much of its end was searched in vain: one that begins there goes on with that.
@@ -73,7 +75,7 @@ func newMatcher(made *results) *matcher {
 func (m *matcher) start(x *index, volumes sources) {
 	m.index, m.volumes = x, volumes
 	m.repeats.reset()
-	m.last, m.tatters.enough = lastChunk{}, 0
+	m.last, m.tatters.enough, m.allowance = lastChunk{}, 0, allowance{}
 	for _, c := range m.recents {
 		c.aim(origin{}, nil, 0)
 	}
@@ -122,6 +124,9 @@ func (m *matcher) search(w *window, a, b int) {
 				if best.n > 0 {
 					p, solid = m.accept(best), best.at+best.n
 					m.anchors.skip(solid)
+				}
+				if n := m.allowance.settle(best.n); n > 0 {
+					m.anchors.leap(p + n)
 				}
 				continue
 			}
@@ -201,40 +206,41 @@ func (m *matcher) again(w *window, p, b int) match {
 	return x
 }
 
+// scanStep is how far one origin is scanned while another may have something nearer, bytes.
+const scanStep = 512
+
 // scan returns the first position from p on, before stop, at which here may find something.
 func (m *matcher) scan(w *window, p, stop int) int {
-	r := m.recents[0]
-	if m.level < engine.SearchNear {
-	} else if r.view != nil && p-r.good <= recentReach || m.recents[1].view != nil && p-m.recents[1].good <= recentReach ||
-		m.recents[2].view != nil && p-m.recents[2].good <= recentReach {
-		return m.scanRecent(w, p, stop)
+	for p < stop {
+		end, hit := stop, stop
+		for _, c := range m.recents {
+			if m.level >= engine.SearchNear && c.view != nil && p-c.good <= recentReach && c.addr(p) < c.limit {
+				end = min(stop, p+scanStep)
+				hit = scanRecent(c, w, p, min(hit, end))
+			}
+		}
+		if new := w.new[p : hit+7]; w.old == nil {
+			p += zeroWord(new)
+		} else {
+			p += lanes.SameWord(w.old[p:][:len(new)], new)
+		}
+		if p < end {
+			break
+		}
 	}
-	if p >= stop {
-		return p
-	}
-	new := w.new[p : stop+7]
-	if w.old == nil {
-		return p + zeroWord(new)
-	}
-	return p + lanes.SameWord(w.old[p:][:len(new)], new)
+	return p
 }
 
-// scanRecent is scan where recent origins are to be tried as well.
-func (m *matcher) scanRecent(w *window, p, stop int) int {
-	for ; p < stop; p++ {
-		x := load64(w.new, p)
-		if x == 0 || w.old != nil && x == load64(w.old, p) {
-			return p
-		}
-		for _, c := range m.recents {
-			if c.view == nil || p-c.good > recentReach {
-				continue
-			}
-			at := c.addr(p) - c.lo
-			if at < 0 || at+8 > int64(c.n) || load64(c.buf[:], int(at)) == x {
-				return p
-			}
-		}
+// scanRecent returns the first position from p on, before stop, at which the origin of c may have a match, or at which c has to load more.
+func scanRecent(c *cursor, w *window, p, stop int) int {
+	reach := min(stop, c.good+recentReach+1)
+	at := c.addr(p) - c.lo
+	if at < 0 || at+8 > int64(c.n) {
+		return p
+	}
+	n := min(reach-p+7, c.n-int(at))
+	if p += lanes.SameWord(c.buf[at:][:n], w.new[p:][:n]); p == reach {
+		return stop
 	}
 	return p
 }
