@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -30,6 +32,13 @@ const baseReadMax = 1 << 20
 type past struct {
 	shadows *shadows
 	end     ident.Seq
+	hole    atomic.Pointer[hole] // that was found last
+}
+
+// hole is where the file of a base had nothing.
+type hole struct {
+	of       *base
+	off, end int64
 }
 
 // read tells which of n blocks have changed since the point, and replaces them in data unless that is nil. kept is nil without a point or a shadow.
@@ -94,7 +103,7 @@ func (b *base) readWhole(data []byte, entries []leaf.Entry, first int64, at *pas
 	if err := b.leaves.Load(entries, first); err != nil {
 		return err
 	}
-	if err := b.content(data, first*leaf.BlockSize, entries); err != nil {
+	if err := b.content(data, first*leaf.BlockSize, entries, at); err != nil {
 		return err
 	}
 	// Shadows are read after the base: a block that is not in one then was not overwritten when it was read.
@@ -124,18 +133,36 @@ const holeMin = 64 << 10
 
 // content fills p, whole blocks, with what the file has at off; expected is what their leaves say. Only where that is zeroes alone the
 // file is asked for a hole: the question waits for whoever writes to the file, and a host's read should not.
-func (b *base) content(p []byte, off int64, expected []leaf.Entry) error {
-	if len(p) >= holeMin && !slices.ContainsFunc(expected, mayHoldData) {
-		data, err := b.file.NextData(off)
-		if errors.Is(err, io.EOF) || err == nil && data >= off+int64(len(p)) {
-			clear(p)
-			return nil
-		}
+func (b *base) content(p []byte, off int64, expected []leaf.Entry, at *past) error {
+	if len(p) >= holeMin && !slices.ContainsFunc(expected, mayHoldData) && b.inHole(off, off+int64(len(p)), at) {
+		clear(p)
+		return nil
 	}
 	if err := b.readBlocks(p, off); err != nil {
 		return fmt.Errorf("base at %d: %w", off, err)
 	}
 	return nil
+}
+
+// inHole reports whether the file has nothing in [off, end), of which the leaves say the same. One answer serves all reads of the point at,
+// if there is one: what has been written since has other leaves.
+func (b *base) inHole(off, end int64, at *past) bool {
+	if at != nil {
+		if h := at.hole.Load(); h != nil && h.of == b && h.off <= off && end <= h.end {
+			return true
+		}
+	}
+	data, err := b.file.NextData(off)
+	if errors.Is(err, io.EOF) {
+		data, err = math.MaxInt64, nil
+	}
+	if err != nil || data < end {
+		return false
+	}
+	if at != nil {
+		at.hole.Store(&hole{b, off, data})
+	}
+	return true
 }
 
 func mayHoldData(e leaf.Entry) bool {

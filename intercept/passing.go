@@ -1,25 +1,31 @@
 package intercept
 
-import "github.com/weirstor/weir/target"
+import (
+	"github.com/klauspost/compress/s2"
+
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/target"
+)
 
 const (
 	passingLeast    = 32 << 20  // bytes of large writes in a layer
-	passingRunLeast = 256 << 10 // bytes
+	passingRunLeast = 256 << 10 // bytes, and between two blocks that are tried
 )
 
-// passing is what a burst of large writes has put where a base had nothing. It leaves the page cache once it is on the disk: filling a volume
-// would push out all that hosts read, and new pages cost several times the processor time of used ones. What is overwritten stays, since
-// it may be overwritten again and is compared then. It belongs to the baseWriter.
+// passing is incompressible content that a burst of large writes has put where a base had nothing. It leaves the page cache once it is on the
+// disk: new pages cost several times the processor time of used ones. What is overwritten stays, since it may be overwritten again and is compared
+// then. So does what compresses: packaging copies from it, and would wait for a disk that is busy writing. It belongs to the baseWriter.
 type passing struct {
 	on   bool           // for the layer at hand
 	runs []target.Range // joined, since Linux keeps a large page that a range has only a part of
 }
 
-// note takes whole blocks of b that are about to be written.
-func (p *passing) note(b *base, off, end int64) {
-	if !p.on || end-off < passingRunLeast {
+// note takes whole blocks that are about to be written to b.
+func (p *passing) note(b *base, content []byte, off int64) {
+	if !p.on || len(content) < passingRunLeast || compresses(content) {
 		return
 	}
+	end := off + int64(len(content))
 	if data, err := b.dataFrom(off, end); err != nil || data < end {
 		return // an error only keeps them cached
 	}
@@ -28,6 +34,15 @@ func (p *passing) note(b *base, off, end int64) {
 	} else {
 		p.runs = append(p.runs, target.Range{Off: off, Len: end - off})
 	}
+}
+
+func compresses(blocks []byte) bool {
+	for at := 0; at < len(blocks); at += passingRunLeast {
+		if s2.EstimateBlockSize(blocks[at:at+leaf.BlockSize]) >= 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // drop is for when b, of which all runs are, has been synced.

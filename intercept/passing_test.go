@@ -11,10 +11,11 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// cacheUse is the file system of the machine. It counts the bytes of bases and shadows that are read, and dropped from the page cache.
+// cacheUse is the file system of the machine. It counts the bytes of bases and shadows that are read, and dropped from the page cache, and
+// the questions for holes.
 type cacheUse struct {
 	vfs.OS
-	read, dropped atomic.Int64
+	read, dropped, asked atomic.Int64
 }
 
 func (c *cacheUse) Create(name string) (vfs.File, error) {
@@ -35,6 +36,11 @@ func (f cacheUser) ReadAt(p []byte, off int64) (int, error) {
 	return f.File.ReadAt(p, off)
 }
 
+func (f cacheUser) NextData(off int64) (int64, error) {
+	f.of.asked.Add(1)
+	return f.File.NextData(off)
+}
+
 func (f cacheUser) Drop(off, n int64) {
 	f.of.dropped.Add(n)
 	f.File.Drop(off, n)
@@ -44,30 +50,33 @@ func cacheUseGroup(t *testing.T) (*Group, *Volume, *cacheUse) {
 	t.Helper()
 	use := new(cacheUse)
 	g, _ := create(t, Options{FS: use, LogBudget: 512 * mib, EpochBytes: 128 * mib, foreground: true})
-	return g, mustCreateVolume(t, g, "v", 2*passingLeast), use
+	return g, mustCreateVolume(t, g, "v", 3*passingLeast), use
 }
 
-// A burst that fills a volume leaves the page cache. One that overwrites stays, and so do a few large writes.
+// A burst that fills a volume with incompressible content leaves the page cache. One that overwrites or compresses stays, and so do a few large
+// writes.
 func TestFillPassesThroughTheCache(t *testing.T) {
 	g, v, use := cacheUseGroup(t)
 	defer closeGroup(t, g)
-	for i, c := range []struct {
-		what            string
-		off, n, dropped int64
+	random := randomPage(passingLeast + 1)
+	for _, c := range []struct {
+		what         string
+		content      []byte
+		off, dropped int64
 	}{
-		{"filling", 0, passingLeast, passingLeast},
-		{"overwriting", 0, passingLeast, 0},
-		{"a few large writes", passingLeast, 4 * mib, 0},
+		{"filling", random[1:], 0, passingLeast},
+		{"overwriting", random[:passingLeast], 0, 0},
+		{"what compresses", fill(1, passingLeast), passingLeast, 0},
+		{"a few large writes", random[:4*mib], 2 * passingLeast, 0},
 	} {
-		content := fill(byte(i+1), int(c.n))
-		mustWrite(t, v, c.off, content)
+		mustWrite(t, v, c.off, c.content)
 		end := seal(t, g, "")
 		commit(t, g, next(t, g))
 		awaitDestaged(t, g, end)
 		if got := use.dropped.Swap(0); got != c.dropped {
 			t.Errorf("%s drops %d bytes, want %d", c.what, got, c.dropped)
 		}
-		expect(t, c.what, v, c.off, content)
+		expect(t, c.what, v, c.off, c.content)
 	}
 }
 
@@ -95,7 +104,7 @@ func TestOverflowedFillStaysCached(t *testing.T) {
 	g, _ := create(t, Options{FS: use, LogBudget: 4 * passingLeast, EpochBytes: 128 * mib, foreground: true})
 	defer closeGroup(t, g)
 	const size = 8 * passingLeast
-	v, content := mustCreateVolume(t, g, "v", size), fill(1, passingLeast)
+	v, content := mustCreateVolume(t, g, "v", size), randomPage(passingLeast)
 	var first ident.Seq
 	for off := int64(0); off < size; off += passingLeast {
 		mustWrite(t, v, off, content)
@@ -105,4 +114,27 @@ func TestOverflowedFillStaysCached(t *testing.T) {
 	if n := use.dropped.Load(); n > 0 {
 		t.Errorf("%d bytes were dropped", n)
 	}
+}
+
+// The reads of a point ask once for a hole, and still find what is destaged into it meanwhile.
+func TestHoleIsAskedForOnce(t *testing.T) {
+	g, v, use := cacheUseGroup(t)
+	defer closeGroup(t, g)
+	seal(t, g, "")
+	commit(t, g, next(t, g))
+	content := fill(1, mib)
+	mustWrite(t, v, 8*mib, content)
+	end := seal(t, g, "")
+	e := next(t, g)
+	use.asked.Store(0)
+	for off := int64(0); off < 4*mib; off += holeMin {
+		expect(t, "a hole", e.Volumes()[0].New, off, make([]byte, holeMin))
+	}
+	if n := use.asked.Load(); n != 1 {
+		t.Errorf("the file was asked %d times", n)
+	}
+	g.SetReplication(false)
+	awaitDestaged(t, g, end)
+	expect(t, "what was a hole", e.Volumes()[0].New, 8*mib, content)
+	commit(t, g, e)
 }

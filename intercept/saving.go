@@ -119,7 +119,7 @@ func (d *baseWriter) saveBlocks(sv *saving, first, n int64) error {
 // saveRun saves the blocks from first on, none of which is saved yet, and whose leaves are want.
 func (d *baseWriter) saveRun(sv *saving, first int64, want []leaf.Entry) error {
 	p := d.buf[:len(want)*leaf.BlockSize]
-	if err := sv.from.content(p, first*leaf.BlockSize, want); err != nil {
+	if err := sv.from.content(p, first*leaf.BlockSize, want, nil); err != nil {
 		return err
 	}
 	data := 0 // first block of those before i that hold data and are not written yet

@@ -83,7 +83,7 @@ func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) 
 		d.blocks, d.leaves = append(d.blocks, block), append(d.leaves, l)
 	}
 	d.unsynced += max(int64(len(p)), runBytesLeast)
-	d.passing.note(b, off, end)
+	d.passing.note(b, p, off)
 	p = p[:min(int64(len(p)), size-off)]
 	var err error
 	if zero {
