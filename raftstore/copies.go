@@ -31,6 +31,7 @@ func (s *store) openCopies() (copies, error) {
 	opt := replica.Options{
 		Dir: s.folder.Path("replica"), Packs: s.packs, Keys: s.keys, ReserveBytes: s.opt.ReserveBytes, Fetch: s.remote.fetch, Peer: s.remote,
 		Node: s.raft.Name(), Logger: s.opt.Logger, MemoryBytes: s.opt.MemoryBytes / 3 * 2, Nice: replicaNice, OpenBacking: s.openDisk,
+		HasQuota: s.hasQuota,
 	}
 	if s.bucket != nil {
 		opt.Bucket, opt.LiftAfter, opt.LingerBytes = s.bucket, s.opt.Bucket.LiftAfter, s.opt.Bucket.LocalMax/lingerDivisor

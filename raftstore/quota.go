@@ -41,6 +41,10 @@ func (s *store) stored(group ident.GroupID) uint64 {
 	return 0
 }
 
+func (s *store) hasQuota(group ident.GroupID) bool {
+	return consensus.View(s.raft, func(st *meta.State) bool { return st.QuotaOf(group) > 0 })
+}
+
 // overQuota returns rpc.ErrQuota while the group has here what it may.
 func (s *store) overQuota(group ident.GroupID) error {
 	quota, name := consensus.Try(s.raft, func(st *meta.State) (uint64, string) {

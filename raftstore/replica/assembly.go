@@ -38,9 +38,10 @@ type assembly struct {
 
 	book      *bucketBook // what the bucket has already; nil: nothing is known of it
 	lane      lane
-	changes   int64 // bytes of chunks so far
-	crew      *crew // nil in the small lane
-	hurry     bool  // frames are compressed loosely
+	changes   int64   // bytes of chunks so far
+	crew      *crew   // nil in the small lane
+	hurry     bool    // frames are compressed loosely, or not at all
+	stretch   stretch // of a hurry, that is being stored
 	encrypter *keys.Encrypter
 	parcels   []*parcel // not stored yet; the last one is being filled
 	batches   []storepack.Batch

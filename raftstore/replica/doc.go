@@ -17,6 +17,7 @@
 //	bucketView the objects of the bucket
 //	disks      the standby disks, with a follower for each
 //	deleter    deletes store packs
+//	haste      chooses how a large point is stored in a hurry: bare or loosely compressed
 //	compactor  empties store packs: mostly dead ones, and those written in a hurry (repack.go)
 //	counter    finds out how much a group stores
 //	workers    take points in, by the ingester, and forget them, by the forgetter

@@ -87,7 +87,7 @@ func TestHurry(t *testing.T) {
 		if stored(); encrypted {
 			rebuild()
 		} else {
-			n.stores.hurried.Store(nil)
+			n.stores.haste.stored(time.Time{})
 			n.compactor.signal()
 		}
 		eventually(t, "the loose pack is gone", func() bool { return n.stores.store.Size(1) == 0 })
@@ -177,7 +177,7 @@ func TestVolumeComesBack(t *testing.T) {
 	}
 }
 
-// TestHurryCrash loses power while a large point is stored, side by side and in a hurry, and while it is compressed again.
+// TestHurryCrash loses power while a large point is stored, side by side and partly bare, and while it is compressed again.
 func TestHurryCrash(t *testing.T) {
 	src := newSource(t, 2)
 	var content []byte
@@ -188,7 +188,7 @@ func TestHurryCrash(t *testing.T) {
 	p := src.seal()
 	rec := durabletest.New(t, 2)
 	rec.Stride = 3
-	n := newNode(t, rec, src, func(o *Options) { inHurry(o); o.RepackAfter = time.Millisecond })
+	n := newNode(t, roomy{rec, 1 << 40}, src, func(o *Options) { inHurry(o); o.RepackAfter = time.Millisecond })
 	var offered atomic.Bool
 	rec.See = func() any { return offered.Load() }
 	rec.Start()

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs"
@@ -27,6 +28,8 @@ type Options struct {
 	Peer  Peer         // nil: there is nobody to copy from
 	Node  string       // name for logs
 	Keys  *keys.Ring   // encrypts frames, and opens those that are; nil: all are in the clear
+
+	HasQuota func(ident.GroupID) bool // nil: no group has one
 
 	Bucket    Bucket        // where store packs end up; nil: they stay in Dir
 	LiftAfter time.Duration // how long a store pack that is not full waits for the bucket; default 1 min

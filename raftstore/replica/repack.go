@@ -41,14 +41,13 @@ func (c *compactor) repack(ctx context.Context) (again time.Duration, err error)
 	}
 	if len(due) > 0 {
 		again = time.Millisecond
+	} else if again == 0 {
+		c.s.haste.madeUp()
 	}
 	return again, nil
 }
 
 // untilCalm is what is left of Options.RepackAfter.
 func (c *compactor) untilCalm() time.Duration {
-	if last := c.s.hurried.Load(); last != nil {
-		return c.s.opt.RepackAfter - time.Since(*last)
-	}
-	return 0
+	return c.s.opt.RepackAfter - c.s.haste.since()
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/durable"
@@ -21,10 +20,10 @@ type stores struct {
 	index *index.DB
 	store *storepack.Store
 
-	written   atomic.Int64              // bytes of frames of new points, since Open
-	rewritten atomic.Int64              // bytes of frames that were written again, since Open
-	hurried   atomic.Pointer[time.Time] // when frames were last built in a hurry; nil: not since Open
-	used      sync.Once                 // noteIndexUsed
+	written   atomic.Int64 // bytes of frames of new points, since Open
+	rewritten atomic.Int64 // bytes of frames that were written again, since Open
+	haste     haste
+	used      sync.Once // noteIndexUsed
 }
 
 func (s *stores) path(elem ...string) string {

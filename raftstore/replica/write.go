@@ -152,13 +152,14 @@ func (a *assembly) change(v *newVolume, i uint64, b *newBlock, now *index.Block)
 // storeParcels appends the parcels, side by side, and puts their entries.
 func (a *assembly) storeParcels() (err error) {
 	if a.hurry {
-		now := time.Now()
-		a.s.hurried.Store(&now)
 		if err := a.s.index.AllowLoose(); err != nil {
 			return err
 		}
+		a.chooseWay()
 	}
+	began := time.Now()
 	a.crew.Each(len(a.parcels), func(i int) { a.parcels[i].store(a.s.store, a.e.Number) })
+	a.stretch.took += time.Since(began)
 	for _, p := range a.parcels {
 		if p.refs != nil { // also after an error: abort releases it
 			a.batches = append(a.batches, p.batch)
@@ -172,12 +173,25 @@ func (a *assembly) storeParcels() (err error) {
 	return err
 }
 
+// chooseWay says whether the parcels are stored bare.
+func (a *assembly) chooseWay() {
+	if a.stretch.bytes == 0 || a.stretch.bytes >= stretchBytes {
+		a.s.haste.end(a.stretch)
+		a.stretch = a.s.haste.begin(a.s.freeFor(a.point.Group))
+	}
+	for _, p := range a.parcels {
+		p.builder.Bare = a.stretch.bare
+		a.stretch.bytes += int64(p.fresh) * leaf.BlockSize
+	}
+}
+
 func (a *assembly) enter(p *parcel) error {
 	bytes, err := p.enter(a.intake)
 	a.s.written.Add(bytes)
 	if err != nil || !p.batch.Loose {
 		return err
 	}
+	a.stretch.owed += bytes
 	return a.s.index.Packs.PutLoose(p.batch.Pack())
 }
 
@@ -209,10 +223,16 @@ func (a *assembly) commit(t *turn) (*stored, error) {
 	if err == nil {
 		a.batches = append(a.batches, batch)
 		t.leave()
+		began := time.Now()
 		err = storepack.SyncAll(a.batches)
+		a.stretch.took += time.Since(began)
 	}
 	if err != nil {
 		return nil, errors.Join(err, a.abort())
+	}
+	if a.hurry {
+		a.s.haste.end(a.stretch)
+		a.s.haste.stored(time.Now())
 	}
 	if err = a.intake.Commit(p); err == nil {
 		err = a.s.index.Packs.Know(batch.Pack())

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/raftstore/packs/durable"
@@ -17,6 +18,9 @@ type active struct {
 	no uint32
 	f  vfs.File
 
+	// syncName makes the name durable; nil once it is. The first sync calls it: an append would wait for all that the disk has to write.
+	syncName func() error
+
 	mu      sync.Mutex
 	wake    sync.Cond
 	refs    int // the store's, and one for each append under way
@@ -26,8 +30,8 @@ type active struct {
 	err     error // the first failed fdatasync; nothing of the pack can be trusted to become durable after it
 }
 
-func newActive(no uint32, f vfs.File) *active {
-	a := &active{no: no, f: f, refs: 1}
+func newActive(no uint32, f vfs.File, syncName func() error) *active {
+	a := &active{no: no, f: f, syncName: syncName, refs: 1}
 	a.wake.L = &a.mu
 	return a
 }
@@ -63,6 +67,9 @@ func (a *active) sync() error {
 	covers := a.asked
 	a.mu.Unlock()
 	err := a.f.SyncData()
+	if err == nil && a.syncName != nil {
+		err, a.syncName = a.syncName(), nil
+	}
 	a.mu.Lock()
 	a.running = false
 	a.done = covers
@@ -120,7 +127,7 @@ func (s *Store) Append(b *Builder) ([]Ref, Batch, error) {
 	if err != nil {
 		return nil, Batch{}, fmt.Errorf("append to store packs: %w", err)
 	}
-	batch := Batch{s: s, a: a, Loose: b.saved > len(b.out)/16}
+	batch := Batch{s: s, a: a, Loose: b.saved > b.tried/16}
 	if _, err := a.f.WriteAt(b.out, at); err != nil {
 		s.abandon(a)
 		batch.Release()
@@ -196,14 +203,11 @@ func (s *Store) beginLocked() error {
 		return fmt.Errorf("create store pack %d: %w", no, err)
 	}
 	s.packs[no] = &info{bytes: pack.HeaderBytes}
-	if _, err = f.WriteAt(pack.AppendHeader(nil, pack.Store), 0); err == nil {
-		err = durable.SyncDir(s.opt.FS, s.dir)
-	}
-	if err != nil {
+	if _, err := f.WriteAt(pack.AppendHeader(nil, pack.Store), 0); err != nil {
 		delete(s.packs, no)
 		return errors.Join(fmt.Errorf("begin store pack %d: %w", no, err), f.Close(), durable.Remove(s.opt.FS, s.path(no)))
 	}
-	s.active = newActive(no, f)
+	s.active = newActive(no, f, func() error { return durable.SyncDir(s.opt.FS, s.dir) })
 	return nil
 }
 
@@ -219,17 +223,19 @@ func (s *Store) abandon(a *active) {
 	}
 }
 
+// syncsAtOnce is how many packs SyncAll waits for at a time: a file system serves them with one commit of its journal.
+const syncsAtOnce = 16
+
 // SyncAll makes all batches durable, with one fdatasync for each pack.
 func SyncAll(batches []Batch) error {
+	var all errgroup.Group
+	all.SetLimit(syncsAtOnce)
 	seen := map[*active]bool{}
 	for _, t := range batches {
-		if seen[t.a] {
-			continue
-		}
-		seen[t.a] = true
-		if err := t.Sync(); err != nil {
-			return err
+		if !seen[t.a] {
+			seen[t.a] = true
+			all.Go(t.Sync)
 		}
 	}
-	return nil
+	return all.Wait()
 }

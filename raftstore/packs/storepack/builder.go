@@ -42,6 +42,8 @@ type Builder struct {
 	Bulk bool
 	// Hurry has frames compressed loosely.
 	Hurry bool
+	// Bare, in a hurry, has only the first frame of blocks compressed, which tells what the others would gain.
+	Bare bool
 
 	head      Head
 	data      []byte   // content of the frame being filled
@@ -50,7 +52,8 @@ type Builder struct {
 	out       []byte   // encoded frames
 	frames    []*Frame // decoded frames, for the cache
 	refs      []Ref    // where in out they are; Pack is unset
-	saved     int      // bytes that loose compression has found in them
+	tried     int      // bytes of them that were compressed loosely
+	saved     int      // bytes that this has found
 }
 
 // Start begins a volume at a point. What was built before must have been taken by Reset or appended.
@@ -110,11 +113,11 @@ func (b *Builder) cut() {
 	at := len(b.buf)
 	typ, packed := uint8(TypeZstd), false
 	switch {
-	case len(b.data) == 0:
+	case len(b.data) == 0, b.Hurry && b.Bare && b.tried > 0:
 	case b.Hurry:
 		typ = TypeLoose
 		b.buf, packed = compressLoosely(b.buf, b.data)
-		b.saved += len(b.data) - (len(b.buf) - at)
+		b.tried, b.saved = b.tried+len(b.data), b.saved+len(b.data)-(len(b.buf)-at)
 	default:
 		b.buf, packed = compress(b.buf, b.data)
 	}
@@ -151,7 +154,7 @@ func (b *Builder) append(typ uint8, payload []byte) {
 func (b *Builder) Reset() {
 	clear(b.frames)
 	b.out, b.frames, b.refs = b.out[:0], b.frames[:0], b.refs[:0]
-	b.head.Slots, b.head.Blocks, b.data, b.saved = nil, nil, b.data[:0], 0
+	b.head.Slots, b.head.Blocks, b.data, b.tried, b.saved = nil, nil, b.data[:0], 0, 0
 }
 
 // DataBlocks returns the number of data blocks in s.

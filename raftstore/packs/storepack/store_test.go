@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -244,6 +245,56 @@ func TestCrash(t *testing.T) {
 				t.Fatalf("operation %d, frame %d: %v", c.Op, i, err)
 			}
 		}
+		closeStore(t, s)
+	}
+}
+
+// TestAppendWaitsForNoSync begins several packs without one sync. After SyncAll they survive a loss of power, names and all; if their
+// names can not be made durable, it says so, also the next time.
+func TestAppendWaitsForNoSync(t *testing.T) {
+	for _, failing := range []bool{false, true} {
+		mem := vfs.NewCrashableMem()
+		var syncs atomic.Int64
+		var fail atomic.Bool
+		s := open(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind != errorfs.OpFileSync && op.Kind != errorfs.OpFileSyncData {
+				return nil
+			}
+			if syncs.Add(1); op.Path == "store" && fail.Load() {
+				return errorfs.ErrInjected
+			}
+			return nil
+		})), Options{BytesMax: 6 << 10})
+		syncs.Store(0)
+		var refs []Ref
+		var batches []Batch
+		for i := range uint64(2 * syncsAtOnce) {
+			var b Builder
+			b.Start(1, 1)
+			b.Add(i, []Block{block(0, 2*i+1, leaf.BlockSize)})
+			at, batch, err := s.Append(&b)
+			if err != nil {
+				t.Fatal(err)
+			}
+			refs, batches = append(refs, at[0]), append(batches, batch)
+		}
+		if count, _ := s.Usage(); count != len(refs) || syncs.Load() > 0 {
+			t.Errorf("%d packs, %d syncs", count, syncs.Load())
+		}
+		for _, now := range []bool{failing, false} {
+			fail.Store(now)
+			if err := SyncAll(batches); (err != nil) != failing {
+				t.Errorf("names fail to be synced: %v; SyncAll: %v", failing, err)
+			}
+		}
+		after := open(t, mem.CrashClone(vfs.CrashCloneCfg{}), Options{})
+		for i, ref := range refs {
+			if _, err := after.Read(ref); err != nil && !failing {
+				t.Errorf("frame %d: %v", i, err)
+			}
+			batches[i].Release()
+		}
+		closeStore(t, after)
 		closeStore(t, s)
 	}
 }

@@ -1,0 +1,107 @@
+package replica
+
+import (
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+)
+
+const (
+	stretchBytes = 128 << 20 // of a point, that are stored in one way at most
+	otherEvery   = 8         // one stretch in so many tries the way that has been slower
+	looseTimes   = 1.5       // what storing loosely takes counts so often: it is expanded again, for standby disks
+	owedDivisor  = 8         // part of the disk's free space that what is bare may take
+)
+
+// haste chooses how points are stored in a hurry: loosely compressed, or bare, which spares a node that is short of processors the
+// second packing and costs one with a slow disk twice the writes. It takes whichever has been faster of late. Safe for concurrent use.
+type haste struct {
+	mu          sync.Mutex
+	last        time.Time // when a point was stored in a hurry
+	loose, bare effort
+	stretches   int
+	owed        int64 // bytes that compress and were stored bare, since all was last compressed again
+}
+
+// effort is what storing in one way has taken of late.
+type effort struct{ seconds, bytes float64 }
+
+func (e *effort) add(s stretch) {
+	const kept = 0.75
+	e.seconds, e.bytes = e.seconds*kept+s.took.Seconds(), e.bytes*kept+float64(s.bytes)
+}
+
+// perByte is 0 for a way that was not tried, which therefore is.
+func (e *effort) perByte() float64 { return e.seconds / max(e.bytes, 1) }
+
+// stretch is a part of a point that is stored in one way.
+type stretch struct {
+	bare  bool
+	bytes int64 // of content; 0: it has not begun
+	owed  int64 // bytes of its frames that are to be compressed again
+	took  time.Duration
+}
+
+// begin chooses the way of the next stretch, on a disk with so many free bytes.
+func (h *haste) begin(free int64) stretch {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.owed+stretchBytes > free/owedDivisor {
+		return stretch{}
+	}
+	bare := h.bare.perByte() <= looseTimes*h.loose.perByte()
+	if h.stretches++; h.stretches%otherEvery == 0 {
+		bare = !bare
+	}
+	return stretch{bare: bare}
+}
+
+// end learns from s.
+func (h *haste) end(s stretch) {
+	if s.bytes == 0 {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if s.bare {
+		h.bare.add(s)
+		h.owed += s.owed
+	} else {
+		h.loose.add(s)
+	}
+}
+
+// stored notes that a point is there. One that fails does not count: its tries would keep a full disk from being given room.
+func (h *haste) stored(now time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.last = now
+}
+
+// since returns how long there has been no hurry.
+func (h *haste) since() time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return time.Since(h.last)
+}
+
+// madeUp notes that all has been compressed again.
+func (h *haste) madeUp() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.owed = 0
+}
+
+// freeFor returns how much of the disk is free, as far as bare content of the group may count on it: not at all where a quota or a
+// bucket's local limit counts bytes.
+func (s *stores) freeFor(group ident.GroupID) int64 {
+	if s.opt.Bucket != nil || s.opt.HasQuota != nil && s.opt.HasQuota(group) {
+		return 0
+	}
+	usage, err := s.opt.FS.GetDiskUsage(s.opt.Dir)
+	if err != nil {
+		return 0
+	}
+	return int64(min(usage.AvailBytes, 1<<62))
+}

@@ -1,0 +1,169 @@
+package replica
+
+import (
+	"errors"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+)
+
+// roomy is a file system that tells of so many free bytes.
+type roomy struct {
+	vfs.FS
+	free uint64
+}
+
+func (r roomy) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: r.free}, nil
+}
+
+// TestHasteTakesTheFasterWay has the disk become slow and fast again.
+func TestHasteTakesTheFasterWay(t *testing.T) {
+	var h haste
+	for _, c := range []struct {
+		what        string
+		bare, loose time.Duration
+		want        int // bare stretches of otherEvery
+	}{
+		{"a fast disk", time.Second, 3 * time.Second, otherEvery - 1},
+		{"a slow disk", 10 * time.Second, 5 * time.Second, 1},
+		{"a fast disk again", time.Second, 3 * time.Second, otherEvery - 1},
+	} {
+		bare := 0
+		for i := range 8 * otherEvery {
+			s := h.begin(1 << 50)
+			if s.bytes, s.took = stretchBytes, c.loose; s.bare {
+				s.took = c.bare
+			}
+			if h.end(s); s.bare && i >= 7*otherEvery {
+				bare++
+			}
+		}
+		if bare != c.want {
+			t.Errorf("%s: %d of the last %d stretches are bare, want %d", c.what, bare, otherEvery, c.want)
+		}
+	}
+}
+
+// TestBareTakesAPartOfWhatIsFree stores bare until that has taken its part, and again when all has been compressed.
+func TestBareTakesAPartOfWhatIsFree(t *testing.T) {
+	var h haste
+	for range 2 {
+		bare := 0
+		for range 100 {
+			s := h.begin(20 * owedDivisor * stretchBytes)
+			if s.bytes, s.owed, s.took = stretchBytes, stretchBytes, time.Second; s.bare {
+				bare++
+			}
+			h.end(s)
+		}
+		if bare != 20 {
+			t.Errorf("%d stretches are bare, want 20", bare)
+		}
+		h.madeUp()
+	}
+}
+
+// TestBare stores a large point bare where there is room for that. It reads the same before and after it is compressed, which an index that
+// was made anew does not forget. What does not compress is not written again.
+func TestBare(t *testing.T) {
+	const size = 5 << 20
+	for _, c := range []struct {
+		what          string
+		free          uint64
+		quota, random bool
+		bare          bool
+	}{
+		{what: "with room", free: 1 << 40, bare: true},
+		{what: "with little room", free: 1 << 29},
+		{what: "with a quota", free: 1 << 40, quota: true},
+		{what: "incompressible", free: 1 << 40, random: true, bare: true},
+	} {
+		t.Run(c.what, func(t *testing.T) {
+			src := newSource(t, 1)
+			content := src.words(size)
+			if c.random {
+				content = src.random(size)
+			}
+			src.addVolume(size).write(0, content)
+			p := src.seal()
+			n := newNode(t, roomy{vfs.NewMem(), c.free}, src, func(o *Options) {
+				inHurry(o)
+				o.HasQuota = func(g ident.GroupID) bool { return c.quota && g == src.group }
+			})
+			n.Advance(p.entry)
+			n.wait(p, false)
+			n.check(p)
+			if raw, loose := n.framesOfType(storepack.TypeRaw), n.framesOfType(storepack.TypeLoose); raw > 10*loose != c.bare {
+				t.Fatalf("%d raw frames and %d loose ones", raw, loose)
+			}
+			if loose, err := n.stores.index.Packs.Loose(); err != nil || len(loose) == 0 != c.random {
+				t.Fatalf("packs to be compressed again: %v, %v", loose, err)
+			}
+			if c.random {
+				return
+			}
+			n.close()
+			if _, err := RebuildIndex(t.Context(), n.opt, nil, false, func(int64, int64) {}); err != nil {
+				t.Fatal(err)
+			}
+			n.open()
+			eventually(t, "the pack is gone", func() bool { return n.stores.store.Size(1) == 0 })
+			if got := n.Usage().PackBytes; got > size*2/3 {
+				t.Errorf("%d bytes are stored for %d", got, size)
+			}
+			n.check(p)
+		})
+	}
+}
+
+// TestCompressingPaysTheDebt has bare content count until it is compressed, and no longer.
+func TestCompressingPaysTheDebt(t *testing.T) {
+	src := newSource(t, 1)
+	src.addVolume(5<<20).write(0, src.words(5<<20))
+	p := src.seal()
+	n := newNode(t, roomy{vfs.NewMem(), 1 << 40}, src, inHurry)
+	n.Advance(p.entry)
+	n.wait(p, false)
+	h := &n.stores.haste
+	owed := func() int64 {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return h.owed
+	}
+	if got := owed(); got < 4<<20 {
+		t.Errorf("%d bytes are owed", got)
+	}
+	h.stored(time.Time{})
+	n.compactor.signal()
+	eventually(t, "nothing is owed", func() bool { return owed() == 0 })
+}
+
+// TestFullDiskIsNoHurry has a large point find no room, try after try. That does not keep what was stored in a hurry from being compressed,
+// which is what makes room.
+func TestFullDiskIsNoHurry(t *testing.T) {
+	src := newSource(t, 1)
+	v := src.addVolume(5 << 20)
+	var full atomic.Bool
+	n := newNode(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if full.Load() && op.Kind == errorfs.OpFileWriteAt && strings.Contains(op.Path, "/store/") {
+			return syscall.ENOSPC
+		}
+		return nil
+	})), src, inHurry)
+	full.Store(true)
+	v.write(0, src.words(5<<20))
+	n.Advance(src.seal().entry)
+	eventually(t, "the point finds no room", func() bool { return errors.Is(n.Err(src.group), storepack.ErrFull) })
+	if wait := n.compactor.untilCalm(); wait > 0 {
+		t.Errorf("compressing waits for %v", wait)
+	}
+}
