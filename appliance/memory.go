@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"runtime/debug"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
@@ -49,6 +50,16 @@ const programBytes = 48 << 20
 // limitRuntime has garbage collected before the process outgrows the setting, unless the environment says otherwise.
 func (m memory) limitRuntime() {
 	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(m.total - programBytes)
+		info, ok := debug.ReadBuildInfo()
+		debug.SetMemoryLimit(m.runtimeBytes(ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"})))
 	}
+}
+
+// runtimeBytes is what the Go runtime may take. In a build with cgo, which a plain go build makes, a node's index has its cache and
+// memtables from the C library.
+func (m memory) runtimeBytes(cgo bool) int64 {
+	if cgo {
+		return m.total - programBytes - min(m.node/4, 128<<20)
+	}
+	return m.total - programBytes
 }

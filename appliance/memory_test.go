@@ -29,3 +29,13 @@ func TestMemoryIsDivided(t *testing.T) {
 		}
 	}
 }
+
+// The runtime leaves room for what the index of a node takes from the C library: at 256M, a cache of 13 MiB and four memtables of half that.
+func TestRuntimeLeavesRoomForCgo(t *testing.T) {
+	for role, want := range map[api.Role]int64{api.RoleGateway: 0, api.RoleProvider: 40 << 20} {
+		m, err := divideMemory(role, config.Config{}, 1<<30)
+		if got := m.runtimeBytes(false) - m.runtimeBytes(true); err != nil || got != want {
+			t.Errorf("%s: %d bytes are left, want %d; %v", role, got, want, err)
+		}
+	}
+}
