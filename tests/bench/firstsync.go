@@ -20,6 +20,7 @@ import (
 type transfer struct {
 	took   time.Duration
 	sent   int64    // bytes
+	stored int64    // bytes written to files
 	cpu    []string // seconds, of each process
 	memory []string // MiB at most, of each process
 	stolen float64  // share of all processors, also while the run was set up and checked
@@ -37,6 +38,7 @@ func carriers(o options) []carrier {
 		{"Weir, all cores", 0, firstSync{o, nil, false}.run},
 		{"Weir, one core", 1, firstSync{o, nil, false}.run},
 		{"Weir, adopted", 0, firstSync{o, nil, true}.run},
+		{"`dd` to the same disk", 0, diskAlone},
 		{"`zstd -1 -T0`", 0, zstdAt("-1")},
 		{"`zstd -3 -T0`", 0, zstdAt("-3")},
 		{"`zstd -3`, one core", 1, zstdAt("-3")},
@@ -54,8 +56,8 @@ func measureFirstSync(ctx context.Context, o options) (table string, err error) 
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -image-mib %d first-sync`, %s\n\n", o.imageMiB, machine())
-	row(&b, []string{"content", "by", "MB/s", "MB sent", "processor s, gateway + node", "MiB at most", "stolen"})
-	b.WriteString("|---|---|---:|---:|---:|---:|---:|\n")
+	row(&b, []string{"content", "by", "MB/s", "MB sent", "MB to disk", "processor s, gateway + node", "MiB at most", "stolen"})
+	b.WriteString("|---|---|---:|---:|---:|---:|---:|---:|\n")
 	for _, kind := range imageKinds {
 		for _, c := range carriers(o) {
 			if !strings.Contains(kind.name+" "+c.name, o.cells) {
@@ -70,12 +72,20 @@ func measureFirstSync(ctx context.Context, o options) (table string, err error) 
 				return "", fmt.Errorf("%s, %s: %w", kind.name, c.name, err)
 			}
 			cells := []string{kind.name, c.name, fmt.Sprintf("%.0f", float64(o.imageMiB<<20)/1e6/t.took.Seconds()),
-				fmt.Sprintf("%.1f", float64(t.sent)/1e6), strings.Join(t.cpu, " + "), strings.Join(t.memory, " + "), fmt.Sprintf("%.0f %%", 100*t.stolen)}
+				megabytes(t.sent), megabytes(t.stored), strings.Join(t.cpu, " + "), strings.Join(t.memory, " + "), fmt.Sprintf("%.0f %%", 100*t.stolen)}
 			row(&b, cells)
 			fmt.Println(strings.Join(cells, " | "))
 		}
 	}
 	return b.String(), nil
+}
+
+// megabytes leaves a cell empty for nothing.
+func megabytes(n int64) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%.0f", float64(n)/1e6)
 }
 
 // measure runs c on its cores, which processes inherit from the thread that starts them.
@@ -174,12 +184,21 @@ func (f firstSync) send(ctx context.Context, gateway *harness.Daemon, image, dis
 // note adds what a process has used so far.
 func (t *transfer) note(pid int) error {
 	cpu, err := (&process{pid: pid}).cpu()
-	status, readErr := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	_, peak, _ := strings.Cut(string(status), "VmHWM:")
-	var kib int64
-	_, scanErr := fmt.Sscan(peak, &kib)
+	kib, peakErr := procNumber(pid, "status", "VmHWM:")
+	written, ioErr := procNumber(pid, "io", "\nwrite_bytes:")
 	t.cpu, t.memory = append(t.cpu, fmt.Sprintf("%.1f", cpu.Seconds())), append(t.memory, fmt.Sprint(kib>>10))
-	return errors.Join(err, readErr, scanErr)
+	t.stored += written
+	return errors.Join(err, peakErr, ioErr)
+}
+
+// procNumber returns the number after a label in a file of a process.
+func procNumber(pid int, file, label string) (n int64, err error) {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
+	if err == nil {
+		_, after, _ := strings.Cut(string(b), label)
+		_, err = fmt.Sscan(after, &n)
+	}
+	return n, err
 }
 
 // Write counts what is sent.
@@ -199,6 +218,21 @@ func zstdAt(level string) func(context.Context, string, string) (transfer, error
 		t.took, t.cpu = time.Since(began), []string{fmt.Sprintf("%.1f", (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds())}
 		return t, nil
 	}
+}
+
+// diskAlone writes the image once, past the page cache.
+func diskAlone(ctx context.Context, dir, image string) (t transfer, err error) {
+	if _, err := harness.Run(ctx, "cksum", image); err != nil { // so that it is cached
+		return t, err
+	}
+	var st unix.Stat_t
+	copied, began := filepath.Join(dir, "copy.raw"), time.Now()
+	if _, err := harness.Run(ctx, "dd", "if="+image, "of="+copied, "bs=4M", "oflag=direct", "conv=fsync,sparse"); err != nil {
+		return t, err
+	}
+	t.took, err = time.Since(began), unix.Stat(copied, &st)
+	t.stored = st.Blocks * 512
+	return t, err
 }
 
 // plainCopy writes what is no hole to a file, at 1 Gbit/s.
