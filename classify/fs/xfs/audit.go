@@ -56,7 +56,7 @@ func (f *FileSystem) auditInodes(ctx context.Context, ag uint64, fuel *fs.Fuel) 
 			if err := f.r.ReadAt(raw, record.Off); err != nil {
 				return false, fmt.Errorf("xfs inode at %d: %w", record.Off, err)
 			}
-			if inUse(raw) != (c.free>>i&1 == 0) {
+			if f.inUse(raw) != (c.free>>i&1 == 0) {
 				return false, nil
 			}
 			all, free = all+1, free+c.free>>i&1

@@ -150,14 +150,15 @@ func (f *FileSystem) visitChunk(c chunk, fuel *fs.Fuel, visit func(*fs.Inode) bo
 	return true, nil
 }
 
-// inUse reports whether a record is an inode of a known version that has a mode.
-func inUse(raw []byte) bool {
-	return string(raw[:2]) == "IN" && be16(raw, 2) != 0 && raw[4] >= 2 && raw[4] <= 3
+// inUse reports whether a record is an inode of a known version that has a mode. Only a file system of version 4 has inodes of version 1.
+func (f *FileSystem) inUse(raw []byte) bool {
+	known := raw[4] == 2 || raw[4] == 3 || raw[4] == 1 && !f.v5
+	return string(raw[:2]) == "IN" && be16(raw, 2) != 0 && known
 }
 
 // parseInode returns nil for what is no inode in use.
 func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, fuel *fs.Fuel) (*fs.Inode, error) {
-	if !inUse(raw) {
+	if !f.inUse(raw) {
 		return nil, nil
 	}
 	core, flags2 := 100, uint64(0)
@@ -166,6 +167,9 @@ func (f *FileSystem) parseInode(number uint64, raw []byte, record target.Range, 
 	}
 	ino := &fs.Inode{Number: number, Generation: uint64(be32(raw, 92)), Links: be32(raw, 16), Record: record, Digest: digest(raw),
 		Size: int64(be64(raw, 56) &^ (1 << 63)), Modified: modified(raw, flags2)}
+	if raw[4] == 1 {
+		ino.Links = uint32(be16(raw, 6)) // di_onlink
+	}
 	switch be16(raw, 2) >> 12 {
 	case 0x8:
 		ino.Type = fs.File
