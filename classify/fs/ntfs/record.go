@@ -49,8 +49,8 @@ func (f *FileSystem) inode(n uint64, fuel *fs.Fuel) (*fs.Inode, error) {
 	if flags&flagDirectory != 0 {
 		ino.Type = fs.Dir
 	}
-	off, _ := offsetOf(f.mft, int64(n)*f.record)
-	ino.Record = target.Range{Off: off, Len: f.record}
+	off, left := offsetOf(f.mft, int64(n)*f.record)
+	ino.Record = target.Range{Off: off, Len: min(left, f.record)} // what lies in another run is known as content of $MFT
 	rec := &file{f: f, ino: ino, fuel: fuel}
 	rec.attributes(raw)
 	if err := rec.extensions(n); err != nil {
@@ -87,13 +87,17 @@ func (f *FileSystem) readRecord(n uint64) ([]byte, error) {
 	if int64(n) >= f.records || int64(n) < 0 {
 		return nil, nil
 	}
-	off, left := offsetOf(f.mft, int64(n)*f.record)
-	if left < f.record {
-		return nil, nil
-	}
 	raw := make([]byte, f.record)
-	if err := f.r.ReadAt(raw, off); err != nil {
-		return nil, fmt.Errorf("ntfs file record %d: %w", n, err)
+	for at := int64(0); at < f.record; { // where clusters are smaller than records, a run may end within one
+		off, left := offsetOf(f.mft, int64(n)*f.record+at)
+		if left == 0 {
+			return nil, nil
+		}
+		piece := raw[at:min(at+left, f.record)]
+		if err := f.r.ReadAt(piece, off); err != nil {
+			return nil, fmt.Errorf("ntfs file record %d: %w", n, err)
+		}
+		at += int64(len(piece))
 	}
 	if !fixup(raw, "FILE") {
 		return nil, nil
