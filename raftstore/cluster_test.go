@@ -24,7 +24,10 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	// What Raft leaves unanswered in TestCloseWhileATermWaitsForRoom.
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/weirstor/weir/raftstore/consensus.(*calls).outcome.func1"))
+}
 
 func testLogger(t testing.TB) *slog.Logger {
 	if os.Getenv("WEIR_TEST_LOG") == "" {

@@ -124,7 +124,7 @@ func (n *Node) openPort() (err error) {
 	n.port, n.peers = port.New(ln, o.TLS, self.Cluster, o.AuthorityCertificate, n.log), port.NewPeers(o.TLS)
 	n.raft = consensus.New(n.ctx, n.folder, n.port, consensus.Options{
 		Identity: self, Address: cmp.Or(o.Advertise, ln.Addr().String()), TLS: o.TLS, Bootstrap: o.Bootstrap, Join: o.Join,
-		SegmentBytes: segmentOf(o.ReserveBytes), Spare: o.ReserveBytes > 0, Stall: o.raftStall, Logger: n.log,
+		SegmentBytes: segmentOf(o.ReserveBytes), Spare: o.ReserveBytes > 0, Stall: o.raftStall, Fault: o.termFault, Logger: n.log,
 	})
 	return nil
 }

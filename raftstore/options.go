@@ -74,6 +74,8 @@ type Options struct {
 	copies func(*store) (copies, error) // opens the node's copy of groups; tests replace it
 	fault  func(step) error             // called at each step of a commit; tests make it fail
 
+	termFault func() error // called before Raft writes a term or a vote; tests make it fail
+
 	clock func() time.Time // monotonic, for the silence of members; default time.Now
 
 	keepLastSet bool // KeepLast was given

@@ -12,6 +12,7 @@ type calls struct {
 	mu      sync.Mutex
 	closed  bool
 	waiting sync.WaitGroup
+	ended   <-chan struct{} // Raft was ended while a term waited for room
 }
 
 // begin reports whether Raft may be called; end has to follow then.
@@ -32,7 +33,20 @@ func (c *calls) await(call func() raft.Future) error {
 		return raft.ErrRaftShutdown
 	}
 	defer c.end()
-	return call().Error()
+	return c.outcome(func() error { return call().Error() })
+}
+
+// outcome returns what wait does, or raft.ErrRaftShutdown when Raft was ended: it is unknown then whether the call took effect. A future
+// can not be cancelled, so its goroutine stays behind in that case.
+func (c *calls) outcome(wait func() error) error {
+	answer := make(chan error, 1)
+	go func() { answer <- wait() }()
+	select {
+	case err := <-answer:
+		return err
+	case <-c.ended:
+		return raft.ErrRaftShutdown
+	}
 }
 
 // close returns when the last call is answered. A leader that can not commit answers them when its lease ends: see Withdraw.

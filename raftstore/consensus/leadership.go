@@ -159,7 +159,7 @@ func (s *Server) Propose(cmd meta.Command) (meta.Result, error) {
 	if err := s.hooks.Proposed(cmd.Kind()); err != nil {
 		return meta.Result{}, err
 	}
-	if err := f.Error(); err != nil {
+	if err := s.calls.outcome(f.Error); err != nil {
 		if errors.Is(err, raft.ErrEnqueueTimeout) {
 			return meta.Result{}, fmt.Errorf("%w: %w", rpc.ErrNoQuorum, err)
 		}
@@ -202,6 +202,14 @@ func (s *Server) Elected() bool { return s.Running() && s.core.State() == raft.L
 // Barrier returns when all that was proposed before is applied.
 func (s *Server) Barrier() error {
 	return s.calls.await(func() raft.Future { return s.core.Barrier(ProposeTimeout) })
+}
+
+// CurrentTerm returns Raft's term.
+func (s *Server) CurrentTerm() uint64 { return s.core.CurrentTerm() }
+
+// TransferLead makes one attempt to pass the lead to a member.
+func (s *Server) TransferLead(to raft.Server) error {
+	return s.calls.await(func() raft.Future { return s.core.LeadershipTransferToServer(to.ID, to.Address) })
 }
 
 // verifyLeader returns nil if a majority still takes this node for its leader.

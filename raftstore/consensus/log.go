@@ -40,7 +40,7 @@ const votesFile = "raft/log/wal-meta.db"
 func (s *Server) openRaftDisk() (lost bool, err error) {
 	log := raftLogger(s.log)
 	s.wal, err = raftdisk.Open(raftdisk.Options{Dir: s.folder.Path("raft/log"), SegmentBytes: s.opt.SegmentBytes,
-		Spare: s.opt.Spare, Logger: log})
+		Spare: s.opt.Spare, Logger: log, Fault: s.opt.Fault})
 	if err != nil {
 		return false, err
 	}

@@ -44,6 +44,7 @@ type Options struct {
 	SegmentBytes int           // of the log
 	Spare        bool          // keep room back for the log
 	Stall        time.Duration // how long a peer may be silent in the middle of a request
+	Fault        func() error  // of raftdisk, for tests
 	Logger       *slog.Logger
 }
 
@@ -121,7 +122,6 @@ func (s *Server) Close() (err error) {
 	s.wg.Wait()
 	s.lead.stop()
 	if s.core != nil {
-		s.wal.Leave() // only a term waits for room on a full disk
 		s.calls.close()
 		stopped := s.core.Shutdown()
 		s.stream.Shut() // Raft waits for its goroutines, and those for peers that may never answer
@@ -194,6 +194,8 @@ func (s *Server) openRaft() error {
 	if err := s.knownToItself(); err != nil {
 		return err
 	}
+	s.calls.ended = s.wal.Ended()
+	context.AfterFunc(s.ctx, s.wal.Leave) // not in Close: before that the node waits for callers, and they for a term that waits for room
 	s.wal.Begin()
 	s.where.raft.Store(s.core)
 	s.started.Store(true)

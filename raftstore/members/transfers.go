@@ -22,7 +22,7 @@ var errUnanswered = fmt.Errorf("%w: an attempt to pass the lead to it is not ans
 // passer is what of Raft passes the lead on.
 type passer interface {
 	CurrentTerm() uint64
-	LeadershipTransferToServer(raft.ServerID, raft.ServerAddress) raft.Future
+	TransferLead(raft.Server) error
 }
 
 // transfers passes the lead on so that Raft can not get stuck in it. Safe for concurrent use.
@@ -56,7 +56,7 @@ func (t *transfers) pass(r passer, to raft.Server) error {
 		return fmt.Errorf("%w (member %s, term %d)", errUnanswered, to.ID, term)
 	}
 	began := time.Now()
-	err := r.LeadershipTransferToServer(to.ID, to.Address).Error()
+	err := r.TransferLead(to)
 	if err == nil || time.Since(began) < consensus.ElectionTimeout {
 		t.answered(term, to.ID) // Raft gives up after its election timeout: it has heard before
 	}
@@ -88,7 +88,7 @@ func (t *transfers) answered(term uint64, id raft.ServerID) {
 func (ms *Membership) successor() (raft.Server, error) {
 	var found raft.Server
 	for _, v := range ms.raft.Voters() {
-		if string(v.ID) == ms.raft.ID() || !ms.transfers.may(ms.raft.Core(), v.ID) {
+		if string(v.ID) == ms.raft.ID() || !ms.transfers.may(ms.raft, v.ID) {
 			continue
 		}
 		if found.ID == "" || !ms.reports.Silent(string(v.ID)) {
@@ -109,11 +109,11 @@ func (ms *Membership) PassLead() error {
 		if err != nil {
 			return errors.Join(append(errs, err)...)
 		}
-		if err = ms.transfers.pass(ms.raft.Core(), to); err == nil {
+		if err = ms.transfers.pass(ms.raft, to); err == nil {
 			return nil
 		}
 		errs = append(errs, err)
-		if ms.transfers.may(ms.raft.Core(), to.ID) {
+		if ms.transfers.may(ms.raft, to.ID) {
 			break // it has answered: the caller may try again
 		}
 	}
@@ -150,7 +150,7 @@ func (ms *Membership) transfer(ctx context.Context, name string) (string, error)
 		if err != nil {
 			return "", err
 		}
-		err = ms.transfers.pass(ms.raft.Core(), to)
+		err = ms.transfers.pass(ms.raft, to)
 		if leader := ms.otherLeader(ctx); err == nil && leader != "" && (name == "" || leader == name) {
 			return leader, nil
 		}
@@ -182,7 +182,7 @@ func (ms *Membership) candidate(name string) (raft.Server, error) {
 		return raft.Server{}, fmt.Errorf("%w: node %s only follows: it has no vote and can not lead", rpc.ErrBadRequest, name)
 	case ms.reports.Silent(string(members[i].ID)):
 		return raft.Server{}, fmt.Errorf("%w: node %s does not answer", rpc.ErrInUse, name)
-	case !ms.transfers.may(ms.raft.Core(), members[i].ID):
+	case !ms.transfers.may(ms.raft, members[i].ID):
 		return raft.Server{}, fmt.Errorf("%w: node %s; take another one, or try again under another leader", errUnanswered, name)
 	}
 	return members[i], nil

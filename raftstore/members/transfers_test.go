@@ -113,12 +113,12 @@ func TestUnansweredTransfer(t *testing.T) {
 	}
 	porttest.Eventually(t, "an append waits for the silent member", func() bool { return trans.asked.Load() > 0 })
 	var passing transfers
-	if err := passing.pass(r, to); err == nil {
+	if err := passing.pass(bare{r}, to); err == nil {
 		t.Fatal("the lead passed to a silent member")
 	}
 	term := r.CurrentTerm()
 	for range 2 {
-		if err := passing.pass(r, to); r.CurrentTerm() == term && !errors.Is(err, errUnanswered) {
+		if err := passing.pass(bare{r}, to); r.CurrentTerm() == term && !errors.Is(err, errUnanswered) {
 			t.Fatalf("a second attempt in term %d: %v", term, err)
 		}
 	}
@@ -130,7 +130,14 @@ func TestUnansweredTransfer(t *testing.T) {
 	porttest.Eventually(t, "it leads again, and takes entries", func() bool {
 		return r.State() == raft.Leader && r.Apply([]byte("another"), time.Second).Error() == nil
 	})
-	if !passing.may(r, to.ID) {
+	if !passing.may(bare{r}, to.ID) {
 		t.Error("the member gets no attempt in a later term")
 	}
+}
+
+// bare is Raft without a consensus.Server.
+type bare struct{ *raft.Raft }
+
+func (b bare) TransferLead(to raft.Server) error {
+	return b.LeadershipTransferToServer(to.ID, to.Address).Error()
 }

@@ -30,6 +30,7 @@ type Options struct {
 	SegmentBytes int          // default 16 MiB
 	Spare        bool         // keep a segment's space back, in the file Dir.spare
 	Logger       hclog.Logger // default: discard
+	Fault        func() error // asked before each write of the stable store, which fails with its error; for tests
 
 	// Tests replace these.
 	fs    vfs.FS          // for the spare
@@ -52,8 +53,8 @@ type Store struct {
 	begun   atomic.Bool  // Raft runs: a term that can not be written waits
 	left    chan struct{}
 	leave   sync.Once
-
-	setStable func(set func() error) error // around each write of the stable store; tests replace it
+	ended   chan struct{}
+	end     sync.Once
 }
 
 var (
@@ -97,7 +98,7 @@ func Open(opt Options) (*Store, error) {
 	if err := durable.Reread(opt.disk, opt.Dir, inPlace); err != nil {
 		return nil, fmt.Errorf("raft log: %w", err)
 	}
-	s := &Store{opt: opt, left: make(chan struct{}), setStable: func(set func() error) error { return set() }}
+	s := &Store{opt: opt, left: make(chan struct{}), ended: make(chan struct{})}
 	s.size.Store(int64(opt.SegmentBytes))
 	s.written.Store(int64(opt.SegmentBytes)) // of a segment that was not written yet nothing is known
 	bytes := int64(0)
@@ -134,6 +135,9 @@ func (s *Store) Begin() { s.begun.Store(true) }
 // Leave ends the goroutine of Raft that waits to write a term, and any that would: Raft is being shut down, and must do nothing in a
 // term that it may forget.
 func (s *Store) Leave() { s.leave.Do(func() { close(s.left) }) }
+
+// Ended is closed when Leave has ended a goroutine of Raft: what waits in its queues may never be answered.
+func (s *Store) Ended() <-chan struct{} { return s.ended }
 
 // Full returns room.ErrFull while the log could not make its next segment.
 func (s *Store) Full() error { return s.spare.Hold() }
@@ -210,6 +214,7 @@ func (s *Store) SetUint64(key []byte, v uint64) error {
 		select {
 		case <-tick.C:
 		case <-s.left:
+			s.end.Do(func() { close(s.ended) })
 			runtime.Goexit() // only Raft's own goroutine sets the term; it must not go on as if that were durable
 		}
 	}
@@ -309,6 +314,11 @@ func (t *table) CommitState(p types.PersistentState) error {
 // SetStable implements types.MetaStore.
 func (t *table) SetStable(key, value []byte) error {
 	return t.s.roomy(func() error {
-		return t.s.setStable(func() error { return t.MetaStore.SetStable(key, value) })
+		if fault := t.s.opt.Fault; fault != nil {
+			if err := fault(); err != nil {
+				return err
+			}
+		}
+		return t.MetaStore.SetStable(key, value)
 	})
 }

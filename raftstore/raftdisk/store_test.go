@@ -167,7 +167,7 @@ func TestTermWaits(t *testing.T) {
 	full := true
 	var mu sync.Mutex
 	tries := make(chan struct{}, 100)
-	s.setStable = func(set func() error) error {
+	s.opt.Fault = func() error {
 		mu.Lock()
 		defer mu.Unlock()
 		select {
@@ -177,7 +177,7 @@ func TestTermWaits(t *testing.T) {
 		if full {
 			return syscall.ENOSPC
 		}
-		return set()
+		return nil
 	}
 	if err := s.SetUint64([]byte("CurrentTerm"), 1); !room.IsFull(err) {
 		t.Fatalf("before Raft runs: %v", err)
