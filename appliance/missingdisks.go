@@ -125,26 +125,38 @@ func (a *missingDisks) of(volume string) bool {
 	return slices.ContainsFunc(a.mu.missing, func(d config.Disk) bool { return d.Volume == volume })
 }
 
-// wait returns when every configured disk of the volume is attached.
-func (a *missingDisks) wait(ctx context.Context, volume string) error {
+// wait returns when every configured disk of the volume is attached, and reports meanwhile why one is not.
+func (a *missingDisks) wait(ctx context.Context, volume string, report func(api.Progress)) error {
 	if !a.of(volume) {
 		return nil
 	}
-	select {
-	case <-a.mu.done:
-		return nil
-	case <-a.joined:
+	tick := time.NewTicker(tellEvery)
+	defer tick.Stop()
+	for {
 		select {
 		case <-a.mu.done:
 			return nil
-		default:
+		case <-a.joined:
+			select {
+			case <-a.mu.done:
+				return nil
+			default:
+			}
+			return fmt.Errorf("%w: the system is stopping", api.ErrUnavailable)
+		case <-ctx.Done():
+			return fmt.Errorf("%w: configured disks are not attached: %w", api.ErrUnavailable, cmp.Or(a.lastError(), ctx.Err()))
+		case <-tick.C:
+			if err := a.lastError(); err != nil {
+				report(api.Progress{What: "configured disks are not attached: " + err.Error(), Unit: "disks"})
+			}
 		}
-		return fmt.Errorf("%w: the system is stopping", api.ErrUnavailable)
-	case <-ctx.Done():
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		return fmt.Errorf("%w: configured disks are not attached: %w", api.ErrUnavailable, cmp.Or(a.mu.last, ctx.Err()))
 	}
+}
+
+func (a *missingDisks) lastError() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.mu.last
 }
 
 // addDisk makes a disk follow a volume; one that does already is left as it is. It returns the disk's ID.

@@ -138,7 +138,7 @@ func TestVolumeIsNotItsOwnDisk(t *testing.T) {
 		t.Errorf("added: %v", err)
 	}
 	a := addMissingDisks(s.main(), []config.Disk{{Volume: "v", Kind: "raw", Place: image}}) // as when the group is opened again
-	if err := a.wait(t.Context(), "v"); err != nil {
+	if err := a.wait(t.Context(), "v", quiet); err != nil {
 		t.Error(err)
 	}
 	if err := a.close(); err != nil {

@@ -34,11 +34,16 @@ func (s *verifier) Wait(ctx context.Context, volume string, report func(api.Prog
 	if err != nil {
 		return api.WaitResult{}, fmt.Errorf("sealing: %w", err)
 	}
-	point, err := g.firstSynced(ctx, v, end, report)
+	point, err := g.firstSynced(ctx, v, end, func(p api.Progress) {
+		if why := g.hindrance(); why != "" {
+			p.What += ": " + why
+		}
+		report(p)
+	})
 	if err != nil {
 		return api.WaitResult{}, err
 	}
-	if err := cmp.Or(s.groups.awaitDisksMoved(ctx, v), g.missing.wait(ctx, v.Name())); err != nil {
+	if err := cmp.Or(s.groups.awaitDisksMoved(ctx, v), g.missing.wait(ctx, v.Name(), report)); err != nil {
 		return api.WaitResult{}, err
 	}
 	disks, err := g.followed(ctx, point, v.ID(), report)
@@ -76,10 +81,19 @@ func (g *group) committed(ctx context.Context, end ident.Seq, report func(api.Pr
 		}
 		select {
 		case <-ctx.Done():
-			return ident.Point{}, waitError(ctx, g.cluster.blame(g.shipper.Status().Reason))
+			return ident.Point{}, waitError(ctx, g.hindrance())
 		case <-tick.C:
 		}
 	}
+}
+
+// hindrance says why no point is committed at present; "" when nothing is known. A refusal counts also while the shipper tries again.
+func (g *group) hindrance() string {
+	st := g.shipper.Status()
+	if st.Reason == "" && st.Refused != nil {
+		st.Reason = st.Refused.Error()
+	}
+	return g.cluster.blame(st.Reason)
 }
 
 // stuck returns why nothing will be committed without an operator.

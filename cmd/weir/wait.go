@@ -28,7 +28,7 @@ func waitCommand() *cobra.Command {
 		}
 		b := newBar(c.ErrOrStderr(), r.json)
 		defer b.close()
-		return d.Wait(c.Context(), volume, limit, b.report)
+		return waitForOne(c.Context(), d, volume, limit, b.report)
 	}, showWaited)
 	many := calling(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.WaitResult, error) {
 		volumes, err := awaitedVolumes(c, d)
@@ -87,6 +87,19 @@ func awaitedVolumes(c *cobra.Command, d *client.Client) (volumes []string, err e
 	return volumes, err
 }
 
+// waitForOne waits for a volume. A wait that ends on this side gets no reason from the daemon, so its error tells what that reported last.
+func waitForOne(ctx context.Context, d *client.Client, volume string, limit time.Duration, report func(api.Progress)) (api.WaitResult, error) {
+	var last string
+	w, err := d.Wait(ctx, volume, limit, func(p api.Progress) {
+		last = p.What
+		report(p)
+	})
+	if err != nil && ctx.Err() != nil && last != "" {
+		err = fmt.Errorf("%w: %s", err, last)
+	}
+	return w, err
+}
+
 // waitForAll waits for volumes side by side, within one limit for all; its error names those that are not through.
 func waitForAll(ctx context.Context, d *client.Client, volumes []string, limit time.Duration, b *bar) ([]api.WaitResult, error) {
 	if limit > 0 {
@@ -100,7 +113,7 @@ func waitForAll(ctx context.Context, d *client.Client, volumes []string, limit t
 	work.SetLimit(waitsAtOnce)
 	for i, name := range volumes {
 		work.Go(func() error {
-			if results[i], errs[i] = d.Wait(ctx, name, 0, nil); errs[i] != nil {
+			if results[i], errs[i] = waitForOne(ctx, d, name, 0, func(api.Progress) {}); errs[i] != nil {
 				return fmt.Errorf("%s: %w", name, errs[i])
 			}
 			b.report(api.Progress{What: "volumes", Done: done.Add(1), Total: int64(len(volumes)), Unit: "volumes"})
