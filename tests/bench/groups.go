@@ -34,7 +34,11 @@ func withTwoSites(ctx context.Context, o options, node, gateway []string, use fu
 		return err
 	}
 	start := func(role string, args []string) (*harness.Daemon, error) {
-		return harness.Spec{Binary: o.binary, Data: filepath.Join(dir, role), Log: filepath.Join(dir, role+".log"),
+		data := filepath.Join(dir, role)
+		if role == "provider" && o.nodeDir != "" {
+			data = filepath.Join(o.nodeDir, role)
+		}
+		return harness.Spec{Binary: o.binary, Data: data, Log: filepath.Join(dir, role+".log"),
 			Args: append([]string{role, "--certs", filepath.Join(certs, role), "--admin", "127.0.0.1:0"}, args...)}.Start(ctx)
 	}
 	var s twoSites

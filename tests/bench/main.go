@@ -14,6 +14,7 @@ import (
 )
 
 type options struct {
+	nodeDir string // has the node of withTwoSites; "": it lies beside the gateway
 	seconds int
 	rounds  int
 	cells   string // substring of the cells to run

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 )
 
 // writeCells are the loads of job writes.
@@ -16,19 +17,19 @@ var writeCells = []cell{
 }
 
 // measureWrites compares like with like: both servers sync each write before its answer, or both answer from the page cache. Weir
-// replicates to a provider and a standby disk on the same machine meanwhile.
+// replicates to a provider and a standby disk on the same machine meanwhile: on the same disk, or in memory, which stands for another.
 func measureWrites(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -rounds %d writes`, %s\n\n", o.seconds, o.rounds, machine())
-	row(&b, []string{"requests/s (p99, µs)", "nbdkit file", "weir", "weir, replication off", "rate ÷ nbdkit file", "p99 ÷ nbdkit file"})
-	b.WriteString("|---" + strings.Repeat("|---:", 5) + "|\n")
+	row(&b, []string{"requests/s (p99, µs)", "nbdkit file", "weir", "weir, replication off", "weir, node in memory", "rate ÷ nbdkit file", "p99 ÷ nbdkit file"})
+	b.WriteString("|---" + strings.Repeat("|---:", 6) + "|\n")
 	for _, writes := range []string{"stable", "cached"} {
 		for _, c := range writeCells {
 			name := c.name + ", " + writes
 			if !strings.Contains(name, o.cells) {
 				continue
 			}
-			var rates, p99s [3][]float64
+			var rates, p99s [4][]float64
 			for range o.rounds {
 				results, err := writeRound(ctx, o, c, writes)
 				if err != nil {
@@ -39,8 +40,8 @@ func measureWrites(ctx context.Context, o options) (string, error) {
 				}
 			}
 			of := func(i int) string { return fmt.Sprintf("%.0f (%.0f)", median(rates[i]), median(p99s[i])) }
-			by := func(v [3][]float64) string { return fmt.Sprintf("%.2f", median(v[1])/median(v[0])) }
-			line := []string{name, of(0), of(1), of(2), by(rates), by(p99s)}
+			by := func(v [4][]float64) string { return fmt.Sprintf("%.2f", median(v[1])/median(v[0])) }
+			line := []string{name, of(0), of(1), of(2), of(3), by(rates), by(p99s)}
 			fmt.Println(strings.Join(line, "  "))
 			row(&b, line)
 		}
@@ -48,8 +49,8 @@ func measureWrites(ctx context.Context, o options) (string, error) {
 	return b.String(), nil
 }
 
-// writeRound runs c on a new nbdkit and on a new Weir with and without replication, each with an export that was never written.
-func writeRound(ctx context.Context, o options, c cell, writes string) (results [3]fioResult, err error) {
+// writeRound runs c on a new nbdkit and on a new Weir of each kind, each with an export that was never written.
+func writeRound(ctx context.Context, o options, c cell, writes string) (results [4]fioResult, err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
 		return results, err
@@ -76,7 +77,25 @@ func writeRound(ctx context.Context, o options, c cell, writes string) (results 
 			return results, err
 		}
 	}
-	return results, nil
+	results[3], err = besideNodeInMemory(ctx, o, c, writes)
+	return results, err
+}
+
+// besideNodeInMemory runs c on a gateway that has the disk to itself.
+func besideNodeInMemory(ctx context.Context, o options, c cell, writes string) (r fioResult, err error) {
+	if o.nodeDir, err = os.MkdirTemp("/dev/shm", "weir-bench-"); err != nil {
+		return r, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(o.nodeDir)) }()
+	flags := []string{"--writes", writes, "--volume", fmt.Sprint("v:", exportBytes), "--disk=v:raw:" + filepath.Join(o.nodeDir, "weir.raw")}
+	err = withTwoSites(ctx, o, nil, flags, func(s *twoSites) (err error) {
+		if _, err := s.gateway.Client.Wait(ctx, "v", time.Minute, nil); err != nil {
+			return err
+		}
+		r, err = runFio(ctx, uriOf(s.gateway), c, o.seconds)
+		return err
+	})
+	return r, err
 }
 
 // peerFor names the nbdkit that answers writes as Weir does with that setting.
