@@ -15,16 +15,12 @@ type allowance struct {
 	left int
 }
 
-// read notes that a location is tried.
-func (a *allowance) read() {
-	if a.on {
-		a.left -= readCost
+// settle notes that a lookup has tried so many locations and found n bytes, and returns how many are to be leapt over.
+func (a *allowance) settle(reads, n int) (leap int) {
+	if !a.on {
+		return 0
 	}
-}
-
-// settle notes that a lookup has found n bytes, and returns how many are to be leapt over.
-func (a *allowance) settle(n int) (leap int) {
-	a.left = min(a.left+n*foundWorth, allowanceMost)
+	a.left = min(a.left+n*foundWorth-reads*readCost, allowanceMost)
 	leap, a.left = max(0, -a.left), max(0, a.left)
 	return leap
 }

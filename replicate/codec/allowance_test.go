@@ -69,6 +69,34 @@ func TestRushReadsWhatPays(t *testing.T) {
 	}
 }
 
+// TestOnlyTheSearchPays has a chunk sampled for the model. Those reads are not the search's, which would leap over copies for them.
+func TestOnlyTheSearchPays(t *testing.T) {
+	rnd, v := rand.New(rand.NewPCG(5, 6)), volumeID(1)
+	old := make([]byte, windowBytes)
+	for i := range old {
+		old[i] = byte(rnd.Uint32())
+	}
+	e := NewEncoder(Options{})
+	changes := []VolumeChange{{Volume: v, Size: windowBytes, Old: memView(old), New: memView(old)}}
+	if err := e.Warm(t.Context(), changes, windowBytes); err != nil {
+		t.Fatal(err)
+	}
+	ep, err := newEpoch(e, changes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	j := &job{epoch: ep}
+	j.begin()
+	defer j.release()
+	j.matcher.allowance.on = true
+	if known := j.matcher.known(&window{new: old[100:]}, 0, windowBytes/2); known == 0 {
+		t.Fatal("nothing of a copy is known")
+	}
+	if leap := j.matcher.allowance.settle(0, 0); leap > 0 {
+		t.Errorf("%d bytes are leapt over", leap)
+	}
+}
+
 func literalBytesOf(t *testing.T, packs [][]byte) (n int) {
 	t.Helper()
 	for _, p := range packs {

@@ -5,7 +5,7 @@ import "github.com/weirstor/weir/replicate/codec/lanes"
 // lookup asks the index at an anchor and returns the best match that it finds in the chunk [a, b), or none. It may
 // reach back to a.
 func (m *matcher) lookup(w *window, x anchor, a, b int) (best match) {
-	m.work += workLookup
+	m.work, m.tried = m.work+workLookup, 0
 	var room [bucketWays]uint32
 	for _, loc := range m.index.table.lookup(x.h, room[:0]) {
 		if found := m.try(w, x, loc, a, b, best.n); found.n > best.n {
@@ -48,7 +48,7 @@ func (m *matcher) try(w *window, x anchor, loc uint32, a, b, than int) match {
 	if !ok {
 		return match{}
 	}
-	m.allowance.read()
+	m.tried++
 	c := m.trial
 	c.aim(origin{number, 0}, view, w.off)
 	old, err := c.ahead(off)

@@ -54,6 +54,7 @@ type matcher struct {
 	last    lastChunk
 
 	allowance allowance
+	tried     int // locations that the last lookup has read
 }
 
 // lastChunk is where a chunk ended, and how much of its end was searched in vain: one that begins there goes on with that.
@@ -125,7 +126,7 @@ func (m *matcher) search(w *window, a, b int) {
 					p, solid = m.accept(best), best.at+best.n
 					m.anchors.skip(solid)
 				}
-				if n := m.allowance.settle(best.n); n > 0 {
+				if n := m.allowance.settle(m.tried, best.n); n > 0 {
 					m.anchors.leap(p + n)
 				}
 				continue
