@@ -49,6 +49,9 @@ func RebuildIndex(ctx context.Context, opt Options, pasts []index.Past, again bo
 		return index.Rebuilt{}, err
 	}
 	err = errors.Join(fs.RemoveAll(path("index.new")), replaceIndex(fs, opt.Dir)) // what a call that was cut off has left
+	if err == nil {
+		err = store.SyncFound() // the new index will refer to whatever they have
+	}
 	var out index.Rebuilt
 	if err == nil {
 		out, err = index.Rebuild(ctx, path("index.new"), store, pasts, index.Options{FS: fs, Logger: opt.Logger}, statesOf, report)

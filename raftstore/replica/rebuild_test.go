@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"testing"
@@ -10,6 +11,9 @@ import (
 
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
+	"github.com/weirstor/weir/raftstore/packs/durable"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/replicate/pack"
 )
 
 // rebuild makes the node's index anew; lose says what happens to the old one before.
@@ -95,4 +99,34 @@ func TestRebuildAfterOneThatWasCutOff(t *testing.T) {
 		}
 	})
 	n.check(p)
+}
+
+// TestRebuildSyncsWhatItAdopts makes the index anew from a pack that a killed node has not synced, and then loses power.
+func TestRebuildSyncsWhatItAdopts(t *testing.T) {
+	src := newSource(t, 1)
+	src.addVolume(1<<20).write(0, src.random(1<<20))
+	p := src.seal()
+	mem := vfs.NewCrashableMem()
+	n := newNode(t, mem, src, nil)
+	n.Advance(p.entry)
+	n.wait(p, false)
+	n.close()
+	dir := mem.PathJoin(n.opt.Dir, "store")
+	name := mem.PathJoin(dir, storepack.FileName(1))
+	content, err := durable.ReadFile(mem, name, pack.MaxBytes)
+	if err := errors.Join(err, mem.Remove(name), durable.SyncDir(mem, dir)); err != nil {
+		t.Fatal(err)
+	}
+	f, err := mem.Create(name, durable.Category)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = f.WriteAt(content, 0)
+	if err := errors.Join(err, f.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := RebuildIndex(t.Context(), n.opt, nil, false, func(int64, int64) {}); err != nil || out.Points != 1 {
+		t.Fatalf("%+v, %v", out, err)
+	}
+	newNode(t, mem.CrashClone(vfs.CrashCloneCfg{}), src, nil).check(p)
 }

@@ -120,6 +120,20 @@ func Open(dir string, opt Options) (*Store, error) {
 	return s, nil
 }
 
+// SyncFound makes all packs durable as they are: a process that was killed may have left some that are not.
+func (s *Store) SyncFound() error {
+	for no := range s.Packs() {
+		f, err := s.opt.FS.Open(s.path(no))
+		if err == nil {
+			err = errors.Join(f.SyncData(), f.Close())
+		}
+		if err != nil {
+			return fmt.Errorf("sync store pack %d: %w", no, err)
+		}
+	}
+	return durable.SyncDir(s.opt.FS, s.dir)
+}
+
 // FileName returns the name of the file that has pack no.
 func FileName(no uint32) string { return fmt.Sprintf("%08x%s", no, suffix) }
 
