@@ -41,6 +41,7 @@ type assembly struct {
 	changes   int64   // bytes of chunks so far
 	crew      *crew   // nil in the small lane
 	hurry     bool    // frames are compressed loosely, or not at all
+	cramped   bool    // the try before found no room
 	stretch   stretch // of a hurry, that is being stored
 	encrypter *keys.Encrypter
 	parcels   []*parcel // not stored yet; the last one is being filled

@@ -215,3 +215,10 @@ func (g *group) lags() bool {
 	defer g.mu.Unlock()
 	return g.waited || len(g.queue) > 1
 }
+
+// cramped reports whether the next point has found no room.
+func (g *group) cramped() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return errors.Is(g.err, storepack.ErrFull)
+}

@@ -18,7 +18,7 @@ const (
 // second packing and costs one with a slow disk twice the writes. It takes whichever has been faster of late. Safe for concurrent use.
 type haste struct {
 	mu          sync.Mutex
-	last        time.Time // when a point was stored in a hurry
+	last        time.Time // when frames were stored in a hurry
 	loose, bare effort
 	stretches   int
 	owed        int64 // bytes that compress and were stored bare, since all was last compressed again
@@ -72,8 +72,8 @@ func (h *haste) end(s stretch) {
 	}
 }
 
-// stored notes that a point is there. One that fails does not count: its tries would keep a full disk from being given room.
-func (h *haste) stored(now time.Time) {
+// note says that frames are stored in a hurry.
+func (h *haste) note(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.last = now

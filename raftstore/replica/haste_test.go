@@ -90,6 +90,9 @@ func TestBare(t *testing.T) {
 		t.Run(c.what, func(t *testing.T) {
 			src := newSource(t, 1)
 			content := src.words(size)
+			for at := 0; at < size; at += batchBytes { // no parcel is known by its beginning
+				copy(content[at:], src.random(storepack.SlotBytes))
+			}
 			if c.random {
 				content = src.random(size)
 			}
@@ -117,7 +120,7 @@ func TestBare(t *testing.T) {
 			}
 			n.open()
 			eventually(t, "the pack is gone", func() bool { return n.stores.store.Size(1) == 0 })
-			if got := n.Usage().PackBytes; got > size*2/3 {
+			if got := n.Usage().PackBytes; got > size*3/4 {
 				t.Errorf("%d bytes are stored for %d", got, size)
 			}
 			n.check(p)
@@ -142,7 +145,7 @@ func TestCompressingPaysTheDebt(t *testing.T) {
 	if got := owed(); got < 4<<20 {
 		t.Errorf("%d bytes are owed", got)
 	}
-	h.stored(time.Time{})
+	h.note(time.Time{})
 	n.compactor.signal()
 	eventually(t, "nothing is owed", func() bool { return owed() == 0 })
 }
@@ -152,17 +155,20 @@ func TestCompressingPaysTheDebt(t *testing.T) {
 func TestFullDiskIsNoHurry(t *testing.T) {
 	src := newSource(t, 1)
 	v := src.addVolume(5 << 20)
-	var full atomic.Bool
+	var tries atomic.Int64
 	n := newNode(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if full.Load() && op.Kind == errorfs.OpFileWriteAt && strings.Contains(op.Path, "/store/") {
+		if op.Kind == errorfs.OpFileWriteAt && strings.Contains(op.Path, "/store/") {
+			tries.Add(1)
 			return syscall.ENOSPC
 		}
 		return nil
 	})), src, inHurry)
-	full.Store(true)
 	v.write(0, src.words(5<<20))
 	n.Advance(src.seal().entry)
 	eventually(t, "the point finds no room", func() bool { return errors.Is(n.Err(src.group), storepack.ErrFull) })
+	n.stores.haste.note(time.Time{})
+	before := tries.Load()
+	eventually(t, "it is tried again", func() bool { return tries.Load() > before })
 	if wait := n.compactor.untilCalm(); wait > 0 {
 		t.Errorf("compressing waits for %v", wait)
 	}

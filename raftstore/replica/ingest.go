@@ -128,6 +128,7 @@ func (in *ingester) decode(ctx context.Context, g *group, t *turn, e Entry, p id
 		return nil, err
 	}
 	a.hurry = wire >= cmp.Or(in.s.opt.hurryWireBytes, hurryWireBytes) || wire >= lagWireBytes && g.lags()
+	a.cramped = g.cramped()
 	read := func(i int) ([]byte, error) {
 		if i >= len(e.Commit.Packs) {
 			return nil, io.EOF

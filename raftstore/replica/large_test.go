@@ -87,7 +87,7 @@ func TestHurry(t *testing.T) {
 		if stored(); encrypted {
 			rebuild()
 		} else {
-			n.stores.haste.stored(time.Time{})
+			n.stores.haste.note(time.Time{})
 			n.compactor.signal()
 		}
 		eventually(t, "the loose pack is gone", func() bool { return n.stores.store.Size(1) == 0 })

@@ -175,6 +175,9 @@ func (a *assembly) storeParcels() (err error) {
 
 // chooseWay says whether the parcels are stored bare.
 func (a *assembly) chooseWay() {
+	if !a.cramped { // try after try would keep the compactor from making room
+		a.s.haste.note(time.Now())
+	}
 	if a.stretch.bytes == 0 || a.stretch.bytes >= stretchBytes {
 		a.s.haste.end(a.stretch)
 		a.stretch = a.s.haste.begin(a.s.freeFor(a.point.Group))
@@ -230,10 +233,7 @@ func (a *assembly) commit(t *turn) (*stored, error) {
 	if err != nil {
 		return nil, errors.Join(err, a.abort())
 	}
-	if a.hurry {
-		a.s.haste.end(a.stretch)
-		a.s.haste.stored(time.Now())
-	}
+	a.s.haste.end(a.stretch)
 	if err = a.intake.Commit(p); err == nil {
 		err = a.s.index.Packs.Know(batch.Pack())
 	}

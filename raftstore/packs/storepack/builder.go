@@ -42,7 +42,7 @@ type Builder struct {
 	Bulk bool
 	// Hurry has frames compressed loosely.
 	Hurry bool
-	// Bare, in a hurry, has only the first frame of blocks compressed, which tells what the others would gain.
+	// Bare, in a hurry, has no frame compressed after the first that gains by it: that one tells a rebuild that the pack is to be compacted.
 	Bare bool
 
 	head      Head
@@ -52,8 +52,8 @@ type Builder struct {
 	out       []byte   // encoded frames
 	frames    []*Frame // decoded frames, for the cache
 	refs      []Ref    // where in out they are; Pack is unset
-	tried     int      // bytes of them that were compressed loosely
-	saved     int      // bytes that this has found
+	saved     int      // bytes that loose compression has found in them
+	bare      bool     // it is not tried any more
 }
 
 // Start begins a volume at a point. What was built before must have been taken by Reset or appended.
@@ -113,11 +113,12 @@ func (b *Builder) cut() {
 	at := len(b.buf)
 	typ, packed := uint8(TypeZstd), false
 	switch {
-	case len(b.data) == 0, b.Hurry && b.Bare && b.tried > 0:
+	case len(b.data) == 0, b.bare:
 	case b.Hurry:
 		typ = TypeLoose
 		b.buf, packed = compressLoosely(b.buf, b.data)
-		b.tried, b.saved = b.tried+len(b.data), b.saved+len(b.data)-(len(b.buf)-at)
+		b.saved += len(b.data) - (len(b.buf) - at)
+		b.bare = b.Bare && packed
 	default:
 		b.buf, packed = compress(b.buf, b.data)
 	}
@@ -154,7 +155,7 @@ func (b *Builder) append(typ uint8, payload []byte) {
 func (b *Builder) Reset() {
 	clear(b.frames)
 	b.out, b.frames, b.refs = b.out[:0], b.frames[:0], b.refs[:0]
-	b.head.Slots, b.head.Blocks, b.data, b.tried, b.saved = nil, nil, b.data[:0], 0, 0
+	b.head.Slots, b.head.Blocks, b.data, b.saved, b.bare = nil, nil, b.data[:0], 0, false
 }
 
 // DataBlocks returns the number of data blocks in s.
