@@ -88,8 +88,9 @@ func clusterInit() *cobra.Command {
 // issueAll makes a folder for each machine in out, beside that of the authority.
 func issueAll(c *cobra.Command, a *certs.Authority, out string, nodes, gateways []string, asJSON bool) error {
 	m := made{Cluster: a.Cluster.String(), Authority: filepath.Join(out, "ca")}
-	for role, names := range map[certs.Role][]string{certs.Node: nodes, certs.Gateway: gateways} {
-		for _, n := range names {
+	names := map[certs.Role][]string{certs.Node: nodes, certs.Gateway: gateways}
+	for _, role := range []certs.Role{certs.Node, certs.Gateway} {
+		for _, n := range names[role] {
 			if err := m.issue(a, filepath.Join(out, n), role, n); err != nil {
 				return err
 			}
