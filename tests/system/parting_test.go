@@ -131,11 +131,15 @@ func (n *nemesis) part(t *testing.T, ctx context.Context, names ...string) {
 // throttle has a node hear and say little, until the others have gone on and something had to wait.
 func (n *nemesis) throttle(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
-	kbit := 500 + n.rng.IntN(8000)
+	kbit, sequences := 500+n.rng.IntN(8000), uint64(100)
+	if name == n.leader(t, ctx) { // its line carries each pack once for every node: what hosts write during one commit can take minutes
+		sequences = 1
+	}
+	t.Logf("%s gets %d kbit/s", name, kbit)
 	if err := n.net.Throttle(ctx, name, kbit); err != nil {
 		t.Fatal(err)
 	}
-	n.advance(t, ctx, 100)
+	n.advance(t, ctx, sequences)
 	eventually(t, ctx, "something had to wait", func() error {
 		waited, err := n.net.Throttled(ctx, name)
 		if err == nil && waited == 0 {
