@@ -1,7 +1,7 @@
 package codec
 
 // What the index finds in new programs is mostly a few hundred bytes, and each location costs a read, here and at every node. In a rush that is
-// not worth a fifth of all time. Figures are bytes of content that are not looked up.
+// not worth the time. Figures are bytes of content that are not looked up.
 const (
 	readCost      = 8 << 10 // of trying a location
 	foundWorth    = 16      // of a byte that was found

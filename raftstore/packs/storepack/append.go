@@ -127,7 +127,7 @@ func (s *Store) Append(b *Builder) ([]Ref, Batch, error) {
 	if err != nil {
 		return nil, Batch{}, fmt.Errorf("append to store packs: %w", err)
 	}
-	batch := Batch{s: s, a: a, Loose: b.bare || b.saved > len(b.out)/16}
+	batch := Batch{s: s, a: a, Loose: b.spared || b.saved > len(b.out)/16}
 	if _, err := a.f.WriteAt(b.out, at); err != nil {
 		s.abandon(a)
 		batch.Release()

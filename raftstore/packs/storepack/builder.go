@@ -53,7 +53,7 @@ type Builder struct {
 	frames    []*Frame // decoded frames, for the cache
 	refs      []Ref    // where in out they are; Pack is unset
 	saved     int      // bytes that loose compression has found in them
-	bare      bool     // it is not tried any more
+	spared    bool     // with Bare: a frame has gained, so the next ones are not compressed
 }
 
 // Start begins a volume at a point. What was built before must have been taken by Reset or appended.
@@ -113,12 +113,12 @@ func (b *Builder) cut() {
 	at := len(b.buf)
 	typ, packed := uint8(TypeZstd), false
 	switch {
-	case len(b.data) == 0, b.bare:
+	case len(b.data) == 0, b.spared:
 	case b.Hurry:
 		typ = TypeLoose
 		b.buf, packed = compressLoosely(b.buf, b.data)
 		b.saved += len(b.data) - (len(b.buf) - at)
-		b.bare = b.Bare && packed
+		b.spared = b.Bare && packed
 	default:
 		b.buf, packed = compress(b.buf, b.data)
 	}
@@ -155,7 +155,7 @@ func (b *Builder) append(typ uint8, payload []byte) {
 func (b *Builder) Reset() {
 	clear(b.frames)
 	b.out, b.frames, b.refs = b.out[:0], b.frames[:0], b.refs[:0]
-	b.head.Slots, b.head.Blocks, b.data, b.saved, b.bare = nil, nil, b.data[:0], 0, false
+	b.head.Slots, b.head.Blocks, b.data, b.saved, b.spared = nil, nil, b.data[:0], 0, false
 }
 
 // DataBlocks returns the number of data blocks in s.
