@@ -135,11 +135,8 @@ func (s *twoSites) idle(ctx context.Context, d time.Duration) (figures []string,
 
 // statusMiB reads a size of proc_pid_status(5).
 func statusMiB(d *harness.Daemon, field string) (string, error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", d.PID()))
-	_, rest, _ := strings.Cut(string(status), field)
-	var kib int64
-	_, scanErr := fmt.Sscan(rest, &kib)
-	return fmt.Sprint(kib >> 10), errors.Join(err, scanErr)
+	kib, err := procNumber(d.PID(), "status", field)
+	return fmt.Sprint(kib >> 10), err
 }
 
 // commitTime is how long a flushed write of 4 KiB takes in mode sync.
