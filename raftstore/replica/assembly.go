@@ -143,12 +143,9 @@ func (a *assembly) growTails() error {
 
 // old is codec.Target.Old.
 func (a *assembly) old(id ident.VolumeID) codec.View {
-	if v := a.volumes[id]; v != nil && v.old != nil {
-		return v.old
-	}
 	if a.base != nil {
 		if old := a.base.Find(id); old != nil { // a deleted volume may still be copied from
-			return &view{s: a.s, group: a.point.Group, volume: old.Number, number: a.base.Number, size: old.Size}
+			return &baseView{a: a, view: view{s: a.s, group: a.point.Group, volume: old.Number, number: a.base.Number, size: old.Size}}
 		}
 	}
 	return nil
@@ -233,13 +230,11 @@ func (a *assembly) block(v *newVolume, i uint64, fresh bool) (*newBlock, error) 
 		if _, err := a.reader.Lookup(v.number, i/index.SlotBlocks, a.e.Number, &s); err != nil {
 			return nil, err
 		}
-		if k := &s[i%index.SlotBlocks]; !k.IsZero() {
-			data, err := a.s.blockData(k)
-			if err != nil {
-				return nil, medium(int64(i)*leaf.BlockSize, leaf.BlockSize, err)
-			}
+		if k := int(i % index.SlotBlocks); !s[k].IsZero() {
 			a.fill(b, true)
-			copy(b.data[:], data)
+			if err := a.s.readSlot(&s, b.data[:], k*leaf.BlockSize, int64(i)*leaf.BlockSize); err != nil {
+				return nil, err
+			}
 		}
 	}
 	v.blocks[i] = b

@@ -33,6 +33,18 @@ type Target struct {
 	Parallel Parallel
 }
 
+// StoredView is a View of Target.Old that knows more than its content. With it, old content is read only where a chunk is made of it, and
+// before it is needed. Only the goroutine of Decode calls these methods.
+type StoredView interface {
+	View
+	// Leaves sets out[i] to the leaf of block first+i.
+	Leaves(first uint64, out []leaf.Leaf) error
+	// Waited reports whether the last ReadAt had to wait for a disk.
+	Waited() bool
+	// Prefetch announces a ReadAt.
+	Prefetch(off, n int64)
+}
+
 // Packs returns a reader of the given packs, for Decode.
 func Packs(packs ...[]byte) func(i int) ([]byte, error) {
 	return func(i int) ([]byte, error) {
@@ -96,7 +108,9 @@ type decoder struct {
 	sources  []sourceRange
 	made     results
 	near     sourceCache
-	known    []leaf.Leaf     // of the old content of the blocks to come, where an encoder's frame is checked; nil: not known
+	known    []leaf.Leaf // of the old content of the blocks to come, where an encoder's frame is checked; nil: not known
+	listed   []leaf.Leaf // of the old content of the blocks at hand, from a StoredView
+	scout    scout
 	proven   map[proof]int64 // there too: slices that the encoder has made and compared, and where they are in its stream of results
 	inner    innerDecoder
 }
@@ -130,7 +144,7 @@ func (d *decoder) start(to Target) {
 	d.frame = frameReader{room: d.frame.room}
 	d.made.reset()
 	d.near.reset()
-	d.known = nil
+	d.known, d.scout = nil, scout{}
 }
 
 // pack decodes all frames of one pack.
@@ -196,7 +210,7 @@ func (d *decoder) shortFrame(ctx context.Context, payload []byte) (err error) {
 
 // content decodes what the open frame contains.
 func (d *decoder) content(ctx context.Context) error {
-	d.gapFrom = 0
+	d.gapFrom, d.scout = 0, scout{frame: d.frame, head: -1}
 	last := -1
 	for range d.frame.segments {
 		err := ctx.Err()

@@ -66,6 +66,17 @@ func (r *frameReader) uvarint(i int) (v uint64, err error) {
 	return v, err
 }
 
+// segment takes the beginning of a segment: its volume and pass, how many tokens it has, and its digests.
+func (r *frameReader) segment() (head, tokens uint64, digests []byte, err error) {
+	if head, err = r.uvarint(colSegments); err == nil {
+		tokens, err = r.uvarint(colSegments)
+	}
+	if err == nil {
+		digests, r.cols[colSegments], err = take(r.cols[colSegments], uint64(r.baseDigest+digestBytes))
+	}
+	return head, tokens, digests, err
+}
+
 // next takes one token.
 func (r *frameReader) next() (t token, err error) {
 	c := r.cols[colControl]
@@ -131,26 +142,26 @@ func (r *frameReader) source(t token, volume int) (origin, error) {
 	return p, nil
 }
 
-// span is the length of the chunk that begins with the next token of at most n: the sum of its tokens. self says whether any of
+// span is the length of the chunk that begins with the next token of at most n: the sum of the used ones. self says whether any of
 // them copies from the same address.
-func (r *frameReader) span(n uint64) (length int64, self bool, err error) {
+func (r *frameReader) span(n uint64) (length int64, self bool, used uint64, err error) {
 	ahead := *r // the columns are slices: taking from the copy leaves r as it is
-	for i := range n {
+	for ; used < n; used++ {
 		t, err := ahead.next()
 		if err != nil {
-			return 0, false, err
+			return 0, false, 0, err
 		}
 		if t.class == classInner {
 			continue
 		}
-		if i > 0 && t.class != classSame {
+		if used > 0 && t.class != classSame {
 			break
 		}
 		self = self || t.op == opSelf
 		length += int64(t.lit + t.copy)
 		if length > MaxSegmentZero {
-			return 0, false, corrupt("chunk of more than %d bytes", MaxSegmentZero)
+			return 0, false, 0, corrupt("chunk of more than %d bytes", MaxSegmentZero)
 		}
 	}
-	return length, self, nil
+	return length, self, used, nil
 }

@@ -3,7 +3,6 @@ package codec
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
 
 	"github.com/zeebo/xxh3"
 
@@ -13,19 +12,10 @@ import (
 
 // segment decodes one segment and emits its chunks. last is the volume and pass of the segment before it in the frame.
 func (d *decoder) segment(last int) (int, error) {
-	head, err := d.frame.uvarint(colSegments)
+	head, tokens, digests, err := d.frame.segment()
 	if err != nil {
 		return 0, err
 	}
-	tokens, err := d.frame.uvarint(colSegments)
-	if err != nil {
-		return 0, err
-	}
-	digests, rest, err := take(d.frame.cols[colSegments], uint64(d.frame.baseDigest+digestBytes))
-	if err != nil {
-		return 0, err
-	}
-	d.frame.cols[colSegments] = rest
 	if head>>1 >= uint64(len(d.table)) {
 		return 0, corrupt("segment of volume %d of %d", head>>1, len(d.table))
 	}
@@ -67,10 +57,11 @@ func (d *decoder) enter(pass, volume int, fresh bool) error {
 
 // chunk decodes one chunk of at most n tokens, and returns how many it took.
 func (d *decoder) chunk(n uint64) (used uint64, err error) {
-	length, self, err := d.frame.span(n)
+	length, self, _, err := d.frame.span(n)
 	if err != nil {
 		return 0, err
 	}
+	d.scout.lead--
 	gap, err := d.frame.uvarint(colGaps)
 	if err != nil {
 		return 0, err
@@ -112,43 +103,6 @@ func (d *decoder) advance(off, length int64) error {
 	return nil
 }
 
-// view is the old content of volume number v.
-func (d *decoder) view(v int) View {
-	for len(d.views) < len(d.table) {
-		d.views, d.viewed = append(d.views, nil), append(d.viewed, false)
-	}
-	if !d.viewed[v] {
-		d.views[v], d.viewed[v] = d.to.Old(d.table[v]), true
-	}
-	return d.views[v]
-}
-
-// readOld fills p from the old content of volume number v.
-func (d *decoder) readOld(v int, p []byte, off int64) error {
-	view := d.view(v)
-	if view == nil {
-		clear(p)
-		return nil
-	}
-	if err := view.ReadAt(p, off); err != nil {
-		return fmt.Errorf("old content of volume %s at %d+%d: %w", d.table[v], off, len(p), err)
-	}
-	return nil
-}
-
-// copyOld is readOld for a displaced copy.
-func (d *decoder) copyOld(v int, p []byte, off int64) error {
-	view := d.view(v)
-	if view == nil {
-		clear(p)
-		return nil
-	}
-	if err := d.near.read(view, d.table[v], p, off); err != nil {
-		return fmt.Errorf("old content of volume %s at %d+%d: %w", d.table[v], off, len(p), err)
-	}
-	return nil
-}
-
 // dataChunk decodes the tokens of a data chunk, at most n, over its old content; t is the first one. self says whether a token
 // needs that content.
 func (d *decoder) dataChunk(c Chunk, t token, n uint64, self bool) (used uint64, err error) {
@@ -163,11 +117,12 @@ func (d *decoder) dataChunk(c Chunk, t token, n uint64, self bool) (used uint64,
 	at := len(d.old)
 	d.old, d.new = extended(d.old, hull), extended(d.new, hull)
 	a, b := at+int(c.Off-lo), at+int(c.Off-lo+c.Len)
-	needed := self || c.Len < hull || d.known == nil
+	needed := self || c.Len < hull
+	before, err := d.replaced(d.old[at:], lo, needed)
+	if err != nil {
+		return 0, err
+	}
 	if needed {
-		if err := d.readOld(d.volume, d.old[at:], lo); err != nil {
-			return 0, err
-		}
 		copy(d.new[at:a], d.old[at:])
 		copy(d.new[b:], d.old[b:])
 	}
@@ -201,7 +156,7 @@ func (d *decoder) dataChunk(c Chunk, t token, n uint64, self bool) (used uint64,
 	}
 	d.made.add(d.new[at:])
 	for i := int64(0); i < hull; i += blockSize {
-		d.pair(lo+i, d.before(d.old[at+int(i):][:blockSize], needed), leaf.Of(d.new[at+int(i):][:blockSize]))
+		d.pair(lo+i, before[i/blockSize], leaf.Of(d.new[at+int(i):][:blockSize]))
 	}
 	return used, nil
 }
@@ -212,35 +167,19 @@ func (d *decoder) wholeChunk(c Chunk, t token) error {
 	if err != nil {
 		return err
 	}
-	at, needed := len(d.old), d.known == nil
-	if needed {
-		d.old, d.new = extended(d.old, c.Len), extended(d.new, c.Len)
-		if err := d.readOld(d.volume, d.old[at:], c.Off); err != nil {
-			return err
-		}
+	at := len(d.old)
+	room := extended(d.old, c.Len)
+	d.old = room[:at]
+	before, err := d.replaced(room[at:], c.Off, false)
+	if err != nil {
+		return err
 	}
 	d.chunks = append(d.chunks, decoded{chunk: c, whole: lit})
 	d.made.add(lit)
 	for i := int64(0); i < c.Len; i += blockSize {
-		var old []byte
-		if needed {
-			old = d.old[at+int(i):][:blockSize]
-		}
-		d.pair(c.Off+i, d.before(old, needed), leaf.Of(lit[i:i+blockSize]))
+		d.pair(c.Off+i, before[i/blockSize], leaf.Of(lit[i:i+blockSize]))
 	}
 	return nil
-}
-
-// before is the leaf of the old content of the next block. A decoder that checks an encoder's frame knows it and has not read
-// content that nothing in the frame refers to.
-func (d *decoder) before(old []byte, read bool) (l leaf.Leaf) {
-	if len(d.known) > 0 {
-		l, d.known = d.known[0], d.known[1:]
-	}
-	if read {
-		return leaf.Of(old)
-	}
-	return l
 }
 
 // extended is b, n bytes longer; these contain anything.
@@ -307,14 +246,12 @@ func (d *decoder) zeroChunk(c Chunk) error {
 	d.scratch = buf
 	for done := int64(0); done < hull; {
 		p := buf[:min(zeroStep, hull-done)]
-		needed := d.known == nil || c.Len < hull
-		if needed {
-			if err := d.readOld(d.volume, p, c.Off+done); err != nil {
-				return err
-			}
+		before, err := d.replaced(p, c.Off+done, done+int64(len(p)) > c.Len)
+		if err != nil {
+			return err
 		}
-		for i := 0; i < len(p); i += blockSize {
-			d.pair(c.Off+done+int64(i), d.before(p[i:i+blockSize], needed), 0)
+		for i, l := range before {
+			d.pair(c.Off+done+int64(i)*blockSize, l, 0)
 		}
 		if done += int64(len(p)); done == hull && c.Len < hull && !leaf.IsZero(p[int64(len(p))-(hull-c.Len):]) {
 			return corrupt("zero chunk of %d bytes at %d ends within a block that is not zero", c.Len, c.Off)

@@ -15,8 +15,8 @@ const directBlocksMin = FrameBlocksMax - 1
 // these blocks is read, straight into p, and each is compared with its leaf. It reports whether p is filled. If not, p may have
 // anything, and Read is what tells why: the frame may be in memory, compressed, encrypted, in the bucket, damaged or gone.
 func (s *Store) ReadBlocks(ref Ref, first int, leaves []leaf.Leaf, p []byte) bool {
-	count := min(int(ref.Len/leaf.BlockSize), FrameBlocksMax)
-	if count < directBlocksMin || first+len(leaves) > count || s.opt.Keys != nil || IsShared(ref.Pack) || s.cache.has(ref) {
+	at, plain := s.plainAt(ref, first, len(leaves))
+	if !plain || IsShared(ref.Pack) || s.cache.has(ref) {
 		return false
 	}
 	s.passing.read(ref.Pack)
@@ -25,9 +25,8 @@ func (s *Store) ReadBlocks(ref Ref, first int, leaves []leaf.Leaf, p []byte) boo
 		return false
 	}
 	defer h.release()
-	content := int64(ref.At) + int64(ref.Len) - int64(count)*leaf.BlockSize
 	p = p[:len(leaves)*leaf.BlockSize]
-	if _, err := h.f.ReadAt(p, content+int64(first)*leaf.BlockSize); err != nil {
+	if _, err := h.f.ReadAt(p, at); err != nil {
 		return false
 	}
 	for i, want := range leaves {
@@ -36,6 +35,29 @@ func (s *Store) ReadBlocks(ref Ref, first int, leaves []leaf.Leaf, p []byte) boo
 		}
 	}
 	return true
+}
+
+// plainAt returns where block first lies in its pack, if the frame has it and the n-1 after it as they are.
+func (s *Store) plainAt(ref Ref, first, n int) (at int64, ok bool) {
+	count := min(int(ref.Len/leaf.BlockSize), FrameBlocksMax)
+	return int64(ref.At) + int64(ref.Len) - int64(count-first)*leaf.BlockSize, count >= directBlocksMin && first+n <= count && s.opt.Keys == nil
+}
+
+// Prefetch announces that a block of a frame will be read. It is advice: what goes wrong is told by the read.
+func (s *Store) Prefetch(ref Ref, block int) {
+	if IsShared(ref.Pack) || s.cache.has(ref) {
+		return
+	}
+	h, err := s.files.get(ref.Pack)
+	if err != nil {
+		return
+	}
+	defer h.release()
+	if at, plain := s.plainAt(ref, block, 1); plain {
+		_ = h.f.Prefetch(at, leaf.BlockSize)
+	} else {
+		_ = h.f.Prefetch(int64(ref.At), int64(ref.Len))
+	}
 }
 
 var frameBuffers = sync.Pool{New: func() any { return new([FrameBytesMax]byte) }}

@@ -1,0 +1,77 @@
+package codec
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/weirstor/weir/intercept/leaf"
+)
+
+// view is the old content of volume number v.
+func (d *decoder) view(v int) View {
+	for len(d.views) < len(d.table) {
+		d.views, d.viewed = append(d.views, nil), append(d.viewed, false)
+	}
+	if !d.viewed[v] {
+		d.views[v], d.viewed[v] = d.to.Old(d.table[v]), true
+	}
+	return d.views[v]
+}
+
+// replaced returns the leaves that the whole blocks at off had, which hold until the next call. p has room for them, and gets their old
+// content if that is needed, or the only way to the leaves.
+func (d *decoder) replaced(p []byte, off int64, needed bool) ([]leaf.Leaf, error) {
+	n := len(p) / blockSize
+	d.listed = slices.Grow(d.listed[:0], n)[:n]
+	if d.known != nil {
+		d.known = d.known[copy(d.listed, d.known):]
+		if !needed {
+			return d.listed, nil
+		}
+	}
+	view := d.view(d.volume)
+	stored, isStored := view.(StoredView)
+	var err error
+	switch {
+	case view == nil:
+		clear(p)
+		clear(d.listed)
+	case isStored && !needed:
+		err = stored.Leaves(uint64(off/blockSize), d.listed)
+	default:
+		err = view.ReadAt(p, off)
+		for i := range d.listed {
+			d.listed[i] = leaf.Of(p[i*blockSize:][:blockSize])
+		}
+		if isStored && stored.Waited() {
+			d.scout.advance(d.prefetch)
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("old content of volume %s at %d+%d: %w", d.table[d.volume], off, len(p), err)
+	}
+	return d.listed, nil
+}
+
+// prefetch announces old content of volume number v, which a frame has named and may not have.
+func (d *decoder) prefetch(v uint64, off, n int64) {
+	if v >= uint64(len(d.table)) {
+		return
+	}
+	if stored, ok := d.view(int(v)).(StoredView); ok {
+		stored.Prefetch(off, n)
+	}
+}
+
+// copyOld fills p from the old content of volume number v, for a displaced copy.
+func (d *decoder) copyOld(v int, p []byte, off int64) error {
+	view := d.view(v)
+	if view == nil {
+		clear(p)
+		return nil
+	}
+	if err := d.near.read(view, d.table[v], p, off); err != nil {
+		return fmt.Errorf("old content of volume %s at %d+%d: %w", d.table[v], off, len(p), err)
+	}
+	return nil
+}

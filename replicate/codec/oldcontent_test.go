@@ -1,0 +1,95 @@
+package codec
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/pack"
+)
+
+// coldView is a StoredView whose reads all wait. It notes the offsets of what is read and announced.
+type coldView struct {
+	memView
+	read, unannounced []int64
+	announced         map[int64]bool
+}
+
+func (v *coldView) ReadAt(p []byte, off int64) error {
+	if v.read = append(v.read, off); !v.announced[off] {
+		v.unannounced = append(v.unannounced, off)
+	}
+	return v.memView.ReadAt(p, off)
+}
+
+func (v *coldView) Leaves(first uint64, out []leaf.Leaf) error {
+	for i := range out {
+		out[i] = leaf.Of(v.memView[(int(first)+i)*blockSize:][:blockSize])
+	}
+	return nil
+}
+
+func (v *coldView) Waited() bool          { return true }
+func (v *coldView) Prefetch(off, _ int64) { v.announced[off] = true }
+
+// Blocks that are replaced or discarded are checked by their leaves alone. Those that are edited are read, and all but the first of a frame were announced.
+func TestStoredContentIsReadOnlyWhereNeeded(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(3, 4))
+	old := make([]byte, 1200*blockSize)
+	fill(rnd, old)
+	fresh := slices.Clone(old)
+	var xs []Extent
+	var edited []int64
+	for off := int64(0); off < int64(len(old)); off += 2 * blockSize {
+		switch block := fresh[off:][:blockSize]; off / (2 * blockSize) % 3 {
+		case 0:
+			fill(rnd, block)
+		case 1:
+			clear(block)
+		default:
+			block[100]++
+			edited = append(edited, off)
+		}
+		xs = append(xs, Extent{Off: off, Len: blockSize})
+	}
+	_, packs := encodeAll(t, NewEncoder(Options{IndexBytes: -1}), []VolumeChange{{Volume: volumeID(1), Size: int64(len(fresh)), Extents: xs,
+		Old: memView(old), New: memView(fresh), State: stateOf(volumeID(1), old)}})
+	var chunks []Chunk
+	view, to := &coldView{memView: old, announced: map[int64]bool{}}, target(old, int64(len(old)), &chunks)
+	to.Old = func(ident.VolumeID) View { return view }
+	if err := Decode(context.Background(), Packs(packs...), to); err != nil {
+		t.Fatal(err)
+	}
+	got := slices.Clone(old)
+	for _, c := range chunks {
+		clear(got[c.Off:][:c.Len])
+		copy(got[c.Off:], c.Data)
+	}
+	if !bytes.Equal(got, fresh) {
+		t.Error("the result differs")
+	}
+	if !slices.Equal(view.read, edited) {
+		t.Errorf("%d reads for %d edited blocks", len(view.read), len(edited))
+	}
+	frames := 0
+	for _, p := range packs {
+		if err := pack.Frames(p, func(pack.Frame) error { frames++; return nil }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(view.unannounced) != frames || len(view.announced) != len(edited)-frames {
+		t.Errorf("%d reads of %d frames were not announced, and %d blocks were", len(view.unannounced), frames, len(view.announced))
+	}
+	for _, block := range []int{0, 2} { // replaced, discarded
+		view.memView = slices.Clone(old)
+		view.memView[block*blockSize]++
+		if err := Decode(context.Background(), Packs(packs...), to); !errors.As(err, new(*BaseMismatchError)) {
+			t.Errorf("other old content in block %d gives %v", block, err)
+		}
+	}
+}
