@@ -34,7 +34,8 @@ type baseWriter struct {
 	unsynced     int64 // bytes that the file at hand was given, a short run counting as runBytesLeast
 	stride       fair.Stride
 	passing      passing
-	*stepScratch // nil between layers
+	ahead        *prefetcher // for the volume at hand
+	*stepScratch             // nil between layers
 }
 
 // stepScratch is what one step needs.
@@ -121,6 +122,13 @@ func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 	if err := b.grow(info.Size); err != nil {
 		return latchSync(d.log, err)
 	}
+	d.ahead = newPrefetcher(sealed, func(off, end int64) {
+		for _, e := range sealed.Append(nil, off, end) {
+			d.content.prefetchEntry(e)
+			b.prefetchLeaves(e.Off, e.End())
+		}
+	})
+	defer func() { d.ahead = nil }()
 	steps, from := 0, int64(0)
 	for w := range windows(sealed, info.Size) {
 		if b.path == "" && steps%destageWriteback == 0 {

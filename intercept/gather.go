@@ -183,6 +183,8 @@ func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, er
 	if pc != nil {
 		v.Extents, v.Partial = visible(v.Extents, pc.next), pc.next.Bytes() > 0
 	}
+	v.Old.(*view).prefetching(written, v.Extents)
+	v.New.(*view).prefetching(written, v.Extents)
 	return v, nil
 }
 

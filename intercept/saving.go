@@ -60,8 +60,14 @@ func (d *baseWriter) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) er
 		return err
 	}
 	sv := &saving{from: d.bases.get(info.Number), to: to, step: -1}
-	next := int64(0)
-	for e := range l.sealed(info.Number).All() {
+	next, sealed := int64(0), l.sealed(info.Number)
+	d.ahead = newPrefetcher(sealed, func(off, end int64) {
+		for _, e := range sealed.Append(nil, off, end) {
+			sv.from.prefetch(e.Off, e.End())
+		}
+	})
+	defer func() { d.ahead = nil }()
+	for e := range sealed.All() {
 		d.done += workOf(e)
 		end := alignUp(min(e.End(), info.Size)) / leaf.BlockSize
 		for next = max(next, e.Off/leaf.BlockSize); next < end; {
@@ -118,10 +124,11 @@ func (d *baseWriter) saveBlocks(sv *saving, first, n int64) error {
 
 // saveRun saves the blocks from first on, none of which is saved yet, and whose leaves are want.
 func (d *baseWriter) saveRun(sv *saving, first int64, want []leaf.Entry) error {
-	p := d.buf[:len(want)*leaf.BlockSize]
+	p, began := d.buf[:len(want)*leaf.BlockSize], clock()
 	if err := sv.from.content(p, first*leaf.BlockSize, want, nil); err != nil {
 		return err
 	}
+	d.ahead.read(first*leaf.BlockSize, len(p), began)
 	data := 0 // first block of those before i that hold data and are not written yet
 	write := func(end int) error {
 		if data == end {

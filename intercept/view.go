@@ -21,6 +21,7 @@ type view struct {
 	size int64 // bytes; 0: the volume did not exist
 
 	hidden *todo.Map // reads as zeroes: the provider does not have it at this point; nil: nothing
+	ahead  *prefetcher
 }
 
 func (v *view) ReadAt(p []byte, off int64) error {
@@ -34,7 +35,7 @@ func (v *view) ReadAt(p []byte, off int64) error {
 	if v.pin.released {
 		return target.ErrClosed
 	}
-	p, at := p[:n], off
+	p, at, began := p[:n], off, clock()
 	var err error
 	read := func(to int64) {
 		if at < to && err == nil {
@@ -48,6 +49,7 @@ func (v *view) ReadAt(p []byte, off int64) error {
 		return err == nil
 	})
 	read(off + n)
+	v.ahead.read(off, len(p), began)
 	return err
 }
 

@@ -121,9 +121,11 @@ func (d *baseWriter) fill(b *base, p []byte, off, size int64, entries []extent.E
 		}
 	}
 	for _, e := range entries {
+		began := clock()
 		if err := d.content.readEntry(e, p[e.Off-off:e.End()-off]); err != nil {
 			return err
 		}
+		d.ahead.read(e.Off, int(e.Len), began)
 	}
 	return nil
 }

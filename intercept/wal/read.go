@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target/crc32c"
 )
 
@@ -50,6 +51,22 @@ func (l *Log) ReadPayload(p []byte, pos Pos, payload, delta int64) error {
 		copy(p, data[delta-from:])
 	}
 	return nil
+}
+
+// PrefetchPayload announces a ReadPayload of n bytes.
+func (l *Log) PrefetchPayload(n int64, pos Pos, payload, delta int64) {
+	s := l.find(l.Segment(pos))
+	if s == nil {
+		return
+	}
+	off, prefix := int64(uint64(pos)%uint64(s.Bytes)), prefixBytes(payload)
+	from, to := delta/PayloadBlock*PayloadBlock, min(blocksOf(delta+n)*PayloadBlock, payload)
+	if from == 0 {
+		vfs.Prefetch(s.file, off, prefix+to)
+		return
+	}
+	vfs.Prefetch(s.file, off, prefix)
+	vfs.Prefetch(s.file, off+prefix+from, to-from)
 }
 
 // readBlocks fills data with whole checksummed blocks, the first of them being number first, of the record at off.

@@ -1,0 +1,111 @@
+package intercept
+
+import (
+	"slices"
+	"sort"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirstor/weir/intercept/extent"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/vfs"
+)
+
+// prefetcher has the disk read ahead of those who go through the entries of a map in address order. It does nothing until one of them has
+// waited: for what is cached, announcing would cost half as much as reading. Safe for concurrent use; nil does nothing.
+type prefetcher struct {
+	starts []int64       // of each batch of entries, and the end of the last
+	begun  []atomic.Bool // by batch
+	fetch  func(off, end int64)
+}
+
+func newPrefetcher(m *extent.Sealed, fetch func(off, end int64)) *prefetcher {
+	if m.Len() < 2 {
+		return nil
+	}
+	p := &prefetcher{fetch: fetch}
+	i, end := 0, int64(0)
+	for e := range m.All() {
+		if i%vfs.PrefetchCount == 0 {
+			p.starts = append(p.starts, e.Off)
+		}
+		i, end = i+1, e.End()
+	}
+	p.begun, p.starts = make([]atomic.Bool, len(p.starts)), append(p.starts, end)
+	return p
+}
+
+// read notes that n bytes at off were read, which began at that reading of the clock.
+func (p *prefetcher) read(off int64, n int, began time.Duration) {
+	if p == nil || !vfs.Waited(n, clock()-began) {
+		return
+	}
+	end := off + int64(n)
+	next, _ := slices.BinarySearch(p.starts, end+1)
+	for i := max(next-1, 0); i <= next && i < len(p.begun); i++ {
+		if !p.begun[i].Swap(true) {
+			p.fetch(max(p.starts[i], end), p.starts[i+1])
+		}
+	}
+}
+
+// prefetch announces what read will need for [off, end) through layers, which the caller has pinned.
+func (c *content) prefetch(layers []*layer, b *base, off, end int64, at *past) {
+	if off >= end {
+		return
+	}
+	if len(layers) == 0 {
+		b.prefetch(off, end)
+		c.shadows.prefetch(b.number, off, end, at)
+		return
+	}
+	below := layers[:len(layers)-1]
+	if v := layers[len(layers)-1].volume(b.number); v != nil {
+		for _, e := range v.get().Append(nil, off, end) {
+			c.prefetch(below, b, off, e.Off, at)
+			c.prefetchEntry(e)
+			off = e.End()
+		}
+	}
+	c.prefetch(below, b, off, end, at)
+}
+
+func (c *content) prefetchEntry(e extent.Entry) {
+	if !e.Zero() {
+		c.log.PrefetchPayload(int64(e.Len), e.Pos, int64(e.Payload), int64(e.Delta))
+	}
+}
+
+// prefetch announces the blocks that [off, end) touches, with their leaves.
+func (b *base) prefetch(off, end int64) {
+	off = off / leaf.BlockSize * leaf.BlockSize
+	vfs.Prefetch(b.file, off, alignUp(end)-off)
+	b.prefetchLeaves(off, end)
+}
+
+func (b *base) prefetchLeaves(off, end int64) {
+	first, last := off/leaf.BlockSize, alignUp(end)/leaf.BlockSize
+	vfs.Prefetch(b.leafF, leaf.TableHeaderBytes+first*leaf.EntryBytes, (last-first)*leaf.EntryBytes)
+}
+
+// prefetch announces what the shadows of a point may have of a volume. An error comes again when that is read.
+func (sh *shadows) prefetch(number uint32, off, end int64, at *past) {
+	for _, s := range *sh.chain.Load() {
+		if info := s.table.find(number); s.end >= at.end && info != nil {
+			if b, _ := s.file(sh.folder, info, false); b != nil {
+				b.prefetch(off, end)
+			}
+		}
+	}
+}
+
+// prefetching makes v read ahead along the extents of an epoch, which were made of written.
+func (v *view) prefetching(written *extent.Sealed, extents []Extent) {
+	v.ahead = newPrefetcher(written, func(off, end int64) {
+		i := sort.Search(len(extents), func(i int) bool { return extents[i].Off+extents[i].Len > off })
+		for ; i < len(extents) && extents[i].Off < end; i++ {
+			x := extents[i]
+			v.pin.content.prefetch(v.pin.stack.layers, v.base, max(x.Off, off), min(x.Off+x.Len, end, v.size), &v.pin.past)
+		}
+	})
+}
