@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
 )
 
@@ -71,6 +72,14 @@ func (p *patient) blank(off, n int64) bool {
 	defer asking(p.since)()
 	b, ok := p.b.(blanker)
 	return ok && b.blank(off, n)
+}
+
+// prefetch announces a ReadAt to a Backing that can make use of it.
+func (p *patient) prefetch(off, n int64) {
+	if b, ok := p.b.(vfs.Prefetcher); ok {
+		defer asking(p.since)()
+		b.Prefetch(off, n)
+	}
 }
 
 func (p *patient) Close() error { return p.b.Close() }

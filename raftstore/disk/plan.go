@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
 )
 
@@ -46,6 +47,9 @@ func (k *copier) difference(ctx context.Context, v Volume, from, to Content) (*p
 	if err == nil {
 		err = c.flush(ctx)
 	}
+	if err == nil {
+		err = c.catchUp(0)
+	}
 	return c.plan, err
 }
 
@@ -57,7 +61,8 @@ type comparison struct {
 	found    uint64   // blocks of plan
 	window   leaf.Run // not compared yet
 	was, is  [stepBlocks]BlockInfo
-	dense    bool // the disk has shown zeroes that are no hole: it is not asked for holes again
+	waiting  []differing // found, and not compared with the disk yet
+	dense    bool        // the disk has shown zeroes that are no hole: it is not asked for holes again
 }
 
 // add has blocks compared; they come in ascending order.
@@ -99,10 +104,39 @@ func (c *comparison) flush(ctx context.Context) error {
 			continue
 		}
 		n := stretchOf(was[i:], is[i:])
-		if err := c.compare(w.First+uint64(i), was[i:i+n], is[i:i+n]); err != nil {
+		if err := c.announce(differing{w.First + uint64(i), was[i : i+n], is[i : i+n]}); err != nil {
 			return err
 		}
 		i += n
+	}
+	return nil
+}
+
+// differing is blocks that are written together, with what the two points have there.
+type differing struct {
+	first   uint64
+	was, is []BlockInfo
+}
+
+// announce has d compared. A short one waits for its turn while the disk reads it.
+func (c *comparison) announce(d differing) error {
+	n := int64(len(d.is)) * leaf.BlockSize
+	if n >= holeBytesMin {
+		c.waiting = append(c.waiting, d)
+		return c.catchUp(0)
+	}
+	c.k.backing.prefetch(int64(d.first)*leaf.BlockSize, n)
+	c.waiting = append(c.waiting, differing{d.first, slices.Clone(d.was), slices.Clone(d.is)})
+	return c.catchUp(vfs.PrefetchCount)
+}
+
+// catchUp compares the oldest that wait, until so many are left.
+func (c *comparison) catchUp(left int) error {
+	for ; len(c.waiting) > left; c.waiting = c.waiting[1:] {
+		d := c.waiting[0]
+		if err := c.compare(d.first, d.was, d.is); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -140,3 +140,26 @@ func TestMetadataIsWrittenFirst(t *testing.T) {
 	p.step = func() {}
 	r.shows(next)
 }
+
+// The check before an apply lags behind the search for differences, so that the disk can read ahead. It still reaches every block.
+func TestConflictAmongManyScatteredBlocks(t *testing.T) {
+	var scattered []int
+	for b := 0; b < 1000; b += 10 {
+		scattered = append(scattered, b)
+	}
+	for _, foreign := range []int{0, 500, 990} {
+		h := newHistory(23)
+		p := newPlatter()
+		p.created = true
+		r := newRig(t, h, p, vfs.NewMem(), Refuse)
+		content := h.filled(1024)
+		h.add(content)
+		r.follow()
+		copy(p.content[foreign*leaf.BlockSize:], "behind our back")
+		h.add(h.changedAt(content, scattered...))
+		r.refuses(ErrConflict)
+		if c := r.Status().Conflicts; len(c) != 1 || c[0].Off != int64(foreign)*leaf.BlockSize {
+			t.Errorf("conflicts %v, want block %d", c, foreign)
+		}
+	}
+}

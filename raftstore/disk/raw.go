@@ -135,6 +135,12 @@ func (b *file) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
+// Prefetch implements vfs.Prefetcher.
+func (b *file) Prefetch(off, n int64) {
+	b.direct.wait()
+	_ = unix.Fadvise(int(b.f.Fd()), off, n, unix.FADV_WILLNEED) // advice
+}
+
 func (b *file) WriteAt(p []byte, off int64) error {
 	switch started, err := b.direct.start(p, off); {
 	case err != nil:
