@@ -3,7 +3,7 @@
 //	go run ./tests/bench [-seconds N] [-rounds N] [-out FILE] cells writes neighbours paused cpu latency
 //	go run ./tests/bench [-seconds N] [-rounds N] [-out FILE] nbd-alone iscsi-alone
 //	go run ./tests/bench [-rounds N] [-log-bytes N] [-out FILE] start
-//	go run ./tests/bench [-out FILE] sustained extents wire
+//	go run ./tests/bench [-out FILE] sustained scattered extents wire
 //
 // Servers that are compared run cell by cell and round by round in turn, so that all of them meet the same noise; what
 // counts are the ratios within a round, of which the median is printed.
@@ -16,6 +16,7 @@
 //	admin       processor time per request with pages open and metrics scraped, by that without
 //	latency     percentiles of a 4 KiB write at depth 1, with and without sealing, destaging and packaging beside it
 //	sustained   bursts of a minute with replication on: the rates at start and end, and what was busy
+//	scattered   changes all over a full volume until the standby disk shows them, with and without the page cache
 //	nbd-alone   the NBD server alone, on memory, against nbdkit and go-nbd
 //	iscsi-alone the iSCSI target alone, against tgtd
 //	start       how long a group takes to open with a full log, nothing of it cached, and what the disk itself gives

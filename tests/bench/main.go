@@ -53,7 +53,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, night, first-sync, classes, wire, continuous, codec, packaging, truth")
+		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, scattered, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, night, first-sync, classes, wire, continuous, codec, packaging, truth")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -65,6 +65,8 @@ func run(ctx context.Context, o options, jobs []string) error {
 			table, err = measureCells(ctx, o)
 		case "sustained":
 			table, err = measureSustained(ctx, o)
+		case "scattered":
+			table, err = measureScattered(ctx, o)
 		case "writes":
 			table, err = measureWrites(ctx, o)
 		case "neighbours":

@@ -1,0 +1,211 @@
+package main
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/tests/harness"
+)
+
+// scatteredBlocks is how many blocks a row of job scattered changes: one in 32 of the export.
+const scatteredBlocks = exportBytes / leaf.BlockSize / 32
+
+// measureScattered changes blocks all over a full volume, as a database does, and waits for the standby disk. A server's volumes are far
+// larger than the page cache, so that what such writes replace is seldom in it.
+func measureScattered(ctx context.Context, o options) (string, error) {
+	var b strings.Builder
+	fmt.Fprintf(&b, "`go run ./tests/bench -rounds %d scattered`, %s\n\n", o.rounds, machine())
+	row(&b, []string{"blocks a second", "all cached", "nothing cached", "the disk, one read at a time", "32 at a time"})
+	b.WriteString("|---|---:|---:|---:|---:|\n")
+	if err := scatterOn(ctx, o, &b, "own disk", os.TempDir()); err != nil {
+		return "", err
+	}
+	err := withSlowDisk(ctx, func(dir string) error { return scatterOn(ctx, o, &b, "slow disk", dir) })
+	fmt.Print(b.String())
+	return b.String(), err
+}
+
+// withSlowDisk mounts a file system whose reads take a millisecond each, side by side, as those of network storage do. It needs root.
+func withSlowDisk(ctx context.Context, use func(dir string) error) (err error) {
+	s, err := startForeign(ctx, "nbdkit", func(port string) []string {
+		return nbdkit(port, "--threads=32", "--filter=delay", "memory", "16G", "rdelay=1ms")
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, s.stop()) }()
+	m, err := harness.Attach(ctx, s.uri)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, m.Close()) }()
+	if _, err := harness.Run(ctx, "losetup", "--direct-io=on", m.Device()); err != nil {
+		return err
+	}
+	if err := m.Format(ctx); err != nil {
+		return err
+	}
+	return use(m.Dir)
+}
+
+// scatterOn adds the rows of servers that have all their files below parent.
+func scatterOn(ctx context.Context, o options, table *strings.Builder, name, parent string) (err error) {
+	dir, err := os.MkdirTemp(parent, "weir-bench-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	s := &scattering{dir: dir, disk: filepath.Join(dir, "standby.raw"), order: rand.Perm(exportBytes / leaf.BlockSize)}
+	if s.weir, err = weirUp(ctx, o, filepath.Join(dir, "weir"), "--disk=v:raw:"+s.disk); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, s.weir.Kill()) }()
+	if s.host, err = client.Dial(s.weir.Addresses.NBD, "v"); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, s.host.Close()) }()
+	if err := s.fill(); err != nil {
+		return err
+	}
+	for _, kind := range []struct {
+		name    string
+		changed int // bytes of each block
+	}{{"new content", leaf.BlockSize}, {"8 bytes changed", 8}} {
+		var rates [4][]float64
+		for range o.rounds {
+			cached, err1 := s.rate(ctx, kind.changed, readAll)
+			cold, err2 := s.rate(ctx, kind.changed, dropCached)
+			single, err3 := s.diskRate(1)
+			queued, err4 := s.diskRate(32)
+			if err := errors.Join(err1, err2, err3, err4); err != nil {
+				return err
+			}
+			for i, rate := range []float64{cached, cold, single, queued} {
+				rates[i] = append(rates[i], rate)
+			}
+		}
+		line := []string{name + ", " + kind.name}
+		for _, r := range rates {
+			line = append(line, fmt.Sprintf("%.0f", median(r)))
+		}
+		row(table, line)
+	}
+	return nil
+}
+
+// scattering is the servers of job scattered.
+type scattering struct {
+	dir, disk string
+	weir      *harness.Daemon
+	host      *client.Client
+	order     []int // blocks that were not changed yet
+}
+
+// firstContent fills p with what a block has at first: half of it compresses.
+func firstContent(p []byte, block int) {
+	var seed [32]byte
+	binary.LittleEndian.PutUint64(seed[:], uint64(block))
+	clear(p)
+	_, _ = rand.NewChaCha8(seed).Read(p[:leaf.BlockSize/2]) // never fails
+}
+
+func (s *scattering) fill() error {
+	p := make([]byte, 1<<20)
+	for off := 0; off < exportBytes; off += len(p) {
+		for at := 0; at < len(p); at += leaf.BlockSize {
+			firstContent(p[at:at+leaf.BlockSize], (off+at)/leaf.BlockSize)
+		}
+		if err := s.host.WriteAt(p, int64(off), false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rate is in blocks a second, from the first write until the standby disk shows the last. Before, each file of the servers is prepared.
+func (s *scattering) rate(ctx context.Context, changed int, prepare func(*os.File) error) (float64, error) {
+	if len(s.order) < scatteredBlocks {
+		return 0, errors.New("too many rounds for the size of the export")
+	}
+	if err := settled(ctx, s.weir, true); err != nil {
+		return 0, err
+	}
+	if err := eachFile(s.dir, prepare); err != nil {
+		return 0, err
+	}
+	p, began := make([]byte, leaf.BlockSize), time.Now()
+	for _, block := range s.order[:scatteredBlocks] {
+		firstContent(p, block)
+		for at := 0; at < changed; at += 8 {
+			binary.LittleEndian.PutUint64(p[at:], rand.Uint64())
+		}
+		if err := s.host.WriteAt(p, int64(block)*leaf.BlockSize, false); err != nil {
+			return 0, err
+		}
+	}
+	s.order = s.order[scatteredBlocks:]
+	_, err := s.weir.Client.Wait(ctx, "v", settleMax, nil)
+	return scatteredBlocks / time.Since(began).Seconds(), err
+}
+
+// diskRate is how many scattered blocks the disk gives to so many readers in a second.
+func (s *scattering) diskRate(readers int) (float64, error) {
+	const reads = 2048
+	f, err := vfs.OS{}.OpenDirect(s.disk)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	var all errgroup.Group
+	began := time.Now()
+	for range readers {
+		all.Go(func() (err error) {
+			p := vfs.AlignedBuffer(leaf.BlockSize)
+			for i := 0; i < reads/readers && err == nil; i++ {
+				_, err = f.ReadAt(p, rand.Int64N(exportBytes/leaf.BlockSize)*leaf.BlockSize)
+			}
+			return err
+		})
+	}
+	err = all.Wait()
+	return reads / time.Since(began).Seconds(), err
+}
+
+// eachFile leaves out what the servers remove meanwhile.
+func eachFile(dir string, use func(*os.File) error) error {
+	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type().IsRegular() {
+			var f *os.File
+			if f, err = os.Open(path); err == nil {
+				err = errors.Join(use(f), f.Close())
+			}
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	})
+}
+
+func readAll(f *os.File) error {
+	_, err := f.WriteTo(new(transfer))
+	return err
+}
+
+func dropCached(f *os.File) error {
+	return errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
+}
