@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"testing"
 
+	"github.com/weirstor/weir/classify/engine"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/pack"
@@ -28,8 +30,12 @@ func (v *coldView) ReadAt(p []byte, off int64) error {
 }
 
 func (v *coldView) Leaves(first uint64, out []leaf.Leaf) error {
+	var block [blockSize]byte
 	for i := range out {
-		out[i] = leaf.Of(v.memView[(int(first)+i)*blockSize:][:blockSize])
+		if err := v.memView.ReadAt(block[:], (int64(first)+int64(i))*blockSize); err != nil {
+			return err
+		}
+		out[i] = leaf.Of(block[:])
 	}
 	return nil
 }
@@ -92,4 +98,29 @@ func TestStoredContentIsReadOnlyWhereNeeded(t *testing.T) {
 			t.Errorf("other old content in block %d gives %v", block, err)
 		}
 	}
+}
+
+// FuzzStored decodes frames that may be anything over a StoredView, which takes the scout through them, and over a plain one: the outcome is the same.
+func FuzzStored(f *testing.F) {
+	old, _, packs := samplePacks(f)
+	f.Add(packs[0][pack.HeaderBytes+pack.FrameHeadBytes:])
+	_, fresh, xs := sample()
+	_, packs = encodeAll(f, NewEncoder(Options{Model: engine.Fixed(engine.SearchIndex, 0)}), []VolumeChange{{Volume: volumeID(1),
+		Size: int64(len(fresh)), Extents: xs, Old: memView(old), New: memView(fresh)}})
+	f.Add(packs[0][pack.HeaderBytes+pack.FrameHeadBytes:])
+	f.Fuzz(func(t *testing.T, payload []byte) {
+		decode := func(view View) (chunks []Chunk, err error) {
+			var d decoder
+			to := target(old, int64(len(old)), &chunks)
+			to.Old = func(ident.VolumeID) View { return view }
+			d.start(to)
+			err = d.frameOf(context.Background(), FrameType, payload)
+			return chunks, err
+		}
+		want, wantErr := decode(memView(old))
+		got, err := decode(&coldView{memView: old, announced: map[int64]bool{}})
+		if (err == nil) != (wantErr == nil) || !reflect.DeepEqual(got, want) {
+			t.Errorf("%d chunks and %v, want %d and %v", len(got), err, len(want), wantErr)
+		}
+	})
 }
