@@ -34,7 +34,7 @@ type Target struct {
 }
 
 // StoredView is a View of Target.Old that knows more than its content. With it, old content is read only where a chunk is made of it, and
-// before it is needed. Only the goroutine of Decode calls these methods.
+// before it is needed. Only the goroutine of Decode calls it, ReadAt included.
 type StoredView interface {
 	View
 	// Leaves sets out[i] to the leaf of block first+i.
@@ -108,10 +108,10 @@ type decoder struct {
 	sources  []sourceRange
 	made     results
 	near     sourceCache
-	known    []leaf.Leaf // of the old content of the blocks to come, where an encoder's frame is checked; nil: not known
-	listed   []leaf.Leaf // of the old content of the blocks at hand, from a StoredView
-	scout    scout
+	known    []leaf.Leaf     // of the old content of the blocks to come, where an encoder's frame is checked; nil: not known
 	proven   map[proof]int64 // there too: slices that the encoder has made and compared, and where they are in its stream of results
+	listed   []leaf.Leaf     // what replaced returns
+	scout    scout
 	inner    innerDecoder
 }
 
