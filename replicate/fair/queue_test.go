@@ -18,7 +18,8 @@ func TestTimeGoesByWeight(t *testing.T) {
 		work := func(weight int, ms int64) *atomic.Int64 {
 			s, had := q.Share(), new(atomic.Int64)
 			s.SetWeight(weight)
-			for range 3 {
+			// Both turns can end in one instant, and a group of which nobody waits then counts as idle: so two wait beside two that work.
+			for range 4 {
 				all.Go(func() {
 					for ctx.Err() == nil {
 						if end, err := s.Take(ctx, 0, false); err == nil {
