@@ -164,6 +164,15 @@ func (b *base) blank(off, end int64) error {
 func (b *base) sync() error       { return b.fileSyncs.do("base", b.file.Datasync) }
 func (b *base) syncLeaves() error { return b.leafSyncs.do("leaf table", b.leaves.Sync) }
 
+// writeback and writebackLeaves give the same to the disk, as vfs.Writeback does. An error is a *syncError.
+func (b *base) writeback() error {
+	return b.fileSyncs.do("base", func() error { return vfs.Writeback(b.file) })
+}
+
+func (b *base) writebackLeaves() error {
+	return b.leafSyncs.do("leaf table", func() error { return vfs.Writeback(b.leafF) })
+}
+
 // syncs are the syncs of one file that several goroutines write to. After one that failed all fail: it may have lost what
 // others had written, and the next sync of the file would not tell them.
 type syncs struct {

@@ -25,14 +25,14 @@ type baseWriter struct {
 	logger  *slog.Logger
 	disk    *fair.User
 	breathe func(done float64) // between steps, with the fraction of the layer that is done
+	leisure func() bool        // destaging has time to spare
 
 	redoFiles redoFiles
 	redo      redo // what the layer that is being destaged makes of blocks that it overwrites in part
 	halves    []*half
 
 	work, done   int64 // bytes that the layer has to be saved and written for; those that it was
-	unsynced     int64 // bytes that the file at hand was given, a short run counting as runBytesLeast
-	stride       fair.Stride
+	outflow      outflow
 	passing      passing
 	ahead        *prefetcher // for the volume at hand
 	*stepScratch             // nil between layers
@@ -49,14 +49,10 @@ type stepScratch struct {
 
 var stepPool = sync.Pool{New: func() any { return new(stepScratch) }}
 
-const (
-	runBytesLeast = 16 << 10  // what a disk could have written in the time that it takes to go elsewhere
-	unsyncedMost  = 128 << 20 // bytes while nobody flushes: what the first flush may find, and the brake not know of
-)
-
 // begin makes ready for l, with or without saving the old content first; end follows. awaited: l will be packaged from the base.
 func (d *baseWriter) begin(l *layer, saves, awaited bool) {
-	d.stepScratch, d.work, d.done, d.unsynced = stepPool.Get().(*stepScratch), 1, 0, 0
+	d.stepScratch, d.work, d.done = stepPool.Get().(*stepScratch), 1, 0
+	d.outflow.begin()
 	d.passing = passing{on: l.large >= passingLeast && !awaited}
 	for i := range l.after.volumes {
 		for e := range l.sealed(l.after.volumes[i].Number).All() {
@@ -81,19 +77,14 @@ func workOf(e extent.Entry) int64 {
 	return int64(e.Len)
 }
 
-// piled reports whether it is time to sync the file at hand.
-func (d *baseWriter) piled() bool {
-	return d.unsynced >= unsyncedMost || d.unsynced >= d.stride.Bytes() && d.disk.Flushing()
-}
-
 // sync makes the file at hand durable, and then leaves the disk to the neighbours whom that has kept waiting.
 func (d *baseWriter) sync(b *base) error {
-	err := d.disk.Sync(d.unsynced, &d.stride, b.sync)
-	if d.unsynced = 0; err == nil {
+	err := d.outflow.sync(b)
+	if err == nil {
 		d.passing.drop(b)
 	}
 	time.Sleep(d.disk.Pause())
-	return latchSync(d.log, err)
+	return err
 }
 
 // write takes l to the bases; durable on return.
@@ -136,10 +127,11 @@ func (d *baseWriter) volume(l *layer, info *checkpoint.Volume) error {
 				return err
 			}
 		}
+		d.outflow.beginStep(d.leisure())
 		if err := d.window(b, w, info.Size); err != nil {
 			return err
 		}
-		if steps++; d.piled() {
+		if steps++; d.outflow.piled() {
 			if err := d.sync(b); err != nil {
 				return err
 			}

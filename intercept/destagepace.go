@@ -10,6 +10,8 @@ const (
 	paceTick   = 20 * time.Millisecond
 	paceBusy   = 40 << 20 // bytes a second from which on the frontends are busy
 	paceLayers = 8        // layers that wait at most: every read looks through all of them
+
+	leisureMost = 2 * time.Second // for one layer: whoever waits for an image or a move waits for that
 )
 
 // hostLoad knows how busy the frontends are. It is used by the destager alone.
@@ -44,6 +46,14 @@ func (d *destager) yields() bool {
 }
 
 func (d *destager) busy() bool { return !d.foreground && d.pace.look(d.log.Logged(), time.Now()) }
+
+// leisure reports whether the layer at hand may take its time: the log has much room, and the next layer is not due yet.
+func (d *destager) leisure() bool {
+	next := d.stacks.current.Load().layers[1]
+	due := next.complete.Load() && (next.end <= d.ledger.committedEnd() || !d.ledger.replicating.Load())
+	used, budget := d.log.Used()
+	return !due && used < budget/4 && time.Since(d.began) < leisureMost && !d.closing()
+}
 
 // breathe notes which fraction of a layer is done, and waits while destaging shall yield.
 func (d *destager) breathe(share float64) {

@@ -31,6 +31,7 @@ type destager struct {
 	done       <-chan struct{}
 
 	overflowing bool
+	began       time.Time // with the layer at hand
 	pace        hostLoad
 	space       space
 }
@@ -149,7 +150,8 @@ func (d *destager) recycle() {
 // destage moves l, the oldest layer, to the base: what it changes of the point kept is saved; content and leaves
 // durable, then the checkpoint, then the layer is dropped. It may be repeated after a failure or a crash at any step.
 func (d *destager) destage(l *layer, kept ident.Seq) error {
-	d.brake.begin(d.logBytes(l), time.Now())
+	d.began = time.Now()
+	d.brake.begin(d.logBytes(l), d.began)
 	defer func() { d.brake.end(time.Now()) }()
 	d.writer.begin(l, kept != 0, l.end > d.ledger.committedEnd() && d.ledger.replicating.Load())
 	defer d.writer.end()

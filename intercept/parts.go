@@ -35,7 +35,8 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 		catalog: g.catalog, arrivals: g.arrivals, brake: g.brake,
 		logger: logger, recordCost: opt.Pool.recordCost, retry: opt.retry, foreground: opt.foreground, done: g.done}
 	g.destager.writer = &baseWriter{folder: g.folder, log: g.log, bases: g.bases, shadows: g.shadows, content: g.content,
-		disk: g.disk, logger: logger, breathe: g.destager.breathe, redoFiles: redoFiles{folder: g.folder}}
+		disk: g.disk, logger: logger, breathe: g.destager.breathe, leisure: g.destager.leisure,
+		redoFiles: redoFiles{folder: g.folder}, outflow: outflow{log: g.log, disk: g.disk}}
 }
 
 // logOptions are those of the group's log, which tells the parts what happens to it.

@@ -50,11 +50,11 @@ func TestPowerLossAfterFailedSync(t *testing.T) {
 	}
 }
 
-// failSync runs the course and fails the k-th sync of files whose names begin with prefix.
+// failSync runs the course and fails the k-th sync or write-back of files whose names begin with prefix.
 func (s *scenario) failSync(seed uint64, prefix string, k int) (fired bool, err error) {
 	n := 0
 	err = s.runWith(seed, func(op vfs.Op) error {
-		if op.Name != "sync" || !strings.HasPrefix(filepath.Base(op.Path), prefix) {
+		if op.Name != "sync" && op.Name != "writeback" || !strings.HasPrefix(filepath.Base(op.Path), prefix) {
 			return nil
 		}
 		if n++; n != k {

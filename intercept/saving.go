@@ -116,7 +116,7 @@ func (d *baseWriter) saveBlocks(sv *saving, first, n int64) error {
 			}
 		}
 	}
-	if len(sv.blocks) >= saveBatch || d.piled() {
+	if len(sv.blocks) >= saveBatch || d.outflow.piled() {
 		return d.flushSaved(sv)
 	}
 	return nil
@@ -140,12 +140,11 @@ func (d *baseWriter) saveRun(sv *saving, first int64, want []leaf.Entry) error {
 			}
 			sv.roomy = true
 		}
-		d.unsynced += max(int64(end-data)*leaf.BlockSize, runBytesLeast)
 		off := (first + int64(data)) * leaf.BlockSize
 		if _, err := sv.to.file.WriteAt(p[data*leaf.BlockSize:end*leaf.BlockSize], off); err != nil {
 			return fmt.Errorf("at %d: %w", off, err)
 		}
-		return nil
+		return d.outflow.wrote(sv.to, (end-data)*leaf.BlockSize)
 	}
 	for i, w := range want {
 		l := leaf.Of(p[i*leaf.BlockSize : (i+1)*leaf.BlockSize])

@@ -62,7 +62,10 @@ func (d *baseWriter) window(b *base, w window, size int64) error {
 		}
 		i = j
 	}
-	return b.leaves.StoreEach(d.blocks, d.leaves)
+	if err := b.leaves.StoreEach(d.blocks, d.leaves); err != nil {
+		return err
+	}
+	return d.outflow.stored(b)
 }
 
 func alignUp(n int64) int64 { return (n + leaf.BlockSize - 1) / leaf.BlockSize * leaf.BlockSize }
@@ -82,7 +85,6 @@ func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) 
 		}
 		d.blocks, d.leaves = append(d.blocks, block), append(d.leaves, l)
 	}
-	d.unsynced += max(int64(len(p)), runBytesLeast)
 	d.passing.note(b, p, off)
 	p = p[:min(int64(len(p)), size-off)]
 	var err error
@@ -94,7 +96,7 @@ func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) 
 	if err != nil {
 		return fmt.Errorf("base at %d: %w", off, err)
 	}
-	return nil
+	return d.outflow.wrote(b, len(p))
 }
 
 // fill composes the new content of whole blocks: what entries say over what the base has. What lies beyond the volume's size is zeroes and

@@ -25,6 +25,22 @@ func cached(t *testing.T, f File) bool {
 	return false
 }
 
+func TestWritebackWaitsForTheDisk(t *testing.T) {
+	f, err := OS{}.Create(filepath.Join(t.TempDir(), "base"))
+	must(t, err)
+	defer f.Close()
+	must(t, f.WritevAt([][]byte{make([]byte, 4<<20)}, 0))
+	must(t, Writeback(f))
+	var st unix.Cachestat_t
+	if err := unix.Cachestat(uint(f.(*osFile).fd()), &unix.CachestatRange{}, &st, 0); err != nil {
+		t.Skipf("Linux tells of dirty pages since 6.5: %v", err)
+	}
+	cached(t, f) // skips a file system in memory, whose pages stay dirty
+	if st.Dirty+st.Writeback > 0 {
+		t.Errorf("%d pages are dirty, %d being written", st.Dirty, st.Writeback)
+	}
+}
+
 // Reread has the kernel forget what is written, and leaves the content as it is.
 func TestRereadForgets(t *testing.T) {
 	dir := t.TempDir()

@@ -40,7 +40,7 @@ type Mem struct {
 // Op is one operation that changes what is stored, or makes it durable.
 type Op struct {
 	Number int    // counts from 1
-	Name   string // "write", "sync", "create", "rename", "remove", "syncdir", "truncate", "allocate", "punch", "link"
+	Name   string // "write", "writeback", "sync", "create", "rename", "remove", "syncdir", "truncate", "allocate", "punch", "link"
 	Path   string
 	Off, N int64 // of write, allocate, punch
 }

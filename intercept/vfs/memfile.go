@@ -139,17 +139,27 @@ func (n *memNode) flush() {
 func (f *memFile) Datasync() error {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	wasOff := f.fs.off
-	err := f.fs.begin("sync", f.name, 0, 0)
-	switch {
-	case wasOff || err != nil && f.fs.off:
-		return err
-	case err != nil:
-		f.node.lose(func() bool { return f.fs.rng.IntN(2) == 0 })
-		return err
+	err := f.beginWriting("sync")
+	if err == nil {
+		f.node.flush()
 	}
-	f.node.flush()
-	return nil
+	return err
+}
+
+// writeback fails as a sync does, but makes nothing durable.
+func (f *memFile) writeback() error {
+	f.fs.mu.Lock()
+	defer f.fs.mu.Unlock()
+	return f.beginWriting("writeback")
+}
+
+// beginWriting begins an operation that writes what is dirty, and loses some of that if it fails.
+func (f *memFile) beginWriting(op string) error {
+	err := f.fs.begin(op, f.name, 0, 0)
+	if err != nil && !f.fs.off {
+		f.node.lose(func() bool { return f.fs.rng.IntN(2) == 0 })
+	}
+	return err
 }
 
 // lose is a sync that fails: what is dirty becomes clean, written or not.

@@ -212,7 +212,7 @@ func TestClosedFile(t *testing.T) {
 	_, data := f.NextData(0)
 	for name, err := range map[string]error{
 		"write": f.WritevAt([][]byte{[]byte("x")}, 0), "punch": f.Punch(0, 4), "allocate": f.Allocate(0, 1<<20),
-		"sync": f.Datasync(), "next data": data,
+		"sync": f.Datasync(), "write-back": Writeback(f), "next data": data,
 	} {
 		if err == nil {
 			t.Errorf("%s: no error", name)

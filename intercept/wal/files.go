@@ -85,6 +85,11 @@ func (m maker) create(f *logFile) (err error) {
 		if _, err := f.file.WriteAt(zeroes[:min(int64(len(zeroes)), f.room-off)], off); err != nil {
 			return err
 		}
+		if m.opt.Disk.Flushing() { // else a flush would wait for the whole file
+			if err := vfs.Writeback(f.file); err != nil {
+				return err
+			}
+		}
 	}
 	return m.opt.FS.SyncDir(m.opt.Dir)
 }

@@ -39,6 +39,32 @@ func TestAppetite(t *testing.T) {
 	}
 }
 
+// While hosts flush, the disk gets the zeroes of a new file a piece at a time; else all at once, which is quicker.
+func TestZeroesTrickle(t *testing.T) {
+	const pieces = 8
+	for flushes, want := range map[bool]int{false: pieces, true: 1} {
+		f := fixture{fs: vfs.NewMem(1)}
+		opt, waiting, most := f.options(), 0, 0
+		if flushes {
+			opt.Disk.Flushes()
+		}
+		f.fs.SetHook(func(op vfs.Op) error {
+			switch op.Name {
+			case "write":
+				waiting++
+				most = max(most, waiting)
+			case "writeback":
+				waiting = 0
+			}
+			return nil
+		})
+		m := maker{opt: &opt, hurried: func() bool { return false }}
+		if err := m.create(&logFile{name: segmentName(opt.Dir, 0), room: pieces * int64(len(zeroes))}); err != nil || most != want {
+			t.Errorf("flushes %v: %d pieces at once, want %d (%v)", flushes, most, want, err)
+		}
+	}
+}
+
 // A disk without room for the header of a segment that is used again costs the log none of its budget: with room again
 // it takes as much as before.
 func TestNoSpaceKeepsBudget(t *testing.T) {
