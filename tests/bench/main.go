@@ -15,6 +15,7 @@ import (
 
 type options struct {
 	nodeDir string // has the node of withTwoSites; "": it lies beside the gateway
+	export  int64  // bytes of the exports of weirUp and peer
 	seconds int
 	rounds  int
 	cells   string // substring of the cells to run
@@ -29,7 +30,7 @@ type options struct {
 }
 
 func main() {
-	var o options
+	o := options{export: exportBytes}
 	flag.IntVar(&o.seconds, "seconds", 10, "seconds that each cell runs on each server in each round")
 	flag.IntVar(&o.rounds, "rounds", 3, "rounds; the median of their ratios is printed")
 	flag.StringVar(&o.cells, "cell", "", "run only the cells whose name contains this")

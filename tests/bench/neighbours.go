@@ -65,11 +65,11 @@ func startNeighbourhood(ctx context.Context, o options, dir, volume, writes stri
 	if err != nil {
 		return neighbourhood{}, err
 	}
-	flooded, err := peer(ctx, dir, peerFor(writes))
+	flooded, err := peer(ctx, o, dir, peerFor(writes))
 	if err != nil {
 		return neighbourhood{}, err
 	}
-	flushed, err := peer(ctx, other, "nbdkit file")
+	flushed, err := peer(ctx, o, other, "nbdkit file")
 	if err != nil {
 		return neighbourhood{}, errors.Join(err, flooded.stop())
 	}

@@ -27,12 +27,12 @@ func ours(name string, d *harness.Daemon, replication bool) nbdProcess {
 }
 
 // peer starts a server on a file of its own in dir, or on nothing.
-func peer(ctx context.Context, dir, name string) (nbdProcess, error) {
+func peer(ctx context.Context, o options, dir, name string) (nbdProcess, error) {
 	file := filepath.Join(dir, strings.ReplaceAll(name, " ", "-")+".raw")
 	if err := os.WriteFile(file, nil, 0o644); err != nil {
 		return nbdProcess{}, err
 	}
-	if err := os.Truncate(file, exportBytes); err != nil {
+	if err := os.Truncate(file, o.export); err != nil {
 		return nbdProcess{}, err
 	}
 	addr, port, err := freePort()
@@ -42,7 +42,7 @@ func peer(ctx context.Context, dir, name string) (nbdProcess, error) {
 	argv := map[string][]string{
 		"nbdkit file":         nbdkit(port, "file", file),
 		"nbdkit file, synced": nbdkit(port, "--filter=fua", "file", file, "fuamode=force"),
-		"nbdkit null":         nbdkit(port, "null", fmt.Sprint(exportBytes)),
+		"nbdkit null":         nbdkit(port, "null", fmt.Sprint(o.export)),
 		"qemu-nbd":            {"qemu-nbd", "--persistent", "--shared=0", "--format=raw", "--bind=127.0.0.1", "--port=" + port, file},
 	}[name]
 	p, err := startProcess(ctx, name, addr, argv...)
@@ -60,7 +60,7 @@ func measurePaused(ctx context.Context, o options) (string, error) {
 		if err != nil {
 			return nil, err
 		}
-		return withPeers(ctx, dir, []nbdProcess{ours("weir", d, false)}, "nbdkit file", "qemu-nbd", "nbdkit null")
+		return withPeers(ctx, o, dir, []nbdProcess{ours("weir", d, false)}, "nbdkit file", "qemu-nbd", "nbdkit null")
 	})
 }
 
@@ -80,14 +80,14 @@ func measureCPU(ctx context.Context, o options) (string, error) {
 		if err != nil {
 			return all, err
 		}
-		return withPeers(ctx, dir, append(all, ours("weir", d, true)), "nbdkit file")
+		return withPeers(ctx, o, dir, append(all, ours("weir", d, true)), "nbdkit file")
 	})
 }
 
 // withPeers adds servers to all.
-func withPeers(ctx context.Context, dir string, all []nbdProcess, names ...string) ([]nbdProcess, error) {
+func withPeers(ctx context.Context, o options, dir string, all []nbdProcess, names ...string) ([]nbdProcess, error) {
 	for _, name := range names {
-		p, err := peer(ctx, dir, name)
+		p, err := peer(ctx, o, dir, name)
 		if err != nil {
 			return all, err
 		}

@@ -120,7 +120,7 @@ func weirUp(ctx context.Context, o options, dir string, args ...string) (*harnes
 	return harness.Spec{
 		Binary: o.binary, Data: dir, Log: dir + ".log",
 		Args: append([]string{"up", "--writes", "cached", "--nbd", "127.0.0.1:0", "--iscsi", "off", "--admin", "127.0.0.1:0",
-			"--volume", fmt.Sprintf("v:%d", exportBytes)}, args...),
+			"--volume", fmt.Sprintf("v:%d", o.export)}, args...),
 	}.Start(ctx)
 }
 

@@ -66,7 +66,7 @@ func burst(ctx context.Context, o options, c cell) (line []string, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	file, err := peerBurst(ctx, dir, peerFor(o.writes), c)
+	file, err := peerBurst(ctx, o, dir, peerFor(o.writes), c)
 	if err != nil {
 		return nil, err
 	}
@@ -89,8 +89,8 @@ func burst(ctx context.Context, o options, c cell) (line []string, err error) {
 }
 
 // peerBurst returns the rate of nbdkit's file plugin, in MB/s. The server is gone on return.
-func peerBurst(ctx context.Context, dir, name string, c cell) (rate float64, err error) {
-	p, err := peer(ctx, dir, name)
+func peerBurst(ctx context.Context, o options, dir, name string, c cell) (rate float64, err error) {
+	p, err := peer(ctx, o, dir, name)
 	if err != nil {
 		return 0, err
 	}

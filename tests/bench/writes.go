@@ -13,12 +13,18 @@ import (
 // writeCells are the loads of job writes.
 var writeCells = []cell{
 	{"randwrite 4k qd1", []string{"--rw=randwrite", "--bs=4k", "--iodepth=1", "--refill_buffers=1"}},
+	// Like a database, it does not stop asking while the disk is busy, and no two of its blocks are neighbours.
+	{"randwrite 4k qd16, 1500/s over 256 GiB", []string{"--rw=randwrite", "--bs=4k", "--iodepth=16", "--refill_buffers=1", "--rate_iops=1500", fmt.Sprint("--size=", writesExportBytes)}},
 	{"seq write 1m qd4", []string{"--rw=write", "--bs=1m", "--iodepth=4", "--refill_buffers=1", onePass}},
 }
+
+// writesExportBytes is the size of the exports of job writes; most cells use the first GiB.
+const writesExportBytes = 256 << 30
 
 // measureWrites compares like with like: both servers sync each write before its answer, or both answer from the page cache. Weir
 // replicates to a provider and a standby disk on the same machine meanwhile: on the same disk, or in memory, which stands for another.
 func measureWrites(ctx context.Context, o options) (string, error) {
+	o.export = writesExportBytes
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -rounds %d writes`, %s\n\n", o.seconds, o.rounds, machine())
 	row(&b, []string{"requests/s (p99, µs)", "nbdkit file", "weir", "weir, replication off", "weir, node in memory", "rate ÷ nbdkit file", "p99 ÷ nbdkit file"})
@@ -56,7 +62,7 @@ func writeRound(ctx context.Context, o options, c cell, writes string) (results 
 		return results, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	p, err := peer(ctx, dir, peerFor(writes))
+	p, err := peer(ctx, o, dir, peerFor(writes))
 	if err != nil {
 		return results, err
 	}
@@ -87,7 +93,7 @@ func besideNodeInMemory(ctx context.Context, o options, c cell, writes string) (
 		return r, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(o.nodeDir)) }()
-	flags := []string{"--writes", writes, "--volume", fmt.Sprint("v:", exportBytes), "--disk=v:raw:" + filepath.Join(o.nodeDir, "weir.raw")}
+	flags := []string{"--writes", writes, "--volume", fmt.Sprint("v:", o.export), "--disk=v:raw:" + filepath.Join(o.nodeDir, "weir.raw")}
 	err = withTwoSites(ctx, o, nil, flags, func(s *twoSites) (err error) {
 		if _, err := s.gateway.Client.Wait(ctx, "v", time.Minute, nil); err != nil {
 			return err
