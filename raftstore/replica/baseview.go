@@ -29,7 +29,7 @@ func (w *baseView) ReadAt(p []byte, off int64) error {
 func (w *baseView) Waited() bool { return w.waited }
 
 func (w *baseView) Leaves(first uint64, out []leaf.Leaf) error {
-	return w.slots(first, uint64(len(out)), func(blocks []index.Block) {
+	return w.slots(w.a.reader, first, uint64(len(out)), func(blocks []index.Block) {
 		for i := range blocks {
 			out[i] = blocks[i].Leaf
 		}
@@ -41,26 +41,11 @@ func (w *baseView) Prefetch(off, n int64) {
 	if n > vfs.PrefetchMost {
 		return
 	}
-	_ = w.slots(uint64(off/leaf.BlockSize), uint64(n/leaf.BlockSize), func(blocks []index.Block) { // an error comes again with the read
+	_ = w.slots(w.a.reader, uint64(off/leaf.BlockSize), uint64(n/leaf.BlockSize), func(blocks []index.Block) { // an error comes again with the read
 		for _, k := range blocks {
 			if !k.IsZero() {
 				w.s.store.Prefetch(k.Loc.Ref, int(k.Loc.Block))
 			}
 		}
 	})
-}
-
-// slots calls f with the entries of n blocks, slot by slot.
-func (w *baseView) slots(first, n uint64, f func([]index.Block)) error {
-	var s index.Slot
-	for n > 0 {
-		if _, err := w.a.reader.Lookup(w.volume, first/index.SlotBlocks, w.number, &s); err != nil {
-			return err
-		}
-		at := first % index.SlotBlocks
-		count := min(n, index.SlotBlocks-at)
-		f(s[at : at+count])
-		first, n = first+count, n-count
-	}
-	return nil
 }

@@ -164,14 +164,23 @@ func (w *view) leaves(first uint64, out []index.Block) error {
 	if err != nil {
 		return err
 	}
-	var s index.Slot
-	for len(out) > 0 && err == nil {
-		at := first % index.SlotBlocks
-		_, err = r.Lookup(w.volume, first/index.SlotBlocks, w.number, &s)
-		n := copy(out, s[at:])
-		out, first = out[n:], first+uint64(n)
-	}
+	err = w.slots(r, first, uint64(len(out)), func(blocks []index.Block) { out = out[copy(out, blocks):] })
 	return errors.Join(err, r.Close())
+}
+
+// slots calls f with the entries of n blocks, slot by slot.
+func (w *view) slots(r *index.Reader, first, n uint64, f func([]index.Block)) error {
+	var s index.Slot
+	for n > 0 {
+		if _, err := r.Lookup(w.volume, first/index.SlotBlocks, w.number, &s); err != nil {
+			return err
+		}
+		at := first % index.SlotBlocks
+		count := min(n, index.SlotBlocks-at)
+		f(s[at : at+count])
+		first, n = first+count, n-count
+	}
+	return nil
 }
 
 // extents describes [off, off+n), a range within the volume, by blocks that are zero and blocks that are not.
