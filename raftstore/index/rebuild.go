@@ -132,9 +132,10 @@ func (r *rebuild) read(store *storepack.Store, report func(done, of int64)) erro
 		of += n
 	}
 	for _, no := range slices.Sorted(maps.Keys(packs)) {
-		if err := store.Survey(no, r.frame, func(ref storepack.Ref, err error) {
+		err := store.Survey(no, r.frame, func(_ storepack.Ref, err error) { r.out.Damaged = append(r.out.Damaged, err) })
+		if errors.Is(err, storepack.ErrDamaged) { // a bad sector hides the rest of this pack; the others still count
 			r.out.Damaged = append(r.out.Damaged, err)
-		}); err != nil {
+		} else if err != nil {
 			return fmt.Errorf("store pack %d: %w", no, err)
 		}
 		r.out.Packs++

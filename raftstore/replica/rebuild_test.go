@@ -5,9 +5,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
@@ -99,6 +102,52 @@ func TestRebuildAfterOneThatWasCutOff(t *testing.T) {
 		}
 	})
 	n.check(p)
+}
+
+// A bad sector costs a rebuild only the points that need its pack, also where it hides the head of a frame. A pack that does not open
+// stops the rebuild, which changes nothing then: the wrong user would lose every point.
+func TestRebuildMeetsAnUnreadablePack(t *testing.T) {
+	for _, c := range []struct {
+		what   string
+		op     errorfs.OpKind
+		fault  error
+		goesOn bool
+	}{
+		{"bad sector", errorfs.OpFileReadAt, syscall.EIO, true},
+		{"no right to open", errorfs.OpOpen, syscall.EACCES, false},
+	} {
+		t.Run(c.what, func(t *testing.T) {
+			src := newSource(t, 1)
+			v, n := src.addVolume(1<<20), newNode(t, vfs.NewMem(), src, nil)
+			for range 2 { // a pack for each point
+				v.write(0, src.random(1<<20))
+				p := src.seal()
+				n.Advance(p.entry)
+				n.wait(p, false)
+				n.seal()
+			}
+			n.close()
+			opt := n.opt
+			opt.FS = errorfs.Wrap(n.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+				if op.Kind == c.op && op.Offset <= pack.HeaderBytes && strings.HasSuffix(op.Path, storepack.FileName(2)) {
+					return c.fault
+				}
+				return nil
+			}))
+			out, err := RebuildIndex(t.Context(), opt, nil, false, func(int64, int64) {})
+			told, whole := err, src.points
+			if c.goesOn {
+				told, whole = errors.Join(out.Damaged...), whole[:1]
+			}
+			if !errors.Is(told, c.fault) || out.Kept != c.goesOn {
+				t.Fatalf("%+v, %v", out, err)
+			}
+			n.open()
+			for _, p := range whole {
+				n.check(p)
+			}
+		})
+	}
 }
 
 // TestRebuildSyncsWhatItAdopts makes the index anew from a pack that a killed node has not synced, and then loses power.

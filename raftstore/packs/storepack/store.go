@@ -124,10 +124,10 @@ func Open(dir string, opt Options) (*Store, error) {
 func (s *Store) SyncFound() error {
 	for no := range s.Packs() {
 		f, err := s.opt.FS.Open(s.path(no))
-		if err != nil {
-			continue // who reads the packs tells of it
+		if err == nil {
+			err = errors.Join(f.SyncData(), f.Close())
 		}
-		if err := errors.Join(f.SyncData(), f.Close()); err != nil {
+		if err != nil {
 			return fmt.Errorf("sync store pack %d: %w", no, err)
 		}
 	}
