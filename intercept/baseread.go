@@ -101,7 +101,7 @@ func (b *base) readWhole(data []byte, entries []leaf.Entry, first int64, at *pas
 		return nil
 	}
 	if err := b.leaves.Load(entries, first); err != nil {
-		return err
+		return readError(err, "leaves", first*leaf.BlockSize, len(data))
 	}
 	if err := b.content(data, first*leaf.BlockSize, entries, at); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (b *base) content(p []byte, off int64, expected []leaf.Entry, at *past) err
 		return nil
 	}
 	if err := b.readBlocks(p, off); err != nil {
-		return fmt.Errorf("base at %d: %w", off, err)
+		return readError(err, "base", off, len(p))
 	}
 	return nil
 }

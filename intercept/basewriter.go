@@ -30,6 +30,7 @@ type baseWriter struct {
 	redoFiles redoFiles
 	redo      redo // what the layer that is being destaged makes of blocks that it overwrites in part
 	halves    []*half
+	intending bool // redo is being made
 
 	work, done   int64 // bytes that the layer has to be saved and written for; those that it was
 	outflow      outflow
@@ -40,11 +41,10 @@ type baseWriter struct {
 
 // stepScratch is what one step needs.
 type stepScratch struct {
-	buf     [destageStep]byte
-	blocks  []int64     // that were written
-	leaves  []leaf.Leaf // of those
-	entries []leaf.Entry
-	bad     []int64 // damaged blocks of the run being composed
+	buf    [destageStep]byte
+	blocks []int64     // that were written
+	leaves []leaf.Leaf // of those
+	bad    []int64     // damaged blocks of the run being composed
 }
 
 var stepPool = sync.Pool{New: func() any { return new(stepScratch) }}

@@ -118,7 +118,7 @@ func (b *base) learn(p []byte, first int64) error {
 	b.writing.Lock()
 	defer b.writing.Unlock()
 	if err := b.readBlocks(p, first*leaf.BlockSize); err != nil {
-		return fmt.Errorf("base at %d: %w", first*leaf.BlockSize, err)
+		return readError(err, "base", first*leaf.BlockSize, len(p))
 	}
 	entries := make([]leaf.Entry, len(p)/leaf.BlockSize)
 	if err := b.leaves.Load(entries, first); err != nil {

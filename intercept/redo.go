@@ -47,7 +47,8 @@ func (h *half) holds(block int64, data []byte, e leaf.Entry) bool {
 
 // intend finds the blocks that l overwrites in part and makes what they are going to be durable.
 func (d *baseWriter) intend(l *layer) error {
-	d.redo, d.halves = redo{end: l.end}, nil
+	d.redo, d.halves, d.intending = redo{end: l.end}, nil, true
+	defer func() { d.intending = false }()
 	for i := range l.after.volumes {
 		info := &l.after.volumes[i]
 		b, sealed := d.bases.get(info.Number), l.sealed(info.Number)
@@ -166,7 +167,9 @@ func (d *baseWriter) finishBlock(b *base, x redoBlock, run []*layer) (bool, erro
 	defer b.writing.Unlock()
 	off := x.block * leaf.BlockSize
 	p := make([]byte, leaf.BlockSize)
-	if err := b.readBlocks(p, off); err != nil {
+	if err := b.readBlocks(p, off); unreadable(err) && x.leaf == leaf.Bad {
+		return false, nil // it was before the try; the next one deals with it
+	} else if err != nil {
 		return false, fmt.Errorf("base at %d: %w", off, err)
 	}
 	var entry [1]leaf.Entry

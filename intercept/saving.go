@@ -44,9 +44,10 @@ const (
 
 // saving is the blocks of one volume on their way into a shadow: their content is written, their entries are not.
 type saving struct {
-	from, to *base
-	blocks   []int64
-	leaves   []leaf.Leaf
+	from, to  *base
+	committed bool // the provider has the point of the shadow
+	blocks    []int64
+	leaves    []leaf.Leaf
 
 	step       int64                  // of the volume, that have and want are of; -1: none yet
 	have, want [stepBlocks]leaf.Entry // of the shadow and of the base
@@ -59,7 +60,7 @@ func (d *baseWriter) saveVolume(l *layer, s *shadow, info *checkpoint.Volume) er
 	if err != nil {
 		return err
 	}
-	sv := &saving{from: d.bases.get(info.Number), to: to, step: -1}
+	sv := &saving{from: d.bases.get(info.Number), to: to, committed: s.end <= d.shadows.ledger.committedEnd(), step: -1}
 	next, sealed := int64(0), l.sealed(info.Number)
 	d.ahead = newPrefetcher(sealed, func(off, end int64) {
 		for _, e := range sealed.Append(nil, off, end) {
@@ -125,7 +126,13 @@ func (d *baseWriter) saveBlocks(sv *saving, first, n int64) error {
 // saveRun saves the blocks from first on, none of which is saved yet, and whose leaves are want.
 func (d *baseWriter) saveRun(sv *saving, first int64, want []leaf.Entry) error {
 	p, began := d.buf[:len(want)*leaf.BlockSize], clock()
-	if err := sv.from.content(p, first*leaf.BlockSize, want, nil); err != nil {
+	if err := sv.from.content(p, first*leaf.BlockSize, want, nil); unreadable(err) && sv.committed {
+		d.logger.Error("content that is about to be overwritten can not be read; the provider has it", "volume", sv.from.id, "reason", err)
+		for i := range want {
+			sv.blocks, sv.leaves = append(sv.blocks, first+int64(i)), append(sv.leaves, leaf.Bad)
+		}
+		return nil
+	} else if err != nil {
 		return err
 	}
 	d.ahead.read(first*leaf.BlockSize, len(p), began)

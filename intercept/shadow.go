@@ -75,7 +75,7 @@ func (s *shadow) readRun(b *base, p []byte, first int64, entries []leaf.Entry) e
 	}
 	off := first * leaf.BlockSize
 	if err := readFull(b.file, p, off); err != nil {
-		return fmt.Errorf("shadow %d at %d: %w", s.id, off, err)
+		return readError(err, fmt.Sprint("shadow ", s.id), off, len(p))
 	}
 	for i, e := range entries {
 		if at := i * leaf.BlockSize; !e.Matches(leaf.Of(p[at : at+leaf.BlockSize])) {

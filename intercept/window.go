@@ -134,23 +134,25 @@ func (d *baseWriter) fill(b *base, p []byte, off, size int64, entries []extent.E
 
 // keep fills p with whole blocks of the base from off on, and notes in bad those that are damaged.
 func (d *baseWriter) keep(b *base, p []byte, off int64) error {
-	if len(p) == 0 {
-		return nil
-	}
-	if err := b.readBlocks(p, off); err != nil {
-		return fmt.Errorf("base at %d: %w", off, err)
-	}
-	first := off / leaf.BlockSize
-	d.entries = slices.Grow(d.entries[:0], len(p)/leaf.BlockSize)[:len(p)/leaf.BlockSize]
-	if err := b.leaves.Load(d.entries, first); err != nil {
-		return err
-	}
-	for i, e := range d.entries {
-		if e.Matches(leaf.Of(p[i*leaf.BlockSize : (i+1)*leaf.BlockSize])) {
-			continue
+	for ; len(p) > 0; p, off = p[leaf.BlockSize:], off+leaf.BlockSize {
+		block, data := off/leaf.BlockSize, p[:leaf.BlockSize]
+		var entry [1]leaf.Entry
+		if err := b.leaves.Load(entry[:], block); err != nil {
+			return err
 		}
-		d.bad = append(d.bad, first+int64(i))
-		d.logger.Error("damaged block of the base is partly overwritten; it stays unreadable until all of it is", "volume", b.id, "offset", (first+int64(i))*leaf.BlockSize)
+		damage := b.readBlocks(data, off)
+		switch {
+		case damage == nil && entry[0].Matches(leaf.Of(data)):
+			continue
+		case damage == nil:
+			damage = errLeaf
+		case unreadable(damage) && d.givesUp(b, block):
+			clear(data)
+		default:
+			return fmt.Errorf("base at %d: %w", off, damage)
+		}
+		d.bad = append(d.bad, block)
+		d.logger.Error("damaged block of the base is partly overwritten; it stays unreadable until all of it is", "volume", b.id, "offset", off, "reason", damage)
 	}
 	return nil
 }
