@@ -151,7 +151,8 @@ func (r *Reverter) recreate(ctx context.Context, q Request, items []item) (made 
 }
 
 // fetch adds to p what differs of the volume, and returns how many bytes that are. It looks at what has changed up to the point present,
-// which the volume shows; at all of the volume where that is not known, or was not all.
+// which the volume shows; at all of the volume where that is not known, or was not all. So it does for a single volume in which
+// nothing has changed: such a revert can only be meant to repair what is damaged on the gateway.
 func (it item) fetch(ctx context.Context, q Request, present replicate.Kept, p *patch) (differ int64, err error) {
 	rewind := &replicate.Rewind{Content: q.Provider, Volume: it.content(), Point: q.To.Point, Was: it.was,
 		Write: func(off, n int64, data []byte) error {
@@ -162,7 +163,8 @@ func (it item) fetch(ctx context.Context, q Request, present replicate.Kept, p *
 			q.Report(api.Progress{What: StepFetch, Done: done, Total: total, Unit: "bytes"})
 		}}
 	if now, same := it.at(present); same {
-		if ranges, err := replicate.Changed(ctx, q.Provider, q.To.Point, present.Point, now.Volume, now.Size); err == nil {
+		ranges, err := replicate.Changed(ctx, q.Provider, q.To.Point, present.Point, now.Volume, now.Size)
+		if repair := len(ranges) == 0 && q.Volume != ""; err == nil && !repair {
 			if err := rewind.Within(ctx, ranges, now.State); !errors.Is(err, replicate.ErrStateMismatch) {
 				return differ, err
 			}
