@@ -39,6 +39,9 @@ func (g *groupStatus) health() api.Health {
 		return h
 	}
 	st := g.shipped
+	if st.Damage != nil {
+		return api.Health{State: api.HealthDegraded, Reason: "replication stands still: " + st.Damage.Error(), Action: replicate.DamageAdvice}
+	}
 	if h := g.cluster.faultHealth(api.FaultMajority); h.State != api.HealthOK {
 		return h
 	}

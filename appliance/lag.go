@@ -36,7 +36,7 @@ func (g *groupStatus) lagFacts(now time.Time) lag.Facts {
 		return f
 	}
 	st := g.shipped
-	f.Shipping, f.State, f.Reason = true, st.State, st.Reason
+	f.Shipping, f.State, f.Reason, f.Damage = true, st.State, st.Reason, st.Damage
 	if err := g.parted.get(); err != nil && st.State != replicate.Following {
 		f.State, f.Reason = replicate.Blocked, err.Error()
 	}

@@ -90,8 +90,8 @@ func (g *group) committed(ctx context.Context, end ident.Seq, report func(api.Pr
 // hindrance says why no point is committed at present; "" when nothing is known. A refusal counts also while the shipper tries again.
 func (g *group) hindrance() string {
 	st := g.shipper.Status()
-	if st.Reason == "" && st.Refused != nil {
-		st.Reason = st.Refused.Error()
+	if err := cmp.Or(st.Damage, st.Refused); st.Reason == "" && err != nil {
+		st.Reason = err.Error()
 	}
 	return g.cluster.blame(st.Reason)
 }

@@ -28,6 +28,7 @@ type EpochVolume struct {
 	ID        ident.VolumeID
 	Name      string
 	Size      int64 // bytes
+	OldSize   int64 // at the last committed point; 0: it was not there
 	BlockSize int   // bytes
 	Created   bool  // it did not exist at the last committed point
 	Partial   bool  // at the end of the epoch the provider does not have all of it: what is missing reads as zeroes

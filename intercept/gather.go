@@ -149,7 +149,7 @@ func (o *outbox) epochLocked(run []*layer) (*Epoch, error) {
 func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, error) {
 	b := o.bases.get(info.Number)
 	v := EpochVolume{
-		ID: info.ID, Name: nameInPoints(info.Name), Size: info.Size, BlockSize: info.BlockSize,
+		ID: info.ID, Name: nameInPoints(info.Name), Size: info.Size, OldSize: e.before.size(info.Number), BlockSize: info.BlockSize,
 		Created: e.before.find(info.Number) == nil,
 		Partial: ident.Arriving(info.Name),
 		Old:     &view{pin: e.old, base: b, size: e.before.size(info.Number)},

@@ -9,6 +9,7 @@
 //
 //	Shipper    sessions (shipper.go, session.go), and an epoch's way to its commit (shipment.go, ahead.go)
 //	packager   turns an epoch into packs and a commit; keeps the encoder and what is known of file systems
+//	standIn    has the previous point stand in for damaged content of the gateway
 //	pacer      chooses the effort of a burst
 //	outbox     puts the packs of one epoch
 //	borrower   asks what the provider stores already

@@ -3,7 +3,6 @@ package replicate
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -156,12 +155,11 @@ func (r *Rewind) present(buf []byte, off int64, want []leaf.Leaf) ([]leaf.Leaf, 
 		return have, nil
 	}
 	err := r.Volume.Inspect(buf, off)
-	damaged := errors.As(err, new(*target.MediumError))
-	if err != nil && !damaged {
+	if err != nil && !damaged(err) {
 		return nil, err
 	}
 	for i := range have {
-		if have[i] = leaf.Of(blockOf(buf, i)); damaged {
+		if have[i] = leaf.Of(blockOf(buf, i)); err != nil {
 			have[i] = ^want[i]
 		}
 	}

@@ -130,6 +130,7 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	p.loans = s.borrow(term, dataBytes(volumes))
 	ctx, cancel := context.WithCancel(ctx)
 	k := &packing{out: newOutbox(ctx, s.opt.Provider, group.ID(), term, p.loans, s.share), cancel: cancel, done: make(chan struct{})}
+	volumes = s.withStandIns(k.out.ctx, volumes, previous)
 	k.out.again, h.packing, h.accept = s.again, k, p.encoder.Accept
 	s.stages.Enter(stages.Packaging)
 	s.stages.Begin(hostBytes(h.epoch), s.opt.Carried)

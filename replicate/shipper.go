@@ -34,7 +34,7 @@ type Options struct {
 	Act         Act                               // the operator's explicit act, for the next session
 	Holder      ident.UUID                        // the Act takes the group from this gateway only; zero: from whichever owns it
 	OnAct       func() error                      // makes durable that the act is done; nil: not kept
-	Content     Content                           // of the provider's points; needed by Overwrite
+	Content     Content                           // of the provider's points; needed by Overwrite, and where the gateway's copy is damaged
 	CheckEvery  time.Duration                     // how often an idle session is checked; 0: every 5 s, up to 9 s where a Pool has many groups
 	SendAll     bool                              // borrow nothing that the provider stores already
 	Carried     func() int64                      // bytes that have arrived at the provider in all; nil: not known
@@ -197,11 +197,12 @@ func (s *Shipper) Run(ctx context.Context) error {
 			continue
 		}
 		s.again = true
-		if errors.Is(err, rpc.ErrFull) && s.current != nil && !s.current.sent && s.over == nil {
+		if (errors.Is(err, rpc.ErrFull) || damaged(err)) && s.current != nil && !s.current.sent && s.over == nil {
 			s.returned = true
-			s.drop() // merged with what comes next it may need no room: hosts discard
+			s.drop() // merged with what comes next it may need no room, nor what is damaged: hosts discard and overwrite
 		}
 		s.refused(err)
+		s.noteDamage(err)
 		s.setState(Connecting, err)
 		s.opt.Logger.Warn("session ended; trying again", "group", s.opt.GroupName, "reason", err)
 		if time.Since(began) > reconnectDelayMax {
@@ -226,6 +227,15 @@ func (s *Shipper) setRefused(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.status.Refused = err
+}
+
+// noteDamage takes note of damage that has ended a session. That too is so until a point is committed.
+func (s *Shipper) noteDamage(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if damaged(err) {
+		s.mu.status.Damage = err
+	}
 }
 
 // otherHistory reports whether the group's history and the cluster's are known to have parted.

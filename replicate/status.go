@@ -24,6 +24,7 @@ type Status struct {
 	State      State           `json:"state"`
 	Reason     string          `json:"reason,omitempty"` // why, in words, when State is not Following
 	Refused    error           `json:"-"`                // why the provider takes in no points: see Shipper.refused
+	Damage     error           `json:"-"`                // of the gateway's only copy of what waits, which keeps it from being packaged
 	Cluster    ident.ClusterID `json:"cluster"`
 	Term       uint64          `json:"term"`
 	Head       ident.Point     `json:"head"`
@@ -67,7 +68,7 @@ func (s *Status) add(c *chain.Commit, number uint64) {
 	s.Head, s.HeadNumber = c.Point(), number
 	s.HeadSealed = time.Unix(0, c.Time)
 	s.Commits++
-	s.Refused = nil
+	s.Refused, s.Damage = nil, nil
 	s.PackBytes += uint64(c.PackBytes())
 	for _, v := range c.Volumes {
 		sum := s.Volumes[v.Volume]

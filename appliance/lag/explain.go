@@ -42,7 +42,7 @@ func (f *Facts) bottleneck(t stages.Times) string {
 	switch {
 	case !f.Shipping:
 		return api.LagOff
-	case f.State == replicate.Blocked || f.State == replicate.Fenced || f.State == replicate.Stopped:
+	case f.State == replicate.Blocked || f.State == replicate.Fenced || f.State == replicate.Stopped || f.Damage != nil:
 		return api.LagOperator
 	case f.lags() && f.noRoom():
 		return api.LagProviderDisk

@@ -50,6 +50,7 @@ func TestBottleneck(t *testing.T) {
 		"all committed":   {with(busy(stages.Link), func(f *Facts) { f.Lag = 0 }), api.LagSource, "everything that hosts wrote is committed"},
 		"off":             {with(busy(stages.Link), func(f *Facts) { f.Shipping = false }), api.LagOff, "replication is off"},
 		"blocked":         {with(busy(stages.Link), func(f *Facts) { f.State, f.Reason = replicate.Blocked, "parted" }), api.LagOperator, "parted"},
+		"damage":          {with(busy(stages.Link), func(f *Facts) { f.State, f.Damage = replicate.Connecting, errors.New("bad sector") }), api.LagOperator, "bad sector"},
 		"no quorum":       {with(busy(stages.Link), func(f *Facts) { f.Trouble, f.Reachable = noQuorum, 1 }), api.LagQuorum, "1 of 3 nodes answer"},
 		"half of four":    {with(busy(stages.Link), func(f *Facts) { f.Nodes, f.Reachable = 4, 2 }), api.LagQuorum, "no quorum"},
 		"out of reach":    {with(busy(stages.Quorum), func(f *Facts) { f.Trouble = refused }), api.LagLink, "connection refused"},

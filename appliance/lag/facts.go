@@ -18,6 +18,7 @@ type Facts struct {
 	Shipping  bool            // replication is on
 	State     replicate.State // of the shipper
 	Reason    string          // why, when it does not follow
+	Damage    error           // on the gateway, that keeps an epoch from being packaged
 	Lag       time.Duration   // age of the oldest write that is not committed
 	Interval  time.Duration   // between two seals
 	Objective time.Duration   // recovery point objective; 0: none

@@ -9,6 +9,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/replicate/stages"
 )
@@ -22,6 +23,9 @@ func (f *Facts) words(bottleneck string, t stages.Times) (reason, action string)
 	case api.LagOff:
 		return "replication is off: nothing is sent", "start the gateway with --replication on"
 	case api.LagOperator:
+		if f.Damage != nil {
+			return "replication stands still: " + f.Damage.Error(), replicate.DamageAdvice
+		}
 		return "replication stands still: " + f.Reason, "weir group show lists what can be decided"
 	case api.LagSource:
 		return f.keepsUp(t), ""

@@ -178,6 +178,32 @@ func TestDamagedBase(t *testing.T) {
 	reads(t, d, content, 1<<20)
 }
 
+// A host writes to a block that is damaged on the gateway. The standby gets it right, and a revert to the present repairs the gateway (guarantee G9).
+func TestWriteToADamagedBase(t *testing.T) {
+	ctx := testContext(t, 2*time.Minute)
+	disk := filepath.Join(t.TempDir(), "standby.raw")
+	spec := upSpec(t, "--volume", "v:64M", "--epoch", "100ms", "--disk", "v:raw:"+disk)
+	d := start(t, ctx, spec)
+	content := pattern(3, 4<<10)
+	write(t, d, content, 1<<20)
+	moved(t, ctx, spec.Data, content)
+	marker := pattern(6, 4<<10)
+	write(t, d, marker, 8<<20)
+	moved(t, ctx, spec.Data, marker)
+	if err := d.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	flip(t, spec.Data, "base-*.raw", content)
+	d = start(t, ctx, spec)
+	write(t, d, marker[:512], 1<<20)
+	copy(content, marker[:512])
+	weir(t, ctx, d, "snapshot", "create", "v@now")
+	weir(t, ctx, d, "volume", "revert", "v@now", "--yes")
+	waitDisks(t, ctx, d, "v")
+	reads(t, d, content, 1<<20)
+	sameAsVolume(t, d, "v", disk)
+}
+
 // moved waits until what is in the base of the volume.
 func moved(t *testing.T, ctx context.Context, data string, what []byte) {
 	t.Helper()

@@ -1,0 +1,77 @@
+package replicate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sort"
+	"sync"
+
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/target"
+)
+
+// DamageAdvice is what an operator can do about Status.Damage.
+const DamageAdvice = "look at the gateway's disk; that range is lost, and replication goes on once a host has overwritten or discarded it. " +
+	"Take no snapshot until then"
+
+// damaged reports whether err says that the gateway's copy of some content is damaged.
+func damaged(err error) bool { return errors.As(err, new(*target.MediumError)) }
+
+// standIn is a view of an epoch for which the provider's previous point stands in where the gateway's copy is damaged. Packaging reads
+// what a write replaces, so a single damaged block would otherwise end replication when a host writes to it.
+type standIn struct {
+	intercept.View
+	codec.Sparse
+	previous *remoteView
+	written  []intercept.Extent // since that point: only the gateway has those
+	tell     func(damage error)
+}
+
+// withStandIns returns the volumes of an epoch that follows previous, with such views.
+func (s *Shipper) withStandIns(ctx context.Context, volumes []intercept.EpochVolume, previous ident.Point) []intercept.EpochVolume {
+	if s.opt.Content == nil || s.over != nil {
+		return volumes
+	}
+	volumes = slices.Clone(volumes)
+	for i := range volumes {
+		v := &volumes[i]
+		remote, once := &remoteView{ctx, s.opt.Content, previous, v.ID, v.OldSize}, new(sync.Once)
+		tell := func(damage error) {
+			once.Do(func() {
+				s.opt.Logger.Error("the gateway's copy of a volume is damaged; the provider's is used for replication",
+					"group", s.opt.GroupName, "volume", v.Name, "reason", damage)
+			})
+		}
+		v.Old = &standIn{v.Old, v.Old.(codec.Sparse), remote, nil, tell}
+		v.New = &standIn{v.New, v.New.(codec.Sparse), remote, v.Extents, tell}
+	}
+	return volumes
+}
+
+func (v *standIn) ReadAt(p []byte, off int64) error {
+	damage := v.View.ReadAt(p, off)
+	if damage == nil || !damaged(damage) {
+		return damage
+	}
+	if err := v.previous.ReadAt(p, off); err != nil {
+		// As text: what the provider says of a point, which may not be committed yet, says nothing of the session.
+		return fmt.Errorf("%s, and the provider's copy can not be had: %s", damage.Error(), err.Error())
+	}
+	end := off + int64(len(p))
+	first := sort.Search(len(v.written), func(i int) bool { return v.written[i].Off+v.written[i].Len > off })
+	for _, x := range v.written[first:] {
+		from, to := max(x.Off, off), min(x.Off+x.Len, end)
+		if from >= end {
+			break
+		}
+		if err := v.View.ReadAt(p[from-off:to-off], from); err != nil {
+			return err
+		}
+	}
+	v.tell(damage)
+	return nil
+}
