@@ -57,10 +57,11 @@ func (f badFile) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (f badFile) WriteAt(p []byte, off int64) (int, error) {
-	if off <= badAt && badAt < off+int64(len(p)) {
+	n, err := f.File.WriteAt(p, off)
+	if off <= badAt && badAt < off+int64(n) {
 		f.of.fail(0, 0)
 	}
-	return f.File.WriteAt(p, off)
+	return n, err
 }
 
 // One bad sector does not keep a group from destaging, which would fill its log. A disk that only stumbles loses nothing.
@@ -69,6 +70,8 @@ func TestBadSector(t *testing.T) {
 	for _, c := range []struct {
 		name          string
 		committed     bool // the old content is, so that it goes to a shadow
+		named         bool // the old content is a point that only the gateway has
+		writeFails    bool // the first one to the base
 		passes, fails int
 		written       int // bytes of the block
 		lost          bool
@@ -76,6 +79,8 @@ func TestBadSector(t *testing.T) {
 		{name: "overwritten", fails: forever, written: leaf.BlockSize},
 		{name: "overwritten beside a shadow", committed: true, fails: forever, written: leaf.BlockSize},
 		{name: "partly overwritten", fails: forever, written: 512, lost: true},
+		{name: "partly overwritten, at the second try", writeFails: true, fails: forever, written: 512, lost: true},
+		{name: "the read for a named point stumbles", named: true, fails: 1, written: leaf.BlockSize},
 		{name: "the first read stumbles", fails: 1, written: 512},
 		{name: "the second read stumbles", passes: 1, fails: 1, written: 512},
 	} {
@@ -95,7 +100,11 @@ func TestBadSector(t *testing.T) {
 					}
 				}
 				mustWrite(t, v, 0, want)
-				end := seal(t, g, "")
+				name := ""
+				if c.named {
+					name = "kept"
+				}
+				end := seal(t, g, name)
 				if c.committed {
 					commitOne(t, g)
 				}
@@ -108,6 +117,14 @@ func TestBadSector(t *testing.T) {
 					t.Errorf("a host's read: %v", err)
 				}
 				disk.fail(c.passes, c.fails)
+				failing := c.writeFails
+				disk.SetHook(func(op vfs.Op) error {
+					if failing && op.Name == "write" && kindOf(op) == rawSuffix {
+						failing = false
+						return syscall.EIO
+					}
+					return nil
+				})
 				mustWrite(t, v, badAt, fill(2, c.written))
 				copy(want[badAt:], fill(2, c.written))
 				destaged(seal(t, g, ""))
@@ -118,6 +135,15 @@ func TestBadSector(t *testing.T) {
 					mustWrite(t, v, badAt, want[badAt:][:leaf.BlockSize])
 				}
 				expect(t, "volume", v, 0, want)
+				if c.named {
+					g.SetReplication(true)
+					e, err := g.Next(t.Context())
+					if err != nil {
+						t.Fatal(err)
+					}
+					defer g.Return(e)
+					expect(t, "named point", e.Volumes()[0].New, 0, fill(1, len(want)))
+				}
 			})
 		})
 	}
