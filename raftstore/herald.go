@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"log/slog"
+	"sort"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/meta"
@@ -37,7 +38,7 @@ type news struct {
 	objects   objectNews
 	disks     []replica.DiskSpec
 	setDisks  bool
-	entries   []replica.Entry
+	entries   []replica.Entry // of each group without a gap, up to its newest point
 	kept      map[ident.GroupID][]replica.Entry
 	forgotten []meta.Forgotten
 }
@@ -145,7 +146,12 @@ func (l *herald) tell(n news) {
 	if n.setDisks {
 		l.content.SetDisks(n.disks)
 	}
+	begun := map[ident.GroupID]bool{}
 	for _, e := range n.entries {
+		if g := e.Commit.Group; !begun[g] {
+			begun[g] = true
+			l.tellOlder(g, n.kept[g], e.Number)
+		}
 		l.content.Advance(e)
 	}
 	for g, kept := range n.kept {
@@ -153,6 +159,13 @@ func (l *herald) tell(n news) {
 	}
 	for _, f := range n.forgotten {
 		l.content.Forget(f.Group, f.Numbers...)
+	}
+}
+
+// tellOlder tells of the kept points before the one with the number. They come first: copies take in no point that is older than one they know.
+func (l *herald) tellOlder(g ident.GroupID, kept []replica.Entry, number uint64) {
+	if n := sort.Search(len(kept), func(i int) bool { return kept[i].Number >= number }); n > 0 {
+		l.content.Reconcile(g, kept[:n])
 	}
 }
 
