@@ -26,11 +26,14 @@ type otherReplicas struct {
 	peers *port.Peers
 }
 
+var _ replica.ChangeLister = (*otherReplicas)(nil)
+
 func fromPeers[Rep any](ctx context.Context, r *otherReplicas, p ident.Point, ask func(context.Context, rpc.ProviderClient) (Rep, error)) (Rep, error) {
 	return elsewhere(ctx, r, p, fmt.Errorf("%w: point %s", replica.ErrNotIngested, p), ask)
 }
 
-// elsewhere asks the other replicas of a point's group. why is what this node can not answer for.
+// elsewhere asks the other replicas of a point's group. why is what this node can not answer for. The error is replica.ErrNowhere too when all
+// have answered that they lack the point.
 func elsewhere[Rep any](ctx context.Context, r *otherReplicas, p ident.Point, why error,
 	ask func(context.Context, rpc.ProviderClient) (Rep, error),
 ) (Rep, error) {
@@ -39,6 +42,7 @@ func elsewhere[Rep any](ctx context.Context, r *otherReplicas, p ident.Point, wh
 	if err != nil {
 		return none, err
 	}
+	nowhere := true
 	for _, node := range at {
 		if node.ID == r.raft.ID() {
 			continue
@@ -49,7 +53,10 @@ func elsewhere[Rep any](ctx context.Context, r *otherReplicas, p ident.Point, wh
 		if err == nil {
 			return rep, nil
 		}
-		why = errors.Join(why, fmt.Errorf("%s: %w", node.Name, err))
+		why, nowhere = errors.Join(why, fmt.Errorf("%s: %w", node.Name, err)), nowhere && errors.Is(err, rpc.ErrNotIngested)
+	}
+	if nowhere && errors.Is(why, replica.ErrNotIngested) {
+		why = errors.Join(why, replica.ErrNowhere)
 	}
 	return none, why
 }
@@ -81,6 +88,21 @@ func (r *otherReplicas) Extents(ctx context.Context, p ident.Point, v ident.Volu
 		return c.PointExtents(ctx, &rpc.PointExtentsRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], Offset: off, Length: n})
 	})
 	return toExtents(m.GetExtents()), err
+}
+
+// Changes implements replica.ChangeLister.
+func (r *otherReplicas) Changes(ctx context.Context, p, since ident.Point, v ident.VolumeID, off, n int64) (replica.Explanation, error) {
+	m, err := fromPeers(ctx, r, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.ExplainPointReply, error) {
+		return c.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: rpc.FromPoint(p), Since: rpc.FromPoint(since), Volume: v.UUID[:], Offset: off, Length: n})
+	})
+	if err != nil {
+		return replica.Explanation{}, err
+	}
+	x := replica.Explanation{Since: since, Omitted: m.GetOmitted(), End: m.GetEnd()}
+	for _, c := range m.GetChunks() {
+		x.Changes = append(x.Changes, replica.Change{Off: c.GetOffset(), Len: c.GetLength(), Zero: c.GetZero()})
+	}
+	return x, nil
 }
 
 // fetch gets a wire pack from another node that has it. When none of the group's replicas can be asked now, the error

@@ -42,6 +42,7 @@
 //   - A read checks a frame's checksum, and that it has the leaf which the index names. What fails is a target.MediumError (view.go).
 //   - A scrub reads all that is stored (scrub.go), and repairs what fails from another replica (scrubrepair.go).
 //   - Mend stores content that somebody offers, such as a gateway, for blocks that can not be read and have the right leaf (mend.go).
-//   - A point that can not be made from its wire packs is copied from another replica (copy.go).
+//   - A point that can not be made from its wire packs is copied from another replica (copy.go). If it is not kept, or nobody stores it, a later
+//     one is (catchup.go). Kept points that a node has gone past are told to the cluster (lack.go).
 //   - A lost index is made anew from the store packs (rebuild.go).
 package replica

@@ -22,9 +22,13 @@ type peer struct{ n *node }
 
 func (p *peer) point(q ident.Point) (*Point, error) {
 	if p.n == nil {
-		return nil, ErrNotIngested
+		return nil, ErrNowhere
 	}
-	return p.n.Point(q)
+	r, err := p.n.Point(q)
+	if errors.Is(err, ErrNotIngested) {
+		err = ErrNowhere
+	}
+	return r, err
 }
 
 func (p *peer) ReadPoint(_ context.Context, q ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error) {

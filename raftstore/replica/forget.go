@@ -30,7 +30,11 @@ func (f *forgetter) step(g *group) error {
 		}
 	}
 	if recheck {
+		var have []uint64
 		err := f.s.index.Points.Numbers(g.id, func(n uint64, forgetting bool) error {
+			if !forgetting {
+				have = append(have, n)
+			}
 			g.mu.Lock()
 			defer g.mu.Unlock()
 			if g.goneLocked(n) || forgetting && g.newest != nil && n <= g.newest.Number { // one above is removed before the next point
@@ -41,6 +45,7 @@ func (f *forgetter) step(g *group) error {
 		if err != nil {
 			return errors.Join(failed, err)
 		}
+		g.findGaps(have)
 	}
 	return errors.Join(failed, f.forget(g, todo))
 }

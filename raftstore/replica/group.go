@@ -69,6 +69,8 @@ type group struct {
 	mu      sync.Mutex
 	queue   []Entry                 // not taken in, in order of number
 	waited  bool                    // queue[0] has had to wait for the point before it
+	copying uint64                  // number of the point that is being copied from a peer, or has just been; 0: none
+	gaps    []Gap                   // as of the last recheck
 	newest  *stored                 // nil: nothing taken in yet
 	err     error                   // what keeps queue[0] from being taken in
 	wait    time.Duration           // until the next try, while err is set
@@ -141,24 +143,30 @@ func (g *group) stopTimerLocked() {
 	}
 }
 
-// ingested makes p the newest point; nil says that it was there already.
+// ingested makes p the newest point, that of e or a later one; nil says that e's was there already.
 func (g *group) ingested(e Entry, p *stored) (more bool) {
 	g.mu.Lock()
+	number := e.Number
 	if p != nil {
-		g.newest = p
-		if g.goneLocked(e.Number) { // what builds on it is taken in now, or the node stores the group no more
-			g.unkept = append(g.unkept, e.Number)
+		g.newest, number = p, p.Number
+		if g.goneLocked(number) { // what builds on it is taken in now, or the node stores the group no more
+			g.unkept = append(g.unkept, number)
 		}
 	}
-	if len(g.queue) > 0 && g.queue[0].Number == e.Number {
-		g.queue = g.queue[1:]
+	for ; len(g.queue) > 0 && g.queue[0].Number <= number; g.queue = g.queue[1:] {
+		if passed := g.queue[0].Number; passed < number && !g.goneLocked(passed) {
+			g.recheck = true // it is a gap now
+		}
+	}
+	if g.copying != number {
+		g.copying = 0
 	}
 	if len(g.queue) == 0 {
 		g.queue = nil
 	}
 	g.err, g.wait, g.waited = nil, 0, len(g.queue) > 0
 	g.tellLocked()
-	more = len(g.queue) > 0 || len(g.unkept) > 0
+	more = len(g.queue) > 0 || len(g.unkept) > 0 || g.recheck && number > e.Number
 	g.mu.Unlock()
 	return more
 }

@@ -47,17 +47,15 @@ var packBuffers = sync.Pool{New: func() any { return new([pack.MaxBytes]byte) }}
 // errGone says that a point can not be decoded because what it builds on, or its wire packs, can not be had any more.
 var errGone = errors.New("can not be decoded here any more")
 
-// ingest takes in one point on top of newest, the group's newest point. It returns nil, nil when the point is there. The
-// turn t ends when the point is written and waits to be on stable storage.
+// ingest takes in the point of e, or else a later one, on top of newest, the group's newest point. It returns nil, nil when the point is
+// there. The turn t ends when the point is written and waits to be on stable storage.
 func (in *ingester) ingest(ctx context.Context, g *group, t *turn, e Entry, newest *stored) (*stored, error) {
 	if newest != nil && e.Number <= newest.Number {
 		return nil, nil
 	}
-	if e.Commit == nil {
-		var err error
-		if e.Commit, err = e.From.Commit(e.Number); err != nil {
-			return nil, err
-		}
+	e, err := e.withCommit()
+	if err != nil {
+		return nil, err
 	}
 	p := e.Commit.Point()
 	base, err := in.baseOf(e.Commit, newest)
@@ -73,8 +71,7 @@ func (in *ingester) ingest(ctx context.Context, g *group, t *turn, e Entry, newe
 	if t.lane == small {
 		return nil, errLarge // nobody knows how much the peer has to send
 	}
-	in.s.opt.Logger.Info("replica: copying a point from a peer", "point", p, "because", err)
-	h, copyErr := in.copyPoint(ctx, g, t, e, p, newest)
+	h, copyErr := in.catchUp(ctx, g, t, newest, err)
 	if copyErr != nil {
 		return nil, errors.Join(err, copyErr)
 	}

@@ -1,0 +1,68 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"slices"
+)
+
+// catchUp copies a point from a peer in place of the next one, which can not be decoded for a reason: the oldest that waits, is kept, and
+// is stored by somebody. Those before it are given up only once it is here, so that a node without peers can still be mended.
+func (in *ingester) catchUp(ctx context.Context, g *group, t *turn, newest *stored, reason error) (*stored, error) {
+	wanted := g.wanted()
+	i, err := in.firstStored(ctx, wanted)
+	if err == nil && i > 0 { // a peer may have taken in all of them between two questions
+		i, err = in.firstStored(ctx, wanted[:i+1])
+	}
+	if err != nil {
+		return nil, err
+	}
+	e, err := wanted[i].withCommit()
+	if err != nil {
+		return nil, err
+	}
+	g.copies(e.Number)
+	in.s.opt.Logger.Info("replica: copying a point from a peer", "point", e.Commit.Point(), "because", reason)
+	p, err := in.copyPoint(ctx, g, t, e, newest, errors.Is(reason, errGone))
+	if err == nil && i > 0 {
+		in.s.opt.Logger.Error("replica: kept points are stored by no replica", "group", g.id, "points", i, "from", wanted[0].Number)
+	}
+	return p, err
+}
+
+// firstStored returns the index of the first entry whose point a peer has.
+func (in *ingester) firstStored(ctx context.Context, entries []Entry) (int, error) {
+	var oldest error
+	for i, e := range entries {
+		e, err := e.withCommit()
+		if err == nil && len(e.Commit.Volumes) > 0 {
+			v := &e.Commit.Volumes[0]
+			_, err = in.s.opt.Peer.Extents(ctx, e.Commit.Point(), v.Volume, 0, min(v.Size, 1))
+		}
+		if !errors.Is(err, ErrNowhere) {
+			return i, err
+		}
+		if oldest == nil {
+			oldest = err
+		}
+	}
+	return 0, errors.Join(errors.New("no point that waits can be copied"), oldest)
+}
+
+// wanted returns the entries of the queue whose points are kept.
+func (g *group) wanted() []Entry {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.wantedLocked()
+}
+
+func (g *group) wantedLocked() []Entry {
+	return slices.DeleteFunc(slices.Clone(g.queue), func(e Entry) bool { return g.goneLocked(e.Number) })
+}
+
+// copies notes which point is being copied.
+func (g *group) copies(number uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.copying = number
+}
