@@ -42,7 +42,7 @@ func (c *cluster) health() api.Health {
 	if h := diskHealth(disks); h.State != api.HealthOK {
 		return h
 	}
-	return c.faultHealth(api.FaultNodeFull, api.FaultBucket)
+	return c.faultHealth(api.FaultNodeFull, api.FaultBucket, api.FaultNodeLacks)
 }
 
 // diskHealth tells of the first disk that does not follow.

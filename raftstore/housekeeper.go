@@ -114,7 +114,7 @@ func (h *housekeeper) moves() []meta.Command {
 
 func (h *housekeeper) move(s *meta.State, g meta.Group, nodes map[string]string) *meta.Assign {
 	if p := s.Relief(g.ID); p != nil {
-		if h.reports.QuorumVerified(g.ID, p.After, nodes) < g.Assigned {
+		if h.reports.QuorumVerified(g.ID, p.After, nodes) < g.Assigned || h.reports.Stranded(s, g, p.After) > 0 {
 			return nil
 		}
 		return p

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/raftstore/replica"
 )
 
 // reporter tells the leader, and who asks for the status, what this node stores. It guards since when wire packs are strays.
@@ -53,10 +55,33 @@ func (rp *reporter) report() *peer.ReportReply {
 		}
 	}
 	for _, g := range rp.store.followed() {
-		r.Groups = append(r.Groups, &peer.GroupReport{Group: g.UUID[:], Verified: rp.store.verified(g), Pinned: pins[g],
-			Held: rp.store.stored(g)})
+		m := &peer.GroupReport{Group: g.UUID[:], Verified: rp.store.verified(g), Pinned: pins[g], Held: rp.store.stored(g)}
+		if c, ok := rp.store.copies.(catchingUp); ok {
+			addLack(m, c.Lack(g))
+		}
+		r.Groups = append(r.Groups, m)
 	}
 	return r
+}
+
+// catchingUp is what copies offer that take points from other replicas.
+type catchingUp interface {
+	Lack(ident.GroupID) replica.Lack
+}
+
+var _ catchingUp = ownCopies{}
+
+// reportedErrorMax bounds the characters of a group's error: a report has to fit one message.
+const reportedErrorMax = 500
+
+func addLack(m *peer.GroupReport, l replica.Lack) {
+	m.Pinned, m.Behind = append(m.Pinned, l.Needs...), uint64(l.Behind)
+	if l.Err != nil {
+		m.Error = fmt.Sprintf("%.*s", reportedErrorMax, strings.ReplaceAll(strings.ToValidUTF8(l.Err.Error(), "?"), "\n", "; "))
+	}
+	for _, gap := range l.Gaps {
+		m.Gaps = append(m.Gaps, &peer.Gap{First: gap.First, Last: gap.Last})
+	}
 }
 
 // Report implements peer.PeerServer.

@@ -12,7 +12,7 @@ type Cluster struct {
 
 // ClusterFault is something that is wrong with the nodes of a cluster.
 type ClusterFault struct {
-	Kind   string `json:"kind" doc:"majority, node_down, node_full or bucket: the name of the alert rule that watches it"`
+	Kind   string `json:"kind" doc:"majority, node_down, node_full, bucket or node_lacks: the name of the alert rule that watches it"`
 	Node   string `json:"node" doc:"that has the fault; for majority the one that is left and says so"`
 	Reason string `json:"reason"`
 	Action string `json:"action"`
@@ -20,10 +20,11 @@ type ClusterFault struct {
 
 // The kinds of a ClusterFault.
 const (
-	FaultMajority = "majority"
-	FaultNodeDown = "node_down"
-	FaultNodeFull = "node_full"
-	FaultBucket   = "bucket"
+	FaultMajority  = "majority"
+	FaultNodeDown  = "node_down"
+	FaultNodeFull  = "node_full"
+	FaultBucket    = "bucket"
+	FaultNodeLacks = "node_lacks"
 )
 
 // Node is a member of the provider cluster.

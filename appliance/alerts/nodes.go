@@ -24,6 +24,10 @@ func lookAtNodes(c *api.Cluster) (out []Observation) {
 			out = append(out, Observation{f.Kind, "cluster", 1, f.Reason, f.Action})
 		case RuleNodeFull, RuleBucket:
 			out = append(out, Observation{f.Kind, f.Node, 1, f.Reason, f.Action})
+		case RuleNodeLacks: // a node has one for each group
+			if !slices.ContainsFunc(out, func(o Observation) bool { return o.Rule == f.Kind && o.Subject == f.Node }) {
+				out = append(out, Observation{f.Kind, f.Node, 1, f.Reason, f.Action})
+			}
 		}
 	}
 	return out

@@ -29,6 +29,7 @@ const (
 	RuleMajority      = api.FaultMajority
 	RuleNodeFull      = api.FaultNodeFull
 	RuleBucket        = api.FaultBucket
+	RuleNodeLacks     = api.FaultNodeLacks
 	RuleCapacity      = "capacity"
 	RuleQuota         = "quota"
 	RuleLockRoom      = "lock_room"
@@ -55,6 +56,7 @@ var defaults = []Rule{
 	{RuleMajority, "error", 0, 0, "", 30 * time.Second, "too few provider nodes answer to commit points"},
 	{RuleNodeFull, "error", 0, 0, "", 30 * time.Second, "the disk of a provider node is full: new points have a copy less"},
 	{RuleBucket, "warning", 0, 0, "", time.Minute, "a provider node can not use the bucket"},
+	{RuleNodeLacks, "warning", 0, 0, "", time.Minute, "a provider node lacks points that it should store"},
 	{RuleCapacity, "warning", 0.9, 0, "of the file system", time.Minute, "how full the file system of the data folder is"},
 	{RuleQuota, "warning", 0.9, 0, "of the quota", 30 * time.Second, "how much of its quota at the provider a group's points take"},
 	{RuleLockRoom, "warning", 0.7, 0, "of the quota", 30 * time.Second, "how much of its quota a locked group takes, which deleting can not relieve"},

@@ -23,7 +23,7 @@ type RuleName string
 
 // RuleNames are those that there are; package alerts says what each watches.
 var RuleNames = []RuleName{"lag", "log_budget", "read_only", "verify_mismatch", "disk_conflict", "node_down", "majority", "node_full", "bucket",
-	"capacity", "quota", "lock_room", "certificate", "scrambled", "initiator_name",
+	"node_lacks", "capacity", "quota", "lock_room", "certificate", "scrambled", "initiator_name",
 	"disk_failed", "provider_unreachable", "gateway_silent", "health"}
 
 // Check refuses a name that no rule has.

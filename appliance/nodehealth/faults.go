@@ -13,7 +13,7 @@ import (
 
 // Faults lists what is wrong with a cluster as one of its nodes describes it, the worst first.
 func Faults(st *rpc.StatusReply) []api.ClusterFault {
-	var full, buckets, down []api.ClusterFault
+	var full, buckets, down, lacks []api.ClusterFault
 	majority, lost := Majority(st)
 	for _, n := range st.GetNodes() {
 		name := n.GetName()
@@ -27,15 +27,21 @@ func Faults(st *rpc.StatusReply) []api.ClusterFault {
 			buckets = append(buckets, api.ClusterFault{Kind: api.FaultBucket, Node: name,
 				Reason: fmt.Sprintf("provider node %s can not use the bucket: %s", name, text), Action: n.GetBucketAdvice()})
 		}
+		for _, s := range n.GetShortfalls() {
+			f := shortfall(name, s)
+			if !slices.ContainsFunc(lacks, func(o api.ClusterFault) bool { return o.Reason == f.Reason }) { // all tell of lost points
+				lacks = append(lacks, f)
+			}
+		}
 		if !n.GetReachable() && !lost {
 			down = append(down, api.ClusterFault{Kind: api.FaultNodeDown, Node: name, Reason: "provider node " + name + " does not answer",
 				Action: "start it again; if its machine is lost, at a provider node: weir cluster replace " + name})
 		}
 	}
 	if lost {
-		return slices.Concat([]api.ClusterFault{majority}, full, buckets)
+		return slices.Concat([]api.ClusterFault{majority}, full, buckets, lacks)
 	}
-	return slices.Concat(down, full, buckets)
+	return slices.Concat(down, full, buckets, lacks)
 }
 
 // Majority reports whether too few voters answer to agree on anything, the removal of the others included.

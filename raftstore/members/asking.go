@@ -100,12 +100,13 @@ func (h *Reports) NodeStatus(ctx context.Context, leader string) ([]*rpc.NodeSta
 		}()
 	}
 	wg.Wait()
+	h.raft.Read(func(s *meta.State) { addShortfalls(s, out, reports) })
 	return out, reports
 }
 
 func readReport(r *peer.ReportReply) Report {
 	out := Report{
-		verified: make(map[ident.GroupID]uint64), shown: make(map[ident.GroupID][]uint64),
+		verified: make(map[ident.GroupID]uint64), shown: make(map[ident.GroupID][]uint64), gaps: make(map[ident.GroupID]gaps),
 		level: r.GetLevel(), format: max(r.GetWireFormat(), 1), objects: readObjects(r),
 		Stored: MostStored([]*peer.ReportReply{r}), DiskBytes: r.GetDiskBytes(), FreeBytes: r.GetFreeBytes(), PackBytes: r.GetPackBytes(),
 		keepLastSet: r.GetKeepLastSet(),
@@ -116,7 +117,7 @@ func readReport(r *peer.ReportReply) Report {
 			continue
 		}
 		id := ident.GroupID{UUID: u}
-		out.verified[id], out.shown[id] = g.GetVerified(), g.GetPinned()
+		out.verified[id], out.shown[id], out.gaps[id] = g.GetVerified(), g.GetPinned(), g.GetGaps()
 	}
 	for _, b := range r.GetStrays() {
 		if id, err := rpc.ToPackID(b); err == nil && len(out.strays) < StraysPerReport {

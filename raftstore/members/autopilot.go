@@ -49,7 +49,7 @@ func (ms *Membership) CleanUp() error {
 	return nil
 }
 
-// spare reports whether some other replica that answers has verified the newest point of every group that a member has.
+// spare reports whether some other replica that answers has verified the newest point of every group that a member has, and no older one is on it alone.
 // What a quorum has stored may be on that member alone otherwise, once the rest of the quorum is gone, and it may come back.
 func (ms *Membership) spare(name string) bool {
 	ok := true
@@ -59,7 +59,7 @@ func (ms *Membership) spare(name string) bool {
 			if g.Points == 0 || !slices.Contains(g.Replicas, name) {
 				continue
 			}
-			ok = ok && slices.ContainsFunc(g.Replicas, func(other string) bool {
+			ok = ok && ms.onlyAt(s, g, name) == nil && slices.ContainsFunc(g.Replicas, func(other string) bool {
 				id := nodes[other]
 				return other != name && ms.reports.Answers(id) && ms.reports.Verified(id, g.ID) >= g.Number
 			})

@@ -42,6 +42,7 @@ type Reports struct {
 type Report struct {
 	verified map[ident.GroupID]uint64
 	shown    map[ident.GroupID][]uint64
+	gaps     map[ident.GroupID]gaps
 	strays   []pack.ID
 	level    uint32
 	format   uint32
@@ -69,7 +70,7 @@ func (h *Reports) Stored(group ident.GroupID) (most uint64) {
 	return most
 }
 
-// Shown reports whether a disk shows a point, as far as is known.
+// Shown reports whether a disk shows a point, or a node needs it to catch up, as far as is known.
 func (h *Reports) Shown(group ident.GroupID, number uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -55,10 +56,20 @@ func (ms *Membership) lacking(name string, newest map[ident.GroupID]uint64) (err
 			if err != nil || !has || !slices.Contains(g.Replicas, name) {
 				continue
 			}
-			err = ms.lackingOf(g, name, number, nodes)
+			err = cmp.Or(ms.lackingOf(g, name, number, nodes), ms.onlyAt(s, g, name))
 		}
 	})
 	return err
+}
+
+// onlyAt refuses the removal of the only replica that has some older points.
+func (ms *Membership) onlyAt(s *meta.State, g meta.Group, name string) error {
+	n := ms.reports.Stranded(s, g, without(g.Replicas, name))
+	if n == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: no other node that answers has %d of the points of group %s that node %s has; first replace a node that "+
+		"lacks them, as weir cluster status says, or force it: they can not be read then", rpc.ErrInUse, n, g.Name, name)
 }
 
 func (ms *Membership) lackingOf(g meta.Group, name string, number uint64, nodes map[string]string) error {

@@ -2931,6 +2931,7 @@ type NodeStatus struct {
 	Full          bool                   `protobuf:"varint,20,opt,name=full,proto3" json:"full,omitempty"`                                    // its disk takes no more packs
 	BucketError   string                 `protobuf:"bytes,21,opt,name=bucket_error,json=bucketError,proto3" json:"bucket_error,omitempty"`    // why it can not use the bucket; empty: it can, or has none
 	BucketAdvice  string                 `protobuf:"bytes,22,opt,name=bucket_advice,json=bucketAdvice,proto3" json:"bucket_advice,omitempty"` // what to do about that
+	Shortfalls    []*Shortfall           `protobuf:"bytes,23,rep,name=shortfalls,proto3" json:"shortfalls,omitempty"`                         // of the first groups that have one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3063,6 +3064,98 @@ func (x *NodeStatus) GetBucketAdvice() string {
 	return ""
 }
 
+func (x *NodeStatus) GetShortfalls() []*Shortfall {
+	if x != nil {
+		return x.Shortfalls
+	}
+	return nil
+}
+
+// Shortfall is what a replica lacks of a group.
+type Shortfall struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`                             // its name
+	Behind        uint64                 `protobuf:"varint,2,opt,name=behind,proto3" json:"behind,omitempty"`                          // kept points that it still has to take in, while it copies from other replicas or keeps failing
+	Passed        uint64                 `protobuf:"varint,3,opt,name=passed,proto3" json:"passed,omitempty"`                          // kept points that it has gone past, and that another replica may have
+	Lost          uint64                 `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`                              // kept points that all replicas have gone past
+	OldestLost    string                 `protobuf:"bytes,5,opt,name=oldest_lost,json=oldestLost,proto3" json:"oldest_lost,omitempty"` // its name, or else its end
+	Error         string                 `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`                             // what keeps it from taking in the points that it is behind by
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Shortfall) Reset() {
+	*x = Shortfall{}
+	mi := &file_provider_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Shortfall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Shortfall) ProtoMessage() {}
+
+func (x *Shortfall) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Shortfall.ProtoReflect.Descriptor instead.
+func (*Shortfall) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *Shortfall) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *Shortfall) GetBehind() uint64 {
+	if x != nil {
+		return x.Behind
+	}
+	return 0
+}
+
+func (x *Shortfall) GetPassed() uint64 {
+	if x != nil {
+		return x.Passed
+	}
+	return 0
+}
+
+func (x *Shortfall) GetLost() uint64 {
+	if x != nil {
+		return x.Lost
+	}
+	return 0
+}
+
+func (x *Shortfall) GetOldestLost() string {
+	if x != nil {
+		return x.OldestLost
+	}
+	return ""
+}
+
+func (x *Shortfall) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 // Kept says how far the points of a group reach, and what locks them.
 type Kept struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3078,7 +3171,7 @@ type Kept struct {
 
 func (x *Kept) Reset() {
 	*x = Kept{}
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3090,7 +3183,7 @@ func (x *Kept) String() string {
 func (*Kept) ProtoMessage() {}
 
 func (x *Kept) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3103,7 +3196,7 @@ func (x *Kept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Kept.ProtoReflect.Descriptor instead.
 func (*Kept) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{45}
+	return file_provider_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Kept) GetOldest() int64 {
@@ -3174,7 +3267,7 @@ type GroupStatus struct {
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3186,7 +3279,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3199,7 +3292,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{46}
+	return file_provider_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GroupStatus) GetGroup() []byte {
@@ -3339,7 +3432,7 @@ type Contact struct {
 
 func (x *Contact) Reset() {
 	*x = Contact{}
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3351,7 +3444,7 @@ func (x *Contact) String() string {
 func (*Contact) ProtoMessage() {}
 
 func (x *Contact) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3364,7 +3457,7 @@ func (x *Contact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contact.ProtoReflect.Descriptor instead.
 func (*Contact) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{47}
+	return file_provider_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Contact) GetState() string {
@@ -3403,7 +3496,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3415,7 +3508,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3428,7 +3521,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{48}
+	return file_provider_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *StatusRequest) GetGateway() *GatewayReport {
@@ -3487,7 +3580,7 @@ type GatewayReport struct {
 
 func (x *GatewayReport) Reset() {
 	*x = GatewayReport{}
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3499,7 +3592,7 @@ func (x *GatewayReport) String() string {
 func (*GatewayReport) ProtoMessage() {}
 
 func (x *GatewayReport) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3512,7 +3605,7 @@ func (x *GatewayReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GatewayReport.ProtoReflect.Descriptor instead.
 func (*GatewayReport) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{49}
+	return file_provider_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GatewayReport) GetGroup() []byte {
@@ -3568,7 +3661,7 @@ type GroupLag struct {
 
 func (x *GroupLag) Reset() {
 	*x = GroupLag{}
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3580,7 +3673,7 @@ func (x *GroupLag) String() string {
 func (*GroupLag) ProtoMessage() {}
 
 func (x *GroupLag) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3593,7 +3686,7 @@ func (x *GroupLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLag.ProtoReflect.Descriptor instead.
 func (*GroupLag) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{50}
+	return file_provider_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *GroupLag) GetGroup() []byte {
@@ -3634,7 +3727,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3646,7 +3739,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3659,7 +3752,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{51}
+	return file_provider_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *StatusReply) GetCluster() []byte {
@@ -3737,7 +3830,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3749,7 +3842,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3762,7 +3855,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{52}
+	return file_provider_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -3802,7 +3895,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3814,7 +3907,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3827,7 +3920,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{53}
+	return file_provider_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *JoinReply) GetCluster() []byte {
@@ -3847,7 +3940,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3859,7 +3952,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3872,7 +3965,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{54}
+	return file_provider_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -3897,7 +3990,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3909,7 +4002,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3922,7 +4015,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{55}
+	return file_provider_proto_rawDescGZIP(), []int{56}
 }
 
 // The small halves of the bulk calls of bulk.go.
@@ -3935,7 +4028,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3947,7 +4040,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3960,7 +4053,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{56}
+	return file_provider_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PutPackReply) GetNodes() []string {
@@ -3980,7 +4073,7 @@ type FetchPackRequest struct {
 
 func (x *FetchPackRequest) Reset() {
 	*x = FetchPackRequest{}
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3992,7 +4085,7 @@ func (x *FetchPackRequest) String() string {
 func (*FetchPackRequest) ProtoMessage() {}
 
 func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4005,7 +4098,7 @@ func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchPackRequest.ProtoReflect.Descriptor instead.
 func (*FetchPackRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{57}
+	return file_provider_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FetchPackRequest) GetGroup() []byte {
@@ -4249,7 +4342,7 @@ const file_provider_proto_rawDesc = "" +
 	"\vdifferences\x18\x03 \x03(\v2\x0f.weir.v1.ExtentR\vdifferences\x12&\n" +
 	"\x0fstate_hash_want\x18\x04 \x01(\fR\rstateHashWant\x12$\n" +
 	"\x0estate_hash_got\x18\x05 \x01(\fR\fstateHashGot\x12\x14\n" +
-	"\x05known\x18\x06 \x01(\bR\x05known\"\xfb\x02\n" +
+	"\x05known\x18\x06 \x01(\bR\x05known\"\xaf\x03\n" +
 	"\n" +
 	"NodeStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
@@ -4269,7 +4362,18 @@ const file_provider_proto_rawDesc = "" +
 	"free_bytes\x18\v \x01(\x04R\tfreeBytes\x12\x12\n" +
 	"\x04full\x18\x14 \x01(\bR\x04full\x12!\n" +
 	"\fbucket_error\x18\x15 \x01(\tR\vbucketError\x12#\n" +
-	"\rbucket_advice\x18\x16 \x01(\tR\fbucketAdvice\"\xb3\x01\n" +
+	"\rbucket_advice\x18\x16 \x01(\tR\fbucketAdvice\x122\n" +
+	"\n" +
+	"shortfalls\x18\x17 \x03(\v2\x12.weir.v1.ShortfallR\n" +
+	"shortfalls\"\x9c\x01\n" +
+	"\tShortfall\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
+	"\x06behind\x18\x02 \x01(\x04R\x06behind\x12\x16\n" +
+	"\x06passed\x18\x03 \x01(\x04R\x06passed\x12\x12\n" +
+	"\x04lost\x18\x04 \x01(\x04R\x04lost\x12\x1f\n" +
+	"\voldest_lost\x18\x05 \x01(\tR\n" +
+	"oldestLost\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"\xb3\x01\n" +
 	"\x04Kept\x12\x16\n" +
 	"\x06oldest\x18\x01 \x01(\x03R\x06oldest\x12\x1b\n" +
 	"\tlock_days\x18\x02 \x01(\rR\blockDays\x12#\n" +
@@ -4387,7 +4491,7 @@ func file_provider_proto_rawDescGZIP() []byte {
 	return file_provider_proto_rawDescData
 }
 
-var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_provider_proto_goTypes = []any{
 	(*Point)(nil),               // 0: weir.v1.Point
 	(*PackRef)(nil),             // 1: weir.v1.PackRef
@@ -4434,19 +4538,20 @@ var file_provider_proto_goTypes = []any{
 	(*VerifyDiskRequest)(nil),   // 42: weir.v1.VerifyDiskRequest
 	(*VerifyDiskReply)(nil),     // 43: weir.v1.VerifyDiskReply
 	(*NodeStatus)(nil),          // 44: weir.v1.NodeStatus
-	(*Kept)(nil),                // 45: weir.v1.Kept
-	(*GroupStatus)(nil),         // 46: weir.v1.GroupStatus
-	(*Contact)(nil),             // 47: weir.v1.Contact
-	(*StatusRequest)(nil),       // 48: weir.v1.StatusRequest
-	(*GatewayReport)(nil),       // 49: weir.v1.GatewayReport
-	(*GroupLag)(nil),            // 50: weir.v1.GroupLag
-	(*StatusReply)(nil),         // 51: weir.v1.StatusReply
-	(*JoinRequest)(nil),         // 52: weir.v1.JoinRequest
-	(*JoinReply)(nil),           // 53: weir.v1.JoinReply
-	(*RemoveRequest)(nil),       // 54: weir.v1.RemoveRequest
-	(*RemoveReply)(nil),         // 55: weir.v1.RemoveReply
-	(*PutPackReply)(nil),        // 56: weir.v1.PutPackReply
-	(*FetchPackRequest)(nil),    // 57: weir.v1.FetchPackRequest
+	(*Shortfall)(nil),           // 45: weir.v1.Shortfall
+	(*Kept)(nil),                // 46: weir.v1.Kept
+	(*GroupStatus)(nil),         // 47: weir.v1.GroupStatus
+	(*Contact)(nil),             // 48: weir.v1.Contact
+	(*StatusRequest)(nil),       // 49: weir.v1.StatusRequest
+	(*GatewayReport)(nil),       // 50: weir.v1.GatewayReport
+	(*GroupLag)(nil),            // 51: weir.v1.GroupLag
+	(*StatusReply)(nil),         // 52: weir.v1.StatusReply
+	(*JoinRequest)(nil),         // 53: weir.v1.JoinRequest
+	(*JoinReply)(nil),           // 54: weir.v1.JoinReply
+	(*RemoveRequest)(nil),       // 55: weir.v1.RemoveRequest
+	(*RemoveReply)(nil),         // 56: weir.v1.RemoveReply
+	(*PutPackReply)(nil),        // 57: weir.v1.PutPackReply
+	(*FetchPackRequest)(nil),    // 58: weir.v1.FetchPackRequest
 }
 var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
@@ -4483,60 +4588,61 @@ var file_provider_proto_depIdxs = []int32{
 	35, // 31: weir.v1.DisksReply.disks:type_name -> weir.v1.DiskStatus
 	0,  // 32: weir.v1.VerifyDiskReply.point:type_name -> weir.v1.Point
 	23, // 33: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
-	0,  // 34: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
-	3,  // 35: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
-	0,  // 36: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
-	45, // 37: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
-	47, // 38: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
-	49, // 39: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
-	50, // 40: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
-	44, // 41: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	46, // 42: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	4,  // 43: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	6,  // 44: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	8,  // 45: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	10, // 46: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
-	13, // 47: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	15, // 48: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	17, // 49: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	19, // 50: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	21, // 51: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	24, // 52: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	26, // 53: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	28, // 54: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	30, // 55: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	36, // 56: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	38, // 57: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	40, // 58: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	42, // 59: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	48, // 60: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	52, // 61: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	54, // 62: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	5,  // 63: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	7,  // 64: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	9,  // 65: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	11, // 66: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
-	14, // 67: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	16, // 68: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	18, // 69: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	20, // 70: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	22, // 71: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	25, // 72: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	27, // 73: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	29, // 74: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	33, // 75: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	37, // 76: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	39, // 77: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	41, // 78: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	43, // 79: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	51, // 80: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	53, // 81: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	55, // 82: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	63, // [63:83] is the sub-list for method output_type
-	43, // [43:63] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	45, // 34: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
+	0,  // 35: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
+	3,  // 36: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
+	0,  // 37: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
+	46, // 38: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
+	48, // 39: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
+	50, // 40: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
+	51, // 41: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
+	44, // 42: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	47, // 43: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	4,  // 44: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	6,  // 45: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	8,  // 46: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	10, // 47: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
+	13, // 48: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	15, // 49: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	17, // 50: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	19, // 51: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	21, // 52: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	24, // 53: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	26, // 54: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	28, // 55: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	30, // 56: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	36, // 57: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	38, // 58: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	40, // 59: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	42, // 60: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	49, // 61: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	53, // 62: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	55, // 63: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	5,  // 64: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	7,  // 65: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	9,  // 66: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	11, // 67: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
+	14, // 68: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	16, // 69: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	18, // 70: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	20, // 71: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	22, // 72: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	25, // 73: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	27, // 74: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	29, // 75: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	33, // 76: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	37, // 77: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	39, // 78: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	41, // 79: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	43, // 80: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	52, // 81: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	54, // 82: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	56, // 83: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	64, // [64:84] is the sub-list for method output_type
+	44, // [44:64] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }
@@ -4544,14 +4650,14 @@ func file_provider_proto_init() {
 	if File_provider_proto != nil {
 		return
 	}
-	file_provider_proto_msgTypes[47].OneofWrappers = []any{}
+	file_provider_proto_msgTypes[48].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_provider_proto_rawDesc), len(file_provider_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   58,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,163 @@
+package raftstore
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"testing"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+func (g *testGateway) keepLast(n uint32) {
+	g.t.Helper()
+	if _, err := rpc.NewProviderClient(g.cl).SetRetention(g.ctx(), &rpc.SetRetentionRequest{Group: g.group.UUID[:], KeepLast: n}); err != nil {
+		g.t.Fatal(err)
+	}
+}
+
+// thinned waits until a group has so many points, and no wire packs.
+func (c *testCluster) thinned(group ident.GroupID, points int) {
+	c.t.Helper()
+	eventually(c.t, "points are deleted and packs released", func() bool {
+		g, _ := consensus.Try(c.nodes[c.leader()].raft, func(s *meta.State) (meta.Group, error) { return s.Group(group) })
+		return g.Released == g.Number && g.Points == points
+	})
+}
+
+// TestNodeGetsAllKeptPoints has a node begin with nothing, when some points are deleted, some are kept without wire packs, and the newest
+// has them.
+func TestNodeGetsAllKeptPoints(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct{ joins, snapshot bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
+		t.Run(fmt.Sprintf("%+v", tc), func(t *testing.T) {
+			t.Parallel()
+			c := startRealCluster(t, map[bool]int{true: 2, false: 3}[tc.joins])
+			w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+			w.mustOpen()
+			w.keepLast(3)
+			want := map[ident.Point][]byte{}
+			for _, name := range []string{"", "", "named", "", "", "", "", ""} {
+				p := w.epoch(name)
+				want[p] = bytes.Clone(w.now)
+			}
+			c.thinned(w.group, 4)
+			for _, n := range c.nodes {
+				if tc.snapshot {
+					if err := n.raft.Core().Snapshot().Error(); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+			if !tc.joins {
+				c.stop("n3")
+				if err := os.RemoveAll(filepath.Join(c.dir, "n3", "replica")); err != nil {
+					t.Fatal(err)
+				}
+			}
+			head := w.epoch("")
+			want[head] = bytes.Clone(w.now)
+			n := c.start("n3")
+			w.sameEverywhere(c, head)
+			c.thinned(w.group, 4)
+			for _, e := range consensus.View(c.nodes[c.leader()].raft, func(s *meta.State) []meta.Entry { return s.PointsOf(w.group).List(0) }) {
+				r, err := n.store.copies.Point(e.Point)
+				got := make([]byte, len(w.now))
+				if err == nil {
+					err = r.ReadAt(w.volume, got, 0)
+				}
+				if err != nil || !bytes.Equal(got, want[e.Point]) {
+					t.Errorf("point %d %q is not at the node as it was: %v", e.Number, e.Name, err)
+				}
+			}
+		})
+	}
+}
+
+// lacking is a node's content that says of each group what it is told to.
+type lacking struct {
+	copies
+	lack atomic.Pointer[replica.Lack]
+}
+
+func (l *lacking) Lack(ident.GroupID) replica.Lack { return *l.lack.Load() }
+
+func startLacking(t *testing.T) (*testCluster, map[string]*lacking) {
+	t.Helper()
+	c, contents := newTestCluster(t), make(map[string]*lacking)
+	for _, name := range []string{"n1", "n2", "n3"} {
+		opt := c.options(name)
+		opt.copies = func(n *store) (copies, error) {
+			fake, err := c.openFakeCopies(n)
+			contents[name] = &lacking{copies: fake}
+			contents[name].lack.Store(&replica.Lack{})
+			return contents[name], err
+		}
+		if err := c.openWith(name, opt).WaitReady(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return c, contents
+}
+
+// TestPointThatIsCopiedStays: retention leaves a point alone until the node that copies it has it.
+func TestPointThatIsCopiedStays(t *testing.T) {
+	t.Parallel()
+	c, contents := startLacking(t)
+	g := c.gateway()
+	g.mustOpen()
+	copier := contents[c.follower()]
+	copier.lack.Store(&replica.Lack{Needs: []uint64{2}})
+	for range 4 {
+		g.commit("")
+	}
+	g.keepLast(1)
+	c.thinned(g.group, 2)
+	copier.lack.Store(&replica.Lack{})
+	c.thinned(g.group, 1)
+}
+
+// TestGapsAreToldAndGuarded has nodes that have gone past points: the status says so, and the only one that has a point is not removed.
+func TestGapsAreToldAndGuarded(t *testing.T) {
+	t.Parallel()
+	c, contents := startLacking(t)
+	g := c.gateway()
+	g.mustOpen()
+	for _, name := range []string{"lost", "rare", "", ""} {
+		g.commit(name)
+	}
+	c.balanced()
+	contents["n1"].lack.Store(&replica.Lack{Gaps: []replica.Gap{{First: 1, Last: 3}}, Behind: 7})
+	contents["n2"].lack.Store(&replica.Lack{Gaps: []replica.Gap{{First: 1, Last: 2}}})
+	contents["n3"].lack.Store(&replica.Lack{Gaps: []replica.Gap{{First: 1, Last: 1}}})
+	calls := rpc.NewProviderClient(c.operator())
+	st, err := calls.Status(t.Context(), &rpc.StatusRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, n := range st.GetNodes() {
+		for _, f := range n.GetShortfalls() {
+			got = append(got, fmt.Sprintf("%s: behind %d, passed %d, lost %d from %s", n.GetName(), f.GetBehind(), f.GetPassed(), f.GetLost(), f.GetOldestLost()))
+		}
+	}
+	slices.Sort(got)
+	if want := []string{
+		"n1: behind 7, passed 2, lost 1 from lost", "n2: behind 0, passed 1, lost 1 from lost", "n3: behind 0, passed 0, lost 1 from lost",
+	}; !slices.Equal(got, want) {
+		t.Errorf("the status says %q, want %q", got, want)
+	}
+	_, err = calls.Remove(t.Context(), &rpc.RemoveRequest{Name: "n3"})
+	wantErr(t, err, rpc.ErrInUse)
+	if _, err = calls.Remove(t.Context(), &rpc.RemoveRequest{Name: "n2"}); err != nil {
+		t.Errorf("a node that has nothing alone: %v", err)
+	}
+}

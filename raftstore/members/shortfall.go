@@ -1,0 +1,120 @@
+package members
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/raftstore/peer"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// shortfallsMax is how many groups are named for one node.
+const shortfallsMax = 4
+
+// gaps are the stretches of a group's kept points that a node has gone past without storing them.
+type gaps []*peer.Gap
+
+func (l gaps) has(number uint64) bool {
+	return slices.ContainsFunc(l, func(g *peer.Gap) bool { return g.GetFirst() <= number && number <= g.GetLast() })
+}
+
+// shared reports whether each of the nodes has a gap at the number.
+func shared(nodes []gaps, number uint64) bool {
+	return !slices.ContainsFunc(nodes, func(l gaps) bool { return !l.has(number) })
+}
+
+// Stranded returns how many kept points of a group would be on no replica that answers if only those that stay were left. Points that no replica
+// has are not among them.
+func (h *Reports) Stranded(s *meta.State, g meta.Group, stay []string) (points int) {
+	var staying, leaving []gaps
+	nodes := NodeIDs(s)
+	for _, name := range g.Replicas {
+		switch l := h.Last(nodes[name]).gaps[g.ID]; {
+		case !slices.Contains(stay, name):
+			leaving = append(leaving, l)
+		case !h.Answers(nodes[name]):
+		case len(l) == 0:
+			return 0
+		default:
+			staying = append(staying, l)
+		}
+	}
+	if len(staying) == 0 {
+		return 0
+	}
+	for _, n := range s.PointsOf(g.ID).History().Numbers() {
+		if shared(staying, n) && !shared(leaving, n) {
+			points++
+		}
+	}
+	return points
+}
+
+// without returns the names but one.
+func without(names []string, name string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == name })
+}
+
+// addShortfalls notes in the status of each node what it lacks, by its report.
+func addShortfalls(s *meta.State, nodes []*rpc.NodeStatus, reports []*peer.ReportReply) {
+	lacking := map[ident.GroupID]map[string]*peer.GroupReport{}
+	for i, r := range reports {
+		for _, m := range r.GetGroups() {
+			if m.GetBehind() == 0 && len(m.GetGaps()) == 0 {
+				continue
+			}
+			id, _ := rpc.ToGroup(m.GetGroup()) // no group has the zero ID
+			if lacking[id] == nil {
+				lacking[id] = map[string]*peer.GroupReport{}
+			}
+			lacking[id][nodes[i].GetName()] = m
+		}
+	}
+	if len(lacking) == 0 {
+		return
+	}
+	for _, g := range s.Groups() {
+		for _, n := range nodes {
+			m := lacking[g.ID][n.GetName()]
+			// One that joins is expected to lack points, but not to fail.
+			if m == nil || len(n.Shortfalls) == shortfallsMax || !slices.Contains(g.Replicas, n.GetName()) && m.GetError() == "" {
+				continue
+			}
+			if f := shortfallOf(s, g, m, lacking[g.ID]); f.Behind+f.Passed+f.Lost > 0 {
+				n.Shortfalls = append(n.Shortfalls, f)
+			}
+		}
+	}
+}
+
+// shortfallOf describes the report of one node, given those of all that lack something.
+func shortfallOf(s *meta.State, g meta.Group, own *peer.GroupReport, all map[string]*peer.GroupReport) *rpc.Shortfall {
+	f := &rpc.Shortfall{Group: g.Name, Behind: own.GetBehind(), Error: own.GetError()}
+	if len(own.GetGaps()) == 0 {
+		return f
+	}
+	replicas := make([]gaps, len(g.Replicas))
+	for i, name := range g.Replicas {
+		replicas[i] = all[name].GetGaps()
+	}
+	points, lost := s.PointsOf(g.ID), uint64(0)
+	for _, n := range points.History().Numbers() {
+		switch {
+		case !gaps(own.GetGaps()).has(n):
+		case shared(replicas, n):
+			f.Lost, lost = f.Lost+1, cmp.Or(lost, n)
+		default:
+			f.Passed++
+		}
+	}
+	if lost > 0 {
+		points.Back(lost+1, func(e meta.Entry) bool {
+			f.OldestLost = cmp.Or(e.Name, strconv.FormatUint(uint64(e.Point.End), 10))
+			return false
+		})
+	}
+	return f
+}
