@@ -24,11 +24,11 @@ awk '
 	/^ +[a-z0-9_]+_test\.go:[0-9]+: / && context > 0 { print; context--; next }
 	context > 0 { print; context-- }
 ' "$log" | tail -n 60
-# Under -v what a test said comes before its verdict.
-for name in $(sed -n 's/^--- FAIL: \([A-Za-z0-9_]*\).*/\1/p' "$log" | sort -u); do
+# Under -v what a test said comes before its verdict; one that ran out of time has none.
+for name in $(sed -n -e 's/^--- FAIL: \([A-Za-z0-9_]*\).*/\1/p' -e 's/^\t\t\(Test[A-Za-z0-9_]*\) (.*/\1/p' "$log" | sort -u); do
 	awk -v name="$name" '
 		$1 == "===" { of = $3; sub("/.*", "", of); next }
-		$1 == "---" { of = "" }
+		$1 == "---" || /^panic: test timed out/ { of = "" }
 		of == name { print }
 	' "$log" | tail -n 15 | sed "s/^/FAIL: $name: /"
 done

@@ -156,7 +156,7 @@ func (d *Daemon) Stop() error {
 	select {
 	case <-d.exited:
 	case <-timer.C:
-		return errors.Join(fmt.Errorf("weir %s does not end after SIGTERM\n%s", d.Args[0], d.stacks()), d.Kill())
+		return errors.Join(fmt.Errorf("weir %s does not end after SIGTERM\n%s", d.Args[0], d.Stacks()), d.Kill())
 	}
 	if !d.cmd.ProcessState.Success() {
 		return fmt.Errorf("weir %s: %v\n%s", d.Args[0], d.cmd.ProcessState, d.LogTail())
@@ -204,8 +204,8 @@ func WaitListening(ctx context.Context, addr string) error {
 	}
 }
 
-// stacks ends a process that hangs, and returns where its goroutines were.
-func (d *Daemon) stacks() string {
+// Stacks ends a process that hangs, and returns where its goroutines were.
+func (d *Daemon) Stacks() string {
 	if err := d.cmd.Process.Signal(syscall.SIGQUIT); err != nil {
 		return err.Error()
 	}

@@ -3,6 +3,7 @@ package system
 import (
 	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -27,6 +28,7 @@ var (
 // nemesis does harm to a cluster of providers and a gateway, and knows what must have survived it.
 type nemesis struct {
 	*cluster
+	watch   watch
 	small   string // node whose disk is a small one; empty: none
 	rng     *rand.Rand
 	history *stamp.History
@@ -135,18 +137,36 @@ func nemesisRun(t *testing.T, rng *rand.Rand, net *harness.Network, names []stri
 		n.setClock(t, name, 0)
 	}
 	n.start(t, ctx)
+	n.watch.add(n.gateway)
+	for _, node := range n.nodes {
+		n.watch.add(node)
+	}
+	weir(t, ctx, n.gateway, "snapshot", "retention", "a", "--keep-last", "20") // so that points go while a node catches up
 	disks := n.addDisks(t, ctx)
 	for round, f := range faults {
 		began := time.Now()
-		n.round(t, ctx, round, f)
+		n.watch.during(t, f.name, func() { n.round(t, ctx, round, f) })
 		done[f.name]++
 		t.Logf("round %d: %s: %.1f s", round, f.name, time.Since(began).Seconds())
 	}
-	waitDisks(t, ctx, n.gateway, crashVolumes...)
-	for _, disk := range disks {
-		sameAsVolume(t, n.gateway, "a", disk)
+	n.watch.during(t, "the last comparison", func() {
+		waitDisks(t, ctx, n.gateway, crashVolumes...)
+		for _, disk := range disks {
+			sameAsVolume(t, n.gateway, "a", disk)
+		}
+		verified(t, ctx, n.gateway)
+		eventually(t, ctx, "all nodes have all points", func() error { return n.nothingLacks(ctx) })
+	})
+}
+
+func (n *nemesis) nothingLacks(ctx context.Context) error {
+	status, err := n.gateway.Client.Cluster(ctx)
+	for _, f := range status.Faults {
+		if f.Kind == api.FaultNodeLacks {
+			return errors.New(f.Reason)
+		}
 	}
-	verified(t, ctx, n.gateway)
+	return err
 }
 
 // addDisks has a disk follow volume a at each node whose disk is not a small one. A node that has lost what it knew of its disk compares all of it.
@@ -271,6 +291,7 @@ func (n *nemesis) again(t *testing.T, ctx context.Context, name string) {
 	}
 	t.Cleanup(func() { checkEnd(t, next) })
 	n.nodes[name] = next
+	n.watch.add(next)
 }
 
 func (n *nemesis) killNode(t *testing.T, ctx context.Context, name string) {
@@ -332,4 +353,5 @@ func (n *nemesis) killGateway(t *testing.T, ctx context.Context) {
 	}
 	t.Cleanup(func() { checkEnd(t, next) })
 	n.gateway = next
+	n.watch.add(next)
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -83,13 +84,20 @@ func inNetwork(t *testing.T, machines []string) {
 	}
 	lines := bufio.NewScanner(out)
 	lines.Buffer(nil, 16<<20)
+	var said []string
 	for lines.Scan() {
 		t.Log(lines.Text())
+		if message.MatchString(lines.Text()) {
+			said = append(said, fmt.Sprintf("%.300s", lines.Text()))
+		}
 	}
 	if err := errors.Join(lines.Err(), cmd.Wait()); err != nil {
-		t.Fatal(err)
+		t.Fatalf("%v; it said last:\n%s", err, strings.Join(said[max(0, len(said)-12):], "\n"))
 	}
 }
+
+// message matches what a test says, but for the headings of logs, under which the reason of a failure gets buried.
+var message = regexp.MustCompile(`^ +\w+_test\.go:\d+: .*[^:]$`)
 
 // memoryDisk mounts a file system of memory, of the size of a small disk, at dir.
 func memoryDisk(t *testing.T, ctx context.Context, dir string) {
