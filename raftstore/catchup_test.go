@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
@@ -90,31 +92,28 @@ type lacking struct {
 
 func (l *lacking) Lack(ident.GroupID) replica.Lack { return *l.lack.Load() }
 
-func startLacking(t *testing.T) (*testCluster, map[string]*lacking) {
-	t.Helper()
-	c, contents := newTestCluster(t), make(map[string]*lacking)
-	for _, name := range []string{"n1", "n2", "n3"} {
-		opt := c.options(name)
-		opt.copies = func(n *store) (copies, error) {
-			fake, err := c.openFakeCopies(n)
-			contents[name] = &lacking{copies: fake}
-			contents[name].lack.Store(&replica.Lack{})
-			return contents[name], err
-		}
-		if err := c.openWith(name, opt).WaitReady(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+// startLacking starts a node that says that it has these gaps.
+func (c *testCluster) startLacking(name string, gaps ...replica.Gap) *lacking {
+	c.t.Helper()
+	opt, content := c.options(name), &lacking{}
+	content.lack.Store(&replica.Lack{Gaps: gaps})
+	opt.copies = func(n *store) (_ copies, err error) {
+		content.copies, err = c.openFakeCopies(n)
+		return content, err
 	}
-	return c, contents
+	if err := c.openWith(name, opt).WaitReady(c.t.Context()); err != nil {
+		c.t.Fatal(err)
+	}
+	return content
 }
 
 // TestPointThatIsCopiedStays: retention leaves a point alone until the node that copies it has it.
 func TestPointThatIsCopiedStays(t *testing.T) {
 	t.Parallel()
-	c, contents := startLacking(t)
+	c := startCluster(t, 2)
+	copier := c.startLacking("n3")
 	g := c.gateway()
 	g.mustOpen()
-	copier := contents[c.follower()]
 	copier.lack.Store(&replica.Lack{Needs: []uint64{2}})
 	for range 4 {
 		g.commit("")
@@ -128,16 +127,16 @@ func TestPointThatIsCopiedStays(t *testing.T) {
 // TestGapsAreToldAndGuarded has nodes that have gone past points: the status says so, and the only one that has a point is not removed.
 func TestGapsAreToldAndGuarded(t *testing.T) {
 	t.Parallel()
-	c, contents := startLacking(t)
+	c := newTestCluster(t)
+	c.startLacking("n1").lack.Store(&replica.Lack{Gaps: []replica.Gap{{First: 1, Last: 3}}, Behind: 7})
+	c.startLacking("n2", replica.Gap{First: 1, Last: 2})
+	c.startLacking("n3", replica.Gap{First: 1, Last: 1})
 	g := c.gateway()
 	g.mustOpen()
 	for _, name := range []string{"lost", "rare", "", ""} {
 		g.commit(name)
 	}
 	c.balanced()
-	contents["n1"].lack.Store(&replica.Lack{Gaps: []replica.Gap{{First: 1, Last: 3}}, Behind: 7})
-	contents["n2"].lack.Store(&replica.Lack{Gaps: []replica.Gap{{First: 1, Last: 2}}})
-	contents["n3"].lack.Store(&replica.Lack{Gaps: []replica.Gap{{First: 1, Last: 1}}})
 	calls := rpc.NewProviderClient(c.operator())
 	st, err := calls.Status(t.Context(), &rpc.StatusRequest{})
 	if err != nil {
@@ -159,5 +158,79 @@ func TestGapsAreToldAndGuarded(t *testing.T) {
 	wantErr(t, err, rpc.ErrInUse)
 	if _, err = calls.Remove(t.Context(), &rpc.RemoveRequest{Name: "n2"}); err != nil {
 		t.Errorf("a node that has nothing alone: %v", err)
+	}
+}
+
+// TestOnlyCopyOfAnOldPointStays: neither a new node nor the autopilot takes a group from the only node that has its first point.
+func TestOnlyCopyOfAnOldPointStays(t *testing.T) {
+	t.Parallel()
+	c, first := newTestCluster(t), replica.Gap{First: 1, Last: 1}
+	c.startLacking("n1", first)
+	c.startLacking("n2", first)
+	c.start("n3")
+	for range 16 {
+		g := c.gateway()
+		g.mustOpen()
+		g.commit("")
+		g.commit("")
+	}
+	c.startLacking("n4", first)
+	leader := c.nodes[c.leader()]
+	eventually(t, "all else has moved", func() bool {
+		return consensus.View(leader.raft, func(s *meta.State) bool {
+			return !slices.ContainsFunc(s.Groups(), func(g meta.Group) bool {
+				r := s.Relief(g.ID)
+				return len(g.Joining) > 0 || r != nil && slices.Contains(r.After, "n3")
+			})
+		})
+	})
+	for g, replicas := range c.placement() {
+		if !slices.Contains(replicas, "n3") {
+			t.Errorf("group %s is on %v", g, replicas)
+		}
+	}
+
+	set := &rpc.AutopilotSettings{Cleanup: true, Grace: int64(meta.GraceMin)}
+	if _, err := c.operatorCalls().Autopilot(t.Context(), &rpc.AutopilotRequest{Set: set}); err != nil {
+		t.Fatal(err)
+	}
+	id := c.nodes["n3"].ID()
+	c.stop("n3")
+	delete(c.addrs, "n3")
+	leader = c.nodes[c.leader()]
+	eventually(t, "the leader notices", func() bool { return leader.members.Reports.Silent(id) })
+	removed := func() bool {
+		_, known := consensus.Try(leader.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named("n3") })
+		return !known
+	}
+	c.ahead.Add(int64(time.Hour))
+	if err := leader.members.Membership.CleanUp(); err != nil || removed() {
+		t.Fatalf("the autopilot removes the node: %v", err)
+	}
+	for _, n := range c.nodes {
+		if l, ok := n.store.copies.(*lacking); ok {
+			l.lack.Store(&replica.Lack{})
+		}
+	}
+	eventually(t, "the node is removed once others have all", removed)
+}
+
+// TestNowhereTakesAllAnswers: a point counts as stored nowhere only when every other replica has said so.
+func TestNowhereTakesAllAnswers(t *testing.T) {
+	t.Parallel()
+	c := startRealCluster(t, 3)
+	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w.mustOpen()
+	unknown := w.epoch("")
+	w.sameEverywhere(c, unknown)
+	unknown.End++
+	ask := func() error {
+		_, err := c.nodes["n1"].store.remote.Extents(t.Context(), unknown, w.volume, 0, 1)
+		return err
+	}
+	wantErr(t, ask(), replica.ErrNowhere)
+	c.stop("n3")
+	if err := ask(); err == nil || errors.Is(err, replica.ErrNowhere) {
+		t.Errorf("with a replica that does not answer: %v", err)
 	}
 }

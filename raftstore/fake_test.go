@@ -9,6 +9,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/backoff"
@@ -75,7 +77,7 @@ func (f *fakeCopies) take(e replica.Entry) {
 		return
 	}
 	for _, ref := range e.Commit.Packs {
-		for !f.n.packs.Has(ref.ID) && f.ctx.Err() == nil {
+		for !f.n.packs.Has(ref.ID) && f.ctx.Err() == nil && !f.released(e) {
 			b, err := f.n.remote.fetch(f.ctx, e.Commit.Group, ref.ID)
 			if err == nil {
 				err = f.n.packs.Put(e.Commit.Group, ref.ID, b)
@@ -88,6 +90,12 @@ func (f *fakeCopies) take(e replica.Entry) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.verified[e.Commit.Group], f.numbers[e.Commit.Group] = e.Commit.Point(), e.Number
+}
+
+// released reports whether a point has no wire packs any more: a node would copy it from another.
+func (f *fakeCopies) released(e replica.Entry) bool {
+	g, _ := consensus.Try(f.n.raft, func(s *meta.State) (meta.Group, error) { return s.Group(e.Commit.Group) })
+	return e.Number <= g.Released
 }
 
 func (f *fakeCopies) Advance(e replica.Entry) {

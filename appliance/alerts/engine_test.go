@@ -134,6 +134,9 @@ func TestEachRule(t *testing.T) {
 		RuleScrambled: func(f *Facts) {
 			f.Scrambled = map[string]Rise{"v": {Scrambled: 100 << 20, Changed: 110 << 20, Before: Sample{Point: 4711}}}
 		},
+		RuleNodeLacks: func(f *Facts) {
+			f.Status.Cluster.Faults = []api.ClusterFault{{Kind: api.FaultNodeLacks, Node: "p1", Reason: "it lacks points", Action: "wait"}}
+		},
 	} {
 		e := NewEngine(mustRules(t, config.Alerts{}, 0))
 		f := healthy()

@@ -38,6 +38,29 @@ func TestFaults(t *testing.T) {
 	}
 }
 
+func TestShortfalls(t *testing.T) {
+	for want, s := range map[string]*rpc.Shortfall{
+		"provider node p1 can not take in 3 points of group g: why; provider node p2 can not take in 3 points of group g: why": {Behind: 3, Error: "why"},
+		"provider node p1 still has to copy 1 point of group g from other nodes; provider node p2 still has to copy 1 point of group g from other nodes": {
+			Behind: 1, Passed: 2},
+		"provider node p1 lacks 2 points of group g, so there is a copy less; provider node p2 lacks 2 points of group g, so there is a copy less": {Passed: 2},
+		"no provider node stores 2 points of group g; the oldest is monday":                                                                        {Passed: 1, Lost: 2, OldestLost: "monday"},
+	} {
+		s.Group = "g"
+		st := &rpc.StatusReply{}
+		for _, name := range []string{"p1", "p2"} {
+			st.Nodes = append(st.Nodes, &rpc.NodeStatus{Name: name, Reachable: true, Shortfalls: []*rpc.Shortfall{s}})
+		}
+		var got []string
+		for _, f := range Faults(st) {
+			got = append(got, f.Reason)
+		}
+		if strings.Join(got, "; ") != want {
+			t.Errorf("%q, want %s", got, want)
+		}
+	}
+}
+
 func TestMajorityWarnsOfANodeThatIsBehind(t *testing.T) {
 	for stored, warns := range map[uint64]bool{7: true, 9: false} {
 		f, _ := Majority(&rpc.StatusReply{Nodes: []*rpc.NodeStatus{{Voter: true, Reachable: true}, {Voter: true}},

@@ -68,8 +68,8 @@ func (ms *Membership) onlyAt(s *meta.State, g meta.Group, name string) error {
 	if n == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: no other node that answers has %d of the points of group %s that node %s has; first replace a node that "+
-		"lacks them, as weir cluster status says, or force it: they can not be read then", rpc.ErrInUse, n, g.Name, name)
+	return fmt.Errorf("%w: without node %s, no node that answers has %d of the points of group %s; first replace a node that "+
+		"lacks them, as weir cluster status says, or force it: they can not be read then", rpc.ErrInUse, name, n, g.Name)
 }
 
 func (ms *Membership) lackingOf(g meta.Group, name string, number uint64, nodes map[string]string) error {

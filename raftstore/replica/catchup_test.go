@@ -132,7 +132,7 @@ func TestLostPointsAreAGap(t *testing.T) {
 	hasGaps("deleted")
 }
 
-// TestSilentPeerMakesNoGap: a point whose only peer does not answer is waited for.
+// TestSilentPeerMakesNoGap: a point whose only peer does not answer is waited for, and that is told.
 func TestSilentPeerMakesNoGap(t *testing.T) {
 	src := newSource(t, 3)
 	src.addVolume(1 << 20)
@@ -149,6 +149,16 @@ func TestSilentPeerMakesNoGap(t *testing.T) {
 	})
 	b.Reconcile(src.group, entriesOf(all))
 	_ = b.failing(src, errSilent)
+	g, err := b.groups.get(src.group)
+	if err != nil {
+		t.Fatal(err)
+	}
+	g.mu.Lock()
+	g.wait = retryMax // as after a minute
+	g.mu.Unlock()
+	if l := b.Lack(src.group); l.Behind != 3 || !errors.Is(l.Err, errSilent) {
+		t.Errorf("a node that keeps failing tells %+v", l)
+	}
 	answers.Store(true)
 	b.Retry(src.group)
 	b.wait(all[2], false)
