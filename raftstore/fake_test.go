@@ -8,8 +8,8 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/target"

@@ -67,6 +67,8 @@ var listLimits = map[string]int{
 // as what a node of an earlier build has found may be.
 var cutLimits = map[string]int{
 	"RuleReply.drops":               1 << 14,
+	"GroupReport.gaps":              1 << 10,
+	"NodeStatus.shortfalls":         1 << 4,
 	"NodeScrub.damages":             1 << 12,
 	"MendReply.damages":             1 << 12,
 	"SetAccessReply.shut":           listedVolumes,
