@@ -18,7 +18,7 @@ func shortfall(node string, s *rpc.Shortfall) api.ClusterFault {
 	switch {
 	case s.GetError() != "":
 		f.Reason = fmt.Sprintf("provider node %s can not take in %s: %s", node, of(s.GetBehind()), s.GetError())
-		f.Action = "start the nodes that do not answer, and run weir scrub; it is tried again by itself"
+		f.Action = "start nodes that do not answer; if something is damaged, run weir scrub; it is tried again by itself"
 	case s.GetBehind() > 0:
 		f.Reason = fmt.Sprintf("provider node %s still has to copy %s from other nodes", node, of(s.GetBehind()))
 		f.Action = "keep the other nodes running; it catches up by itself"
