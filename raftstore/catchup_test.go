@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -118,10 +119,27 @@ func TestPointThatIsCopiedStays(t *testing.T) {
 	for range 4 {
 		g.commit("")
 	}
+	eventually(t, "the leader has heard of it", func() bool { return c.nodes[c.leader()].members.Reports.Shown(g.group, 2) })
 	g.keepLast(1)
 	c.thinned(g.group, 2)
 	copier.lack.Store(&replica.Lack{})
 	c.thinned(g.group, 1)
+}
+
+// shortfalls returns what a caller is told that nodes lack.
+func shortfalls(t *testing.T, cl *rpc.Client) (out []string) {
+	t.Helper()
+	st, err := rpc.NewProviderClient(cl).Status(t.Context(), &rpc.StatusRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range st.GetNodes() {
+		for _, f := range n.GetShortfalls() {
+			out = append(out, fmt.Sprintf("%s: behind %d, passed %d, lost %d from %s", n.GetName(), f.GetBehind(), f.GetPassed(), f.GetLost(), f.GetOldestLost()))
+		}
+	}
+	slices.Sort(out)
+	return out
 }
 
 // TestGapsAreToldAndGuarded has nodes that have gone past points: the status says so, and the only one that has a point is not removed.
@@ -138,23 +156,12 @@ func TestGapsAreToldAndGuarded(t *testing.T) {
 	}
 	c.balanced()
 	calls := rpc.NewProviderClient(c.operator())
-	st, err := calls.Status(t.Context(), &rpc.StatusRequest{})
-	if err != nil {
-		t.Fatal(err)
+	want := []string{"n1: behind 7, passed 2, lost 1 from lost", "n2: behind 0, passed 1, lost 1 from lost", "n3: behind 0, passed 0, lost 1 from lost"}
+	eventually(t, fmt.Sprintf("the status says %q", want), func() bool { return slices.Equal(shortfalls(t, g.cl), want) })
+	if got := shortfalls(t, c.clientAs(c.ca.Issue(rights.Gateway, "stranger"))); len(got) > 0 {
+		t.Errorf("another gateway is told %q", got)
 	}
-	var got []string
-	for _, n := range st.GetNodes() {
-		for _, f := range n.GetShortfalls() {
-			got = append(got, fmt.Sprintf("%s: behind %d, passed %d, lost %d from %s", n.GetName(), f.GetBehind(), f.GetPassed(), f.GetLost(), f.GetOldestLost()))
-		}
-	}
-	slices.Sort(got)
-	if want := []string{
-		"n1: behind 7, passed 2, lost 1 from lost", "n2: behind 0, passed 1, lost 1 from lost", "n3: behind 0, passed 0, lost 1 from lost",
-	}; !slices.Equal(got, want) {
-		t.Errorf("the status says %q, want %q", got, want)
-	}
-	_, err = calls.Remove(t.Context(), &rpc.RemoveRequest{Name: "n3"})
+	_, err := calls.Remove(t.Context(), &rpc.RemoveRequest{Name: "n3"})
 	wantErr(t, err, rpc.ErrInUse)
 	if _, err = calls.Remove(t.Context(), &rpc.RemoveRequest{Name: "n2"}); err != nil {
 		t.Errorf("a node that has nothing alone: %v", err)
@@ -213,6 +220,30 @@ func TestOnlyCopyOfAnOldPointStays(t *testing.T) {
 		}
 	}
 	eventually(t, "the node is removed once others have all", removed)
+}
+
+// TestNodeThatIsBehindHasNoOldPoint: a node that has no gap because it has not come to the point yet is no copy of it.
+func TestNodeThatIsBehindHasNoOldPoint(t *testing.T) {
+	t.Parallel()
+	c, contents := startStalling(t, 2)
+	c.startLacking("n3", replica.Gap{First: 2, Last: 2})
+	g := c.gateway()
+	g.mustOpen()
+	g.commit("")
+	c.thinned(g.group, 1)
+	contents["n2"].stop(true)
+	g.commit("")
+	g.commit("")
+	leader := c.nodes[c.leader()]
+	stranded := func() int {
+		leader.members.Reports.Collect(t.Context())
+		return consensus.View(leader.raft, func(s *meta.State) int {
+			return leader.members.Reports.Stranded(s, s.Groups()[0], []string{"n2", "n3"})
+		})
+	}
+	eventually(t, "the second point counts as being on n1 alone", func() bool { return stranded() == 1 })
+	contents["n2"].stop(false)
+	eventually(t, "n2 has it too", func() bool { return stranded() == 0 })
 }
 
 // TestNowhereTakesAllAnswers: a point counts as stored nowhere only when every other replica has said so.

@@ -46,7 +46,7 @@ func TestShortfalls(t *testing.T) {
 		"provider node p1 lacks 2 points of group g, so there is a copy less; provider node p2 lacks 2 points of group g, so there is a copy less": {Passed: 2},
 		"no provider node stores 2 points of group g; the oldest is monday":                                                                        {Passed: 1, Lost: 2, OldestLost: "monday"},
 	} {
-		s.Group = "g"
+		s.GroupName = "g"
 		st := &rpc.StatusReply{}
 		for _, name := range []string{"p1", "p2"} {
 			st.Nodes = append(st.Nodes, &rpc.NodeStatus{Name: name, Reachable: true, Shortfalls: []*rpc.Shortfall{s}})

@@ -13,7 +13,7 @@ import (
 func shortfall(node string, s *rpc.Shortfall) api.ClusterFault {
 	f := api.ClusterFault{Kind: api.FaultNodeLacks, Node: node}
 	of := func(points uint64) string {
-		return english.Plural(int(points), "point", "") + " of group " + s.GetGroup()
+		return english.Plural(int(points), "point", "") + " of group " + s.GetGroupName()
 	}
 	switch {
 	case s.GetError() != "":

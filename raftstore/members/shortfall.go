@@ -26,27 +26,26 @@ func shared(nodes []gaps, number uint64) bool {
 	return !slices.ContainsFunc(nodes, func(l gaps) bool { return !l.has(number) })
 }
 
-// Stranded returns how many kept points of a group would be on no replica that answers if only those that stay were left. Points that no replica
-// has are not among them.
+// Stranded returns how many kept points of a group, in gaps of the replicas that stay, would be on none that answers if only those were left. Points
+// that no replica has are not among them.
 func (h *Reports) Stranded(s *meta.State, g meta.Group, stay []string) (points int) {
+	var all gaps // of those that stay
 	var staying, leaving []gaps
 	nodes := NodeIDs(s)
 	for _, name := range g.Replicas {
-		switch l := h.Last(nodes[name]).gaps[g.ID]; {
+		switch r := h.Last(nodes[name]); {
 		case !slices.Contains(stay, name):
-			leaving = append(leaving, l)
-		case !h.Answers(nodes[name]):
-		case len(l) == 0:
-			return 0
-		default:
-			staying = append(staying, l)
+			leaving = append(leaving, r.gaps[g.ID])
+		case h.Answers(nodes[name]):
+			ahead := &peer.Gap{First: r.verified[g.ID] + 1, Last: g.Number} // it may be copying from the one that leaves
+			all, staying = append(all, r.gaps[g.ID]...), append(staying, append(gaps{ahead}, r.gaps[g.ID]...))
 		}
 	}
-	if len(staying) == 0 {
+	if len(all) == 0 {
 		return 0
 	}
 	for _, n := range s.PointsOf(g.ID).History().Numbers() {
-		if shared(staying, n) && !shared(leaving, n) {
+		if all.has(n) && shared(staying, n) && !shared(leaving, n) {
 			points++
 		}
 	}
@@ -92,7 +91,7 @@ func addShortfalls(s *meta.State, nodes []*rpc.NodeStatus, reports []*peer.Repor
 
 // shortfallOf describes the report of one node, given those of all that lack something.
 func shortfallOf(s *meta.State, g meta.Group, own *peer.GroupReport, all map[string]*peer.GroupReport) *rpc.Shortfall {
-	f := &rpc.Shortfall{Group: g.Name, Behind: own.GetBehind(), Error: own.GetError()}
+	f := &rpc.Shortfall{Group: g.ID.UUID[:], GroupName: g.Name, Behind: own.GetBehind(), Error: own.GetError()}
 	if len(own.GetGaps()) == 0 {
 		return f
 	}

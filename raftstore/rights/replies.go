@@ -23,6 +23,9 @@ func Narrow(s *meta.State, gateway meta.Bearer, reply any) {
 				g.Volumes, g.IngestError = nil, ""
 			}
 		}
+		for _, n := range r.Nodes {
+			n.Shortfalls = slices.DeleteFunc(n.Shortfalls, func(f *rpc.Shortfall) bool { return hidden(f) })
+		}
 	case *rpc.PointsReply:
 		r.Points = slices.DeleteFunc(r.Points, func(p *rpc.PointInfo) bool { return hidden(p.GetPoint()) })
 	case *rpc.DisksReply:

@@ -3074,7 +3074,8 @@ func (x *NodeStatus) GetShortfalls() []*Shortfall {
 // Shortfall is what a replica lacks of a group.
 type Shortfall struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`                             // its name
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	GroupName     string                 `protobuf:"bytes,7,opt,name=group_name,json=groupName,proto3" json:"group_name,omitempty"`
 	Behind        uint64                 `protobuf:"varint,2,opt,name=behind,proto3" json:"behind,omitempty"`                          // kept points that it still has to take in, while it copies from other replicas or keeps failing
 	Passed        uint64                 `protobuf:"varint,3,opt,name=passed,proto3" json:"passed,omitempty"`                          // kept points that it has gone past, and that another replica may have
 	Lost          uint64                 `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`                              // kept points that all replicas have gone past
@@ -3114,9 +3115,16 @@ func (*Shortfall) Descriptor() ([]byte, []int) {
 	return file_provider_proto_rawDescGZIP(), []int{45}
 }
 
-func (x *Shortfall) GetGroup() string {
+func (x *Shortfall) GetGroup() []byte {
 	if x != nil {
 		return x.Group
+	}
+	return nil
+}
+
+func (x *Shortfall) GetGroupName() string {
+	if x != nil {
+		return x.GroupName
 	}
 	return ""
 }
@@ -4365,9 +4373,11 @@ const file_provider_proto_rawDesc = "" +
 	"\rbucket_advice\x18\x16 \x01(\tR\fbucketAdvice\x122\n" +
 	"\n" +
 	"shortfalls\x18\x17 \x03(\v2\x12.weir.v1.ShortfallR\n" +
-	"shortfalls\"\x9c\x01\n" +
+	"shortfalls\"\xbb\x01\n" +
 	"\tShortfall\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12\x1d\n" +
+	"\n" +
+	"group_name\x18\a \x01(\tR\tgroupName\x12\x16\n" +
 	"\x06behind\x18\x02 \x01(\x04R\x06behind\x12\x16\n" +
 	"\x06passed\x18\x03 \x01(\x04R\x06passed\x12\x12\n" +
 	"\x04lost\x18\x04 \x01(\x04R\x04lost\x12\x1f\n" +
