@@ -103,9 +103,7 @@ func TestBucketIsFreed(t *testing.T) {
 	c := startBucketCluster(t, 3, mem, func(b *Bucket) { b.strayAge, b.strayEvery = time.Minute, time.Second })
 	w := newWriter(t, c.gateway(), 512<<10, rand.Uint64())
 	w.mustOpen()
-	if _, err := rpc.NewProviderClient(w.cl).SetRetention(w.ctx(), &rpc.SetRetentionRequest{Group: w.group.UUID[:], KeepLast: 1}); err != nil {
-		t.Fatal(err)
-	}
+	w.keepLast(1)
 	highest := uint32(0)
 	var head ident.Point
 	for range 12 {

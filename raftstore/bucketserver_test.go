@@ -71,9 +71,7 @@ func TestBucketServer(t *testing.T) {
 		eventually(t, name+" says that the bucket works", func() bool { return n.BucketErr() == nil })
 	}
 	lost := head
-	if _, err := rpc.NewProviderClient(w.cl).SetRetention(w.ctx(), &rpc.SetRetentionRequest{Group: w.group.UUID[:], KeepLast: 1}); err != nil {
-		t.Fatal(err)
-	}
+	w.keepLast(1)
 	all, packs := w.writeAt("", 0, int64(len(w.now)))
 	if _, err := w.send(all, packs...); err != nil {
 		t.Fatal(err)
@@ -176,9 +174,7 @@ func TestBucketSteps(t *testing.T) {
 			c := startBucketCluster(t, 3, mem, func(b *Bucket) { b.strayAge, b.strayEvery = time.Minute, time.Second })
 			w := newWriter(t, c.gateway(), 512<<10, rand.Uint64())
 			w.mustOpen()
-			if _, err := rpc.NewProviderClient(w.cl).SetRetention(w.ctx(), &rpc.SetRetentionRequest{Group: w.group.UUID[:], KeepLast: 1}); err != nil {
-				t.Fatal(err)
-			}
+			w.keepLast(1)
 			leader := c.leader()
 			who := leader // deletes
 			if at != stepUnlift && at != stepUnlifted {

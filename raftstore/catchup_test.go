@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/replica"
@@ -263,5 +264,30 @@ func TestNowhereTakesAllAnswers(t *testing.T) {
 	c.stop("n3")
 	if err := ask(); err == nil || errors.Is(err, replica.ErrNowhere) {
 		t.Errorf("with a replica that does not answer: %v", err)
+	}
+}
+
+// TestPeerListsChanges: a copy that gets no list compares everything and succeeds all the same, so no other test would miss it.
+func TestPeerListsChanges(t *testing.T) {
+	t.Parallel()
+	c := startRealCluster(t, 2)
+	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w.mustOpen()
+	first := w.epoch("")
+	before := bytes.Clone(w.now)
+	w.epoch("")
+	last := w.epoch("")
+	w.sameEverywhere(c, last)
+	c.balanced()
+	size := int64(len(w.now))
+	x, err := c.nodes["n1"].store.remote.Changes(t.Context(), last, first, w.volume, 0, size)
+	if err != nil || x.End != size || x.Omitted != 0 {
+		t.Fatalf("%+v, %v", x, err)
+	}
+	for off := int64(0); off < size; off += leaf.BlockSize {
+		listed := slices.ContainsFunc(x.Changes, func(c replica.Change) bool { return c.Off <= off && off < c.Off+c.Len })
+		if differs := !bytes.Equal(before[off:off+leaf.BlockSize], w.now[off:off+leaf.BlockSize]); listed != differs {
+			t.Fatalf("block at %d differs: %v, is listed: %v", off, differs, listed)
+		}
 	}
 }

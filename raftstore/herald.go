@@ -38,7 +38,7 @@ type news struct {
 	objects   objectNews
 	disks     []replica.DiskSpec
 	setDisks  bool
-	entries   []replica.Entry // of each group without a gap, up to its newest point
+	entries   []replica.Entry // of each group one after the other, up to its newest point
 	kept      map[ident.GroupID][]replica.Entry
 	forgotten []meta.Forgotten
 }

@@ -75,11 +75,7 @@ func (n *node) takeIn(src *source) {
 // offer tells a node of all points of a source.
 func (n *node) offer(src *source) {
 	n.tb.Helper()
-	var kept []Entry
-	for _, q := range src.points {
-		kept = append(kept, q.entry)
-	}
-	n.Reconcile(src.group, kept)
+	n.Reconcile(src.group, entriesOf(src.points))
 }
 
 // TestJoinFromBucket has an empty node take a group in: of what is in the bucket it reads catalogues alone, of what is not content from
