@@ -34,6 +34,8 @@
 // intercept/ident (names of groups, volumes and points), intercept/leaf (leaf and state hash), intercept/vfs and intercept/durable (how a
 // file is replaced so that no crash leaves a part of it) import nothing of this module but each other and the small things.
 //
+// Test code in any package may also import tests/testenv.
+//
 // # Small things, once
 //
 // target.Range for bytes and leaf.Run for blocks, target/crc32c for checksums, target/backoff for trying again, target/errkind for

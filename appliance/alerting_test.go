@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/alerts"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestAlertsOfASystem: a verification that finds a difference reaches a webhook, the list and the events, and a later one
@@ -31,7 +32,7 @@ func TestAlertsOfASystem(t *testing.T) {
 	c.Alerts.Rules = map[config.RuleName]config.AlertRule{alerts.RuleCapacity: {Limit: &full}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
-	until(t, "the cluster has answered", func() bool { return s.Health().State == api.HealthOK })
+	testenv.Until(t, "the cluster has answered", func() bool { return s.Health().State == api.HealthOK })
 	now := time.Now()
 	s.alerting.verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
 	s.alerting.look(now)

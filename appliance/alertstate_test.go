@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/alerts"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestMessagesOverRestart: a receiver that was away until the gateway stopped is told by the next process, once.
@@ -47,7 +48,7 @@ func TestMessagesOverRestart(t *testing.T) {
 
 	away.Store(false)
 	s = start(t, api.RoleAll, c)
-	until(t, "a message after the restart", func() bool { return len(got) == 1 && len(s.alerting.sender.Waiting()) == 0 })
+	testenv.Until(t, "a message after the restart", func() bool { return len(got) == 1 && len(s.alerting.sender.Waiting()) == 0 })
 	if m := <-got; m.Rule != alerts.RuleMismatch || m.Status != alerts.StatusFiring {
 		t.Errorf("told after the restart: %+v", m)
 	}

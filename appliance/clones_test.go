@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/iscsi/initiator"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // put writes p at off of an export over NBD, flushed, and get reads.
@@ -171,18 +171,13 @@ func deleteClones(t *testing.T, s *System, data string, point api.Snapshot) {
 	if err != nil || len(left) != 1 || left[0].Name() != "folder.id" { // the identity of the folder stays
 		t.Errorf("left behind: %v, %v", left, err)
 	}
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+	testenv.Until(t, "the point of the clones is deleted", func() bool {
 		list, err := s.Snapshots(t.Context(), api.DefaultGroup)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !slices.ContainsFunc(list, func(p api.Snapshot) bool { return p.Point == point.Point }) {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("the point of the clones stays although nobody needs it")
-		}
-	}
+		return !slices.ContainsFunc(list, func(p api.Snapshot) bool { return p.Point == point.Point })
+	})
 }
 
 // cloneAtProvider serves a point at a node without a gateway.

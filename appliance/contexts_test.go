@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/target/nbd"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // flagsOf asks a context for the status of every block of 4 KiB of [0, size).
@@ -53,7 +54,7 @@ func TestDirtyContext(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 2))
 	scribble(t, rng, v, size)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // What the pages note each second is what the status says, for a part of its cost.
@@ -14,7 +15,7 @@ func TestCountersAreThoseOfTheStatus(t *testing.T) {
 	put(t, s, "web", blockOf(1), 0)
 	hasBlock(t, s, "web", 1)
 	ending(t, nil)(s.CreateSnapshot(t.Context(), "shop", "noon"))
-	until(t, "counters that are those of the status", func() bool {
+	testenv.Until(t, "counters that are those of the status", func() bool {
 		var want api.Status
 		st, got := s.Status(), s.Counters()
 		for _, g := range st.Groups {

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/appliance/backup"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // withGroups gives a gateway the volumes main/v, shop/web and mail/box.
@@ -51,7 +52,7 @@ func shownGroup(s *System, name string) api.Group {
 
 func awaitDecided(t *testing.T, s *System, name string) {
 	t.Helper()
-	until(t, "group "+name+" follows", func() bool {
+	testenv.Until(t, "group "+name+" follows", func() bool {
 		g := shownGroup(s, name)
 		return g.Deciding == "" && g.Health.State == api.HealthOK && !g.Moved
 	})

@@ -1,6 +1,7 @@
 package appliance
 
 import (
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -15,6 +16,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // pacer is a link between a gateway and a provider that carries so many bytes a second.
@@ -139,12 +141,12 @@ func lagUntil(t *testing.T, s *System, want string) api.Lag {
 	rnd := rand.New(rand.NewPCG(3, 4))
 	p := make([]byte, 256<<10)
 	var l api.Lag
-	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+	testenv.Eventually(t, fmt.Sprintf("the bottleneck is %s", want), func() error {
 		if l, err = s.ExplainLag(t.Context(), api.DefaultGroup); err != nil {
 			t.Fatal(err)
 		}
 		if l.Behind && l.Bottleneck == want {
-			return l
+			return nil
 		}
 		if l.WaitingBytes < 4<<20 {
 			for i := range p {
@@ -154,38 +156,33 @@ func lagUntil(t *testing.T, s *System, want string) api.Lag {
 				t.Fatal(err)
 			}
 		}
-	}
-	t.Fatalf("want bottleneck %s, have %+v", want, l)
+		time.Sleep(50 * time.Millisecond) // This limits the rate of the writes.
+		return fmt.Errorf("the lag is %+v", l)
+	})
 	return l
 }
 
 // caughtUp waits until everything is committed and nothing holds the group up.
 func caughtUp(t *testing.T, s *System) {
 	t.Helper()
-	var l api.Lag
-	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		var err error
-		if l, err = s.ExplainLag(t.Context(), api.DefaultGroup); err != nil {
+	testenv.Eventually(t, "replication catches up", func() error {
+		l, err := s.ExplainLag(t.Context(), api.DefaultGroup)
+		if err != nil {
 			t.Fatal(err)
 		}
-		if !l.Behind && l.Bottleneck == api.LagSource {
-			return
+		if l.Behind || l.Bottleneck != api.LagSource {
+			return fmt.Errorf("the lag is %+v", l)
 		}
-	}
-	t.Fatalf("it does not catch up: %+v", l)
+		return nil
+	})
 }
 
 func TestLagNamesTheLink(t *testing.T) {
 	pki, link := issued(t, "n1"), startPacer(t)
 	pc := testConfig(t)
 	pc.Certs, pc.Bootstrap = filepath.Join(pki, "n1"), true
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	pc.Listen, pc.Advertise = l.Addr().String(), link.address()
+	pc.Listen, pc.Advertise = testenv.Address(t), link.address()
 	link.set(pc.Listen, 0)
-	_ = l.Close()
 	provider := start(t, api.RoleProvider, pc)
 	defer stop(t, provider)
 	gc := testConfig(t)
@@ -233,7 +230,7 @@ func TestLagNamesTheQuorum(t *testing.T) {
 // waitForNodes waits until so many nodes vote and answer.
 func waitForNodes(t *testing.T, s *System, want int) {
 	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+	testenv.Eventually(t, "all nodes vote", func() error {
 		c, err := s.Cluster(t.Context())
 		ready := 0
 		for _, n := range c.Nodes {
@@ -241,11 +238,11 @@ func waitForNodes(t *testing.T, s *System, want int) {
 				ready++
 			}
 		}
-		if err == nil && ready == want {
-			return
+		if err == nil && ready != want {
+			return fmt.Errorf("%d nodes vote, want %d", ready, want)
 		}
-	}
-	t.Fatalf("%d nodes do not vote", want)
+		return err
+	})
 }
 
 func TestLagOfOtherGroups(t *testing.T) {

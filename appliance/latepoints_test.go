@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestLatePoint gives up waiting for a named point while the provider takes in nothing. Its name stays taken, and events say what becomes
@@ -60,20 +61,20 @@ func TestLatePoint(t *testing.T) {
 		}
 	}
 	write(0)
-	until(t, "the group is at its quota", func() bool { return quota(1 << 19) })
+	testenv.Until(t, "the group is at its quota", func() bool { return quota(1 << 19) })
 	write(1 << 20)
 	giveUp("first")
 	quota(0)
-	until(t, "an event says that the point is made", told("snapshot.created", "first"))
+	testenv.Until(t, "an event says that the point is made", told("snapshot.created", "first"))
 	if _, err := s.Snapshot(t.Context(), api.DefaultGroup, "first"); err != nil {
 		t.Error(err)
 	}
 
-	until(t, "the group is at its quota", func() bool { return quota(1 << 19) })
+	testenv.Until(t, "the group is at its quota", func() bool { return quota(1 << 19) })
 	write(2 << 20)
 	giveUp("second")
 	s.main().path.Fence(errors.New("the test's reason"))
-	until(t, "an event says that the point is not made", told("snapshot.failed", "second"))
+	testenv.Until(t, "an event says that the point is not made", told("snapshot.failed", "second"))
 	if err := d.Close(); err != nil {
 		t.Error(err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestGroupMode changes the mode of a running gateway, flushes in it, loses the provider and starts again.
@@ -58,11 +59,7 @@ func TestGroupMode(t *testing.T) {
 	}
 	flushed := make(chan error, 1)
 	go func() { flushed <- d.Flush() }()
-	for deadline := time.Now().Add(time.Minute); s.main().mode().Waiting == 0; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the flush does not wait")
-		}
-	}
+	testenv.Until(t, "the flush waits", func() bool { return s.main().mode().Waiting > 0 })
 	stop(t, s)
 	if err := <-flushed; err == nil {
 		t.Error("a flush that was never committed was answered well")

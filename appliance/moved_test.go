@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestMovedIsNoTrouble: a group whose servers were moved as planned is neither ill nor alerted of, also after a restart; it can
@@ -21,7 +22,7 @@ func TestMovedIsNoTrouble(t *testing.T) {
 	quiet := func() {
 		t.Helper()
 		s.alerting.look(time.Now())
-		until(t, "a cluster that answers", func() bool { return s.Status().Cluster != nil })
+		testenv.Until(t, "a cluster that answers", func() bool { return s.Status().Cluster != nil })
 		st := s.Status()
 		if g := st.Groups[0]; !g.Moved || st.Health.State != api.HealthOK || len(st.Alerts) > 0 {
 			t.Errorf("after the move: %+v, %+v, %+v", g, st.Health, st.Alerts)
@@ -49,7 +50,7 @@ func startToMove(t *testing.T) (*System, config.Config) {
 	c.Disks = []config.Disk{{Volume: "v", Kind: "raw", Place: filepath.Join(t.TempDir(), "disk")}}
 	s := start(t, api.RoleAll, c)
 	put(t, s, "v", make([]byte, 4096), 0)
-	until(t, "a clean disk", func() bool {
+	testenv.Until(t, "a clean disk", func() bool {
 		disks := s.Status().Disks
 		return len(disks) == 1 && disks[0].State == "clean" && !disks[0].Behind
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // moving is a system with the volumes web and db in main, and till in shop. web has random content and a standby disk.
@@ -188,11 +189,11 @@ func TestRestoreDuringMove(t *testing.T) {
 	stop(t, m.System)
 	m.ok(nil, os.RemoveAll(filepath.Join(m.config.Data, "groups", "shop")))
 	m.System = start(t, api.RoleAll, m.config)
-	until(t, "a restore", func() bool {
+	testenv.Until(t, "a restore", func() bool {
 		_, err := m.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActRestore})
 		return err == nil
 	})
-	until(t, "the restored group", func() bool {
+	testenv.Until(t, "the restored group", func() bool {
 		g, err := m.groups.find("shop")
 		return err == nil && g.movable() == nil
 	})
@@ -248,7 +249,7 @@ func TestMoment(t *testing.T) {
 		t.Fatalf("noon has %d points, apart %d", points("noon"), points("apart"))
 	}
 	m.ok(nil, m.DeleteClone(ctx, "drill", false))
-	until(t, "the deletion of the moment", func() bool { return m.DeleteMoment(ctx, "shop", "noon") == nil })
+	testenv.Until(t, "the deletion of the moment", func() bool { return m.DeleteMoment(ctx, "shop", "noon") == nil })
 	if points("noon") != 0 {
 		t.Error("a point of the moment is left")
 	}

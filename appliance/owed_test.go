@@ -7,11 +7,11 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // hook installs a shell script as a hook.
@@ -27,13 +27,10 @@ func hook(t *testing.T, dir, name, script string) {
 // await waits until a file is there.
 func await(t *testing.T, path string) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
-		if _, err := os.Stat(path); err == nil {
-			return
-		} else if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-	}
+	testenv.Eventually(t, "the file exists", func() error {
+		_, err := os.Stat(path)
+		return err
+	})
 }
 
 // owesNothing waits until all applications are given back.
@@ -111,11 +108,9 @@ func TestFreezeGivenUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	for deadline := time.Now().Add(time.Minute); syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil; time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("what the hook has started goes on")
-		}
-	}
+	testenv.Eventually(t, "the process that the hook started has ended", func() error {
+		return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	})
 }
 
 // TestCutOffResumes: what a cutover that was cut off has brought to rest goes on.

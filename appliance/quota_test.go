@@ -11,17 +11,8 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/tests/testenv"
 )
-
-// until waits for done.
-func until(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("in two minutes: not %s", what)
-		}
-	}
-}
 
 // TestQuota fills the group of a running gateway up to its quota: hosts go on writing, health says why nothing is committed, and
 // once the quota is raised all that was written becomes points by itself.
@@ -31,7 +22,7 @@ func TestQuota(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: size, BlockSize: 512}}
 	s := start(t, api.RoleAll, c)
 	defer func() { stop(t, s) }()
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 3))
 	d := dial(t, s, "v")
@@ -56,7 +47,7 @@ func TestQuota(t *testing.T) {
 		t.Fatal(err)
 	}
 	var q api.Quota
-	until(t, "the group is counted", func() bool {
+	testenv.Until(t, "the group is counted", func() bool {
 		var err error
 		if q, err = s.Quota(t.Context(), api.DefaultGroup); err != nil {
 			t.Fatal(err)
@@ -79,12 +70,12 @@ func TestQuota(t *testing.T) {
 	}
 	before := s.Status().Groups[0].Committed.End
 	write(1<<20, 1<<20)
-	until(t, "health names the quota", func() bool {
+	testenv.Until(t, "health names the quota", func() bool {
 		h := s.Health()
 		return h.State == api.HealthDegraded && strings.Contains(h.Reason, "quota") && strings.Contains(h.Action, "weir group quota")
 	})
 	write(1<<20, 2<<20) // the log takes it
-	until(t, "the status shows the quota", func() bool {
+	testenv.Until(t, "the status shows the quota", func() bool {
 		g := s.Status().Groups[0]
 		return g.Quota != nil && g.Quota.Full && strings.Contains(g.Error, "at its quota")
 	})
@@ -98,7 +89,7 @@ func TestQuota(t *testing.T) {
 	if err := committed(); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "health is well again", func() bool { return s.Health().State == api.HealthOK })
+	testenv.Until(t, "health is well again", func() bool { return s.Health().State == api.HealthOK })
 	p := make([]byte, size)
 	if err := d.ReadAt(p, 0); err != nil || !bytes.Equal(p, now) {
 		t.Errorf("the volume differs from what was written: %v", err)

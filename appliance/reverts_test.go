@@ -19,6 +19,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/revert"
 	"github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 const revertBytes = 4 << 20 // of each volume: the two are twice the log
@@ -154,7 +155,7 @@ func TestRevertIsKilled(t *testing.T) {
 		t.Logf("killed at %d %% of %s", c.percent, c.step)
 		s.killAt(c.step, c.percent)
 		*s = *startRevertSite(t, s.dir)
-		until(t, "a revert that has ended", func() bool { return !s.main().reverter.Busy() })
+		testenv.Until(t, "a revert that has ended", func() bool { return !s.main().reverter.Busy() })
 		s.shows(c.want, c.want)
 		s.revert(api.RevertRequest{Point: "new"})
 	}
@@ -170,7 +171,7 @@ func TestRevertStopsHalfWay(t *testing.T) {
 		t.Fatalf("patches: %v", patches)
 	}
 	*s = *startRevertSite(t, s.dir)
-	until(t, "health that tells", func() bool { return strings.Contains(s.Health().Reason, "half way") })
+	testenv.Until(t, "health that tells", func() bool { return strings.Contains(s.Health().Reason, "half way") })
 	if _, err := client.Dial(s.Addresses().NBD, "b"); err == nil || !strings.Contains(err.Error(), "being reverted") {
 		t.Fatalf("a host attaches a volume that is half written: %v", err)
 	}

@@ -5,27 +5,24 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // scrubStored scrubs until there is something to scrub: a commit is there before its store packs are.
 func scrubStored(t *testing.T, s *System) api.ScrubResult {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		r, err := s.Scrub(t.Context(), 1<<30, quiet)
-		if err != nil {
+	var r api.ScrubResult
+	testenv.Until(t, "a pack is stored", func() bool {
+		var err error
+		if r, err = s.Scrub(t.Context(), 1<<30, quiet); err != nil {
 			t.Fatal(err)
 		}
-		if len(r.Nodes) > 0 && r.Nodes[0].Packs > 0 {
-			return r
-		}
-		if time.Now().After(end) {
-			t.Fatalf("nothing is stored: %+v", r)
-		}
-	}
+		return len(r.Nodes) > 0 && r.Nodes[0].Packs > 0
+	})
+	return r
 }
 
 // TestScrub damages the store packs of a system: scrub names the volume, the range and the points.

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // siteConfigs returns the settings of node n1, which begins a cluster, and of its gateway g1.
@@ -44,7 +45,7 @@ func TestFailoverOfARevokedGateway(t *testing.T) {
 	if _, err := rpc.NewRightsClient(p.cluster.client).Revoke(t.Context(), &rpc.RevokeRequest{Name: "g1"}); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the gateway is not awaited", func() bool {
+	testenv.Until(t, "the gateway is not awaited", func() bool {
 		st := p.Status()
 		return len(st.Groups) == 1 && st.Groups[0].Gateway.Text() == "gateway g1 was revoked" && !st.Groups[0].Awaited() && st.Health.State == api.HealthOK
 	})
@@ -64,7 +65,7 @@ func TestChangedReplicasAreTold(t *testing.T) {
 	c.Replicas = 2
 	p = start(t, api.RoleProvider, c)
 	defer stop(t, p)
-	until(t, "a warning", func() bool {
+	testenv.Until(t, "a warning", func() bool {
 		return slices.ContainsFunc(p.journal.Since(0), func(e api.Event) bool {
 			return strings.HasPrefix(e.Text, "replicas: 2 has no effect: this cluster was begun with 3,")
 		})

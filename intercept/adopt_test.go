@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/todo"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 const imagePath = "/images/old.img"
@@ -93,7 +94,7 @@ func (f *follower) tryTake(e *Epoch) error {
 // An image becomes a volume, and the provider gets it piece by piece while a host goes on writing, over returned epochs,
 // crashes and restarts: each epoch begins with what the one before left, holes are not sent, and in the end all is there.
 func TestAdopt(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	for _, crash := range []string{"none", "kill", "power"} {
 		t.Run(crash, func(t *testing.T) { testAdopt(t, seed, crash) })
@@ -222,7 +223,7 @@ func adoptImage(g *Group, _ []byte) error {
 }
 
 func testAdoptPowerLoss(t *testing.T, create func(*Group, []byte) error) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	const size = 4 * todo.UnitBytesMin
 	image := bytes.Repeat([]byte{1, 2, 3, 4}, size/4)
@@ -385,7 +386,7 @@ func TestAdoptRefuses(t *testing.T) {
 
 // A volume whose image does not have everything yet is not deleted; one that is deleted leaves its image complete.
 func TestDeleteAdopted(t *testing.T) {
-	m := vfs.NewMem(rand.Uint64())
+	m := vfs.NewMem(testenv.Seed(t))
 	image := bytes.Repeat([]byte{9}, 64<<10)
 	putImage(t, m, image)
 	opt := syncOptions(m)
@@ -425,7 +426,7 @@ func TestGrownImage(t *testing.T) {
 
 func growImage(t *testing.T, synced bool) {
 	const size = 3*leaf.BlockSize + 1024
-	m := vfs.NewMem(rand.Uint64())
+	m := vfs.NewMem(testenv.Seed(t))
 	image := fill(1, size)
 	putImage(t, m, image)
 	g, err := Create(scenarioDir, scenarioOptions(m))
@@ -461,7 +462,7 @@ func growImage(t *testing.T, synced bool) {
 
 // A write that is under way while its volume is deleted, too late for the image that stays, is not acknowledged.
 func TestWriteWhileImageIsGivenBack(t *testing.T) {
-	m := vfs.NewMem(rand.Uint64())
+	m := vfs.NewMem(testenv.Seed(t))
 	putImage(t, m, fill(1, 64<<10))
 	g, err := Create(scenarioDir, scenarioOptions(m))
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 const (
@@ -143,7 +144,7 @@ func goesOn(t *testing.T, seed uint64, cached bool) (lost int) {
 // No flush succeeds for writes that are gone: whatever was answered before the machine lost its power is there afterwards,
 // for a host that goes on and does not know of it. On a volume that was made fast, the same host finds the loss.
 func TestHostGoesOn(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	found := 0
 	for round := range uint64(3) {
@@ -159,7 +160,7 @@ func TestHostGoesOn(t *testing.T) {
 
 // Who takes speed back has what was answered before on stable storage.
 func TestSafetyIsChosenAgain(t *testing.T) {
-	m := vfs.NewMem(rand.Uint64())
+	m := vfs.NewMem(testenv.Seed(t))
 	g, err := Create(scenarioDir, scenarioOptions(m))
 	if err != nil {
 		t.Fatal(err)

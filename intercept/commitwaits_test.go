@@ -3,11 +3,13 @@ package intercept
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // commitOne takes the next epoch and records it as committed.
@@ -29,13 +31,12 @@ func commitOne(t *testing.T, g *Group) {
 // waiting returns when n calls wait for a commit.
 func waiting(t *testing.T, g *Group, n int) {
 	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for g.SyncStatus().Waiting != n {
-		if time.Now().After(deadline) {
-			t.Fatalf("%d calls wait, want %d", g.SyncStatus().Waiting, n)
+	testenv.Eventually(t, "the calls wait", func() error {
+		if got := g.SyncStatus().Waiting; got != n {
+			return fmt.Errorf("%d calls wait, want %d", got, n)
 		}
-		time.Sleep(time.Millisecond)
-	}
+		return nil
+	})
 }
 
 // later calls f and returns where its result appears.

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/todo"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // scenario runs a fixed course on a file system until it is through or something fails: create, adopt, append, flush,
@@ -482,7 +483,7 @@ func firstOf(n int) int { return 1 + rand.IntN(strideOf(n)) }
 
 // Power is lost at the k-th operation, for every k: what was flushed is there, and the rest is a prefix (G1, G2).
 func TestPowerLossAtEveryOperation(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	k := 0
 	for k = firstOf(5); ; k += strideOf(5) {
@@ -532,7 +533,7 @@ func (s *scenario) crashInRecovery(m *vfs.Mem, what string) *vfs.Mem {
 
 // The process dies at the k-th operation: everything that was acknowledged is there (G1).
 func TestKillAtEveryOperation(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	for k := firstOf(8); ; k += strideOf(8) {
 		s := &scenario{t: t}
@@ -549,7 +550,7 @@ func TestKillAtEveryOperation(t *testing.T) {
 
 // One operation fails: nothing that was promised is lost, whether the process or the power goes afterwards.
 func TestErrorAtEveryOperation(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	for k := firstOf(7); ; k += strideOf(7) {
 		s := &scenario{t: t}

@@ -2,17 +2,17 @@ package intercept
 
 import (
 	"errors"
-	"math/rand/v2"
 	"testing"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // A point is never committed beyond the durable log: when power goes at the moment an epoch is handed out, or at any
 // operation until its commit is noted, everything that is in it is still there, though no host ever flushed.
 func TestPointCommittedBeyondDurableLog(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	for k := 0; ; k++ {
 		if through := commitCut(t, seed+uint64(k), k); through {

@@ -2,22 +2,21 @@ package intercept
 
 import (
 	"errors"
-	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // A disk that hosts have filled to the last byte: the group opens, again and again, hosts read, and what they discard makes room for what
 // they write.
 func TestStartOnFullDisk(t *testing.T) {
-	m := vfs.NewMem(rand.Uint64())
+	m := vfs.NewMem(testenv.Seed(t))
 	opt := scenarioOptions(m)
 	g, err := Create(scenarioDir, opt)
 	if err != nil {
@@ -29,12 +28,15 @@ func TestStartOnFullDisk(t *testing.T) {
 	kept := fill(7, 4096)
 	mustWrite(t, v, size-4096, kept)
 	awaitDestaged(t, g, seal(t, g, ""))
-	for kept := int64(0); kept == 0; time.Sleep(time.Millisecond) { // until the log has kept room back
-		if f, err := m.Open(scenarioDir + "/spare"); err == nil {
-			kept, _ = f.Size()
-			f.Close()
+	testenv.Until(t, "the log has reserved space", func() bool {
+		f, err := m.Open(scenarioDir + "/spare")
+		if err != nil {
+			return false
 		}
-	}
+		defer f.Close()
+		size, _ := f.Size()
+		return size > 0
+	})
 
 	var full atomic.Bool
 	var room atomic.Int64 // that was given up

@@ -1,13 +1,13 @@
 package intercept
 
 import (
-	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // meddled is a file system in memory that calls meddle once, when a base was written to.
@@ -40,7 +40,7 @@ func (f *meddledFile) WriteAt(p []byte, off int64) (int, error) {
 // A base is made longer while the destager has written to it, and the sync of that fails: what the destager wrote may be lost,
 // though its own sync finds nothing wrong any more. So the group stops, and has all when it is opened again.
 func TestFailedSyncOfGrownBase(t *testing.T) {
-	m := &meddled{Mem: vfs.NewMem(rand.Uint64())}
+	m := &meddled{Mem: vfs.NewMem(testenv.Seed(t))}
 	opt := scenarioOptions(m.Mem)
 	opt.FS = m
 	g, err := Create(scenarioDir, opt)

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // stage is one step of a group's history: what the volumes had after it, and what a crash may leave in its middle.
@@ -393,10 +394,16 @@ func (m *model) overflow() {
 	defer m.group.SetReplication(m.group.ledger.replicating.Load())
 	m.group.SetReplication(false)
 	m.seal()
-	for deadline := time.Now().Add(2 * time.Minute); m.group.Pending().Epochs > 0; time.Sleep(100 * time.Microsecond) {
-		if time.Now().After(deadline) {
-			m.t.Fatalf("not destaged: %v", m.group.Err())
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.WaitLimit)
+	defer cancel()
+	err := testenv.Poll(ctx, func() error {
+		if m.group.Pending().Epochs > 0 {
+			return fmt.Errorf("not destaged: %v", m.group.Err())
 		}
+		return nil
+	})
+	if err != nil {
+		m.t.Fatalf("%v", err)
 	}
 }
 

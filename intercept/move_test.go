@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // site is two groups on one disk, and a provider that commits their epochs.
@@ -173,7 +174,7 @@ func anyWrite(h *Handle, turn target.Turn, rng *rand.Rand, want []byte, base int
 func TestMoveUnderWrites(t *testing.T) {
 	const hosts, part = 4, 100 * 512 * 3 // parts share blocks
 	s, h := movingSite(t, hosts*part+512)
-	seed, want := rand.Uint64(), make([]byte, h.Size())
+	seed, want := testenv.Seed(t), make([]byte, h.Size())
 	t.Logf("seed %d", seed)
 	var writing sync.WaitGroup
 	var over atomic.Bool
@@ -203,7 +204,7 @@ func TestMoveUnderWrites(t *testing.T) {
 
 // After a loss of power, or an error and a kill, at the k-th operation of two moves, one group has the volume, with all that was answered (G21).
 func TestMoveCutOffAtEveryOperation(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	for _, fault := range []error{vfs.ErrPowerLost, syscall.EIO} {
 		k := firstOf(3)
@@ -308,9 +309,7 @@ func TestStuckMoveHoldsNobody(t *testing.T) {
 		})
 		return err
 	})
-	for !s.groups[1].log.Waiting() {
-		time.Sleep(time.Millisecond)
-	}
+	testenv.Until(t, "a write waits at the log", func() bool { return s.groups[1].log.Waiting() })
 	for range 20 {
 		must(t, h.WriteAt(fill(3, 512), 0, false))
 		time.Sleep(time.Millisecond)

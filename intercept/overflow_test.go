@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // After an overflow the group catches up while hosts go on writing: each epoch that is sent begins with what the one
@@ -11,7 +13,7 @@ import (
 func TestOverflowConverges(t *testing.T) {
 	g, _ := memGroup(t)
 	v := mustCreateVolume(t, g, "v", 256<<10)
-	rng := rand.New(rand.NewPCG(rand.Uint64(), 2))
+	rng := rand.New(rand.NewPCG(testenv.Seed(t), 2))
 	write := func(n int) {
 		for range n {
 			length := 3000 + rng.Int64N(3000)

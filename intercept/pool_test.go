@@ -20,6 +20,7 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/intercept/wal"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // pooled are options of groups whose logs have files of several lengths.
@@ -230,7 +231,7 @@ func TestFlushFindsLittle(t *testing.T) {
 
 // Three groups share a budget that is too small, rest all the time, and lose the power or the process at the k-th operation of any.
 func TestNeighboursCrashAtEveryOperation(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	for k := firstOf(60); ; k += strideOf(60) {
 		m, pool, stopped := vfs.NewMem(seed), crowdedPool(), make(chan struct{})

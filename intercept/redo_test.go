@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/intercept/wal"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/errkind"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // A block of the base that is damaged, and then overwritten in part, stays damaged though the process restarts before
@@ -57,7 +58,7 @@ func TestDamageIsNotBlessedByRestart(t *testing.T) {
 // Power is lost at each operation while an epoch that overwrites blocks in part is destaged, and a byte that it keeps
 // changes: whenever the block is read, it is damage. Without the change it reads as what was written.
 func TestPowerLossWhileDestaging(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	for _, spoil := range []bool{false, true} {
 		for k := 1; ; k++ {

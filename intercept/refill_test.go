@@ -11,12 +11,13 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestRefill gives up half of a filling, changes what it has left behind its back, and goes on with it: what is there is
 // told by what it holds, and the end is right after one point became another.
 func TestRefill(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	o, want := filled(rng, 3*mib, 300<<10+512)

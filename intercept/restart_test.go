@@ -11,12 +11,13 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // The third way in which a run ends that has met an error: the process ends, the next one opens the group and works, and then
 // the power goes. What the error left in the page cache and not on the disk must not have been built on (G1, G2).
 func TestPowerLossAfterErrorAndRestart(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	for k := firstOf(11); ; k += strideOf(11) {
 		s := &scenario{t: t, local: rand.IntN(2) == 0}
@@ -34,7 +35,7 @@ func TestPowerLossAfterFailedSync(t *testing.T) {
 	for _, prefix := range []string{"checkpoint", "log-", "shadow-", "base-", "redo-"} {
 		for _, local := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s local %v", prefix, local), func(t *testing.T) {
-				seed := rand.Uint64()
+				seed := testenv.Seed(t)
 				t.Logf("seed %d", seed)
 				for k := firstOf(7); ; k += strideOf(7) {
 					s := &scenario{t: t, local: local}

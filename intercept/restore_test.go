@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // filled returns an Origin of random content at a sequence, and the content by volume.
@@ -49,7 +50,7 @@ func fillFrom(t *testing.T, r *Restoring, content [][]byte) {
 
 // TestRestore fills a folder, also after an attempt that was given up, and goes on with the group.
 func TestRestore(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	o, want := filled(rng, 1*mib, 300<<10+512)

@@ -22,12 +22,13 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/errkind"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // memGroup is a new group on a file system in memory.
 func memGroup(t *testing.T) (*Group, *vfs.Mem) {
 	t.Helper()
-	m := vfs.NewMem(rand.Uint64())
+	m := vfs.NewMem(testenv.Seed(t))
 	g, err := Create(scenarioDir, patientOptions(m))
 	if err != nil {
 		t.Fatal(err)
@@ -119,7 +120,7 @@ func TestViewsWhileDestaging(t *testing.T) {
 
 // A segment is not used again while a reader may still read it.
 func TestSegmentUnderReader(t *testing.T) {
-	g, err := Create(scenarioDir, scenarioOptions(vfs.NewMem(rand.Uint64())))
+	g, err := Create(scenarioDir, scenarioOptions(vfs.NewMem(testenv.Seed(t))))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -557,7 +558,7 @@ func nextUpTo(t *testing.T, g *Group, end ident.Seq) *Epoch {
 func TestOverflow(t *testing.T) {
 	g, m := memGroup(t)
 	v := mustCreateVolume(t, g, "v", 60<<10)
-	rng := rand.New(rand.NewPCG(rand.Uint64(), 1))
+	rng := rand.New(rand.NewPCG(testenv.Seed(t), 1))
 	flood := func() {
 		t.Helper()
 		for range 60 { // 360 KiB and more, of a log of 384 KiB
@@ -679,7 +680,7 @@ func (b *syncBuffer) String() string {
 
 // A full disk is survived: no further segment means back-pressure, and it goes on when there is room again.
 func TestDiskFull(t *testing.T) {
-	m := vfs.NewMem(rand.Uint64())
+	m := vfs.NewMem(testenv.Seed(t))
 	var lines syncBuffer
 	opt := scenarioOptions(m)
 	opt.Logger = slog.New(slog.NewTextHandler(&lines, nil))

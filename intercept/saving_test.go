@@ -3,10 +3,10 @@ package intercept
 import (
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // tightDisk says that it has next to no room while tight is set.
@@ -41,11 +41,15 @@ func TestDiscardThatIsNotCommitted(t *testing.T) {
 		t.Fatal(err)
 	}
 	end = seal(t, g, "")
-	for ; g.Pending().NoSpace == ""; time.Sleep(time.Millisecond) {
-		if g.ledger.baseEnd.Load() >= uint64(end) {
-			t.Fatal("the old content has taken the last room")
+	testenv.Until(t, "the group reports that space is short", func() bool {
+		if g.Pending().NoSpace != "" {
+			return true
 		}
-	}
+		if g.ledger.baseEnd.Load() >= uint64(end) {
+			t.Fatal("the old content has taken the last free space")
+		}
+		return false
+	})
 	disk.tight.Store(false)
 	awaitDestaged(t, g, end)
 	if err := v.Trim(0, 512, false); err != nil { // ends in a block that is written to

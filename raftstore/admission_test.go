@@ -20,6 +20,7 @@ import (
 	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // raftVoice returns what asks a node for a vote in a term long past, over a connection that stays open.
@@ -81,13 +82,13 @@ func TestRemovedNodeIsOut(t *testing.T) {
 	opt.TLS = conf
 	wantErr(t, c.openWith("n2", opt).WaitReady(g.ctx()), nil)
 	wantErr(t, c.ask(removed, "Cluster/Tokens", nil), nil)
-	eventually(t, "its key is accepted", func() bool {
+	testenv.Until(t, "its key is accepted", func() bool {
 		k, _ := n1.members.Registrar.Roster().Find(c.nodes["n2"].raft.Identity().Key)
 		return k.Standing == meta.Accepted
 	})
 	remove()
 	ahead.Store(int64(members.RejoinTime + time.Minute))
-	eventually(t, "it may not join any more", func() bool { return errors.Is(c.ask(removed, "Provider/Join", nil), rpc.ErrRevoked) })
+	testenv.Until(t, "it may not join any more", func() bool { return errors.Is(c.ask(removed, "Provider/Join", nil), rpc.ErrRevoked) })
 }
 
 // TestRevokedStaysOut: at once, and at a node that has started anew and finds no leader. The name enters again by a token.
@@ -114,7 +115,7 @@ func TestRevokedStaysOut(t *testing.T) {
 	g.mustOpen()
 
 	version := c.nodes[c.leader()].members.Registrar.Roster().Version()
-	eventually(t, "the node has noted it", func() bool { return c.nodes["n1"].folder.NotedRoster().Version() >= version })
+	testenv.Until(t, "the node has noted it", func() bool { return c.nodes["n1"].folder.NotedRoster().Version() >= version })
 	c.stop("n2")
 	c.stop("n1")
 	c.open("n1")
@@ -126,9 +127,9 @@ func TestNodeThatWasAwayFollowsANewMember(t *testing.T) {
 	c := startCluster(t, 3)
 	c.stop("n3")
 	c.start("n4")
-	eventually(t, "n4 leads", func() bool { return c.ask(c.operator(), "Cluster/Transfer", &rpc.TransferRequest{Name: "n4"}) == nil })
+	testenv.Until(t, "n4 leads", func() bool { return c.ask(c.operator(), "Cluster/Transfer", &rpc.TransferRequest{Name: "n4"}) == nil })
 	n3 := c.open("n3")
-	eventually(t, "n3 knows n4", func() bool { _, err := n3.raft.Node("n4"); return err == nil })
+	testenv.Until(t, "n3 knows n4", func() bool { _, err := n3.raft.Node("n4"); return err == nil })
 }
 
 // TestJoinThatWasCutOffEndsTheReplacedKey: the first attempt came as far as the admission.
@@ -136,19 +137,19 @@ func TestJoinThatWasCutOffEndsTheReplacedKey(t *testing.T) {
 	c := startCluster(t, 3)
 	name := c.follower()
 	leader, old := c.nodes[c.leader()], c.nodes[name].raft.Identity().Key
-	eventually(t, "all keys are listed", func() bool {
+	testenv.Until(t, "all keys are listed", func() bool {
 		err := leader.members.Registrar.LookFor(t.Context())
 		_, listed := leader.members.Registrar.Roster().Find(old)
 		return err == nil && listed
 	})
 	c.stop(name)
 	conf, node := c.ca.Issue(rights.Node, name), meta.Node{Name: name, ID: name + "/2", Address: c.addrs[name]}
-	eventually(t, "it is admitted", func() bool {
+	testenv.Until(t, "it is admitted", func() bool {
 		leader = c.nodes[c.leader()]
 		return leader.members.Registrar.Replacing(t.Context(), node, port.KeyIn(conf.Certificates[0].Leaf, old.Bearer)) == nil && leader.members.Membership.Admit(node) == nil
 	})
 	wantErr(t, c.ask(c.clientAs(conf), "Provider/Join", &rpc.JoinRequest{Name: name, Id: node.ID, Address: node.Address, Level: members.Level}), nil)
-	eventually(t, "the replaced key is revoked", func() bool {
+	testenv.Until(t, "the replaced key is revoked", func() bool {
 		k, _ := leader.members.Registrar.Roster().Find(old)
 		return k.Standing == meta.Revoked
 	})
@@ -159,7 +160,7 @@ func TestRecoverRefusesARevokedKey(t *testing.T) {
 	n, opt := c.nodes["n1"], c.options("n1")
 	k := port.KeyIn(opt.TLS.Certificates[0].Leaf, n.raft.Identity().Key.Bearer)
 	k.Standing, opt.Listen = meta.Revoked, "127.0.0.1:0"
-	eventually(t, "the cluster keeps a roster", n.members.Registrar.Upgraded)
+	testenv.Until(t, "the cluster keeps a roster", n.members.Registrar.Upgraded)
 	_, err := n.raft.Propose(&meta.SetKeys{Keys: []meta.Key{k}, Leaked: n.raft.Identity().Issuer})
 	wantErr(t, err, nil)
 	c.stop("n1")

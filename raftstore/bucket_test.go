@@ -3,7 +3,6 @@ package raftstore
 import (
 	"bytes"
 	"errors"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
@@ -15,6 +14,7 @@ import (
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // startBucketCluster is startRealCluster with a bucket, where content goes within moments.
@@ -36,7 +36,7 @@ func startBucketCluster(t testing.TB, nodes int, client bucket.Client, change fu
 func (c *testCluster) inBucket() {
 	c.t.Helper()
 	for name, n := range c.nodes {
-		eventually(c.t, "the store packs of "+name+" are in the bucket", func() bool { return n.store.copies.(bucketCopies).LocalBytes() == 0 })
+		testenv.Until(c.t, "the store packs of "+name+" are in the bucket", func() bool { return n.store.copies.(bucketCopies).LocalBytes() == 0 })
 	}
 }
 
@@ -50,7 +50,7 @@ func TestBucket(t *testing.T) {
 	t.Parallel()
 	mem := buckettest.New()
 	c := startBucketCluster(t, 3, mem, nil)
-	w := newWriter(t, c.gateway(), 2<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 2<<20, testenv.Seed(t))
 	w.mustOpen()
 	kept := map[ident.Point][]byte{}
 	var head ident.Point
@@ -101,7 +101,7 @@ func TestBucketIsFreed(t *testing.T) {
 	t.Parallel()
 	mem := buckettest.New()
 	c := startBucketCluster(t, 3, mem, func(b *Bucket) { b.strayAge, b.strayEvery = time.Minute, time.Second })
-	w := newWriter(t, c.gateway(), 512<<10, rand.Uint64())
+	w := newWriter(t, c.gateway(), 512<<10, testenv.Seed(t))
 	w.mustOpen()
 	w.keepLast(1)
 	highest := uint32(0)
@@ -117,7 +117,7 @@ func TestBucketIsFreed(t *testing.T) {
 	if highest < 3 {
 		t.Fatalf("%d objects were made, the test means nothing", highest)
 	}
-	eventually(t, "objects are deleted", func() bool { return len(c.objects()) < int(highest) })
+	testenv.Until(t, "objects are deleted", func() bool { return len(c.objects()) < int(highest) })
 	stray := "x"
 	for _, name := range mem.Names("/packs/") {
 		stray = name[:len(name)-8] + "00000000"
@@ -126,8 +126,8 @@ func TestBucketIsFreed(t *testing.T) {
 		t.Fatal(err)
 	}
 	mem.Pass(2 * time.Minute)
-	eventually(t, "the stray is deleted", func() bool { return len(mem.Names(stray)) == 0 })
-	eventually(t, "only what is known is in the bucket", func() bool { return len(mem.Names("/packs/")) == len(c.objects()) })
+	testenv.Until(t, "the stray is deleted", func() bool { return len(mem.Names(stray)) == 0 })
+	testenv.Until(t, "only what is known is in the bucket", func() bool { return len(mem.Names("/packs/")) == len(c.objects()) })
 	w.sameEverywhere(c, head)
 }
 
@@ -137,7 +137,7 @@ func TestBucketAway(t *testing.T) {
 	t.Parallel()
 	mem := buckettest.New()
 	c := startBucketCluster(t, 3, mem, func(b *Bucket) { b.LocalMax = 256 << 10 })
-	w := newWriter(t, c.gateway(), 2<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 2<<20, testenv.Seed(t))
 	w.mustOpen()
 	head := w.epoch("")
 	w.sameEverywhere(c, head)
@@ -154,13 +154,13 @@ func TestBucketAway(t *testing.T) {
 		t.Fatalf("without a bucket: %v, want %v", full, rpc.ErrFull)
 	}
 	for name, n := range c.nodes {
-		eventually(t, name+" says what is wrong", func() bool { return n.BucketErr() != nil })
+		testenv.Until(t, name+" says what is wrong", func() bool { return n.BucketErr() != nil })
 	}
 	mem.Away(false)
 	c.inBucket()
-	eventually(t, "nodes take packs again", func() bool { return c.nodes[c.leader()].store.waiting() == nil })
+	testenv.Until(t, "nodes take packs again", func() bool { return c.nodes[c.leader()].store.waiting() == nil })
 	for name, n := range c.nodes {
-		eventually(t, name+" is content", func() bool { return n.BucketErr() == nil })
+		testenv.Until(t, name+" is content", func() bool { return n.BucketErr() == nil })
 	}
 }
 
@@ -170,7 +170,7 @@ func TestOtherBucket(t *testing.T) {
 	t.Parallel()
 	mem, other := buckettest.New(), buckettest.New()
 	c := startBucketCluster(t, 3, mem, nil)
-	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	head := w.epoch("")
 	w.sameEverywhere(c, head)
@@ -181,7 +181,7 @@ func TestOtherBucket(t *testing.T) {
 	opt.Bucket.client = other
 	c.openWith(wrong, opt)
 	n := c.nodes[wrong]
-	eventually(t, "the node knows of the cluster's bucket", func() bool {
+	testenv.Until(t, "the node knows of the cluster's bucket", func() bool {
 		return !consensus.View(n.raft, func(st *meta.State) ident.UUID { return st.Objects.Bucket() }).IsZero()
 	})
 	if err := n.ProbeBucket(t.Context()); !errors.Is(err, errOtherBucket) {

@@ -1,10 +1,10 @@
 package raftstore
 
 import (
-	"math/rand/v2"
 	"testing"
 
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestBucketLargeEpoch sends one epoch with more packs than may wait for the bucket, as one does that was merged of
@@ -12,7 +12,7 @@ import (
 func TestBucketLargeEpoch(t *testing.T) {
 	t.Parallel()
 	c := startBucketCluster(t, 1, buckettest.New(), func(b *Bucket) { b.LocalMax = 4 << 20 })
-	w := newWriter(t, c.gateway(), 24<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 24<<20, testenv.Seed(t))
 	w.mustOpen()
 	commit, packs := w.writeAt("", 0, 24<<20)
 	if len(packs) < 3 {
@@ -28,5 +28,5 @@ func TestBucketLargeEpoch(t *testing.T) {
 	}
 	w.sameEverywhere(c, commit.Point())
 	c.inBucket()
-	eventually(t, "the node takes packs again", func() bool { return c.nodes["n1"].store.waiting() == nil })
+	testenv.Until(t, "the node takes packs again", func() bool { return c.nodes["n1"].store.waiting() == nil })
 }

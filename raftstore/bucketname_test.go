@@ -1,10 +1,10 @@
 package raftstore
 
 import (
-	"math/rand/v2"
 	"testing"
 
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestBucketIsNamedOnce gives three nodes at the same moment a bucket without conditional writes. Before that one of them has the
@@ -13,7 +13,7 @@ func TestBucketIsNamedOnce(t *testing.T) {
 	t.Parallel()
 	s := buckettest.StartServer(t)
 	c := startBucketCluster(t, 3, nil, nil)
-	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	head := w.epoch("")
 	w.sameEverywhere(c, head)
@@ -23,7 +23,7 @@ func TestBucketIsNamedOnce(t *testing.T) {
 	opt := c.options(wrong)
 	opt.Bucket.client = other
 	c.openWith(wrong, opt)
-	eventually(t, "the node looks for an identity", func() bool { return other.Count("get") > 2 })
+	testenv.Until(t, "the node looks for an identity", func() bool { return other.Count("get") > 2 })
 	if names := other.Names(""); len(names) > 0 && c.leader() != wrong {
 		t.Errorf("a node that does not lead has written %q", names)
 	}

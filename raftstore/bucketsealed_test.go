@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"log/slog"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestSealedBucket runs three nodes that encrypt with the bucket of a real S3 server: nothing of the content is readable in the
@@ -36,7 +36,7 @@ func TestSealedBucket(t *testing.T) {
 		return b
 	}
 	c.startNodes(3)
-	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	kept := map[ident.Point][]byte{}
 	text := ""
@@ -91,7 +91,7 @@ func TestSealedBucket(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(c.dir, down)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "all keys in the bucket are wrapped by the new key", func() bool { return readableWith(t, s, e) == nil })
+	testenv.Until(t, "all keys in the bucket are wrapped by the new key", func() bool { return readableWith(t, s, e) == nil })
 	c.start(down)
 	epochs(1)
 	check()
@@ -135,7 +135,7 @@ func foreign(t *testing.T, c *testCluster, w *writer, e Encryption) {
 		return e
 	}
 	n := c.start(down)
-	eventually(t, "the node says that its wrapping key is another one", func() bool {
+	testenv.Until(t, "the node says that its wrapping key is another one", func() bool {
 		err := n.BucketErr()
 		return errors.Is(err, keys.ErrKey) && strings.Contains(err.Error(), "key file with fingerprint")
 	})
@@ -159,7 +159,7 @@ func TestSealedBucketSteps(t *testing.T) {
 			}
 			died := c.arm("n1", at)
 			c.startNodes(1)
-			w := newWriter(t, c.gateway(), 512<<10, rand.Uint64())
+			w := newWriter(t, c.gateway(), 512<<10, testenv.Seed(t))
 			w.mustOpen()
 			head := w.epoch("")
 			w.sameEverywhere(c, head)

@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // onServer has nodes use the bucket of a real server.
@@ -31,7 +31,7 @@ func TestBucketServer(t *testing.T) {
 	t.Parallel()
 	s := buckettest.StartServer(t)
 	c := startBucketCluster(t, 3, nil, onServer(s))
-	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	kept := map[ident.Point][]byte{}
 	epochs := func(n int) (head ident.Point) {
@@ -68,7 +68,7 @@ func TestBucketServer(t *testing.T) {
 	c.inBucket()
 	check()
 	for name, n := range c.nodes {
-		eventually(t, name+" says that the bucket works", func() bool { return n.BucketErr() == nil })
+		testenv.Until(t, name+" says that the bucket works", func() bool { return n.BucketErr() == nil })
 	}
 	lost := head
 	w.keepLast(1)
@@ -78,7 +78,7 @@ func TestBucketServer(t *testing.T) {
 	}
 	w.sameEverywhere(c, all.Point())
 	c.inBucket()
-	eventually(t, "space is freed in the bucket", func() bool {
+	testenv.Until(t, "space is freed in the bucket", func() bool {
 		known := consensus.View(c.nodes[c.leader()].raft, func(st *meta.State) []meta.Object { return st.Objects.All() })
 		return known[0].Newest >= 8 && len(s.Objects("/packs/")) == len(known)
 	})
@@ -98,7 +98,7 @@ func TestBucketServer(t *testing.T) {
 // collected waits until each object in the bucket is needed by all nodes.
 func (c *testCluster) collected() {
 	c.t.Helper()
-	eventually(c.t, "the bucket holds what is needed and nothing else", func() bool {
+	testenv.Until(c.t, "the bucket holds what is needed and nothing else", func() bool {
 		known := c.objects()
 		for _, n := range c.nodes {
 			u, err := n.store.copies.(bucketCopies).ObjectUse(func(ident.GroupID) bool { return true }, 100)
@@ -172,14 +172,14 @@ func TestBucketSteps(t *testing.T) {
 			t.Parallel()
 			mem := buckettest.New()
 			c := startBucketCluster(t, 3, mem, func(b *Bucket) { b.strayAge, b.strayEvery = time.Minute, time.Second })
-			w := newWriter(t, c.gateway(), 512<<10, rand.Uint64())
+			w := newWriter(t, c.gateway(), 512<<10, testenv.Seed(t))
 			w.mustOpen()
 			w.keepLast(1)
 			leader := c.leader()
 			who := leader // deletes
 			if at != stepUnlift && at != stepUnlifted {
 				for name, n := range c.nodes {
-					eventually(t, "the group is placed", func() bool { return n.store.bucket.Rank(w.group) >= 0 })
+					testenv.Until(t, "the group is placed", func() bool { return n.store.bucket.Rank(w.group) >= 0 })
 					if n.store.bucket.Rank(w.group) == 0 {
 						who = name
 					}
@@ -205,7 +205,7 @@ func TestBucketSteps(t *testing.T) {
 			w.sameEverywhere(c, head)
 			c.inBucket()
 			mem.Pass(2 * time.Minute)
-			eventually(t, "only what is known is in the bucket", func() bool { return len(mem.Names("/packs/")) == len(c.objects()) })
+			testenv.Until(t, "only what is known is in the bucket", func() bool { return len(mem.Names("/packs/")) == len(c.objects()) })
 			w.sameEverywhere(c, head)
 		})
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +18,7 @@ import (
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 func (g *testGateway) keepLast(n uint32) {
@@ -31,7 +31,7 @@ func (g *testGateway) keepLast(n uint32) {
 // thinned waits until a group has so many points, and no wire packs.
 func (c *testCluster) thinned(group ident.GroupID, points int) {
 	c.t.Helper()
-	eventually(c.t, "points are deleted and packs released", func() bool {
+	testenv.Until(c.t, "points are deleted and packs released", func() bool {
 		g, _ := consensus.Try(c.nodes[c.leader()].raft, func(s *meta.State) (meta.Group, error) { return s.Group(group) })
 		return g.Released == g.Number && g.Points == points
 	})
@@ -45,7 +45,7 @@ func TestNodeGetsAllKeptPoints(t *testing.T) {
 		t.Run(fmt.Sprintf("%+v", tc), func(t *testing.T) {
 			t.Parallel()
 			c := startRealCluster(t, map[bool]int{true: 2, false: 3}[tc.joins])
-			w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+			w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 			w.mustOpen()
 			w.keepLast(3)
 			want := map[ident.Point][]byte{}
@@ -120,7 +120,7 @@ func TestPointThatIsCopiedStays(t *testing.T) {
 	for range 4 {
 		g.commit("")
 	}
-	eventually(t, "the leader has heard of it", func() bool { return c.nodes[c.leader()].members.Reports.Shown(g.group, 2) })
+	testenv.Until(t, "the leader has heard of it", func() bool { return c.nodes[c.leader()].members.Reports.Shown(g.group, 2) })
 	g.keepLast(1)
 	c.thinned(g.group, 2)
 	copier.lack.Store(&replica.Lack{})
@@ -158,7 +158,7 @@ func TestGapsAreToldAndGuarded(t *testing.T) {
 	c.balanced()
 	calls := rpc.NewProviderClient(c.operator())
 	want := []string{"n1: behind 7, passed 2, lost 1 from lost", "n2: behind 0, passed 1, lost 1 from lost", "n3: behind 0, passed 0, lost 1 from lost"}
-	eventually(t, fmt.Sprintf("the status says %q", want), func() bool { return slices.Equal(shortfalls(t, g.cl), want) })
+	testenv.Until(t, fmt.Sprintf("the status says %q", want), func() bool { return slices.Equal(shortfalls(t, g.cl), want) })
 	if got := shortfalls(t, c.clientAs(c.ca.Issue(rights.Gateway, "stranger"))); len(got) > 0 {
 		t.Errorf("another gateway is told %q", got)
 	}
@@ -184,7 +184,7 @@ func TestOnlyCopyOfAnOldPointStays(t *testing.T) {
 	}
 	c.startLacking("n4", first)
 	leader := c.nodes[c.leader()]
-	eventually(t, "all else has moved", func() bool {
+	testenv.Until(t, "all else has moved", func() bool {
 		return consensus.View(leader.raft, func(s *meta.State) bool {
 			return !slices.ContainsFunc(s.Groups(), func(g meta.Group) bool {
 				r := s.Relief(g.ID)
@@ -206,7 +206,7 @@ func TestOnlyCopyOfAnOldPointStays(t *testing.T) {
 	c.stop("n3")
 	delete(c.addrs, "n3")
 	leader = c.nodes[c.leader()]
-	eventually(t, "the leader notices", func() bool { return leader.members.Reports.Silent(id) })
+	testenv.Until(t, "the leader notices", func() bool { return leader.members.Reports.Silent(id) })
 	removed := func() bool {
 		_, known := consensus.Try(leader.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named("n3") })
 		return !known
@@ -220,7 +220,7 @@ func TestOnlyCopyOfAnOldPointStays(t *testing.T) {
 			l.lack.Store(&replica.Lack{})
 		}
 	}
-	eventually(t, "the node is removed once others have all", removed)
+	testenv.Until(t, "the node is removed once others have all", removed)
 }
 
 // TestNodeThatIsBehindHasNoOldPoint: a node that has no gap because it has not come to the point yet is no copy of it.
@@ -242,16 +242,16 @@ func TestNodeThatIsBehindHasNoOldPoint(t *testing.T) {
 			return leader.members.Reports.Stranded(s, s.Groups()[0], []string{"n2", "n3"})
 		})
 	}
-	eventually(t, "the second point counts as being on n1 alone", func() bool { return stranded() == 1 })
+	testenv.Until(t, "the second point counts as being on n1 alone", func() bool { return stranded() == 1 })
 	contents["n2"].stop(false)
-	eventually(t, "n2 has it too", func() bool { return stranded() == 0 })
+	testenv.Until(t, "n2 has it too", func() bool { return stranded() == 0 })
 }
 
 // TestNowhereTakesAllAnswers: a point counts as stored nowhere only when every other replica has said so.
 func TestNowhereTakesAllAnswers(t *testing.T) {
 	t.Parallel()
 	c := startRealCluster(t, 3)
-	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	unknown := w.epoch("")
 	w.sameEverywhere(c, unknown)
@@ -271,7 +271,7 @@ func TestNowhereTakesAllAnswers(t *testing.T) {
 func TestPeerListsChanges(t *testing.T) {
 	t.Parallel()
 	c := startRealCluster(t, 2)
-	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	first := w.epoch("")
 	before := bytes.Clone(w.now)

@@ -22,6 +22,7 @@ import (
 	"github.com/weirstor/weir/raftstore/port/porttest"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -154,7 +155,7 @@ func (c *testCluster) openWith(name string, opt Options) *Node {
 	c.t.Helper()
 	addr := c.addrs[name]
 	if addr == "" {
-		addr = "127.0.0.1:0"
+		addr = testenv.Address(c.t)
 	}
 	var err error
 	if opt.Listener, err = net.Listen("tcp", addr); err != nil {
@@ -215,15 +216,16 @@ func (c *testCluster) disarm() {
 // leader waits for a leader and returns its name.
 func (c *testCluster) leader() string {
 	c.t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
+	var leader string
+	testenv.Until(c.t, "a node is the leader", func() bool {
 		for name, n := range c.nodes {
 			if n.Leading() {
-				return name
+				leader = name
 			}
 		}
-	}
-	c.t.Fatal("no leader within 30 s")
-	return ""
+		return leader != ""
+	})
+	return leader
 }
 
 func (c *testCluster) follower() string {
@@ -257,8 +259,6 @@ func (c *testCluster) clientAs(conf *tls.Config) *rpc.Client {
 	c.t.Cleanup(func() { _ = cl.Close() })
 	return cl
 }
-
-var eventually = porttest.Eventually
 
 func wantErr(t testing.TB, got, want error) {
 	t.Helper()

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // What a gateway told one node is known to all, also after all have been restarted.
@@ -25,7 +26,7 @@ func TestEveryNodeKnowsThatAGatewayLeft(t *testing.T) {
 	var names []string
 	for name, n := range c.nodes {
 		names = append(names, name)
-		eventually(t, name+" knows of it unasked", func() bool { return len(n.contacts.Calls()) == 1 })
+		testenv.Until(t, name+" knows of it unasked", func() bool { return len(n.contacts.Calls()) == 1 })
 	}
 	for _, name := range names {
 		c.stop(name)

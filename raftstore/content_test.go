@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // writer is a gateway with a volume in memory, whose epochs it packages really.
@@ -84,7 +85,7 @@ func (w *writer) writeAt(name string, off, n int64) (*chain.Commit, []pack.Pack)
 func (w *writer) epoch(name string) ident.Point {
 	w.t.Helper()
 	c, packs := w.write(name)
-	eventually(w.t, "the epoch is committed", func() bool {
+	testenv.Until(w.t, "the epoch is committed", func() bool {
 		_, err := w.send(c, packs...)
 		if err != nil && !errors.Is(err, rpc.ErrMissing) { // the replicas have changed meanwhile: a gateway sends again
 			w.t.Fatal(err)
@@ -125,7 +126,7 @@ func (w *writer) sameOn(c *testCluster, p ident.Point, names ...string) {
 	w.t.Helper()
 	for _, name := range names {
 		n := c.nodes[name]
-		eventually(w.t, name+" takes the head in", func() bool { return n.store.copies.Verified(w.group) == p })
+		testenv.Until(w.t, name+" takes the head in", func() bool { return n.store.copies.Verified(w.group) == p })
 		got, err := w.read(n, p)
 		if err != nil || !bytes.Equal(got, w.now) {
 			w.t.Fatalf("%s: content differs at %s: %v", name, p, err)
@@ -135,7 +136,7 @@ func (w *writer) sameOn(c *testCluster, p ident.Point, names ...string) {
 
 func TestContentOnThreeNodes(t *testing.T) {
 	c := startRealCluster(t, 3)
-	w := newWriter(t, c.gateway(), 4<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 4<<20, testenv.Seed(t))
 	w.mustOpen()
 	var head ident.Point
 	for range 10 {
@@ -154,7 +155,7 @@ func TestContentOnThreeNodes(t *testing.T) {
 
 func TestDiskFollows(t *testing.T) {
 	c := startRealCluster(t, 3)
-	w := newWriter(t, c.gateway(), 2<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 2<<20, testenv.Seed(t))
 	w.mustOpen()
 	w.epoch("")
 	calls := rpc.NewProviderClient(w.cl)
@@ -195,14 +196,14 @@ func TestDiskFollows(t *testing.T) {
 // get the content from its peers.
 func TestNewNodeCopies(t *testing.T) {
 	c := startRealCluster(t, 3)
-	w := newWriter(t, c.gateway(), 4<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 4<<20, testenv.Seed(t))
 	w.mustOpen()
 	var head ident.Point
 	for range 5 {
 		head = w.epoch("")
 	}
 	w.sameEverywhere(c, head)
-	eventually(t, "wire packs are released and deleted everywhere", func() bool {
+	testenv.Until(t, "wire packs are released and deleted everywhere", func() bool {
 		for _, n := range c.nodes {
 			if count, _ := n.store.packs.Usage(); count > 0 {
 				return false

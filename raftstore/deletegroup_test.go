@@ -7,6 +7,7 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // A deleted group leaves the bucket and every node, one that was away too. Its neighbour stays whole.
@@ -21,7 +22,7 @@ func TestDeletedGroupLeavesNothing(t *testing.T) {
 	}
 	c.inBucket()
 	told := func(w *writer) bool { return len(mem.Names(w.group.String())) > 0 }
-	eventually(t, "the bucket tells of both", func() bool { return told(gone) && told(stays) })
+	testenv.Until(t, "the bucket tells of both", func() bool { return told(gone) && told(stays) })
 	calls, q := rpc.NewProviderClient(gone.cl), &rpc.DeleteGroupRequest{Group: gone.group.UUID[:]}
 	gone.status() // the gateway is heard
 	wantErr(t, c.ask(c.operator(), "Provider/DeleteGroup", q), rpc.ErrInUse)
@@ -34,13 +35,13 @@ func TestDeletedGroupLeavesNothing(t *testing.T) {
 		wantErr(t, c.ask(gone.cl, "Provider/DeleteGroup", q), nil)
 	}
 	wantErr(t, gone.put(randomPack(100)), rpc.ErrDenied)
-	eventually(t, "the bucket has nothing of it", func() bool {
+	testenv.Until(t, "the bucket has nothing of it", func() bool {
 		left := c.objects()
 		return !told(gone) && len(mem.Names("/packs/")) == len(left) && !slices.ContainsFunc(left, func(o meta.Object) bool { return o.Group == gone.group })
 	})
 	c.start(away)
 	for name, n := range c.nodes {
-		eventually(t, name+" has no point of it", func() bool { return n.store.copies.Verified(gone.group).IsZero() })
+		testenv.Until(t, name+" has no point of it", func() bool { return n.store.copies.Verified(gone.group).IsZero() })
 	}
 	stays.sameEverywhere(c, stays.epoch(""))
 	c.inBucket()

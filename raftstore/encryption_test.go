@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"path/filepath"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestEncryptedCluster has two of three nodes encrypt, each with a key file of its own: content and disks are as
@@ -27,7 +27,7 @@ func TestEncryptedCluster(t *testing.T) {
 	files := map[string]string{"n1": keystest.File(t, "1"), "n2": keystest.File(t, "2")}
 	c.encryption = func(name string) Encryption { return Encryption{KeyFile: files[name]} }
 	c.startNodes(3)
-	w := newWriter(t, c.gateway(), 2<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 2<<20, testenv.Seed(t))
 	w.mustOpen()
 	var head ident.Point
 	for range 4 {

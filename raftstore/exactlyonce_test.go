@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/gatewaytest"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // waypoint is a step of an epoch's way, at the gateway or at a node.
@@ -52,7 +53,7 @@ var errDies = errors.New("the gateway dies here")
 // written, on every node. The nodes die at every fourth step, by the seed, and at each when WEIR_SOAK is set;
 // TestCommitWalk has their deaths at their own steps.
 func TestExactlyOnceWalk(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	w := newWalk(t, seed)
 	for i, at := range way {

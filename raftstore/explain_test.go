@@ -2,13 +2,13 @@ package raftstore
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // explain asks one node what a point changed.
@@ -48,7 +48,7 @@ func (w *writer) sameChanges(r *rpc.ExplainPointReply, before, now []byte) {
 
 func TestExplainPoint(t *testing.T) {
 	c := startRealCluster(t, 3)
-	w := newWriter(t, c.gateway(), 2<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 2<<20, testenv.Seed(t))
 	w.mustOpen()
 	var points []ident.Point
 	contents := [][]byte{make([]byte, 2<<20)}
@@ -85,7 +85,7 @@ func TestExplainPoint(t *testing.T) {
 	}
 	q = &rpc.ExplainPointRequest{Point: rpc.FromPoint(points[2]), Volume: w.volume.UUID[:]}
 	n := c.nodes[c.leader()]
-	eventually(t, "the node forgets a point", func() bool {
+	testenv.Until(t, "the node forgets a point", func() bool {
 		_, err := n.store.copies.Point(points[1])
 		return err != nil
 	})
@@ -115,7 +115,7 @@ func TestExplainPasses(t *testing.T) {
 	q := &rpc.ExplainPointRequest{Point: rpc.FromPoint(commit.Point()), Volume: g.volume.UUID[:]}
 	w := &writer{testGateway: g}
 	for _, n := range c.nodes {
-		eventually(t, "nodes take the point in", func() bool { return n.store.copies.Verified(g.group) == commit.Point() })
+		testenv.Until(t, "nodes take the point in", func() bool { return n.store.copies.Verified(g.group) == commit.Point() })
 	}
 	n := c.nodes[c.follower()]
 	f := n.store.copies.(*fakeCopies)

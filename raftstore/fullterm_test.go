@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // While a term waits for room, Raft answers no call. The node ends all the same, refuses those calls, and has done nothing in that term.
@@ -33,9 +34,9 @@ func TestCloseWhileATermWaitsForRoom(t *testing.T) {
 			if err := n.WaitReady(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "both nodes vote", func() bool { return len(n.raft.Voters()) == 2 })
+			testenv.Until(t, "both nodes vote", func() bool { return len(n.raft.Voters()) == 2 })
 			passLead := func() { c.nodes[c.leader()].members.Membership.HandOver() }
-			eventually(t, "n2 leads, or n1 does and can call it to stand", func() bool {
+			testenv.Until(t, "n2 leads, or n1 does and can call it to stand", func() bool {
 				if (c.leader() == "n2") == (role == "leader") {
 					return true
 				}
@@ -44,7 +45,7 @@ func TestCloseWhileATermWaitsForRoom(t *testing.T) {
 			})
 			term := n.raft.CurrentTerm()
 			full.Store(true)
-			eventually(t, "n2 has to write a term", func() bool { passLead(); return refused.Load() })
+			testenv.Until(t, "n2 has to write a term", func() bool { passLead(); return refused.Load() })
 
 			var begun sync.WaitGroup
 			for what, call := range map[string]func() error{

@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
@@ -10,6 +9,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestRecoverForgetsNothing recovers a node that stands alone, whose group has a rule, a quota and a name that was given later. With Raft's
@@ -32,7 +32,7 @@ func TestRecoverForgetsNothing(t *testing.T) {
 			c.real = true
 			c.startNodes(1)
 			n := c.nodes["n1"]
-			w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+			w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 			w.mustOpen()
 			if _, err := n.raft.Propose(&meta.SetRule{Group: w.group, Rule: rule}); err != nil {
 				t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // A history of one group's metadata is linearizable: sessions, commits and reads by several gateways at once, while
@@ -212,7 +213,7 @@ func (v *rival) readOnce(ctx context.Context, calls rpc.ProviderClient) {
 
 func TestHistoryIsLinearizable(t *testing.T) {
 	c := startCluster(t, 3)
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	var nodes []*Node
 	for _, n := range c.nodes {

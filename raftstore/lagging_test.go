@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // gated holds up its node when the agreed list of disks changes: as long as the gate is shut, the node applies nothing.
@@ -70,7 +70,7 @@ func startGated(t *testing.T, nodes int) (*testCluster, map[string]*gated) {
 // same, and it is listed.
 func TestDiskOfLaggingNode(t *testing.T) {
 	c, gates := startGated(t, 3)
-	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	point := w.epoch("")
 	w.sameEverywhere(c, point)

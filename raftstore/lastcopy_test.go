@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // stalled is a node's content that takes nothing in while it is stopped.
@@ -83,7 +84,7 @@ func TestAutopilotLastCopy(t *testing.T) {
 	n, id := c.nodes[leader], c.nodes[dead].ID()
 	c.stop(dead)
 	delete(c.addrs, dead)
-	eventually(t, "the leader notices", func() bool { return !n.members.Reports.Answers(id) })
+	testenv.Until(t, "the leader notices", func() bool { return !n.members.Reports.Answers(id) })
 	known := func() bool {
 		_, ok := consensus.Try(n.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(dead) })
 		return ok
@@ -100,7 +101,7 @@ func TestAutopilotLastCopy(t *testing.T) {
 	for _, content := range contents {
 		content.stop(false)
 	}
-	eventually(t, "the dead node is removed", func() bool {
+	testenv.Until(t, "the dead node is removed", func() bool {
 		c.ahead.Add(int64(2 * meta.GraceMin))
 		return !known()
 	})

@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/replicate/lend"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // borrowingGateway is a gateway whose bytes on the wire are counted.
@@ -76,7 +77,7 @@ func (g *borrowingGateway) shows(c *testCluster, want []byte) {
 	g.t.Helper()
 	head := g.Commit()
 	for name, n := range c.nodes {
-		eventually(g.t, name+" has verified the point", func() bool { return n.store.copies.Verified(g.Group()) == head })
+		testenv.Until(g.t, name+" has verified the point", func() bool { return n.store.copies.Verified(g.Group()) == head })
 		d, err := n.Device(head, g.Volume())
 		if err != nil {
 			g.t.Fatal(err)

@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -11,12 +10,13 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestLockHoldsAgainstTheGateway makes each call by which a gateway could lose a point, with a leader that did not set the lock.
 func TestLockHoldsAgainstTheGateway(t *testing.T) {
 	c := startRealCluster(t, 3)
-	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	locked, id := w.epoch("good"), w.group.UUID[:]
 	want := map[ident.Point][]byte{locked: append([]byte(nil), w.now...)}
@@ -46,7 +46,7 @@ func TestLockHoldsAgainstTheGateway(t *testing.T) {
 	if _, err := calls.SetRetention(w.ctx(), &rpc.SetRetentionRequest{Group: id, KeepLast: 1}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the rule has deleted what it may", func() bool { return len(w.points()) == 2 })
+	testenv.Until(t, "the rule has deleted what it may", func() bool { return len(w.points()) == 2 })
 	w.sameEverywhere(c, w.head)
 	if got := w.reads(c.nodes[c.leader()], want); got != 2 {
 		t.Errorf("%d points are read", got)
@@ -62,7 +62,7 @@ func TestLockRoom(t *testing.T) {
 	opt := c.options("n1")
 	opt.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 	n := c.openWith("n1", opt)
-	w, other := newWriter(t, c.gateway(), 16*mib, rand.Uint64()), c.gateway()
+	w, other := newWriter(t, c.gateway(), 16*mib, testenv.Seed(t)), c.gateway()
 	w.mustOpen()
 	other.mustOpen()
 	for _, size := range []int64{8 * mib, mib} {
@@ -105,7 +105,7 @@ func TestLockRoom(t *testing.T) {
 		if _, err := n.raft.Propose(&meta.SetRetention{Group: w.group, KeepLast: 1}); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the rule has deleted what it may", func() bool { return len(w.points()) <= 2 })
+		testenv.Until(t, "the rule has deleted what it may", func() bool { return len(w.points()) <= 2 })
 	}
 	if p := w.points()[0]; p.GetPoint().GetEnd() != uint64(locked.End) || p.GetLockedSeconds() < 9*86400 {
 		t.Errorf("the oldest point is %v", p)

@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"errors"
-	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestLostRing: a node whose key ring is gone does not begin a new one beside packs that only the old one opens. With the
@@ -20,7 +20,7 @@ func TestLostRing(t *testing.T) {
 	file := keystest.File(t, "1")
 	c.encryption = func(string) Encryption { return Encryption{KeyFile: file} }
 	c.startNodes(1)
-	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	head := w.epoch("")
 	w.sameEverywhere(c, head)

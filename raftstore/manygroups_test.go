@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // idleGroups gives the gateway so many more groups, each with a point and a pin.
@@ -42,7 +43,7 @@ func idleGroups(t testing.TB, like *testGateway, count int) (groups []*testGatew
 
 // awaitIdle returns when all points are taken in and released.
 func awaitIdle(t testing.TB, n *Node) {
-	eventually(t, "all groups are idle", func() bool {
+	testenv.Until(t, "all groups are idle", func() bool {
 		return !slices.ContainsFunc(consensus.View(n.raft, (*meta.State).Groups), func(g meta.Group) bool { return g.Released < g.Number })
 	})
 }
@@ -91,7 +92,7 @@ func TestManyGroups(t *testing.T) {
 	node, err := DialAs(n)
 	wantErr(t, err, nil)
 	defer node.Close()
-	eventually(t, "a node that watches is sent no idle group either", func() bool {
+	testenv.Until(t, "a node that watches is sent no idle group either", func() bool {
 		look("idle", 300)
 		own := &weighed{Client: node}
 		r, err := atNode.Status(t.Context(), rpc.NewProviderClient(own), &rpc.StatusRequest{})

@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +10,7 @@ import (
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestTransfer hands the lead on, to a named node and to any, under a gateway that commits.
@@ -21,7 +21,7 @@ func TestTransfer(t *testing.T) {
 	g.commit("")
 	calls := rpc.NewClusterClient(c.client())
 	to := ""
-	eventually(t, "the lead passes", func() bool {
+	testenv.Until(t, "the lead passes", func() bool {
 		to = c.follower()
 		r, err := calls.Transfer(t.Context(), &rpc.TransferRequest{Name: to})
 		if err != nil && strings.Contains(err.Error(), "an attempt to pass the lead to it is not answered") {
@@ -46,7 +46,7 @@ func TestTransfer(t *testing.T) {
 	dead := c.follower()
 	leader := c.leader()
 	c.stop(dead)
-	eventually(t, "the leader notices", func() bool { return c.nodes[leader].members.Reports.Silent(c.idOf(dead)) })
+	testenv.Until(t, "the leader notices", func() bool { return c.nodes[leader].members.Reports.Silent(c.idOf(dead)) })
 	_, err = calls.Transfer(t.Context(), &rpc.TransferRequest{Name: dead})
 	wantErr(t, err, rpc.ErrInUse)
 
@@ -66,20 +66,20 @@ func (c *testCluster) idOf(name string) string {
 // the same name and an empty disk comes back and takes in groups again.
 func TestReplace(t *testing.T) {
 	c := startRealCluster(t, 4)
-	w := newWriter(t, c.gateway(), 4<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 4<<20, testenv.Seed(t))
 	w.mustOpen()
 	w.epoch("")
 	calls := c.operatorCalls()
 	before, _ := c.replicas(w.group)
 	leader := c.leader()
 	dead := before[slices.IndexFunc(before, func(n string) bool { return n != leader })]
-	eventually(t, "the leader knows who answers", func() bool { return c.nodes[leader].members.Reports.Answers(c.nodes[dead].ID()) })
+	testenv.Until(t, "the leader knows who answers", func() bool { return c.nodes[leader].members.Reports.Answers(c.nodes[dead].ID()) })
 	_, err := calls.Replace(w.ctx(), &rpc.ReplaceRequest{Name: dead})
 	wantErr(t, err, rpc.ErrInUse)
 	id := c.nodes[dead].ID()
 	c.stop(dead)
 	delete(c.addrs, dead)
-	eventually(t, "the leader notices", func() bool { n := c.nodes[c.leader()]; return n.Leading() && !n.members.Reports.Answers(id) })
+	testenv.Until(t, "the leader notices", func() bool { n := c.nodes[c.leader()]; return n.Leading() && !n.members.Reports.Answers(id) })
 	r, err := calls.Replace(w.ctx(), &rpc.ReplaceRequest{Name: dead})
 	if err != nil || r.GetMoving() != 1 {
 		t.Fatalf("replace: %v, %v", r, err)
@@ -96,7 +96,7 @@ func TestReplace(t *testing.T) {
 	opt := c.options(dead)
 	opt.DataDir = t.TempDir()
 	c.openWith(dead, opt)
-	eventually(t, "the group is on the new machine", func() bool {
+	testenv.Until(t, "the group is on the new machine", func() bool {
 		now, joining := c.replicas(w.group)
 		return len(joining) == 0 && slices.Equal(now, before)
 	})
@@ -106,7 +106,7 @@ func TestReplace(t *testing.T) {
 // balanced waits until all groups are on the nodes on which they should be.
 func (c *testCluster) balanced() {
 	c.t.Helper()
-	eventually(c.t, "all groups are in place", func() bool { return len(c.nodes[c.leader()].members.Membership.Moving()) == 0 })
+	testenv.Until(c.t, "all groups are in place", func() bool { return len(c.nodes[c.leader()].members.Membership.Moving()) == 0 })
 }
 
 // placement returns the replicas of all groups.
@@ -124,7 +124,7 @@ func TestRebalance(t *testing.T) {
 	c := startRealCluster(t, 4)
 	const groups = 16
 	for range groups {
-		w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+		w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 		w.mustOpen()
 		w.epoch("")
 	}
@@ -192,7 +192,7 @@ func TestAutopilot(t *testing.T) {
 		t.Fatalf("settings %v, %v", r.GetSettings(), err)
 	}
 	n := c.nodes[leader]
-	eventually(t, "the dead node is removed", func() bool {
+	testenv.Until(t, "the dead node is removed", func() bool {
 		c.ahead.Add(int64(2 * meta.GraceMin))
 		_, known := consensus.Try(n.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(dead) })
 		return !known
@@ -202,7 +202,7 @@ func TestAutopilot(t *testing.T) {
 	second := c.follower()
 	id = c.nodes[second].ID()
 	c.stop(second)
-	eventually(t, "the leader notices", func() bool { return !n.members.Reports.Answers(id) })
+	testenv.Until(t, "the leader notices", func() bool { return !n.members.Reports.Answers(id) })
 	c.ahead.Add(int64(2 * meta.GraceMin))
 	if err := n.members.Membership.CleanUp(); err != nil {
 		t.Error(err)

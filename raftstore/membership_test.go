@@ -3,7 +3,6 @@ package raftstore
 import (
 	"bytes"
 	"errors"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"github.com/weirstor/weir/raftstore/port/porttest"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // replicas returns which nodes count for a group, sorted, and which join it.
@@ -33,7 +33,7 @@ func (c *testCluster) replicas(g ident.GroupID) (replicas, joining []string) {
 // of the first.
 func TestGrow(t *testing.T) {
 	c := startRealCluster(t, 1)
-	w := newWriter(t, c.gateway(), 4<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 4<<20, testenv.Seed(t))
 	w.mustOpen()
 	for range 3 {
 		w.epoch("")
@@ -41,7 +41,7 @@ func TestGrow(t *testing.T) {
 	c.start("n2")
 	c.start("n3")
 	head := w.epoch("")
-	eventually(t, "the new nodes become replicas", func() bool {
+	testenv.Until(t, "the new nodes become replicas", func() bool {
 		r, joining := c.replicas(w.group)
 		return len(r) == 3 && len(joining) == 0
 	})
@@ -67,7 +67,7 @@ func TestRemoveLastVoter(t *testing.T) {
 // TestRemoveNode takes a node out of four while a gateway writes: its groups move to the fourth.
 func TestRemoveNode(t *testing.T) {
 	c := startRealCluster(t, 4)
-	w := newWriter(t, c.gateway(), 4<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 4<<20, testenv.Seed(t))
 	w.mustOpen()
 	w.epoch("")
 	before, _ := c.replicas(w.group)
@@ -79,7 +79,7 @@ func TestRemoveNode(t *testing.T) {
 	c.stop(gone)
 	delete(c.addrs, gone)
 	head := w.epoch("")
-	eventually(t, "another node takes over", func() bool {
+	testenv.Until(t, "another node takes over", func() bool {
 		r, joining := c.replicas(w.group)
 		return len(r) == 3 && len(joining) == 0 && !slices.Contains(r, gone)
 	})
@@ -111,7 +111,7 @@ func TestNewAddress(t *testing.T) {
 			c.open(moved)
 		}
 		node := c.nodes[moved]
-		eventually(t, "the others know the new address", func() bool {
+		testenv.Until(t, "the others know the new address", func() bool {
 			for _, o := range c.nodes {
 				known, _ := consensus.Try(o.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(moved) })
 				if known.Address != node.Address() {
@@ -123,7 +123,7 @@ func TestNewAddress(t *testing.T) {
 		delete(c.addrs, "unused")
 		g.cl = c.client()
 		last, _ := g.commit("")
-		eventually(t, "the moved node follows", func() bool { return node.store.copies.Verified(g.group) == last.Point() })
+		testenv.Until(t, "the moved node follows", func() bool { return node.store.copies.Verified(g.group) == last.Point() })
 		c.close()
 		clear(c.nodes)
 	}
@@ -179,7 +179,7 @@ func TestLeaderIsQuick(t *testing.T) {
 // TestSnapshotTravels has a new node start from a Raft snapshot, the log before it gone.
 func TestSnapshotTravels(t *testing.T) {
 	c := startRealCluster(t, 1)
-	w := newWriter(t, c.gateway(), 2<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 2<<20, testenv.Seed(t))
 	w.mustOpen()
 	for range 5 {
 		w.epoch("")
@@ -201,11 +201,11 @@ func TestSnapshotTravels(t *testing.T) {
 	c.start("n1")
 	var states [][]byte
 	for _, n := range c.nodes {
-		eventually(t, "all have applied the same", func() bool {
+		testenv.Until(t, "all have applied the same", func() bool {
 			return consensus.View(n.raft, func(s *meta.State) bool { return s.PointsOf(w.group).Head().Point == head })
 		})
 	}
-	eventually(t, "equal states", func() bool {
+	testenv.Until(t, "equal states", func() bool {
 		states = nil
 		for _, n := range c.nodes {
 			var b bytes.Buffer

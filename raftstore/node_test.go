@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 func TestOneNode(t *testing.T) {
@@ -55,7 +56,7 @@ func TestThreeNodes(t *testing.T) {
 	}
 	c.start(leader)
 	last, _ := g.commit("")
-	eventually(t, "the node that was away catches up", func() bool {
+	testenv.Until(t, "the node that was away catches up", func() bool {
 		return c.nodes[leader].store.copies.Verified(g.group) == last.Point()
 	})
 }
@@ -103,7 +104,7 @@ func TestProposalsWhileClosing(t *testing.T) {
 func TestCloseBesideAFollowerThatStoresNothing(t *testing.T) {
 	c := startCluster(t, 2)
 	leader := c.nodes[c.leader()]
-	eventually(t, "both nodes vote", func() bool { return len(leader.raft.Voters()) == 2 })
+	testenv.Until(t, "both nodes vote", func() bool { return len(leader.raft.Voters()) == 2 })
 	for name, n := range c.nodes {
 		if delete(c.nodes, name); n == leader {
 			continue

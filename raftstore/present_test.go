@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // listing are copies that remember which disks they were ever told to keep.
@@ -65,7 +66,7 @@ func TestDisksOfThePast(t *testing.T) {
 			return l, err
 		}
 		c.openWith(at, opt)
-		eventually(t, "the node is at the present", func() bool {
+		testenv.Until(t, "the node is at the present", func() bool {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			return l.told && c.nodes[at].has(last.Point())

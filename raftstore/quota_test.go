@@ -3,7 +3,6 @@ package raftstore
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 func (g *testGateway) setQuota(bytes uint64) {
@@ -43,7 +43,7 @@ func (w *writer) balanced(c *testCluster, p ident.Point, quota uint64) (least, m
 	w.t.Helper()
 	least = ^uint64(0)
 	for name, n := range c.nodes {
-		eventually(w.t, name+" knows what the group holds", func() bool {
+		testenv.Until(w.t, name+" knows what the group holds", func() bool {
 			return n.store.copies.Verified(w.group) == p && n.store.stored(w.group) > 0 &&
 				consensus.View(n.raft, func(s *meta.State) uint64 { return s.QuotaOf(w.group) }) == quota
 		})
@@ -56,8 +56,8 @@ func (w *writer) balanced(c *testCluster, p ident.Point, quota uint64) (least, m
 // raised, when points are deleted, and when a retention rule frees what it takes; a named point stays.
 func TestQuota(t *testing.T) {
 	c := startRealCluster(t, 3)
-	w := newWriter(t, c.gateway(), 4<<20, rand.Uint64())
-	other := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 4<<20, testenv.Seed(t))
+	other := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	other.mustOpen()
 	refused := func() (again func()) {
@@ -71,7 +71,7 @@ func TestQuota(t *testing.T) {
 		wantErr(t, w.put(packs[0]), rpc.ErrQuota)
 		return func() {
 			t.Helper()
-			eventually(t, "the same epoch is committed", func() bool {
+			testenv.Until(t, "the same epoch is committed", func() bool {
 				_, err := w.send(commit, packs...)
 				if err != nil && !errors.Is(err, rpc.ErrQuota) {
 					t.Fatal(err)
@@ -132,7 +132,7 @@ func TestQuota(t *testing.T) {
 // TestQuotaAfterRestart lets a node count again what it holds, and know the quota from its log.
 func TestQuotaAfterRestart(t *testing.T) {
 	c := startRealCluster(t, 1)
-	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	w.epoch("")
 	before, _ := w.balanced(c, w.epoch(""), 0)
@@ -159,7 +159,7 @@ func TestQuotaTakesLevel(t *testing.T) {
 	g := c.gateway()
 	g.mustOpen()
 	leader := c.nodes[c.leader()]
-	eventually(t, "all nodes have reported", func() bool {
+	testenv.Until(t, "all nodes have reported", func() bool {
 		for _, node := range leader.raft.Nodes() {
 			if _, ok := leader.members.Reports.LevelOf(node.ID); !ok {
 				return false
@@ -177,7 +177,7 @@ func TestQuotaTakesLevel(t *testing.T) {
 	if err := set(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the node that is asked tells the quota", func() bool { return g.status().GetQuotaBytes() == 5 })
+	testenv.Until(t, "the node that is asked tells the quota", func() bool { return g.status().GetQuotaBytes() == 5 })
 	_, err := rpc.NewPointsClient(g.cl).SetQuota(g.ctx(), &rpc.SetQuotaRequest{Group: g.id[:], Bytes: 5})
 	wantErr(t, err, rpc.ErrUnknown)
 }

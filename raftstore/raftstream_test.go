@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // halfSnapshot lets a peer begin to send the node a snapshot and go silent, and returns when the node waits for the rest.
@@ -37,7 +38,7 @@ func halfSnapshot(t *testing.T, c *testCluster, n *Node) {
 			t.Error("half a snapshot is installed")
 		}
 	})
-	eventually(t, "the node takes the snapshot", func() bool { return n.LeaderAddress() == string(sender.LocalAddr()) })
+	testenv.Until(t, "the node takes the snapshot", func() bool { return n.LeaderAddress() == string(sender.LocalAddr()) })
 }
 
 // TestCloseInTheMiddleOfASnapshot closes a node that waits for the rest of a snapshot whose sender is silent.
@@ -46,7 +47,7 @@ func TestCloseInTheMiddleOfASnapshot(t *testing.T) {
 	opt := c.options("n1")
 	opt.raftStall = 24 * time.Hour
 	n := c.openWith("n1", opt)
-	eventually(t, "leads", n.Leading)
+	testenv.Until(t, "leads", n.Leading)
 	halfSnapshot(t, c, n)
 	closed := make(chan struct{})
 	go func() {
@@ -66,7 +67,7 @@ func TestSilentSenderOfASnapshot(t *testing.T) {
 	opt := c.options("n1")
 	opt.raftStall = 100 * time.Millisecond
 	n := c.openWith("n1", opt)
-	eventually(t, "leads", n.Leading)
+	testenv.Until(t, "leads", n.Leading)
 	halfSnapshot(t, c, n)
-	eventually(t, "leads again", n.Leading)
+	testenv.Until(t, "leads again", n.Leading)
 }

@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
@@ -10,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/raftstore/keys/keystest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestRebuildIndex loses the index of a node that stands alone: it says what to do, and after that shows all its points as
@@ -24,7 +24,7 @@ func TestRebuildIndex(t *testing.T) {
 		}
 		c.encryption = func(string) Encryption { return e }
 		c.startNodes(1)
-		w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+		w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 		w.mustOpen()
 		for range 20 {
 			w.epoch("")

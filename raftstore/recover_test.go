@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"log/slog"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -17,13 +16,14 @@ import (
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // told waits until the bucket tells of the newest point of a group, and returns its number.
 func (c *testCluster) told(name string, g ident.GroupID) uint64 {
 	c.t.Helper()
 	var number uint64
-	eventually(c.t, "the bucket tells of the newest point", func() bool {
+	testenv.Until(c.t, "the bucket tells of the newest point", func() bool {
 		info, err := consensus.Try(c.nodes[name].raft, func(s *meta.State) (meta.Group, error) { return s.Group(g) })
 		number = info.Number
 		return err == nil && number > 0 && c.nodes[name].store.copies.(ownCopies).Told(g) == number
@@ -67,7 +67,7 @@ func TestRecover(t *testing.T) {
 			return b
 		}
 		c.startNodes(1)
-		w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+		w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 		w.mustOpen()
 		kept := map[ident.Point][]byte{}
 		for i := range 12 {
@@ -123,7 +123,7 @@ func TestRecover(t *testing.T) {
 func TestRecoverIsCutOff(t *testing.T) {
 	mem := buckettest.New()
 	c := startBucketCluster(t, 1, mem, nil)
-	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	kept := map[ident.Point][]byte{}
 	for range 8 {
@@ -175,7 +175,7 @@ func TestLostAgreement(t *testing.T) {
 			c.real = true
 			c.startNodes(1)
 		}
-		w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+		w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 		w.mustOpen()
 		kept := map[ident.Point][]byte{}
 		for range 9 {
@@ -216,7 +216,7 @@ func TestLostAgreement(t *testing.T) {
 // bucket: with its packs, all points are there again.
 func TestLostIndexWithBucket(t *testing.T) {
 	c := startBucketCluster(t, 1, buckettest.New(), func(b *Bucket) { b.LiftAfter = 50 * time.Millisecond })
-	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	kept := map[ident.Point][]byte{}
 	dir := filepath.Join(c.dir, "n1")

@@ -24,6 +24,7 @@ import (
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestStaleGatewayIsFenced is G5: after a takeover the earlier gateway changes nothing any more.
@@ -62,7 +63,7 @@ func TestOnlyTheLeaderRefusesHistories(t *testing.T) {
 	g.mustOpen()
 	g.commit("")
 	behind := c.nodes[c.follower()].services.sessions
-	eventually(t, "the follower knows the group", func() bool {
+	testenv.Until(t, "the follower knows the group", func() bool {
 		return consensus.View(behind.raft, func(s *meta.State) bool { return s.PointsOf(g.group).Head().Point == g.head })
 	})
 	later := g.next("").Point()
@@ -118,7 +119,7 @@ func TestMissingMeansNotCommitted(t *testing.T) {
 	var holding sync.WaitGroup
 	defer holding.Wait()
 	holding.Go(func() { _, _ = other.send(other.next("")) }) // answered once released
-	eventually(t, "the other group's point holds up Raft", func() bool {
+	testenv.Until(t, "the other group's point holds up Raft", func() bool {
 		return consensus.View(n.raft, func(s *meta.State) bool { return !s.PointsOf(other.group).Head().Point.IsZero() })
 	})
 	next := g.next("", p)
@@ -348,7 +349,7 @@ func TestBadInput(t *testing.T) {
 func TestRandomBytes(t *testing.T) {
 	c := startCluster(t, 1)
 	n := c.nodes["n1"]
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	rubbish := func() []byte {

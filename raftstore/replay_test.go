@@ -2,13 +2,13 @@ package raftstore
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // restarted is a node that has made a snapshot of the cluster's state after before, and was started again after behind. It
@@ -16,7 +16,7 @@ import (
 func restarted(t *testing.T, before, behind func(c *testCluster, w *writer)) (*testCluster, *writer) {
 	t.Helper()
 	c := startRealCluster(t, 1)
-	w := newWriter(t, c.gateway(), 2<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 2<<20, testenv.Seed(t))
 	w.mustOpen()
 	before(c, w)
 	if err := c.nodes["n1"].raft.Core().Snapshot().Error(); err != nil {

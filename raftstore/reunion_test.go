@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestAllNodesMoveAtOnce stops all nodes, and brings each back at another address, knowing where one of the others is now, or
@@ -21,7 +22,7 @@ func TestAllNodesMoveAtOnce(t *testing.T) {
 			g.commit("kept")
 			moved := c.moveAll(told)
 			for name, n := range c.nodes {
-				eventually(t, name+" knows where all are", func() bool { return c.allAt(n, moved) })
+				testenv.Until(t, name+" knows where all are", func() bool { return c.allAt(n, moved) })
 			}
 			g.cl = c.client()
 			if n := len(g.points()); n != 1 {

@@ -20,6 +20,7 @@ import (
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // served lists the methods that a node's gRPC server has, as the table of rights names them.
@@ -244,7 +245,7 @@ func TestWhoMayTakeAGroup(t *testing.T) {
 			t.Errorf("%s by the gateway that has held the group: %v, want %v", method, err, want)
 		}
 	}
-	eventually(t, "holders are agreed on", func() bool { return len(consensus.View(e.nodes["n1"].raft, (*meta.State).OwnersToAgree)) == 0 })
+	testenv.Until(t, "holders are agreed on", func() bool { return len(consensus.View(e.nodes["n1"].raft, (*meta.State).OwnersToAgree)) == 0 })
 	wantErr(t, e.ask(operator, "Rights/Grant", &rpc.GrantRequest{Group: e.gw.group.UUID[:], Gateway: "busy"}), nil)
 	wantErr(t, e.ask(busy.cl, open, e.take("busy")), nil)
 	wantErr(t, e.ask(operator, "Rights/Grant", &rpc.GrantRequest{Group: e.gw.group.UUID[:], Gateway: "gw", Withdraw: true}), nil)

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestRemoveNeedsTheOthers has one of three replicas lag, and an operator remove another: too few would have the newest point.
@@ -35,7 +36,7 @@ func TestRemoveNeedsTheOthers(t *testing.T) {
 		t.Fatalf("a member that is needed may go: %v", err)
 	}
 	contents[lags].stop(false)
-	eventually(t, "a member whose points all have may go", func() bool {
+	testenv.Until(t, "a member whose points all have may go", func() bool {
 		_, err := calls.Remove(t.Context(), &rpc.RemoveRequest{Name: goes})
 		return err == nil
 	})
@@ -80,7 +81,7 @@ func TestTokenForNobody(t *testing.T) {
 	open, named := c.token("node", "", time.Minute), c.token("node", reboots, time.Minute)
 	id := c.nodes[reboots].ID()
 	c.stop(reboots)
-	eventually(t, "the leader notices", func() bool { return !n.members.Reports.Answers(id) })
+	testenv.Until(t, "the leader notices", func() bool { return !n.members.Reports.Answers(id) })
 	_, err := enroll.Enroll(t.Context(), open, reboots, c.ca.NewKey())
 	if !errors.Is(err, enroll.ErrRefused) || !strings.Contains(err.Error(), "--name "+reboots) {
 		t.Errorf("a machine became %s by a token for anybody: %v", reboots, err)

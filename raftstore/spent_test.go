@@ -1,10 +1,12 @@
 package raftstore
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 const slow = 300 * time.Millisecond
@@ -83,13 +85,12 @@ func TestSpentWithoutQuorum(t *testing.T) {
 		put, _ := g.account()
 		done <- put
 	}()
-	deadline := time.Now().Add(2 * time.Minute)
-	for tr := g.cl.Trouble(); tr.Err == nil || !tr.Quorum; tr = g.cl.Trouble() {
-		if time.Now().After(deadline) {
-			t.Fatalf("the client does not say that there is no quorum: %+v", tr)
+	testenv.Eventually(t, "the client reports that there is no quorum", func() error {
+		if tr := g.cl.Trouble(); tr.Err == nil || !tr.Quorum {
+			return fmt.Errorf("it reports %+v", tr)
 		}
-		time.Sleep(10 * time.Millisecond)
-	}
+		return nil
+	})
 	for _, n := range stopped {
 		c.start(n)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 func TestStraysAreOldAndUnneeded(t *testing.T) {
@@ -47,7 +48,7 @@ func TestStraysAreCollected(t *testing.T) {
 	if err := g.put(p); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the stray is gone everywhere", func() bool {
+	testenv.Until(t, "the stray is gone everywhere", func() bool {
 		for _, n := range c.nodes {
 			if n.store.packs.Has(p.ID) {
 				return false
@@ -56,7 +57,7 @@ func TestStraysAreCollected(t *testing.T) {
 		return true
 	})
 	next := g.next("", p)
-	eventually(t, "the pack is put and committed before it is a stray again", func() bool {
+	testenv.Until(t, "the pack is put and committed before it is a stray again", func() bool {
 		_, err := g.send(next, p)
 		return err == nil
 	})

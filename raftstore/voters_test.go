@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestVotePassesOn runs six nodes: five vote, and the sixth does once one of them is gone.
@@ -30,10 +31,10 @@ func TestVotePassesOn(t *testing.T) {
 		}
 	}
 	c.stop(gone)
-	eventually(t, "the sixth node votes", func() bool { v := voters(); return len(v) == 5 && !v[gone] })
+	testenv.Until(t, "the sixth node votes", func() bool { v := voters(); return len(v) == 5 && !v[gone] })
 	g := c.gateway()
 	g.mustOpen()
 	g.commit("")
 	c.start(gone)
-	eventually(t, "the node that came back follows", func() bool { return c.nodes[gone].LeaderAddress() != "" })
+	testenv.Until(t, "the node that came back follows", func() bool { return c.nodes[gone].LeaderAddress() != "" })
 }

@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"errors"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // partsOfFolder are what a node can lose of its folder, each by itself.
@@ -38,7 +38,7 @@ func snapshotAll(t *testing.T, n *Node) {
 // would have led without the point.
 func TestLostPart(t *testing.T) {
 	c := startRealCluster(t, 3)
-	w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 	w.mustOpen()
 	w.sameEverywhere(c, w.epoch(""))
 	for _, part := range partsOfFolder {
@@ -56,7 +56,7 @@ func TestLostPart(t *testing.T) {
 		time.Sleep(2 * time.Second) // so that they elect one of them, if they can
 		c.open(whole)
 		c.leader()
-		eventually(t, part+" lost: all nodes have the point", func() bool {
+		testenv.Until(t, part+" lost: all nodes have the point", func() bool {
 			for _, n := range c.nodes {
 				if !n.has(point) {
 					return false
@@ -70,7 +70,7 @@ func TestLostPart(t *testing.T) {
 			t.Fatalf("%s lost: the cluster's head is %v, want %v", part, w.head, point)
 		}
 		w.sameEverywhere(c, w.epoch(""))
-		eventually(t, part+" lost: all three vote, and hold the group", func() bool {
+		testenv.Until(t, part+" lost: all three vote, and hold the group", func() bool {
 			replicas, joining := c.replicas(w.group)
 			return len(c.nodes[c.leader()].raft.Voters()) == 3 && len(replicas) == 3 && len(joining) == 0
 		})
@@ -112,7 +112,7 @@ func (c *testCluster) putBack(name, before string, inPlace bool) {
 func TestFolderPutBack(t *testing.T) {
 	for _, inPlace := range []bool{false, true} {
 		c := startRealCluster(t, 3)
-		w := newWriter(t, c.gateway(), 1<<20, rand.Uint64())
+		w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))
 		w.mustOpen()
 		w.sameEverywhere(c, w.epoch(""))
 		whole, lossy, away := c.threeNodes()
@@ -133,10 +133,10 @@ func TestFolderPutBack(t *testing.T) {
 		if inPlace {
 			c.leader()
 			n = c.open(whole)
-			eventually(t, "the node with the point follows no more", func() bool { return errors.Is(n.Err(), consensus.ErrParted) })
+			testenv.Until(t, "the node with the point follows no more", func() bool { return errors.Is(n.Err(), consensus.ErrParted) })
 			c.stop(whole)
 			n = c.open(whole)
-			eventually(t, "nor after a restart", func() bool { return errors.Is(n.Err(), consensus.ErrParted) })
+			testenv.Until(t, "nor after a restart", func() bool { return errors.Is(n.Err(), consensus.ErrParted) })
 			c.close()
 			clear(c.nodes)
 			if out, err := c.recover(whole, true); err != nil || len(out.Groups) != 1 || out.Groups[0].Head != point {
@@ -144,11 +144,11 @@ func TestFolderPutBack(t *testing.T) {
 			}
 			continue
 		}
-		eventually(t, "the others are asked", func() bool { _, heard := n.raft.Abstains(); return heard > 0 })
+		testenv.Until(t, "the others are asked", func() bool { _, heard := n.raft.Abstains(); return heard > 0 })
 		time.Sleep(2 * time.Second) // so that they elect one of them, if they can
 		c.open(whole)
 		c.leader()
-		eventually(t, "all nodes have the point, and vote", func() bool {
+		testenv.Until(t, "all nodes have the point, and vote", func() bool {
 			for _, n := range c.nodes {
 				if abstains, _ := n.raft.Abstains(); abstains || !n.has(point) {
 					return false

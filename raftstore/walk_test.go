@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestCommitWalk lets a node die at every step of a commit, the leader and a follower, and the gateway repeat the call
@@ -71,7 +72,7 @@ func TestCommitWalk(t *testing.T) {
 		}
 		points++
 		for name, n := range c.nodes {
-			eventually(t, name+" has the point", func() bool { return n.store.copies.Verified(g.group) == next.Point() })
+			testenv.Until(t, name+" has the point", func() bool { return n.store.copies.Verified(g.group) == next.Point() })
 		}
 		if n := len(g.points()); n != points {
 			t.Fatalf("%d points, want %d", n, points)

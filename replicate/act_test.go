@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // Leaves and ReadPoint make the store a Content of its newest point.
@@ -95,7 +96,7 @@ func (r *rig) fenced(want error) {
 // TestRestoreAndOverwrite lets two gateways take a group from each other. The second restores it and goes on; the first
 // is fenced, also after a restart, and then makes its own content the next point although it has another history.
 func TestRestoreAndOverwrite(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	first := newRig(t)

@@ -7,12 +7,12 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // burst seals epochs of one pack each, which also copy from the one before and write over a part of it.
@@ -45,23 +45,22 @@ type lateStore struct {
 func (s *lateStore) Commit(ctx context.Context, term uint64, c *chain.Commit, inline []pack.Pack) (uint64, error) {
 	if c.Name == "point-1" {
 		s.once.Do(func() {
-			eventually(s.t, "the next epoch is put before the commit", func() bool {
+			ctx, cancel := context.WithTimeout(ctx, testenv.WaitLimit)
+			defer cancel()
+			err := testenv.Poll(ctx, func() error {
 				s.mu.Lock()
 				defer s.mu.Unlock()
-				return len(s.packs) == 3
+				if len(s.packs) != 3 {
+					return fmt.Errorf("the next epoch is not put before the commit: the store has %d packs", len(s.packs))
+				}
+				return nil
 			})
+			if err != nil {
+				s.t.Error(err)
+			}
 		})
 	}
 	return s.store.Commit(ctx, term, c, inline)
-}
-
-func eventually(t *testing.T, what string, done func() bool) {
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Errorf("it does not happen that %s", what)
-			return
-		}
-	}
 }
 
 func TestNextEpochTravelsBeforeTheCommit(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // standbyOf is a Filling for another gateway, in a folder of its own, with the content of the store's present head counted as
@@ -51,7 +52,7 @@ func (r *rig) head() Head {
 // TestFilling follows a gateway that goes on, is closed and opened again in between, and takes the group: nothing travels
 // that is there by hash.
 func TestFilling(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	r := newRig(t)
@@ -116,7 +117,7 @@ func TestFilling(t *testing.T) {
 func TestFillingOnABadDisk(t *testing.T) {
 	for _, fails := range []string{"base", ".leaf", ".seg"} {
 		t.Run(fails, func(t *testing.T) {
-			seed := rand.Uint64()
+			seed := testenv.Seed(t)
 			t.Logf("seed %d", seed)
 			r := newRig(t)
 			v := r.volume("v", 1<<20)

@@ -3,7 +3,8 @@ package replicate
 import (
 	"math/rand/v2"
 	"testing"
-	"time"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestCopiesAfterRestart has a gateway find copies of what it had written before it was stopped: for next to nothing on the wire, once
@@ -45,17 +46,11 @@ func TestCopiesAfterRestart(t *testing.T) {
 func (r *rig) learned() {
 	r.t.Helper()
 	l := r.ship.learner
-	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(time.Millisecond) {
+	testenv.Until(r.t, "the encoder has scanned the volumes", func() bool {
 		l.using.Lock()
-		left := l.encoder.Scan(l.volumes(), 1)
-		l.using.Unlock()
-		if left == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			r.t.Fatal("the encoder does not learn what the volumes hold")
-		}
-	}
+		defer l.using.Unlock()
+		return l.encoder.Scan(l.volumes(), 1) == nil
+	})
 }
 
 // TestStopWhileLearning stops shippers in the middle of learning: Run returns, and no goroutine is left (TestMain).

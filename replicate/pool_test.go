@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/stages"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // sender is a group that sends packs without end, over a link that carries one in 100 ms.
@@ -121,7 +122,7 @@ func TestIdleStatusIsShared(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.commit()
-		eventually(t, "the commit is counted", func() bool { return r.ship.Status().Head == r.ship.opt.Group.Ledger().Committed })
+		testenv.Until(t, "the commit is counted", func() bool { return r.ship.Status().Head == r.ship.opt.Group.Ledger().Committed })
 		seen = append(seen, r.ship.Status())
 		if reflect.ValueOf(seen[i].Encodings).Pointer() != reflect.ValueOf(r.ship.Status().Encodings).Pointer() {
 			t.Error("the counts are copied although nothing was committed")
@@ -198,7 +199,7 @@ func TestIndexIsGivenBackAndLearnedAgain(t *testing.T) {
 	neighbour := budget.claim()
 	neighbour.touch()
 	neighbour.report(budget.bytes)
-	eventually(t, "the index is dropped", func() bool {
+	testenv.Until(t, "the index is dropped", func() bool {
 		l.using.Lock()
 		defer l.using.Unlock()
 		return l.encoder.IndexMemory() == 0

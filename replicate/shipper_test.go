@@ -22,6 +22,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -292,13 +293,12 @@ func (r *rig) commit() {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	deadline := time.Now().Add(2 * time.Minute)
-	for r.ship.Status().Head.End < end {
-		if time.Now().After(deadline) {
-			r.t.Fatalf("%d is not committed: shipper is %+v", end, r.ship.Status())
+	testenv.Eventually(r.t, "the writes are committed", func() error {
+		if status := r.ship.Status(); status.Head.End < end {
+			return fmt.Errorf("%d is not committed: shipper is %+v", end, status)
 		}
-		time.Sleep(time.Millisecond)
-	}
+		return nil
+	})
 }
 
 // same checks the store's content of a volume against the volume.
@@ -337,7 +337,7 @@ func scribble(t *testing.T, rnd *rand.Rand, v target.Device, writes int) {
 }
 
 func TestShipperFollows(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	r := newRig(t)
@@ -358,7 +358,7 @@ func TestShipperFollows(t *testing.T) {
 // TestExactlyOnce lets every call fail before or after its effect in turn, with a restart of the gateway now and then:
 // every point is committed once, in order, and the content is right.
 func TestExactlyOnce(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	r := newRig(t)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // rotten is a rig whose volume ends with a short block. All of it is committed, and then damaged in the base; nothing is shipped.
@@ -25,7 +26,7 @@ func newRotten(t *testing.T) *rotten {
 	r.write(0, r.want)
 	r.start()
 	r.commit()
-	eventually(t, "the log is destaged", func() bool { return bytes.HasPrefix(r.base(), r.want) })
+	testenv.Until(t, "the log is destaged", func() bool { return bytes.HasPrefix(r.base(), r.want) })
 	r.reopen()
 	r.v = r.group.Volumes()[0]
 	if err := os.WriteFile(r.baseName(), bytes.Repeat([]byte{0xee}, len(r.want)), 0); err != nil {
@@ -107,10 +108,10 @@ func TestDamageThatNobodyCanStandInFor(t *testing.T) {
 	if _, err := r.group.Seal(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the write leaves the log", func() bool { return r.group.Pending().Overflow })
+	testenv.Until(t, "the write leaves the log", func() bool { return r.group.Pending().Overflow })
 	r.group.SetReplication(true)
 	r.start()
-	eventually(t, "the damage is told", func() bool { return damaged(r.ship.Status().Damage) })
+	testenv.Until(t, "the damage is told", func() bool { return damaged(r.ship.Status().Damage) })
 	r.write(0, bytes.Repeat([]byte{2}, leaf.BlockSize))
 	if r.arrives(); r.ship.Status().Damage != nil {
 		t.Errorf("it is still told: %v", r.ship.Status().Damage)

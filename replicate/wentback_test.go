@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // state returns what puts the store back to as it is now.
@@ -25,7 +26,7 @@ func (s *store) state() (putBack func()) {
 // TestProviderGoesBack puts the provider back to an earlier state again and again, and to before its first point, while the gateway runs and while it does not:
 // hosts go on writing, and the provider has their content again.
 func TestProviderGoesBack(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	r := newRig(t)

@@ -21,6 +21,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 const (
@@ -140,13 +141,8 @@ func TestMonitoringFiles(t *testing.T) {
 			t.Errorf("%s is no JSON", file)
 		}
 	}
-	tool, err := exec.LookPath("promtool")
-	if err != nil {
-		if os.Getenv("WEIR_REQUIRE_TOOLS") == "1" {
-			t.Fatal(err)
-		}
-		t.Skip("promtool is not installed")
-	}
+	const tool = "promtool"
+	testenv.Need(t, tool)
 	run := func(in []byte, args ...string) {
 		c := exec.CommandContext(t.Context(), tool, args...)
 		c.Dir, c.Stdin = monitoring, bytes.NewReader(in)

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -36,16 +37,6 @@ func keep(t *testing.T, name, text string) string {
 }
 
 func noPause(context.Context, time.Duration) {}
-
-// eventually waits for what a goroutine does.
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s does not happen", what)
-		}
-	}
-}
 
 func TestWebhook(t *testing.T) {
 	var tries atomic.Int32
@@ -88,7 +79,7 @@ func TestTriesAreBounded(t *testing.T) {
 		}))
 		s := newSender(Receivers(config.Alerts{Webhooks: []config.Webhook{{URL: server.URL}}}), func() {}, slog.New(slog.DiscardHandler), noPause)
 		s.Send(message)
-		eventually(t, "the end of the tries", func() bool { return len(s.Waiting()) == 0 })
+		testenv.Until(t, "the end of the tries", func() bool { return len(s.Waiting()) == 0 })
 		if s.Outcomes()[0].Err == nil {
 			t.Errorf("%d: the receiver has no error", status)
 		}
@@ -125,7 +116,7 @@ func TestStuckReceiver(t *testing.T) {
 	<-bad.begun
 	for i := range int32(queueMax + 10) {
 		s.Send(message)
-		eventually(t, "a message", func() bool { return got.Load() > i })
+		testenv.Until(t, "a message", func() bool { return got.Load() > i })
 	}
 	s.Close()
 }
@@ -151,7 +142,7 @@ func TestWaitingOverRestart(t *testing.T) {
 		s.Send(Message{Subject: subject})
 		<-taken
 	}
-	eventually(t, "an empty queue", func() bool { return len(s.Waiting()) == 2 })
+	testenv.Until(t, "an empty queue", func() bool { return len(s.Waiting()) == 2 })
 	s.Close()
 	waited := s.Waiting()
 	if len(waited) != 2 || len(waited[0].Messages) != 2 || waited[1].Receiver != "stuck" {

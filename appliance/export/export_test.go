@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // memory is a Source that describes one range at a time.
@@ -144,13 +145,8 @@ func TestWrongContent(t *testing.T) {
 }
 
 func TestQCOW2(t *testing.T) {
-	tool, err := exec.LookPath("qemu-img")
-	if err != nil {
-		if os.Getenv("WEIR_REQUIRE_TOOLS") != "" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
-	}
+	const tool = "qemu-img"
+	testenv.Need(t, tool)
 	b, v := sample(4)
 	dir := t.TempDir()
 	name, raw := filepath.Join(dir, "v.qcow2"), filepath.Join(t.TempDir(), "raw")

@@ -16,6 +16,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // diskBytes is no multiple of what a VHD's geometry can say.
@@ -38,12 +40,7 @@ func plainDisk(t *testing.T) ([]byte, string) {
 
 func tool(t *testing.T, name string, args ...string) []byte {
 	t.Helper()
-	if _, err := exec.LookPath(name); err != nil {
-		if os.Getenv("WEIR_REQUIRE_TOOLS") == "1" {
-			t.Fatal(err)
-		}
-		t.Skipf("%s is not installed", name)
-	}
+	testenv.Need(t, name)
 	out, err := exec.Command(name, args...).Output()
 	if err != nil {
 		t.Fatalf("%s %v: %v", name, args, err)

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // exposureMax is ten times the worst score that systemd-analyze security may give a role; 100 is a service without any protection.
@@ -14,12 +16,7 @@ const exposureMax = "19"
 // TestUnits: the services of the roles are the same but for the role, systemd understands them, and they keep themselves from what
 // they do not need.
 func TestUnits(t *testing.T) {
-	if _, err := exec.LookPath("systemd-analyze"); err != nil {
-		if os.Getenv("WEIR_REQUIRE_TOOLS") != "" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
-	}
+	testenv.Need(t, "systemd-analyze")
 	const folder = "../package/units"
 	same := ""
 	for role, is := range map[string]string{"up": "gateway and one-node provider", "gateway": "gateway", "provider": "provider node"} {

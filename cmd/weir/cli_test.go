@@ -7,7 +7,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -52,13 +51,13 @@ func ready(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: ready DIR")
 	}
 	waitFor(ts, ts.MkAbs(args[0]+"/run/addresses.json"))
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	eventually(ts, func() error {
 		var out strings.Builder
-		if run([]string{"status", "--json", "--data", ts.MkAbs(args[0])}, &out, &out); !strings.Contains(out.String(), `"starting"`) {
-			return
+		if run([]string{"status", "--json", "--data", ts.MkAbs(args[0])}, &out, &out); strings.Contains(out.String(), `"starting"`) {
+			return fmt.Errorf("the daemon in %s is still starting", args[0])
 		}
-	}
-	ts.Fatalf("the daemon in %s is still starting", args[0])
+		return nil
+	})
 }
 
 // jsonHas FIELD checks that the latest standard output is a JSON object, or a list of them, with FIELD.

@@ -7,13 +7,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestDomainKeepsText gives the printed commands to a shell, and asks QEMU what has arrived.
 func TestDomainKeepsText(t *testing.T) {
-	if _, err := exec.LookPath("qemu-system-x86_64"); err != nil && os.Getenv("WEIR_REQUIRE_TOOLS") != "1" {
-		t.Skip(err)
-	}
+	testenv.Need(t, "qemu-system-x86_64")
 	const odd = "a=b c'd\"e;f$(echo g),h\ni<&"
 	dir := t.TempDir()
 	places := []string{filepath.Join(dir, odd)}

@@ -11,24 +11,13 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/tests/testenv"
 )
-
-// tool skips the test, or fails it where tools are required, when a program is missing.
-func tool(t *testing.T, program, debian string) {
-	t.Helper()
-	if _, err := exec.LookPath(program); err == nil {
-		return
-	}
-	if os.Getenv("WEIR_REQUIRE_TOOLS") == "1" {
-		t.Fatalf("needs %s of the Debian package %s", program, debian)
-	}
-	t.Skipf("needs %s of the Debian package %s", program, debian)
-}
 
 // What is printed is a domain by libvirt's own schema, whatever the disks are.
 func TestDomainIsValid(t *testing.T) {
-	tool(t, "virt-xml-validate", "libvirt-clients")
-	tool(t, "xmllint", "libxml2-utils")
+	testenv.Need(t, "virt-xml-validate")
+	testenv.Need(t, "xmllint")
 	disks := api.Migration{Disks: []api.MigrationDisk{{Place: "/var/lib/vm/a,b.img"}, {Place: "/dev/vg/web"}, {Place: "nbd://10.0.0.5/x"},
 		{Place: "nbd+unix:///x?socket=/run/x.sock"}}}
 	for name, o := range map[string]domainOptions{
@@ -51,8 +40,8 @@ func TestDomainIsValid(t *testing.T) {
 
 // With an overlay the disk stays as it is: QEMU writes to the qcow2 file that the printed command makes.
 func TestDomainOverlay(t *testing.T) {
-	tool(t, "qemu-img", "qemu-utils")
-	tool(t, "qemu-io", "qemu-utils")
+	testenv.Need(t, "qemu-img")
+	testenv.Need(t, "qemu-io")
 	dir := t.TempDir()
 	disk := filepath.Join(dir, "it's, a disk.img")
 	if err := os.WriteFile(disk, []byte(strings.Repeat("before--", 8192)), 0o600); err != nil {
@@ -79,8 +68,8 @@ func TestDomainOverlay(t *testing.T) {
 
 // QEMU takes the command line that is printed, for a disk, an overlay and a clone.
 func TestCommandLineStarts(t *testing.T) {
-	tool(t, "qemu-system-x86_64", "qemu-system-x86")
-	tool(t, "qemu-nbd", "qemu-utils")
+	testenv.Need(t, "qemu-system-x86_64")
+	testenv.Need(t, "qemu-nbd")
 	dir := t.TempDir()
 	disk, served, socket := filepath.Join(dir, "it's, a disk.img"), filepath.Join(dir, "clone.img"), filepath.Join(dir, "s")
 	for _, file := range []string{disk, served} {

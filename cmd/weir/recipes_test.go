@@ -6,12 +6,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // The disk for libvirt has its place in a domain, by libvirt's own schema, and asks for reconnection.
 func TestDiskForLibvirtIsValid(t *testing.T) {
-	tool(t, "virt-xml-validate", "libvirt-clients")
-	tool(t, "xmllint", "libxml2-utils")
+	testenv.Need(t, "virt-xml-validate")
+	testenv.Need(t, "xmllint")
 	for _, uri := range []string{"nbd://10.0.0.5:10809/v", "nbds://gw.example:1/v", "nbd+unix:///v?socket=/run/a%20b%26c"} {
 		w := way{export: "v@p", isPart: true, blockSize: 4096}
 		disk := strings.Join(w.libvirt(uri, strings.HasPrefix(uri, "nbds")).Lines, "\n")

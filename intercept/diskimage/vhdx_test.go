@@ -6,16 +6,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // madeVHDX has 5 GiB, so that its table has an entry for a bitmap, and sevens in its last block.
 func madeVHDX(t testing.TB) []byte {
-	if _, err := exec.LookPath("qemu-img"); err != nil {
-		if os.Getenv("WEIR_REQUIRE_TOOLS") == "1" {
-			t.Fatal(err)
-		}
-		t.Skip("qemu-img is not installed")
-	}
+	testenv.Need(t, "qemu-img")
 	path := filepath.Join(t.TempDir(), "x")
 	out, err := exec.Command("sh", "-ec", `qemu-img create -f vhdx -o block_size=1M "$0" 5G; qemu-io -c "write -P 7 5119M 1M" "$0"`, path).CombinedOutput()
 	if err != nil {

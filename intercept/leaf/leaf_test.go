@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // stateOf computes a state hash from scratch.
@@ -17,7 +18,7 @@ func stateOf(v ident.VolumeID, content []byte) State {
 }
 
 func TestStateFollowsChangesInAnyOrder(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
 	v := ident.VolumeID{UUID: ident.NewUUID()}

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target/errkind"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // fixture is a log on a file system in memory, and its durable start.
@@ -41,7 +42,7 @@ func (f *fixture) options() Options {
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	f := &fixture{t: t, fs: vfs.NewMem(rand.Uint64()), group: ident.GroupID{UUID: ident.NewUUID()}}
+	f := &fixture{t: t, fs: vfs.NewMem(testenv.Seed(t)), group: ident.GroupID{UUID: ident.NewUUID()}}
 	var err error
 	if f.log, f.start, err = Create(f.options()); err != nil {
 		t.Fatal(err)

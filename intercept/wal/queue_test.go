@@ -2,9 +2,12 @@ package wal
 
 import (
 	"errors"
+	"fmt"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // fill appends until the log is full, and returns the last batch that had room.
@@ -25,16 +28,14 @@ func (f *fixture) fill() (last *Batch) {
 // standing waits until n writers stand in the queue.
 func (f *fixture) standing(n int) {
 	f.t.Helper()
-	for range 10_000 {
+	testenv.Eventually(f.t, "the writers are queued", func() error {
 		f.log.mu.Lock()
-		got := len(f.log.queue.turns)
-		f.log.mu.Unlock()
-		if got == n {
-			return
+		defer f.log.mu.Unlock()
+		if got := len(f.log.queue.turns); got != n {
+			return fmt.Errorf("%d writers are in the queue, want %d", got, n)
 		}
-		time.Sleep(time.Millisecond)
-	}
-	f.t.Fatalf("never %d writers in the queue", n)
+		return nil
+	})
 }
 
 func batchOf(id byte, n int, turn *Turn, more bool) *Batch {

@@ -19,6 +19,7 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
 	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestWithoutConditionalWrites has stores that refuse the condition, or pass over it. Several that name the bucket at once agree.
@@ -208,11 +209,7 @@ func TestRole(t *testing.T) {
 				t.Fatal(err)
 			}
 			number.Add(1)
-			for end := time.Now().Add(time.Minute); put() != nil; <-time.After(100 * time.Millisecond) {
-				if time.Now().After(end) {
-					t.Fatalf("new keys are never taken: %v", put())
-				}
-			}
+			testenv.Eventually(t, "the new keys are used", put)
 		})
 	}
 	t.Run("nobody else is asked", func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // answered writes to a clone until the power is cut at operation cut, and returns what was answered, what the clone was to have
@@ -73,7 +74,7 @@ func hostSet(t *testing.T, fs vfs.FS, base *memory, cached bool) *Set {
 // A host that goes on while the machine below its clone loses power finds all that was answered. On clones that were made
 // fast something is missing now and then.
 func TestHostGoesOn(t *testing.T) {
-	seed, missing := rand.Uint64(), 0
+	seed, missing := testenv.Seed(t), 0
 	t.Logf("seed %d", seed)
 	for n := range uint64(30) {
 		for _, cached := range []bool{false, true} {

@@ -9,16 +9,12 @@ import (
 
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestFillMetadata fills what an ext4 says of itself before what its files have.
 func TestFillMetadata(t *testing.T) {
-	if _, err := exec.LookPath("mke2fs"); err != nil {
-		if os.Getenv("WEIR_REQUIRE_TOOLS") != "" {
-			t.Fatal(err)
-		}
-		t.Skip("needs the Debian package e2fsprogs")
-	}
+	testenv.Need(t, "mke2fs")
 	tree, image := t.TempDir(), filepath.Join(t.TempDir(), "ext4")
 	file := make([]byte, 8<<20)
 	rng := rand.New(rand.NewPCG(1, 1))

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/errkind"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // pins is a cluster that keeps pins, and can be away.
@@ -67,11 +68,12 @@ func (p *pins) count() int {
 // await waits until the cluster has so many pins.
 func (p *pins) await(t *testing.T, n int) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); p.count() != n; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%d pins, want %d", p.count(), n)
+	testenv.Eventually(t, "the pins are reconciled", func() error {
+		if got := p.count(); got != n {
+			return fmt.Errorf("%d pins, want %d", got, n)
 		}
-	}
+		return nil
+	})
 }
 
 var point = ident.Point{Group: ident.GroupID{UUID: ident.UUID{9}}, Timeline: ident.Timeline{UUID: ident.UUID{8}}, End: 7}
@@ -230,9 +232,7 @@ func TestPinWithoutAnswer(t *testing.T) {
 		defer p.mu.Unlock()
 		return p.seen > 0
 	}
-	for !looked() { // as it does when it is opened
-		time.Sleep(time.Millisecond)
-	}
+	testenv.Until(t, "the set has checked the points, as it does when it is opened", looked)
 	if _, err := s.Create(t.Context(), specOf("a", "v")); err != nil {
 		t.Fatal(err)
 	}

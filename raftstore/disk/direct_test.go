@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // directFile is a new raw file that is written past the page cache however slow that is.
@@ -31,7 +32,7 @@ func directFile(t *testing.T, size int64) *file {
 
 // Whatever follows a write that is still under way finds it done.
 func TestDirectWritesKeepTheirOrder(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	const step = stepBlocks * leaf.BlockSize
 	rng, want := rand.New(rand.NewPCG(seed, 0)), make([]byte, 2*step+3*leaf.BlockSize)

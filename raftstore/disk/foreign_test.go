@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // realDisk is a raw file that follows a history, in a node that remembers across restarts.
@@ -325,7 +326,7 @@ func TestDetachedDisk(t *testing.T) {
 // TestMachineHasTheDisk: QEMU has a disk open for writing. It is not written to, whatever the policy; and while a disk follows, QEMU
 // does not get it.
 func TestMachineHasTheDisk(t *testing.T) {
-	needTools(t, "qemu-io")
+	testenv.Need(t, "qemu-io")
 	r := newRealDisk(t, Overwrite)
 	content := bytes.Repeat([]byte{7}, 64<<10)
 	if err := os.WriteFile(r.spec.Place, content, 0o600); err != nil {

@@ -2,9 +2,9 @@ package disk
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,9 +12,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // serveQcow2 has qemu-nbd serve a new qcow2 image of size bytes and returns its address and how to stop it.
@@ -33,35 +34,25 @@ func serveQcow2(t *testing.T, image string, size int, port int) (stop func()) {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
-	for {
+	t.Cleanup(stop)
+	testenv.Eventually(t, "qemu-nbd listens", func() error {
 		c, err := net.Dial("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
-		if err == nil {
-			_ = c.Close()
-			return stop
+		if err != nil {
+			return err
 		}
-		if ctx.Err() != nil {
-			stop()
-			t.Fatalf("qemu-nbd does not listen: %v", err)
-		}
-		time.Sleep(5 * time.Millisecond) // between two tries to reach another program
-	}
+		return c.Close()
+	})
+	return stop
 }
 
 func freePort(t *testing.T) int {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
+	return int(netip.MustParseAddrPort(testenv.Address(t)).Port())
 }
 
 // TestQcow2 has a disk served by qemu-nbd follow a volume, through a restart of qemu-nbd.
 func TestQcow2(t *testing.T) {
-	needTools(t, "qemu-nbd", "qemu-img")
+	testenv.Need(t, "qemu-nbd", "qemu-img")
 	const size = 1 << 20
 	h := newHistory(20)
 	image, port := filepath.Join(t.TempDir(), "disk.qcow2"), freePort(t)
@@ -110,7 +101,7 @@ func TestQcow2(t *testing.T) {
 
 // TestExportTooSmall expects a clear error for an export that is too small for the volume.
 func TestExportTooSmall(t *testing.T) {
-	needTools(t, "qemu-nbd")
+	testenv.Need(t, "qemu-nbd")
 	h := newHistory(21)
 	port := freePort(t)
 	defer serveQcow2(t, filepath.Join(t.TempDir(), "small.qcow2"), 64<<10, port)()
@@ -135,17 +126,4 @@ func readFile(t *testing.T, path string) []byte {
 		t.Fatal(err)
 	}
 	return b
-}
-
-// needTools skips the test where programs of qemu-utils are missing, unless the run is one that must have everything.
-func needTools(t *testing.T, programs ...string) {
-	t.Helper()
-	for _, program := range programs {
-		_, err := exec.LookPath(program)
-		if err != nil && os.Getenv("WEIR_REQUIRE_TOOLS") != "" {
-			t.Fatal(err)
-		} else if err != nil {
-			t.Skip("install qemu-utils")
-		}
-	}
 }

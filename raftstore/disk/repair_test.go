@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/errkind"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestRepair finds what somebody else has written to a disk, writes the point there again, keeps what was replaced, and has
@@ -80,7 +81,7 @@ func TestRepairWithoutPoint(t *testing.T) {
 // TestRepairCrash crashes before every operation of a repair: what a write may have replaced is saved then, and the disk
 // shows its point after the next Follow, or is found different again.
 func TestRepairCrash(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 9))
 	h, rec, p := newHistory(4), durabletest.New(t, seed), newPlatter()

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // thin is a volume of real size with a few blocks, at one point.
@@ -113,7 +114,7 @@ func succeeds(t *testing.T, err error) {
 
 // TestThinExport adopts, grows and verifies an export of 4 TiB by touching a few MiB, and finds what others have put into its holes.
 func TestThinExport(t *testing.T) {
-	needTools(t, "qemu-nbd", "qemu-img")
+	testenv.Need(t, "qemu-nbd", "qemu-img")
 	const size = 4 << 40
 	h, port := newHistory(1), freePort(t)
 	t.Cleanup(serveQcow2(t, filepath.Join(t.TempDir(), "disk.qcow2"), size, port))
@@ -135,6 +136,7 @@ func TestThinExport(t *testing.T) {
 // TestThinDevice has policy resync adopt a used device of 4 TiB: it reads what the point has, and all else becomes zero. Policy refuse
 // changes nothing.
 func TestThinDevice(t *testing.T) {
+	testenv.NeedRoot(t, "use loop devices")
 	const size = 4 << 40
 	f, err := os.Create(filepath.Join(t.TempDir(), "device"))
 	succeeds(t, err)

@@ -12,12 +12,13 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestBook looks for blocks in a book, and in a plain list of everything that was added: the same is found, the newest object that may
 // be used first.
 func TestBook(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	fs := vfs.NewMem()

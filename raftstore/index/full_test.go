@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // brim is a disk with space for so many operations that take some.
@@ -189,13 +190,7 @@ func await(db *DB, ended <-chan error) (error, bool) {
 // awaitRoom returns when the index knows that there is space again: work in the background may still wait for it.
 func awaitRoom(t *testing.T, db *DB) {
 	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(time.Minute); db.Full() != nil; <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("with space again: %v", db.Full())
-		}
-	}
+	testenv.Eventually(t, "the index accepts writes again", db.Full)
 }
 
 // onBrim opens an index on a disk that has k more operations, and runs the course on it. ok is false when the disk did

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestShare hands keys from one ring to another: what the first has encrypted the second opens, and encrypts nothing with. A wrapping key
@@ -116,7 +116,7 @@ func TestShareCommand(t *testing.T) {
 
 // TestShareCrash ends the process and the machine at every operation while keys come in: what was imported can be opened.
 func TestShareCrash(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	w := keyFile(t, 1)
 	a := openRing(t, vfs.NewMem(), w)

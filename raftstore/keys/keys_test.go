@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"log/slog"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +15,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"go.uber.org/goleak"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -299,7 +300,7 @@ func TestDamagedRing(t *testing.T) {
 // TestCrash ends the process and the machine at every operation while keys are made and wrapped anew: whatever was
 // encrypted with a key that Encrypter had given out can be opened.
 func TestCrash(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	old, next := keyFile(t, 1), keyFile(t, 2)
 	rec := durabletest.New(t, seed)

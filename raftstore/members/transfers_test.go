@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/weirstor/weir/raftstore/consensus"
-	"github.com/weirstor/weir/raftstore/port/porttest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // silentPeer is a transport of Raft on which one peer does not answer while it is silent, and another can not be reached while
@@ -98,7 +98,7 @@ func bareRaft(t *testing.T) ([]*raft.Raft, *silentPeer) {
 			}
 		}
 	})
-	porttest.Eventually(t, "the first leads", func() bool { return rafts[0].State() == raft.Leader })
+	testenv.Until(t, "the first leads", func() bool { return rafts[0].State() == raft.Leader })
 	return rafts, lead
 }
 
@@ -111,7 +111,7 @@ func TestUnansweredTransfer(t *testing.T) {
 	if err := r.Apply([]byte("an entry that the silent one lacks"), consensus.ProposeTimeout).Error(); err != nil {
 		t.Fatal(err)
 	}
-	porttest.Eventually(t, "an append waits for the silent member", func() bool { return trans.asked.Load() > 0 })
+	testenv.Until(t, "an append waits for the silent member", func() bool { return trans.asked.Load() > 0 })
 	var passing transfers
 	if err := passing.pass(bare{r}, to); err == nil {
 		t.Fatal("the lead passed to a silent member")
@@ -123,11 +123,11 @@ func TestUnansweredTransfer(t *testing.T) {
 		}
 	}
 	trans.cut.Store(true)
-	porttest.Eventually(t, "the lead is lost", func() bool { return r.State() != raft.Leader })
+	testenv.Until(t, "the lead is lost", func() bool { return r.State() != raft.Leader })
 	trans.silent.Store(false)
 	trans.cut.Store(false)
 	close(trans.answer)
-	porttest.Eventually(t, "it leads again, and takes entries", func() bool {
+	testenv.Until(t, "it leads again, and takes entries", func() bool {
 		return r.State() == raft.Leader && r.Apply([]byte("another"), time.Second).Error() == nil
 	})
 	if !passing.may(bare{r}, to.ID) {

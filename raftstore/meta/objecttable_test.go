@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // madeObject is object n of those that tests make up: names differ in a few bits.
@@ -20,7 +21,7 @@ func madeObject(n uint32) Object {
 
 // TestObjectTable holds a table to a map under random additions, removals, marks and copies.
 func TestObjectTable(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Log("seed", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	var table, copied objectTable

@@ -2,12 +2,12 @@ package packs
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"testing"
 
 	disk "github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // failedSync is what a process finds after one that ended because a sync had failed.
@@ -20,7 +20,7 @@ type failedSync struct {
 // TestPowerLossAfterFailedSync fails each sync of a store and ends the process. The next one takes the same packs, as peers that heard
 // nothing send them again, and then the power goes: what was acknowledged by either is there.
 func TestPowerLossAfterFailedSync(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	d := &durabletest.Disk{Mem: disk.NewMem(seed)}
 	var all, kept []pack.Pack

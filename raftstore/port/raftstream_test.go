@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/port/porttest"
 	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // stubborn follows a leader, but refuses some of what it is sent.
@@ -126,7 +127,7 @@ func TestRefusalsDoNotStopReplication(t *testing.T) {
 			}
 		})
 	}
-	porttest.Eventually(t, "entries follow after 50 refusals", func() bool { return follower.refused.Load() >= 50 })
+	testenv.Until(t, "entries follow after 50 refusals", func() bool { return follower.refused.Load() >= 50 })
 	close(enough)
 	wg.Wait() // Raft answers nothing that is asked while it is shut down
 	ended := make(chan error, 1)

@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 	"github.com/weirstor/weir/intercept/durable"
 	disk "github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // memFiles has segments on a simulated disk, whose page cache keeps what a failed sync did not write.
@@ -232,7 +233,7 @@ func stride() int {
 // One operation fails and the process ends. Then the power goes, or another process goes on, and then the power goes: entries that
 // were stored, and votes, are there.
 func TestErrorAtEveryOperation(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	for k := 1 + rand.IntN(stride()); ; k += stride() {
 		c := &course{t: t, rng: rand.New(rand.NewPCG(seed, 1)), first: 1}

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // countedPeer counts what is read from a peer, bytes.
@@ -125,7 +126,7 @@ func TestJoinFromBucket(t *testing.T) {
 				t.Errorf("scrub: %+v", r)
 			}
 		}
-		eventually(t, "the book is removed", func() bool {
+		testenv.Until(t, "the book is removed", func() bool {
 			names, err := b.fs.List(b.opt.Dir)
 			if err != nil {
 				t.Fatal(err)
@@ -160,7 +161,7 @@ func TestJoinBesideCondemned(t *testing.T) {
 
 // TestJoinCrash ends the process and the machine while a node joins: opened again, it ends with all points.
 func TestJoinCrash(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	p := newPool(t)
 	src, a := joinable(t, p, seed)
@@ -206,7 +207,7 @@ func TestJoinAway(t *testing.T) {
 	})
 	p.join(b)
 	b.offer(src)
-	eventually(t, "the bucket is asked", func() bool { return calls.Load() > 4 })
+	testenv.Until(t, "the bucket is asked", func() bool { return calls.Load() > 4 })
 	p.mem.Away(false)
 	b.wait(src.points[len(src.points)-1], false)
 	for _, q := range src.points {

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // pool is a bucket in memory and what its nodes have agreed on.
@@ -127,20 +128,11 @@ func (n *node) mustLift() {
 // indexed waits until the node has indexed all objects.
 func (p *pool) indexed(n *node) {
 	p.tb.Helper()
-	eventually(p.tb, "all objects are indexed", func() bool {
+	testenv.Until(p.tb, "all objects are indexed", func() bool {
 		n.bucket.mu.Lock()
 		defer n.bucket.mu.Unlock()
 		return len(n.bucket.unindexed) == 0
 	})
-}
-
-func eventually(tb testing.TB, what string, ok func() bool) {
-	tb.Helper()
-	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			tb.Fatalf("not within a minute: %s", what)
-		}
-	}
 }
 
 // local returns how many blocks entries find in packs of the node itself.
@@ -188,7 +180,7 @@ func TestLift(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	eventually(t, "packs of the nodes are deleted", func() bool {
+	testenv.Until(t, "packs of the nodes are deleted", func() bool {
 		x, _ := a.stores.store.Usage()
 		y, _ := b.stores.store.Usage()
 		return x+y == 0
@@ -476,7 +468,7 @@ func TestObjectUse(t *testing.T) {
 	n.wait(q, false)
 	n.mustLift()
 	n.Reconcile(src.group, []Entry{q.entry})
-	eventually(t, "the object is dead", func() bool { return slices.Equal(use().Dead, []uint32{no}) })
+	testenv.Until(t, "the object is dead", func() bool { return slices.Equal(use().Dead, []uint32{no}) })
 	p.mark(no, true)
 	if u := use(); !slices.Equal(u.Confirmed, []uint32{no}) {
 		t.Fatalf("a condemned object: %+v", u)
@@ -502,7 +494,7 @@ func TestRefresh(t *testing.T) {
 	n.wait(q, false)
 	n.mustLift()
 	n.Reconcile(src.group, []Entry{q.entry})
-	eventually(t, "the point is forgotten", func() bool { return n.stores.index.Packs.Usage(1|storepack.Shared).Live == 8 })
+	testenv.Until(t, "the point is forgotten", func() bool { return n.stores.index.Packs.Usage(1|storepack.Shared).Live == 8 })
 	if err := newLifter(n.bucket, n.groups, n.deleter).refresh(t.Context()); err != nil {
 		t.Fatal(err)
 	}

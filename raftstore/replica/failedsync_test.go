@@ -2,12 +2,12 @@ package replica
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"testing"
 
 	disk "github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // failedSync is what a node finds after a process that ended because a sync had failed.
@@ -20,7 +20,7 @@ type failedSync struct {
 // TestPowerLossAfterFailedSync fails syncs of a node's index, store packs, assembly log and descriptions, and ends the process. The next
 // one takes further points in, and then the power goes: every point that either had taken in is there, whole.
 func TestPowerLossAfterFailedSync(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	src := newSource(t, seed)
 	src.addVolume(300 << 10)

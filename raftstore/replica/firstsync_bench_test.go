@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // BenchmarkFirstSync measures the node's share of a first sync: from wire packs in memory, in epochs of 64 MiB, until a standby disk
@@ -119,7 +120,7 @@ func BenchmarkMemory(b *testing.B) {
 					specs = append(specs, DiskSpec{ID: c.Group.UUID, Group: c.Group, Volume: v.id, Kind: disk.Raw, Place: filepath.Join(n.dir, fmt.Sprint(i))})
 				}
 				n.SetDisks(specs)
-				eventually(b, "all disks show the point", func() bool {
+				testenv.Until(b, "all disks show the point", func() bool {
 					metrics.Read(live)
 					most = max(most, live[0].Value.Uint64())
 					return len(slices.DeleteFunc(n.Disks(), func(d DiskStatus) bool { return d.Number == 0 })) == len(specs)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // roomy is a file system that tells of so many free bytes.
@@ -119,7 +120,7 @@ func TestBare(t *testing.T) {
 				t.Fatal(err)
 			}
 			n.open()
-			eventually(t, "the pack is gone", func() bool { return n.stores.store.Size(1) == 0 })
+			testenv.Until(t, "the pack is gone", func() bool { return n.stores.store.Size(1) == 0 })
 			if got := n.Usage().PackBytes; got > size*3/4 {
 				t.Errorf("%d bytes are stored for %d", got, size)
 			}
@@ -147,7 +148,7 @@ func TestCompressingPaysTheDebt(t *testing.T) {
 	}
 	h.note(time.Time{})
 	n.compactor.signal()
-	eventually(t, "nothing is owed", func() bool { return owed() == 0 })
+	testenv.Until(t, "nothing is owed", func() bool { return owed() == 0 })
 }
 
 // TestFullDiskIsNoHurry has a large point find no room, try after try. That does not keep what was stored in a hurry from being compressed,
@@ -165,10 +166,10 @@ func TestFullDiskIsNoHurry(t *testing.T) {
 	})), src, inHurry)
 	v.write(0, src.words(5<<20))
 	n.Advance(src.seal().entry)
-	eventually(t, "the point finds no room", func() bool { return errors.Is(n.Err(src.group), storepack.ErrFull) })
+	testenv.Until(t, "the point finds no room", func() bool { return errors.Is(n.Err(src.group), storepack.ErrFull) })
 	n.stores.haste.note(time.Time{})
 	before := tries.Load()
-	eventually(t, "it is tried again", func() bool { return tries.Load() > before })
+	testenv.Until(t, "it is tried again", func() bool { return tries.Load() > before })
 	if wait := n.compactor.untilCalm(); wait > 0 {
 		t.Errorf("compressing waits for %v", wait)
 	}

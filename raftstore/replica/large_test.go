@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // words returns content that compresses, and clearly better with care than in a hurry.
@@ -71,7 +72,7 @@ func TestHurry(t *testing.T) {
 			t.Fatalf("%d loose frames, want 80", got)
 		}
 		stored := func() (bytes int64) {
-			eventually(t, "the group is counted", func() (ok bool) {
+			testenv.Until(t, "the group is counted", func() (ok bool) {
 				bytes, ok = n.StoredBytes(src.group)
 				return ok
 			})
@@ -90,7 +91,7 @@ func TestHurry(t *testing.T) {
 			n.stores.haste.note(time.Time{})
 			n.compactor.signal()
 		}
-		eventually(t, "the loose pack is gone", func() bool { return n.stores.store.Size(1) == 0 })
+		testenv.Until(t, "the loose pack is gone", func() bool { return n.stores.store.Size(1) == 0 })
 		if now := n.Usage().PackBytes; n.framesOfType(storepack.TypeLoose) > 0 || now > loose*9/10 || !encrypted && stored() > loose*9/10 {
 			t.Errorf("%d bytes, counted as %d; in a hurry %d", now, stored(), loose)
 		}
@@ -125,7 +126,7 @@ func TestFloodStarvesNobody(t *testing.T) {
 		n.Advance(Entry{Number: 1, Commit: &chain.Commit{Group: ident.GroupID{UUID: ident.NewUUID()}, Timeline: quiet.timeline, First: 1, End: 1,
 			Packs: []pack.Ref{{Size: uint32(i%2) * pack.MaxBytes}}, Volumes: []chain.VolumeState{{Volume: flood, Size: 1 << 30}}}})
 	}
-	eventually(t, "a large point is being taken in", func() bool { return inside.Load() > 0 })
+	testenv.Until(t, "a large point is being taken in", func() bool { return inside.Load() > 0 })
 	for range 3 {
 		quiet.mutate(5)
 		p := quiet.seal()
@@ -195,7 +196,7 @@ func TestHurryCrash(t *testing.T) {
 	n.Advance(p.entry)
 	n.wait(p, false)
 	offered.Store(true)
-	eventually(t, "the loose pack is gone", func() bool { return n.stores.store.Size(1) == 0 })
+	testenv.Until(t, "the loose pack is gone", func() bool { return n.stores.store.Size(1) == 0 })
 	crashes := rec.Stop()
 	t.Log(len(crashes), "crashes")
 	for _, c := range crashes {

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/past"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // tell has a node tell the past of its groups now.
@@ -110,7 +111,7 @@ func TestPastOfNode(t *testing.T) {
 				n.Reconcile(src.group, kept(keep))
 				n.awaitIdle()
 				if i%4 == 1 {
-					eventually(t, "all blocks are in the bucket", func() bool { // packs may be emptied into others meanwhile
+					testenv.Until(t, "all blocks are in the bucket", func() bool { // packs may be emptied into others meanwhile
 						n.mustLift()
 						p.indexed(n)
 						return n.local() == 0
@@ -150,7 +151,7 @@ func TestPastOfNode(t *testing.T) {
 					n.check(k)
 				}
 				p.indexed(n)
-				eventually(t, "counts agree with entries", func() bool { return n.countsDiffer(64*16) == "" })
+				testenv.Until(t, "counts agree with entries", func() bool { return n.countsDiffer(64*16) == "" })
 			}
 		})
 	}

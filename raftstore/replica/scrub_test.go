@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // mustScrub scrubs without a limit.
@@ -72,16 +73,11 @@ func TestScrubNamesPointsAndRanges(t *testing.T) {
 	}
 	n.check(third)
 	n.Reconcile(src.group, []Entry{third.entry})
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
+	testenv.Until(t, "the points that are not kept are deleted", func() bool {
 		_, err1 := n.Point(first.point)
 		_, err2 := n.Point(second.point)
-		if err1 != nil && err2 != nil {
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("points that are not kept are not forgotten")
-		}
-	}
+		return err1 != nil && err2 != nil
+	})
 	if r := mustScrub(t, n); len(r.Damages) != 0 {
 		t.Errorf("damage of points that are gone: %+v", r.Damages)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 func sampleCommit(r *rand.Rand) *Commit {
@@ -37,7 +38,7 @@ func sampleCommit(r *rand.Rand) *Commit {
 }
 
 func TestCommitRoundTrip(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
 	for range 500 {

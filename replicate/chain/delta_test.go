@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // changing returns encoded commits in which volumes are written, added, deleted and partial.
@@ -34,7 +35,7 @@ func changing(r *rand.Rand, n int) (commits [][]byte) {
 
 // Each commit comes back from the deltas before it, whichever of those were folded into their successors.
 func TestDeltas(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
 	whole := changing(r, 150)

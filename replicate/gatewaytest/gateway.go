@@ -3,6 +3,7 @@ package gatewaytest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // dir is the group's folder in the file system in memory.
@@ -117,11 +119,12 @@ func (g *Gateway) Commit() ident.Point {
 	if err != nil {
 		g.t.Fatal(err)
 	}
-	for deadline := time.Now().Add(commitTimeout); g.group.Ledger().Committed.End < end; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			g.t.Fatalf("%d is not committed: shipper is %+v", end, g.ship.Status())
+	testenv.Eventually(g.t, "the writes are committed", func() error {
+		if g.group.Ledger().Committed.End < end {
+			return fmt.Errorf("%d is not committed: shipper is %+v", end, g.ship.Status())
 		}
-	}
+		return nil
+	})
 	return g.group.Ledger().Committed
 }
 

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // What a limit lets through in a time is bounded by its rate, a burst, and one write of each connection; and it does not
@@ -53,9 +55,7 @@ func TestLimitChanges(t *testing.T) {
 		return c, done
 	}
 	c, done := pipe()
-	for traffic.Sent.Load() == 0 {
-		time.Sleep(time.Millisecond)
-	}
+	testenv.Until(t, "the first bytes are sent", func() bool { return traffic.Sent.Load() > 0 })
 	_ = c.Close()
 	if err := <-done; !errors.Is(err, net.ErrClosed) {
 		t.Errorf("a write on a connection that was closed: %v", err)

@@ -11,6 +11,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // knocked answers who leads, and Points when it is let.
@@ -73,13 +75,7 @@ func TestSlowNodeIsWaitedFor(t *testing.T) {
 		}
 		answered <- err
 	}()
-	for slow.knocks.Load() < 3 {
-		select {
-		case err := <-answered:
-			t.Fatalf("the call ended: %v", err)
-		case <-time.After(time.Millisecond):
-		}
-	}
+	testenv.Until(t, "the slow node has been probed three times", func() bool { return slow.knocks.Load() >= 3 })
 	close(slow.held)
 	if err := <-answered; err != nil || knocks < 3 {
 		t.Fatalf("%v, %d knocks", err, knocks)

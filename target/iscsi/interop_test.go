@@ -18,16 +18,14 @@ import (
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/memory"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
-// program skips the test unless name is installed.
-func program(t *testing.T, name, pkg string) string {
+// program returns name, after checking that the program is installed.
+func program(t *testing.T, name string) string {
 	t.Helper()
-	p, err := exec.LookPath(name)
-	if err != nil {
-		t.Skipf("%s is missing: apt-get install %s", name, pkg)
-	}
-	return p
+	testenv.Need(t, name)
+	return name
 }
 
 // run returns what a program prints; it fails the test if the program fails or takes too long.
@@ -45,13 +43,13 @@ func run(t *testing.T, name string, args ...string) string {
 func url(addr, volume string) string { return "iscsi://" + addr + "/" + iscsi.IQN(volume) + "/0" }
 
 func TestLibiscsiTools(t *testing.T) {
-	ls := program(t, "iscsi-ls", "libiscsi-bin")
+	ls := program(t, "iscsi-ls")
 	addr, _ := newDisk(t, 64*mib, 512)
 	out := run(t, ls, "-s", "iscsi://"+addr)
 	if !strings.Contains(out, iscsi.IQN("v")+" Portal:"+addr+",1") || !strings.Contains(out, "DIRECT_ACCESS (Size:") {
 		t.Errorf("iscsi-ls says:\n%s", out)
 	}
-	inq := program(t, "iscsi-inq", "libiscsi-bin")
+	inq := program(t, "iscsi-inq")
 	for page, want := range map[string]string{
 		"0": "LOGICAL_BLOCK_PROVISIONING", "128": "Unit Serial Number:[01014200000000000000000000000000]",
 		"131": "iqn.2026-11.io.weir:v,t,0x0001", "176": "maximum transfer length:16384",
@@ -67,7 +65,7 @@ func TestLibiscsiTools(t *testing.T) {
 }
 
 func TestCHAPWithLibiscsi(t *testing.T) {
-	ls := program(t, "iscsi-inq", "libiscsi-bin")
+	ls := program(t, "iscsi-inq")
 	users := func(i *iscsi.TargetInfo) {
 		i.Access.Users = []iscsi.Credential{{Name: "host", Secret: "0123456789abcdef"}}
 		i.Access.Mutual = &iscsi.Credential{Name: "weir", Secret: "fedcba9876543210"}
@@ -86,9 +84,9 @@ func TestCHAPWithLibiscsi(t *testing.T) {
 }
 
 func TestQemuImg(t *testing.T) {
-	qemu := program(t, "qemu-img", "qemu-utils")
+	qemu := program(t, "qemu-img")
 	if modules, _ := filepath.Glob("/usr/lib/*/qemu/block-iscsi.so"); len(modules) == 0 {
-		t.Skip("qemu's iscsi block driver is missing: apt-get install qemu-block-extra")
+		testenv.Missing(t, "needs QEMU's iSCSI driver of the Debian package qemu-block-extra")
 	}
 	addr, dev := newDisk(t, 64*mib, 512)
 	dir := t.TempDir()
@@ -120,9 +118,9 @@ func TestQemuImg(t *testing.T) {
 
 // qemu-io reads, writes, discards and flushes through qemu's own initiator.
 func TestQemuIO(t *testing.T) {
-	qemu := program(t, "qemu-io", "qemu-utils")
+	qemu := program(t, "qemu-io")
 	if modules, _ := filepath.Glob("/usr/lib/*/qemu/block-iscsi.so"); len(modules) == 0 {
-		t.Skip("qemu's iscsi block driver is missing: apt-get install qemu-block-extra")
+		testenv.Missing(t, "needs QEMU's iSCSI driver of the Debian package qemu-block-extra")
 	}
 	addr, _ := newDisk(t, 16*mib, 512)
 	out := run(t, qemu, "-f", "raw", url(addr, "v"), "-c", "write -P 0x5a 0 1M", "-c", "write -f -P 0x5b 64k 64k",
@@ -138,7 +136,7 @@ func TestQemuIO(t *testing.T) {
 // when tests fail, so what it prints is what counts.
 func conformance(t *testing.T, tests string, urls ...string) (ran, failed int, skips []string, out string) {
 	t.Helper()
-	cu := program(t, "iscsi-test-cu", "libiscsi-bin")
+	cu := program(t, "iscsi-test-cu")
 	out = run(t, cu, append([]string{"--dataloss", "-t", tests}, urls...)...)
 	sum := regexp.MustCompile(`\n\s+tests\s+(\d+)\s+(\d+)\s+(\d+)\s+(\d+)`).FindStringSubmatch(out)
 	if sum == nil {
@@ -185,10 +183,10 @@ func conformanceVolume(t *testing.T, blockSize int) (portal, second string) {
 
 // The whole suite of libiscsi: no failure, and at most 20 skips with a reason each. It has two paths to the unit,
 // through two portals.
+// Under the race detector it takes five minutes; TestConformance512 runs a part of it there.
+//
+//weir:no-race
 func TestConformance(t *testing.T) {
-	if testing.Short() || raceDetector {
-		t.Skip("takes half a minute, and five under the race detector; TestConformance512 runs a part of it")
-	}
 	portal, second := conformanceVolume(t, 4096)
 	ran, failed, skips, out := conformance(t, "ALL", portal, second)
 	if ran < 230 || failed > 0 {

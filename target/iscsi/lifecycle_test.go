@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/weirstor/weir/target/iscsi/scsi"
 	"github.com/weirstor/weir/target/iscsi/wire"
 	"github.com/weirstor/weir/target/memory"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // A silent initiator is asked for a sign of life and dropped when it gives none; one that answers stays.
@@ -36,13 +38,12 @@ func TestSilence(t *testing.T) {
 // end.
 func sessionsBecome(t *testing.T, srv *iscsi.Server, n int) {
 	t.Helper()
-	deadline := time.Now().Add(10 * time.Second)
-	for len(srv.Sessions()) != n {
-		if time.Now().After(deadline) {
-			t.Fatalf("%d sessions, want %d", len(srv.Sessions()), n)
+	testenv.Eventually(t, "the number of sessions settles", func() error {
+		if got := len(srv.Sessions()); got != n {
+			return fmt.Errorf("%d sessions, want %d", got, n)
 		}
-		time.Sleep(time.Millisecond)
-	}
+		return nil
+	})
 }
 
 // A connection that does not log in ends by itself.

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // gate is an Options.Attach that lets one client in at a time.
@@ -48,7 +50,7 @@ func TestAttach(t *testing.T) {
 	g := &gate{}
 	s, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{Attach: g.attach})
 	one := attach(t, addr, "v", structured)
-	wait(t, "session", func() bool { return len(s.Sessions()) > 0 }) // it begins after the last answer of the handshake
+	testenv.Until(t, "session", func() bool { return len(s.Sessions()) > 0 }) // it begins after the last answer of the handshake
 	if list := s.Sessions(); len(list) != 1 || list[0].Attachment != Attachment(g) || list[0].InFlight != 0 {
 		t.Errorf("sessions %+v", list)
 	}
@@ -61,7 +63,7 @@ func TestAttach(t *testing.T) {
 		t.Errorf("GO of a second client: %#x %q", uint32(last.kind), last.data)
 	}
 	one.write(one.header(request{cmd: cmdDisc}))
-	wait(t, "detach", func() bool { return g.detached.Load() == 1 })
+	testenv.Until(t, "detach", func() bool { return g.detached.Load() == 1 })
 	two.begin("v", simple)
 	two.mustWrite(0, make([]byte, 512))
 	if n := len(g.attempts); n != 3 {
@@ -78,7 +80,7 @@ func TestCut(t *testing.T) {
 	if _, err := c.conn.Read(make([]byte, 1)); err == nil {
 		t.Error("a client that was cut off gets an answer")
 	}
-	wait(t, "detach", func() bool { return g.detached.Load() == 1 })
+	testenv.Until(t, "detach", func() bool { return g.detached.Load() == 1 })
 	if n := len(s.Sessions()); n != 0 {
 		t.Errorf("%d sessions after the cut", n)
 	}
@@ -100,7 +102,7 @@ func TestCutEarly(t *testing.T) {
 	if _, err := c.conn.Read(make([]byte, 1)); err == nil {
 		t.Error("a client that was cut off gets an answer")
 	}
-	wait(t, "detach", func() bool { return g.detached.Load() == 1 })
+	testenv.Until(t, "detach", func() bool { return g.detached.Load() == 1 })
 }
 
 // Other errors than a Refusal are not told to clients.

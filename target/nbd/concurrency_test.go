@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -13,17 +12,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
-
-// wait lets other goroutines run until ok is true.
-func wait(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !ok(); runtime.Gosched() {
-		if time.Now().After(end) {
-			t.Fatalf("%s did not happen", what)
-		}
-	}
-}
 
 // TestRequestsAreServedTogether: many reads of a device that waits are inside it at the same time.
 func TestRequestsAreServedTogether(t *testing.T) {
@@ -36,7 +26,7 @@ func TestRequestsAreServedTogether(t *testing.T) {
 	for range 64 {
 		lens[c.submit(cmdRead, 0, 0, 4096, nil)] = 4096
 	}
-	wait(t, "64 reads at once", func() bool { return dev.inside.Load() == 64 })
+	testenv.Until(t, "64 reads at once", func() bool { return dev.inside.Load() == 64 })
 	open()
 	for range 64 {
 		cookie, res := c.answer(lens, nil)
@@ -257,12 +247,12 @@ func TestCloseLetsRequestsFinish(t *testing.T) {
 	c := attach(t, addr, "v", simple)
 	open := dev.hold("flush")
 	first := c.submit(cmdFlush, 0, 0, 0, nil)
-	wait(t, "flush in the device", func() bool { return dev.inside.Load() == 1 })
+	testenv.Until(t, "flush in the device", func() bool { return dev.inside.Load() == 1 })
 	done := make(chan error)
 	go func() { done <- s.Close() }()
-	wait(t, "close", s.isClosed)
+	testenv.Until(t, "close", s.isClosed)
 	if _, err := net.Dial("tcp", addr); err == nil {
-		wait(t, "end of listening", func() bool { _, err := net.Dial("tcp", addr); return err != nil })
+		testenv.Until(t, "end of listening", func() bool { _, err := net.Dial("tcp", addr); return err != nil })
 	}
 	select {
 	case err := <-done:
@@ -290,7 +280,7 @@ func TestCloseCutsOffDeafClients(t *testing.T) {
 	for range 4 {
 		c.submit(cmdRead, 0, 0, 32<<20, nil)
 	}
-	wait(t, "reads in the device", func() bool { return dev.count("read") > 0 })
+	testenv.Until(t, "reads in the device", func() bool { return dev.count("read") > 0 })
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
@@ -313,7 +303,7 @@ func TestDisconnect(t *testing.T) {
 	if _, err := c.conn.Read(make([]byte, 1)); err != io.EOF {
 		t.Errorf("after DISC: %v, want EOF", err)
 	}
-	wait(t, "end of session", func() bool { return len(s.Sessions()) == 0 })
+	testenv.Until(t, "end of session", func() bool { return len(s.Sessions()) == 0 })
 	if n := dev.count("flush"); n != 10 {
 		t.Errorf("%d flushes, want 10", n)
 	}

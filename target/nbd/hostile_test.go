@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // attack is what a hostile client does. It must leave the connection in a state in which the server has closed it, or
@@ -172,7 +174,7 @@ func TestHostileClients(t *testing.T) {
 	if n := <-rounds; n == 0 {
 		t.Error("the good client did nothing")
 	}
-	wait(t, "end of the bad sessions", func() bool { return len(s.Sessions()) == 1 })
+	testenv.Until(t, "end of the bad sessions", func() bool { return len(s.Sessions()) == 1 })
 	good.mustCall(0, cmdFlush, 0, 0, 0, nil)
 }
 
@@ -271,7 +273,7 @@ func TestTooManyConnections(t *testing.T) {
 	if _, err := io.Copy(io.Discard, one.conn); err != nil {
 		t.Fatal(err)
 	}
-	wait(t, "a slot", func() bool {
+	testenv.Until(t, "a slot", func() bool {
 		c := dial(t, addr, 3)
 		list := c.option(optGo, infoData("v"))
 		return list[len(list)-1].kind == repAck

@@ -18,15 +18,8 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
-
-// needs skips the test when program is not installed.
-func needs(t *testing.T, program, debianPackage string) {
-	t.Helper()
-	if _, err := exec.LookPath(program); err != nil {
-		t.Skipf("%s is missing: install the Debian package %s", program, debianPackage)
-	}
-}
 
 // run runs a foreign client to its end and returns what it printed.
 func run(t *testing.T, program string, args ...string) string {
@@ -78,7 +71,7 @@ func sparse(t *testing.T) *probe {
 }
 
 func TestNbdinfo(t *testing.T) {
-	needs(t, "nbdinfo", "libnbd-bin")
+	testenv.Need(t, "nbdinfo")
 	_, addr := startServer(t, shelf{"v": sparse(t)}, Options{})
 	var info struct {
 		Protocol string
@@ -118,7 +111,7 @@ func TestNbdinfo(t *testing.T) {
 }
 
 func TestNbdcopy(t *testing.T) {
-	needs(t, "nbdcopy", "libnbd-bin")
+	testenv.Need(t, "nbdcopy")
 	dev := newProbe(32<<20, 512)
 	_, addr := startServer(t, shelf{"v": dev}, Options{})
 	path, want := scratch(t, 32<<20)
@@ -145,7 +138,7 @@ func compareFile(t *testing.T, path string, want []byte) {
 }
 
 func TestQemuImg(t *testing.T) {
-	needs(t, "qemu-img", "qemu-utils")
+	testenv.Need(t, "qemu-img")
 	_, addr := startServer(t, shelf{"v": newProbe(32<<20, 512), "w": newProbe(32<<20, 4096)}, Options{})
 	path, want := scratch(t, 32<<20)
 	for _, name := range []string{"v", "w"} {
@@ -159,7 +152,7 @@ func TestQemuImg(t *testing.T) {
 }
 
 func TestQemuIO(t *testing.T) {
-	needs(t, "qemu-io", "qemu-utils")
+	testenv.Need(t, "qemu-io")
 	dev := newProbe(8<<20, 512)
 	_, addr := startServer(t, shelf{"v": dev}, Options{})
 	out := run(t, "qemu-io", "-f", "raw", "nbd://"+addr+"/v",
@@ -231,16 +224,16 @@ h.shutdown()
 `
 
 func TestNbdsh(t *testing.T) {
-	needs(t, "nbdsh", "python3-libnbd")
+	testenv.Need(t, "nbdsh")
 	_, addr := startServer(t, shelf{"v": sparse(t)}, Options{})
 	t.Setenv("URI", "nbd://"+addr+"/v")
 	run(t, "nbdsh", "-c", nbdshScript)
 }
 
 func TestFioVerify(t *testing.T) {
-	needs(t, "fio", "fio")
+	testenv.Need(t, "fio")
 	if out, err := try(t, "fio", "--enghelp=nbd"); err != nil || !strings.Contains(out, "uri") {
-		t.Skip("fio has no nbd engine")
+		testenv.Missing(t, "needs a fio with the nbd engine")
 	}
 	_, addr := startServer(t, shelf{"v": newProbe(64<<20, 4096)}, Options{})
 	out := run(t, "fio", "--name=x", "--ioengine=nbd", "--uri=nbd://"+addr+"/v", "--rw=randrw", "--bsrange=4k-128k",
@@ -253,17 +246,17 @@ func TestFioVerify(t *testing.T) {
 
 // TestNbdkitPlugin goes through nbdkit's own NBD client.
 func TestNbdkitPlugin(t *testing.T) {
-	needs(t, "nbdkit", "nbdkit")
-	needs(t, "nbdinfo", "libnbd-bin")
+	testenv.Need(t, "nbdkit")
+	testenv.Need(t, "nbdinfo")
 	_, addr := startServer(t, shelf{"v": sparse(t), "w": newProbe(64<<20, 512)}, Options{})
 	out, err := try(t, "nbdkit", "-U", "-", "nbd", "uri=nbd://"+addr+"/v", "--run", `nbdinfo --size "$uri"`)
 	if err != nil && strings.Contains(out, "cannot open plugin") {
-		t.Skip("nbdkit has no nbd plugin")
+		testenv.Missing(t, "needs an nbdkit with the nbd plugin")
 	}
 	if err != nil || strings.TrimSpace(out) != "67108864" {
 		t.Errorf("%v: %s", err, out)
 	}
-	needs(t, "nbdcopy", "libnbd-bin")
+	testenv.Need(t, "nbdcopy")
 	path, want := scratch(t, 64<<20)
 	run(t, "nbdkit", "-U", "-", "nbd", "uri=nbd://"+addr+"/w", "--run", `nbdcopy --flush "`+path+`" "$uri" && nbdcopy "$uri" "`+path+`.back"`)
 	compareFile(t, path+".back", want)
@@ -271,7 +264,7 @@ func TestNbdkitPlugin(t *testing.T) {
 
 // TestForeignClientsOverTLS: with certificates as libnbd, nbdcopy and qemu expect them in a folder.
 func TestForeignClientsOverTLS(t *testing.T) {
-	needs(t, "nbdcopy", "libnbd-bin")
+	testenv.Need(t, "nbdcopy")
 	ca := newAuthority(t)
 	_, addr := startServer(t, shelf{"v": newProbe(16<<20, 512)}, Options{TLS: ca.serverConfig(), TLSMode: TLSRequire})
 	_, port, err := net.SplitHostPort(addr)
@@ -287,7 +280,7 @@ func TestForeignClientsOverTLS(t *testing.T) {
 	if out, err := try(t, "nbdinfo", "nbd://"+addr+"/v"); err == nil {
 		t.Errorf("a client without TLS was let in: %s", out)
 	}
-	needs(t, "qemu-img", "qemu-utils")
+	testenv.Need(t, "qemu-img")
 	creds := "tls-creds-x509,id=t,endpoint=client,dir=" + dir
 	remote := "driver=nbd,host=localhost,port=" + port + ",export=v,tls-creds=t"
 	run(t, "qemu-img", "compare", "--object", creds, "--image-opts", "driver=raw,file.driver=file,file.filename="+path, remote)
@@ -296,8 +289,8 @@ func TestForeignClientsOverTLS(t *testing.T) {
 
 // TestForeignClientsOverUnix: the same clients over a Unix socket.
 func TestForeignClientsOverUnix(t *testing.T) {
-	needs(t, "nbdcopy", "libnbd-bin")
-	needs(t, "qemu-io", "qemu-utils")
+	testenv.Need(t, "nbdcopy")
+	testenv.Need(t, "qemu-io")
 	socket := filepath.Join(t.TempDir(), "nbd.sock")
 	l, err := net.Listen("unix", socket)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestWriteWithoutPayloadFlag: QEMU's client agrees on extended headers and sends WRITE without PAYLOAD_LEN.
@@ -85,7 +86,7 @@ func TestCloseUnderLoad(t *testing.T) {
 func TestDeadHostIsNoticed(t *testing.T) {
 	s, addr := startServer(t, shelf{"v": newProbe(1<<20, 512)}, Options{})
 	attach(t, addr, "v", simple)
-	wait(t, "session", func() bool { return len(s.Sessions()) == 1 })
+	testenv.Until(t, "session", func() bool { return len(s.Sessions()) == 1 })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.mu.sessions {

@@ -2,11 +2,14 @@ package nbd
 
 import (
 	"errors"
+	"fmt"
 	"runtime"
 	"testing"
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // The connections together never hold more than their parts and the pool; each always gets what fits into its part;
@@ -85,7 +88,7 @@ func TestBudgetWakes(t *testing.T) {
 			}
 			got := make(chan error, 1)
 			go func() { _, err := b.acquire(big); got <- err }()
-			wait(t, "the wait", func() bool {
+			testenv.Until(t, "the wait", func() bool {
 				p.mu.Lock()
 				defer p.mu.Unlock()
 				return len(p.waiting) == 1
@@ -109,7 +112,7 @@ func TestDeafClientsHoldNobodyUp(t *testing.T) {
 			deaf.submit(cmdRead, 0, 0, 32<<20, nil)
 		}
 	}
-	wait(t, "the pool to be used up", func() bool {
+	testenv.Until(t, "the pool to be used up", func() bool {
 		srv.bytes.mu.Lock()
 		defer srv.bytes.mu.Unlock()
 		return len(srv.bytes.waiting) > 0
@@ -131,12 +134,12 @@ func TestIdleConnectionIsSmall(t *testing.T) {
 		c.mustRead(0, p)
 		c.mustCall(0, cmdWrite, 0, 0, 1<<20, p)
 	}
-	deadline := time.Now().Add(time.Minute)
-	for each := int64(1 << 40); each >= 1<<20; time.Sleep(50 * time.Millisecond) {
-		if each = (inUse() - before) / conns; each >= 1<<20 && time.Now().After(deadline) {
-			t.Fatalf("an idle connection holds %d KiB, want less than 1024", each>>10)
+	testenv.Eventually(t, "idle connections release their buffers", func() error {
+		if each := (inUse() - before) / conns; each >= 1<<20 {
+			return fmt.Errorf("an idle connection holds %d KiB, want less than 1024", each>>10)
 		}
-	}
+		return nil
+	})
 }
 
 // inUse returns the memory of this process in use after a garbage collection.

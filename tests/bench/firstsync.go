@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // transfer is what it took to bring an image to the other side.
@@ -127,7 +128,7 @@ func (f firstSync) run(ctx context.Context, dir, image string) (t transfer, err 
 	if _, err := harness.Run(ctx, f.binary, "cluster", "init", "--out", certs, "--nodes", "node", "--gateways", "gateway"); err != nil {
 		return t, err
 	}
-	addr, err := harness.FreeAddress()
+	addr, err := testenv.ReserveAddress()
 	if err != nil {
 		return t, err
 	}

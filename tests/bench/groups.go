@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // twoSites is a node and a gateway, each in a process of its own.
@@ -29,7 +30,7 @@ func withTwoSites(ctx context.Context, o options, node, gateway []string, use fu
 	if _, err := harness.Run(ctx, o.binary, "cluster", "init", "--out", certs, "--nodes", "provider", "--gateways", "gateway"); err != nil {
 		return err
 	}
-	addr, err := harness.FreeAddress()
+	addr, err := testenv.ReserveAddress()
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // process is a server under measurement whose processor time is read.
@@ -107,7 +108,7 @@ func buildTool(ctx context.Context, dir, folder, pkg string) (string, error) {
 
 // freePort returns an address on loopback, and its port.
 func freePort() (addr, port string, err error) {
-	if addr, err = harness.FreeAddress(); err != nil {
+	if addr, err = testenv.ReserveAddress(); err != nil {
 		return "", "", err
 	}
 	_, port, _ = strings.Cut(addr, ":")

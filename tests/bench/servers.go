@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 const (
@@ -82,7 +83,7 @@ func nbdkit(port string, args ...string) []string {
 }
 
 func startForeign(ctx context.Context, name string, args func(port string) []string) (*server, error) {
-	addr, err := harness.FreeAddress()
+	addr, err := testenv.ReserveAddress()
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // weirBinary is the path of the program under test.
@@ -30,17 +31,9 @@ func TestMain(m *testing.M) {
 // need skips the test, or fails it where tools are required, unless everything is installed.
 func need(t *testing.T, programs ...string) {
 	t.Helper()
-	unmet := t.Skipf
-	if os.Getenv("WEIR_REQUIRE_TOOLS") == "1" {
-		unmet = t.Fatalf
-	}
-	for _, p := range append([]string{"node", "chromium"}, programs...) {
-		if _, err := exec.LookPath(p); err != nil {
-			unmet("needs %s: run tests/install.sh", p)
-		}
-	}
+	testenv.Need(t, append([]string{"node", "chromium"}, programs...)...)
 	if _, err := os.Stat("node_modules/playwright-core"); err != nil {
-		unmet("needs the packages of tests/browser/package-lock.json: run tests/install.sh")
+		testenv.Missing(t, "needs the packages of tests/browser/package-lock.json: run tests/install.sh")
 	}
 }
 

@@ -3,6 +3,7 @@ package browser
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // scenarioTimeout bounds one scenario; on a machine that does nothing else each takes less than a minute.
@@ -78,10 +80,7 @@ func TestCluster(t *testing.T) {
 	var addrs []string
 	nodes := map[string]*harness.Daemon{}
 	for _, name := range names {
-		addr, err := harness.FreeAddress()
-		if err != nil {
-			t.Fatal(err)
-		}
+		addr := testenv.Address(t)
 		join := "--bootstrap"
 		if len(addrs) > 0 {
 			join = "--join=" + addrs[0]
@@ -101,21 +100,19 @@ func TestCluster(t *testing.T) {
 // follower returns a node that does not lead, once all three are known.
 func follower(t *testing.T, ctx context.Context, gw *harness.Daemon) string {
 	t.Helper()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for {
+	var name string
+	testenv.Eventually(t, "the cluster has three nodes and a leader", func() error {
 		c, err := gw.Client.Cluster(ctx)
-		if err == nil && c.Leader != "" && len(c.Nodes) == 3 {
-			for _, n := range c.Nodes {
-				if !n.Leader {
-					return n.Name
-				}
+		if err != nil {
+			return err
+		}
+		for _, n := range c.Nodes {
+			if c.Leader != "" && len(c.Nodes) == 3 && !n.Leader {
+				name = n.Name
+				return nil
 			}
 		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("no cluster of three: %+v, %v", c, err)
-		case <-tick.C:
-		}
-	}
+		return fmt.Errorf("the cluster is %+v", c)
+	})
+	return name
 }

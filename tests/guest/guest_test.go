@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 func TestLoadOrder(t *testing.T) {
@@ -24,10 +26,8 @@ func TestLoadOrder(t *testing.T) {
 }
 
 func TestArchive(t *testing.T) {
-	cpio, err := exec.LookPath("busybox")
-	if err != nil {
-		t.Skip("needs the Debian package busybox-static")
-	}
+	const cpio = "busybox"
+	testenv.Need(t, cpio)
 	var buf bytes.Buffer
 	a := newArchive(&buf)
 	if err := errFirst(a.file("a/b/file", 0o640, []byte("hello")), a.link("a/link", "b/file"), a.close()); err != nil {
@@ -45,12 +45,7 @@ func TestArchive(t *testing.T) {
 }
 
 func TestBoot(t *testing.T) {
-	for program, pkg := range map[string]string{"qemu-system-x86_64": "qemu-system-x86", "iscsid": "open-iscsi",
-		"nbd-client": "nbd-client", "mkfs.xfs": "xfsprogs", "sqlite3": "sqlite3", "busybox": "busybox-static"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("needs the Debian package %s", pkg)
-		}
-	}
+	testenv.Need(t, "qemu-system-x86_64", "iscsid", "nbd-client", "mkfs.xfs", "sqlite3", "busybox")
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	image, err := Prepare(ctx, "../../build/guest")

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 func testContext(t *testing.T) context.Context {
@@ -19,19 +21,10 @@ func testContext(t *testing.T) context.Context {
 }
 
 func TestMount(t *testing.T) {
-	for program, pkg := range map[string]string{"nbdkit": "nbdkit", "nbdfuse": "libnbd-bin", "mkfs.ext4": "e2fsprogs"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("needs the Debian package %s", pkg)
-		}
-	}
-	if os.Getuid() != 0 {
-		t.Skip("needs root to mount")
-	}
+	testenv.Need(t, "nbdkit", "nbdfuse", "mkfs.ext4")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t)
-	addr, err := FreeAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
+	addr := testenv.Address(t)
 	_, port, _ := net.SplitHostPort(addr)
 	server := exec.Command("nbdkit", "-f", "-i", "127.0.0.1", "-p", port, "memory", "64M")
 	if err := server.Start(); err != nil {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // echoThrough returns an address behind which a proxy and a server are that says what it hears.
@@ -107,11 +109,7 @@ func TestProxyStalls(t *testing.T) {
 			hear(t, c, "before")
 			p.Set(trouble)
 			say(t, c, "stalled")
-			for until := time.Now().Add(time.Minute); p.Suffered().Stalled == 0; time.Sleep(time.Millisecond) {
-				if time.Now().After(until) {
-					t.Fatal("nothing stalls")
-				}
-			}
+			testenv.Until(t, "a connection stalls", func() bool { return p.Suffered().Stalled > 0 })
 			p.Set(Trouble{})
 			hear(t, c, "stalled")
 		})
@@ -143,11 +141,7 @@ func TestProxyHalfOpens(t *testing.T) {
 	}
 	later := dial()
 	say(t, later, "anybody?")
-	for until := time.Now().Add(time.Minute); p.Suffered().HalfOpened < 2; time.Sleep(time.Millisecond) {
-		if time.Now().After(until) {
-			t.Fatalf("%+v", p.Suffered())
-		}
-	}
+	testenv.Until(t, "both connections are half open", func() bool { return p.Suffered().HalfOpened >= 2 })
 	p.Set(Trouble{})
 	if n, err := later.Read(make([]byte, 1)); err == nil {
 		t.Errorf("read %d, want a reset", n)

@@ -57,6 +57,9 @@ func under(pkg, dir string) bool { return pkg == dir || strings.HasPrefix(pkg, d
 // import what the room may.
 var innermost = []string{"intercept/ident", "intercept/leaf", "target/crc32c"}
 
+// testEnv is the package that test code anywhere in the tree may import.
+const testEnv = "tests/testenv"
+
 // CheckImports returns a message for each import of f that t does not allow.
 func CheckImports(t Table, f *File) []string {
 	var bad []string
@@ -66,8 +69,14 @@ func CheckImports(t Table, f *File) []string {
 		if !inside {
 			continue
 		}
+		if pkg == testEnv && f.TestCode() {
+			continue
+		}
 		if !t.Allows(f.Room(), pkg) {
 			bad = append(bad, fmt.Sprintf("%s: %s may not import %s (see the table in doc.go)", f.Path, f.Room(), pkg))
+		}
+		if isTestSupport(pkg) && !f.TestCode() {
+			bad = append(bad, fmt.Sprintf("%s: only test code may import %s", f.Path, pkg))
 		}
 		if isInnermost(f.Dir()) && !isInnermost(pkg) && !strings.HasSuffix(f.Path, "_test.go") {
 			bad = append(bad, fmt.Sprintf("%s: %s may not import %s", f.Path, f.Dir(), pkg))

@@ -10,7 +10,7 @@ import (
 func TestProviderLinksNoWritePath(t *testing.T) {
 	imports := map[string][]string{}
 	for _, f := range tree(t) {
-		if f.Go == nil || strings.HasSuffix(f.Path, "_test.go") {
+		if f.Go == nil || f.TestCode() {
 			continue
 		}
 		for _, spec := range f.Go.Imports {

@@ -35,6 +35,14 @@ func (f *File) Room() string {
 // Dir returns the folder of f, "." for the root.
 func (f *File) Dir() string { return path.Dir(f.Path) }
 
+// TestCode reports whether f is a test, is below tests, or belongs to a package that supports tests.
+func (f *File) TestCode() bool {
+	return strings.HasSuffix(f.Path, "_test.go") || f.Room() == "tests" || isTestSupport(f.Dir())
+}
+
+// isTestSupport reports whether a package exists for the tests of other packages, as net/http/httptest does.
+func isTestSupport(dir string) bool { return strings.HasSuffix(dir, "test") }
+
 // Load reads the text files of the tree at root that the rules speak about. Folders with a go.mod of their own, built
 // files and test data are left out.
 func Load(root string) ([]*File, error) {

@@ -22,6 +22,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target/iscsi/initiator"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // authority signs certificates, in files as libnbd wants them.
@@ -115,7 +116,7 @@ func logOf(t *testing.T, d *harness.Daemon) string {
 // TLS at the NBD frontend: who has no certificate of the authority stays outside, names are let in volume by volume, and
 // certificates are read again when their files change.
 func TestTLS(t *testing.T) {
-	need(t, "nbdinfo", "qemu-img")
+	testenv.Need(t, "nbdinfo", "qemu-img")
 	ctx := testContext(t, 3*time.Minute)
 	ca, dir := newAuthority(t), t.TempDir()
 	ca.issue(dir, "server", "gateway")
@@ -160,7 +161,7 @@ func TestTLS(t *testing.T) {
 
 // A frontend without certificates of its own makes one, which a client can trust.
 func TestOwnCertificate(t *testing.T) {
-	need(t, "nbdinfo", "qemu-img")
+	testenv.Need(t, "nbdinfo", "qemu-img")
 	ctx := testContext(t, 2*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:8M", "--nbd-tls", "allow"))
 	dir := t.TempDir()
@@ -185,7 +186,7 @@ const (
 // CHAP with initiators that others wrote, one-way and mutual; no secret is on disk, in the log or in an answer in clear;
 // the rules, and a reservation that is to be kept, outlive a kill.
 func TestCHAP(t *testing.T) {
-	need(t, "iscsi-ls", "iscsi-inq", "qemu-img")
+	testenv.Need(t, "iscsi-ls", "iscsi-inq", "qemu-img")
 	ctx := testContext(t, 3*time.Minute)
 	spec := upSpec(t, "--volume", "v:8M")
 	d := start(t, ctx, spec)
@@ -289,7 +290,7 @@ func inClear(t *testing.T, d *harness.Daemon, secret string) {
 
 // A second writer, at either frontend, is refused and told what to do; that helps.
 func TestSecondWriterIsTold(t *testing.T) {
-	need(t, "nbdinfo", "nbdcopy", "qemu-img")
+	testenv.Need(t, "nbdinfo", "nbdcopy", "qemu-img")
 	ctx := testContext(t, 3*time.Minute)
 	socket := filepath.Join(t.TempDir(), "nbd.sock")
 	d := start(t, ctx, upSpec(t, "--volume", "v:64M", "--nbd", "127.0.0.1:0,unix:"+socket))

@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // A block device with a file system becomes a volume: refused while it is mounted, with where; then its files are on the
 // disk that follows, and the device has what was written to the volume.
 func TestAdoptDevice(t *testing.T) {
-	needRoot(t)
-	need(t, "mkfs.ext4", "losetup", "e2fsck")
+	testenv.NeedRoot(t, "mount file systems")
+	testenv.Need(t, "mkfs.ext4", "losetup", "e2fsck")
 	ctx := testContext(t, 4*time.Minute)
 	dir := t.TempDir()
 	image, mount, disk := filepath.Join(dir, "device.img"), filepath.Join(dir, "mnt"), filepath.Join(dir, "copy.img")
@@ -29,7 +30,7 @@ func TestAdoptDevice(t *testing.T) {
 	run(t, ctx, "mkfs.ext4", "-q", image)
 	out, err := exec.CommandContext(ctx, "losetup", "--find", "--show", image).CombinedOutput()
 	if err != nil {
-		unmet(t, "needs loop devices: %v: %s", err, out)
+		testenv.Missing(t, "needs loop devices: %v: %s", err, out)
 	}
 	device := strings.TrimSpace(string(out))
 	defer run(t, ctx, "losetup", "--detach", device)

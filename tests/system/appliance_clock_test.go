@@ -8,12 +8,14 @@ import (
 	"net/http"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // timeServer answers SNTP (RFC 4330, section 4) at port 123 of this machine, which a guest reaches as 10.0.2.2, until the test ends.
 func timeServer(t *testing.T) {
 	t.Helper()
-	needRoot(t)
+	testenv.NeedRoot(t, "mount file systems")
 	c, err := net.ListenPacket("udp", "127.0.0.1:123")
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +58,7 @@ func TestApplianceSetsItsClock(t *testing.T) {
 	image := applianceImage(t)
 	timeServer(t)
 	ctx := testContext(t, 20*time.Minute)
-	page := freeAddress(t)
+	page := testenv.Address(t)
 	m := newMachine(t, image, map[int]string{8480: page})
 	m.late, m.calls = 24*time.Hour, true
 	m.seed(t, ctx, "weir:\n  format_data_disk: true\n  ntp: [10.0.2.2]\n  roles:\n    up: {admin: \"0.0.0.0:8480\"}\n")

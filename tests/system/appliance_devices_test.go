@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // networkCards are QEMU's models of what QEMU, Proxmox, VMware and VirtualBox offer.
@@ -64,7 +66,7 @@ func TestApplianceDevices(t *testing.T) {
 		"-drive", "if=ide,index=1,format=raw,file="+filepath.Join(m.dir, "data"))
 	var addresses []string
 	for i, model := range networkCards {
-		addresses = append(addresses, freeAddress(t))
+		addresses = append(addresses, testenv.Address(t))
 		args = append(args, networkCard(model, i, addresses[i])...)
 	}
 	for i, model := range slices.Sorted(maps.Keys(diskControllers)) {
@@ -110,7 +112,7 @@ func TestApplianceOVA(t *testing.T) {
 	if !slices.Equal(strings.Fields(kinds), []string{"vmware.sata.ahci", "VmxNet3"}) {
 		t.Fatalf("the OVA names the devices %q", kinds)
 	}
-	address := freeAddress(t)
+	address := testenv.Address(t)
 	args := slices.Concat(m.bareQEMU(), networkCard("vmxnet3", 0, address), []string{"-bios", "/usr/share/ovmf/OVMF.fd", "-device", "ahci,id=sata"})
 	for i, name := range []string{"weir", "data"} {
 		args = append(args, "-drive", fmt.Sprintf("if=none,id=%s,format=vmdk,snapshot=on,file=%s/%[1]s.vmdk", name, m.dir),

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/stamp"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // machine is the appliance in QEMU, with a data disk whose own write cache a power cut loses: nbdkit's cache filter holds what
@@ -40,14 +41,14 @@ func applianceImage(t *testing.T) string {
 	if !*vm {
 		t.Skip("needs the image of the appliance; run by make test-vm")
 	}
-	need(t, "qemu-system-x86_64", "qemu-img", "nbdkit", "mkfs.vfat", "mcopy")
+	testenv.Need(t, "qemu-system-x86_64", "qemu-img", "nbdkit", "mkfs.vfat", "mcopy")
 	root, err := harness.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
 	image := filepath.Join(root, "build", "image", "weir.qcow2")
 	if _, err := os.Stat(image); err != nil {
-		unmet(t, "%v: run make image first", err)
+		testenv.Missing(t, "%v: run make image first", err)
 	}
 	return image
 }
@@ -162,46 +163,22 @@ func (m *machine) console() string {
 // dial attaches to a volume of an appliance that may still be booting.
 func (m *machine) dial(t *testing.T, ctx context.Context, address, volume string) *client.Client {
 	t.Helper()
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		c, err := client.Dial(address, volume)
-		if err == nil {
-			return c
+	var c *client.Client
+	waits(t, ctx, "the appliance serves "+volume, func() (err error) {
+		if c, err = client.Dial(address, volume); err != nil {
+			return fmt.Errorf("%w; its console:\n%s", err, m.console())
 		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("the appliance does not serve %s: %v; its console:\n%s", volume, err, m.console())
-		case <-tick.C:
-		}
-	}
+		return nil
+	})
+	return c
 }
 
-// waits is eventually for guests, which on a machine that is busy take minutes for what others take seconds.
+// waits is testenv.Eventually without its time limit, because an emulated appliance can take several minutes.
 func waits(t *testing.T, ctx context.Context, what string, try func() error) {
 	t.Helper()
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := try()
-		if err == nil {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("never: %s: %v", what, err)
-		case <-tick.C:
-		}
+	if err := testenv.Poll(ctx, try); err != nil {
+		t.Fatalf("waiting for %q: %v", what, err)
 	}
-}
-
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	a, err := harness.FreeAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return a
 }
 
 // TestAppliance boots the image with a seed, by BIOS, cuts its power in the middle of a stamped workload, and boots it again by
@@ -210,7 +187,7 @@ func TestAppliance(t *testing.T) {
 	image := applianceImage(t)
 	rng := newRand(t)
 	ctx := testContext(t, 40*time.Minute) // on a machine that is busy a boot takes minutes
-	frontend := freeAddress(t)
+	frontend := testenv.Address(t)
 	m := newMachine(t, image, map[int]string{10809: frontend})
 	m.seed(t, ctx, "weir:\n  format_data_disk: true\n  roles:\n    up:\n      nbd: 0.0.0.0:10809\n      epoch: 200ms\n      volumes:\n        - {name: v, size: 32M}\n")
 	began := time.Now()
@@ -266,7 +243,7 @@ func TestAppliances(t *testing.T) {
 	ctx := testContext(t, 40*time.Minute)
 	dir := t.TempDir()
 	run(t, ctx, weirBinary, "cluster", "init", "--out", filepath.Join(dir, "certs"), "--nodes", "p1", "--gateways", "gw1")
-	frontend, port, export := freeAddress(t), freeAddress(t), freeAddress(t)
+	frontend, port, export := testenv.Address(t), testenv.Address(t), testenv.Address(t)
 	disk := filepath.Join(dir, "disk")
 	if err := os.WriteFile(disk, nil, 0o600); err != nil || os.Truncate(disk, 32<<20) != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/classify/origin"
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 //go:embed testdata/arrays.sh
@@ -40,8 +41,8 @@ const arrayBytes = 8<<20 + 136<<10
 
 // TestArrayMembers has Linux make mirrors with each place that MD's metadata may have: the files are found on both members.
 func TestArrayMembers(t *testing.T) {
-	need(t, "qemu-system-x86_64", "mdadm", "mke2fs", "busybox")
-	needRoot(t)
+	testenv.Need(t, "qemu-system-x86_64", "mdadm", "mke2fs", "busybox")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 10*time.Minute)
 	image := imageOf(t, ctx, arraysRecipe)
 	dir := t.TempDir()

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 //go:embed testdata/attach.sh
@@ -23,8 +24,8 @@ var attachScript string
 // weir volume attach gives a volume to a Linux kernel, which works on it; its connections break in the middle of the
 // work, and nothing is lost. A frontend that requires TLS is refused by name, a mounted device is not detached.
 func TestVolumeAttach(t *testing.T) {
-	need(t, "qemu-system-x86_64", "mkfs.ext4", "busybox")
-	needRoot(t)
+	testenv.Need(t, "qemu-system-x86_64", "mkfs.ext4", "busybox")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 10*time.Minute)
 	root, err := harness.Root()
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // bucketSettings writes a file of settings for a node with the bucket of s.
@@ -43,7 +44,7 @@ func TestBucket(t *testing.T) {
 		for _, name := range c.names {
 			c.restartAt(t, ctx, name, append(slices.Clone(c.nodes[name].Args), "--config", settings))
 		}
-		eventually(t, ctx, "objects are in the bucket", func() error {
+		testenv.Eventually(t, "objects are in the bucket", func() error {
 			if n := len(s.Objects("/packs/")); n < 3 {
 				return fmt.Errorf("%d objects", n)
 			}
@@ -52,7 +53,7 @@ func TestBucket(t *testing.T) {
 		c.loseDisk(t, ctx, c.names[2])
 		s.Stop()
 		c.committing(t, ctx)
-		eventually(t, ctx, "a node says what is wrong", func() error { return c.anyBucketFails(ctx) })
+		testenv.Eventually(t, "a node says what is wrong", func() error { return c.anyBucketFails(ctx) })
 		s.Start()
 		c.committing(t, ctx)
 	})
@@ -87,7 +88,7 @@ func (c *cluster) loseDisk(t *testing.T, ctx context.Context, name string) {
 		t.Fatal(err)
 	}
 	c.nodes[name] = start(t, ctx, spec)
-	eventually(t, ctx, "the empty node is a member", func() error { return c.voters(ctx, len(c.names)) })
+	testenv.Eventually(t, "the empty node is a member", func() error { return c.voters(ctx, len(c.names)) })
 }
 
 // again restarts a node as it is, while nobody writes.
@@ -97,14 +98,14 @@ func (c *cluster) again(t *testing.T, ctx context.Context, name string) {
 		t.Fatal(err)
 	}
 	c.nodes[name] = start(t, ctx, c.nodes[name].Spec)
-	eventually(t, ctx, "all nodes vote", func() error { return c.voters(ctx, len(c.names)) })
+	testenv.Eventually(t, "all nodes vote", func() error { return c.voters(ctx, len(c.names)) })
 }
 
 // committing waits until a hundred more writes are committed.
 func (c *cluster) committing(t *testing.T, ctx context.Context) {
 	t.Helper()
 	want := c.group(t, ctx).Committed.End + 100
-	eventually(t, ctx, "points are committed", func() error {
+	testenv.Eventually(t, "points are committed", func() error {
 		if end := c.group(t, ctx).Committed.End; end < want {
 			return fmt.Errorf("newest point %d, want %d", end, want)
 		}
@@ -145,7 +146,7 @@ func (c *cluster) anyBucketFails(ctx context.Context) error {
 func (c *cluster) waitInBucket(t *testing.T, ctx context.Context) {
 	t.Helper()
 	for name, d := range c.nodes {
-		eventually(t, ctx, "all content of "+name+" is in the bucket", func() error {
+		testenv.Eventually(t, "all content of "+name+" is in the bucket", func() error {
 			b, err := bucketOf(ctx, d)
 			if err == nil && (b.WaitingBytes > 0 || b.Error != "" || b.Objects == 0) {
 				err = fmt.Errorf("%+v", b)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestBucketIsASlowDisk has hosts read a point and a clone whose content is in a bucket that says "slow down", and then refuses the keys,
@@ -39,7 +40,7 @@ func TestBucketIsASlowDisk(t *testing.T) {
 	}
 	weir(t, ctx, d, "snapshot", "create", "web@p")
 	weir(t, ctx, d, "snapshot", "serve", "web@p", "--writable", "--name", "c")
-	eventually(t, ctx, "all content is in the bucket", func() error {
+	testenv.Eventually(t, "all content is in the bucket", func() error {
 		b, err := bucketOf(ctx, d)
 		if err == nil && (b.WaitingBytes > 0 || b.Bytes < uint64(len(content))) {
 			err = fmt.Errorf("%+v", b)
@@ -66,7 +67,7 @@ func TestBucketIsASlowDisk(t *testing.T) {
 		refusals.Store(forever)
 		host, read := dialNBD(t, d, export), make(chan error, 1)
 		go func() { read <- host.ReadAt(make([]byte, 4096), 6<<20) }()
-		eventually(t, ctx, "the host waits", func() error {
+		testenv.Eventually(t, "the host waits", func() error {
 			if refusals.Load() == forever {
 				return errors.New("the bucket was not asked")
 			}

@@ -9,6 +9,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -20,27 +21,22 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/appliance/machine/slots"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // says waits until the console shows what matches, behind the first n bytes, and returns the groups of the match.
 func (m *machine) says(t *testing.T, ctx context.Context, n int, want string) []string {
 	t.Helper()
 	r := regexp.MustCompile(want)
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	for {
+	var found []string
+	waits(t, ctx, "the console shows "+want, func() error {
 		out := m.console()
-		if len(out) >= n {
-			if found := r.FindStringSubmatch(out[n:]); found != nil {
-				return found
-			}
+		if found = r.FindStringSubmatch(out[min(n, len(out)):]); found == nil {
+			return fmt.Errorf("it shows:\n%s", out)
 		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("the console does not show %q: %s", want, out)
-		case <-tick.C:
-		}
-	}
+		return nil
+	})
+	return found
 }
 
 // types types a line at the prompt of the console, and then each other line after what asks for it.
@@ -183,7 +179,7 @@ func TestApplianceByHand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	frontend, page := freeAddress(t), freeAddress(t)
+	frontend, page := testenv.Address(t), testenv.Address(t)
 	m := newMachine(t, image, map[int]string{10809: frontend, 8480: page})
 	m.keeps, m.reboots, m.disks = true, true, []string{updateOf(t, image, "9.0.1", key, nil)}
 	m.boot(t, ctx)

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/raftstore/enroll"
 	"github.com/weirstor/weir/tests/guide"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // enrolled is a cluster whose machines have entered by token, each with a clock of its own: nodes, and gateway gw with volume v.
@@ -30,10 +31,7 @@ func startEnrolled(t *testing.T, ctx context.Context, nodes ...string) enrolled 
 	e := enrolled{&cluster{nodes: map[string]*harness.Daemon{}, dir: t.TempDir(), clocks: true}, t, ctx}
 	run(t, ctx, weirBinary, "cluster", "init", "--data", filepath.Join(e.dir, "p1"), "--name", "p1")
 	for _, name := range nodes {
-		addr, err := harness.FreeAddress()
-		if err != nil {
-			t.Fatal(err)
-		}
+		addr := testenv.Address(t)
 		how := []string{"--bootstrap"}
 		if name != "p1" {
 			how = e.entering("node", name)
@@ -42,7 +40,7 @@ func startEnrolled(t *testing.T, ctx context.Context, nodes ...string) enrolled 
 		e.nodes[name] = start(t, ctx, e.spec(name, append([]string{"provider", "--listen", addr, "--admin", "127.0.0.1:0"}, how...)))
 	}
 	e.gateway = e.startGateway("gw", append(e.entering("gateway", "gw"), "--volume", "v:16M")...)
-	eventually(t, ctx, "all nodes vote", func() error { return e.voters(ctx, len(nodes)) })
+	testenv.Eventually(t, "all nodes vote", func() error { return e.voters(ctx, len(nodes)) })
 	e.replicates(e.gateway, 1)
 	return e
 }
@@ -63,7 +61,7 @@ func (e enrolled) startGateway(name string, flags ...string) *harness.Daemon {
 func (e enrolled) replicates(d *harness.Daemon, seed uint64) {
 	e.t.Helper()
 	write(e.t, d, pattern(seed, 4096), 0)
-	eventually(e.t, e.ctx, "a write is committed", func() error {
+	testenv.Eventually(e.t, "a write is committed", func() error {
 		_, err := harness.Run(e.ctx, weirBinary, "wait", "v", "--data", d.Data)
 		return err
 	})
@@ -80,7 +78,7 @@ func (e enrolled) stop(daemons ...*harness.Daemon) {
 // servesAlone waits until the gateway gives a reason why it does not replicate, and writes to it.
 func (e enrolled) servesAlone(reason string) {
 	e.t.Helper()
-	eventually(e.t, e.ctx, "the gateway tells why", func() error {
+	testenv.Eventually(e.t, "the gateway tells why", func() error {
 		out, _ := harness.Run(e.ctx, weirBinary, "status", "--data", e.gateway.Data)
 		if text := strings.Join(strings.Fields(out), " "); !strings.Contains(text, "replication is off") || !strings.Contains(text, reason) {
 			return errors.New(out)
@@ -103,7 +101,7 @@ func TestCertificatesRenewThemselves(t *testing.T) {
 	}
 	after(400 * day)
 	for _, name := range []string{"p1", "gw"} {
-		eventually(t, ctx, name+" is renewed", func() error {
+		testenv.Eventually(t, name+" is renewed", func() error {
 			_, err := certs.Load(filepath.Join(e.dir, name, "certs"), time.Now().Add(1100*day))
 			return err
 		})
@@ -121,7 +119,7 @@ func TestCertificatesRenewThemselves(t *testing.T) {
 	p1 := restarted(t, ctx, e.nodes["p1"])
 	e.replicates(e.gateway, 3)
 	verified(t, ctx, e.gateway)
-	eventually(t, ctx, "mode sync holds again", func() error {
+	testenv.Eventually(t, "mode sync holds again", func() error {
 		st, err := e.gateway.Client.Status(ctx)
 		if err == nil && (st.Groups[0].Mode.Degraded || st.Groups[0].Mode.DegradeAfter != 0) {
 			err = fmt.Errorf("%+v", st.Groups[0].Mode)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // sampleImage writes a file with data that compresses, data that does not, and holes.
@@ -56,7 +57,7 @@ func TestForeignClients(t *testing.T) {
 	sample := sampleImage(t, 64<<20)
 
 	t.Run("nbdinfo", func(t *testing.T) {
-		need(t, "nbdinfo")
+		testenv.Need(t, "nbdinfo")
 		var info struct {
 			Exports []struct {
 				Name string `json:"export-name"`
@@ -75,26 +76,26 @@ func TestForeignClients(t *testing.T) {
 		}
 	})
 	t.Run("nbdcopy", func(t *testing.T) {
-		need(t, "nbdcopy")
+		testenv.Need(t, "nbdcopy")
 		back := filepath.Join(t.TempDir(), "back")
 		run(t, ctx, "nbdcopy", "--flush", sample, nbdURI(d, "a"))
 		run(t, ctx, "nbdcopy", nbdURI(d, "a"), back)
 		run(t, ctx, "cmp", sample, back)
 	})
 	t.Run("qemu-img nbd", func(t *testing.T) {
-		need(t, "qemu-img")
+		testenv.Need(t, "qemu-img")
 		run(t, ctx, "qemu-img", "convert", "-n", "-f", "raw", "-O", "raw", sample, nbdURI(d, "b"))
 		run(t, ctx, "qemu-img", "compare", "-f", "raw", "-F", "raw", sample, nbdURI(d, "b"))
 	})
 	t.Run("qemu-img iscsi", func(t *testing.T) {
-		need(t, "qemu-img")
+		testenv.Need(t, "qemu-img")
 		run(t, ctx, "qemu-img", "convert", "-n", "-f", "raw", "-O", "raw", sample, iscsiURI(d, "c"))
 		run(t, ctx, "qemu-img", "compare", "-f", "raw", "-F", "raw", sample, iscsiURI(d, "c"))
 		weir(t, ctx, d, "volume", "access", "set", "c", "--sharing", "on") // for two frontends at a time
 		run(t, ctx, "qemu-img", "compare", "-f", "raw", "-F", "raw", nbdURI(d, "c"), iscsiURI(d, "c"))
 	})
 	t.Run("iscsi-ls and iscsi-inq", func(t *testing.T) {
-		need(t, "iscsi-ls", "iscsi-inq")
+		testenv.Need(t, "iscsi-ls", "iscsi-inq")
 		out := run(t, ctx, "iscsi-ls", "--show-luns", "iscsi://"+d.Addresses.ISCSI)
 		for _, v := range []string{"a", "b", "c"} {
 			if !strings.Contains(out, "iqn.2026-11.io.weir:"+v+":") {
@@ -122,7 +123,7 @@ func TestForeignClients(t *testing.T) {
 // fioVerify lets fio write with checksums and read them back, through NBD.
 func fioVerify(t *testing.T, d *harness.Daemon, disk string) {
 	t.Helper()
-	need(t, "fio")
+	testenv.Need(t, "fio")
 	ctx := testContext(t, 2*time.Minute)
 	for _, job := range [][]string{
 		{"--rw=randwrite", "--bs=4k", "--iodepth=32"},

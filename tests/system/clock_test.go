@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // clockFaults is the harm that is done to clocks. They stay wrong until the next such harm.
@@ -56,7 +57,7 @@ func (n *nemesis) skew(t *testing.T, ctx context.Context, name string) {
 			off = time.Duration(n.rng.Int64N(int64(clockForward)))
 		}
 		n.setClock(t, name, off)
-		eventually(t, ctx, "the clock is wrong", func() error { return n.tells(ctx, name, off) })
+		testenv.Eventually(t, "the clock is wrong", func() error { return n.tells(ctx, name, off) })
 		t.Logf("the clock of %s is off by %v", name, off.Round(time.Minute))
 		n.advance(t, ctx, 50)
 	}

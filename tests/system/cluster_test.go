@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/appliance/wallclock"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/stamp"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // cluster is some providers and a gateway, each a process of its own with its own certificate.
@@ -86,10 +87,7 @@ func (c *cluster) placeOf(t *testing.T, name string) (listen, addr, admin string
 		addr = c.net.Address(name) + ":8481"
 		return addr, addr, c.net.Address(name) + ":0"
 	}
-	listen, err := harness.FreeAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
+	listen = testenv.Address(t)
 	if addr = listen; c.proxies != nil {
 		addr = c.behindProxy(t, name, "127.0.0.1:0", listen)
 	}
@@ -119,7 +117,7 @@ func (c *cluster) spec(name string, args []string) harness.Spec {
 func (c *cluster) leader(t *testing.T, ctx context.Context) string {
 	t.Helper()
 	name := ""
-	eventually(t, ctx, "a leader that lives", func() error {
+	testenv.Eventually(t, "a leader that lives", func() error {
 		status, err := c.gateway.Client.Cluster(ctx)
 		if err != nil {
 			return err
@@ -133,26 +131,6 @@ func (c *cluster) leader(t *testing.T, ctx context.Context) string {
 		return fmt.Errorf("nodes %+v", status.Nodes)
 	})
 	return name
-}
-
-// eventually asks until try succeeds.
-func eventually(t *testing.T, ctx context.Context, what string, try func() error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := try()
-		if err == nil {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("%s: %v", what, err)
-		case <-tick.C:
-		}
-	}
 }
 
 // Three providers lose their leader and then a follower while the gateway is written to. Hosts notice nothing, every
@@ -184,6 +162,7 @@ func TestCluster(t *testing.T) {
 		ended <- w.Run(working, h, devs, numbers)
 	}()
 	for round := range *clusterRounds {
+		testenv.Progress(t, "round %d", round)
 		c.lose(t, ctx, c.leader(t, ctx), fmt.Sprintf("leader-%d", round))
 		lap("leader lost")
 		c.lose(t, ctx, c.follower(t, ctx, rng), fmt.Sprintf("follower-%d", round))
@@ -227,7 +206,7 @@ func (c *cluster) lose(t *testing.T, ctx context.Context, name, point string) {
 		t.Fatal(err)
 	}
 	t.Logf("killed %s, newest point %d", name, snapshot.Point.End)
-	eventually(t, ctx, "points committed without "+name, func() error {
+	testenv.Eventually(t, "points committed without "+name, func() error {
 		if end := c.group(t, ctx).Committed.End; end < snapshot.Point.End+200 {
 			return fmt.Errorf("newest point %d", end)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestConflictIsResolved writes to disks behind Weir's back: the health names the way out, nothing is overwritten before
@@ -34,7 +35,7 @@ func TestConflictIsResolved(t *testing.T) {
 	if out := weir(t, ctx, d, "disk", "detach", byPlace[detached]); !strings.Contains(out, "was in conflict") {
 		t.Errorf("a disk in conflict is detached as if it held its point: %q", out)
 	}
-	eventually(t, ctx, "the status names the way out", func() error {
+	testenv.Eventually(t, "the status names the way out", func() error {
 		if out := weir(t, ctx, d, "status"); !strings.Contains(out, "weir disk conflict resolve") {
 			return fmt.Errorf("%s", out)
 		}
@@ -108,7 +109,7 @@ func blockOf(t *testing.T, place string) []byte {
 func inConflict(t *testing.T, ctx context.Context, d *harness.Daemon, places ...string) map[string]string {
 	t.Helper()
 	byPlace := make(map[string]string)
-	eventually(t, ctx, "the disks are in conflict", func() error {
+	testenv.Eventually(t, "the disks are in conflict", func() error {
 		var list []api.Disk
 		if err := json.Unmarshal([]byte(weir(t, ctx, d, "disk", "conflict", "show", "--json")), &list); err != nil {
 			return err

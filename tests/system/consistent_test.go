@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // asPostgres runs commands as the user of the database, with its programs found.
@@ -36,8 +37,8 @@ func sample(t *testing.T, d *harness.Daemon, name, settings string, hooks ...str
 // is a clean file system, whose database has what was committed before, and the source goes on. A hook that fails makes no
 // point, and leaves nothing frozen.
 func TestConsistentPoint(t *testing.T) {
-	need(t, "nbdfuse", "mkfs.ext4", "e2fsck", "pgbench", "losetup", "fsfreeze", "setpriv")
-	needRoot(t)
+	testenv.Need(t, "nbdfuse", "mkfs.ext4", "e2fsck", "pgbench", "losetup", "fsfreeze", "setpriv")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 6*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:256M"))
 	m, err := harness.Attach(ctx, nbdURI(d, "v"))
@@ -83,7 +84,7 @@ func TestConsistentPoint(t *testing.T) {
 	goesOn := func() int {
 		t.Helper()
 		before := done()
-		eventually(t, ctx, "the database goes on", func() error {
+		testenv.Eventually(t, "the database goes on", func() error {
 			if n := done(); n <= before {
 				return context.DeadlineExceeded
 			}

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // mapped is one line of nbdinfo --map --json.
@@ -14,7 +16,7 @@ type mapped struct {
 
 // Clients of others read our contexts: what has changed since a point, and the class of the last change.
 func TestOwnContexts(t *testing.T) {
-	need(t, "nbdinfo")
+	testenv.Need(t, "nbdinfo")
 	ctx := testContext(t, 2*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:256M"))
 	c := dialNBD(t, d, "v")
@@ -68,7 +70,7 @@ func TestOwnContexts(t *testing.T) {
 	check("v", "weir:class", mapped{1 << 20, 64 << 10, 5}, mapped{200 << 20, 8192, 5})
 	fails(t, ctx, "nbdinfo", "--map=weir:dirty:never", nbdURI(d, "v"))
 
-	need(t, "nbdsh")
+	testenv.Need(t, "nbdsh")
 	wants(t, run(t, ctx, "/usr/bin/python3", "-c", `import nbd
 h = nbd.NBD()
 h.set_opt_mode(True)

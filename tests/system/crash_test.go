@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/stamp"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 const crashVolumeBytes = 32 << 20
@@ -60,6 +61,7 @@ func TestCrash(t *testing.T) {
 	weir(t, ctx, d, "group", "create", "other")
 	h := stamp.NewHistory(rng.Uint64())
 	for round := range *rounds {
+		testenv.Progress(t, "round %d", round)
 		hit(t, ctx, h, d, rng, func() { _ = d.Kill() })
 		<-d.Exited()
 		d = again(t, ctx, d, rng)

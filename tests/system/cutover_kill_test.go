@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 	nbd "github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestCutoverIsKilled kills the gateway, and the provider whose node has the disk, at each step of a cutover. Before the
@@ -175,7 +176,7 @@ func (k *killed) holds() {
 
 func (k *killed) attach() (c *nbd.Client) {
 	k.t.Helper()
-	eventually(k.t, k.ctx, "the source can be attached", func() (err error) {
+	testenv.Eventually(k.t, "the source can be attached", func() (err error) {
 		c, err = nbd.Dial(k.gateway.Addresses.NBD, "v")
 		return err
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // pattern is content that does not compress and that is found again in a file.
@@ -211,7 +212,7 @@ func moved(t *testing.T, ctx context.Context, data string, what []byte) {
 	if err != nil || len(bases) != 1 {
 		t.Fatalf("bases %v, %v", bases, err)
 	}
-	eventually(t, ctx, "content moved to the base", func() error {
+	testenv.Eventually(t, "content moved to the base", func() error {
 		b, err := os.ReadFile(bases[0])
 		if err == nil && !bytes.Contains(b, what) {
 			err = errors.New("it is not there yet")
@@ -242,7 +243,7 @@ func TestDamagedPack(t *testing.T) {
 	if _, err := d.Client.AddDisk(ctx, api.DiskAdd{Volume: "v", Kind: "raw", Place: place}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, ctx, "the damage is reported", func() error {
+	testenv.Eventually(t, "the damage is reported", func() error {
 		disks, err := d.Client.Disks(ctx)
 		if err != nil {
 			return err

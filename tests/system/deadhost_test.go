@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/target/memory"
 	"github.com/weirstor/weir/target/nbd"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // lateFlush is a device whose flush ends when answer is closed.
@@ -32,8 +33,8 @@ func (l lateFlush) Flush() error {
 
 // A host that falls silent loses its sessions within a minute, whatever they were doing, and one that is only idle keeps them.
 func TestDeadHostFreesItsVolumes(t *testing.T) {
-	need(t, "ip", "nft", "qemu-io", "qemu-img", "nbdsh")
-	needRoot(t)
+	testenv.Need(t, "ip", "nft", "qemu-io", "qemu-img", "nbdsh")
+	testenv.NeedRoot(t, "mount file systems")
 	machines := []string{"dead", "idle"}
 	network := harness.InHub(machines...)
 	if network == nil {
@@ -103,7 +104,7 @@ func TestDeadHostFreesItsVolumes(t *testing.T) {
 		return sessions
 	}
 	var held map[string]string
-	eventually(t, ctx, "all hosts work", func() error {
+	testenv.Eventually(t, "all hosts work", func() error {
 		if held = attached(); len(held) <= len(hosts) {
 			return fmt.Errorf("only %v", held)
 		}

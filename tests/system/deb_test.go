@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 //go:embed testdata/deb.sh
@@ -17,8 +18,8 @@ var debScript string
 // TestDebianPackage installs the package, upgrades it, goes back, removes, installs and purges it, in a copy of this machine:
 // settings and data stay as long as they should, and each version goes on with the data of the one before.
 func TestDebianPackage(t *testing.T) {
-	need(t, "dpkg-deb", "unshare", "setpriv", "qemu-io")
-	needRoot(t)
+	testenv.Need(t, "dpkg-deb", "unshare", "setpriv", "qemu-io")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 4*time.Minute)
 	installs(t, ctx)
 }
@@ -28,8 +29,8 @@ func TestDebianPackageAlone(t *testing.T) {
 	if !*vm {
 		t.Skip("downloads a Debian; run by make test-vm")
 	}
-	need(t, "dpkg-deb", "unshare", "mmdebstrap")
-	needRoot(t)
+	testenv.Need(t, "dpkg-deb", "unshare", "mmdebstrap")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 20*time.Minute)
 	debian := filepath.Join(t.TempDir(), "debian.tar")
 	run(t, ctx, "mmdebstrap", "--quiet", "--variant=minbase", "--include=systemd,qemu-utils", "--aptopt=APT::Install-Recommends \"false\"",

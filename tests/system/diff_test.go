@@ -10,13 +10,14 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // What is done to the files of a mounted ext4 between two points is what the comparison of the points names, although
 // much of it lies in the journal only.
 func TestSnapshotDiff(t *testing.T) {
-	need(t, "nbdfuse", "mkfs.ext4")
-	needRoot(t)
+	testenv.Need(t, "nbdfuse", "mkfs.ext4")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 5*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:256M", "--epoch", "1s"))
 	m, err := harness.Attach(ctx, nbdURI(d, "v"))

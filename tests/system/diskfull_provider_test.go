@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 const fullNodeBytes = 320 << 20 // of the file system with the node's data
@@ -82,7 +83,7 @@ func readExport(t *testing.T, d *harness.Daemon, name string) []byte {
 // Hosts notice nothing, the gateway is told why it is behind, the same process answers and shows its points, and goes on
 // when there is space, after a kill -9 on the full disk too.
 func TestFullDiskOfProvider(t *testing.T) {
-	needRoot(t)
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 8*time.Minute)
 	dir := t.TempDir()
 	data := filepath.Join(dir, "p1")
@@ -122,7 +123,7 @@ func TestFullDiskOfProvider(t *testing.T) {
 				}
 				t.Cleanup(func() { checkEnd(t, c.nodes["p1"]) })
 			}
-			eventually(t, ctx, "with space again points are committed", func() error {
+			testenv.Eventually(t, "with space again points are committed", func() error {
 				if g := c.group(t, ctx); g.LagSeconds > 2 {
 					return fmt.Errorf("%.1f s behind: %s", g.LagSeconds, g.Error)
 				}
@@ -140,7 +141,7 @@ func TestFullDiskOfProvider(t *testing.T) {
 func (c *cluster) fillNode(t *testing.T, ctx context.Context, h *hog) {
 	t.Helper()
 	told := 0
-	eventually(t, ctx, "the gateway is told that the node is full", func() error {
+	testenv.Eventually(t, "the gateway is told that the node is full", func() error {
 		h.fill()
 		g := c.group(t, ctx)
 		if !strings.Contains(g.Error, "no space left on the provider") {

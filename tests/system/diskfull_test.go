@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/stamp"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 const (
@@ -25,7 +26,7 @@ const (
 // smallDisk mounts a file system in memory that holds little.
 func smallDisk(t *testing.T, ctx context.Context) string {
 	t.Helper()
-	needRoot(t)
+	testenv.NeedRoot(t, "mount file systems")
 	dir := filepath.Join(t.TempDir(), "small")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)

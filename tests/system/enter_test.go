@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestEnterByToken founds a cluster on one machine and has two nodes and a gateway enter by token, each in another of the
@@ -18,10 +19,7 @@ func TestEnterByToken(t *testing.T) {
 	c := &cluster{nodes: map[string]*harness.Daemon{}, dir: t.TempDir()}
 	data := func(name string) string { return filepath.Join(c.dir, name) }
 	provider := func(name string, args ...string) {
-		addr, err := harness.FreeAddress()
-		if err != nil {
-			t.Fatal(err)
-		}
+		addr := testenv.Address(t)
 		c.nodes[name] = start(t, ctx, c.spec(name, append([]string{"provider", "--listen", addr, "--admin", "127.0.0.1:0"}, args...)))
 	}
 	run(t, ctx, weirBinary, "cluster", "init", "--data", data("p1"), "--name", "p1")
@@ -48,7 +46,7 @@ func TestEnterByToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitDisks(t, ctx, c.gateway, crashVolumes[0])
-	eventually(t, ctx, "three nodes vote", func() error { return c.voters(ctx, 3) })
+	testenv.Eventually(t, "three nodes vote", func() error { return c.voters(ctx, 3) })
 
 	_, err := harness.Run(ctx, weirBinary, "cluster", "join", used, "--data", data("p9"), "--name", "p9")
 	if err == nil || !strings.Contains(err.Error(), "node p2 has used it") {
@@ -63,7 +61,7 @@ func TestEnterByToken(t *testing.T) {
 	}
 	other := c.leader(t, ctx)
 	run(t, ctx, weirBinary, "cluster", "transfer", "--data", data("gateway"))
-	eventually(t, ctx, "another node leads", func() error {
+	testenv.Eventually(t, "another node leads", func() error {
 		if now := c.leader(t, ctx); now == other {
 			return errSame
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // standIns take the place of programs that would reach another machine, or change this one. Those that note their arguments do so in
@@ -40,7 +41,7 @@ func runExample(t *testing.T, ctx context.Context, env []string, command ...stri
 
 // TestExamplesKeepText runs each example of the package with names that hold blanks, quotes, commands, commas and line ends.
 func TestExamplesKeepText(t *testing.T) {
-	need(t, "qemu-system-x86_64")
+	testenv.Need(t, "qemu-system-x86_64")
 	ctx := testContext(t, 2*time.Minute)
 	root, err := harness.Root()
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestFailbackFollows brings a volume back with one command while the gateway that holds it is written to without a stop:
@@ -82,7 +83,7 @@ func TestFailbackFollows(t *testing.T) {
 	write(t, first, pattern(4, 1<<20), at)
 	weir(t, ctx, first, "wait", "v")
 	verified(t, ctx, first)
-	eventually(t, ctx, "the hook runs", func() error {
+	testenv.Eventually(t, "the hook runs", func() error {
 		_, err := os.Stat(filepath.Join(first.Data, "is-back"))
 		return err
 	})
@@ -125,7 +126,7 @@ func TestFailbackIsStopped(t *testing.T) {
 func behindTheBack(t *testing.T, ctx context.Context, d *harness.Daemon, at int64) int {
 	t.Helper()
 	base := ""
-	eventually(t, ctx, "the base holds everything", func() error {
+	testenv.Eventually(t, "the base holds everything", func() error {
 		bases, err := filepath.Glob(filepath.Join(d.Data, "groups", "main", "base-*.raw"))
 		for _, b := range bases {
 			if st, serr := os.Stat(b); serr == nil && st.Size() == 320<<20 {
@@ -157,7 +158,7 @@ func behindTheBack(t *testing.T, ctx context.Context, d *harness.Daemon, at int6
 // failbackAfter returns the failback of a gateway once it has taken in so many points.
 func failbackAfter(t *testing.T, ctx context.Context, d *harness.Daemon, rounds int) (f api.Failback) {
 	t.Helper()
-	eventually(t, ctx, fmt.Sprintf("%d rounds of the failback", rounds), func() error {
+	testenv.Eventually(t, fmt.Sprintf("%d rounds of the failback", rounds), func() error {
 		var out struct{ Failback api.Failback }
 		if err := json.Unmarshal([]byte(weir(t, ctx, d, "migrate", "failback", "--status", "--json")), &out); err != nil {
 			return err

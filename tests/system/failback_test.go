@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestFailback moves a volume to a disk, which is written to there without Weir, then through a second gateway that goes on
@@ -28,7 +29,7 @@ func TestFailback(t *testing.T) {
 	}
 	weir(t, ctx, first, "disk", "add", "v", "raw", disk, "--node", "p1")
 	waitDisks(t, ctx, first, "v")
-	eventually(t, ctx, "the base holds everything", func() error {
+	testenv.Eventually(t, "the base holds everything", func() error {
 		st, err := os.Stat(baseOf(t, first))
 		if err == nil && st.Sys().(*syscall.Stat_t).Blocks*512 < int64(len(content)) {
 			err = errors.New("not yet")

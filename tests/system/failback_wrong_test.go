@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestWrongHolder names a gateway that has another group: its hosts go on.
@@ -99,7 +100,7 @@ func TestReturnComesTooLate(t *testing.T) {
 		t.Fatal(err)
 	}
 	first = restarted(t, ctx, first)
-	eventually(t, ctx, "the late gateway sees that it has lost the group", func() error {
+	testenv.Eventually(t, "the late gateway sees that it has lost the group", func() error {
 		var list []api.Group
 		if err := json.Unmarshal([]byte(weir(t, ctx, first, "group", "show", "--json")), &list); err != nil {
 			return err

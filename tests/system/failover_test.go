@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // failoverScript runs what a test of a failover would: it reads both volumes, and writes to them.
@@ -94,8 +95,8 @@ func (c *counter) end() error {
 // TestTestFailover lets a guest boot on writable clones of all volumes of a group, as they were at one moment, while the volumes
 // are written to and disks follow them. Nothing of what the guest does reaches them, and nothing is left of the clones.
 func TestTestFailover(t *testing.T) {
-	need(t, "qemu-system-x86_64", "mkfs.ext4", "e2fsck", "busybox")
-	needRoot(t)
+	testenv.Need(t, "qemu-system-x86_64", "mkfs.ext4", "e2fsck", "busybox")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 8*time.Minute)
 	image := imageOf(t, ctx, guest.Default)
 	d := start(t, ctx, upSpec(t, "--epoch", "200ms"))
@@ -110,7 +111,7 @@ func TestTestFailover(t *testing.T) {
 	count := startCounter(t, dialNBD(t, d, "v"), dialNBD(t, d, "w"))
 	atLeast := func(n int64) {
 		t.Helper()
-		eventually(t, ctx, "the source goes on", func() error {
+		testenv.Eventually(t, "the source goes on", func() error {
 			if have := count.last.Load(); have < n {
 				return fmt.Errorf("%d of %d writes", have, n)
 			}

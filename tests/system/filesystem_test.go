@@ -13,14 +13,15 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 	"github.com/weirstor/weir/tests/wire"
 )
 
 // A real file system with a real workload over NBD ends on the disk as it was: the bytes, the file system's own check,
 // and every file.
 func TestFileSystemOverNBD(t *testing.T) {
-	need(t, "nbdfuse", "mkfs.ext4", "e2fsck", "sqlite3", "git", "pgbench")
-	needRoot(t)
+	testenv.Need(t, "nbdfuse", "mkfs.ext4", "e2fsck", "sqlite3", "git", "pgbench")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 10*time.Minute)
 	disk := filepath.Join(t.TempDir(), "disk")
 	d := start(t, ctx, upSpec(t, "--volume", "v:2G", "--disk", "v:raw:"+disk, "--epoch", "1s"))

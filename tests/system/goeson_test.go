@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/stamp"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 var goesOnRounds = flag.Int("goes-on-rounds", 3, "losses of power of the gateway's machine that TestHostGoesOn tries")
@@ -38,7 +39,7 @@ type goingOn struct {
 // The gateway's machine loses its power under hosts that go on, over NBD and over iSCSI. When it is back they flush, which
 // succeeds, and all that was ever answered is there, though it was not flushed before (G1).
 func TestHostGoesOn(t *testing.T) {
-	need(t, "qemu-system-x86_64", "busybox", "mkfs.ext4")
+	testenv.Need(t, "qemu-system-x86_64", "busybox", "mkfs.ext4")
 	ctx := testContext(t, 5*time.Minute+time.Duration(*goesOnRounds)*2*time.Minute)
 	rng, lap, dir := newRand(t), stopwatch(t), t.TempDir()
 	disk := filepath.Join(dir, "disk")
@@ -57,6 +58,7 @@ func TestHostGoesOn(t *testing.T) {
 	lap("boot")
 	g := &goingOn{frozen: frozen, nbd: freePort(t), iscsi: freePort(t), history: stamp.NewHistory(rng.Uint64()), rng: rng}
 	for round := range *goesOnRounds + 1 {
+		testenv.Progress(t, "round %d", round)
 		g.round(t, ctx, round)
 	}
 	lap("losses of power")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 //go:embed testdata/guest.sh
@@ -20,8 +21,8 @@ var guestScript string
 // A Linux kernel attaches one volume over iSCSI and one over NBD, makes ext4 and XFS, and works on them; afterwards the
 // disks hold the same files.
 func TestLinuxKernel(t *testing.T) {
-	need(t, "qemu-system-x86_64", "iscsid", "nbd-client", "mkfs.ext4", "mkfs.xfs", "sqlite3", "busybox")
-	needRoot(t)
+	testenv.Need(t, "qemu-system-x86_64", "iscsid", "nbd-client", "mkfs.ext4", "mkfs.xfs", "sqlite3", "busybox")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 10*time.Minute)
 	root, err := harness.Root()
 	if err != nil {

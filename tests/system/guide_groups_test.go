@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/guide"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestGuideGroups follows the page. One group goes to another gateway and comes back, and hosts of the others at both keep their connections.
 func TestGuideGroups(t *testing.T) {
-	need(t, "qemu-io")
+	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 4*time.Minute)
 	page := guide.Follow(t, ctx, weirBinary, "groups.md", "Make groups", "Hand a group to another gateway", "Delete a group")
 	s := startSite(t, ctx, "--volume", "mail/box:1M")
@@ -44,7 +45,7 @@ func TestGuideGroups(t *testing.T) {
 		}
 	}
 
-	eventually(t, ctx, "the host has left", func() error {
+	testenv.Eventually(t, "the host has left", func() error {
 		list, err := first.Client.Sessions(ctx)
 		if err == nil && len(list) > 0 {
 			err = fmt.Errorf("%+v", list)

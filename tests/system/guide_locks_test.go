@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/guide"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // lockSite is a provider node and a gateway with a volume web, each with a clock that can be set.
@@ -59,7 +60,7 @@ func (s lockSite) points() []api.Snapshot {
 
 func (s lockSite) thinnedTo(most int) {
 	s.t.Helper()
-	eventually(s.t, s.ctx, "the rule has deleted what it may", func() error {
+	testenv.Eventually(s.t, "the rule has deleted what it may", func() error {
 		if n := len(s.points()); n > most {
 			return fmt.Errorf("%d points", n)
 		}
@@ -108,7 +109,7 @@ func TestGuideLocks(t *testing.T) {
 	if slices.ContainsFunc(s.points(), func(p api.Snapshot) bool { return !p.LockedUntil.IsZero() }) {
 		t.Error("a point is locked still")
 	}
-	eventually(t, s.ctx, "the gateway tells that the lock is gone", func() error {
+	testenv.Eventually(t, "the gateway tells that the lock is gone", func() error {
 		if b, err := os.ReadFile(s.gateway.Log); err != nil || !strings.Contains(string(b), "lock.shortened") {
 			return errors.Join(err, errors.New("not in its log"))
 		}
@@ -131,7 +132,7 @@ func TestGuideRetention(t *testing.T) {
 	write := func(provider, gateway time.Duration) api.Snapshot {
 		s.setClock(t, "p1", provider)
 		s.setClock(t, gatewayClock, gateway)
-		eventually(t, s.ctx, "the clocks are set", func() error {
+		testenv.Eventually(t, "the clocks are set", func() error {
 			return errors.Join(tells(s.ctx, s.nodes["p1"], provider), tells(s.ctx, s.gateway, gateway))
 		})
 		began := time.Now()

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/guide"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // moveSites is what the pages on failover and moves begin with: volume web of gw1, with a 1 in its first block and a standby disk at p1,
@@ -26,7 +27,7 @@ type moveSites struct {
 
 func startMoveSites(t *testing.T, ctx context.Context, name string) moveSites {
 	t.Helper()
-	need(t, "qemu-img")
+	testenv.Need(t, "qemu-img")
 	s := moveSites{page: guide.Follow(t, ctx, weirBinary, name), back: guide.Follow(t, ctx, weirBinary, "return.md")}
 	s.disk = filepath.Join(s.page.Dir, "web.img")
 	s.site = startSite(t, ctx, "--volume", "web:8M", "--disk", "web:raw:"+s.disk)
@@ -116,7 +117,7 @@ func TestGuideMoveAndBack(t *testing.T) {
 // TestFailoverUnderAWriter forces a failover while a host writes in mode sync: all that it was told is done is on the disk. Volumes without
 // a disk are refused first, and a node that is killed meanwhile finishes with the same command.
 func TestFailoverUnderAWriter(t *testing.T) {
-	need(t, "qemu-img")
+	testenv.Need(t, "qemu-img")
 	ctx := testContext(t, 3*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:64M", "--volume", "swap:1M")
 	weir(t, ctx, s.gateway, "group", "mode", "sync")

@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/guide"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestGuideRegroup follows groups.md through the move of a volume and a moment of two groups.
 func TestGuideRegroup(t *testing.T) {
-	need(t, "qemu-io")
+	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 3*time.Minute)
 	page := guide.Follow(t, ctx, weirBinary, "groups.md", "Move a volume to another group", "One moment of several groups")
 	s := startSite(t, ctx, "--volume", "web:4M", "--volume", "shop/till:1M", "--volume", "billing/ledger:1M")

@@ -11,11 +11,12 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/guide"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestGuideRevert follows revert.md: a folder is deleted from a file system, and is back in the volume and on its standby disk.
 func TestGuideRevert(t *testing.T) {
-	need(t, "mkfs.ext4", "debugfs", "nbdcopy", "qemu-img")
+	testenv.Need(t, "mkfs.ext4", "debugfs", "nbdcopy", "qemu-img")
 	ctx := testContext(t, 5*time.Minute)
 	page := guide.Follow(t, ctx, weirBinary, "revert.md")
 	at := func(name string) string { return filepath.Join(page.Dir, name) }

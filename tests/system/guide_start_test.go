@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/guide"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // upAsShown starts the weir up that is the page's next command, with free ports and the data folder data.
@@ -22,7 +23,7 @@ func upAsShown(t *testing.T, ctx context.Context, page *guide.Reader, data strin
 
 // TestGuideFirstMigration follows README.md: the disk has what the host wrote.
 func TestGuideFirstMigration(t *testing.T) {
-	need(t, "qemu-io")
+	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 2*time.Minute)
 	page := guide.Follow(t, ctx, weirBinary, "../../README.md")
 	page.Replace("bin/weir", "weir")
@@ -38,7 +39,7 @@ func TestGuideFirstMigration(t *testing.T) {
 
 // TestGuideQuickstart follows quickstart.md: the standby disk ends as the image that was imported.
 func TestGuideQuickstart(t *testing.T) {
-	need(t, "mkfs.ext4", "qemu-io")
+	testenv.Need(t, "mkfs.ext4", "qemu-io")
 	ctx := testContext(t, 2*time.Minute)
 	page := guide.Follow(t, ctx, weirBinary, "quickstart.md")
 	upAsShown(t, ctx, page, "data")

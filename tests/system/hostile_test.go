@@ -19,6 +19,7 @@ import (
 	"github.com/weirstor/weir/target/memory"
 	"github.com/weirstor/weir/target/nbd"
 	"github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // siege is hostile load on both frontends, until its context ends.
@@ -237,7 +238,7 @@ func goodInitiator(ctx context.Context, s *initiator.Session, rnd *rand.Rand) (r
 // Thousands of half-open connections, floods of logins, clients that take no answers, that send a byte at a time or
 // rubbish, on both frontends at once: fio over NBD, which checks all that it reads, and a good initiator notice nothing.
 func TestHostileClients(t *testing.T) {
-	need(t, "fio")
+	testenv.Need(t, "fio")
 	ctx := testContext(t, 5*time.Minute)
 	rnd := newRand(t)
 	var ts targets
@@ -279,7 +280,7 @@ func TestHostileClients(t *testing.T) {
 	if s.acts.Load() < 100 {
 		t.Errorf("%d hostile acts are no attack", s.acts.Load())
 	}
-	await(t, "the bad clients to be gone", func() bool {
+	testenv.Until(t, "the bad clients are gone", func() bool {
 		return len(nbdServer.Sessions()) == 0 && len(iscsiServer.Sessions()) == 1
 	})
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // nbdkit serves an export on a free port until the test ends, and returns its address.
@@ -35,7 +36,7 @@ func nbdkit(t *testing.T, args ...string) string {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
-	eventually(t, testContext(t, 4*time.Minute), "nbdkit listens", func() error {
+	testenv.Eventually(t, "nbdkit listens", func() error {
 		_, err := os.Stat(ready)
 		return err
 	})
@@ -44,7 +45,7 @@ func nbdkit(t *testing.T, args ...string) string {
 
 // Content comes in from images and servers of others, and is what it was; holes are not fetched.
 func TestImport(t *testing.T) {
-	need(t, "qemu-img", "qemu-nbd", "nbdkit")
+	testenv.Need(t, "qemu-img", "qemu-nbd", "nbdkit")
 	ctx := testContext(t, 4*time.Minute)
 	sample := sampleImage(t, 24<<20)
 	if err := os.Truncate(sample, 64<<20+512); err != nil {
@@ -137,7 +138,7 @@ func sameContent(t *testing.T, d *harness.Daemon, volume, image string) {
 // An import whose connection breaks goes on; one that is cancelled, or whose gateway is killed, leaves nothing, and there is
 // no volume before all of it is there.
 func TestImportIsCutOff(t *testing.T) {
-	need(t, "nbdkit")
+	testenv.Need(t, "nbdkit")
 	ctx := testContext(t, 4*time.Minute)
 	sample := sampleImage(t, 24<<20)
 	d := start(t, ctx, upSpec(t, "--volume", "other:1M"))
@@ -148,7 +149,7 @@ func TestImportIsCutOff(t *testing.T) {
 	begin := func() string {
 		slow = newCutter(t, nbdkit(t, "--filter=delay", "file", sample, "delay-read=200ms"), 0, rng)
 		id := strings.TrimSpace(weir(t, ctx, d, "volume", "import", "v", "nbd://"+slow.addr(), "--background"))
-		eventually(t, ctx, "something is copied", func() error {
+		testenv.Eventually(t, "something is copied", func() error {
 			j, err := d.Client.Job(ctx, id)
 			if err == nil && (j.Progress == nil || j.Progress.Done == 0) {
 				err = fmt.Errorf("job is %+v", j)
@@ -163,7 +164,7 @@ func TestImportIsCutOff(t *testing.T) {
 	id := begin()
 	declined(t, ctx, d, 5, "volume", "create", "v", "1M")
 	weir(t, ctx, d, "job", "cancel", id)
-	eventually(t, ctx, "nothing is left of it", func() error { return noImport(ctx, d) })
+	testenv.Eventually(t, "nothing is left of it", func() error { return noImport(ctx, d) })
 
 	begin()
 	if err := d.Kill(); err != nil {
@@ -210,7 +211,7 @@ func noImport(ctx context.Context, d *harness.Daemon) error {
 
 // With --trim, what a deleted file has left in free space does not cross the link, and the file system on the standby disk is whole.
 func TestImportTrims(t *testing.T) {
-	need(t, "mkfs.ext4", "debugfs", "e2fsck")
+	testenv.Need(t, "mkfs.ext4", "debugfs", "e2fsck")
 	ctx := testContext(t, 4*time.Minute)
 	dir := t.TempDir()
 	image, kept, deleted, disk := filepath.Join(dir, "image"), filepath.Join(dir, "kept"), filepath.Join(dir, "deleted"), filepath.Join(dir, "disk")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/tests/guest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 //go:embed testdata/initiator.sh
@@ -16,8 +17,8 @@ var initiatorScript string
 // The Linux initiator works through the iSCSI frontend without and with CHAP, one-way and mutual, with both digests, and
 // over connections that are cut in the middle of writes. It loses nothing, and nothing of a cut session comes late.
 func TestLinuxInitiator(t *testing.T) {
-	need(t, "qemu-system-x86_64", "iscsid", "busybox")
-	needRoot(t)
+	testenv.Need(t, "qemu-system-x86_64", "iscsid", "busybox")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 10*time.Minute)
 	rnd := newRand(t)
 	guestUser := []iscsi.Credential{{Name: "guest", Secret: "secret-of-the-guest"}}

@@ -4,6 +4,7 @@ import (
 	"context"
 	_ "embed"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -61,13 +62,13 @@ func TestApplianceInside(t *testing.T) {
 	m.says(t, ctx, 0, "set up as up")
 	m.says(t, ctx, 0, "is ready, data in")
 	var out string
-	for !strings.Contains(out, "inside has ended") {
+	waits(t, ctx, "the script inside the appliance has ended", func() error {
 		b, err := os.ReadFile(filepath.Join(m.dir, "second"))
-		if out = strings.ReplaceAll(string(b), "\r", ""); ctx.Err() != nil {
-			t.Fatalf("%v, %v; it said:\n%s", ctx.Err(), err, out)
+		if out = strings.ReplaceAll(string(b), "\r", ""); !strings.Contains(out, "inside has ended") {
+			return fmt.Errorf("%v; it printed:\n%s", err, out)
 		}
-		time.Sleep(200 * time.Millisecond)
-	}
+		return nil
+	})
 	t.Log(out)
 	values := map[string]string{}
 	for line := range strings.Lines(out) {

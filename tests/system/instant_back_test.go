@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestInstantCutoverIsTakenBack stops an instant cutover behind its fence, with its destination served and written to: the
@@ -44,7 +45,7 @@ func TestInstantCutoverIsTakenBack(t *testing.T) {
 	declined(t, ctx, d, 5, "group", "takeover", "main") // what it wrote would be lost
 	weir(t, ctx, s.provider, "clone", "delete", m.Clone.Name, "--force")
 	weir(t, ctx, d, "group", "takeover", "main")
-	eventually(t, ctx, "the source takes writes again", func() error {
+	testenv.Eventually(t, "the source takes writes again", func() error {
 		c, err := client.Dial(d.Addresses.NBD, "v")
 		if err != nil {
 			return err

@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // site is one provider that serves clones, and a gateway whose server moves there.
@@ -32,7 +33,7 @@ func startSite(t *testing.T, ctx context.Context, flags ...string) *site {
 	s := &site{cluster: &cluster{nodes: map[string]*harness.Daemon{}, dir: t.TempDir()}}
 	run(t, ctx, weirBinary, "cluster", "init", "--out", filepath.Join(s.dir, "certs"), "--nodes", "p1", "--gateways", "gw1,gw2,gw3")
 	var err error
-	if s.addr, err = harness.FreeAddress(); err != nil {
+	if s.addr, err = testenv.ReserveAddress(); err != nil {
 		t.Fatal(err)
 	}
 	s.provider = start(t, ctx, s.spec("p1", []string{"provider", "--listen", s.addr, "--certs", filepath.Join(s.dir, "certs", "p1"),
@@ -52,7 +53,7 @@ func (s *site) startGateway(t *testing.T, ctx context.Context, name string, flag
 // its disk is filled. An attempt that can not serve leaves nothing behind. In the end QEMU goes over to the plain disk while
 // writes go on, and the clone is removed.
 func TestInstantCutover(t *testing.T) {
-	need(t, "qemu-io", "qemu-system-x86_64")
+	testenv.Need(t, "qemu-io", "qemu-system-x86_64")
 	ctx := testContext(t, 4*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:256M")
 	d := s.gateway
@@ -131,10 +132,7 @@ func pivot(t *testing.T, ctx context.Context, s *site, m api.Migration, disk str
 	t.Helper()
 	dir := t.TempDir()
 	control := filepath.Join(dir, "qmp")
-	frontend, err := harness.FreeAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
+	frontend := testenv.Address(t)
 	nbdHost, nbdPort, _ := net.SplitHostPort(frontend)
 	host, port, _ := net.SplitHostPort(s.provider.Addresses.NBD)
 	export := m.Clone.Volumes[0].Attach.NBD[strings.LastIndex(m.Clone.Volumes[0].Attach.NBD, "/")+1:]
@@ -229,7 +227,7 @@ type qmp struct {
 func dialQMP(t *testing.T, ctx context.Context, path string) *qmp {
 	t.Helper()
 	var conn net.Conn
-	eventually(t, ctx, "QEMU answers", func() (err error) {
+	testenv.Eventually(t, "QEMU answers", func() (err error) {
 		conn, err = net.Dial("unix", path)
 		return err
 	})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // secondServer is what the servers of TestSecondServer have on their disks, below the root of Go's installation:
@@ -38,7 +39,7 @@ func serverImage(t *testing.T, ctx context.Context, path, tree, own, size string
 func wireBytes(t *testing.T, ctx context.Context, d *harness.Daemon) (n float64) {
 	t.Helper()
 	var since time.Time
-	eventually(t, ctx, "the counter rests", func() error {
+	testenv.Eventually(t, "the counter rests", func() error {
 		now, err := d.Metric(ctx, "weir_wire_bytes_total", nil)
 		if err != nil || now != n || since.IsZero() {
 			n, since = now, time.Now()
@@ -55,7 +56,7 @@ func wireBytes(t *testing.T, ctx context.Context, d *harness.Daemon) (n float64)
 // provider. The first sends its content, the second little more than what it has for itself; so it is when both get the same
 // update. Disks of the second are what its volume is, and with lending off everything is sent.
 func TestSecondServer(t *testing.T) {
-	need(t, "mkfs.ext4", "e2fsck")
+	testenv.Need(t, "mkfs.ext4", "e2fsck")
 	ctx := testContext(t, 5*time.Minute)
 	tree := os.Getenv("WEIR_TEST_TREE")
 	if tree == "" {
@@ -69,10 +70,7 @@ func TestSecondServer(t *testing.T) {
 	names := []string{"web1", "web2", "web3"}
 	certs := filepath.Join(c.dir, "certs")
 	run(t, ctx, weirBinary, "cluster", "init", "--out", certs, "--nodes", "p1", "--gateways", strings.Join(names, ","))
-	addr, err := harness.FreeAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
+	addr := testenv.Address(t)
 	start(t, ctx, c.spec("p1", []string{"provider", "--listen", addr, "--certs", filepath.Join(certs, "p1"), "--admin", "127.0.0.1:0", "--bootstrap"}))
 	var lines bytes.Buffer
 	for i := 0; lines.Len() < 4<<20; i++ {
@@ -91,7 +89,7 @@ func TestSecondServer(t *testing.T) {
 		d := start(t, ctx, c.spec(name, args))
 		sent := func() float64 { return wireBytes(t, ctx, d) }
 		weir(t, ctx, d, "volume", "create", "v", "--adopt", image)
-		eventually(t, ctx, "the first sync is through", func() error {
+		testenv.Eventually(t, "the first sync is through", func() error {
 			out, err := harness.Run(ctx, weirBinary, "volume", "show", "v", "--json", "--admin", d.Addresses.Admin)
 			if err != nil || strings.Contains(out, "first_sync") {
 				return fmt.Errorf("%v: %s", err, out)

@@ -8,13 +8,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // libvirt starts a machine with the disk that is printed, and a write of that machine waits for a gateway that is restarted. It is the
 // libvirt of the next Debian release, which knows <reconnect>, with its driver for QEMU inside virsh: no daemon is needed.
 func TestPrintedDiskOfLibvirt(t *testing.T) {
-	need(t, "qemu-system-x86_64", "unshare")
-	needRoot(t)
+	testenv.Need(t, "qemu-system-x86_64", "unshare")
+	testenv.NeedRoot(t, "mount file systems")
 	virsh, root := nextClient(t, "virsh"), t.TempDir()
 	put := func(t *testing.T, name, content string) string {
 		path := filepath.Join(root, name)
@@ -28,7 +30,7 @@ func TestPrintedDiskOfLibvirt(t *testing.T) {
 	}
 	put(t, "etc/qemu.conf", fmt.Sprintf("stdio_handler = \"file\"\nnbd_tls_x509_cert_dir = %q\n", root))
 	for name, flags := range map[string][]string{
-		"TCP": {"--nbd", freeAddress(t)}, "TLS": {"--nbd", freeAddress(t), "--nbd-tls", "require"}, "socket": {"--nbd", "unix:" + filepath.Join(root, "a&b")},
+		"TCP": {"--nbd", testenv.Address(t)}, "TLS": {"--nbd", testenv.Address(t), "--nbd-tls", "require"}, "socket": {"--nbd", "unix:" + filepath.Join(root, "a&b")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx := testContext(t, 5*time.Minute)
@@ -68,13 +70,13 @@ func TestPrintedDiskOfLibvirt(t *testing.T) {
 				return nil
 			}
 			fmt.Fprintf(orders, "create --paused %s\ndestroy m\ncreate --paused %s\n%s\n", domain("v_1@one"), domain("v_1"), write)
-			eventually(t, ctx, "the machine writes", written)
+			testenv.Eventually(t, "the machine writes", written)
 			if err := d.Stop(); err != nil {
 				t.Fatal(err)
 			}
 			fmt.Fprintln(orders, write)
 			d = start(t, ctx, d.Spec)
-			eventually(t, ctx, "the write that found no gateway comes", written)
+			testenv.Eventually(t, "the write that found no gateway comes", written)
 		})
 	}
 }

@@ -8,20 +8,20 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 var (
 	rounds        = flag.Int("rounds", 20, "rounds of the tests of crashes and of the order of writes")
 	clusterRounds = flag.Int("cluster-rounds", 1, "rounds of the cluster test, each with two kills")
-	seedFlag      = flag.Uint64("seed", 0, "seed of random choices; 0 takes a new one")
 )
 
 // weirBinary is the path of the program under test, built from the tree as it is.
@@ -29,6 +29,9 @@ var weirBinary string
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	if testing.Short() {
+		useQuickRounds()
+	}
 	var err error
 	if weirBinary, err = harness.Build(context.Background()); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -37,40 +40,14 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// debianPackages says what to install for a program that is missing.
-var debianPackages = map[string]string{
-	"nbdsh": "python3-libnbd", "nbdinfo": "libnbd-bin", "nbdcopy": "libnbd-bin", "nbdfuse": "libnbd-bin", "qemu-img": "qemu-utils",
-	"iscsi-ls": "libiscsi-bin", "iscsi-inq": "libiscsi-bin", "fio": "fio", "mkfs.ext4": "e2fsprogs", "e2fsck": "e2fsprogs",
-	"qemu-system-x86_64": "qemu-system-x86", "iscsid": "open-iscsi", "nbd-client": "nbd-client", "mkfs.xfs": "xfsprogs",
-	"sqlite3": "sqlite3", "busybox": "busybox-static", "pgbench": "postgresql", "git": "git",
-	"multipathd": "multipath-tools", "dmsetup": "dmsetup",
-	"losetup": "mount", "fsfreeze": "util-linux", "setpriv": "util-linux", "ip": "iproute2", "ss": "iproute2", "nft": "nftables",
-}
-
-func required() bool { return os.Getenv("WEIR_REQUIRE_TOOLS") == "1" }
-
-func unmet(t *testing.T, format string, args ...any) {
-	t.Helper()
-	if required() {
-		t.Fatalf(format, args...)
-	}
-	t.Skipf(format, args...)
-}
-
-// need skips the test unless all programs are installed.
-func need(t *testing.T, programs ...string) {
-	t.Helper()
-	for _, p := range programs {
-		if _, err := exec.LookPath(p); err != nil {
-			unmet(t, "needs %s of the Debian package %s", p, debianPackages[p])
+// useQuickRounds lowers the numbers of rounds for the quick tier, unless the command line sets them.
+func useQuickRounds() {
+	quick := map[string]int{"rounds": 3, "nemesis-rounds": 4, "group-rounds": 2, "goes-on-rounds": 1}
+	flag.Visit(func(f *flag.Flag) { delete(quick, f.Name) })
+	for name, n := range quick {
+		if err := flag.Set(name, strconv.Itoa(n)); err != nil {
+			panic(err)
 		}
-	}
-}
-
-func needRoot(t *testing.T) {
-	t.Helper()
-	if os.Getuid() != 0 {
-		unmet(t, "needs root, to mount file systems")
 	}
 }
 
@@ -93,15 +70,10 @@ func stopwatch(t *testing.T) func(stage string) {
 	}
 }
 
-// newRand returns a generator whose seed is printed.
+// newRand returns a generator for the random choices of the test.
 func newRand(t *testing.T) *rand.Rand {
 	t.Helper()
-	seed := *seedFlag
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
-	t.Logf("seed %d", seed)
-	return rand.New(rand.NewPCG(seed, 1))
+	return rand.New(rand.NewPCG(testenv.Seed(t), 1))
 }
 
 // run runs a program that has to succeed.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestMendedBySchedule has a provider that stands alone scrub itself: the gateway learns what that has found and mends it, with
@@ -29,11 +30,11 @@ func TestMendedBySchedule(t *testing.T) {
 	old := dialNBD(t, d, "v@old")
 	defer func() { _ = old.Close() }()
 	got := make([]byte, len(stays))
-	eventually(t, ctx, "the damage is mended", func() error { return old.ReadAt(got, 1<<20) })
+	testenv.Eventually(t, "the damage is mended", func() error { return old.ReadAt(got, 1<<20) })
 	if !bytes.Equal(got, stays) {
 		t.Error("other content is read than was written")
 	}
-	eventually(t, ctx, "it is told", func() error {
+	testenv.Eventually(t, "it is told", func() error {
 		log, err := os.ReadFile(spec.Log)
 		if err == nil && !bytes.Contains(log, []byte("event=scrub.mended")) {
 			err = errors.New("no event scrub.mended")

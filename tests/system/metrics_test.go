@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // The metrics that others rely on are there, and count what was done.
@@ -26,7 +28,7 @@ func TestMetrics(t *testing.T) {
 		{"weir_lag_seconds", nil, 0},
 		{"weir_log_used_bytes", nil, 0},
 	} {
-		eventually(t, ctx, m.name, func() error {
+		testenv.Eventually(t, m.name, func() error {
 			got, err := d.Metric(ctx, m.name, m.labels)
 			if err == nil && got < m.least {
 				err = fmt.Errorf("%v is %v, want at least %v", m.labels, got, m.least)

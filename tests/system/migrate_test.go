@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestCutover moves a volume away under a writer that never stops: a hook that fails undoes everything, one that fails
@@ -100,7 +101,7 @@ func TestMoveIsForetold(t *testing.T) {
 		t.Fatalf("at first it is %+v", m)
 	}
 	var seen []string
-	eventually(t, ctx, "the destination follows", func() error {
+	testenv.Eventually(t, "the destination follows", func() error {
 		if look("migrate", "status"); m.Sync == nil {
 			return nil
 		}
@@ -116,7 +117,7 @@ func TestMoveIsForetold(t *testing.T) {
 	if len(seen) == 0 {
 		t.Error("it was never known how long the first sync takes")
 	}
-	eventually(t, ctx, "it is known how long a cutover takes", func() error {
+	testenv.Eventually(t, "it is known how long a cutover takes", func() error {
 		if look("migrate", "status"); m.Cutover == nil || !m.Cutover.Time.Known {
 			return fmt.Errorf("it is %+v", m.Cutover)
 		}
@@ -140,7 +141,7 @@ func TestCutoverIsTakenBack(t *testing.T) {
 	cutoverFails(t, ctx, d)
 	refusesWrites(t, d)
 	weir(t, ctx, d, "group", "takeover", "main")
-	eventually(t, ctx, "the source takes writes again", func() error {
+	testenv.Eventually(t, "the source takes writes again", func() error {
 		c, err := client.Dial(d.Addresses.NBD, "v")
 		if err != nil {
 			return err

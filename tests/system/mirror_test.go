@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 //go:embed testdata/mirror.sh
@@ -28,8 +29,8 @@ var mirrorRecipe = guest.Recipe{
 // TestMirrorsLocalDisk lets the helper script bring the local disks of a guest onto volumes, under a file system that is written
 // to all the time; the guest then runs on the volumes alone, and the disks that follow hold its file systems.
 func TestMirrorsLocalDisk(t *testing.T) {
-	need(t, "qemu-system-x86_64", "iscsid", "dmsetup", "lvm", "mkfs.ext4", "e2fsck", "busybox")
-	needRoot(t)
+	testenv.Need(t, "qemu-system-x86_64", "iscsid", "dmsetup", "lvm", "mkfs.ext4", "e2fsck", "busybox")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 15*time.Minute)
 	root, err := harness.Root()
 	if err != nil {

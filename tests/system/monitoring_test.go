@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // prometheusConfig scrapes often, so that rates over some seconds have samples. The rules are those of docs/monitoring.
@@ -36,7 +37,7 @@ var mayBeEmpty = map[string]string{"weir_lag_objective_seconds": "nobody has set
 // TestPrometheus: Debian's Prometheus scrapes a running system, evaluates every query of the dashboard and finds samples,
 // loads every rule, and fires the alert that tells of Weir's own. What is scraped is what docs/metrics.md lists.
 func TestPrometheus(t *testing.T) {
-	need(t, "prometheus", "fio")
+	testenv.Need(t, "prometheus", "fio")
 	ctx := testContext(t, 4*time.Minute)
 	dir := t.TempDir()
 	config := filepath.Join(dir, "weir.yaml")
@@ -86,10 +87,7 @@ func monitoringFile(t *testing.T, name string) string {
 // startPrometheus returns its address. It ends with the test.
 func startPrometheus(t *testing.T, ctx context.Context, dir string, d *harness.Daemon) string {
 	t.Helper()
-	addr, err := harness.FreeAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
+	addr := testenv.Address(t)
 	config := filepath.Join(dir, "prometheus.yml")
 	writeText(t, config, fmt.Sprintf(prometheusConfig, monitoringFile(t, "monitoring/alerts.yml"), filepath.Join(d.Data, "run", "token"), d.Addresses.Admin))
 	log, err := os.Create(filepath.Join(dir, "prometheus.log"))
@@ -161,21 +159,16 @@ var errNoSamples = errors.New("no samples")
 // until tries check again while there are no samples yet.
 func (p *prometheus) until(t *testing.T, ctx context.Context, what string, check func() error) {
 	t.Helper()
-	for {
+	waits(t, ctx, what, func() error {
 		err := check()
-		if err == nil {
-			return
+		if errors.Is(err, errNoSamples) {
+			return err
 		}
-		if !errors.Is(err, errNoSamples) {
+		if err != nil {
 			t.Errorf("%s: %v", what, err)
-			return
 		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("%s: %v", what, err)
-		case <-time.After(200 * time.Millisecond):
-		}
-	}
+		return nil
+	})
 }
 
 func (p *prometheus) get(ctx context.Context, path string, data any) error {

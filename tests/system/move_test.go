@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestAllNodesMoveAtOnce stops all nodes and brings them back elsewhere, each told of one other at most: they find one another.
@@ -31,7 +32,7 @@ func TestAllNodesMoveAtOnce(t *testing.T) {
 	waitDisks(t, ctx, c.gateway, crashVolumes...)
 	c.moveAll(t, ctx)
 	write()
-	eventually(t, ctx, "the gateway says what to do", func() error {
+	testenv.Eventually(t, "the gateway says what to do", func() error {
 		lag, err := c.gateway.Client.Lag(ctx, c.group(t, ctx).Name)
 		if err == nil && !strings.Contains(lag.Action, "--providers") {
 			err = fmt.Errorf("%+v", lag)
@@ -47,7 +48,7 @@ func TestAllNodesMoveAtOnce(t *testing.T) {
 		}
 		c.gateway = start(t, ctx, c.spec("gateway", args))
 		write()
-		eventually(t, ctx, "the gateway knows where all are", func() error {
+		testenv.Eventually(t, "the gateway knows where all are", func() error {
 			return errors.Join(c.voters(ctx, len(c.names)), c.whereTheyAre(ctx))
 		})
 		waitDisks(t, ctx, c.gateway, crashVolumes...)
@@ -67,10 +68,7 @@ func (c *cluster) moveAll(t *testing.T, ctx context.Context) {
 	}
 	next := make([]*harness.Daemon, len(c.names))
 	for i, name := range c.names {
-		addr, err := harness.FreeAddress()
-		if err != nil {
-			t.Fatal(err)
-		}
+		addr := testenv.Address(t)
 		spec := c.nodes[name].Spec
 		spec.Args = slices.Clone(spec.Args)
 		spec.Args[slices.Index(spec.Args, "--listen")+1] = addr

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"context"
 	_ "embed"
 	"flag"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/tests/guest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 var vm = flag.Bool("vm", false, "also run the tests that need another kernel package than the others")
@@ -56,13 +58,18 @@ func (d *counted) WriteAt(p []byte, off int64, fua bool) error {
 // await polls until ok, which a guest brings about.
 func await(t *testing.T, what string, ok func() bool) bool {
 	t.Helper()
-	for deadline := time.Now().Add(3 * time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-		if ok() {
-			return true
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	err := testenv.Poll(ctx, func() error {
+		if !ok() {
+			return fmt.Errorf("waited in vain for %s", what)
 		}
+		return nil
+	})
+	if err != nil {
+		t.Error(err)
 	}
-	t.Errorf("waited in vain for %s", what)
-	return false
+	return err == nil
 }
 
 // breakPaths takes one path after the other away, and gives each back: first work goes on without it, then over it
@@ -94,8 +101,8 @@ func TestLinuxMultipath(t *testing.T) {
 	if !*vm {
 		t.Skip("downloads Debian's full kernel and takes a minute; run by make test-vm")
 	}
-	need(t, "qemu-system-x86_64", "iscsid", "busybox", "multipathd", "dmsetup")
-	needRoot(t)
+	testenv.Need(t, "qemu-system-x86_64", "iscsid", "busybox", "multipathd", "dmsetup")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 10*time.Minute)
 	rnd := newRand(t)
 	var s targets

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/target/memory"
 	"github.com/weirstor/weir/target/nbd"
 	"github.com/weirstor/weir/tests/guest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 //go:embed testdata/nbdclient.sh
@@ -17,8 +18,8 @@ var nbdClientScript string
 // The NBD client of the Linux kernel works over one connection and over four at a time, and loses nothing; it takes a
 // read-only export as one.
 func TestLinuxNBDClient(t *testing.T) {
-	need(t, "qemu-system-x86_64", "nbd-client", "busybox")
-	needRoot(t)
+	testenv.Need(t, "qemu-system-x86_64", "nbd-client", "busybox")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 10*time.Minute)
 	rnd := newRand(t)
 	s := exports{"v1": {Device: memory.New(deviceBytes, 4096)}, "v4": {Device: memory.New(deviceBytes, 4096)},

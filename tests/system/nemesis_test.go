@@ -18,17 +18,17 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/stamp"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 var (
-	nemesisRounds = flag.Int("nemesis-rounds", 4, "rounds of the nemesis test, each with one fault")
+	nemesisRounds = flag.Int("nemesis-rounds", 30, "rounds of the nemesis test, each with one fault")
 	nemesisOnly   = flag.String("nemesis-only", "", "do only harm whose name has this in it")
 )
 
 // nemesis does harm to a cluster of providers and a gateway, and knows what must have survived it.
 type nemesis struct {
 	*cluster
-	watch   watch
 	small   string // node whose disk is a small one; empty: none
 	rng     *rand.Rand
 	history *stamp.History
@@ -137,26 +137,22 @@ func nemesisRun(t *testing.T, rng *rand.Rand, net *harness.Network, names []stri
 		n.setClock(t, name, 0)
 	}
 	n.start(t, ctx)
-	n.watch.add(n.gateway)
-	for _, node := range n.nodes {
-		n.watch.add(node)
-	}
 	weir(t, ctx, n.gateway, "snapshot", "retention", "a", "--keep-last", "20") // so that points go while a node catches up
 	disks := n.addDisks(t, ctx)
 	for round, f := range faults {
 		began := time.Now()
-		n.watch.during(t, f.name, func() { n.round(t, ctx, round, f) })
+		testenv.Progress(t, "round %d: %s", round, f.name)
+		n.round(t, ctx, round, f)
 		done[f.name]++
 		t.Logf("round %d: %s: %.1f s", round, f.name, time.Since(began).Seconds())
 	}
-	n.watch.during(t, "the last comparison", func() {
-		waitDisks(t, ctx, n.gateway, crashVolumes...)
-		for _, disk := range disks {
-			sameAsVolume(t, n.gateway, "a", disk)
-		}
-		verified(t, ctx, n.gateway)
-		eventually(t, ctx, "all nodes have all points", func() error { return n.nothingLacks(ctx) })
-	})
+	testenv.Progress(t, "the last comparison")
+	waitDisks(t, ctx, n.gateway, crashVolumes...)
+	for _, disk := range disks {
+		sameAsVolume(t, n.gateway, "a", disk)
+	}
+	verified(t, ctx, n.gateway)
+	testenv.Eventually(t, "all nodes have all points", func() error { return n.nothingLacks(ctx) })
 }
 
 func (n *nemesis) nothingLacks(ctx context.Context) error {
@@ -231,7 +227,7 @@ func (n *nemesis) round(t *testing.T, ctx context.Context, round int, f fault) {
 func (n *nemesis) advance(t *testing.T, ctx context.Context, by uint64) {
 	t.Helper()
 	from := n.group(t, ctx).Committed.End
-	eventually(t, ctx, "points are committed", func() error {
+	testenv.Eventually(t, "points are committed", func() error {
 		if end := n.group(t, ctx).Committed.End; end < from+by {
 			return fmt.Errorf("newest point %d, want %d", end, from+by)
 		}
@@ -291,7 +287,6 @@ func (n *nemesis) again(t *testing.T, ctx context.Context, name string) {
 	}
 	t.Cleanup(func() { checkEnd(t, next) })
 	n.nodes[name] = next
-	n.watch.add(next)
 }
 
 func (n *nemesis) killNode(t *testing.T, ctx context.Context, name string) {
@@ -312,7 +307,7 @@ func (n *nemesis) pause(t *testing.T, ctx context.Context, name string) {
 		t.Fatal(err)
 	}
 	defer func() { _ = syscall.Kill(pid, syscall.SIGCONT) }()
-	eventually(t, ctx, "the node stands still", func() error { return standsStill(pid) })
+	testenv.Eventually(t, "the node stands still", func() error { return standsStill(pid) })
 	n.tookEffect()
 	n.advance(t, ctx, 100)
 }
@@ -353,5 +348,4 @@ func (n *nemesis) killGateway(t *testing.T, ctx context.Context) {
 	}
 	t.Cleanup(func() { checkEnd(t, next) })
 	n.gateway = next
-	n.watch.add(next)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // nextClient returns the path of a client of the Debian release after the one that the tests are made for.
@@ -24,7 +25,7 @@ func nextClient(t *testing.T, program string) string {
 	}
 	path := filepath.Join(root, "build", "next-clients", "bin", program)
 	if _, err := os.Stat(path); err != nil {
-		unmet(t, "needs %s of the next Debian release: run tests/nextclients.sh", program)
+		testenv.Missing(t, "needs %s of the next Debian release: run tests/nextclients.sh", program)
 	}
 	return path
 }
@@ -34,7 +35,7 @@ func nextClient(t *testing.T, program string) string {
 func TestNextClientsOverNBD(t *testing.T) {
 	qemu, qemuIO, info, copier := nextClient(t, "qemu-img"), nextClient(t, "qemu-io"), nextClient(t, "nbdinfo"), nextClient(t, "nbdcopy")
 	ctx := testContext(t, 5*time.Minute)
-	d := start(t, ctx, upSpec(t, "--volume", "v:64M", "--nbd", freeAddress(t)))
+	d := start(t, ctx, upSpec(t, "--volume", "v:64M", "--nbd", testenv.Address(t)))
 	u := nbdURI(d, "v")
 	out := run(t, ctx, qemuIO, "-f", "raw", "-c", "write -P 1 0 4k", "-c", "write -f -P 2 4k 64k", "-c", "write -P 3 1M 8M", "-c", "write -z 2M 1M",
 		"-c", "discard 4M 1M", "-c", "flush", "-c", "read -P 1 0 4k", "-c", "read -P 2 4k 64k", "-c", "read -P 0 2M 1M", "-c", "read -P 0 4M 1M", "-c", "read -P 3 5M 1M", u)
@@ -69,7 +70,7 @@ func restartUnder(t *testing.T, ctx context.Context, d *harness.Daemon, qemu str
 		_, err := harness.Run(ctx, qemu, "bench", "-w", "-c", "60000", "-d", "64", "-s", "4096", "-t", "none", "--image-opts", options)
 		ended <- err
 	}()
-	eventually(t, ctx, "QEMU writes", func() error {
+	testenv.Eventually(t, "QEMU writes", func() error {
 		if list, err := d.Client.Sessions(ctx); err != nil || len(list) == 0 || list[0].WrittenBytes == 0 {
 			return fmt.Errorf("sessions %v, %v", list, err)
 		}
@@ -94,7 +95,7 @@ func TestNextSuiteOverISCSI(t *testing.T) {
 		suiteOverISCSI(t, nextClient(t, "iscsi-test-cu"), `ALL\.\w+`, "ALL.iSCSISendTargets")
 		return
 	}
-	need(t, "iscsi-test-cu")
+	testenv.Need(t, "iscsi-test-cu")
 	t.Run("1.19", func(t *testing.T) {
 		suiteOverISCSI(t, "iscsi-test-cu", `ALL\.\w+\.\S+`, "ALL.iSCSITMF.LUNResetSimpleAsync")
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
 	"github.com/weirstor/weir/tests/guide"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // machinePark is the machines of a page of the guide about a cluster: gw with the volume web, p1, p2 and p3.
@@ -33,7 +34,7 @@ func newMachinePark(t *testing.T, ctx context.Context, page string, sections ...
 	m := &machinePark{Reader: guide.Follow(t, ctx, weirBinary, page, sections...), t: t, ctx: ctx,
 		data: map[string]string{}, listen: map[string]string{}, daemons: map[string]*harness.Daemon{}}
 	for _, name := range []string{"gw", "p1", "p2", "p3"} {
-		addr, err := harness.FreeAddress()
+		addr, err := testenv.ReserveAddress()
 		m.must(err)
 		m.data[name], m.listen[name] = t.TempDir(), addr
 		m.On(name, m.data[name])
@@ -91,7 +92,7 @@ func lastWordOf(text string) string {
 // prints repeats a command that the page does not show until it succeeds and prints want.
 func (m *machinePark) prints(name, want string, args ...string) (out string) {
 	m.t.Helper()
-	eventually(m.t, m.ctx, fmt.Sprintf("%v at %s prints %q", args, name, want), func() (err error) {
+	testenv.Eventually(m.t, fmt.Sprintf("%v at %s prints %q", args, name, want), func() (err error) {
 		out, err = harness.Run(m.ctx, slices.Concat([]string{weirBinary}, args, []string{"--data", m.data[name]})...)
 		if err == nil && !strings.Contains(out, want) {
 			err = errors.New(out)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // oddName holds what shells, systemd, QEMU's options and URIs give a meaning to.
@@ -46,7 +47,7 @@ func TestNodeWritesOnlyDiskPlaces(t *testing.T) {
 			wants(t, err.Error(), why)
 			return
 		}
-		eventually(t, ctx, "a node that was slow to look refuses "+in.Place, func() error { return diskSays(ctx, d, added.ID, why) })
+		testenv.Eventually(t, "a node that was slow to look refuses "+in.Place, func() error { return diskSays(ctx, d, added.ID, why) })
 		weir(t, ctx, d, "disk", "detach", added.ID, "--force")
 	}
 	refused("no disk image", api.DiskAdd{Kind: "raw", Place: notes, Policy: "overwrite"})
@@ -55,7 +56,7 @@ func TestNodeWritesOnlyDiskPlaces(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, ctx, "a conflict, which leaves a sidecar", func() error { return diskSays(ctx, d, added.ID, "it has content") })
+	testenv.Eventually(t, "a conflict, which leaves a sidecar", func() error { return diskSays(ctx, d, added.ID, "it has content") })
 	weir(t, ctx, d, "disk", "detach", added.ID, "--force")
 	refused("no disk image", api.DiskAdd{Kind: "raw", Place: notes, Policy: "resync"})
 	if b, err := os.ReadFile(notes); string(b) != "somebody's" {
@@ -93,7 +94,7 @@ func diskSays(ctx context.Context, d *harness.Daemon, id, words string) error {
 
 // TestClonesAtANodeFollowTheRules: behind an instant cutover, behind a change, and when the gateway is gone.
 func TestClonesAtANodeFollowTheRules(t *testing.T) {
-	need(t, "nbdinfo", "iscsi-inq")
+	testenv.Need(t, "nbdinfo", "iscsi-inq")
 	ctx := testContext(t, 3*time.Minute)
 	s := startSite(t, ctx, "--volume", "host:4M", "--volume", "chap:4M", "--volume", "cert:4M")
 	ca, web, stranger, places := newAuthority(t), t.TempDir(), t.TempDir(), t.TempDir()
@@ -135,14 +136,14 @@ func TestClonesAtANodeFollowTheRules(t *testing.T) {
 	}
 	host := guarded("cutover-")["host"]
 	weir(t, ctx, d, "volume", "access", "set", "host", "--host", "127.0.0.1")
-	eventually(t, ctx, "the node lets the host in", func() error {
+	testenv.Eventually(t, "the node lets the host in", func() error {
 		_, err := harness.Run(ctx, "nbdinfo", "--size", host.Attach.NBD)
 		return err
 	})
 	attached := dialNBD(t, node, host.Export)
 	wants(t, weir(t, ctx, node, "session", "list"), host.Export)
 	weir(t, ctx, d, "volume", "access", "set", "host", "--host", "127.7.7.7")
-	eventually(t, ctx, "the node cuts the host off", func() error {
+	testenv.Eventually(t, "the node cuts the host off", func() error {
 		if attached.Flush() == nil {
 			return errors.New("it is attached")
 		}
@@ -153,7 +154,7 @@ func TestClonesAtANodeFollowTheRules(t *testing.T) {
 		t.Fatal(err)
 	}
 	node = restartWith(t, ctx, node)
-	eventually(t, ctx, "the node serves a point", func() error {
+	testenv.Eventually(t, "the node serves a point", func() error {
 		_, err := node.Client.CreateClone(ctx, api.CloneCreate{Group: "main", Point: "one", Name: "later", Writable: true})
 		return err
 	})
@@ -228,7 +229,7 @@ func TestFilesAreTheOwners(t *testing.T) {
 
 // TestSocketInURI: other programs find a socket with any name by the URI that Weir tells.
 func TestSocketInURI(t *testing.T) {
-	need(t, "nbdinfo", "qemu-img")
+	testenv.Need(t, "nbdinfo", "qemu-img")
 	ctx := testContext(t, time.Minute)
 	socket := filepath.Join(t.TempDir(), strings.ReplaceAll(oddName, ",", "\n")) // commas part the addresses
 	d := start(t, ctx, upSpec(t, "--volume", "v:4M", "--nbd", "unix:"+socket))

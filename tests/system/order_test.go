@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/nbd"
 	"github.com/weirstor/weir/tests/stamp"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 const orderVolumeBytes = 8 << 20
@@ -68,12 +69,7 @@ func (o *ordered) settle(t *testing.T, ctx context.Context, lines ...*line) {
 	for _, n := range lines {
 		n.cut(false)
 	}
-	for o.sessions() > 0 {
-		if ctx.Err() != nil {
-			t.Fatalf("%d sessions without a client", o.sessions())
-		}
-		time.Sleep(time.Millisecond)
-	}
+	testenv.Until(t, "all sessions have ended", func() bool { return o.sessions() == 0 })
 }
 
 // A write keeps the place in which it came. Clients lose their connections, in ways that the server hears of and in others,
@@ -98,6 +94,7 @@ func TestOrderOfWrites(t *testing.T) {
 			h := stamp.NewHistory(rng.Uint64())
 			cuts := 0
 			for round := range *rounds {
+				testenv.Progress(t, "round %d", round)
 				clients := make([]stamp.Device, 3)
 				for i := range clients {
 					r := &resender{t: t, ctx: ctx, dials: dials, rng: rand.New(rand.NewPCG(rng.Uint64(), 1))}

@@ -9,19 +9,20 @@ import (
 
 	"github.com/weirstor/weir/tests/guide"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestGuideOutage follows the page about a standby site that is gone. Meanwhile the write log overflows and the gateway is killed.
 func TestGuideOutage(t *testing.T) {
 	t.Parallel()
-	need(t, "qemu-io")
+	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 5*time.Minute)
 	node, gw := startTwoSites(t, ctx)
 	disk := filepath.Join(t.TempDir(), "web.img")
 	write := func() { run(t, ctx, "qemu-io", "-f", "raw", nbdURI(gw, "web"), "-c", "write -P 7 0 24M") }
 	weir(t, ctx, gw, "disk", "add", "web", "raw", disk)
 	waitDisks(t, ctx, gw, "web")
-	eventually(t, ctx, "the gateway sees the disk", func() error {
+	testenv.Eventually(t, "the gateway sees the disk", func() error {
 		_, err := gw.Metric(ctx, "weir_disk_clean", nil)
 		return err
 	})

@@ -5,11 +5,13 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestRootLeavesFilesToTheService: what root makes in the folder of a service's user is that user's.
 func TestRootLeavesFilesToTheService(t *testing.T) {
-	needRoot(t)
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, time.Minute)
 	dir := t.TempDir()
 	if err := os.Chmod(filepath.Dir(dir), 0o755); err != nil {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // leaderAndFollower are a quorum of three nodes.
@@ -48,7 +49,7 @@ func partsNetworks(t *testing.T) bool {
 		t.Log("not root: three nodes on one machine")
 		return false
 	}
-	need(t, "ip", "nft", "ss")
+	testenv.Need(t, "ip", "nft", "ss")
 	return true
 }
 
@@ -67,7 +68,7 @@ func inNetwork(t *testing.T, machines []string) {
 	})
 	args := []string{"netns", "exec", net.Hub(), os.Args[0], "-test.run=^" + t.Name() + "$", "-test.v"}
 	flag.Visit(func(f *flag.Flag) {
-		if !strings.HasPrefix(f.Name, "test.") || f.Name == "test.timeout" {
+		if !strings.HasPrefix(f.Name, "test.") || f.Name == "test.timeout" || f.Name == "test.short" {
 			args = append(args, "-"+f.Name+"="+f.Value.String())
 		}
 	})
@@ -148,7 +149,7 @@ func (n *nemesis) throttle(t *testing.T, ctx context.Context, name string) {
 		t.Fatal(err)
 	}
 	n.advance(t, ctx, sequences)
-	eventually(t, ctx, "something had to wait", func() error {
+	testenv.Eventually(t, "something had to wait", func() error {
 		waited, err := n.net.Throttled(ctx, name)
 		if err == nil && waited == 0 {
 			err = fmt.Errorf("nothing at %d kbit/s", kbit)
@@ -165,7 +166,7 @@ func (n *nemesis) throttle(t *testing.T, ctx context.Context, name string) {
 func (n *nemesis) heal(t *testing.T, ctx context.Context, names ...string) {
 	t.Helper()
 	for _, name := range names {
-		eventually(t, ctx, "something is kept from passing", func() error {
+		testenv.Eventually(t, "something is kept from passing", func() error {
 			dropped, err := n.net.Dropped(ctx, name)
 			if err == nil && dropped == 0 {
 				err = fmt.Errorf("nothing at %s", name)
@@ -207,7 +208,7 @@ func (n *nemesis) isolate(t *testing.T, ctx context.Context) {
 func (n *nemesis) untilBehind(t *testing.T, ctx context.Context) {
 	t.Helper()
 	before := n.group(t, ctx)
-	eventually(t, ctx, "the gateway is behind", func() error {
+	testenv.Eventually(t, "the gateway is behind", func() error {
 		g := n.group(t, ctx)
 		if g.LagSeconds < 2 || g.Wire.HostBytes < before.Wire.HostBytes+1<<20 {
 			return fmt.Errorf("%.1f s behind, %d bytes written since", g.LagSeconds, g.Wire.HostBytes-before.Wire.HostBytes)
@@ -238,7 +239,7 @@ func (n *nemesis) fillDisk(t *testing.T, ctx context.Context) {
 		t.Fatal(err)
 	}
 	n.advance(t, ctx, 100)
-	eventually(t, ctx, "the node whose disk was full answers", func() error {
+	testenv.Eventually(t, "the node whose disk was full answers", func() error {
 		if !n.nodes[n.small].Alive() {
 			t.Logf("node %s has ended", n.small)
 			n.again(t, ctx, n.small)
@@ -272,7 +273,7 @@ func (n *nemesis) flipBits(t *testing.T, ctx context.Context, name string) {
 	}
 	n.tookEffect()
 	n.again(t, ctx, name)
-	eventually(t, ctx, "a scrub of all nodes repairs", func() error {
+	testenv.Eventually(t, "a scrub of all nodes repairs", func() error {
 		r, err := n.gateway.Client.Scrub(ctx, 0, nil)
 		if err != nil {
 			return err

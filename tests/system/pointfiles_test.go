@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // A file of an ext4 that a host has written is listed and copied out of a point, byte by byte, after it was overwritten on
 // the volume.
 func TestPointFiles(t *testing.T) {
-	need(t, "mkfs.ext4")
+	testenv.Need(t, "mkfs.ext4")
 	ctx := testContext(t, 3*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "v:64M", "--epoch", "200ms"))
 	dir := t.TempDir()

@@ -5,11 +5,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestPointNamesFromCron gives points the names that date(1), sanoid and Windows make. Each is found by commands, over NBD and over iSCSI.
 func TestPointNamesFromCron(t *testing.T) {
-	need(t, "nbdinfo", "iscsi-readcapacity16")
+	testenv.Need(t, "nbdinfo", "iscsi-readcapacity16")
 	ctx := testContext(t, 3*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "web:1M"))
 	for name, inTarget := range map[string]string{

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 //go:embed testdata/postgres_root.sh
@@ -123,8 +124,8 @@ func TestPostgresReturns(t *testing.T) {
 // postgresGuest returns the image of the guests that a system with PostgreSQL runs in.
 func postgresGuest(t *testing.T, ctx context.Context) *guest.Image {
 	t.Helper()
-	need(t, "qemu-system-x86_64", "iscsid", "mkfs.ext4", "pgbench", "busybox")
-	needRoot(t)
+	testenv.Need(t, "qemu-system-x86_64", "iscsid", "mkfs.ext4", "pgbench", "busybox")
+	testenv.NeedRoot(t, "mount file systems")
 	return imageOf(t, ctx, guest.Default)
 }
 
@@ -153,17 +154,17 @@ func postgresUnderLoad(t *testing.T, ctx context.Context, image *guest.Image, d 
 // awaitRows returns when so many transactions were told; a source that ends before is an error.
 func awaitRows(t *testing.T, ctx context.Context, told *rowsTold, ended <-chan error, n int64) {
 	t.Helper()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for told.rows.Load() < n {
-		select {
-		case err := <-ended:
-			t.Fatalf("the source has ended: %v", err)
-		case <-ctx.Done():
-			t.Fatalf("%d transactions of %d: %v", told.rows.Load(), n, ctx.Err())
-		case <-tick.C:
+	waits(t, ctx, "the transactions are committed", func() error {
+		if got := told.rows.Load(); got < n {
+			select {
+			case err := <-ended:
+				t.Fatalf("the source has ended: %v", err)
+			default:
+			}
+			return fmt.Errorf("%d transactions of %d", got, n)
 		}
-	}
+		return nil
+	})
 }
 
 // postgresSays reads what the destination prints, and returns the rows of its table and the transactions of pgbench.

@@ -23,6 +23,7 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/logwrites"
 	"github.com/weirstor/weir/tests/stamp"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 var powerRounds = flag.Int("power-rounds", 24, "losses of power that TestPowerLoss tries; 0: one at each flush and each write with FUA")
@@ -51,8 +52,8 @@ func TestPowerLoss(t *testing.T) {
 	if !*vm {
 		t.Skip("downloads Debian's full kernel and takes some minutes; run by make test-vm")
 	}
-	need(t, "qemu-system-x86_64", "busybox", "dmsetup", "mkfs.ext4", "e2fsck", "losetup")
-	needRoot(t)
+	testenv.Need(t, "qemu-system-x86_64", "busybox", "dmsetup", "mkfs.ext4", "e2fsck", "losetup")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 20*time.Minute+time.Duration(*powerRounds)*20*time.Second)
 	rng := newRand(t)
 	lap := stopwatch(t)
@@ -140,10 +141,7 @@ func (p *power) sparse(t *testing.T, name string, size int64) string {
 
 func freePort(t *testing.T) int {
 	t.Helper()
-	addr, err := harness.FreeAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
+	addr := testenv.Address(t)
 	port, err := strconv.Atoi(portOf(t, addr))
 	if err != nil {
 		t.Fatal(err)

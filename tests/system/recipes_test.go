@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // recipe returns the lines that weir volume attach prints for the machine whose heading begins with on.
@@ -39,7 +40,7 @@ func recipe(t *testing.T, d *harness.Daemon, volume, on string) []string {
 // QEMU starts with the options that are printed, over TCP, over TLS with the certificates of Weir's making, and over a Unix
 // socket whose path has what a shell could take for something else.
 func TestPrintedOptionsOfQEMU(t *testing.T) {
-	need(t, "qemu-system-x86_64")
+	testenv.Need(t, "qemu-system-x86_64")
 	ctx := testContext(t, 5*time.Minute)
 	home, odd := t.TempDir(), filepath.Join(t.TempDir(), "it's a $HOME")
 	if err := os.Mkdir(odd, 0o700); err != nil {
@@ -78,10 +79,10 @@ func TestPrintedOptionsOfQEMU(t *testing.T) {
 // The Linux kernel attaches volumes by the commands that are printed, over NBD, and over iSCSI without CHAP, with CHAP one way
 // and both ways, and a point. The guest reaches this machine at 10.0.2.2.
 func TestPrintedCommandsOfLinux(t *testing.T) {
-	need(t, "qemu-system-x86_64", "iscsid", "busybox")
-	needRoot(t)
+	testenv.Need(t, "qemu-system-x86_64", "iscsid", "busybox")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 10*time.Minute)
-	addr := freeAddress(t)
+	addr := testenv.Address(t)
 	_, port, _ := net.SplitHostPort(addr)
 	spec := upSpec(t, "--volume", "plain:16M", "--volume", "one:16M", "--volume", "safe_1:16M", "--iscsi", addr, "--iscsi-portals", "10.0.2.2:"+port)
 	d := start(t, ctx, spec)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestRecoverFromBucket loses the only provider node with all that it has but its certificates, which lie elsewhere. What makes a cluster
@@ -44,7 +45,7 @@ func TestRecoverFromBucket(t *testing.T) {
 	write(8 << 20)
 	weir(t, ctx, gateway, "snapshot", "create", volume+"@kept")
 	write(1 << 20)
-	eventually(t, ctx, "the bucket tells of all points", func() error {
+	testenv.Eventually(t, "the bucket tells of all points", func() error {
 		b, err := bucketOf(ctx, p.nodes["p1"])
 		if err == nil && (b.UntoldGroups > 0 || b.WaitingBytes > 0 || b.Objects == 0) {
 			err = fmt.Errorf("%+v", b)
@@ -76,7 +77,7 @@ func TestRecoverFromBucket(t *testing.T) {
 		}
 	}
 	run(t, ctx, weirBinary, "provider", "index", "rebuild", "--data", spec.Data)
-	eventually(t, ctx, "the index is made anew", func() error {
+	testenv.Eventually(t, "the index is made anew", func() error {
 		if _, err := os.Stat(before); err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 //go:embed testdata/resize.sh
@@ -25,8 +26,8 @@ const (
 // Volumes grow while a Linux kernel has them. Over iSCSI it is told at its next command (SBC-3, section 4.2.3) and sees
 // the new size when it looks; over NBD, which has no word for it, when it attaches anew. Both can write to the new end.
 func TestLinuxSeesResize(t *testing.T) {
-	need(t, "qemu-system-x86_64", "iscsid", "nbd-client", "busybox")
-	needRoot(t)
+	testenv.Need(t, "qemu-system-x86_64", "iscsid", "nbd-client", "busybox")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 10*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", fmt.Sprintf("i:%d", resizeFrom), "--volume", fmt.Sprintf("n:%d", resizeFrom)))
 	call := listen(t)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 var restarts = flag.Int("restarts", 4, "orderly restarts of the gateway that TestRestartsUnderLoad does")
@@ -27,7 +28,7 @@ var restartVolumes = []string{"k", "i", "q"}
 // An orderly restart of the gateway costs no client an error: Linux over NBD and iSCSI, and QEMU over NBD, work on while it is
 // started anew again and again, and the first two check each block that they read.
 func TestRestartsUnderLoad(t *testing.T) {
-	need(t, "qemu-system-x86_64", "qemu-img", "iscsid", "busybox")
+	testenv.Need(t, "qemu-system-x86_64", "qemu-img", "iscsid", "busybox")
 	ctx := testContext(t, 10*time.Minute+time.Duration(*restarts)*time.Minute)
 	nbd, iscsi := freePort(t), freePort(t)
 	spec := harness.Spec{Binary: weirBinary, Data: filepath.Join(t.TempDir(), "data"), Log: filepath.Join(t.TempDir(), "log"),
@@ -89,7 +90,7 @@ func TestRestartsUnderLoad(t *testing.T) {
 func worked(t *testing.T, ctx context.Context, d *harness.Daemon) {
 	t.Helper()
 	const enough = 20 // writes
-	for {
+	waits(t, ctx, "every client writes again", func() error {
 		list, err := d.Client.Volumes(ctx)
 		if err != nil {
 			t.Fatalf("%v\n%s", err, d.LogTail())
@@ -100,15 +101,11 @@ func worked(t *testing.T, ctx context.Context, d *harness.Daemon) {
 				busy++
 			}
 		}
-		if busy == len(restartVolumes) {
-			return
+		if busy != len(restartVolumes) {
+			return fmt.Errorf("the volumes are %+v\n%s", list, d.LogTail())
 		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("a client does not come back: %+v\n%s", list, d.LogTail())
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
+		return nil
+	})
 }
 
 // benchQEMU lets QEMU's NBD client write, until working is done.

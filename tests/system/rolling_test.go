@@ -15,8 +15,8 @@ import (
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
-	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/stamp"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestRollingRestart restarts each of three nodes in turn, as for an update, under a stamped load: no host sees an error, what
@@ -80,10 +80,7 @@ func TestAllAddressesChange(t *testing.T) {
 	c.underLoad(t, ctx, func() {
 		for _, name := range c.names {
 			before[name] = c.nodes[name].Addresses.Provider
-			addr, err := harness.FreeAddress()
-			if err != nil {
-				t.Fatal(err)
-			}
+			addr := testenv.Address(t)
 			args := slices.Clone(c.nodes[name].Args)
 			args[slices.Index(args, "--listen")+1] = addr
 			c.restartAt(t, ctx, name, args)
@@ -111,7 +108,7 @@ func (c *cluster) restartAt(t *testing.T, ctx context.Context, name string, args
 	spec.Args = args
 	c.nodes[name] = start(t, ctx, spec)
 	want := c.group(t, ctx).Committed.End + 100
-	eventually(t, ctx, "all nodes vote and points are committed", func() error {
+	testenv.Eventually(t, "all nodes vote and points are committed", func() error {
 		if err := errors.Join(c.voters(ctx, len(c.names)), c.whereTheyAre(ctx)); err != nil {
 			return err
 		}
@@ -159,7 +156,7 @@ func (c *cluster) underLoad(t *testing.T, ctx context.Context, work func()) {
 		t.Error(err)
 	}
 	waitDisks(t, ctx, c.gateway, crashVolumes...)
-	eventually(t, ctx, "nothing is behind", func() error {
+	testenv.Eventually(t, "nothing is behind", func() error {
 		if g := c.group(t, ctx); g.LagSeconds > 0 {
 			return fmt.Errorf("%.1f s behind", g.LagSeconds)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 //go:embed testdata/server.sh
@@ -32,8 +33,8 @@ exec chroot /mnt /usr/bin/sqlite3 /db 'pragma integrity_check; select count(*) |
 // TestServerMoves cuts a running server over: a guest with a system of its own and a database under load on a volume. The guest
 // that runs from the promoted disk finds the database whole, with every transaction that the source was told is committed.
 func TestServerMoves(t *testing.T) {
-	need(t, "qemu-system-x86_64", "nbd-client", "mkfs.ext4", "sqlite3", "busybox")
-	needRoot(t)
+	testenv.Need(t, "qemu-system-x86_64", "nbd-client", "mkfs.ext4", "sqlite3", "busybox")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 8*time.Minute)
 	root, err := harness.Root()
 	if err != nil {
@@ -53,7 +54,7 @@ func TestServerMoves(t *testing.T) {
 		_, err := image.Run(running, guest.Config{Script: fmt.Sprintf("NBD=%s TELL=%s\n%s", nbd, told.port, serverScript)})
 		ended <- err
 	}()
-	eventually(t, ctx, "the database takes transactions", func() error {
+	testenv.Eventually(t, "the database takes transactions", func() error {
 		select {
 		case err := <-ended:
 			t.Fatalf("the source has ended: %v", err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/target/iscsi/initiator"
 	"github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // A named point keeps what was there when it was named, and is read through both frontends; nothing writes to it.
@@ -45,7 +46,7 @@ func TestSnapshotIsServed(t *testing.T) {
 	}
 
 	weir(t, ctx, d, "snapshot", "delete", "v@before")
-	eventually(t, ctx, "the deleted point is no export any more", func() error {
+	testenv.Eventually(t, "the deleted point is no export any more", func() error {
 		c, err := client.Dial(d.Addresses.NBD, "v@before")
 		if err != nil {
 			return nil

@@ -11,6 +11,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/harness"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // What compares all of a volume passes over holes, and finds a block in the middle of them. Reading these 8 TiB would take hours.
@@ -75,7 +77,7 @@ func TestRestoreOfASparseVolume(t *testing.T) {
 	write(t, second, block, strayBlock)
 	write(t, second, zero, sparsePlaces[1])
 	waitDisks(t, ctx, second, "v")
-	eventually(t, ctx, "the first gateway hears of it", func() error {
+	testenv.Eventually(t, "the first gateway hears of it", func() error {
 		if st, err := first.Client.Status(ctx); err != nil || len(st.Groups[0].Choices) == 0 {
 			return errors.Join(err, errors.New("there is nothing to decide"))
 		}

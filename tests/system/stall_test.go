@@ -5,6 +5,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // stallTime is how long the follower stands still.
@@ -27,7 +29,7 @@ func TestStalledFollower(t *testing.T) {
 		t.Logf("%s stands still", name)
 		for until := time.Now().Add(stallTime); time.Now().Before(until); {
 			want := c.group(t, ctx).Committed.End + 100
-			eventually(t, ctx, "points are committed beside the stalled follower", func() error {
+			testenv.Eventually(t, "points are committed beside the stalled follower", func() error {
 				if end := c.group(t, ctx).Committed.End; end < want {
 					return fmt.Errorf("newest point %d, want %d", end, want)
 				}
@@ -38,5 +40,5 @@ func TestStalledFollower(t *testing.T) {
 			t.Errorf("the gateway gave the group up: %+v", g)
 		}
 	})
-	eventually(t, ctx, "all nodes vote and answer", func() error { return c.voters(ctx, len(c.names)) })
+	testenv.Eventually(t, "all nodes vote and answer", func() error { return c.voters(ctx, len(c.names)) })
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // In mode sync a host that leaves while its flush, or its write with FUA, waits for a provider that is away does not keep its session,
@@ -24,7 +25,7 @@ func TestHostLeavesWhileWaitingForCommit(t *testing.T) {
 		dialNBDPath(nbd.l.Addr().String()), dialISCSIPath(iscsi.l.Addr().String()),
 	} {
 		for _, fua := range []bool{false, true} {
-			p, err := dial(ctx, rand.New(rand.NewPCG(rand.Uint64(), 0)))
+			p, err := dial(ctx, rand.New(rand.NewPCG(testenv.Seed(t), 0)))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -36,9 +37,7 @@ func TestHostLeavesWhileWaitingForCommit(t *testing.T) {
 					t.Error("answered without a commit")
 				}
 			})
-			for o.g.SyncStatus().Waiting == waiting && ctx.Err() == nil {
-				time.Sleep(time.Millisecond)
-			}
+			testenv.Until(t, "the write waits for its commit", func() bool { return o.g.SyncStatus().Waiting != waiting })
 		}
 	}
 	o.settle(t, ctx, nbd, iscsi)

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/stamp"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // pair is one provider and two gateways, each a process of its own.
@@ -30,10 +31,7 @@ func startPair(t *testing.T, ctx context.Context) *pair {
 	t.Helper()
 	p := &pair{cluster: &cluster{nodes: map[string]*harness.Daemon{}, dir: t.TempDir()}, gateways: map[string]*harness.Daemon{}}
 	run(t, ctx, weirBinary, "cluster", "init", "--out", filepath.Join(p.dir, "certs"), "--nodes", "p1", "--gateways", "gw1,gw2")
-	addr, err := harness.FreeAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
+	addr := testenv.Address(t)
 	p.addrs = addr
 	p.nodes["p1"] = start(t, ctx, p.spec("p1", []string{"provider", "--listen", addr, "--certs", filepath.Join(p.dir, "certs", "p1"),
 		"--admin", "127.0.0.1:0", "--bootstrap", "--keep-last", "-1"}))
@@ -68,7 +66,7 @@ func declined(t *testing.T, ctx context.Context, d *harness.Daemon, code int, ar
 // refused.
 func readOnly(t *testing.T, ctx context.Context, d *harness.Daemon, choices []string, words ...string) {
 	t.Helper()
-	eventually(t, ctx, "the group is read-only", func() error {
+	testenv.Eventually(t, "the group is read-only", func() error {
 		st, err := d.Client.Status(ctx)
 		if err != nil {
 			return err
@@ -141,7 +139,7 @@ func TestTakeover(t *testing.T) {
 		w := stamp.Workload{Seed: rng.Uint64(), InFlight: 4, Blocks: crashVolumeBytes / stamp.BlockSize, Pause: 2 * time.Millisecond}
 		ended <- w.Run(working, h, devs, numbers)
 	}()
-	eventually(t, ctx, "the gateway stands still", func() error { return stopped(first.PID()) })
+	testenv.Eventually(t, "the gateway stands still", func() error { return stopped(first.PID()) })
 
 	second := p.start(t, ctx, "gw2")
 	out := weir(t, ctx, second, "group", "restore", "--from", "gw1/main")

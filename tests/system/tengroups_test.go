@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/stamp"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 var groupRounds = flag.Int("group-rounds", 4, "rounds of TestTenGroups")
@@ -46,6 +47,7 @@ func TestTenGroups(t *testing.T) {
 	}
 	f.rest()
 	for f.round = 1; f.round <= *groupRounds && !t.Failed(); f.round++ {
+		testenv.Progress(t, "round %d", f.round)
 		f.play([]string{"gateway", "nobody", "gateway", "provider"}[f.round%4])
 	}
 	verified(t, ctx, f.gateway)
@@ -106,7 +108,7 @@ func (f *fleet) read(at string, volumes []uint32) stamp.State {
 	s := stamp.State{}
 	for _, v := range volumes {
 		var c *client.Client
-		eventually(f.t, f.ctx, "attaching "+volumeName(v)+at, func() (err error) {
+		testenv.Eventually(f.t, "attaching "+volumeName(v)+at, func() (err error) {
 			c, err = client.Dial(f.gateway.Addresses.NBD, volumeName(v)+at)
 			return err
 		})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // behindProxy puts a proxy in front of a node, on its machine if it has one of its own, and returns its address.
@@ -105,7 +106,7 @@ func (n *nemesis) trouble(t *testing.T, ctx context.Context, name string, to, fr
 	} else {
 		n.advance(t, ctx, 100)
 	}
-	eventually(t, ctx, "connections suffer", func() error {
+	testenv.Eventually(t, "connections suffer", func() error {
 		if s := n.suffered(); s == before {
 			return fmt.Errorf("%+v as before", s)
 		}

@@ -3,9 +3,10 @@ package truth
 import (
 	"context"
 	"os"
-	"os/exec"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestTruth wants at least 95 % of the changed bytes in the right class, over all and for each kind of work.
@@ -33,23 +34,11 @@ func TestTruth(t *testing.T) {
 	}
 }
 
-// needed skips the test where it can not run, unless the run is one that must have everything.
+// needed checks the prerequisites for mounting an image that the tools make.
 func needed(t *testing.T, tools ...string) {
-	missing := func(what string) {
-		if os.Getenv("WEIR_REQUIRE_TOOLS") != "" {
-			t.Fatal(what)
-		}
-		t.Skip(what)
-	}
-	if os.Getuid() != 0 {
-		missing("mounting an image needs root")
-	}
-	for _, tool := range tools {
-		if _, err := exec.LookPath(tool); err != nil {
-			missing(tool + " is not installed")
-		}
-	}
+	testenv.NeedRoot(t, "mount file systems")
+	testenv.Need(t, tools...)
 	if _, err := os.Stat("/dev/loop-control"); err != nil {
-		missing("this machine has no loop devices")
+		testenv.Missing(t, "needs loop devices")
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestLabels reads the labels of file systems as the usual programs make them.
@@ -32,11 +34,9 @@ func TestLabels(t *testing.T) {
 			}
 			if x.make != nil {
 				t.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin:/sbin")
-				out, err := exec.Command(x.make[0], append(x.make[1:], path)...).CombinedOutput()
-				if err != nil && os.Getenv("WEIR_REQUIRE_TOOLS") != "" {
+				testenv.Need(t, x.make[0])
+				if out, err := exec.Command(x.make[0], append(x.make[1:], path)...).CombinedOutput(); err != nil {
 					t.Fatalf("%v: %s", err, out)
-				} else if err != nil {
-					t.Skipf("%v: %s", err, out)
 				}
 			}
 			if got := labelOf(path); got != x.want {

@@ -3,9 +3,10 @@ package slots
 import (
 	"errors"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"testing"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 func TestOlder(t *testing.T) {
@@ -24,13 +25,8 @@ func TestOlder(t *testing.T) {
 
 // TestOlderAsDpkg holds the order to that of dpkg.
 func TestOlderAsDpkg(t *testing.T) {
-	if _, err := exec.LookPath("dpkg"); err != nil {
-		if os.Getenv("WEIR_REQUIRE_TOOLS") != "" {
-			t.Fatal(err)
-		}
-		t.Skip("needs dpkg")
-	}
-	seed := rand.Uint64()
+	testenv.Need(t, "dpkg")
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	name := func() string {

@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // FileView is a file as an fs.View.
@@ -51,7 +53,7 @@ func Tool(t testing.TB, debian, name string, args ...string) string {
 	path, err := exec.LookPath(name)
 	if err != nil {
 		if path, err = exec.LookPath("/usr/sbin/" + name); err != nil {
-			t.Skipf("%s is not installed: install the Debian package %s", name, debian)
+			testenv.Missing(t, "needs %s of the Debian package %s", name, debian)
 		}
 	}
 	out, err := exec.Command(path, args...).CombinedOutput()

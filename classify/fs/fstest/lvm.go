@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // What LVM uses when it is not told otherwise, bytes.
@@ -20,9 +22,7 @@ const (
 // group. It needs root and loop devices, and skips the test without.
 func LVM(t testing.TB, content string) (path, group string) {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Skip("LVM's tools want a block device, and loop devices need root")
-	}
+	testenv.NeedRoot(t, "use loop devices")
 	st, err := os.Stat(content)
 	if err != nil {
 		t.Fatal(err)

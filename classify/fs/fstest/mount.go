@@ -2,21 +2,20 @@ package fstest
 
 import (
 	"errors"
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // Mount mounts an image and returns the folder and a function that unmounts it, which the end of the test calls
 // otherwise. It needs root; without, the test is skipped. kind is ext4, xfs or ntfs.
 func Mount(t testing.TB, path, kind string) (dir string, unmount func()) {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Skip("mounting an image needs root")
-	}
+	testenv.NeedRoot(t, "mount file systems")
 	dir = t.TempDir()
 	if kind == "ntfs" {
 		Tool(t, "ntfs-3g", "ntfs-3g", path, dir)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // The account and the bucket of a Server.
@@ -45,16 +46,12 @@ func (s *Server) Write(b []byte) (int, error) {
 	return s.log.Write(b)
 }
 
-// StartServer starts a server with an empty bucket, which ends with the test. The test is skipped where the server is not
-// built (`make s3server`), unless WEIR_REQUIRE_TOOLS is set.
+// StartServer starts a server with an empty bucket, which ends with the test. WEIR_S3_SERVER names the executable.
 func StartServer(t testing.TB) *Server {
 	t.Helper()
 	binary := os.Getenv("WEIR_S3_SERVER")
 	if binary == "" {
-		if os.Getenv("WEIR_REQUIRE_TOOLS") != "" {
-			t.Fatal("WEIR_S3_SERVER does not name the S3 server that the tests need: make s3server")
-		}
-		t.Skip("no S3 server: make s3server builds it, WEIR_S3_SERVER names it")
+		testenv.Missing(t, "needs an S3 server in WEIR_S3_SERVER; `go run ./tests/runner` builds one")
 	}
 	s := &Server{t: t, binary: binary, dir: t.TempDir()}
 	for _, d := range []string{s.folder(), s.path("meta")} {
@@ -62,14 +59,7 @@ func StartServer(t testing.TB) *Server {
 			t.Fatal(err)
 		}
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Address = l.Addr().String()
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	s.Address = testenv.Address(t)
 	t.Cleanup(s.Stop)
 	s.Start()
 	return s

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // slowRemote counts the fetches of objects in memory, and fails those that it is told to.
@@ -85,7 +86,7 @@ func openAhead(t *testing.T, r Remote) *Store {
 // TestReadAhead reads all frames of an object in order, some readers at a time, each at its own place, and some not in order: what comes
 // is right, in order it comes by few calls that stay within the frames, and not much more is fetched than is read.
 func TestReadAhead(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	content, at, c := longObject(t, rng)

@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // inputs are contents of different kinds and lengths; they never change, since golden digests stand for them.
@@ -148,12 +150,7 @@ func TestInflateLimits(t *testing.T) {
 
 // TestGitObject compares with a loose object that git has written.
 func TestGitObject(t *testing.T) {
-	if _, err := exec.LookPath("git"); err != nil {
-		if os.Getenv("WEIR_REQUIRE_TOOLS") != "" {
-			t.Fatal(err)
-		}
-		t.Skip("git is not installed: install the Debian package git")
-	}
+	testenv.Need(t, "git")
 	dir := t.TempDir()
 	git := func(in []byte, args ...string) string {
 		cmd := exec.Command("git", append([]string{"-C", dir}, args...)...)

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"testing"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // made is what run writes for a kind, twice the same.
@@ -77,12 +79,7 @@ func TestList(t *testing.T) {
 
 // TestContainer: umoci, which checks each digest, takes the image apart into the binary and what it needs around it.
 func TestContainer(t *testing.T) {
-	if _, err := exec.LookPath("umoci"); err != nil {
-		if os.Getenv("WEIR_REQUIRE_TOOLS") != "" {
-			t.Fatal(err)
-		}
-		t.Skip(err)
-	}
+	testenv.Need(t, "umoci")
 	dir := t.TempDir()
 	binary, archive, layout, bundle := filepath.Join(dir, "weir"), filepath.Join(dir, "oci.tar"), filepath.Join(dir, "layout"), filepath.Join(dir, "bundle")
 	err := errors.Join(os.WriteFile(binary, []byte("a binary"), 0o700), os.WriteFile(archive, made(t, "oci", binary), 0o600), os.Mkdir(layout, 0o700))
