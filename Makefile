@@ -2,11 +2,12 @@
 
 GO       ?= go
 STATICCHECK = honnef.co/go/tools/cmd/staticcheck@v0.8.2
+RUNNER      = $(GO) run ./tests/runner
 
-# Rounds of the tests of crashes and of the order of writes: few here, many in `make soak`.
-ROUNDS        ?= 20
-CLUSTER_ROUNDS ?= 1
-NEMESIS_ROUNDS ?= 30
+# One build mode lets the product, the linters and the tests share the build cache.
+export CGO_ENABLED = 0
+export GOFLAGS += -trimpath
+
 # Losses of power that make test-vm tries; 0 is one at each flush.
 POWER_ROUNDS  ?= 100
 # Losses of power of a gateway whose hosts go on, and its orderly restarts under load, that test-vm tries.
@@ -20,20 +21,17 @@ BENCH_SECONDS ?= 10
 IMAGE         ?= build/image
 
 # What images and packages are called, and the time that they name.
-VERSION       ?= 0.1.0
+VERSION       ?= 0.3.0
 export SOURCE_DATE_EPOCH ?= 1767225600
 
 .DEFAULT_GOAL := help
-.PHONY: help build s3server image image-check deb demo model learned packages lint unit system browser test test-vm bench wire truth soak clean
+.PHONY: help build image image-check deb demo model learned packages lint unit system browser test test-full test-vm bench wire truth soak clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
 
 build: ## build the static binary bin/weir
-	CGO_ENABLED=0 $(GO) build -trimpath -o bin/weir ./cmd/weir
-
-s3server: ## build the S3 server that tests are run against, bin/versitygw
-	cd tests/s3server && $(GO) build -trimpath -o ../../bin/versitygw github.com/versity/versitygw/cmd/versitygw
+	$(GO) build -o bin/weir ./cmd/weir
 
 image: build ## the appliance: raw, qcow2, OVA, an OCI image and the list of what is in them, in build/image (as root)
 	tests/install.sh appliance/machine/image/packages.txt
@@ -56,27 +54,27 @@ demo: build ## show the main job: a volume, its writes, a disk that follows, com
 packages: ## install the Debian packages that the tests need
 	tests/install.sh
 
-lint: ## gofmt, imports, docs, vet, staticcheck
-	$(GO) test -count=1 ./tests/lint
+lint: ## check formatting, imports and docs, and run vet and staticcheck
 	$(GO) vet ./...
 	$(GO) run $(STATICCHECK) ./...
+	$(GO) test -count=1 ./tests/lint
 
-unit: s3server ## the tests of the rooms, with the race detector
-	WEIR_S3_SERVER=$(CURDIR)/bin/versitygw WEIR_REQUIRE_TOOLS=$(shell test "$$(id -u)" = 0 && echo 1) \
-	tests/logged.sh unit $(GO) test -race -timeout 40m $$($(GO) list ./... | grep -v -e /tests/system -e /tests/lint -e /tests/browser)
-	tests/logged.sh conformance $(GO) test -count=1 -timeout 10m -run 'TestConformance$$' ./target/iscsi # too slow under the race detector
+unit: ## the quick tier of the tests that stand beside the code
+	$(RUNNER) $$($(GO) list ./... | grep -v -e /tests/system -e /tests/lint -e /tests/browser)
 
-system: build s3server ## the tests of the whole: foreign clients, real kernels, crashes, a cluster
-	WEIR_S3_SERVER=$(CURDIR)/bin/versitygw WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=$(shell test "$$(id -u)" = 0 && echo 1) \
-	tests/logged.sh system $(GO) test -count=1 -v -timeout 50m ./tests/system -rounds=$(ROUNDS) -cluster-rounds=$(CLUSTER_ROUNDS) \
-		-nemesis-rounds=$(NEMESIS_ROUNDS)
+system: ## the quick tier of the system tests: real clients, a Linux guest, crashes, a cluster
+	$(RUNNER) ./tests/system
 
-browser: build ## the pages in a real Chromium; screenshots are left in build/browser
-	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=$(shell test "$$(id -u)" = 0 && echo 1) \
-	tests/logged.sh browser $(GO) test -count=1 -v -timeout 20m ./tests/browser
+browser: ## the quick tier of the tests in Chromium; screenshots are left in build/browser
+	$(RUNNER) ./tests/browser
 
-test: packages ## install what is missing, then lint and all tests; one that fails does not keep the next from running
-	$(MAKE) --keep-going lint unit system browser
+test: packages ## install what is missing, run the linters, and run the quick tier of all tests
+	$(MAKE) lint
+	$(RUNNER)
+
+test-full: packages ## the same with every test at full length and a new seed, and upgrades from each release
+	$(MAKE) lint
+	$(RUNNER) -full
 
 test-vm: build packages image ## dm-multipath over two portals, loss of power, the appliance in guests, and its package in a bare Debian
 	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 240m ./tests/system \
@@ -99,8 +97,8 @@ truth: build ## hold the five classes to workloads that know what they did; need
 wire: build ## only count the bytes on the wire, step by step
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench wire
 
-soak: build ## the crash and cluster tests with many rounds
-	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 12h ./tests/system -run 'Crash|TenGroups|OrderOfWrites|Cluster|Nemesis|AllAddresses|AllNodesMove' \
+soak: ## the crash and cluster tests with many rounds
+	$(RUNNER) -full -run 'Crash|TenGroups|OrderOfWrites|Cluster|Nemesis|AllAddresses|AllNodesMove' ./tests/system -- \
 		-rounds=$(SOAK_ROUNDS) -cluster-rounds=$(SOAK_ROUNDS) -nemesis-rounds=$(SOAK_ROUNDS) -group-rounds=$(SOAK_ROUNDS)
 	WEIR_SOAK=1 $(GO) test -count=$(SOAK_ROUNDS) -timeout 12h ./raftstore -run ExactlyOnceWalk
 	$(GO) test -count=1 -timeout 2h ./raftstore -run TestManyPoints -points 100000

@@ -13,10 +13,14 @@ others() {
 	[ "$list" = "$(dirname "$0")/packages.txt" ] || return 0
 	"$(dirname "$0")/nextclients.sh" || true # it says what is missing then; so does the test that needs it
 	cd "$(dirname "$0")/browser"
-	cmp -s package-lock.json node_modules/.lock || {
-		npm ci --ignore-scripts --no-audit --no-fund
+	cmp -s package-lock.json node_modules/.lock && return 0
+	if npm ci --ignore-scripts --no-audit --no-fund; then
 		cp package-lock.json node_modules/.lock
-	}
+	elif [ "$(id -u)" = 0 ]; then
+		exit 1
+	else
+		echo "tests/install.sh: the npm packages could not be installed, so the browser tests are skipped." >&2
+	fi
 }
 
 # A program of the package's name that came by another way counts: npm is part of other builds of node.
@@ -33,8 +37,11 @@ fi
 if [ "$(id -u)" != 0 ]; then
 	echo "tests/install.sh: these Debian packages are missing and installing them needs root:" >&2
 	echo " $missing" >&2
-	echo "Run 'sudo tests/install.sh' once, then 'make test' again." >&2
-	exit 1
+	echo "To install them, run: sudo tests/install.sh $*" >&2
+	[ $# = 0 ] || exit 1
+	echo "Until then, the tests that need them are skipped." >&2
+	others
+	exit 0
 fi
 
 echo "installing:$missing"

@@ -1,12 +1,13 @@
 package lint
 
 import (
-	"go/ast"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/weirstor/weir/tests/suite"
 )
 
 var (
@@ -15,38 +16,46 @@ var (
 	testsOfPackage = regexp.MustCompile("`([a-z0-9/]+)` ((?:Test\\w+(?:, )?)+)")
 )
 
-// TestGuarantees holds docs/guarantees.md to the code: each test that it names is there, and each guarantee that a comment cites is on it.
+// TestGuarantees checks docs/guarantees.md against the code. Each test that the page names exists, each guarantee has a
+// test in the quick tier, and each guarantee that a comment cites is on the page.
 func TestGuarantees(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(root, "docs", "guarantees.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	files := tree(t)
-	tests := map[string]bool{} // "package Test"
+	tests := map[string]suite.Test{} // by "package Test"
 	for _, f := range files {
 		if f.Go == nil || !strings.HasSuffix(f.Path, "_test.go") {
 			continue
 		}
-		for _, d := range f.Go.Decls {
-			if fn, ok := d.(*ast.FuncDecl); ok {
-				tests[f.Dir()+" "+fn.Name.Name] = true
-			}
+		declared, err := suite.Tests(f.Go)
+		if err != nil {
+			t.Errorf("%s: %v", f.Path, err)
+		}
+		for _, test := range declared {
+			tests[f.Dir()+" "+test.Name] = test
 		}
 	}
 	known := map[string]bool{}
 	for _, row := range guaranteeRow.FindAllSubmatch(page, -1) {
 		known[string(row[1])] = true
-		named := testsOfPackage.FindAllSubmatch(row[2], -1)
-		if len(named) == 0 {
-			t.Errorf("%s: no test is named", row[1])
-		}
-		for _, m := range named {
-			for name := range strings.SplitSeq(string(m[2]), ", ") {
-				if name != "" && !tests[string(m[1])+" "+name] {
+		quick := false
+		for _, m := range testsOfPackage.FindAllSubmatch(row[2], -1) {
+			for name := range strings.SplitSeq(strings.TrimSuffix(string(m[2]), ", "), ", ") {
+				test, found := tests[string(m[1])+" "+name]
+				if !found {
 					t.Errorf("%s: there is no %s in %s", row[1], name, m[1])
 				}
+				quick = quick || found && test.In(suite.Quick)
 			}
 		}
+		if !quick {
+			t.Errorf("%s: none of its tests runs in `make test`", row[1])
+		}
+	}
+	if len(known) == 0 {
+		t.Fatal("docs/guarantees.md has no table of guarantees")
 	}
 	for _, f := range files {
 		if f.Go == nil || f.Generated {

@@ -1,0 +1,101 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+const binaryDir = "build/test/bin"
+
+// programs are the executables that tests start. Each is built only if a selected test imports the package that
+// starts it.
+var programs = []struct {
+	importer string // suffix of that package's import path
+	variable string // passes the executable's path to the tests
+	module   string
+	source   string
+}{
+	{"/tests/harness", "WEIR_BINARY", ".", "./cmd/weir"},
+	{"/buckettest", "WEIR_S3_SERVER", "tests/s3server", "github.com/versity/versitygw/cmd/versitygw"},
+}
+
+// build builds everything that the jobs need, and sets the path of each job's test binary.
+func build(ctx context.Context, jobs []*job) error {
+	if err := buildPrograms(ctx, jobs); err != nil {
+		return err
+	}
+	for _, b := range batches(jobs) {
+		// The go command does not link a binary again if the existing file is up to date.
+		cmd := goCommand(ctx, "test", "-c", "-vet=off", "-ldflags=-w", "-o", b.dir+"/")
+		if b.race {
+			cmd.Args = append(cmd.Args, "-race")
+			cmd.Env = append(os.Environ(), "CGO_ENABLED=1")
+		}
+		cmd.Args = append(cmd.Args, b.packages...)
+		if err := cmd.Run(); err != nil {
+			return fmt.Errorf("building the tests: %w", err)
+		}
+	}
+	return nil
+}
+
+func buildPrograms(ctx context.Context, jobs []*job) error {
+	for _, p := range programs {
+		imports := func(j *job) bool {
+			return slices.ContainsFunc(j.pkg.TestImports, func(i string) bool { return strings.HasSuffix(i, p.importer) })
+		}
+		if os.Getenv(p.variable) != "" || !slices.ContainsFunc(jobs, imports) {
+			continue
+		}
+		binary, err := filepath.Abs(filepath.Join("bin", path.Base(p.source)))
+		if err != nil {
+			return err
+		}
+		if err := goCommand(ctx, "build", "-C", p.module, "-o", binary, p.source).Run(); err != nil {
+			return fmt.Errorf("building %s: %w", p.source, err)
+		}
+		if err := os.Setenv(p.variable, binary); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func goCommand(ctx context.Context, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "go", args...)
+	cmd.Stderr = os.Stderr
+	return cmd
+}
+
+// batch is the work of one `go test -c`.
+type batch struct {
+	dir      string
+	race     bool
+	packages []string
+}
+
+// batches groups the packages of the jobs, and sets the path of each job's test binary. The go command names a binary
+// after the last element of the package's path, so packages that share this element go into different batches.
+func batches(jobs []*job) []*batch {
+	var all []*batch
+	for _, j := range jobs {
+		pattern, name := "./"+j.pkg.Path, path.Base(j.pkg.Path)
+		collides := func(other string) bool { return other != pattern && path.Base(other) == name }
+		i := slices.IndexFunc(all, func(b *batch) bool { return b.race == j.race && !slices.ContainsFunc(b.packages, collides) })
+		if i < 0 {
+			i = len(all)
+			all = append(all, &batch{dir: fmt.Sprintf("%s/%v-%d", binaryDir, j.mode(), i), race: j.race})
+		}
+		if !slices.Contains(all[i].packages, pattern) {
+			all[i].packages = append(all[i].packages, pattern)
+		}
+		j.binary = filepath.Join(all[i].dir, name+".test")
+	}
+	return all
+}

@@ -1,0 +1,13 @@
+// Runner builds and runs the test suite. `make test` and `make test-full` call it from the root of the repository:
+//
+//	go run ./tests/runner [flags] [packages] [-- flags of the tests]
+//
+// Each top-level test runs in a process of its own. Most slow tests wait for timers or for other processes, so the
+// runner starts more tests while the processors are idle. Separate processes also mean that tests cannot disturb each
+// other's environment or memory measurements, and that a panic or a hang ends only one test.
+//
+// A test that makes no progress for almost three minutes fails with the stacks of all its processes. A failed test is
+// never retried. The output of every test is kept in build/test/logs.
+//
+// Package suite decides which tests run, and which of them with the race detector.
+package main

@@ -1,0 +1,98 @@
+package suite
+
+import (
+	"fmt"
+	"go/ast"
+	"go/doc"
+	"slices"
+	"strings"
+)
+
+// Tier selects how much of the suite runs.
+type Tier int
+
+// The tiers of `make test` and `make test-full`.
+const (
+	Quick Tier = iota
+	Full
+)
+
+// Directive is a comment that changes how a test is run. The package comment describes them.
+type Directive string
+
+// The directives.
+const (
+	FullOnly     Directive = "//weir:full-only"
+	RaceFullOnly Directive = "//weir:race-full-only"
+	NoRace       Directive = "//weir:no-race"
+)
+
+// Test is a top-level test, a fuzz test with its seed corpus, or an example with expected output.
+type Test struct {
+	Name      string
+	Directive Directive // empty if the test has none
+}
+
+// In reports whether the test runs in the tier.
+func (t Test) In(tier Tier) bool { return tier == Full || t.Directive != FullOnly }
+
+// Tests returns the tests that a test file declares.
+func Tests(file *ast.File) ([]Test, error) {
+	var tests []Test
+	for _, decl := range file.Decls {
+		fn, ok := decl.(*ast.FuncDecl)
+		if !ok || !isTest(fn) {
+			continue
+		}
+		directive, err := directiveOf(fn)
+		if err != nil {
+			return nil, err
+		}
+		tests = append(tests, Test{Name: fn.Name.Name, Directive: directive})
+	}
+	for _, example := range doc.Examples(file) {
+		if example.Output != "" || example.EmptyOutput {
+			tests = append(tests, Test{Name: "Example" + example.Name})
+		}
+	}
+	return tests, nil
+}
+
+func isTest(fn *ast.FuncDecl) bool {
+	name := fn.Name.Name
+	return fn.Recv == nil && name != "TestMain" && (strings.HasPrefix(name, "Test") || strings.HasPrefix(name, "Fuzz"))
+}
+
+func directiveOf(fn *ast.FuncDecl) (Directive, error) {
+	if fn.Doc == nil {
+		return "", nil
+	}
+	var found Directive
+	for _, comment := range fn.Doc.List {
+		switch d := Directive(comment.Text); {
+		case !strings.HasPrefix(comment.Text, "//weir:"):
+		case !slices.Contains([]Directive{FullOnly, RaceFullOnly, NoRace}, d):
+			return "", fmt.Errorf("%s has the unknown directive %s", fn.Name.Name, d)
+		case found != "":
+			return "", fmt.Errorf("%s has more than one directive", fn.Name.Name)
+		default:
+			found = d
+		}
+	}
+	return found, nil
+}
+
+// startsGoroutines reports whether a file has a go statement, or calls a function that starts a goroutine, such as
+// WaitGroup.Go or time.AfterFunc.
+func startsGoroutines(file *ast.File) (found bool) {
+	ast.Inspect(file, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.GoStmt:
+			found = true
+		case *ast.SelectorExpr:
+			found = found || n.Sel.Name == "Go" || n.Sel.Name == "AfterFunc"
+		}
+		return !found
+	})
+	return found
+}
