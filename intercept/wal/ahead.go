@@ -8,37 +8,37 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// What is read at a time: many requests keep a disk busy that one alone does not.
+// Read-ahead limits for recovery. A single request at a time cannot keep a disk busy.
 const (
-	aheadMost   = 3       // segments, while the one before them is replayed
-	readStripe  = 4 << 20 // bytes
-	readStripes = 4       // of one segment together
+	aheadMost   = 3       // segments read ahead while an earlier one is replayed
+	readStripe  = 4 << 20 // bytes per read request
+	readStripes = 4       // concurrent read requests per segment
 )
 
-// ahead reads segments before they are asked for. It is used by one goroutine.
+// ahead prefetches segments during recovery. It is not safe for concurrent use.
 type ahead struct {
-	reads []*reading // under way or done, by the numbers of their segments
-	last  *reading   // whose content is in use until the next one is asked for
+	reads []*reading // running or finished reads, ordered by segment number
+	last  *reading   // the read that load returned last; its buffer is in use until the next load
 	spare [][]byte
 }
 
-// reading is one segment on its way into memory.
+// reading is an asynchronous read of one segment into memory.
 type reading struct {
 	seg  *segment
-	from int64 // offset of buf in the segment; it ends with the file
+	from int64 // offset of buf in the segment; buf extends to the end of the file
 	buf  []byte
 	done chan struct{}
 	err  error
 }
 
-// part returns what the file has of [off, end).
+// part returns the bytes in [off, end), clipped to the end of the file.
 func (g *reading) part(off, end int64) []byte {
 	n := int64(len(g.buf))
 	return g.buf[min(off-g.from, n):min(end-g.from, n)]
 }
 
-// load returns the content of s, which holds until the next call, and begins to read the segments that most likely
-// follow.
+// load returns the content of s, which is valid until the next call, and starts prefetching the segments that most
+// likely follow.
 func (r *recovery) load(s *segment) (*reading, error) {
 	a := &r.ahead
 	if a.last != nil {
@@ -66,7 +66,7 @@ func (r *recovery) load(s *segment) (*reading, error) {
 	return a.last, a.last.err
 }
 
-// read begins to read s, without what lies before the start of the log.
+// read starts reading s in the background, skipping the pages before the start of the log.
 func (r *recovery) read(s *segment) *reading {
 	g := &reading{seg: s, from: s.before(r.start.Pos) / PageBytes * PageBytes, done: make(chan struct{})}
 	if n := len(r.ahead.spare); n > 0 {
@@ -84,7 +84,7 @@ func (r *recovery) read(s *segment) *reading {
 	return g
 }
 
-// stop waits for what is under way.
+// stop waits for all outstanding reads.
 func (a *ahead) stop() {
 	for _, g := range a.reads {
 		<-g.done
@@ -102,7 +102,7 @@ func (r *recovery) following(n uint64) (next *segment) {
 	return next
 }
 
-// readDirect fills p from an offset of s, past the page cache; what the file does not have reads as zeroes.
+// readDirect fills p from offset from of s, bypassing the page cache. Bytes beyond the end of the file read as zeroes.
 func (r *recovery) readDirect(s *segment, p []byte, from int64) error {
 	f, err := r.log.opt.FS.OpenDirect(s.name)
 	if err != nil {
@@ -129,7 +129,7 @@ func (r *recovery) readDirect(s *segment, p []byte, from int64) error {
 	return reads.Wait()
 }
 
-// readSome reads what it can of p at off.
+// readSome reads into p at off until p is full or a read fails, and returns the number of bytes read.
 func readSome(f vfs.Reader, p []byte, off int64) (n int) {
 	for n < len(p) {
 		m, err := f.ReadAt(p[n:], off+int64(n))

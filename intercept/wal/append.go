@@ -6,9 +6,10 @@ import (
 	"time"
 )
 
-// Reserve gives the records of b their position in the order and their room in the log. While the log is held or full, and
-// while others wait for that, it waits, first come, first served; in a full log at most Options.SpaceWait (then ErrFull). It
-// fails with the latched failure. After success Write and Complete must follow.
+// Reserve assigns sequence numbers and log space to the records of b. It blocks while the log is held or full, or while
+// other writers are queued, and serves waiters in arrival order. In a full log it waits at most Options.SpaceWait and
+// then returns ErrFull. If the log has failed, it returns the latched error. After a successful Reserve the caller must
+// call Write and Complete.
 func (l *Log) Reserve(b *Batch) error {
 	t := b.Turn
 	if t == nil {
@@ -37,7 +38,7 @@ func (l *Log) Reserve(b *Batch) error {
 	return nil
 }
 
-// orderLocked puts b into the order; there is room for it.
+// orderLocked assigns b its place in the log order. The caller has checked that b fits.
 func (l *Log) orderLocked(b *Batch) {
 	if !b.Control {
 		l.queue.full = time.Time{}
@@ -67,8 +68,8 @@ func (l *Log) orderLocked(b *Batch) {
 	}
 }
 
-// startLocked is where a batch reserved now begins: after the last record or, while other batches are in flight, on a
-// page of its own.
+// startLocked returns the offset at which a batch reserved now would begin: directly after the last record, or at the
+// next page boundary while other batches are in flight.
 func (l *Log) startLocked() int64 {
 	if l.mu.head == l.mu.next {
 		return l.mu.off
@@ -76,7 +77,7 @@ func (l *Log) startLocked() int64 {
 	return align(l.mu.off, PageBytes)
 }
 
-// rollLocked ends the current segment at off and begins the first that is ready and takes b.
+// rollLocked ends the current segment at off and switches to the first ready segment that is large enough for b.
 func (l *Log) rollLocked(b *Batch, off int64) {
 	next := l.supply.take(b.need)
 	b.closing, b.endOff = l.mu.cur, off
@@ -86,7 +87,7 @@ func (l *Log) rollLocked(b *Batch, off int64) {
 	signal(l.kick)
 }
 
-// beginLocked makes s the segment that is appended to.
+// beginLocked makes s the current segment, to which records are appended.
 func (l *Log) beginLocked(s *segment) {
 	live := append([]*segment(nil), *l.live.Load()...)
 	live = append(live, s)
@@ -96,7 +97,8 @@ func (l *Log) beginLocked(s *segment) {
 	l.countLocked()
 }
 
-// numberLocked gives b its sequences and positions, and a ticket.
+// numberLocked assigns sequence numbers and positions to the records of b, and gives b a ticket among the batches in
+// flight.
 func (l *Log) numberLocked(b *Batch, start int64) {
 	b.seg, b.off = l.mu.cur, start
 	synced := l.Synced()
@@ -113,8 +115,8 @@ func (l *Log) numberLocked(b *Batch, start int64) {
 	l.mu.flight[b.ticket%maxInFlight] = flyingBatch{last: b.Last(), bytes: b.need, wake: b.wake}
 }
 
-// Write copies the records of b to the log's page cache. A failure latches the log. Complete must follow, whatever
-// Write returns.
+// Write copies the records of b to the page cache. An error is latched and fails the log. The caller must call Complete
+// even if Write fails.
 func (l *Log) Write(b *Batch) error {
 	if b.closing != nil {
 		b.prefix = appendPrefix(b.prefix[:0], &b.endRec, b.closing.seed)
@@ -146,8 +148,9 @@ func (l *Log) Write(b *Batch) error {
 	return nil
 }
 
-// Complete says that Write has returned and that readers find the records; it returns when every earlier record is
-// completely written too, which makes b safe against the death of the process. It fails with the latched failure.
+// Complete declares that Write has returned and that readers can find the records of b. It blocks until all earlier
+// records are completely written too, after which b survives a process crash. If the log has failed, it returns the
+// latched error.
 func (l *Log) Complete(b *Batch) error {
 	l.mu.Lock()
 	l.mu.flight[b.ticket%maxInFlight].done = true
@@ -168,13 +171,13 @@ func (l *Log) Complete(b *Batch) error {
 		passed = l.Watermark() >= b.Last()
 	}
 	select {
-	case <-b.wake: // a signal of advanceLocked or of the latch that was not waited for
+	case <-b.wake: // drain an unconsumed signal from advanceLocked or the latch
 	default:
 	}
 	return l.Err()
 }
 
-// advanceLocked moves the watermark over all batches that are complete and wakes those who wait for it.
+// advanceLocked advances the watermark over consecutive completed batches and wakes their writers.
 func (l *Log) advanceLocked() {
 	for l.mu.head < l.mu.next {
 		s := &l.mu.flight[l.mu.head%maxInFlight]
@@ -187,7 +190,7 @@ func (l *Log) advanceLocked() {
 	}
 }
 
-// Append is Reserve, Write and Complete, for records that no reader has to find.
+// Append calls Reserve, Write and Complete. It is for records that need not be indexed for readers.
 func (l *Log) Append(b *Batch) error {
 	if err := l.Reserve(b); err != nil {
 		return err

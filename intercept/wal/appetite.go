@@ -3,35 +3,37 @@ package wal
 import "time"
 
 const (
-	readyTime = 500 * time.Millisecond // that ready segments last: what a busy disk may take for a header
-	zeroRate  = 40e6                   // bytes a second, from which on zeroes in new files take more from writers than they give
+	readyTime = 500 * time.Millisecond // ready segments should last this long; a busy disk may need it to sync a header
+	zeroRate  = 40e6                   // bytes per second above which pre-zeroing new files costs writers more than it saves
 )
 
-// appetite is how fast writers fill segments. The zero appetite is that of an idle log.
+// appetite estimates how fast writers fill segments. The zero value describes an idle log.
 type appetite struct {
-	began time.Time // the present segment
-	room  int64     // bytes of it
-	last  float64   // bytes a second in the one before
-	burst int64     // bytes of the segments that were begun since the log was idle
+	began time.Time // when the current segment was started
+	room  int64     // size of the current segment in bytes
+	last  float64   // write rate in the previous segment, in bytes per second
+	burst int64     // total bytes of the segments started since the log was last idle
 }
 
-// begin notes that a segment of room bytes is begun.
+// begin records that a segment of room bytes was started.
 func (a *appetite) begin(room int64, now time.Time) {
 	*a = appetite{began: now, room: room, last: a.most(now), burst: a.burst + room}
 }
 
-// most is the rate at which the present segment would be full by now.
+// most returns an upper bound on the write rate: the rate at which the current segment would be full by now.
 func (a *appetite) most(now time.Time) float64 {
 	return float64(a.room) / max(now.Sub(a.began), time.Microsecond).Seconds()
 }
 
-// rate is in bytes a second.
+// rate returns the estimated write rate in bytes per second.
 func (a *appetite) rate(now time.Time) float64 { return min(a.last, a.most(now)) }
 
-// ahead is how many bytes are to be ready. A short burst gets no more than it has shown to need, however fast it is.
+// ahead returns how many bytes of segments should be kept ready. The result is capped at the size of the burst so far,
+// so that a short, fast burst does not cause a large allocation.
 func (a *appetite) ahead(now time.Time) int64 {
 	return min(int64(a.rate(now)*readyTime.Seconds()), a.burst)
 }
 
-// worthZeroes reports whether a new file will be used soon, and not so fast that writing it twice hurts.
+// worthZeroes reports whether a new file should be pre-zeroed: it will be used soon, and the write rate is low enough
+// that writing the file twice does not slow writers down.
 func (a *appetite) worthZeroes(now time.Time) bool { return a.burst > 0 && a.rate(now) < zeroRate }

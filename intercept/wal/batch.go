@@ -2,50 +2,52 @@ package wal
 
 import "github.com/weirstor/weir/intercept/ident"
 
-// Batch is records on their way into the log. It may be used again after Complete; it is used by one goroutine.
+// Batch is a set of records that are appended to the log together. It can be reused after Complete. It is not safe for
+// concurrent use.
 type Batch struct {
-	// Records to append, set by the caller; Reserve sets Seq, Synced and Pos of each. Payloads stay the caller's and
-	// are not changed until Complete has returned.
+	// Records are the records to append. The caller sets them, and Reserve fills in Seq, Synced and Pos. The caller
+	// owns the payloads and must not modify them until Complete has returned.
 	Records []Record
-	// Control batches may use the reserve that is kept for them in a full log.
+	// Control marks a batch that may use the space reserved for control records in a full log.
 	Control bool
-	// Frees says that the records discard content and bring none: they may use half of the reserve, since they make room.
+	// Frees marks a batch whose records only discard data. It may use half of the reserved space, because it frees
+	// space.
 	Frees bool
-	// OnReserve, if not nil, runs at the moment that fixes the order, under the log's lock: what it changes is changed
-	// for every later record and for no earlier one. It must be short and must not call the log. A context other than
-	// nil becomes that of every later batch.
+	// OnReserve, if not nil, runs under the log's lock when the batch gets its place in the order. Its effects
+	// therefore apply to every later record and to no earlier one. It must be short and must not call the log. A
+	// non-nil result becomes the context of all later batches.
 	OnReserve func(b *Batch) (context any)
-	// Turn is the position in the queue of writers that b has, should there be one; nil: it comes last. With More the turn is
-	// kept for what is reserved next.
+	// Turn is the batch's position in the writer queue, if there is a queue. With a nil Turn the batch goes to the end.
+	// If More is set, the position is kept for the next Reserve.
 	Turn *Turn
 	More bool
 
 	// Context is the log's context at the moment of Reserve.
 	Context any
-	// Since is what was reserved since that context was set, this batch included.
+	// Since counts the records reserved since Context was set, including this batch.
 	Since Usage
-	// End is where the record after the batch may begin at the earliest.
+	// End is the earliest position at which the next record can begin.
 	End Pos
 
 	seg     *segment
-	off     int64 // in seg
+	off     int64 // offset in seg
 	ticket  uint64
-	need    int64    // room that the records take
-	own     Turn     // without Turn
-	closing *segment // ends with the end record, which this batch writes
+	need    int64    // bytes of log space that the records need
+	own     Turn     // used when Turn is nil
+	closing *segment // previous segment, if this batch has to write its end record
 	endRec  Record
 	endOff  int64
 
 	prefix []byte   // headers and checksums of all records
-	bufs   [][]byte // what the vectored write takes
+	bufs   [][]byte // buffers for the vectored write
 	wake   chan struct{}
 }
 
-// First is the lowest sequence of the batch's records, Last the highest.
+// First returns the lowest sequence number in the batch, and Last returns the highest.
 func (b *Batch) First() ident.Seq { return b.Records[0].Seq }
 func (b *Batch) Last() ident.Seq  { return b.Records[len(b.Records)-1].Seq }
 
-// Bytes is the room that the records of the batch take.
+// Bytes returns the log space that the records of the batch occupy.
 func (b *Batch) Bytes() int64 {
 	var n int64
 	for i := range b.Records {
@@ -54,15 +56,15 @@ func (b *Batch) Bytes() int64 {
 	return n
 }
 
-// BatchBytesMax is the longest batch that a log with these segments takes.
+// BatchBytesMax returns the size of the largest batch that a segment of segmentBytes accepts.
 func BatchBytesMax(segmentBytes int64) int64 {
 	return segmentBytes - 2*PageBytes - reserveBytes(segmentBytes)
 }
 
-// reserveBytes is what only control records may use of the last segment of a full log.
+// reserveBytes returns the space in the last segment of a full log that is reserved for control records.
 func reserveBytes(segmentBytes int64) int64 { return min(1<<20, align(segmentBytes/8, PageBytes)) }
 
-// writeBufs writes b.bufs at off of s, and zeroes up to the end of the last page.
+// writeBufs writes b.bufs to s at off, padded with zeroes to the next page boundary.
 func (b *Batch) writeBufs(s *segment, off int64) error {
 	var n int64
 	for _, p := range b.bufs {

@@ -1,33 +1,36 @@
-// Package wal is the write log: append-only segments that hold a group's writes in order. It is the unit of local
-// durability. docs/format-write-log.md is its specification.
+// Package wal implements the write log: append-only segments that hold a group's writes in order. The log makes writes
+// durable on the gateway's own disk. docs/format-write-log.md is its specification.
 //
 // # Vocabulary
 //
-//	record     one entry: a header, one checksum per 4 KiB of payload, the payload
-//	segment    one use of a file, which is freed and used again; the files of a quiet log are short
-//	incarnation  random number of one use of a segment; it seeds every checksum, so that bytes of an earlier use never
-//	           check in a later one
-//	Pos        where a record begins: segment number × segment length + offset; grows with the order of writes, and so
-//	           decides between overlapping writes
-//	batch      records that are reserved and written together
-//	watermark  sequence up to which every record is completely written
-//	synced     sequence up to which every record is on stable storage
-//	cut        where a recovery ended the log: the rest of that segment is not part of the log any more
+//	record       one log entry: a header, one checksum per 4 KiB of payload, and the payload
+//	segment      one use of a log file; files are freed and recycled, and a log with little traffic uses short files
+//	incarnation  a random number chosen for each segment; it seeds every checksum, so that stale bytes in a recycled
+//	             file never pass as valid records
+//	Pos          the position of a record: segment number × segment length + offset; positions grow in write order,
+//	             so of two overlapping writes the one with the higher position wins
+//	batch        records that are reserved and written together
+//	context      an opaque value that the log's owner sets and that the log attaches to each batch
+//	watermark    the sequence number up to which every record is completely written
+//	synced       the sequence number up to which every record is on stable storage
+//	cut          the place where recovery ended a segment; the rest of that segment is no longer part of the log
 //
-// # Parts
+// # Components
 //
-//	Log     the order of records; its one goroutine is upkeep
-//	queue   writers that wait for room, or for the end of a hold
-//	syncer  rounds of fdatasync
-//	supply  ready segments and free files, within the log's share of the budget; its maker does the work on the disk
-//	latch   the first failure
+//	Log     orders the records; its only background goroutine is upkeep
+//	queue   holds the writers that wait for free space or for the end of a Hold
+//	syncer  shares each fdatasync among all waiting writers (group commit)
+//	supply  manages ready segments and free files within the log's share of the space budget; maker does its I/O
+//	latch   stores the first failure, after which nothing is acknowledged
 //
-// Syncer and supply have locks of their own. The Log's is taken first.
+// The syncer and the supply have their own locks. The Log's lock must be acquired before either of them.
 //
-// # A write
+// # Life of a write
 //
-// Reserve fixes the order (it is the only moment that takes the lock for longer than a few instructions), Write copies
-// header and payload to the page cache with one vectored write, Complete returns when the watermark has passed the
-// batch, Sync makes it durable. A batch never shares a page of the cache with another one in flight, and fills its last
-// page with zeroes, so the kernel never has to read a page of a recycled segment from the disk.
+// Reserve assigns the batch its place in the log order. It is the only step that holds the lock for more than a few
+// instructions. Write copies headers and payloads to the page cache with one vectored write. Complete returns once the
+// watermark has passed the batch, and Sync makes the batch durable.
+//
+// A batch never shares a page with another batch in flight, and it pads its last page with zeroes. The kernel therefore
+// never has to read a page of a recycled segment from disk.
 package wal

@@ -23,8 +23,8 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind %d", uint8(k))
 }
 
-// Dump prints the segment in b, all of a segment file, for people: its header, then every record up to the first that
-// does not check, and what is wrong with that.
+// Dump prints the segment file in b in human-readable form: the header, each record up to the first invalid one, and
+// the reason why that record is invalid.
 func Dump(w io.Writer, b []byte) error {
 	h, err := DecodeHeader(b)
 	if err != nil {
@@ -53,7 +53,7 @@ func Dump(w io.Writer, b []byte) error {
 	return nil
 }
 
-// describe is what a record says, by its kind.
+// describe formats the fields of r that are relevant to its kind.
 func (r *Record) describe() string {
 	switch r.Kind {
 	case KindWrite:

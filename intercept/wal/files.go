@@ -11,33 +11,33 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// logFile is a file for segments.
+// logFile is a file that holds one segment at a time.
 type logFile struct {
-	file    vfs.File // nil: it is still to be made
+	file    vfs.File // nil until the file is created
 	name    string
-	room    int64 // its length: Options.SegmentBytes at most
-	punched int64 // bytes after the header that were given back to the file system
-	whole   bool  // all of it is known to be allocated
-	cold    bool  // it is free, and its cached pages have been dropped
+	room    int64 // file length in bytes, at most Options.SegmentBytes
+	punched int64 // length of the hole punched after the header, in bytes
+	whole   bool  // the whole file is known to be allocated
+	cold    bool  // the file is free and was dropped from the page cache
 }
 
-// taken is what the file takes of the disk, in bytes.
+// taken returns the disk space that the file occupies, in bytes.
 func (f *logFile) taken() int64 { return f.room - f.punched }
 
 func segmentName(dir string, i int) string { return filepath.Join(dir, fmt.Sprintf("log-%06d.seg", i)) }
 
-// noRoom reports whether err says that there is no room for a segment, on the disk or among the files that may be open:
-// nothing of the log is harmed, and it may go later.
+// noRoom reports whether err means that disk space or file descriptors have run out. Such an error does not damage the
+// log, and a later attempt may succeed.
 func noRoom(err error) bool { return vfs.IsNoSpace(err) || vfs.IsNoFiles(err) }
 
-// maker does the supply's work on the disk. It has no state.
+// maker performs the disk I/O for supply. It has no mutable state.
 type maker struct {
 	opt     *Options
 	synced  func() ident.Seq
-	hurried func() bool // new files are not to be written with zeroes
+	hurried func() bool // reports whether to skip pre-zeroing new files
 }
 
-// segment turns f into segment number, with its header on stable storage. After an error there is no file.
+// segment turns f into the segment with the given number and syncs its header. On error it removes the file.
 func (m maker) segment(f logFile, number uint64) (_ *segment, err error) {
 	defer func() {
 		if err != nil && f.file != nil {
@@ -72,8 +72,9 @@ func (m maker) segment(f logFile, number uint64) (_ *segment, err error) {
 // zeroes is never written to.
 var zeroes [64 << 10]byte
 
-// create makes the file, its name durable. If there is time it is written once with zeroes, which makes every later fdatasync of it
-// cheaper: the disk's blocks need not be marked as written then.
+// create creates and allocates the file and makes its directory entry durable. Unless the log is in a hurry, it fills
+// the file with zeroes. That makes every later fdatasync cheaper, because the file system no longer has to mark blocks
+// as written.
 func (m maker) create(f *logFile) (err error) {
 	if f.file, err = m.opt.FS.Create(f.name); err != nil {
 		return err
@@ -85,7 +86,7 @@ func (m maker) create(f *logFile) (err error) {
 		if _, err := f.file.WriteAt(zeroes[:min(int64(len(zeroes)), f.room-off)], off); err != nil {
 			return err
 		}
-		if m.opt.Disk.Flushing() { // else a flush would wait for the whole file
+		if m.opt.Disk.Flushing() { // otherwise a host's flush would wait for the whole file
 			if err := vfs.Writeback(f.file); err != nil {
 				return err
 			}
@@ -96,10 +97,10 @@ func (m maker) create(f *logFile) (err error) {
 
 func (m maker) remove(f logFile) {
 	f.file.Close()
-	_ = m.opt.FS.Remove(f.name) // a file that stays is taken for a free one at the next start
+	_ = m.opt.FS.Remove(f.name) // a leftover file is treated as free at the next start
 }
 
-// diskRoom is how many bytes new files may take of the disk.
+// diskRoom returns how many bytes of disk space new files may use.
 func (m maker) diskRoom() int64 {
 	if free, ok := m.opt.FS.Free(m.opt.Dir); ok {
 		return free - m.opt.LeaveBytes

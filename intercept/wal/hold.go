@@ -1,13 +1,13 @@
 package wal
 
-// Hold makes every later Reserve wait until Release or a failure, control batches excepted: on return no record can come
-// into the order but theirs. What was reserved before goes on. Holding twice is holding once.
+// Hold makes every later Reserve block until Release is called or the log fails. Control batches are exempt: after Hold
+// returns, only they can be reserved. Batches that are already reserved continue. Calls to Hold do not nest.
 func (l *Log) Hold() { l.queue.setHeld(&l.queue.byHold, true) }
 
-// Release lets waiting batches go on, in the order in which they came.
+// Release ends a Hold. Waiting batches continue in arrival order.
 func (l *Log) Release() { l.queue.setHeld(&l.queue.byHold, false) }
 
-// Pause is a second Hold, which only Resume ends: batches go on when neither is in force.
+// Pause is like Hold, but independent of it, and is ended only by Resume. Batches continue when neither is in effect.
 func (l *Log) Pause() { l.queue.setHeld(&l.queue.byPause, true) }
 
 // Resume ends a Pause.
@@ -21,7 +21,7 @@ func (q *queue) setHeld(by *bool, on bool) {
 	q.held = held
 	q.busy.Store(held || len(q.turns) > 0)
 	for _, t := range q.turns {
-		signal(t.wake) // their time limits end, or begin
+		signal(t.wake) // waiters stop or start their timeouts
 	}
 	q.changedLocked()
 }

@@ -2,7 +2,8 @@ package wal
 
 import "sync/atomic"
 
-// latch keeps the first failure of a log: nothing is acknowledged after it. Every part may set it, with no lock taken.
+// latch stores the first failure of a log. No write is acknowledged after it. Any component may set it, but must not
+// hold a lock while doing so.
 type latch struct {
 	failure atomic.Pointer[error]
 	onFail  func(error) // called once
@@ -15,7 +16,7 @@ func (l *latch) err() error {
 	return nil
 }
 
-// fail latches err, and returns what is latched.
+// fail stores err unless a failure is already latched, and returns the latched failure.
 func (l *latch) fail(err error) error {
 	if l.failure.CompareAndSwap(nil, &err) {
 		l.onFail(err)

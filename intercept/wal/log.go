@@ -12,19 +12,19 @@ import (
 
 // Errors of the log.
 var (
-	// ErrFull: no segment came free within Options.SpaceWait.
+	// ErrFull means that no segment became free within Options.SpaceWait.
 	ErrFull = errors.New("write log is full")
-	// ErrClosed: Close has been called.
+	// ErrClosed means that Close has been called.
 	ErrClosed = errors.New("write log is closed")
-	// ErrHungUp: the batch stood in the queue, and Turn.HungUp said that its writer's connection is closed.
+	// ErrHungUp means that the writer's connection was closed while its batch was queued. See Turn.HungUp.
 	ErrHungUp = errors.New("the connection was closed while the write waited")
 )
 
 // maxInFlight bounds the batches between Reserve and Complete.
 const maxInFlight = 1024
 
-// Log is an open write log. It guards the order of records, and owns the other parts. All methods are safe
-// for concurrent use.
+// Log is an open write log. It orders the records and owns the other components. All methods are safe for concurrent
+// use.
 type Log struct {
 	opt    Options
 	latch  latch
@@ -33,8 +33,8 @@ type Log struct {
 	syncer syncer
 	supply supply
 
-	live   atomic.Pointer[[]*segment] // in the order of their numbers; replaced under mu, never changed
-	kick   chan struct{}              // upkeep has something to do
+	live   atomic.Pointer[[]*segment] // sorted by number; copy-on-write, replaced under mu
+	kick   chan struct{}              // wakes upkeep
 	done   chan struct{}              // closed by Close
 	worker sync.WaitGroup
 
@@ -42,26 +42,26 @@ type Log struct {
 		sync.Mutex
 		nextSeq    ident.Seq
 		cur        *segment
-		off        int64 // in cur, where the next record may begin
+		off        int64 // offset in cur at which the next record can begin
 		context    any   // given to every batch reserved from now on
 		since      Usage // reserved since the context was set
 		flight     [maxInFlight]flyingBatch
 		head, next uint64 // tickets in flight: [head, next); a ticket's index is ticket mod maxInFlight
-		start      Pos    // of what matters
+		start      Pos    // position of the oldest record that is still needed
 		startSeq   ident.Seq
-		earlier    int64 // bytes from start to the beginning of cur; below 0 when start is in cur
+		earlier    int64 // bytes from start to the beginning of cur; negative if start is in cur
 		logged     int64 // bytes since the log was opened
 	}
 }
 
-// Usage counts what was reserved.
+// Usage counts reserved records.
 type Usage struct {
 	Records int64
-	Bytes   int64     // room in the log
-	Began   time.Time // when the first of them was
+	Bytes   int64     // log space that the records occupy
+	Began   time.Time // when the first record was reserved
 }
 
-// flyingBatch is a batch in flight.
+// flyingBatch tracks a batch between Reserve and the moment when the watermark passes it.
 type flyingBatch struct {
 	last  ident.Seq
 	bytes int64
@@ -82,17 +82,17 @@ func newLog(opt Options) *Log {
 	return l
 }
 
-// continueAt says that all records before next are durable.
+// continueAt sets the next sequence number and marks all earlier records as durable.
 func (l *Log) continueAt(next ident.Seq) {
 	l.mu.nextSeq = next
 	l.syncer.watermark.Store(uint64(next - 1))
 	l.syncer.synced.Store(uint64(next - 1))
 }
 
-// Err returns the latched failure, nil while the log works.
+// Err returns the latched failure, or nil if the log is healthy.
 func (l *Log) Err() error { return l.latch.err() }
 
-// failed tells all who wait of the failure that was latched.
+// failed logs the latched failure and wakes all waiters.
 func (l *Log) failed(err error) {
 	if !errors.Is(err, ErrClosed) {
 		l.opt.Logger.Error("write log failed; nothing is acknowledged any more", "dir", l.opt.Dir, "reason", err)
@@ -123,14 +123,14 @@ func signal(c chan struct{}) {
 	}
 }
 
-// Since returns what has been reserved since the context was last set, and the next sequence.
+// Since returns the usage since the context was last set, and the next sequence number.
 func (l *Log) Since() (Usage, ident.Seq) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.since, l.mu.nextSeq
 }
 
-// Tail is where the next record will begin at the earliest.
+// Tail returns the earliest position at which the next record can begin.
 func (l *Log) Tail() Pos {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -140,8 +140,8 @@ func (l *Log) Tail() Pos {
 // Segment returns the number of the segment that p lies in.
 func (l *Log) Segment(p Pos) uint64 { return uint64(p) / uint64(l.opt.SegmentBytes) }
 
-// Close ends the log after a last sync, joins its goroutine and closes its files. Nobody may be inside another method.
-// It returns the latched failure, if there was one.
+// Close syncs the log, waits for its goroutine to exit and closes its files. It must not run concurrently with any
+// other method. It returns the latched failure, if any.
 func (l *Log) Close() error {
 	err := l.Err()
 	if err == nil {
@@ -154,7 +154,7 @@ func (l *Log) Close() error {
 	return err
 }
 
-// Abandon closes the files of a log that was never begun.
+// Abandon closes the files of a log on which Begin was never called.
 func (l *Log) Abandon() error {
 	err := l.latch.fail(ErrClosed)
 	l.closeFiles()

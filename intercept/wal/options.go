@@ -9,35 +9,36 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// Options say where a log is and how large it may become.
+// Options configure the location and size limits of a log.
 type Options struct {
 	FS     vfs.FS
 	Dir    string
 	Group  ident.GroupID
 	Logger *slog.Logger
 
-	Space        *fair.Space // the budget, which other logs may share
+	Space        *fair.Space // the space budget, which other logs may share
 	Disk         *fair.User
-	BytesMax     int64 // of the budget that this log takes at most
-	RecordCost   int64 // bytes that a record counts as at least, for the memory that the owner needs to find it
+	BytesMax     int64 // the most that this log may use of the budget
+	RecordCost   int64 // minimum bytes charged per record, to bound the memory of the owner's index
 	SegmentBytes int64 // length of a segment; a multiple of PageBytes, at least SegmentBytesMin
-	ShortBytes   int64 // length of the files of a quiet log; likewise, and at most SegmentBytes
-	LeaveBytes   int64 // of the disk, that new segments beyond the first four leave free
+	ShortBytes   int64 // file length in a quiet log; same constraints, and at most SegmentBytes
+	LeaveBytes   int64 // disk space that segments beyond the first four must leave free
 
 	SpaceWait time.Duration // how long Reserve waits in a full log
-	Retry     time.Duration // between tries to make a segment after one failed
-	Idle      time.Duration // without a new segment, after which the log gives back what it does not need
+	Retry     time.Duration // delay before retrying after a segment could not be created
+	Idle      time.Duration // time without a new segment after which the log releases unneeded space
 
-	// Each of these may be nil.
-	OnFirst   func() // the first record of a context is reserved; called under the log's lock
-	OnFull    func() // a writer begins to wait for room that only the owner can make; must not block
-	OnSqueeze func() // the log's limit has fallen
+	// Callbacks. Each may be nil.
+	OnFirst   func() // the first record of a context was reserved; called under the log's lock
+	OnFull    func() // a writer starts waiting for space that only the owner can free; must not block
+	OnSqueeze func() // the log's space limit has decreased
 	OnFail    func() // the log has latched a failure; called once, without locks
-	// BeforeShrink makes sure that no recovery falls back to an earlier Start than the present one: its records are about to go.
+	// BeforeShrink is called before the records that precede the current Start are discarded. It must ensure that no
+	// recovery can fall back to an earlier Start.
 	BeforeShrink func() error
 }
 
-// roomFor is the length of a file that takes a batch of n bytes.
+// roomFor returns the file length needed for a batch of n bytes.
 func (o *Options) roomFor(n int64) int64 {
 	room := o.ShortBytes
 	for BatchBytesMax(room) < n {

@@ -7,25 +7,25 @@ import (
 	"time"
 )
 
-// queue keeps writers waiting while the log is held or has no room, and lets them in as they came. It shares the log's lock: leaving
-// the queue and entering the order are one step.
+// queue blocks writers while the log is held or full, and admits them in arrival order. It shares the log's lock, so
+// that leaving the queue and getting a place in the log order are one atomic step.
 type queue struct {
 	opt   *Options
 	latch *latch
 	room  room
-	kick  chan struct{} // of upkeep
+	kick  chan struct{} // wakes upkeep
 
-	busy atomic.Bool // held, or somebody waits; changed under mu
+	busy atomic.Bool // the log is held or a writer is queued; written under mu
 
 	mu              *sync.Mutex
 	turns           []*Turn       // first come, first served
-	held            bool          // only control batches are reserved
-	byHold, byPause bool          // why
-	full            time.Time     // since when batches find no room; zero: the last one did
-	changed         chan struct{} // control batches wait for it
+	held            bool          // only control batches can be reserved
+	byHold, byPause bool          // the reasons for held
+	full            time.Time     // when batches first found the log full; zero if the last batch fitted
+	changed         chan struct{} // closed to wake waiting control batches
 }
 
-// room is what the queue may call of the log.
+// room is the subset of Log that the queue calls.
 type room interface {
 	fitsLocked(*Batch) bool
 	orderLocked(*Batch)
@@ -33,23 +33,26 @@ type room interface {
 	noRoomLocked(*Batch) error
 }
 
-// Turn is a position in the queue of writers. There is a queue only while a writer waits: for room, for the end of a hold, or for
-// those before it. Who comes then stands after all others, and nobody passes. It is used by one goroutine at a time.
+// Turn is a position in the writer queue. The queue exists only while some writer waits for free space, for the end of
+// a Hold, or for the writers ahead of it. New writers then join at the end, and none overtakes another. A Turn is not
+// safe for concurrent use.
 type Turn struct {
-	// HungUp, if not nil, reports that nobody will hear how what is written has ended, since the connection is closed. A batch
-	// that stood in the queue is refused with ErrHungUp then: its client may have written it again elsewhere, and newer content
-	// after that. It is called with the log's lock taken: it must be quick and must not call the log.
+	// HungUp, if not nil, reports whether the writer's connection is closed, so that the client will never learn the
+	// result. A queued batch is then refused with ErrHungUp, because the client may have retried the write on another
+	// connection and written newer data since. HungUp is called under the log's lock. It must be quick and must not
+	// call the log.
 	HungUp func() bool
 
-	// Under the log's lock while the turn is in the queue.
+	// The following fields are guarded by the log's lock while the turn is queued.
 	queued bool
-	batch  *Batch // waits for its position in the order; nil: the turn is kept for what comes next
-	err    error  // how that ended
+	batch  *Batch // the waiting batch; nil while the turn is kept for the writer's next batch
+	err    error  // the result of the wait
 	wake   chan struct{}
 }
 
-// Take puts t at the end of the queue, if there is one: whatever is reserved with it until Leave comes before all that
-// arrives later. Between the two the caller must not wait for anything but Reserve, since others wait for it.
+// Take puts t at the end of the writer queue, if there is a queue. Until Leave, batches reserved with t are ordered
+// before those of all later writers. Between Take and Leave the caller must not block on anything but Reserve, because
+// other writers are waiting for it.
 func (l *Log) Take(t *Turn) {
 	if !l.queue.busy.Load() {
 		return
@@ -59,10 +62,10 @@ func (l *Log) Take(t *Turn) {
 	l.queue.enqueueLocked(t)
 }
 
-// Waiting reports whether there is a queue, or would be with the next writer since the log is held.
+// Waiting reports whether writers are queued, or the next writer would be because the log is held.
 func (l *Log) Waiting() bool { return l.queue.busy.Load() }
 
-// Leave gives the position of t up, if it has one.
+// Leave removes t from the queue, if it is queued.
 func (l *Log) Leave(t *Turn) {
 	if !t.queued {
 		return
@@ -93,18 +96,18 @@ func (q *queue) leaveLocked(t *Turn) {
 	q.serveLocked()
 }
 
-// serveLocked gives those at the head of the queue their positions in the order, as far as there is room. It does so for all of
-// them at once: were each to take its own when it wakes up, the queue would hardly ever end while writers are busy.
+// serveLocked admits batches from the head of the queue for as long as they fit. It assigns their places in the log
+// order itself. If each writer had to wake up and do that, the queue would rarely drain under load.
 func (q *queue) serveLocked() {
 	for len(q.turns) > 0 && !q.held && q.latch.err() == nil {
 		t := q.turns[0]
 		b := t.batch
 		if b == nil {
-			return // it is on its way with what comes next
+			return // the writer has not submitted its next batch yet
 		}
 		if !q.room.fitsLocked(b) {
 			q.fullLocked(b)
-			signal(t.wake) // to ask for room again
+			signal(t.wake) // wake the writer so that it requests space again
 			return
 		}
 		if t.HungUp != nil && t.HungUp() {
@@ -122,9 +125,10 @@ func (q *queue) serveLocked() {
 	}
 }
 
-// standLocked returns when b has its position in the order, or will not get one. A hold has no limit in time; otherwise each
-// waits Options.SpaceWait from when it came, however many stand before it. A log that has been full for that long makes
-// nobody wait as long again: only until it was tried once more to find room.
+// standLocked queues b and blocks until b is admitted or refused. While the log is held there is no timeout. Otherwise
+// each writer waits for Options.SpaceWait from its arrival, regardless of its position. The time that the log has
+// already been full counts toward the timeout, but a writer always waits long enough for one more attempt to find
+// space.
 func (q *queue) standLocked(t *Turn, b *Batch) error {
 	q.enqueueLocked(t)
 	t.batch, t.err = b, nil
@@ -156,7 +160,8 @@ func (q *queue) standLocked(t *Turn, b *Batch) error {
 	return t.err
 }
 
-// roomLocked returns when the control batch b has room. It stands in no queue: what the queue waits for may need it.
+// roomLocked blocks until the control batch b fits. A control batch bypasses the queue, because the queued writers may
+// depend on it.
 func (q *queue) roomLocked(b *Batch) error {
 	var limit *time.Timer
 	for {
@@ -177,7 +182,7 @@ func (q *queue) roomLocked(b *Batch) error {
 	}
 }
 
-// fullLocked notes that b finds no room.
+// fullLocked requests space for b, which does not fit, and records when the log became full.
 func (q *queue) fullLocked(b *Batch) {
 	if q.room.askLocked(b) && q.full.IsZero() {
 		q.full = time.Now()
@@ -192,7 +197,7 @@ func (q *queue) patienceLocked() time.Duration {
 	return max(left, min(2*q.opt.Retry, q.opt.SpaceWait))
 }
 
-// pauseLocked waits for a change; false when the time was up first.
+// pauseLocked releases the lock and waits for changed. It returns false if late fires first.
 func (q *queue) pauseLocked(changed <-chan struct{}, late <-chan time.Time) bool {
 	wanted := !q.held && !q.full.IsZero()
 	signal(q.kick)
@@ -209,7 +214,7 @@ func (q *queue) pauseLocked(changed <-chan struct{}, late <-chan time.Time) bool
 	}
 }
 
-// changedLocked lets those go on for whom there is room now.
+// changedLocked wakes waiting control batches and admits the queued batches that now fit.
 func (q *queue) changedLocked() {
 	close(q.changed)
 	q.changed = make(chan struct{})

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// readScratch is what one ReadPayload needs beside the caller's slice.
+// readScratch holds the temporary buffers of one ReadPayload call.
 type readScratch struct {
 	prefix []byte
 	edge   []byte
@@ -27,8 +27,9 @@ func grow(b []byte, n int64) []byte {
 	return b[:n]
 }
 
-// ReadPayload fills p with payload bytes [delta, delta+len(p)) of the record at pos, whose payload has payload bytes,
-// and checks them. The caller keeps the segment from being freed meanwhile.
+// ReadPayload fills p with bytes [delta, delta+len(p)) of the payload of the record at pos and verifies their
+// checksums. payload is the length of the record's whole payload. The caller must keep the segment from being freed
+// during the call.
 func (l *Log) ReadPayload(p []byte, pos Pos, payload, delta int64) error {
 	s := l.find(l.Segment(pos))
 	if s == nil {
@@ -53,7 +54,7 @@ func (l *Log) ReadPayload(p []byte, pos Pos, payload, delta int64) error {
 	return nil
 }
 
-// PrefetchPayload announces a ReadPayload of n bytes.
+// PrefetchPayload hints that ReadPayload will soon be called for n bytes with the same arguments.
 func (l *Log) PrefetchPayload(n int64, pos Pos, payload, delta int64) {
 	s := l.find(l.Segment(pos))
 	if s == nil {
@@ -69,7 +70,7 @@ func (l *Log) PrefetchPayload(n int64, pos Pos, payload, delta int64) {
 	vfs.Prefetch(s.file, off+prefix+from, to-from)
 }
 
-// readBlocks fills data with whole checksummed blocks, the first of them being number first, of the record at off.
+// readBlocks reads whole payload blocks of the record at off into data, starting at block first, and verifies them.
 func (sc *readScratch) readBlocks(s *segment, off, payload, first int64, data []byte) error {
 	prefix := prefixBytes(payload)
 	if first == 0 { // one call for prefix and payload

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// Kind says what a record records.
+// Kind is the type of a record.
 type Kind uint8
 
 const (
@@ -60,7 +60,7 @@ type Record struct {
 	Aux2    uint64
 	Payload []byte
 
-	// Set by Reserve, and by the reader.
+	// These fields are set by Reserve and by recovery.
 	Seq    ident.Seq
 	Synced ident.Seq
 	Pos    Pos
@@ -73,7 +73,7 @@ var (
 	errPayload  = errors.New("record payload does not check")
 )
 
-// seedOf is the start value of all checksums of an incarnation.
+// seedOf returns the initial value of all record checksums in a segment with the given incarnation.
 func seedOf(incarnation uint64) uint32 {
 	var b [8]byte
 	binary.LittleEndian.PutUint64(b[:], incarnation)
@@ -88,7 +88,7 @@ func blocksOf(n int64) int64 { return (n + PayloadBlock - 1) / PayloadBlock }
 // prefixBytes is the distance from a record's start to its payload of n bytes.
 func prefixBytes(n int64) int64 { return HeaderBytes + align(4*blocksOf(n), recordAlign) }
 
-// RecordBytes is the room that a record with n payload bytes takes in a segment.
+// RecordBytes returns the space that a record with n payload bytes occupies in a segment.
 func RecordBytes(n int64) int64 { return prefixBytes(n) + align(n, recordAlign) }
 
 // appendPrefix appends header and payload checksums of r to dst.
@@ -118,8 +118,8 @@ func appendPrefix(dst []byte, r *Record, seed uint32) []byte {
 	return dst
 }
 
-// decodeHeader reads the header at the start of b, which ends where the segment does. It checks the header but not the
-// payload; total is the room that the record takes.
+// decodeHeader decodes the record header at the start of b, which extends to the end of the segment. It verifies the
+// header but not the payload. total is the size of the whole record.
 func decodeHeader(b []byte, seed uint32) (r Record, total int64, err error) {
 	if len(b) < HeaderBytes || b[offKind] == 0 {
 		return Record{}, 0, errNoRecord
@@ -148,7 +148,7 @@ func decodeHeader(b []byte, seed uint32) (r Record, total int64, err error) {
 	return r, total, nil
 }
 
-// valid reports whether the fields of r, with n payload bytes, make sense together.
+// valid reports whether the fields of r are consistent with each other and with a payload of n bytes.
 func (r *Record) valid(n int64) bool {
 	switch r.Kind {
 	case KindWrite:
@@ -176,7 +176,7 @@ func checkPayload(r *Record, b []byte, seed uint32) error {
 	return nil
 }
 
-// decodeRecord is decodeHeader and checkPayload.
+// decodeRecord decodes the record at the start of b and verifies its header and payload.
 func decodeRecord(b []byte, seed uint32) (Record, int64, error) {
 	r, total, err := decodeHeader(b, seed)
 	if err == nil {

@@ -13,13 +13,13 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// DamageError is damage in what had been made durable: the group does not open.
+// DamageError reports corruption in data that had been made durable. The group cannot be opened.
 type DamageError struct {
-	Path   string    // of the file
-	Off    int64     // bytes, where in the file
-	Seq    ident.Seq // the record that is damaged or missing; 0 when it is not a record
-	Synced ident.Seq // a sequence that is known to have been durable
-	Err    error     // what was found
+	Path   string    // the damaged file
+	Off    int64     // byte offset in the file
+	Seq    ident.Seq // the damaged or missing record; 0 if the damage is not in a record
+	Synced ident.Seq // a sequence number that is known to have been durable
+	Err    error     // the underlying error
 }
 
 func (e *DamageError) Error() string {
@@ -32,34 +32,34 @@ func (e *DamageError) Error() string {
 
 func (e *DamageError) Unwrap() error { return e.Err }
 
-// Cut says where a recovery ended the log and where the log goes on.
+// Cut records where a recovery ended a segment and where the log continues.
 type Cut struct {
 	Segment uint64    // the segment that was ended
-	End     int64     // offset in it of the first byte that is not part of the log any more
-	Next    uint64    // the segment in which the log goes on
-	Seq     ident.Seq // the first sequence there
+	End     int64     // offset in Segment of the first byte that is no longer part of the log
+	Next    uint64    // the segment in which the log continues
+	Seq     ident.Seq // the first sequence number in Next
 }
 
-// Start says where the log that matters begins; the owner keeps it durable.
+// Start describes where recovery begins to replay the log. The log's owner stores it durably.
 type Start struct {
-	Pos    Pos       // the first record
-	Seq    ident.Seq // its sequence
-	Synced ident.Seq // a sequence that was durable when Start was written
-	Cuts   []Cut     // of the segments from Pos on
+	Pos    Pos       // position of the first record
+	Seq    ident.Seq // sequence number of the first record
+	Synced ident.Seq // a sequence number that was durable when Start was written
+	Cuts   []Cut     // cuts in the segments from Pos on
 }
 
-// Recovered is what Recover found.
+// Recovered is the result of Recover.
 type Recovered struct {
 	Cuts    []Cut // must be durable before Begin
-	Records int64 // read
-	Bytes   int64 // of segments read
-	Dropped int64 // records beyond the end, whole or not: none of them was promised to survive
+	Records int64 // number of records read
+	Bytes   int64 // bytes read from segments
+	Dropped int64 // records found beyond the end, intact or not; none was promised to be durable
 }
 
-// Create makes the first segment of a new log in opt.Dir. Begin must follow once the owner has made start durable.
+// Create creates the first segment of a new log in opt.Dir. The caller must make start durable and then call Begin.
 func Create(opt Options) (l *Log, start Start, err error) { return CreateFrom(opt, 1) }
 
-// CreateFrom is Create for a log whose first record has a given sequence, above 0.
+// CreateFrom is like Create, but the first record gets the sequence number first, which must be positive.
 func CreateFrom(opt Options, first ident.Seq) (l *Log, start Start, err error) {
 	l = newLog(opt)
 	s, err := l.supply.first(opt.ShortBytes)
@@ -73,8 +73,8 @@ func CreateFrom(opt Options, first ident.Seq) (l *Log, start Start, err error) {
 	return l, Start{Pos: s.pos(PageBytes), Seq: first, Synced: first - 1}, nil
 }
 
-// Begin starts the log's goroutine; until then nothing may be reserved. context is that of the first batches, since
-// what was recovered in it.
+// Begin starts the log's background goroutine. It must be called before the first Reserve. context is the context of
+// the first batches, and since counts the recovered records that already belong to that context.
 func (l *Log) Begin(context any, since Usage) {
 	l.mu.Lock()
 	l.mu.context, l.mu.since = context, since
@@ -83,9 +83,10 @@ func (l *Log) Begin(context any, since Usage) {
 	signal(l.kick)
 }
 
-// Recover opens the log in opt.Dir, calls fn for every record from start on in order (payloads are valid during the
-// call only), and ends the log after the last one. When it returns, everything that fn has seen is durable, and a new
-// segment is ready; Begin must follow once the owner has made Recovered.Cuts durable. Damage is a *DamageError.
+// Recover opens the log in opt.Dir, calls fn in order for every record from start on, and ends the log after the last
+// one. A payload is valid only during the call of fn. When Recover returns, every record passed to fn is durable and a
+// new segment is ready. The caller must make Recovered.Cuts durable and then call Begin. Corruption is reported as a
+// *DamageError.
 func Recover(opt Options, start Start, fn func(*Record) error) (*Log, Recovered, error) {
 	l := newLog(opt)
 	r := &recovery{log: l, start: start, fn: fn, seq: start.Seq, synced: max(start.Synced, start.Seq-1)}
@@ -107,19 +108,19 @@ func Recover(opt Options, start Start, fn func(*Record) error) (*Log, Recovered,
 	return l, r.found, nil
 }
 
-// recovery is the state of one Recover.
+// recovery holds the state of one Recover call.
 type recovery struct {
 	log   *Log
 	start Start
 	fn    func(*Record) error
-	files []*segment // every file of the log; Number 0: no valid header
-	chain []*segment // in the log's order
+	files []*segment // all files of the log; Number is 0 if the header is invalid
+	chain []*segment // the replayed segments, in log order
 
 	ahead  ahead     // reads the segments
-	buf    *reading  // the one being replayed
-	seq    ident.Seq // expected next
-	end    int64     // offset after the last good record of the last of chain
-	synced ident.Seq // known to have been durable
+	buf    *reading  // the segment being replayed
+	seq    ident.Seq // the next expected sequence number
+	end    int64     // offset after the last valid record in the last segment of chain
+	synced ident.Seq // highest sequence number known to have been durable
 	found  Recovered
 }
 
@@ -154,7 +155,8 @@ func (r *recovery) openFiles() error {
 	return nil
 }
 
-// openFile opens one segment file. One whose header is not valid is free, unless the log needs it; that is found later.
+// openFile opens one segment file. A file with an invalid header is treated as free. If the log needs that segment,
+// replay reports it as missing.
 func (r *recovery) openFile(name string, page []byte) (*segment, error) {
 	f, err := r.log.opt.FS.Open(name)
 	if err != nil {
@@ -184,7 +186,7 @@ func (r *recovery) openFile(name string, page []byte) (*segment, error) {
 func (r *recovery) replay() error {
 	number := r.log.Segment(r.start.Pos)
 	off := int64(uint64(r.start.Pos) % uint64(r.log.opt.SegmentBytes))
-	var link *Record // the end record that led here
+	var link *Record // the end record of the previous segment
 	for {
 		s := r.segment(number)
 		if s == nil || link != nil && s.Incarnation != link.Aux2 {
@@ -232,8 +234,8 @@ func (r *recovery) cut(number uint64) *Cut {
 	return nil
 }
 
-// replaySegment reads s, which is in buf, from r.end on. It returns the end record of s, if it has one; without one
-// and without a cut the log ends at r.end.
+// replaySegment replays s, which is loaded in r.buf, from r.end on. It returns the end record of s, if there is one. If
+// s has neither an end record nor a cut, the log ends at r.end.
 func (r *recovery) replaySegment(s *segment) (*Record, error) {
 	limit := s.Bytes
 	cut := r.cut(s.Number)
@@ -279,8 +281,8 @@ func (r *recovery) damage(s *segment, off int64, err error) error {
 	return &DamageError{Path: s.name, Off: off, Seq: r.seq, Synced: r.synced, Err: err}
 }
 
-// endOrDamage decides what a bad record at off of s means: nil is the end of the log. It is damage when anything
-// after it says that it had been synced.
+// endOrDamage classifies an invalid record at offset off of s. It returns nil if the record is simply the end of the
+// log, and a *DamageError if a cut, a later record or a later segment header shows that the record had been synced.
 func (r *recovery) endOrDamage(s *segment, off int64, cut *Cut, bad error) error {
 	if cut != nil {
 		return r.damage(s, off, bad)
@@ -300,10 +302,10 @@ func (r *recovery) endOrDamage(s *segment, off int64, cut *Cut, bad error) error
 	return nil
 }
 
-// evidenceSpan is how far beyond the end of the log a record is looked for, in sequences.
+// evidenceSpan is how many sequence numbers past the end of the log a record may be and still count as evidence.
 const evidenceSpan = 1 << 32
 
-// evidence looks for records of s anywhere in b and notes what they say was synced.
+// evidence scans b for valid record headers of s at any offset, and raises r.synced to the highest Synced among them.
 func (r *recovery) evidence(s *segment, b []byte) {
 	for off := int64(0); off+HeaderBytes <= int64(len(b)); {
 		kind, seq := Kind(b[off+offKind]), binary.LittleEndian.Uint64(b[off+offSeq:])
@@ -322,7 +324,7 @@ func (r *recovery) evidence(s *segment, b []byte) {
 	}
 }
 
-// goOn makes what was read durable and a new segment ready, and composes the cuts.
+// goOn syncs the replayed segments, prepares the segment in which the log continues, and computes the cuts.
 func (r *recovery) goOn() error {
 	l := r.log
 	for _, s := range r.chain {
@@ -330,7 +332,7 @@ func (r *recovery) goOn() error {
 			return fmt.Errorf("syncing what was recovered: %w", err)
 		}
 	}
-	// A file that the last run made may not have a durable name yet, and is about to be used.
+	// A file that the previous process created may be reused now, and its directory entry may not be durable yet.
 	if err := l.opt.FS.SyncDir(l.opt.Dir); err != nil {
 		return fmt.Errorf("write log: %w", err)
 	}
@@ -343,8 +345,8 @@ func (r *recovery) goOn() error {
 		return err
 	}
 	if empty {
-		// The last segment holds nothing, so the cut that leads to it can lead to the next one instead. Until that is
-		// durable it must stay what it is: hence it is free only now.
+		// The last segment is empty, so the cut that points to it can point to the new segment instead. The empty
+		// segment must stay intact until the changed cut is durable, so it is freed only after the new one was chosen.
 		r.chain = r.chain[:len(r.chain)-1]
 		l.supply.give([]*segment{last})
 	}
@@ -369,7 +371,8 @@ func (r *recovery) goOn() error {
 	return nil
 }
 
-// nextSegment makes the segment ready in which the log goes on. It may exceed the budget by one file. On a full disk it is a tiny one.
+// nextSegment prepares the segment in which the log continues. It may exceed the budget by one file. On a full disk it
+// falls back to a tiny segment.
 func (r *recovery) nextSegment() (*segment, error) {
 	l := r.log
 	s, err := l.supply.first(l.opt.ShortBytes)
@@ -387,11 +390,11 @@ func (r *recovery) nextSegment() (*segment, error) {
 	return s, nil
 }
 
-// account tells the log what its files take, and which are free.
+// account charges the log's files to its share of the budget and hands the unused files to the supply.
 func (r *recovery) account() {
 	l, first := r.log, r.chain[0]
 	l.mu.start, l.mu.startSeq = r.start.Pos, r.start.Seq
-	data, err := first.file.NextData(PageBytes) // the log may have shrunk it
+	data, err := first.file.NextData(PageBytes) // shrink may have punched a hole at the start
 	if err != nil {
 		data = first.room
 	}

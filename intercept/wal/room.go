@@ -2,7 +2,7 @@ package wal
 
 import "fmt"
 
-// fitsLocked reports whether b can be reserved now, in this segment or in one that is ready.
+// fitsLocked reports whether b can be reserved now, in the current segment or in a ready one.
 func (l *Log) fitsLocked(b *Batch) bool {
 	if l.mu.next-l.mu.head >= maxInFlight || l.tooManyLocked(b) {
 		return false
@@ -20,7 +20,8 @@ func (l *Log) fitsLocked(b *Batch) bool {
 	return left >= reserve || l.supply.has(0)
 }
 
-// tooManyLocked reports whether the log has more records than there is memory for. Discards have a reserve here too.
+// tooManyLocked reports whether b must wait because the log holds as many records as its memory limit allows. As with
+// disk space, discards may use a reserve, and control batches are exempt.
 func (l *Log) tooManyLocked(b *Batch) bool {
 	most := l.opt.BytesMax
 	if b.Frees {
@@ -29,7 +30,8 @@ func (l *Log) tooManyLocked(b *Batch) bool {
 	return !b.Control && l.recordsLocked() >= most
 }
 
-// askLocked asks for room for b, and reports whether the log is full. It is not while a segment is on its way.
+// askLocked requests space for b and reports whether the log is full. The log does not count as full while a segment is
+// being prepared.
 func (l *Log) askLocked(b *Batch) bool {
 	l.supply.ask(b.need)
 	exhausted, _ := l.supply.lack()

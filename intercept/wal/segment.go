@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Layout of a segment: a page of header, records, and a last page that is kept for the end record.
+// Layout of a segment: a header page, the records, and a last page that is reserved for the end record.
 const (
 	PageBytes   = 4096
 	headerMagic = "WEIRLOG\x00"
@@ -35,13 +35,13 @@ type Pos uint64
 // Header is the first page of a segment.
 type Header struct {
 	Group       ident.GroupID
-	Number      uint64 // of the segment; grows by one or more with each use of a file
+	Number      uint64 // segment number; increases by at least one with each use of a file
 	Incarnation uint64
 	Bytes       int64     // length of the segment
-	Synced      ident.Seq // a sequence that was synced when the segment was made ready
+	Synced      ident.Seq // a sequence number that was durable when the segment was prepared
 }
 
-// ErrNotSegment is what the decoder says of a header that is none; of a newer format it says errkind.Version.
+// ErrNotSegment is returned by DecodeHeader for an invalid header. A newer format yields errkind.Version instead.
 var ErrNotSegment = errors.New("not a segment of a write log")
 
 func (h *Header) encode() []byte {
@@ -58,7 +58,7 @@ func (h *Header) encode() []byte {
 	return b
 }
 
-// headerCRC covers the whole page, the field itself taken as zero.
+// headerCRC returns the checksum of the header page, with the checksum field treated as zero.
 func headerCRC(b []byte) uint32 {
 	return crc32c.SumBlanked(b[:PageBytes], offHdrCRC)
 }
@@ -88,18 +88,18 @@ func DecodeHeader(b []byte) (Header, error) {
 	return h, nil
 }
 
-// segment is a file of the log, in use as segment number.
+// segment is a log file together with the header of its current use.
 type segment struct {
 	Header
 	logFile // room and punched change under Log.mu
 	seed    uint32
-	cut     int64 // offset at which a recovery has ended it; 0: none has
+	cut     int64 // offset at which a recovery ended the segment; 0 if none did
 }
 
-// before is how many bytes of the file lie before p.
+// before returns how many bytes of the file lie before p.
 func (s *segment) before(p Pos) int64 { return int64(min(max(p, s.pos(0)), s.pos(s.room)) - s.pos(0)) }
 
-// dataEnd is where records other than the end record must end.
+// dataEnd returns the offset by which all records except the end record must end.
 func (s *segment) dataEnd() int64 { return s.room - PageBytes }
 
 func (s *segment) pos(off int64) Pos { return Pos(s.Number)*Pos(s.Bytes) + Pos(off) }

@@ -8,13 +8,14 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// A log that is opened goes on in a new segment, also on a disk that is full: what hosts discard then is what makes room, and it must be
-// written down first. So some of the disk is kept back in a file, and such a start takes from that, and makes do with a tiny segment.
+// A reopened log always continues in a new segment. This must work on a full disk too, because hosts free space by
+// discarding data, and discards have to be logged first. A spare file therefore reserves some disk space. When the disk
+// is full, recovery takes space from that file and uses it for a tiny segment.
 
 const (
 	spareName   = "spare"
 	spareMost   = 1 << 20 // bytes
-	tinyDivisor = 4       // part of the file that a tiny segment takes
+	tinyDivisor = 4       // a tiny segment is this many times smaller than the spare file
 )
 
 func (m maker) spareBytes() int64 { return min(spareMost, align(m.opt.SegmentBytes/2, PageBytes)) }
@@ -24,7 +25,8 @@ func (m maker) tinyBytes() int64 {
 	return min(m.opt.SegmentBytes, max(SegmentBytesMin, align(m.spareBytes()/tinyDivisor, PageBytes)))
 }
 
-// keepSpare keeps space back, if there is enough left beside it; false if it is to be tried again.
+// keepSpare allocates the spare file if the disk has enough free space. It returns false if the caller should retry
+// later.
 func (m maker) keepSpare() bool {
 	free, ok := m.opt.FS.Free(m.opt.Dir)
 	if ok && free < m.spareBytes()+2*m.opt.ShortBytes {
@@ -38,7 +40,7 @@ func (m maker) keepSpare() bool {
 	if size, err := f.Size(); err != nil || size >= m.spareBytes() || f.Allocate(0, m.spareBytes()) == nil {
 		return err == nil
 	}
-	_ = f.Truncate(0) // no room after all
+	_ = f.Truncate(0) // the allocation failed; release any part of it
 	return false
 }
 
@@ -51,11 +53,11 @@ func (m maker) openSpare() (vfs.File, error) {
 	return f, err
 }
 
-// takeSpare gives up what a tiny segment and what is written beside it take.
+// takeSpare shrinks the spare file by enough for a tiny segment and the other data that is written at startup.
 func (m maker) takeSpare() {
 	f, err := m.opt.FS.Open(filepath.Join(m.opt.Dir, spareName))
 	if err != nil {
-		return // there is none: then what is left on the disk must do
+		return // there is no spare file, so the remaining disk space has to suffice
 	}
 	defer f.Close()
 	if size, err := f.Size(); err == nil {

@@ -13,17 +13,18 @@ import (
 )
 
 const (
-	filesLeast   = 4  // that a log gets whatever the budget says: with fewer, writers would wait for each destage
-	readyMost    = 32 // segments
-	readyDivisor = 8  // part of the log's limit that is made ready at most
+	filesLeast   = 4  // files granted regardless of the budget; with fewer, writers would wait for each destage
+	readyMost    = 32 // maximum number of ready segments
+	readyDivisor = 8  // at most 1/readyDivisor of the log's limit is prepared in advance
 )
 
-// supply keeps segments ready ahead of need. A file goes
+// supply prepares segments before they are needed. The life cycle of a file is:
 //
 //	new or free ─replenish→ ready ─take→ in the log ─give→ free ─shed→ removed
 //
-// It guards the ready and the free ones, and calls the maker, the latch and the log's share of the budget. Only the log's goroutine
-// calls what touches the disk; ready segments go away only under the log's lock.
+// supply guards the ready segments and the free files, and calls the maker, the latch and the log's share of the
+// budget. Methods that do disk I/O are called only by the log's goroutine. Ready segments are removed only under the
+// log's lock.
 type supply struct {
 	opt   *Options
 	maker maker
@@ -32,19 +33,19 @@ type supply struct {
 	warm  int64 // bytes of free files that stay in the page cache
 
 	mu         sync.Mutex
-	ready      []*segment // by number
-	free       []logFile  // the last one is used first
-	files      int        // whatever their use
+	ready      []*segment // sorted by number
+	free       []logFile  // reused last in, first out
+	files      int        // number of files in any state
 	nextName   int        // index in the name of the next new file
-	lastNumber uint64     // highest segment number given out
+	lastNumber uint64     // highest segment number assigned
 	appetite   appetite
-	need       int64 // bytes of a batch that waits and fits no ready segment; 0: none
-	exhausted  bool  // what is lacking can not be had until a file is freed
-	reason     error // why the disk has no room for a file; nil since one was made ready
-	failed     bool  // making one has failed, and is not tried again before retry
+	need       int64 // size of a waiting batch that fits no ready segment; 0 if there is none
+	exhausted  bool  // a segment is needed and cannot be provided until a file is freed
+	reason     error // why the disk has no space for a file; cleared by a successful replenish
+	failed     bool  // preparing a segment failed; no new file is created until retry is called
 }
 
-// fittingLocked returns the index of the first ready segment that takes a batch of n bytes; -1 if there is none.
+// fittingLocked returns the index of the first ready segment that fits a batch of n bytes, or -1.
 func (p *supply) fittingLocked(n int64) int {
 	return slices.IndexFunc(p.ready, func(s *segment) bool { return n <= BatchBytesMax(s.room) })
 }
@@ -56,7 +57,7 @@ func (p *supply) has(n int64) bool {
 	return p.fittingLocked(n) >= 0
 }
 
-// ask notes that a batch of n bytes waits.
+// ask records that a batch of n bytes is waiting for a segment.
 func (p *supply) ask(n int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -65,14 +66,16 @@ func (p *supply) ask(n int64) {
 	}
 }
 
-// lack reports whether a segment is lacking that can not be had, and the reason if that is the disk and not the budget.
+// lack reports whether a segment is needed but cannot be provided. reason is non-nil if the cause is the disk rather
+// than the budget.
 func (p *supply) lack() (exhausted bool, reason error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.exhausted, p.reason
 }
 
-// take returns the segment that has has found. Those before it are free again, since numbers only grow.
+// take removes and returns the first ready segment that fits a batch of n bytes. The caller has checked with has that
+// there is one. Ready segments before it are freed, because segment numbers must increase.
 func (p *supply) take(n int64) *segment {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -84,7 +87,7 @@ func (p *supply) take(n int64) *segment {
 	return s
 }
 
-// give takes back the files of segments that nobody needs.
+// give adds the files of segments that are no longer needed to the free list.
 func (p *supply) give(list []*segment) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -110,8 +113,8 @@ func (p *supply) retry() {
 	p.failed = false
 }
 
-// replenish makes ready what is missing, all at once: a busy disk makes several headers durable in the time of one. It reports
-// whether there is news for those who wait.
+// replenish prepares the missing segments concurrently, because a busy disk syncs several headers as fast as one. It
+// reports whether the state has changed, so that waiting writers should be woken.
 func (p *supply) replenish() bool {
 	diskRoom := p.maker.diskRoom()
 	p.mu.Lock()
@@ -153,7 +156,7 @@ func (p *supply) makeReady(f logFile, number uint64) (*segment, error) {
 	return s, err
 }
 
-// gone takes a file out of the accounts.
+// gone subtracts a removed file from the file count and from the log's share of the budget.
 func (p *supply) gone(f logFile) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -161,7 +164,7 @@ func (p *supply) gone(f logFile) {
 	p.share.Add(-f.taken())
 }
 
-// noteLocked keeps why the disk has no room, and tells of it once.
+// noteLocked records why the disk has no space, and logs a warning when the condition begins.
 func (p *supply) noteLocked(reason error) {
 	if p.reason == nil && noRoom(reason) {
 		p.opt.Logger.Warn("no further log segment can be made; it is tried again until there is room", "dir", p.opt.Dir, "reason", reason)
@@ -169,8 +172,8 @@ func (p *supply) noteLocked(reason error) {
 	p.reason = reason
 }
 
-// planLocked chooses the files to make ready: one in any case, and what the appetite asks for as far as there is room. They are short
-// unless the log is busy and its limit has room for several long ones.
+// planLocked chooses the files to prepare: one if no suitable segment is ready, and more according to the write rate as
+// far as space allows. It chooses short files unless the log is busy and its limit allows several full-length ones.
 func (p *supply) planLocked(diskRoom int64, now time.Time) (files []logFile) {
 	least, limit := p.opt.roomFor(p.need), p.share.Limit()
 	size, missing := least, min(p.appetite.ahead(now), limit/readyDivisor)
@@ -210,8 +213,9 @@ func (p *supply) obtainLocked(size int64, diskRoom *int64) (logFile, bool) {
 	return p.nameLocked(size), true
 }
 
-// lastResortLocked is obtainLocked for a log that can not go on without the file. One with few files gets it beyond the budget;
-// those that are too short for the batch that waits do not count.
+// lastResortLocked is like obtainLocked, for a log that cannot continue without the file. A log with fewer than
+// filesLeast files may exceed the budget. Ready and free files do not count, as they are too short for the waiting
+// batch.
 func (p *supply) lastResortLocked(size, diskRoom int64) (logFile, bool) {
 	f, ok := p.obtainLocked(size, &diskRoom)
 	switch {
@@ -223,12 +227,12 @@ func (p *supply) lastResortLocked(size, diskRoom int64) (logFile, bool) {
 		p.noteLocked(fmt.Errorf("new segment: %w: %d bytes are free in %s, and the log leaves %d", syscall.ENOSPC,
 			diskRoom+p.opt.LeaveBytes, p.opt.Dir, p.opt.LeaveBytes))
 	default:
-		p.reason = nil // it is the budget
+		p.reason = nil // the budget is exhausted, not the disk
 	}
 	return f, ok
 }
 
-// reuseLocked returns the free file of at least size bytes that was used last.
+// reuseLocked removes and returns the most recently freed file that has at least size bytes and no hole.
 func (p *supply) reuseLocked(size int64) (logFile, bool) {
 	for i, f := range slices.Backward(p.free) {
 		if f.room >= size && f.punched == 0 {
@@ -239,14 +243,15 @@ func (p *supply) reuseLocked(size int64) (logFile, bool) {
 	return logFile{}, false
 }
 
-// nameLocked returns a file that is still to be made.
+// nameLocked assigns the name of a new file. It does not create the file.
 func (p *supply) nameLocked(size int64) logFile {
 	p.nextName++
 	p.files++
 	return logFile{name: segmentName(p.opt.Dir, p.nextName-1), room: size}
 }
 
-// first makes the segment in which a log begins or goes on after a start, of at least size bytes, whatever the budget says.
+// first prepares the segment in which a new log begins or a recovered log continues. The segment has at least size
+// bytes and may exceed the budget.
 func (p *supply) first(size int64) (*segment, error) {
 	p.mu.Lock()
 	f, ok := p.reuseLocked(size)
@@ -260,7 +265,8 @@ func (p *supply) first(size int64) (*segment, error) {
 	return p.makeReady(f, number)
 }
 
-// shed removes one free file that is of no use, or whose room is wanted, or with all any; false if there is none.
+// shed deletes one free file that is not worth reusing or whose space is needed. If all is set, any free file
+// qualifies. It returns false if no file qualifies.
 func (p *supply) shed(all bool) bool {
 	p.mu.Lock()
 	all = all || p.exhausted && p.reason == nil || p.share.Crowded()
@@ -277,7 +283,8 @@ func (p *supply) shed(all bool) bool {
 	return true
 }
 
-// shrink keeps one ready segment, made short, and frees the others; false if a segment was begun within Options.Idle, or one is lacking.
+// shrink shortens one ready segment and frees the others. It does nothing and returns false if a segment was started
+// within Options.Idle or a needed segment is missing.
 func (p *supply) shrink() (shrunkFile, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -289,7 +296,7 @@ func (p *supply) shrink() (shrunkFile, bool) {
 	return p.ready[0].shrink(0, p.opt.ShortBytes, 0), true
 }
 
-// idle reports whether no segment was begun since the start or the last shrink.
+// idle reports whether no segment has been started since the log was opened or last shrunk.
 func (p *supply) idle() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

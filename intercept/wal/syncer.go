@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// syncer makes what is written durable, in rounds: the first who asks runs one, which serves all who wait. It guards which segments
-// may need a sync, and calls the latch and the disk's accounts.
+// syncer implements group commit. The first caller that needs a sync runs a round, which also serves all other waiters.
+// syncer guards the list of segments that may need a sync, and calls the latch and the disk's time accounting.
 type syncer struct {
 	latch  *latch
 	disk   *fair.User
@@ -19,22 +19,23 @@ type syncer struct {
 
 	watermark                 atomic.Uint64 // every record up to here is completely written
 	synced                    atomic.Uint64 // every record up to here is on stable storage; ≤ watermark
-	writtenBytes, syncedBytes atomic.Int64  // that were logged up to each of the two
+	writtenBytes, syncedBytes atomic.Int64  // bytes logged up to watermark and up to synced
 
 	mu      sync.Mutex
-	over    sync.Cond // a round is, or the log has failed
+	over    sync.Cond // signaled when a round ends or the log fails
 	running bool
-	dirty   []dirtySegment // in order
+	dirty   []dirtySegment // in log order
 }
 
-// dirtySegment may have records that are not synced.
+// dirtySegment is a segment that may hold unsynced records.
 type dirtySegment struct {
 	file   vfs.File
-	end    ident.Seq // of its end record; 0: it is appended to
-	logged int64     // bytes up to there
+	end    ident.Seq // sequence number of the end record; 0 for the current segment
+	logged int64     // bytes logged up to end
 }
 
-// begin notes that the log goes on in f, after the record end and so many bytes.
+// begin records that the log continues in f. end is the sequence number of the previous segment's end record, and
+// logged is the number of bytes logged up to it.
 func (s *syncer) begin(f vfs.File, end ident.Seq, logged int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -44,7 +45,7 @@ func (s *syncer) begin(f vfs.File, end ident.Seq, logged int64) {
 	s.dirty = append(s.dirty, dirtySegment{file: f})
 }
 
-// written moves the watermark to seq, over n bytes.
+// written advances the watermark to seq, which covers n more bytes.
 func (s *syncer) written(seq ident.Seq, n int64) {
 	s.watermark.Store(uint64(seq))
 	s.writtenBytes.Add(n)
@@ -72,8 +73,9 @@ func (s *syncer) sync(seq ident.Seq) error {
 	return s.latch.err()
 }
 
-// roundLocked syncs the oldest segment that needs it, without the lock: nobody waits for what has piled up after its own records. A
-// failure is latched before the next round can begin, whose sync would succeed.
+// roundLocked syncs the oldest dirty segment, releasing the lock during the I/O. It syncs only one segment so that no
+// caller waits for segments written after its own records. A failure is latched before the next round can begin,
+// because a repeated fdatasync would falsely succeed.
 func (s *syncer) roundLocked() {
 	logged, reached, d := s.writtenBytes.Load(), ident.Seq(s.watermark.Load()), s.dirty[0]
 	whole := d.end != 0 && d.end <= reached
@@ -96,8 +98,8 @@ func (s *syncer) roundLocked() {
 	s.synced.Store(uint64(reached))
 }
 
-// Sync returns when every record up to seq, which the watermark has passed, is on stable storage. One fdatasync
-// serves all who wait. A failure latches the log.
+// Sync blocks until every record up to seq is on stable storage. seq must not be above the watermark. Concurrent
+// callers share one fdatasync. An error is latched and fails the log.
 func (l *Log) Sync(seq ident.Seq) error { return l.syncer.sync(seq) }
 
 // Watermark is the sequence up to which every record is completely written.
@@ -106,13 +108,14 @@ func (l *Log) Watermark() ident.Seq { return ident.Seq(l.syncer.watermark.Load()
 // Synced is the sequence up to which every record is on stable storage.
 func (l *Log) Synced() ident.Seq { return ident.Seq(l.syncer.synced.Load()) }
 
-// Piled reports whether too much is not synced: more than a flush should wait for while somebody flushes, else a quarter of the
-// log, all of which has to reach the disk before it can be freed.
+// Piled reports whether too much data is unsynced. While hosts are flushing, the threshold is the amount that a flush
+// should have to wait for. Otherwise it is a quarter of the log's limit, because data must reach the disk before its
+// space can be freed.
 func (l *Log) Piled() bool {
 	s := &l.syncer
 	n := s.writtenBytes.Load() - s.syncedBytes.Load()
 	return n > s.stride.Bytes() && (n > l.Limit()/4 || s.disk.Flushing())
 }
 
-// SyncOldest syncs the oldest segment that needs it.
+// SyncOldest syncs the oldest segment that has unsynced records.
 func (l *Log) SyncOldest() error { return l.Sync(min(l.Synced()+1, l.Watermark())) }

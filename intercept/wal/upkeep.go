@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// upkeep is the log's only goroutine: it runs the supply, and shrinks a log that has become quiet. Then no timer runs.
+// upkeep is the log's only background goroutine. It prepares and removes files, and shrinks the log when it becomes
+// idle. After that no timer runs until upkeep is woken again.
 func (l *Log) upkeep() {
 	var retry, idle <-chan time.Time
 	limit, spare := l.share.Limit(), false
@@ -37,8 +38,8 @@ func (l *Log) upkeep() {
 	}
 }
 
-// resupply makes segments ready and removes free files, all of them if the log has just shrunk. Removing is slow on some disks,
-// so writers come first after each file.
+// resupply prepares segments and deletes surplus free files, or all free files if the log has just shrunk. Deleting is
+// slow on some disks, so it checks after each file whether writers need a segment.
 func (l *Log) resupply(shrunk bool) {
 	for l.Err() == nil {
 		if l.supply.replenish() {
@@ -51,8 +52,9 @@ func (l *Log) resupply(shrunk bool) {
 	}
 }
 
-// shrink gives back the parts of its files that a quiet log does not need: what lies before its start, after a cut, and far beyond its
-// tail. It writes no record, so that no point is made. false: the log is not quiet.
+// shrink releases the disk space that an idle log does not need: the space before its start, after each cut, and far
+// beyond its tail. It writes no record, so that it does not cause a recovery point. It returns false if the log is not
+// idle.
 func (l *Log) shrink() bool {
 	l.mu.Lock()
 	ready, ok := l.supply.shrink()
@@ -77,7 +79,7 @@ func (l *Log) shrink() bool {
 		return true
 	}
 	for _, t := range files {
-		if err := t.apply(); err != nil { // no record is harmed
+		if err := t.apply(); err != nil { // a failure damages no record
 			l.opt.Logger.Warn("a quiet log keeps room that it does not need", "file", t.name, "reason", err)
 		}
 		l.share.Add(-t.gain)
@@ -85,13 +87,14 @@ func (l *Log) shrink() bool {
 	return true
 }
 
-// shrunkFile is a file as it is to become.
+// shrunkFile describes the intended shape of a file after shrinking.
 type shrunkFile struct {
 	logFile
-	gain int64 // bytes
+	gain int64 // bytes released
 }
 
-// shrink gives up what f has outside its header and [from, end), if that is more than least bytes. The disk follows with apply.
+// shrink updates f to keep only its header and [from, end), if that releases more than least bytes. It does no I/O: the
+// caller must call apply on the result.
 func (f *logFile) shrink(from, end, least int64) shrunkFile {
 	t := shrunkFile{logFile: *f}
 	t.room = min(f.room, end)

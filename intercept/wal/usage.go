@@ -7,15 +7,15 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Used returns the bytes from the log's start to its tail, or what its records count as if that is more, and the most that it may
-// use at present.
+// Used returns the log's size and its current limit, in bytes. The size is the distance from the start to the tail, or
+// the number of records times Options.RecordCost if that is larger.
 func (l *Log) Used() (used, limit int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.usedLocked(), l.Limit()
 }
 
-// Limit is the second result of Used.
+// Limit returns the number of bytes that the log may currently use.
 func (l *Log) Limit() int64 { return l.share.Limit() }
 
 // SetWeight sets the log's weight in Options.Space, at least 1.
@@ -23,16 +23,17 @@ func (l *Log) SetWeight(weight int) { l.share.SetWeight(weight) }
 
 func (l *Log) usedLocked() int64 { return max(l.mu.earlier+l.mu.off, l.recordsLocked()) }
 
-// recordsLocked is what the records in the log count as, in bytes.
+// recordsLocked returns the bytes charged for the records in the log at Options.RecordCost each.
 func (l *Log) recordsLocked() int64 { return int64(l.mu.nextSeq-l.mu.startSeq) * l.opt.RecordCost }
 
-// countLocked follows a change of the live segments or of the start.
+// countLocked recomputes the log's usage after the live segments or the start have changed.
 func (l *Log) countLocked() {
 	l.mu.earlier = l.betweenLocked(l.mu.start, l.mu.cur.pos(l.mu.off)) - l.mu.off
 	l.share.SetUsed(l.usedLocked())
 }
 
-// Between returns the bytes of log from one position to another. Positions leap where a segment is short.
+// Between returns the number of log bytes between two positions. This can be less than their difference, because
+// positions jump at the end of a short segment.
 func (l *Log) Between(from, to Pos) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -46,15 +47,15 @@ func (l *Log) betweenLocked(from, to Pos) (n int64) {
 	return n
 }
 
-// Logged is the bytes of all records since the log was opened.
+// Logged returns the total size of all records reserved since the log was opened, in bytes.
 func (l *Log) Logged() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.logged
 }
 
-// Full returns since when batches find no room, zero if they do, and why the disk has none for a further segment, nil if nothing
-// is wrong with that.
+// Full returns the time since which batches have found the log full, or zero if it is not full. reason is non-nil if
+// the disk has no space for another segment.
 func (l *Log) Full() (since time.Time, reason error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -65,8 +66,8 @@ func (l *Log) Full() (since time.Time, reason error) {
 	return l.queue.full, reason
 }
 
-// Free gives back what lies before start, where the caller knows that nobody reads and no recovery begins. Records before seq do not
-// count any more.
+// Free releases the log before start. The caller guarantees that no reader needs that part and that no recovery begins
+// in it. Records before seq no longer count toward the log's usage.
 func (l *Log) Free(start Pos, seq ident.Seq) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
