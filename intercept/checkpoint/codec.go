@@ -61,7 +61,7 @@ func (e *encoder) point(p ident.Point) {
 	e.raw(p.Digest[:])
 }
 
-// states are written in the order of their volume IDs, so that equal states have equal encodings.
+// states encodes m in the order of volume IDs, so that equal maps have equal encodings.
 func (e *encoder) states(m map[ident.VolumeID]leaf.State) {
 	ids := make([]ident.VolumeID, 0, len(m))
 	for id := range m {
@@ -76,7 +76,7 @@ func (e *encoder) states(m map[ident.VolumeID]leaf.State) {
 	}
 }
 
-// decoder takes fields; after the first failure it yields zeroes.
+// decoder consumes fields from b. After the first error it returns zero values.
 type decoder struct {
 	b   []byte
 	err error
@@ -107,7 +107,7 @@ func (d *decoder) bool() bool {
 	return v == 1
 }
 
-// count is the number of entries of a list, none after a failure.
+// count decodes the length of a list, which must not exceed most. It returns 0 after an error.
 func (d *decoder) count(most uint32) uint32 {
 	n := d.u32()
 	if n > most && d.err == nil {

@@ -1,6 +1,8 @@
-// Package checkpoint keeps what a group must know before it reads its write log: where the log begins that is not in
-// the base yet, the volumes at that position, where recoveries ended the log, and the ledger of what is committed.
+// Package checkpoint stores the state that a group needs before it can replay its write log: the position of the first
+// record that is not yet in the base, the volume table at that position, the places where earlier recoveries cut the
+// log, and the record of which recovery point is committed.
 //
-// The file has two slots that are written in turn; the valid slot with the higher generation counts. A slot that was
-// torn by a crash leaves the one before. docs/format-write-log.md is the specification.
+// The checkpoint file has two slots that are written alternately. The valid slot with the higher generation is the
+// current one, so a write that is torn by a crash leaves the previous state in effect. docs/format-write-log.md is the
+// specification.
 package checkpoint

@@ -5,7 +5,8 @@ import (
 	"io"
 )
 
-// Dump prints the checkpoint file in b for people: the valid states, and what is wrong with a slot that is not valid.
+// Dump prints the checkpoint file in b in human-readable form: the state in each valid slot, and the error for each
+// invalid one.
 func Dump(w io.Writer, b []byte) error {
 	for slot := range 2 {
 		from := min(slot*SlotBytes, len(b))

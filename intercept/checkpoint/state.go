@@ -13,69 +13,70 @@ import (
 // Version of the format.
 const Version = 1
 
-// Limits of what a checkpoint holds.
+// Limits on the contents of a checkpoint.
 const (
-	VolumesMax   = 256 // their tables have to fit a slot: docs/format-write-log.md, 4.2
+	VolumesMax   = 256 // the volume tables must fit in a slot: docs/format-write-log.md, 4.2
 	ShadowsMax   = 8
 	NameBytesMax = 255
 	cutsMax      = 4096
 )
 
-// ErrCorrupt is what the decoder says of damage; of a newer format it says errkind.Version.
+// ErrCorrupt is returned for a damaged checkpoint. A newer format yields errkind.Version instead.
 var ErrCorrupt = errors.New("checkpoint does not check")
 
 // Volume is one entry of the volume table.
 type Volume struct {
-	Number    uint32 // in log records; never used again
+	Number    uint32 // identifies the volume in log records; never reused
 	ID        ident.VolumeID
 	Name      string
 	Size      int64 // bytes
 	BlockSize int   // bytes
 }
 
-// Sent is an interval whose commit may have been sent.
+// Sent is a range of records whose commit may have been sent to the provider, with an unknown outcome.
 type Sent struct {
 	First ident.Seq
-	Point ident.Point // Point.End is the last sequence
+	Point ident.Point // Point.End is the last sequence number of the range
 }
 
-// State is what a checkpoint holds.
+// State is the content of a checkpoint.
 type State struct {
 	Generation   uint64 // grows by one with each write
 	Group        ident.GroupID
 	Timeline     ident.Timeline
 	SegmentBytes int64
 
-	// Start is where the log begins that the base does not have yet.
+	// Start is the beginning of the part of the log that has not been applied to the base.
 	Start wal.Start
 
-	NextNumber uint32   // of the next volume
-	Volumes    []Volume // at Start
+	NextNumber uint32   // number that the next volume will get
+	Volumes    []Volume // the volume table at Start
 
-	Committed ident.Point // zero: nothing yet
+	Committed ident.Point // zero before the first commit
 	States    map[ident.VolumeID]leaf.State
 	Sent      *Sent
 
 	NextShadow uint32   // ID of the next shadow
-	Shadows    []Shadow // in the order of their ends, none before Committed
+	Shadows    []Shadow // sorted by End; none ends before Committed
 }
 
-// Shadow keeps what the base had at End, where the base has gone on since.
+// Shadow describes a copy-on-write snapshot of the base. It preserves the blocks as of End that have since been
+// overwritten in the base.
 type Shadow struct {
-	ID         uint32    // in the names of its files; never used again
-	End        ident.Seq // last sequence of the state that it keeps
-	Name       string    // of the point there; "" unnamed
+	ID         uint32    // appears in the shadow's file names; never reused
+	End        ident.Seq // last sequence number of the preserved state
+	Name       string    // name of the recovery point at End; empty if it has none
 	SealedAt   int64     // ns since 1970
-	NextNumber uint32    // of the volume table at End
-	Volumes    []Volume  // at End
+	NextNumber uint32    // number of the next volume as of End
+	Volumes    []Volume  // the volume table at End
 }
 
-// Clone returns a copy that shares nothing.
+// Clone returns a copy of s that can be modified independently.
 func (s *State) Clone() State {
 	c := *s
 	c.Start.Cuts = slices.Clone(s.Start.Cuts)
 	c.Volumes = slices.Clone(s.Volumes)
-	c.Shadows = slices.Clone(s.Shadows) // what a Shadow refers to never changes
+	c.Shadows = slices.Clone(s.Shadows) // the data that a Shadow refers to is immutable
 	c.States = make(map[ident.VolumeID]leaf.State, len(s.States))
 	for id, st := range s.States {
 		c.States[id] = st
@@ -120,7 +121,7 @@ func (s *State) Encode() []byte {
 	return e.b
 }
 
-// Decode reads what Encode wrote.
+// Decode parses and validates the output of Encode.
 func Decode(b []byte) (State, error) {
 	d := decoder{b: b}
 	var s State
@@ -148,7 +149,7 @@ func Decode(b []byte) (State, error) {
 	return s, d.finish(&s)
 }
 
-// finish reports what was wrong with the encoding of s.
+// finish returns any decoding error, and otherwise validates the decoded state s.
 func (d *decoder) finish(s *State) error {
 	switch {
 	case d.err != nil:
@@ -169,7 +170,7 @@ func (d *decoder) finish(s *State) error {
 	return checkTable(s.Volumes)
 }
 
-// checkTable reports whether a volume table makes sense.
+// checkTable returns an error if a volume is invalid or if two volumes have the same number or name.
 func checkTable(volumes []Volume) error {
 	for i := range volumes {
 		if err := volumes[i].check(); err != nil {
@@ -184,7 +185,7 @@ func checkTable(volumes []Volume) error {
 	return nil
 }
 
-// check reports whether the fields of v make sense.
+// check returns an error if the size, block size or name of v is invalid.
 func (v *Volume) check() error {
 	if v.Size < 0 || v.BlockSize != 512 && v.BlockSize != 4096 || v.Size%int64(v.BlockSize) != 0 || v.Name == "" {
 		return fmt.Errorf("%w: volume %q of %d bytes in blocks of %d", ErrCorrupt, v.Name, v.Size, v.BlockSize)
@@ -192,14 +193,14 @@ func (v *Volume) check() error {
 	return nil
 }
 
-// AppendVolume appends the encoding of v, as the log's table records hold it.
+// AppendVolume appends the encoding of v that is used in the log's table records.
 func AppendVolume(dst []byte, v *Volume) []byte {
 	e := encoder{b: dst}
 	e.volume(v)
 	return e.b
 }
 
-// DecodeVolume reads what AppendVolume wrote, to the end of b.
+// DecodeVolume parses the output of AppendVolume, which must fill all of b.
 func DecodeVolume(b []byte) (Volume, error) {
 	d := decoder{b: b}
 	v := d.volume()

@@ -26,14 +26,14 @@ const (
 	offLength     = 24
 )
 
-// Store is an open checkpoint file. It is used by one goroutine at a time.
+// Store is an open checkpoint file. It is not safe for concurrent use.
 type Store struct {
 	file vfs.File
 	next uint64 // generation of the next write; its lowest bit is the slot
 }
 
-// Create makes the checkpoint file of a new group in dir, holding s. It is durable, name included, on return: this is
-// what makes the folder a group.
+// Create creates the checkpoint file of a new group in dir, with s as its state. The file and its directory entry are
+// durable on return. The presence of this file is what makes a directory a group.
 func Create(fs vfs.FS, dir string, s *State) (*Store, error) {
 	name := filepath.Join(dir, FileName)
 	st := &Store{next: 1}
@@ -51,7 +51,7 @@ func Create(fs vfs.FS, dir string, s *State) (*Store, error) {
 	return st, nil
 }
 
-// Open opens the checkpoint file in dir and returns the newest state in it. ErrCorrupt: no slot is valid.
+// Open opens the checkpoint file in dir and returns its newest state. It returns ErrCorrupt if neither slot is valid.
 func Open(fs vfs.FS, dir string) (*Store, State, error) {
 	f, err := fs.Open(filepath.Join(dir, FileName))
 	if err != nil {
@@ -65,8 +65,8 @@ func Open(fs vfs.FS, dir string) (*Store, State, error) {
 	return &Store{file: f, next: s.Generation + 1}, s, nil
 }
 
-// newest returns the valid state with the highest generation. A slot that the disk does not give may be the newest one, so that is an
-// error: the log has gone on since the other.
+// newest returns the valid state with the highest generation. An I/O error on either slot is fatal: the unreadable slot
+// may be the newer one, and the log may have moved on since the older one was written.
 func newest(f vfs.Reader) (State, error) {
 	var best State
 	var found bool
@@ -107,7 +107,7 @@ func readSlot(f vfs.Reader, slot int) (State, error) {
 	return s, nil
 }
 
-// readFull fills b from the beginning of a slot; ErrCorrupt when the file ends before.
+// readFull fills b from the beginning of a slot. It returns ErrCorrupt if the file is too short.
 func readFull(f vfs.Reader, b []byte, slot int) error {
 	n, err := f.ReadAt(b, int64(slot)*SlotBytes)
 	if errors.Is(err, io.EOF) {
@@ -143,13 +143,13 @@ func DecodeSlot(b []byte) (State, error) {
 	return s, err
 }
 
-// slotCRC covers header and content, the field itself taken as zero.
+// slotCRC returns the checksum of a slot's header and content, with the checksum field treated as zero.
 func slotCRC(b []byte) uint32 {
 	return crc32c.SumBlanked(b, offCRC)
 }
 
-// Write makes s, with the next generation, the newest state. It is durable on return. After an error the file holds s
-// or the state before; a state that Open would refuse is not written.
+// Write stores s as the newest state and sets its Generation. The state is durable on return. After an error the file
+// holds either s or the previous state. Write refuses a state that Open could not read back.
 func (st *Store) Write(s *State) error {
 	s.Generation = st.next
 	content := s.Encode()
