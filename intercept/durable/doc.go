@@ -1,9 +1,10 @@
-// Package durable replaces files so that a crash, also of the machine, leaves the old content or the new one and nothing
-// else. It is the module's only way to do that; tests/lint forbids others.
+// Package durable replaces files atomically: after a process crash or a loss of power, a file has either its old or its
+// new content. All code in the module must replace files through this package, and tests/lint enforces that.
 //
-// Put is the one function, on any file system that has the few operations which it needs, so that tests can fail each of
-// them. Replace, ReplaceWith and ReplaceJSON are Put on the machine's own; what they make only its owner can read, unless
-// the caller says that others may.
+// Put is the core function. It works on any file system that implements FS, so that tests can make each operation fail.
+// Replace, ReplaceWith and ReplaceJSON call Put on the operating system's file system. The files that they create are
+// readable only by their owner, unless the caller passes another mode.
 //
-// What is written in place instead has Reread: a start relies on what the disk has, not on what the system remembers.
+// For files that are written in place, Reread ensures that a starting process reads the data on the disk and not stale
+// pages from the page cache.
 package durable

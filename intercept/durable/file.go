@@ -9,14 +9,14 @@ import (
 	"strconv"
 )
 
-// Modes of files: what is not said otherwise is for its owner alone.
+// File modes. OwnerOnly is the default.
 const (
 	OwnerOnly os.FileMode = 0o600
 	ForAll    os.FileMode = 0o644
 )
 
-// Replace writes b to path, for its owner alone. On return it is on stable storage, and so is the name; after an error
-// path holds what it had before, or b. Of calls that overlap one is the last.
+// Replace atomically writes b to path with mode OwnerOnly. On return the content and the directory entry are on stable
+// storage. After an error, path holds either its previous content or b. If calls overlap, one of them wins.
 func Replace(path string, b []byte) error {
 	return ReplaceWith(path, OwnerOnly, func(w io.Writer) error {
 		_, err := w.Write(b)
@@ -24,7 +24,7 @@ func Replace(path string, b []byte) error {
 	})
 }
 
-// ReplaceWith is Replace for content that write makes piece by piece, and for files that others may read.
+// ReplaceWith is like Replace, but takes a file mode and a function that streams the content.
 func ReplaceWith(path string, mode os.FileMode, write func(io.Writer) error) error {
 	temp := filepath.Join(filepath.Dir(path), ".new-"+strconv.FormatUint(rand.Uint64(), 36))
 	f, err := Put(disk{mode}, path, temp, func(f diskFile) error { return write(f.File) })
@@ -34,8 +34,8 @@ func ReplaceWith(path string, mode os.FileMode, write func(io.Writer) error) err
 	return f.Close()
 }
 
-// Create writes b to the new file path; on stable storage on return, name included. os.ErrExist when there is one. After
-// another error there is none.
+// Create writes b to a new file at path. On return the content and the directory entry are on stable storage. It
+// returns os.ErrExist if the file exists. After any other error it leaves no file behind.
 func Create(path string, mode os.FileMode, b []byte) error {
 	f, err := disk{mode}.Create(path)
 	if err != nil {
@@ -51,7 +51,7 @@ func Create(path string, mode os.FileMode, b []byte) error {
 	return nil
 }
 
-// Rename gives the file or folder from another name, durably. A file that has it is replaced.
+// Rename durably renames a file or directory. An existing file at the destination is replaced.
 func Rename(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
@@ -63,7 +63,7 @@ func Rename(from, to string) error {
 	return err
 }
 
-// SyncFolder makes the names in dir durable.
+// SyncFolder makes the directory entries of dir durable.
 func SyncFolder(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -72,7 +72,7 @@ func SyncFolder(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// disk is the machine's file system; its files get a mode.
+// disk implements FS on the operating system's file system. It creates files with the given mode.
 type disk struct{ mode os.FileMode }
 
 type diskFile struct{ *os.File }

@@ -7,31 +7,33 @@ import (
 	"path/filepath"
 )
 
-// FS is what Put needs of a file system.
+// FS is the set of file system operations that Put needs.
 type FS[F File] interface {
-	// Create makes a new empty file; fs.ErrExist when there is one.
+	// Create creates an empty file. It returns fs.ErrExist if the name exists.
 	Create(name string) (F, error)
-	// Rename gives a file another name, replacing what has it.
+	// Rename renames a file, replacing any file at the destination.
 	Rename(from, to string) error
-	// Remove removes a name; fs.ErrNotExist when there is none.
+	// Remove removes a file. It returns fs.ErrNotExist if the name does not exist.
 	Remove(name string) error
-	// SyncDir makes the names in dir durable.
+	// SyncDir makes the directory entries of dir durable.
 	SyncDir(dir string) error
 }
 
-// File is a file that is being made.
+// File is a file that Put is writing.
 type File interface {
 	Datasync() error
 	Close() error
 }
 
-// ErrUnsynced says that the file was replaced, and that a loss of power may undo that.
+// ErrUnsynced means that the file was replaced but its directory could not be synced, so a loss of power may undo the
+// replacement.
 var ErrUnsynced = errors.New("replaced, not durably")
 
-// Put makes the file name anew by way of temp, on the same file system, which is removed first if it is there: left by a crash.
-// write fills it. On return its content and its name are on stable storage, and so are all names of the folder; the file is
-// still open. After an error name is what it was before, unless the error is ErrUnsynced. Two calls with one temp must not
-// overlap.
+// Put atomically creates or replaces the file name. It removes any file at temp that a crash left behind, creates temp,
+// calls write to fill it, and renames it to name. Both paths must be on the same file system.
+//
+// On success the content and all entries of the directory are on stable storage, and the returned file is still open.
+// After an error, name is unchanged unless the error is ErrUnsynced. Calls with the same temp must not overlap.
 func Put[F File](fsys FS[F], name, temp string, write func(F) error) (F, error) {
 	var none F
 	if err := fsys.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -9,38 +9,38 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Cached is a file of whose content the system keeps a part in memory.
+// Cached is a file whose content may be partly held in the page cache.
 type Cached interface {
 	File
-	// Drop forgets cached pages of [off, off+n) that are as on the disk; n = 0 is the whole file.
+	// Drop evicts the clean pages of [off, off+n) from the page cache. n = 0 means the whole file.
 	Drop(off, n int64)
 }
 
-// Folder is what Reread needs of a file system.
+// Folder is the set of file system operations that Reread needs.
 type Folder[F Cached] interface {
 	// Open opens a file for reading and writing.
 	Open(name string) (F, error)
 	// List returns the names in dir, in no order.
 	List(dir string) ([]string, error)
-	// SyncDir makes the names in dir durable.
+	// SyncDir makes the directory entries of dir durable.
 	SyncDir(dir string) error
 }
 
-// together is how many files Reread syncs at once: a disk makes several durable in the time of one.
+// together is the number of files that Reread syncs concurrently. A disk syncs several files as fast as one.
 const together = 16
 
-// Reread has what is read of dir come from its disk. Every start calls it before it reads a folder in which an earlier
-// process wrote, for the files that are written in place; which says whether a name is one of them, and is not asked for
-// folders if it says no to them.
+// Reread syncs files in dir and evicts them from the page cache, so that later reads come from the disk. At startup it
+// must be called before reading a directory in which an earlier process wrote files in place. which selects those files
+// by name and must reject subdirectories.
 //
-// After a sync that failed Linux keeps what it could not write, as pages that are in order: the next process would read
-// them, sync them with success, and build on what is not there after a loss of power. That process can not know of the
-// failure, which may also have come when nobody was left to hear of it. So what is not written yet is written first, as an
-// acknowledged write survives the process, and then everything is forgotten. A file that Put has made needs none of this:
-// it has its name because it was synced.
+// After a failed sync, Linux keeps the unwritten pages in the cache and marks them clean. The next process would read
+// them, sync them successfully, and build on data that a loss of power would erase. That process cannot know of the
+// failure, which may even have happened after the earlier process exited. Reread therefore first writes out the dirty
+// pages, because an acknowledged write must survive a process crash, and then evicts all pages. A file created by Put
+// does not need this, because it got its name only after a successful sync.
 //
-// An error says that a file did not reach the disk whole. All were dropped even so: the next call finds what the disk has,
-// as after a loss of power.
+// An error means that some file did not reach the disk completely. The files are evicted even then, so the next call
+// sees the disk's content, as it would after a loss of power.
 func Reread[F Cached](fsys Folder[F], dir string, which func(name string) bool) error {
 	names, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -63,7 +63,7 @@ func Reread[F Cached](fsys Folder[F], dir string, which func(name string) bool) 
 			})
 		}
 	}
-	_ = all.Wait() // errs has them all
+	_ = all.Wait() // the errors are collected in errs
 	return errors.Join(errs...)
 }
 
@@ -75,7 +75,7 @@ func rereadFile[F Cached](fsys Folder[F], name string) error {
 	return errors.Join(RereadFile(f), f.Close())
 }
 
-// RereadFile is Reread of one file.
+// RereadFile is like Reread for a single open file.
 func RereadFile[F Cached](f F) error {
 	err := f.Datasync()
 	f.Drop(0, 0)
