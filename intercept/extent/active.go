@@ -8,27 +8,27 @@ import (
 )
 
 const (
-	shardBytes = 64 << 20 // of volume that one shard covers
-	leafMax    = 64       // entries; a leaf that grows beyond is split
+	shardBytes = 64 << 20 // bytes of a volume that one shard covers
+	leafMax    = 64       // a leaf with more entries than this is split
 )
 
-// Active is a map that takes inserts. All methods are safe for concurrent use; inserts into different 64 MiB of a
-// volume do not wait for each other.
+// Active is a mutable extent map. All methods are safe for concurrent use. Inserts into different 64 MiB shards of a
+// volume do not block each other.
 type Active struct {
 	mu     sync.RWMutex
 	shards map[int64]*shard
 
-	// long holds the zeroes that cover whole shards, so that to discard a large volume is few entries. What lies there of long and of the
-	// shards is decided by position when it is asked for.
+	// long holds the zeroed ranges that cover whole shards, so that discarding a large volume needs few entries.
+	// Overlaps between long and shards are resolved by log position at lookup time.
 	long   shard
-	isLong atomic.Bool // there is something in long
+	isLong atomic.Bool // long is not empty
 }
 
-// shard is the entries of one piece of a volume: sorted leaves of sorted entries. No leaf is empty.
+// shard holds the entries of one region of a volume as a sorted list of sorted leaves. No leaf is empty.
 type shard struct {
 	mu      sync.Mutex
 	starts  []int64   // Off of the first entry of each leaf
-	leaves  [][]Entry // their entries
+	leaves  [][]Entry // the entries of each leaf
 	scratch []Entry
 	old     []Entry
 }
@@ -36,8 +36,8 @@ type shard struct {
 // NewActive returns an empty map.
 func NewActive() *Active { return &Active{shards: make(map[int64]*shard)} }
 
-// Insert records that [off, off+n) is what e says; Off and Len of e are taken from the arguments, and Delta is that of
-// off. Where something newer is known already it stays.
+// Insert maps [off, off+n) to the record that e describes. e.Off and e.Len are ignored, and e.Delta is the payload
+// offset that corresponds to off. Existing entries with a higher log position take precedence.
 func (m *Active) Insert(e Entry, off, n int64) {
 	delta := int64(e.Delta)
 	for n > 0 {
@@ -83,7 +83,7 @@ func (m *Active) Append(dst []Entry, off, end int64) []Entry {
 	return combine(dst, m.appendShort(nil, off, end), m.long.append(nil, off, end))
 }
 
-// appendShort is Append of what the shards have.
+// appendShort is like Append but ignores m.long.
 func (m *Active) appendShort(dst []Entry, off, end int64) []Entry {
 	for off < end {
 		index := off / shardBytes
@@ -99,7 +99,7 @@ func (m *Active) appendShort(dst []Entry, off, end int64) []Entry {
 	return dst
 }
 
-// First implements Map. Of entries that lie over each other it may return a part.
+// First implements Map. Where entries overlap, it may return only a prefix of the first entry.
 func (m *Active) First(off, end int64) (Entry, bool) {
 	if off >= end {
 		return Entry{}, false
@@ -124,7 +124,7 @@ func (m *Active) First(off, end int64) (Entry, bool) {
 	return short, true
 }
 
-// firstShort is First of what the shards have.
+// firstShort is like First but ignores m.long.
 func (m *Active) firstShort(off, end int64) (Entry, bool) {
 	for off < end {
 		m.mu.RLock()
@@ -140,7 +140,7 @@ func (m *Active) firstShort(off, end int64) (Entry, bool) {
 	return Entry{}, false
 }
 
-// nextShard returns where the first shard after that of off begins; end if that is not before it.
+// nextShard returns the offset of the next shard after the one at off that may hold entries, or end if that is lower.
 func (m *Active) nextShard(off, end int64) int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -157,7 +157,7 @@ func (m *Active) nextShard(off, end int64) int64 {
 	return first
 }
 
-// Seal returns the entries as a Sealed. Nothing may be inserted any more.
+// Seal returns the entries as a Sealed map. Insert must not be called afterwards.
 func (m *Active) Seal() *Sealed {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -272,7 +272,7 @@ func (s *shard) insert(e Entry) {
 		leaf--
 		index = len(s.leaves[leaf])
 	}
-	// Most writes meet nothing, or exactly what an earlier one of the same location and length left.
+	// Most writes overlap nothing, or exactly replace an earlier write with the same offset and length.
 	if index < len(s.leaves[leaf]) {
 		if o := &s.leaves[leaf][index]; o.Off == e.Off && o.Len == e.Len {
 			if o.Pos < e.Pos {
@@ -296,7 +296,7 @@ func (s *shard) insert(e Entry) {
 	s.splice(leaf, index, lastLeaf, lastIndex)
 }
 
-// splice replaces the entries from (leaf, index) to before (lastLeaf, lastIndex) by scratch.
+// splice replaces the entries from (leaf, index) up to but excluding (lastLeaf, lastIndex) with s.scratch.
 func (s *shard) splice(leaf, index, lastLeaf, lastIndex int) {
 	if lastLeaf > leaf {
 		s.leaves[leaf] = append(s.leaves[leaf][:index], s.leaves[lastLeaf][lastIndex:]...)
@@ -311,8 +311,8 @@ func (s *shard) splice(leaf, index, lastLeaf, lastIndex int) {
 	}
 }
 
-// split cuts a leaf that has grown too long into even parts; one that grows at its end is left full, as sequential
-// writes want it.
+// split divides an oversized leaf into equal parts. If the leaf grew at its end, the first part is left full, which
+// suits sequential writes.
 func (s *shard) split(leaf int, atEnd bool) {
 	list := s.leaves[leaf]
 	n := max(2, (len(list)+leafMax*3/4-1)/(leafMax*3/4))

@@ -1,13 +1,13 @@
 package extent
 
-// Blocks collects ranges in any order of which only the location is known, for a Sealed without records. The zero Blocks is
+// Blocks builds a Sealed map from ranges that have no log records. Ranges can be added in any order. The zero value is
 // empty.
 type Blocks struct {
 	active *Active
-	run    Entry // the last ranges, as long as each continues the one before: they become one entry
+	run    Entry // the most recent contiguous ranges, coalesced into one entry
 }
 
-// Add says that [off, off+n) is part of it.
+// Add adds the range [off, off+n) with the given tag.
 func (b *Blocks) Add(off, n int64, tag uint8) {
 	if b.active == nil {
 		b.active = NewActive()
@@ -28,7 +28,7 @@ func (b *Blocks) endRun() {
 	b.run = Entry{}
 }
 
-// Sealed returns what was added; entries have position 0.
+// Sealed returns the added ranges. All entries have log position 0.
 func (b *Blocks) Sealed() *Sealed {
 	if b.active == nil {
 		return new(Sealed)

@@ -2,18 +2,18 @@ package extent
 
 import "github.com/weirstor/weir/intercept/wal"
 
-// Entry says that [Off, Off+Len) of a volume is bytes [Delta, Delta+Len) of the payload of the record at Pos, or zero.
-// 32 bytes, no pointers.
+// Entry maps the range [Off, Off+Len) of a volume to bytes [Delta, Delta+Len) of the payload of the record at Pos, or
+// to zeroes. An Entry is 32 bytes and contains no pointers.
 type Entry struct {
 	Off     int64   // bytes
-	Pos     wal.Pos // of the record; the higher one is the newer one
+	Pos     wal.Pos // position of the record; higher is newer
 	Len     uint32  // bytes; above 0
 	Delta   uint32  // bytes; 0 for zeroes
-	Payload uint32  // bytes of the record's payload; 0: the range reads as zeroes
+	Payload uint32  // length of the record's whole payload; 0 if the range reads as zeroes
 	Tag     uint8
 }
 
-// LenMax is the longest entry in bytes; a longer range is several entries.
+// LenMax is the maximum length of an entry in bytes. A longer range is split into several entries.
 const LenMax = 1 << 30
 
 // End is the offset after the entry.
@@ -22,7 +22,7 @@ func (e Entry) End() int64 { return e.Off + int64(e.Len) }
 // Zero reports whether the range reads as zeroes.
 func (e Entry) Zero() bool { return e.Payload == 0 }
 
-// clip returns the part of e in [from, to), which overlaps it.
+// clip returns the part of e within [from, to). The range must overlap e.
 func (e Entry) clip(from, to int64) Entry {
 	from, to = max(from, e.Off), min(to, e.End())
 	if !e.Zero() {
@@ -32,7 +32,8 @@ func (e Entry) clip(from, to int64) Entry {
 	return e
 }
 
-// overlay appends to dst what e and old, the entries that overlap it in order, amount to: of two the newer one.
+// overlay merges e with old, the sorted entries that overlap e, and appends the result to dst. The newer entry wins
+// each overlap.
 func overlay(dst []Entry, e Entry, old []Entry) []Entry {
 	at, end := e.Off, e.End()
 	var tail Entry
@@ -61,7 +62,8 @@ func overlay(dst []Entry, e Entry, old []Entry) []Entry {
 	return dst
 }
 
-// combine appends to dst what x and y amount to, which are both in order: of two entries that overlap the newer one. It changes x.
+// combine merges the sorted lists x and y and appends the result to dst. The newer entry wins each overlap. It modifies
+// x.
 func combine(dst, x, y []Entry) []Entry {
 	for _, e := range y {
 		for len(x) > 0 && x[0].End() <= e.Off {
@@ -72,7 +74,7 @@ func combine(dst, x, y []Entry) []Entry {
 			n++
 		}
 		dst = overlay(dst, e, x[:n])
-		if last := dst[len(dst)-1]; last.End() > e.End() { // the next of y may meet it
+		if last := dst[len(dst)-1]; last.End() > e.End() { // the next entry of y may overlap last
 			n--
 			x[n], dst = last, dst[:len(dst)-1]
 		}
@@ -81,7 +83,7 @@ func combine(dst, x, y []Entry) []Entry {
 	return append(dst, x...)
 }
 
-// Map is what Active and Sealed have in common.
+// Map is the lookup interface of Active and Sealed.
 type Map interface {
 	// Append appends to dst the entries that overlap [off, end), in order, clipped to it.
 	Append(dst []Entry, off, end int64) []Entry

@@ -2,7 +2,7 @@ package extent
 
 import "iter"
 
-// Sealed is a map that never changes. The zero Sealed is empty. Safe for concurrent use.
+// Sealed is an immutable extent map. The zero value is empty. It is safe for concurrent use.
 type Sealed struct {
 	list []Entry // sorted, not overlapping
 }
@@ -44,7 +44,7 @@ func (m *Sealed) All() iter.Seq[Entry] {
 	}
 }
 
-// Next returns the first offset from off on that the map holds; false when there is none.
+// Next returns the first mapped offset at or after off. It returns false if there is none.
 func (m *Sealed) Next(off int64) (int64, bool) {
 	i := searchEnd(m.list, off)
 	if i == len(m.list) {
@@ -53,7 +53,8 @@ func (m *Sealed) Next(off int64) (int64, bool) {
 	return max(off, m.list[i].Off), true
 }
 
-// ZeroUntil returns the end of the entry that holds off, if it reads as zeroes.
+// ZeroUntil returns the end of the entry that contains off. It returns false unless that entry exists and reads as
+// zeroes.
 func (m *Sealed) ZeroUntil(off int64) (int64, bool) {
 	i := searchEnd(m.list, off)
 	if i == len(m.list) || m.list[i].Off > off || !m.list[i].Zero() {
@@ -68,7 +69,7 @@ func (m *Sealed) Overlaps(off, end int64) bool {
 	return off < end && i < len(m.list) && m.list[i].Off < end
 }
 
-// Merge returns what newer over older amounts to. All of newer is newer than all of older.
+// Merge returns the result of laying newer over older. Every entry of newer must be newer than every entry of older.
 func Merge(newer, older *Sealed) *Sealed {
 	switch {
 	case newer.Len() == 0:
@@ -83,9 +84,9 @@ func Merge(newer, older *Sealed) *Sealed {
 	return m
 }
 
-// merge emits newer, and older where newer has nothing, in order.
+// merge emits, in offset order, the entries of newer and the parts of older that newer does not cover.
 func merge(newer, older []Entry, emit func(Entry)) {
-	at := int64(0) // everything before is emitted
+	at := int64(0) // everything before this offset has been emitted
 	j := 0
 	for _, e := range newer {
 		for j < len(older) && older[j].Off < e.Off {
@@ -93,7 +94,7 @@ func merge(newer, older []Entry, emit func(Entry)) {
 				emit(o.clip(at, e.Off))
 			}
 			if older[j].End() > e.Off {
-				break // what is left of it comes after e
+				break // the rest of older[j] lies after the start of e
 			}
 			j++
 		}
