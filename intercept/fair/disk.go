@@ -7,32 +7,34 @@ import (
 	"time"
 )
 
-// Disk is the time of one disk. A sync waits for all that the disk was given before, by anybody. So while hosts flush, large
-// amounts are synced in short strides, and who has kept others waiting with one leaves the disk to them for a while.
-// Safe for concurrent use.
+// Disk shares the I/O time of one disk among groups. A sync has to wait for all data that any group submitted before
+// it. While hosts are flushing, large amounts are therefore synced in short chunks (see Stride), and a group whose
+// large sync delayed others pauses for a while. Disk is safe for concurrent use.
 type Disk struct {
-	zero     time.Time    // of clock
-	flushing atomic.Int64 // until when somebody counts as flushing, by clock
+	zero     time.Time    // the origin of clock
+	flushing atomic.Int64 // clock time until which hosts count as flushing
 
 	mu      sync.Mutex
 	syncing []running
-	last    uint64 // id
+	last    uint64 // the last id assigned to a sync
 }
 
 const (
-	// LargeBytes is from where on a sync takes its time for the bytes and not for the round trip.
+	// LargeBytes is the size from which the duration of a sync depends on the amount of data rather than on the disk's
+	// latency.
 	LargeBytes = 256 << 10
 
-	flushingFor = 2 * time.Second // after a flush
+	flushingFor = 2 * time.Second // how long after a flush hosts count as flushing
 
-	// payback is how many times as long as it has kept a small sync waiting a group of the same weight pauses. One would be even,
-	// but what was synced is also packaged and stored, on processors and maybe a disk that the same neighbours need. With this
-	// many, flushes beside a flood keep about half their rate (docs/benchmarks.md).
+	// payback is the ratio of a group's pause to the time for which it delayed a small sync of a group with the same
+	// weight. A ratio of 1 would be fair for the disk alone, but the synced data is also packaged and stored, using
+	// CPUs and perhaps a disk that the other groups need. With this value, flushes keep about half their rate next to a
+	// group that writes at full speed (docs/benchmarks.md).
 	payback  = 12
 	pauseMax = 400 * time.Millisecond
 )
 
-// NewDisk returns a disk that nobody uses yet.
+// NewDisk returns a Disk without users.
 func NewDisk() *Disk { return &Disk{zero: time.Now()} }
 
 func (d *Disk) clock() time.Duration { return time.Since(d.zero) }
@@ -41,20 +43,20 @@ func (d *Disk) clock() time.Duration { return time.Since(d.zero) }
 type User struct {
 	disk   *Disk
 	weight atomic.Int64
-	resume atomic.Int64 // when its pause ends, by clock
+	resume atomic.Int64 // clock time at which the group's pause ends
 }
 
-// running is a sync that is under way.
+// running describes a sync in progress.
 type running struct {
 	id     uint64
 	user   *User
 	large  bool
 	began  time.Duration
-	owed   float64 // ns of pause
-	factor float64 // the highest that went into owed
+	owed   float64 // pause accrued so far, in nanoseconds
+	factor float64 // the highest factor that contributed to owed
 }
 
-// Join adds a group of weight 1. The disk keeps nothing of it between its syncs.
+// Join adds a group with weight 1. The Disk keeps no reference to the group between its syncs.
 func (d *Disk) Join() *User {
 	u := &User{disk: d}
 	u.SetWeight(1)
@@ -64,16 +66,16 @@ func (d *Disk) Join() *User {
 // SetWeight sets the weight, at least 1.
 func (u *User) SetWeight(weight int) { u.weight.Store(int64(weight)) }
 
-// Flushes notes that a host waits for stable storage.
+// Flushes records that a host is waiting for its writes to reach stable storage.
 func (u *User) Flushes() { u.disk.flushing.Store(int64(u.disk.clock() + flushingFor)) }
 
-// Flushing reports whether a host of any group has done so of late.
+// Flushing reports whether a host of any group has flushed recently.
 func (u *User) Flushing() bool { return int64(u.disk.clock()) < u.disk.flushing.Load() }
 
-// Pause is how long the group shall wait before it gives the disk more large work.
+// Pause returns how long the group should wait before it submits more large I/O to the disk.
 func (u *User) Pause() time.Duration { return max(0, time.Duration(u.resume.Load())-u.disk.clock()) }
 
-// Sync runs sync, which makes n bytes durable, and teaches stride how long that took.
+// Sync calls sync, which makes n bytes durable, and updates stride with the time that it took.
 func (u *User) Sync(n int64, stride *Stride, sync func() error) error {
 	began := u.disk.clock()
 	id := u.disk.begin(u, n, began)
@@ -104,21 +106,21 @@ func (d *Disk) end(id uint64, now time.Duration) {
 		r.delayed(o, together)
 		o.delayed(&r, together)
 	}
-	// One pause serves all who have waited at the same time.
+	// Cap the pause: syncs that were delayed at the same time share one pause.
 	if owed := time.Duration(min(r.owed, r.factor*float64(now-r.began))); owed > 0 {
 		from := max(now, time.Duration(r.user.resume.Load()))
 		r.user.resume.Store(int64(min(from+owed, now+pauseMax)))
 	}
 }
 
-// delayed notes that r and o were under way together for a time.
+// delayed adds to the pause that r owes for having run concurrently with o for the given time.
 func (r *running) delayed(o *running, together time.Duration) {
 	if !r.large || r.user == o.user {
 		return
 	}
 	ratio := float64(o.user.weight.Load()) / float64(r.user.weight.Load())
 	factor := payback * ratio
-	if o.large { // each had half of the disk; the heavier one gets it alone until their parts are as their weights
+	if o.large { // each had half of the disk; the lighter one pauses until the shares match the weights
 		factor = max(0, (ratio-1)/2)
 	}
 	r.owed += factor * float64(together)

@@ -1,5 +1,7 @@
-// Package fair divides what the groups of one gateway share, by weight: the bytes that their logs may take (Space), and the time of
-// the disk below them (Disk). What one group does not use is everybody's.
+// Package fair divides two resources among the groups of a gateway in proportion to their weights: the disk space for
+// their write logs (Space) and the I/O time of the disk (Disk). Capacity that one group does not use is available to
+// the others.
 //
-// It only keeps the accounts. It touches no file and has no goroutine; the groups ask it, and do what it says.
+// The package only does the accounting. It touches no files and starts no goroutines. Each group queries it and
+// enforces the result itself.
 package fair

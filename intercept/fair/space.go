@@ -7,17 +7,17 @@ import (
 	"sync/atomic"
 )
 
-// Space is one budget for the files of several logs. Safe for concurrent use.
+// Space is a disk space budget that several write logs share. It is safe for concurrent use.
 //
-// Each log has a limit, which moves with what the others use. One that finds itself above it gets no new file and is expected to
-// shrink, but is not stopped: a neighbour's burst must not fail its writes.
+// Each log has a limit that varies with the usage of the other logs. A log above its limit gets no new files and is
+// expected to shrink, but it is not stopped: a burst in another group must not make its writes fail.
 type Space struct {
 	budget int64 // bytes
 
 	mu     sync.Mutex
 	shares []*Share
-	files  int64 // bytes, of all
-	claims int   // of shares
+	files  int64 // total bytes of the files of all shares
+	claims int   // number of shares with claims set
 }
 
 // Share is one log's part of a Space.
@@ -29,21 +29,21 @@ type Share struct {
 
 	// Guarded by space.mu.
 	weight   int64
-	used     int64 // bytes that it can not give up at once
-	files    int64 // bytes, spare files included
-	wants    bool  // a file that it was refused
-	entitled bool  // its limit had room for the last one that it asked for
-	claims   bool  // both
+	used     int64 // bytes that the log cannot release immediately
+	files    int64 // total bytes of the log's files, including free ones
+	wants    bool  // the log needs a file that Take refused
+	entitled bool  // the last file that it requested was within its limit
+	claims   bool  // wants && entitled
 }
 
-// headroom is the part of the budget that no single log gets while there are others: they begin their bursts in it, also when that
-// one can not shrink.
+// headroom keeps 1/headroom of the budget out of reach of any single log while there are several. The other logs can
+// then start a burst even if the largest one cannot shrink.
 const headroom = 8
 
 // NewSpace returns a space of budget bytes.
 func NewSpace(budget int64) *Space { return &Space{budget: budget} }
 
-// Used returns what all logs use, and the budget, in bytes.
+// Used returns the total usage of all logs and the budget, in bytes.
 func (s *Space) Used() (used, budget int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -53,15 +53,15 @@ func (s *Space) Used() (used, budget int64) {
 	return used, s.budget
 }
 
-// Join adds a log of weight 1 whose limit stays between least and most bytes. wake tells it to look at Limit, Take or Crowded again;
-// it must neither block nor call the space.
+// Join adds a log with weight 1 whose limit stays between least and most bytes. wake is called when the log should
+// check Limit, Take or Crowded again. It must not block or call the Space.
 func (s *Space) Join(least, most int64, wake func()) *Share {
 	h := &Share{space: s, least: least, most: most, wake: wake, weight: 1}
 	s.change(func() { s.shares = append(s.shares, h) })
 	return h
 }
 
-// change runs fn and divides the budget anew.
+// change runs fn under the lock and then recomputes the limits of all shares.
 func (s *Space) change(fn func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,7 +86,8 @@ func (s *Space) change(fn func()) {
 	}
 }
 
-// perWeightLocked returns the bytes for each unit of weight at which the budget is used up, if nobody gets more than it demands.
+// perWeightLocked returns the number of bytes per unit of weight that exhausts the budget when no log gets more than
+// its demand (weighted max-min fairness).
 func (s *Space) perWeightLocked(weights int64) (perWeight int64) {
 	slices.SortFunc(s.shares, func(a, b *Share) int { return cmp.Compare(a.demand()/a.weight, b.demand()/b.weight) })
 	left := s.budget
@@ -99,22 +100,23 @@ func (s *Space) perWeightLocked(weights int64) (perWeight int64) {
 	return perWeight
 }
 
-// kept is what the others can not have now: an empty log has files too.
+// kept returns the bytes that are currently unavailable to other logs. Even an empty log has files.
 func (h *Share) kept() int64 { return max(h.used, min(h.files, h.least/2)) }
 
-// demand is what the log would like. It is at ease up to half of its limit.
+// demand returns the limit that the log would like: twice its usage, because a log works best when it is at most half
+// full.
 func (h *Share) demand() int64 { return max(h.kept(), min(2*h.used, h.most)) }
 
-// Limit is how many bytes the log may use at present.
+// Limit returns how many bytes the log may currently use.
 func (h *Share) Limit() int64 { return h.limit.Load() }
 
 // SetWeight sets the weight, at least 1.
 func (h *Share) SetWeight(weight int) { h.space.change(func() { h.weight = int64(weight) }) }
 
-// SetUsed says how many bytes the log uses.
+// SetUsed records how many bytes the log uses.
 func (h *Share) SetUsed(n int64) { h.space.change(func() { h.used = n }) }
 
-// Take counts a new file of n bytes, if limit and budget have room for it.
+// Take charges a new file of n bytes if both the log's limit and the budget allow it, and reports whether they did.
 func (h *Share) Take(n int64) bool {
 	s := h.space
 	s.mu.Lock()
@@ -126,7 +128,7 @@ func (h *Share) Take(n int64) bool {
 	return true
 }
 
-// Add counts n bytes of files whatever the budget says; below 0, files that are gone.
+// Add charges n bytes of files regardless of the budget. A negative n accounts for released space.
 func (h *Share) Add(n int64) {
 	h.space.mu.Lock()
 	defer h.space.mu.Unlock()
@@ -143,7 +145,8 @@ func (h *Share) addLocked(n int64) {
 	}
 }
 
-// Want says whether the log lacks a file that Take has refused. If that was within its limit, the others give up their spare files.
+// Want records whether the log needs a file that Take refused. If that file was within the log's limit, the other logs
+// are asked to delete their free files.
 func (h *Share) Want(on bool) {
 	s := h.space
 	s.mu.Lock()
@@ -165,7 +168,7 @@ func (h *Share) Want(on bool) {
 	}
 }
 
-// Crowded reports whether the log shall give up its spare files.
+// Crowded reports whether the log should delete its free files.
 func (h *Share) Crowded() bool {
 	s := h.space
 	s.mu.Lock()
@@ -173,7 +176,7 @@ func (h *Share) Crowded() bool {
 	return h.files > h.Limit() || s.claims > 0 && h.files > h.least
 }
 
-// Leave takes the log out of the space, with its files.
+// Leave removes the log and its files from the accounting.
 func (h *Share) Leave() {
 	h.Want(false)
 	s := h.space

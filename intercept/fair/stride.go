@@ -5,15 +5,16 @@ import (
 	"time"
 )
 
-// A flush waits for the stride that is being synced and for the one that it is in.
+// Bounds of a stride. A flush may wait for two strides: the one being synced and the one that holds its own data.
 const (
 	strideTime  = 12 * time.Millisecond
-	strideLeast = 2 << 20 // bytes; below, a disk with long round trips would do little else
+	strideLeast = 2 << 20 // bytes; with less, a high-latency disk would spend most of its time on round trips
 	strideMost  = 32 << 20
 )
 
-// Stride is how many bytes of one kind of writing the disk makes durable in a time that a flush may wait. The zero Stride is the
-// shortest. One goroutine at a time syncs with it; anybody reads.
+// Stride estimates how many bytes of one kind of write the disk can sync within the time that a flush may be delayed.
+// The zero value is the shortest stride. Only one goroutine at a time may sync with a Stride, but any goroutine may
+// read it.
 type Stride struct{ bytes atomic.Int64 }
 
 // Bytes is the length of the stride.
