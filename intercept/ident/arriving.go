@@ -2,9 +2,11 @@ package ident
 
 import "strings"
 
-// ArrivingPrefix begins the name of the copy that a volume has in the group that it moves to. No volume's own name has a slash.
+// ArrivingPrefix is the name prefix of a volume's temporary copy in the group to which the volume is being moved.
+// Ordinary volume names never contain a slash.
 const ArrivingPrefix = "arriving/"
 
-// Arriving reports whether a volume of that name is such a copy. Points carry it, so that the provider has the content in time, but it is
-// no volume of the group: nothing lists, serves or restores it.
+// Arriving reports whether name denotes the temporary copy of a volume that is being moved. Recovery points include the
+// copy, so that the provider has the content in time. It is not yet a volume of the group, so it is never listed,
+// served or restored.
 func Arriving(name string) bool { return strings.HasPrefix(name, ArrivingPrefix) }

@@ -1,2 +1,3 @@
-// Package ident holds the names by which groups, volumes, timelines and recovery points are known on every side.
+// Package ident defines the identifiers of groups, volumes, timelines and recovery points that gateways and the
+// provider share.
 package ident

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// Seq is the position of a record in its group's order of writes. The first record of a group has 1; 0 is "before
-// the first".
+// Seq is a sequence number: the position of a record in its group's write order. The first record of a group is 1, and
+// 0 means "before the first record".
 type Seq uint64
 
 // Digest is the SHA-256 of a commit (chain.Commit); it ties a point to its content.
@@ -32,14 +32,15 @@ func (d *Digest) UnmarshalText(b []byte) error {
 type Point struct {
 	Group    GroupID  `json:"group"`
 	Timeline Timeline `json:"timeline"`
-	End      Seq      `json:"end"` // last sequence that the point holds
+	End      Seq      `json:"end"` // last sequence number that the point includes
 	Digest   Digest   `json:"digest"`
 }
 
 // IsZero reports whether p stands for "nothing committed yet".
 func (p Point) IsZero() bool { return p == Point{} }
 
-// Behind reports whether p is an earlier point of q's timeline, or the origin. Only one gateway makes the points of a timeline.
+// Behind reports whether p precedes q: p is an earlier point of the same timeline, or p is zero and q is not. The
+// points of a timeline are ordered because a single gateway creates them.
 func (p Point) Behind(q Point) bool {
 	return p.IsZero() && !q.IsZero() || p.Group == q.Group && p.Timeline == q.Timeline && p.End < q.End
 }

@@ -18,7 +18,8 @@ func NewUUID() UUID {
 	return u
 }
 
-// ownNames is the version of the UUIDs of volumes that TellsApart is true for: free to define (RFC 9562, section 5.8).
+// ownNames is the UUID version of the volume IDs for which TellsApart is true. Version 8 is reserved for custom use
+// (RFC 9562, section 5.8).
 const ownNames = 8
 
 // NewVolumeID returns a fresh random ID for a volume.
@@ -28,8 +29,8 @@ func NewVolumeID() VolumeID {
 	return VolumeID{u}
 }
 
-// TellsApart reports whether the names that hosts see of volume u hold its ID. Volumes made before that have IDs of version 4,
-// and keep the names that hosts know.
+// TellsApart reports whether the names under which hosts see volume u include its ID. It is false for older volumes,
+// which have version 4 IDs and keep the names that their hosts already know.
 func (u UUID) TellsApart() bool { return u[6]>>4 == ownNames }
 
 // IsZero reports whether u is the zero UUID.
@@ -66,11 +67,11 @@ func (u *UUID) UnmarshalText(b []byte) error {
 	return err
 }
 
-// The kinds of identity. They are distinct types so that one is never taken for another.
+// The identifier types are distinct so that the compiler catches mix-ups.
 type (
-	// GroupID names a consistency group for its whole life, on both sides.
+	// GroupID identifies a consistency group for its whole life, on the gateway and at the provider.
 	GroupID struct{ UUID }
-	// VolumeID names a volume for its whole life; a name can be given to another volume later, an ID never.
+	// VolumeID identifies a volume for its whole life. A volume's name can be reused later, but its ID never is.
 	VolumeID struct{ UUID }
 	// Timeline names one uninterrupted history of a group.
 	Timeline struct{ UUID }
