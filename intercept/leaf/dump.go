@@ -5,8 +5,8 @@ import (
 	"io"
 )
 
-// Dump prints the table in f for people: what its header says, the runs of blocks that have an entry, and which of them
-// are damaged. end is the number of blocks that the file has room for. It only reads.
+// Dump prints the table in f in human-readable form: the header, the runs of blocks that have an entry, and the damaged
+// blocks. end is the number of entries that the file can hold. Dump does not modify f.
 func Dump(w io.Writer, f TableFile, end int64) error {
 	t, err := OpenTable(f)
 	if err != nil {
@@ -27,10 +27,10 @@ func Dump(w io.Writer, f TableFile, end int64) error {
 	return err
 }
 
-// dump is the run of blocks that is being put together, and sums.
+// dump accumulates the current run of blocks and the totals.
 type dump struct {
 	w            io.Writer
-	first, next  int64 // blocks; next: -1 before the first run
+	first, next  int64 // the current run is [first, next); next is -1 before the first run
 	zero         int64
 	all, allZero int64
 	allBad       int64

@@ -20,8 +20,8 @@ var ZeroPage [BlockSize]byte
 // Leaf is the hash of one block. Leaf 0 stands for a block that is all zero, of any length.
 type Leaf uint64
 
-// Of returns the leaf of block b, at most BlockSize bytes. A short block has the leaf of the same bytes with zeroes
-// after them, so that a volume can grow without a change of its leaves. A block that is not zero never has leaf 0.
+// Of returns the leaf of block b, which is at most BlockSize bytes long. A short block is hashed as if padded with
+// zeroes, so that growing a volume does not change its leaves. A block that is not all zeroes never has leaf 0.
 func Of(b []byte) Leaf {
 	if IsZero(b) {
 		return 0
@@ -51,7 +51,7 @@ func IsZero(b []byte) bool {
 // State is the state hash of a volume: a 128-bit number. The zero State is that of a volume of zeroes.
 type State struct{ Hi, Lo uint64 }
 
-// term is what block index of volume v adds to the state hash.
+// term returns the contribution of block index of volume v to the state hash.
 func term(v ident.VolumeID, index uint64, l Leaf) (hi, lo uint64) {
 	if l == 0 {
 		return 0, 0
@@ -87,7 +87,7 @@ func (s State) Bytes() [16]byte {
 	return b
 }
 
-// StateOf reads what Bytes wrote.
+// StateOf is the inverse of State.Bytes.
 func StateOf(b [16]byte) State {
 	return State{Hi: binary.BigEndian.Uint64(b[:8]), Lo: binary.BigEndian.Uint64(b[8:])}
 }
@@ -110,7 +110,7 @@ func (s *State) UnmarshalText(t []byte) error {
 	return nil
 }
 
-// Plus returns the sum of two states, which is the state of the sum of what they count.
+// Plus returns the sum of two state hashes, which is the state hash of their blocks taken together.
 func (s State) Plus(o State) State {
 	var carry uint64
 	s.Lo, carry = bits.Add64(s.Lo, o.Lo, 0)

@@ -1,6 +1,6 @@
 package leaf
 
-// Run is Count blocks in a row, from the block with the number First on.
+// Run is a range of Count consecutive blocks that starts at block number First.
 type Run struct{ First, Count uint64 }
 
 // End returns the number of the first block after the run.

@@ -11,20 +11,20 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// TableFile is what a Table is kept in.
+// TableFile is the file that stores a Table.
 type TableFile interface {
 	io.ReaderAt
 	io.WriterAt
 	Datasync() error
 	// Punch makes [off, off+n) read as zeroes.
 	Punch(off, n int64) error
-	// NextData returns the first offset from off on that may hold anything but zeroes; io.EOF when there is none.
+	// NextData returns the first offset at or after off that may hold non-zero data, or io.EOF if there is none.
 	NextData(off int64) (int64, error)
 }
 
-// Layout of a table file: a page of header, then EntryBytes for each block, little-endian: the leaf
-// of the block, a short last block counting as filled up with zeroes. 0, which is also what the file does not have,
-// stands for the default that the header names.
+// Layout of a table file: a header page, then one little-endian entry of EntryBytes per block. An entry holds the leaf
+// of its block; a short last block is hashed as if padded with zeroes. An entry of 0, which includes holes and anything
+// past the end of the file, stands for the default given in the header.
 const (
 	TableHeaderBytes = 4096
 	EntryBytes       = 8
@@ -37,20 +37,20 @@ const (
 
 	storedZero = ^uint64(0)     // the block is all zero
 	storedBad  = ^uint64(0) - 1 // see Bad
-	storedMax  = ^uint64(0) - 2 // any leaf from here on is stored as this
+	storedMax  = ^uint64(0) - 2 // leaves at or above this value are stored as this value
 )
 
-// ErrTable: the file is not a leaf table, or not one that this version reads.
+// ErrTable means that the file is not a leaf table, or has a format that this version cannot read.
 var ErrTable = errors.New("not a leaf table")
 
-// Table keeps the leaves of one volume's base: what each block had when it was last written or first read. Methods are
-// safe for concurrent use as far as the file is; two calls for the same block must be ordered by the caller.
+// Table stores the leaves of one volume's base: the hash of each block when it was last written or first read. Its
+// methods are safe for concurrent use if the file's are, but the caller must serialize calls for the same block.
 type Table struct {
 	file      TableFile
-	zeroKnown bool // an entry that was never set is a block of zeroes, not an unknown one
+	zeroKnown bool // a block without an entry is known to be zero, rather than unknown
 }
 
-// CreateTable writes the header of a new table. zeroKnown says that every block is zero so far. Durable on return.
+// CreateTable writes the header of a new table and syncs it. zeroKnown declares that all blocks are initially zero.
 func CreateTable(f TableFile, zeroKnown bool) (*Table, error) {
 	b := make([]byte, TableHeaderBytes)
 	copy(b, tableMagic)
@@ -86,19 +86,19 @@ func OpenTable(f TableFile) (*Table, error) {
 	return &Table{file: f, zeroKnown: b[offTableDefault] == 1}, nil
 }
 
-// tableCRC covers the header, the field itself taken as zero.
+// tableCRC returns the checksum of the header, with the checksum field treated as zero.
 func tableCRC(b []byte) uint32 {
 	return crc32c.SumBlanked(b[:TableHeaderBytes], offTableCRC)
 }
 
-// pagePool spares an allocation for each call.
+// pagePool avoids allocating a buffer in each call.
 var pagePool = sync.Pool{New: func() any { return new([TableHeaderBytes]byte) }}
 
-// Bad, given to Store, marks a block of which damaged bytes are left: nothing matches it until all of the block is
-// written anew.
+// Bad can be passed to Store to mark a block that still contains damaged bytes. No leaf matches the block until it is
+// completely rewritten.
 const Bad = Leaf(storedBad)
 
-// store is l as the file has it; never 0.
+// store returns the on-disk representation of l, which is never 0.
 func store(l Leaf) uint64 {
 	if l == 0 {
 		return storedZero
@@ -106,20 +106,21 @@ func store(l Leaf) uint64 {
 	return min(uint64(l), storedMax)
 }
 
-// Matches reports whether l may be what entry e, as Load gives it, stands for.
+// Matches reports whether l is consistent with e. An unknown entry matches every leaf.
 func (e Entry) Matches(l Leaf) bool { return !e.Known || e.stored == store(l) }
 
 // Bad reports whether the block was marked with Bad.
 func (e Entry) Bad() bool { return e.stored == storedBad }
 
-// Entry is what a table knows of one block.
+// Entry is the information that a table has about one block.
 type Entry struct {
-	Known  bool // it was stored, or the table says what a block has that has no entry
-	set    bool // it was stored
+	Known  bool // the entry was stored, or blocks without an entry are known to be zero
+	set    bool // the entry was stored
 	stored uint64
 }
 
-// Leaf is the leaf that the entry stands for, and false when it stands for none, or for several that are stored alike.
+// Leaf returns the leaf in e. It returns false if the entry is unknown, is marked Bad, or has the stored value that
+// several leaves share.
 func (e Entry) Leaf() (Leaf, bool) {
 	if e.stored == storedZero {
 		return 0, e.Known
@@ -130,7 +131,7 @@ func (e Entry) Leaf() (Leaf, bool) {
 // Set reports whether the entry was stored.
 func (e Entry) Set() bool { return e.set }
 
-// Load fills entries with those of the blocks from index on.
+// Load fills entries with the entries of consecutive blocks, starting at block index.
 func (t *Table) Load(entries []Entry, index int64) error {
 	page := pagePool.Get().(*[TableHeaderBytes]byte)
 	defer pagePool.Put(page)
@@ -157,7 +158,7 @@ func (t *Table) entry(stored uint64) Entry {
 	return Entry{Known: t.zeroKnown, stored: storedZero}
 }
 
-// Store sets the leaves of the blocks from index on. Durable after Sync.
+// Store sets the leaves of consecutive blocks, starting at block index. They are durable after Sync.
 func (t *Table) Store(leaves []Leaf, index int64) error {
 	page := pagePool.Get().(*[TableHeaderBytes]byte)
 	defer pagePool.Put(page)
@@ -182,8 +183,9 @@ func put(entry []byte, l Leaf) {
 	binary.LittleEndian.PutUint64(entry, stored)
 }
 
-// StoreEach sets the leaves of blocks, which ascend, with one write for each page of the file. It writes the entries between them
-// again as they are, so nobody else may store meanwhile. Durable after Sync.
+// StoreEach sets the leaves of the given blocks, which must be in ascending order, with one write per page of the file.
+// It rewrites the entries between them unchanged, so no other store may run concurrently. The leaves are durable after
+// Sync.
 func (t *Table) StoreEach(blocks []int64, leaves []Leaf) error {
 	const perPage = TableHeaderBytes / EntryBytes
 	page := pagePool.Get().(*[TableHeaderBytes]byte)
@@ -210,11 +212,12 @@ func (t *Table) StoreEach(blocks []int64, leaves []Leaf) error {
 	return nil
 }
 
-// forgetMin is how many blocks of zeroes are not worth an entry each: what the file has no entry for is not known then, and read when it
-// is asked for. It is 1 GiB, whose entries take 2 MiB.
+// forgetMin is the number of zeroed blocks from which StoreZero punches a hole instead of storing an entry per block.
+// The leaves of those blocks become unknown, and the blocks are read when their leaves are needed. The value
+// corresponds to 1 GiB of data and 2 MiB of entries.
 const forgetMin = 1 << 18
 
-// StoreZero says that n blocks from index on, which the caller has made zero, are that. Durable after Sync.
+// StoreZero records that the caller has zeroed n blocks, starting at block index. The change is durable after Sync.
 func (t *Table) StoreZero(index, n int64) error {
 	if t.zeroKnown || n >= forgetMin {
 		if err := t.file.Punch(TableHeaderBytes+index*EntryBytes, n*EntryBytes); err != nil {
@@ -236,7 +239,7 @@ func (t *Table) Scan(end int64, fn func(index int64, e Entry) bool) error {
 	return t.ScanFrom(0, end, fn)
 }
 
-// ScanFrom is Scan of the blocks from index on.
+// ScanFrom is like Scan but starts at block index.
 func (t *Table) ScanFrom(index, end int64, fn func(index int64, e Entry) bool) error {
 	var entries [TableHeaderBytes / EntryBytes]Entry
 	for index < end {
@@ -262,8 +265,8 @@ func (t *Table) ScanFrom(index, end int64, fn func(index int64, e Entry) bool) e
 	return nil
 }
 
-// Find returns the first block of [index, end) whose entry fn accepts; end if there is none. Blocks that have no entry are alike: where
-// fn does not want them, a long run of them is one step.
+// Find returns the first block in [index, end) whose entry satisfies fn, or end if there is none. If fn rejects the
+// default entry, Find skips each hole in the file in one step.
 func (t *Table) Find(index, end int64, fn func(e Entry) bool) (int64, error) {
 	var entries [TableHeaderBytes / EntryBytes]Entry
 	leap := !fn(t.entry(0))
@@ -292,5 +295,5 @@ func (t *Table) Find(index, end int64, fn func(e Entry) bool) (int64, error) {
 	return end, nil
 }
 
-// Sync makes what was stored durable.
+// Sync makes all stored entries durable.
 func (t *Table) Sync() error { return t.file.Datasync() }
