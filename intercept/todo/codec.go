@@ -18,17 +18,17 @@ const (
 	headerBytes = 64
 
 	offVersion = 8
-	offCRC     = 12 // CRC-32C of everything, this field taken as 0
+	offCRC     = 12 // CRC-32C of the whole file, with this field treated as 0
 	offSize    = 16
 	offUnit    = 24
 	offEnd     = 32
 	offTotal   = 40
 )
 
-// ErrCorrupt is what the decoder says of damage; of a newer format it says errkind.Version.
+// ErrCorrupt is returned for a damaged file. A newer format yields errkind.Version instead.
 var ErrCorrupt = errors.New("map of what is to do does not check")
 
-// Encode returns the file of m at the point that ends at end.
+// Encode returns the file content for m. end is the last sequence number of the recovery point that m describes.
 func (m *Map) Encode(end ident.Seq) []byte {
 	b := make([]byte, headerBytes, headerBytes+8*len(m.words))
 	le := binary.LittleEndian
@@ -49,7 +49,7 @@ func checksum(b []byte) uint32 {
 	return crc32c.SumBlanked(b, offCRC)
 }
 
-// Decode reads what Encode wrote.
+// Decode parses and validates the output of Encode.
 func Decode(b []byte) (*Map, ident.Seq, error) {
 	le := binary.LittleEndian
 	if len(b) < headerBytes || string(b[:len(magic)]) != magic {

@@ -1,3 +1,4 @@
-// Package todo is the map of what of a volume the provider does not have yet: at first everything, in the end nothing.
-// docs/format-write-log.md, section 5.2, specifies its file.
+// Package todo tracks the progress of a volume's first sync with a bitmap of the parts that the provider does not have
+// yet. Initially the whole volume is pending, and at the end none of it is. docs/format-write-log.md, section 5.2,
+// specifies the file format.
 package todo

@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// Dump prints the map in b for people: what its header says, and the runs of bytes that are to do.
+// Dump prints the encoded map in b in human-readable form: the header and the pending byte ranges.
 func Dump(w io.Writer, b []byte) error {
 	m, end, err := Decode(b)
 	if err != nil {

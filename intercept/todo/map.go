@@ -8,21 +8,21 @@ import (
 const (
 	// UnitBytesMin is the smallest unit of a Map, in bytes.
 	UnitBytesMin = 64 << 10
-	unitsMax     = 16 << 20 // of a map of the volumes that are usual; larger ones have larger units
+	unitsMax     = 16 << 20 // a volume that would need more units than this gets larger units
 	wordBits     = 64
 )
 
-// Map says of each unit of a volume whether it is to do. A nil Map has nothing to do. A Map that others can see is not
-// changed any more.
+// Map is a bitmap with one bit per unit of a volume, which is set while the unit is pending. A nil Map has nothing
+// pending. A Map must not be modified once it is shared.
 type Map struct {
-	size  int64 // bytes of the volume; what lies beyond is done
+	size  int64 // volume size in bytes; anything beyond it counts as done
 	unit  int64 // bytes, a power of two
 	words []uint64
-	left  int64 // units to do
-	total int64 // bytes that were to do when work began
+	left  int64 // number of pending units
+	total int64 // bytes that were pending when the sync began
 }
 
-// New returns a map of a volume of size bytes, all of it to do.
+// New returns a map in which all of a volume of size bytes is pending.
 func New(size int64) *Map {
 	m := &Map{size: size, unit: unitFor(size)}
 	n := m.units()
@@ -38,13 +38,13 @@ func New(size int64) *Map {
 	return m
 }
 
-// Begin notes that what is to do now is all the work there is.
+// Begin sets Total to the number of bytes that are pending now.
 func (m *Map) Begin() { m.total = m.Bytes() }
 
-// Total is how much there was to do, in bytes.
+// Total returns the number of bytes that were pending when the sync began.
 func (m *Map) Total() int64 { return m.total }
 
-// unitFor is the unit of a map of a volume of size bytes.
+// unitFor returns the unit size for a volume of size bytes.
 func unitFor(size int64) int64 {
 	unit := int64(UnitBytesMin)
 	for size/unit > unitsMax {
@@ -65,7 +65,7 @@ func (m *Map) Clone() *Map {
 	return &c
 }
 
-// Bytes is how much is to do at most; the last unit counts whole.
+// Bytes returns an upper bound on the pending bytes. A partial last unit counts as a whole one.
 func (m *Map) Bytes() int64 {
 	if m == nil {
 		return 0
@@ -73,7 +73,7 @@ func (m *Map) Bytes() int64 {
 	return m.left * m.unit
 }
 
-// Done says that the unit which holds off is done.
+// Done marks the unit that contains off as done.
 func (m *Map) Done(off int64) {
 	i := off / m.unit
 	if bit := uint64(1) << (i % wordBits); m.words[i/wordBits]&bit != 0 {
@@ -82,7 +82,7 @@ func (m *Map) Done(off int64) {
 	}
 }
 
-// Next returns the first run of bytes in [off, end) that is to do; false when all of the range is done.
+// Next returns the first pending byte range within [off, end). It returns false if none is pending.
 func (m *Map) Next(off, end int64) (from, to int64, ok bool) {
 	if m == nil || m.left == 0 {
 		return 0, 0, false
@@ -102,7 +102,7 @@ func (m *Map) Next(off, end int64) (from, to int64, ok bool) {
 	return max(off, first*m.unit), min(end, last*m.unit), true
 }
 
-// find returns the first unit from i on whose bit is set; with invert all ones, one that is not.
+// find returns the first unit at or after i whose bit is set, or whose bit is clear if invert is all ones.
 func (m *Map) find(i int64, invert uint64) (int64, bool) {
 	for w := i / wordBits; w < int64(len(m.words)); w++ {
 		word := m.words[w] ^ invert
@@ -117,7 +117,7 @@ func (m *Map) find(i int64, invert uint64) (int64, bool) {
 	return 0, false
 }
 
-// Within calls fn for each run of bytes of [off, end) that is to do, in order, until fn returns false.
+// Within calls fn for each pending byte range within [off, end), in order, until fn returns false.
 func (m *Map) Within(off, end int64, fn func(from, to int64) bool) {
 	for {
 		from, to, ok := m.Next(off, end)
