@@ -25,9 +25,10 @@ func (OS) LinkedTo(name string) (string, error) {
 	return path, err
 }
 
-// Claim takes a block device as a file system does when it is mounted (open(2), O_EXCL), and a file under flock(2).
-// What does not ask for a lock is found by asking for a lease, which the kernel grants only on a file that nobody else
-// has open (fcntl(2), F_SETLEASE); file systems without leases tell nothing.
+// Claim opens a block device exclusively, as mounting it would (open(2), O_EXCL), or locks a regular file with
+// flock(2). To detect processes that have the file open without a lock, it requests a write lease, which the kernel
+// grants only if no one else has the file open (fcntl(2), F_SETLEASE). On file systems without leases such processes go
+// undetected.
 func (OS) Claim(name string) (File, error) {
 	st, err := os.Stat(name)
 	if err != nil {
@@ -58,7 +59,7 @@ func claimFile(name string) (File, error) {
 		f.Close()
 		return nil, fmt.Errorf("%s is open: %w%s", name, ErrLocked, Holder(name))
 	}
-	_, _ = unix.FcntlInt(uintptr(f.fd()), unix.F_SETLEASE, unix.F_UNLCK) // it was a question only
+	_, _ = unix.FcntlInt(uintptr(f.fd()), unix.F_SETLEASE, unix.F_UNLCK) // the lease was only a probe
 	return f, nil
 }
 
@@ -76,7 +77,7 @@ func claimDevice(name string, st os.FileInfo) (File, error) {
 	return f, nil
 }
 
-// mountedAt returns where a block device is mounted; "" when it is not, or that can not be told.
+// mountedAt returns the mount point of a block device, or "" if it is not mounted or that cannot be determined.
 func mountedAt(st os.FileInfo) string {
 	dev, ok := st.Sys().(*syscall.Stat_t)
 	if !ok {
@@ -96,8 +97,8 @@ func mountedAt(st os.FileInfo) string {
 	return ""
 }
 
-// Written returns ErrLocked for a file that some process has open for writing, as far as the kernel tells: it grants a lease for
-// reading on others only (fcntl(2), F_SETLEASE).
+// Written returns ErrLocked if some process has the file open for writing. It probes with a read lease, which the
+// kernel refuses for such a file (fcntl(2), F_SETLEASE), so it detects nothing where leases are unavailable.
 func (OS) Written(name string) error {
 	f, err := os.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -107,24 +108,25 @@ func (OS) Written(name string) error {
 	if _, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK); errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EBUSY) {
 		return fmt.Errorf("%s is open for writing: %w%s", name, ErrLocked, Holder(name))
 	}
-	_, _ = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK) // it was a question only
+	_, _ = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK) // the lease was only a probe
 	return nil
 }
 
-// Holder says which other process has a file open, as far as /proc tells it: " (process N, NAME)", or nothing.
+// Holder searches /proc for another process that has the file open. It returns " (process N, NAME)" for use in a
+// message, or "" if it finds none.
 func Holder(name string) string {
 	want, err := os.Stat(name)
 	if err != nil {
 		return ""
 	}
-	links, _ := filepath.Glob("/proc/[0-9]*/fd/*") // a pattern that is right
+	links, _ := filepath.Glob("/proc/[0-9]*/fd/*") // the pattern is valid, so Glob cannot fail
 	for _, link := range links {
 		pid := strings.Split(link, "/")[2]
 		if pid == fmt.Sprint(os.Getpid()) {
 			continue
 		}
 		if st, err := os.Stat(link); err == nil && os.SameFile(st, want) {
-			comm, _ := os.ReadFile(filepath.Join("/proc", pid, "comm")) // a name for people
+			comm, _ := os.ReadFile(filepath.Join("/proc", pid, "comm")) // best effort: the name is only for display
 			return fmt.Sprintf(" (process %s, %s)", pid, strings.TrimSpace(string(comm)))
 		}
 	}

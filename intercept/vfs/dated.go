@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Dated is a file system that keeps when files were written.
+// Dated is a file system that records modification times.
 type Dated interface {
 	// Modified returns when the content of a file last changed, by the machine's clock.
 	Modified(name string) (time.Time, error)

@@ -1,7 +1,7 @@
-// Package vfs is the narrow set of file operations that the write path is built on, so that the same code runs on the
-// operating system (OS) and on a file system in memory (Mem) that can lose power and fail at any chosen operation.
+// Package vfs defines the small set of file operations on which the write path is built. The same code can thus run on
+// the operating system's file system (OS) and on an in-memory one (Mem) that simulates a loss of power or an error at
+// any chosen operation.
 //
-// The operations say what the write path relies on: positioned reads and writes, fdatasync, and a directory sync that
-// makes creation, renaming and removal of names durable. Nothing else is assumed of a disk; docs/format.md
-// lists the assumptions.
+// The write path relies only on positioned reads and writes, fdatasync, and a directory sync that makes the creation,
+// renaming and removal of files durable. docs/format.md lists the assumptions about the disk.
 package vfs

@@ -4,42 +4,42 @@ import "io"
 
 // FS is a file system. Safe for concurrent use.
 type FS interface {
-	// MkdirAll makes dir and its parents; the names are durable after SyncDir of each parent.
+	// MkdirAll creates dir and its parents. Each new directory is durable after SyncDir of its parent.
 	MkdirAll(dir string) error
-	// Create makes a new empty file; fs.ErrExist when there is one.
+	// Create creates an empty file. It returns fs.ErrExist if the name exists.
 	Create(name string) (File, error)
-	// Open opens a file for reading and writing; fs.ErrNotExist when there is none.
+	// Open opens a file for reading and writing. It returns fs.ErrNotExist if the file does not exist.
 	Open(name string) (File, error)
-	// OpenDirect opens a file for reading what the disk holds, past the page cache. Offsets, lengths and buffers are
-	// multiples of DirectAlign (AlignedBuffer makes such a buffer).
+	// OpenDirect opens a file for reads that bypass the page cache. Offsets, lengths and buffer addresses must be
+	// multiples of DirectAlign. AlignedBuffer allocates a suitable buffer.
 	OpenDirect(name string) (Reader, error)
-	// Rename gives a file another name, replacing what has it.
+	// Rename renames a file, replacing any file at the destination.
 	Rename(from, to string) error
-	// Remove removes a name; fs.ErrNotExist when there is none.
+	// Remove removes a file. It returns fs.ErrNotExist if the name does not exist.
 	Remove(name string) error
 	// List returns the names in dir, in no order.
 	List(dir string) ([]string, error)
-	// SyncDir makes the names in dir durable.
+	// SyncDir makes the directory entries of dir durable.
 	SyncDir(dir string) error
-	// Free is how many bytes can still be written to the file system that holds dir; ok is false when it can not tell.
+	// Free returns the available bytes on the file system that holds dir. ok is false if the amount is unknown.
 	Free(dir string) (n int64, ok bool)
-	// Link makes name stand for the file at path, which lies anywhere and is not touched; fs.ErrExist when there is one.
-	// The name is durable after SyncDir. Remove removes the name alone.
+	// Link creates name as a link to the file at path, which may be anywhere and is not modified. It returns
+	// fs.ErrExist if name exists. The link is durable after SyncDir. Remove removes only the link.
 	Link(path, name string) error
-	// LinkedTo returns the path that Link gave name; "" when name is a file of its own or is not there.
+	// LinkedTo returns the target of a link created by Link. It returns "" if name is not a link or does not exist.
 	LinkedTo(name string) (string, error)
-	// Claim opens an existing file or block device for reading and writing by this holder alone, until Close. ErrLocked,
-	// with who has it as far as that can be told, while anybody else uses it; ErrKind when it is neither.
+	// Claim opens an existing file or block device for exclusive reading and writing until Close. If it is in use,
+	// Claim returns ErrLocked and names the user where possible. For any other kind of file it returns ErrKind.
 	Claim(name string) (File, error)
-	// Identity is what tells a block device from all others, also after the machine has started anew; "" if there is nothing
-	// that does. device is false, and id "", for a file.
+	// Identity returns a string that identifies a block device uniquely, even across reboots, or "" if the device has
+	// no such identifier. For a regular file, device is false and id is "".
 	Identity(name string) (id string, device bool, err error)
-	// Lock takes an exclusive lock named by a file, for the life of the process or until Close; ErrLocked when another
-	// holder has it.
+	// Lock acquires an exclusive lock on the named file until Close or process exit. It returns ErrLocked if the lock
+	// is already held.
 	Lock(name string) (io.Closer, error)
 }
 
-// Reader is an open file that is only read.
+// Reader is a file that is open for reading.
 type Reader interface {
 	io.ReaderAt
 	io.Closer
@@ -47,32 +47,33 @@ type Reader interface {
 	Size() (int64, error)
 }
 
-// File is an open file. Every method may be called from any number of goroutines. A method never keeps a slice.
+// File is an open file. All methods are safe for concurrent use, and none retains a slice that is passed to it.
 type File interface {
 	Reader
 	io.WriterAt
-	// ReadvAt fills bufs one after the other from off on; io.ErrUnexpectedEOF when the file ends before.
+	// ReadvAt fills bufs in order, starting at off. It returns io.ErrUnexpectedEOF if the file is too short.
 	ReadvAt(bufs [][]byte, off int64) error
 	// WritevAt writes bufs one after the other at off.
 	WritevAt(bufs [][]byte, off int64) error
 	// Datasync makes content and length durable (fdatasync).
 	Datasync() error
-	// NextData returns the first offset from off on that may hold anything but zeroes; io.EOF when there is none.
+	// NextData returns the first offset at or after off that may hold non-zero data, or io.EOF if there is none.
 	NextData(off int64) (int64, error)
-	// NextHole returns the first offset from off on, which lies inside the file, that a hole or the end of the file has.
-	// A file system that does not know of holes has them at the end only.
+	// NextHole returns the first offset at or after off that is in a hole or is the end of the file. off must lie
+	// inside the file. A file system that does not track holes always returns the end of the file.
 	NextHole(off int64) (int64, error)
 	// Truncate sets the length.
 	Truncate(size int64) error
 	// Allocate reserves space for [off, off+n), which reads as zeroes where nothing was written, and makes the file at
 	// least off+n long. An error that IsNoSpace recognises means that the disk is full.
 	Allocate(off, n int64) error
-	// Punch makes [off, off+n), which lies inside the file, read as zeroes and gives its space back where it can.
+	// Punch makes [off, off+n) read as zeroes and deallocates the range if possible. The range must lie inside the
+	// file.
 	Punch(off, n int64) error
-	// StartWriteback asks for dirty pages of [off, off+n) to be written, without waiting and without durability.
+	// StartWriteback starts writing the dirty pages of [off, off+n). It does not wait and does not make them durable.
 	StartWriteback(off, n int64)
-	// Drop forgets cached pages of [off, off+n) that are not to be written any more: what is read next comes from the disk.
-	// n = 0 is the whole file.
+	// Drop evicts the clean pages of [off, off+n) from the page cache, so that the next read comes from the disk. n = 0
+	// means the whole file.
 	Drop(off, n int64)
 }
 

@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Identity reads what sysfs tells of a block device: the UUID of a device-mapper device, the file behind a loop device, or
-// the WWN or serial number of the disk and the number of the partition (Linux, Documentation/ABI/stable/sysfs-block).
+// Identity identifies a block device from sysfs: by the UUID of a device-mapper device, the backing file of a loop
+// device, or the disk's WWN or serial number together with the partition number (Linux,
+// Documentation/ABI/stable/sysfs-block).
 func (OS) Identity(name string) (id string, device bool, err error) {
 	st, err := os.Stat(name)
 	if err != nil {
@@ -23,12 +24,12 @@ func (OS) Identity(name string) (id string, device bool, err error) {
 	}
 	dir, err := filepath.EvalSymlinks(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(sys.Rdev), unix.Minor(sys.Rdev)))
 	if err != nil {
-		return "", true, nil // sysfs is not mounted: nothing is known
+		return "", true, nil // sysfs is not mounted, so the identity is unknown
 	}
 	return deviceIdentity(dir), true, nil
 }
 
-// deviceIdentity reads the folder of a device in sysfs.
+// deviceIdentity returns the identity of the device whose sysfs directory is dir.
 func deviceIdentity(dir string) string {
 	for _, own := range []string{"dm/uuid", "loop/backing_file"} {
 		if s := attribute(dir, own); s != "" {
@@ -37,7 +38,7 @@ func deviceIdentity(dir string) string {
 	}
 	part := attribute(dir, "partition")
 	if part != "" {
-		dir = filepath.Dir(dir) // of the disk
+		dir = filepath.Dir(dir) // the directory of the whole disk
 	}
 	for _, disk := range []string{"wwid", "device/wwid", "serial", "device/serial"} {
 		if s := attribute(dir, disk); s != "" {
@@ -47,7 +48,7 @@ func deviceIdentity(dir string) string {
 	return ""
 }
 
-// attribute reads one value; "" if it is not there.
+// attribute returns the value of a sysfs attribute, or "" if it cannot be read.
 func attribute(dir, name string) string {
 	b, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil {

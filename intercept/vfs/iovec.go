@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// iovecMax is the most that one call takes (IOV_MAX of Linux).
+// iovecMax is the maximum number of buffers in one system call (IOV_MAX on Linux).
 const iovecMax = 1024
 
 // iovecs is a reusable list of buffers in the kernel's form.
@@ -29,7 +29,8 @@ func (v *iovecs) set(bufs [][]byte) {
 	}
 }
 
-// release forgets the buffers, so that the pool keeps nothing of a caller alive.
+// release returns v to the pool. It clears the pointers first, so that the pool does not keep the caller's buffers
+// alive.
 func (v *iovecs) release() {
 	clear(v.list)
 	v.list = v.list[:0]

@@ -14,51 +14,54 @@ import (
 	"sync"
 )
 
-// SectorBytes is the unit that Mem writes whole or not at all when power is lost.
+// SectorBytes is the unit that Mem writes atomically when power is lost.
 const SectorBytes = 512
 
-// ErrPowerLost is what every operation returns once the power is off.
+// ErrPowerLost is returned by every operation after a simulated loss of power.
 var ErrPowerLost = errors.New("power lost")
 
-// Mem is a file system in memory that can lose power. What was written reaches its disk when it is synced, and, sector
-// by sector and in any order, at any moment before. Names reach it when their folder is synced, or before. A sync that
-// fails leaves what it was to write in the cache, clean, as Linux does: a later sync does not write it. The OpenDirect
-// reader sees the disk.
+// Mem is an in-memory file system that can simulate a loss of power.
+//
+// Written data reaches the simulated disk when it is synced, but any sector may get there earlier, in any order.
+// Likewise, a directory entry reaches the disk when its directory is synced, or earlier. As on Linux, a failed sync
+// leaves the unwritten data in the cache and marks it clean, so a later sync does not write it. Files opened with
+// OpenDirect read from the disk.
 type Mem struct {
 	mu      sync.Mutex
 	rng     *rand.Rand
-	names   map[string]*memNode // as seen now
-	durable map[string]*memNode // on disk
+	names   map[string]*memNode // the current directory entries
+	durable map[string]*memNode // the directory entries on disk
 	locks   map[string]bool
-	links   map[string]string // what Link has named
+	links   map[string]string // targets of the links created by Link
 
-	ops  int // operations that could fail, so far
+	ops  int // number of operations so far that could have been made to fail
 	hook func(op Op) error
-	off  bool // no power
+	off  bool // the power is off
 }
 
-// Op is one operation that changes what is stored, or makes it durable.
+// Op describes an operation that modifies stored data or makes it durable.
 type Op struct {
 	Number int    // counts from 1
 	Name   string // "write", "writeback", "sync", "create", "rename", "remove", "syncdir", "truncate", "allocate", "punch", "link"
 	Path   string
-	Off, N int64 // of write, allocate, punch
+	Off, N int64 // the range of a write, allocate or punch
 }
 
-// memNode is a file. cache is what reads see; disk what survives; dirty the sectors that will be written.
+// memNode is a file. cache is the content that reads see, disk is the content that survives a loss of power, and dirty
+// is the set of sectors that the next sync will write.
 type memNode struct {
 	cache, disk []byte
 	dirty       map[int64]bool
 }
 
-// NewMem returns an empty file system whose losses follow seed.
+// NewMem returns an empty file system. seed initializes the random choice of which unsynced data is lost.
 func NewMem(seed uint64) *Mem {
 	return &Mem{rng: rand.New(rand.NewPCG(seed, 0)), names: make(map[string]*memNode), durable: make(map[string]*memNode),
 		locks: make(map[string]bool), links: make(map[string]string)}
 }
 
-// SetHook makes fn run before each operation; an error of fn fails the operation. fn must not call m, except that
-// PowerOff may be asked for by returning ErrPowerLost.
+// SetHook installs fn to run before each operation. If fn returns an error, the operation fails with it, and
+// ErrPowerLost also turns the power off. fn must not call m.
 func (m *Mem) SetHook(fn func(op Op) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -79,8 +82,8 @@ func (m *Mem) PowerOff() {
 	m.off = true
 }
 
-// AfterPowerLoss returns the file system as a machine finds it that starts again: of each sector that was not synced
-// one of its contents since, of each name that was not synced one of its states. m has no power from then on.
+// AfterPowerLoss turns off the power of m and returns the file system as a rebooted machine would find it. Each
+// unsynced sector and directory entry has one of the values that it has had since it was last synced.
 func (m *Mem) AfterPowerLoss() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -88,7 +91,7 @@ func (m *Mem) AfterPowerLoss() *Mem {
 	return m.lostLocked()
 }
 
-// IfPowerLost is AfterPowerLoss at this moment, and m goes on.
+// IfPowerLost is like AfterPowerLoss, but m keeps running.
 func (m *Mem) IfPowerLost() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -127,8 +130,8 @@ func cloner(clone func(*memNode) *memNode) func(*memNode) *memNode {
 	}
 }
 
-// AfterKill returns the file system as the next process finds it when only the process died: nothing is lost. The two
-// share nothing.
+// AfterKill stops m and returns the file system as the next process would find it after a process crash, which loses no
+// data. The result shares no state with m.
 func (m *Mem) AfterKill() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -136,7 +139,8 @@ func (m *Mem) AfterKill() *Mem {
 	return m.killedLocked()
 }
 
-// IfSyncFailed is AfterKill of a process that ends because a sync of the file name fails at this moment, and m goes on.
+// IfSyncFailed returns the file system as the next process would find it if a sync of the named file failed now and the
+// process exited. Unlike AfterKill, it leaves m running.
 func (m *Mem) IfSyncFailed(name string) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -160,7 +164,7 @@ func (m *Mem) killedLocked() *Mem {
 	return n
 }
 
-// changedNames are the names whose state on disk is not the present one.
+// changedNames returns the names whose directory entry on disk differs from the current one.
 func (m *Mem) changedNames() map[string]bool {
 	changed := make(map[string]bool)
 	for name, f := range m.names {
@@ -176,10 +180,10 @@ func (m *Mem) changedNames() map[string]bool {
 	return changed
 }
 
-// afterLoss is f with each dirty sector written or not.
+// afterLoss returns a copy of f after a loss of power, in which each dirty sector is randomly written or lost.
 func (f *memNode) afterLoss(rng *rand.Rand) *memNode {
 	disk := append([]byte(nil), f.disk...)
-	if rng.IntN(2) == 0 { // the length may have been written, or not
+	if rng.IntN(2) == 0 { // the new file length may or may not have reached the disk
 		disk = resize(disk, int64(len(f.cache)))
 	}
 	for s := range f.dirty {
@@ -194,7 +198,7 @@ func (f *memNode) clone() *memNode {
 	return &memNode{cache: bytes.Clone(f.cache), disk: bytes.Clone(f.disk), dirty: maps.Clone(f.dirty)}
 }
 
-// copySector copies sector s of src to dst as far as dst goes.
+// copySector copies sector s from src to dst, without extending dst.
 func copySector(dst *[]byte, src []byte, s int64) {
 	from := min(s*SectorBytes, int64(len(src)))
 	to := min((s+1)*SectorBytes, int64(len(src)), int64(len(*dst)))
@@ -210,7 +214,7 @@ func resize(b []byte, n int64) []byte {
 	return append(b[:len(b):len(b)], make([]byte, n-int64(len(b)))...)
 }
 
-// begin counts an operation and lets the hook fail it; called with mu locked.
+// begin counts an operation and runs the hook, which may fail it. m.mu must be held.
 func (m *Mem) begin(name, path string, off, n int64) error {
 	if m.off {
 		return ErrPowerLost
@@ -299,7 +303,7 @@ func (m *Mem) List(dir string) ([]string, error) {
 	found := make(map[string]bool)
 	for name := range m.names {
 		if rest, inside := strings.CutPrefix(name, filepath.Clean(dir)+"/"); inside {
-			first, _, _ := strings.Cut(rest, "/") // a folder is there when a file is
+			first, _, _ := strings.Cut(rest, "/") // a directory exists if it contains a file
 			found[first] = true
 		}
 	}

@@ -33,10 +33,10 @@ func (m *Mem) LinkedTo(name string) (string, error) {
 	return m.links[name], nil
 }
 
-// Identity implements FS: there are only files.
+// Identity implements FS. Mem has no block devices.
 func (m *Mem) Identity(string) (id string, device bool, err error) { return "", false, nil }
 
-// Claim implements FS. Names that Link made are claimed as what they stand for.
+// Claim implements FS. Claiming a link claims its target.
 func (m *Mem) Claim(name string) (File, error) {
 	if path, err := m.LinkedTo(name); err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func (m *Mem) Claim(name string) (File, error) {
 	return &memClaimed{memFile: f, lock: lock}, nil
 }
 
-// memClaimed is a file that gives its claim up when it is closed.
+// memClaimed is a file that releases its claim when it is closed.
 type memClaimed struct {
 	*memFile
 	lock io.Closer

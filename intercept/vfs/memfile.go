@@ -38,7 +38,8 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// direct is what a read past the cache sees: the disk, and what is dirty, which goes to the disk's own cache before.
+// direct returns the content that a direct read sees: the disk plus the dirty sectors, which such a read first pushes
+// to the disk's volatile cache.
 func (n *memNode) direct() []byte {
 	b := resize(n.disk, int64(len(n.cache)))
 	if len(n.dirty) > 0 {
@@ -93,8 +94,8 @@ func (f *memFile) WritevAt(bufs [][]byte, off int64) error {
 	return err
 }
 
-// write changes the cache. early says, for each sector that is overwritten while it is dirty, whether what it had had
-// reached the disk by then.
+// write copies p into the cache. For each dirty sector that is overwritten, early decides whether the previous content
+// has already reached the disk.
 func (n *memNode) write(p []byte, off int64, early func() bool) {
 	end := off + int64(len(p))
 	if end > int64(len(n.cache)) {
@@ -146,14 +147,14 @@ func (f *memFile) Datasync() error {
 	return err
 }
 
-// writeback fails as a sync does, but makes nothing durable.
+// writeback can fail and lose data like a sync, but makes nothing durable.
 func (f *memFile) writeback() error {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	return f.beginWriting("writeback")
 }
 
-// beginWriting begins an operation that writes what is dirty, and loses some of that if it fails.
+// beginWriting starts an operation that writes dirty sectors. If the operation fails, a random subset of them is lost.
 func (f *memFile) beginWriting(op string) error {
 	err := f.fs.begin(op, f.name, 0, 0)
 	if err != nil && !f.fs.off {
@@ -162,7 +163,7 @@ func (f *memFile) beginWriting(op string) error {
 	return err
 }
 
-// lose is a sync that fails: what is dirty becomes clean, written or not.
+// lose simulates a failed sync: all dirty sectors become clean, but only those chosen by written reach the disk.
 func (n *memNode) lose(written func() bool) {
 	for s := range n.dirty {
 		if written() {
@@ -191,7 +192,7 @@ func (f *memFile) Size() (int64, error) {
 	return int64(len(f.node.cache)), nil
 }
 
-// NextData knows holes of whole sectors.
+// NextData treats sectors that are all zeroes as holes.
 func (f *memFile) NextData(off int64) (int64, error) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
@@ -207,7 +208,7 @@ func (f *memFile) NextData(off int64) (int64, error) {
 	return 0, io.EOF
 }
 
-// NextHole knows holes of whole sectors.
+// NextHole treats sectors that are all zeroes as holes.
 func (f *memFile) NextHole(off int64) (int64, error) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
@@ -251,7 +252,7 @@ func (f *memFile) Punch(off, n int64) error {
 
 func (f *memFile) StartWriteback(int64, int64) {}
 
-// Drop has reads see the disk again, but for what is dirty.
+// Drop reloads the clean sectors of the range from the disk.
 func (f *memFile) Drop(off, n int64) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
@@ -260,7 +261,8 @@ func (f *memFile) Drop(off, n int64) {
 	}
 }
 
-// drop forgets whole sectors of [off, off+n), or of all from off on if n is 0. The length is no content, and stays.
+// drop reloads the clean sectors that lie wholly in [off, off+size), or from off on if size is 0. The file length does
+// not change.
 func (n *memNode) drop(off, size int64) {
 	end := int64(len(n.cache))
 	if size > 0 {

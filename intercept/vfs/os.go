@@ -30,7 +30,7 @@ func (OS) Create(name string) (File, error) {
 
 func (OS) Open(name string) (File, error) { return opened(openOS(name, os.O_RDWR)) }
 
-// opened makes a file that could not be opened a nil File.
+// opened converts the result of an open call so that an error comes with a nil File rather than a typed nil pointer.
 func opened[F File](f F, err error) (File, error) {
 	if err != nil {
 		return nil, err
@@ -38,8 +38,8 @@ func opened[F File](f F, err error) (File, error) {
 	return f, nil
 }
 
-// OpenDirect falls back to a buffered file, with its cached pages dropped first, where the file system has no direct
-// input and output (tmpfs).
+// OpenDirect implements FS. If the file system does not support direct I/O (tmpfs), it opens the file normally and
+// drops its cached pages.
 func (OS) OpenDirect(name string) (Reader, error) {
 	f, err := openOS(name, os.O_RDONLY|unix.O_DIRECT)
 	if errors.Is(err, unix.EINVAL) {
@@ -99,13 +99,14 @@ func (OS) Lock(name string) (io.Closer, error) {
 	return f, nil
 }
 
-// osFile is an open file with its descriptor at hand.
+// osFile is an open file that caches its descriptor.
 type osFile struct {
 	*os.File
-	number atomic.Int64 // of the descriptor; closedFD after Close
+	number atomic.Int64 // the file descriptor; closedFD after Close
 }
 
-// closedFD is no descriptor: what is called too late fails, where the old number could be that of another file by now.
+// closedFD is an invalid descriptor. It makes calls after Close fail, rather than hit another file that has reused the
+// old number.
 const closedFD = -1
 
 func (f *osFile) fd() int { return int(f.number.Load()) }
@@ -133,7 +134,7 @@ func (f *osFile) Size() (int64, error) {
 	if st.Mode()&os.ModeDevice == 0 {
 		return st.Size(), nil
 	}
-	return f.Seek(0, io.SeekEnd) // a block device: all other access is positioned, so the file offset is free
+	return f.Seek(0, io.SeekEnd) // a block device; seeking is safe because all other I/O is positioned
 }
 
 func (f *osFile) ReadvAt(bufs [][]byte, off int64) error {
@@ -144,7 +145,7 @@ func (f *osFile) WritevAt(bufs [][]byte, off int64) error {
 	return f.vector(unix.SYS_PWRITEV, "pwritev", bufs, off)
 }
 
-// vector moves all of bufs by as few calls as the kernel allows.
+// vector transfers all of bufs with as few system calls as the kernel allows.
 func (f *osFile) vector(trap uintptr, name string, bufs [][]byte, off int64) error {
 	v := iovecPool.Get().(*iovecs)
 	defer v.release()
@@ -179,11 +180,11 @@ func (f *osFile) Datasync() error {
 }
 
 func (f *osFile) NextData(off int64) (int64, error) {
-	at, err := unix.Seek(f.fd(), off, unix.SEEK_DATA) // all other access is positioned, so the file offset is free
+	at, err := unix.Seek(f.fd(), off, unix.SEEK_DATA) // seeking is safe because all other I/O is positioned
 	switch {
 	case errors.Is(err, unix.ENXIO):
 		return 0, io.EOF
-	case errors.Is(err, unix.EINVAL): // the file system does not know
+	case errors.Is(err, unix.EINVAL): // the file system does not support SEEK_DATA
 		return off, nil
 	case err != nil:
 		return 0, fmt.Errorf("seek data %s at %d: %w", f.Name(), off, err)
@@ -228,7 +229,7 @@ func (f *osFile) Punch(off, n int64) error {
 	return nil
 }
 
-// writeZeroes serves file systems and devices that can not punch holes.
+// writeZeroes is the fallback for file systems and devices that cannot punch holes.
 func (f *osFile) writeZeroes(off, n int64) error {
 	for n > 0 {
 		step := min(n, int64(len(zeroes)))
@@ -241,11 +242,11 @@ func (f *osFile) writeZeroes(off, n int64) error {
 }
 
 func (f *osFile) StartWriteback(off, n int64) {
-	_ = unix.SyncFileRange(f.fd(), off, n, unix.SYNC_FILE_RANGE_WRITE) // advice: Datasync decides
+	_ = unix.SyncFileRange(f.fd(), off, n, unix.SYNC_FILE_RANGE_WRITE) // only a hint; Datasync provides durability
 }
 
 func (f *osFile) Drop(off, n int64) {
-	_ = unix.Fadvise(f.fd(), off, n, unix.FADV_DONTNEED) // advice
+	_ = unix.Fadvise(f.fd(), off, n, unix.FADV_DONTNEED) // only a hint
 }
 
 // zeroes is never written to.

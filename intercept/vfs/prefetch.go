@@ -7,19 +7,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Whoever reads scattered blocks one after the other gets a small part of what a disk can do. Telling the kernel of the next ones keeps
-// its queue filled.
+// Reading scattered blocks one at a time uses only a fraction of a disk's throughput. Prefetching the next blocks keeps
+// the disk's queue full.
 const (
-	// PrefetchCount is how many reads are announced at a time. Many more would stand in the way of hosts.
+	// PrefetchCount is the number of reads to prefetch at a time. Many more would delay the I/O of hosts.
 	PrefetchCount = 32
-	// PrefetchMost is the longest read that gains by it, in bytes. For longer ones the kernel reads ahead by itself, into larger pages.
+	// PrefetchMost is the longest read, in bytes, that benefits from prefetching. For longer reads the kernel reads
+	// ahead by itself, into larger pages.
 	PrefetchMost = 128 << 10
 )
 
-// Prefetcher is a File that can begin to read into the page cache without waiting for it.
+// Prefetcher is a File that can read into the page cache asynchronously.
 type Prefetcher interface{ Prefetch(off, n int64) }
 
-// Prefetch announces that n bytes at off will be read soon. It is advice, which a file may ignore.
+// Prefetch hints that n bytes at off will be read soon. The file may ignore the hint.
 func Prefetch(f io.ReaderAt, off, n int64) {
 	if p, ok := f.(Prefetcher); ok && 0 < n && n <= PrefetchMost {
 		p.Prefetch(off, n)
@@ -27,8 +28,9 @@ func Prefetch(f io.ReaderAt, off, n int64) {
 }
 
 func (f *osFile) Prefetch(off, n int64) {
-	_ = unix.Fadvise(f.fd(), off, n, unix.FADV_WILLNEED) // advice
+	_ = unix.Fadvise(f.fd(), off, n, unix.FADV_WILLNEED) // only a hint
 }
 
-// Waited reports whether a read of n bytes has taken longer than one from the page cache does. A wrong answer costs only time.
+// Waited reports whether a read of n bytes took longer than a page cache hit would. A wrong answer affects only
+// performance.
 func Waited(n int, took time.Duration) bool { return took > 25*time.Microsecond+time.Duration(n) }

@@ -10,8 +10,9 @@ import (
 // writebacker is a File whose dirty pages can be written without a sync.
 type writebacker interface{ writeback() error }
 
-// Writeback returns when the disk has taken what was written to f, so that it is not in the way of another file's sync. Nothing is durable
-// by that, and a file may ignore it. But an error counts as one of Datasync: content may be lost, and the next Datasync would not tell.
+// Writeback writes the dirty pages of f to the disk and waits for them, so that they do not delay the sync of another
+// file. It does not make them durable, and does nothing for files that do not support it. Treat an error like a
+// Datasync error: data may be lost, and the next Datasync would not report that.
 func Writeback(f File) error {
 	if w, ok := f.(writebacker); ok {
 		return w.writeback()
