@@ -2,21 +2,23 @@ package target
 
 import "slices"
 
-// Sparse is what can tell where it may hold something: a Device.
+// Sparse is a device that can report which of its ranges may hold data. Every Device is Sparse.
 type Sparse interface {
 	Size() int64
-	// Extents is that of a Device.
+	// Extents has the same contract as Device.Extents.
 	Extents(off, n int64) ([]Extent, error)
 }
 
-// Content asks for this many bytes at a time: few where it finds data, which may be said coarsely, and more with each answer without any.
+// Bounds on the number of bytes per Extents call in Content. The step is small where there is data, because a device
+// may report data coarsely, and grows with each result that contains none.
 const (
 	contentStepMin = 1 << 30
 	contentStepMax = 1 << 40
 )
 
-// Content calls f with the ranges of [off, off+n) in which one of the devices may hold something else than zeroes: in address order, none
-// longer than most. What is a hole on all sides costs one step, whatever its size. Beyond its end a device holds nothing.
+// Content calls f for each range of [off, off+n) in which at least one of the devices may hold non-zero data. The
+// ranges are in address order and at most most bytes long. A range that is a hole in all devices is skipped in one
+// step, whatever its size. A device holds no data beyond its end.
 func Content(off, n, most int64, f func(off, n int64) error, devices ...Sparse) error {
 	sides := make([]side, len(devices))
 	for i, d := range devices {
@@ -31,7 +33,7 @@ func Content(off, n, most int64, f func(off, n int64) error, devices ...Sparse) 
 			}
 			first = min(first, max(s.off, off))
 		}
-		for i := range sides { // up to where a side begins or ends to hold something
+		for i := range sides { // stop at the next offset where data begins or ends on any device
 			if s := &sides[i]; s.off > first {
 				stop = min(stop, s.off)
 			} else if s.end > first {
@@ -49,16 +51,16 @@ func Content(off, n, most int64, f func(off, n int64) error, devices ...Sparse) 
 	return nil
 }
 
-// side is where Content is with one device.
+// side is the cursor of Content on one device.
 type side struct {
 	device   Sparse
 	off, end int64    // the next run of data
-	known    []Extent // behind it
-	asked    int64    // up to where known goes
-	step     int64    // of the next question
+	known    []Extent // the extents that follow that run
+	asked    int64    // the offset up to which known extends
+	step     int64    // length of the next Extents call
 }
 
-// seek finds the first data that ends behind at. There is none when it begins at end.
+// seek advances to the first run of data that ends after at. If there is none, s.off is at least end.
 func (s *side) seek(at, end int64) error {
 	for s.end <= at && s.off < end {
 		if len(s.known) == 0 {
@@ -80,7 +82,7 @@ func (s *side) seek(at, end int64) error {
 	return nil
 }
 
-// ask gets to know what lies from from on, at most up to stop.
+// ask fetches the next extents, starting at from and ending no later than stop.
 func (s *side) ask(from, stop int64) error {
 	n := min(max(s.step, contentStepMin), stop-from)
 	list, err := s.device.Extents(from, n)

@@ -13,15 +13,14 @@ type Device interface {
 	// is unspecified and must not be sent to a client.
 	ReadAt(p []byte, off int64) error
 
-	// WriteAt stores p at off. On return without error the write survives the death of the process; with fua it is
-	// also on stable storage. A device may do more for a plain write than that.
+	// WriteAt stores p at off. After a successful return the write survives a process crash, and with fua it is also on
+	// stable storage. A device may give a write without fua stronger durability.
 	WriteAt(p []byte, off int64, fua bool) error
 
-	// WriteZeroes makes [off, off+n) read as zeroes. Durability as for WriteAt, by ZeroFUA.
+	// WriteZeroes makes [off, off+n) read as zeroes. Durability is as for WriteAt, with ZeroFUA in place of fua.
 	WriteZeroes(off, n int64, flags ZeroFlags) error
 
-	// Trim says that the content of [off, off+n) is not needed any more. The range reads as zeroes afterwards.
-	// Durability as for WriteAt.
+	// Trim discards the content of [off, off+n), which reads as zeroes afterwards. Durability is as for WriteAt.
 	Trim(off, n int64, fua bool) error
 
 	// Flush returns after every write that was acknowledged before the call is on stable storage.
@@ -41,8 +40,8 @@ type Device interface {
 	Extents(off, n int64) ([]Extent, error)
 }
 
-// BatchWriter is implemented by devices that store several writes at the cost of one. A frontend that has received more
-// than one write hands all of them over together.
+// BatchWriter is implemented by devices that can store several writes for about the cost of one. A frontend that has
+// received several writes passes them all in one call.
 type BatchWriter interface {
 	// WriteBatch stores every op as WriteAt would, in the order of the slice, and sets each op's Err. An op that
 	// fails does not keep the others from being stored.
@@ -57,7 +56,7 @@ type WriteOp struct {
 	Err  error  // outcome, set by WriteBatch
 }
 
-// WriteBatch stores ops on dev, together where dev can.
+// WriteBatch stores ops on dev: in one call if dev is a BatchWriter, otherwise one by one.
 func WriteBatch(dev Device, ops []WriteOp) {
 	if b, ok := dev.(BatchWriter); ok {
 		b.WriteBatch(ops)
@@ -73,11 +72,11 @@ type ZeroFlags uint8
 
 const (
 	ZeroFUA    ZeroFlags = 1 << iota // on stable storage before the call returns
-	ZeroNoHole                       // the range shall stay allocated
+	ZeroNoHole                       // the range must stay allocated
 	ZeroFast                         // refuse with ErrNotFast rather than write zeroes slowly
 )
 
-// ExtentKind says what an Extent holds.
+// ExtentKind is the allocation state of an Extent.
 type ExtentKind uint8
 
 const (
@@ -86,7 +85,7 @@ const (
 	Hole                   // not allocated, reads as zeroes
 )
 
-// Extent is a run of one kind.
+// Extent is a contiguous range with a single allocation state.
 type Extent struct {
 	Off, Len int64 // bytes; Len > 0
 	Kind     ExtentKind

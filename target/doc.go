@@ -1,6 +1,7 @@
-// Package target declares what a frontend (target/nbd, target/iscsi) needs of the thing that it serves.
+// Package target defines the interface between the protocol frontends (target/nbd, target/iscsi) and the block devices
+// that they serve.
 //
-// A frontend speaks a protocol on one side and calls Device on the other. Volumes of the write path, read-only points and
-// writable clones implement Device; so the same frontend code serves all of them. Errors that a Device returns are the
-// sentinels of this package (wrapped or not); only a frontend turns them into an errno or sense data.
+// A frontend translates protocol requests into calls on a Device. Live volumes, read-only recovery points and writable
+// clones all implement Device, so the same frontend code serves them all. A Device returns the sentinel errors of this
+// package, possibly wrapped. Only a frontend converts them to an errno or to SCSI sense data.
 package target

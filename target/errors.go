@@ -18,10 +18,10 @@ var (
 	ErrIO         = errors.New("input/output error")
 )
 
-// MediumError is damage found in stored data: the content of [Off, Off+Len) can not be returned.
+// MediumError reports corruption in stored data: the content of [Off, Off+Len) cannot be read.
 type MediumError struct {
 	Off, Len int64 // bytes, on the device
-	Err      error // what was found
+	Err      error // the underlying error
 }
 
 func (e *MediumError) Error() string {
@@ -30,7 +30,7 @@ func (e *MediumError) Error() string {
 
 func (e *MediumError) Unwrap() []error { return []error{ErrIO, e.Err} }
 
-// CheckRange returns ErrOutOfRange, with the figures, unless 0 ≤ off, 0 ≤ n and off+n ≤ size.
+// CheckRange returns an error that wraps ErrOutOfRange unless 0 ≤ off, 0 ≤ n and off+n ≤ size.
 func CheckRange(off, n, size int64) error {
 	if off < 0 || n < 0 || off > size || n > size-off {
 		return fmt.Errorf("%w: %d+%d of %d bytes", ErrOutOfRange, off, n, size)

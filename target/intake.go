@@ -14,41 +14,46 @@ import (
 )
 
 const (
-	// intakePatience bounds how long a new connection waits for older ones. What keeps them for longer is no scheduler: their writes
-	// stand in the device's line, or their client takes no answers.
+	// intakePatience bounds how long a new connection waits for older ones. A longer delay is not caused by scheduling:
+	// either their writes are queued in the device, or their client is not reading replies.
 	intakePatience = 3 * time.Second
-	// intakeRounds is how often it looks for more: a full socket is filled again when it is read, and a busy one is never empty.
+	// intakeRounds bounds how often catchUp checks for more received data. One check is not enough, because a full
+	// socket buffer refills as it is read. A bound is needed because a busy socket is never empty.
 	intakeRounds = 8
 )
 
-// Intakes are the connections that may write to one device, over all servers, oldest first. The zero value has none.
+// Intakes tracks the connections that may write to one device, across all servers, oldest first. The zero value is
+// empty.
 //
-// A write has no place in the order between its arrival at the socket and the device, and on a busy machine that can last longer than
-// a client takes to connect again, repeat it, and write newer content. So a new connection writes only when the older ones have
-// stored what had arrived by then.
+// A write that has arrived at a socket has no place in the write order until it reaches the device. On a busy machine
+// that can take longer than a client needs to reconnect, retry the write and write newer data, which the old write
+// would then overwrite. A new connection therefore writes only after the older connections have stored the writes that
+// they had already received.
 type Intakes struct {
 	mu  sync.Mutex
 	all []*Intake
 }
 
-// Intake says how far one connection has come with what has arrived. The methods of a nil Intake do nothing.
+// Intake tracks how much of its received data one connection has processed. The methods of a nil Intake do nothing.
 type Intake struct {
 	of    *Intakes
-	older []*Intake    // until AwaitOlder; the reader's
-	read  int64        // bytes taken from the socket; the reader's
-	seen  atomic.Int64 // each request that is whole within so many bytes is stored or has a ticket; -1: none is
+	older []*Intake    // connections that AwaitOlder must wait for; owned by the reader
+	read  int64        // bytes read from the socket; owned by the reader
+	seen  atomic.Int64 // every complete request in this many bytes is stored or has a ticket; initially -1
 
 	mu      sync.Mutex
 	socket  func(do func(fd int)) // nil until Open
 	left    bool
 	next    Ticket
-	tickets []Ticket // not ended, ascending
+	tickets []Ticket // outstanding tickets, in ascending order
 }
 
-// Ticket stands for writes that a reader has passed on, and that may not be stored yet. The zero Ticket stands for none.
+// Ticket represents writes that the connection's reader has handed off and that may not be stored yet. The zero Ticket
+// represents no writes.
 type Ticket uint64
 
-// Join adds a connection, before its client is told that it may send requests. Leave must follow.
+// Join registers a connection. It must be called before the client is told that it may send requests. The caller must
+// call Leave later.
 func (s *Intakes) Join() *Intake {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -58,8 +63,8 @@ func (s *Intakes) Join() *Intake {
 	return in
 }
 
-// Open begins to count what is read. The reader calls it once. socket calls
-// do with the connection's descriptor; it is used until Leave.
+// Open starts counting the bytes that are read. The connection's reader calls it once. socket must call do with the
+// connection's file descriptor, and is used until Leave.
 func (in *Intake) Open(socket func(do func(fd int))) {
 	if in == nil {
 		return
@@ -70,7 +75,8 @@ func (in *Intake) Open(socket func(do func(fd int))) {
 	in.mu.Unlock()
 }
 
-// AwaitOlder returns when the connection may write. The reader calls it before the first write; later calls cost nothing.
+// AwaitOlder blocks until the older connections have stored the writes that they have received, or for at most
+// intakePatience. The reader calls it before the first write. Later calls return immediately.
 func (in *Intake) AwaitOlder() {
 	if in == nil || len(in.older) == 0 {
 		return
@@ -82,7 +88,7 @@ func (in *Intake) AwaitOlder() {
 	in.older = nil
 }
 
-// catchUp returns when in has stored what has arrived, at the latest at limit.
+// catchUp blocks until in has stored the writes that have arrived at its socket, or until limit.
 func (in *Intake) catchUp(limit time.Time) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -101,7 +107,7 @@ func (in *Intake) catchUp(limit time.Time) {
 		var arrived int64
 		in.socket(func(fd int) {
 			if arrived = socketArrived(fd); SocketHungUp(fd) {
-				arrived = math.MaxInt64 // it is about to leave
+				arrived = math.MaxInt64 // the connection is ending, so wait for Leave
 			}
 		})
 		if arrived == before || !await(func() bool { return in.seen.Load() >= arrived }) {
@@ -113,7 +119,8 @@ func (in *Intake) catchUp(limit time.Time) {
 	await(func() bool { return len(in.tickets) == 0 || in.tickets[0] >= next })
 }
 
-// Read reads the socket itself through read, for a reader that has dealt with every whole request so far.
+// Read calls read, which must read directly from the socket, and counts the bytes. The caller must have stored, or
+// taken a ticket for, every complete request that it has read so far.
 func (in *Intake) Read(read func([]byte) (int, error), p []byte) (int, error) {
 	if in == nil {
 		return read(p)
@@ -124,7 +131,8 @@ func (in *Intake) Read(read func([]byte) (int, error), p []byte) (int, error) {
 	return n, err
 }
 
-// Begin notes writes that may be stored after the reader has read on. End must follow.
+// Begin returns a ticket for writes that may be stored after the reader has continued reading. The caller must call End
+// with it.
 func (in *Intake) Begin() Ticket {
 	if in == nil {
 		return 0
@@ -136,7 +144,7 @@ func (in *Intake) Begin() Ticket {
 	return in.next - 1
 }
 
-// End notes that the writes of t are stored, or never will be.
+// End records that the writes of t have been stored or abandoned.
 func (in *Intake) End(t Ticket) {
 	if t == 0 {
 		return
@@ -148,7 +156,8 @@ func (in *Intake) End(t Ticket) {
 	}
 }
 
-// Leave says that the connection stores nothing any more. It is called before the socket is closed, once or more.
+// Leave records that the connection will store no more writes. It must be called before the socket is closed, and may
+// be called more than once.
 func (in *Intake) Leave() {
 	if in == nil {
 		return
@@ -161,7 +170,8 @@ func (in *Intake) Leave() {
 	in.of.all = slices.DeleteFunc(in.of.all, func(o *Intake) bool { return o == in })
 }
 
-// Tap is a connection that is read through an Intake, once it has one: for below a buffer, or TLS.
+// Tap is a net.Conn whose reads go through Intake, once that is set. It is placed underneath a buffered reader or a TLS
+// connection.
 type Tap struct {
 	net.Conn
 	Intake *Intake
@@ -178,14 +188,15 @@ func (t *Tap) SyscallConn() (syscall.RawConn, error) {
 	return nil, errors.ErrUnsupported
 }
 
-// Socket calls do with the descriptor, if there is one and it is open.
+// Socket calls do with the connection's file descriptor, if it has one and is open.
 func (t *Tap) Socket(do func(fd int)) {
 	if raw, err := t.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { do(int(fd)) })
 	}
 }
 
-// socketArrived is how many bytes have arrived in all; 0 at a Unix socket, whose client can not leave unnoticed.
+// socketArrived returns the total bytes that a TCP socket has received. It returns 0 for a Unix socket, whose client
+// cannot disconnect unnoticed.
 func socketArrived(fd int) int64 {
 	info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 	if err != nil {
@@ -194,7 +205,8 @@ func socketArrived(fd int) int64 {
 	return int64(info.Bytes_received)
 }
 
-// socketRead is how many of these have been read. Nobody reads meanwhile, so the socket's buffer ends the loop at the latest.
+// socketRead returns the total bytes that have been read from a TCP socket. The loop ends at the latest when the
+// receive buffer is full, because nothing reads from the socket meanwhile.
 func socketRead(fd int) int64 {
 	for {
 		arrived := socketArrived(fd)

@@ -11,15 +11,18 @@ import (
 )
 
 const (
-	peerAsked   = 10 * time.Second // silence after which the kernel asks a peer for a sign of life
-	peerAgain   = 5 * time.Second  // between questions
-	patienceMin = 5 * time.Second  // a busy host may answer that late
+	peerAsked   = 10 * time.Second // idle time before the first keepalive probe
+	peerAgain   = 5 * time.Second  // interval between keepalive probes
+	patienceMin = 5 * time.Second  // shortest timeout; a busy host may take this long to respond
 )
 
-// WatchPeer makes the kernel end conn when the peer's host has not answered for about limit, at least 5 s: neither to data
-// nor, on an idle connection, to keepalive probes. A peer that answers, but has no room for data during that time, is cut
-// off too. Without it, data on its way to a host that has died keeps a connection for a quarter of an hour (tcp(7),
-// tcp_retries2), for no probes are sent meanwhile. Connections that are not TCP are left as they are.
+// WatchPeer makes the kernel close conn when the peer has acknowledged neither data nor keepalive probes for about
+// limit, which is raised to at least 5 s. A peer that responds but keeps its receive window closed for that long is
+// disconnected too.
+//
+// Without this, unacknowledged data for a dead host keeps a connection open for about 15 minutes (tcp(7),
+// tcp_retries2), because no probes are sent while data is outstanding. WatchPeer does nothing for connections other
+// than TCP.
 func WatchPeer(conn net.Conn, limit time.Duration) error {
 	c, ok := conn.(*net.TCPConn)
 	if !ok {
@@ -41,7 +44,7 @@ func WatchPeer(conn net.Conn, limit time.Duration) error {
 	return nil
 }
 
-// HungUp reports whether the peer of conn has closed it, also while some of what it sent before is not read.
+// HungUp reports whether the peer has closed conn, even if some of the data that it sent is still unread.
 func HungUp(conn net.Conn) (left bool) {
 	if c, ok := conn.(interface{ NetConn() net.Conn }); ok { // TLS
 		conn = c.NetConn()
@@ -55,7 +58,7 @@ func HungUp(conn net.Conn) (left bool) {
 		return true
 	}
 	if err := raw.Control(func(fd uintptr) { left = SocketHungUp(int(fd)) }); err != nil {
-		return true // closed here
+		return true // conn was closed locally
 	}
 	return left
 }
@@ -67,11 +70,11 @@ func SocketHungUp(fd int) bool {
 	return err == nil && n > 0
 }
 
-// SilenceMin is more than a host that lives is silent on a connection of WatchPeer.
+// SilenceMin is longer than a live host can stay silent on a connection that WatchPeer has configured.
 const SilenceMin = peerAsked + 2*peerAgain
 
-// SocketSilence is for how long nothing has come from the peer's host, not even an answer to a keepalive probe; 0 if the socket
-// is not one of WatchPeer, so that nobody asks.
+// SocketSilence returns the time since anything was received from the peer, including replies to keepalive probes. It
+// returns 0 if WatchPeer has not configured the socket, because silence means nothing without probes.
 func SocketSilence(fd int) time.Duration {
 	if limit, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT); err != nil || limit == 0 {
 		return 0

@@ -1,6 +1,6 @@
 package target
 
-// Range is Len bytes of a device or a file, from Off on.
+// Range is the byte range [Off, Off+Len) of a device or a file.
 type Range struct{ Off, Len int64 }
 
 // End returns the offset of the first byte after the range.

@@ -1,42 +1,45 @@
 package target
 
-// Queuer is implemented by devices that keep writes waiting at times, as one whose log is full, and store what waited in
-// the order in which it came. For such a device a frontend tells what has come together.
+// Queuer is implemented by devices that sometimes make writes wait, for example while their log is full, and then store
+// them in arrival order. A frontend uses a Turn to tell such a device which writes arrived together.
 type Queuer interface {
-	// Turn returns the device as one goroutine at a time writes to it. hungUp reports whether the client has closed its
-	// connection, so that nobody will hear how a write has ended: one that had to wait is not stored then, since the client may
-	// have sent it again over another connection, and newer content after it. It must be quick, and may be called while any
-	// method of the turn runs.
+	// Turn returns a view of the device for use by one goroutine at a time.
+	//
+	// hungUp reports whether the client has closed its connection and so will never learn the result of a write. A
+	// write that had to wait is then dropped, because the client may have retried it on another connection and written
+	// newer data since. hungUp must be quick, and may be called during any method of the Turn.
 	Turn(hungUp func() bool) Turn
 
-	// Waiting reports whether a write would have to wait at present, so that a frontend goes on reading meanwhile: what it has not
-	// read has no turn.
+	// Waiting reports whether a write would currently have to wait. The frontend should then keep reading from its
+	// socket, because unread requests have no position in the queue.
 	Waiting() bool
 
-	// Intakes returns the device's connections, the same to every server.
+	// Intakes returns the connections to the device. Every server gets the same value.
 	Intakes() *Intakes
 }
 
-// Turn is a device whose writes have a turn in the order of all that is written to it. They return when they are in that
-// order, and may be answered only after Await.
+// Turn is a view of a device that holds a position in the device's write queue. Its write methods return as soon as the
+// write has its place in the write order. The frontend may acknowledge the write only after Await.
 type Turn interface {
 	Device
 	BatchWriter
 
-	// Take gives everything that is written until Leave the turn of this moment: what comes later by other ways is stored
-	// later. Until then others may be kept waiting, so the frontend does nothing else but write.
+	// Take reserves the current queue position for all writes until Leave, so that later writes from other sources are
+	// stored after them. Other writers may be blocked until Leave, so the frontend must do nothing but write in
+	// between.
 	Take()
 
-	// Leave gives the turn up.
+	// Leave releases the queue position.
 	Leave()
 
-	// Await returns when what was written without FUA may be answered; with fua, all of it. That is when it is as durable as
-	// the device promises, and as soon as the device wants to be written to again. After an error none of it may be taken for
-	// stored.
+	// Await blocks until the writes without FUA may be acknowledged, or all writes if fua is set. That is the case when
+	// they are as durable as the device promises and any throttling delay has passed. After an error, none of those
+	// writes may be treated as stored.
 	Await(fua bool) error
 }
 
-// Flush flushes dev for a client. A Queuer, whose flush may wait for long, ends that with an error when hungUp says so.
+// Flush flushes dev on behalf of a client. The flush of a Queuer can block for a long time, and is aborted with an
+// error when hungUp returns true.
 func Flush(dev Device, hungUp func() bool) error {
 	if q, ok := dev.(Queuer); ok {
 		return q.Turn(hungUp).Flush()
