@@ -1,3 +1,3 @@
-// Package backoff says how long to wait before something that has failed is tried again. The caller keeps the last delay and the
-// loop, since each loop has other things to wait for meanwhile.
+// Package backoff computes exponential delays between retries. The caller owns the retry loop and remembers the last
+// delay, because each loop has other events to wait for at the same time.
 package backoff
