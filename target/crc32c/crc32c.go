@@ -13,7 +13,7 @@ var (
 // Sum returns the checksum of b.
 func Sum(b []byte) uint32 { return crc32.Checksum(b, table) }
 
-// Update returns the checksum of what sum covers, followed by b.
+// Update extends the checksum sum with the bytes in b.
 func Update(sum uint32, b []byte) uint32 { return crc32.Update(sum, table, b) }
 
 // SumBlanked returns the checksum of a structure that stores its own checksum at b[field:], with zeroes for those four bytes.
