@@ -1,10 +1,13 @@
-// Package errkind lets an error say of what kind it is, from where it is made:
+// Package errkind classifies an error at the place where it is created:
 //
-//	var ErrSpec = errkind.Invalid.Errorf("clone can not be made so")
+//	var ErrSpec = errkind.Invalid.Errorf("invalid clone specification")
 //
-// Those in between wrap it with %w and translate nothing; errors.Is(err, errkind.Invalid) finds the kind. Only where an error leaves
-// the process does the kind become something else: a reason of gRPC at a node's port (raftstore/errors.go), a problem at the admin
-// port (appliance/errors.go). An error without a kind is an internal one there. Reasons of gRPC are finer than kinds, so a node's port
-// takes only NotFound, Invalid, Damaged, Full and NotHere as they are; for the others a node wraps an error of replicate/rpc,
-// because their reasons say more: that something is in use, or that the call is to be tried at another node.
+// Intermediate layers wrap the error with %w and do not translate it, and errors.Is(err, errkind.Invalid) tests its
+// kind. The kind is translated only where the error leaves the process: to a gRPC reason at a node's port
+// (raftstore/errors.go), and to a problem response at the admin port (appliance/errors.go). There, an error without a
+// kind is reported as an internal error.
+//
+// gRPC reasons are more specific than kinds, so a node's port translates only NotFound, Invalid, Damaged, Full and
+// NotHere directly. For the other kinds a node wraps an error from replicate/rpc, whose reason says more: for example,
+// that a resource is in use or that the call should be retried at another node.
 package errkind

@@ -2,21 +2,22 @@ package errkind
 
 import "fmt"
 
-// Kind is what errors of many packages have in common. It is a target of errors.Is, and adds nothing to their texts.
+// Kind is a category of errors that is shared across packages. Test for it with errors.Is. It does not change the text
+// of an error.
 type Kind string
 
 // The kinds.
 const (
-	Invalid      Kind = "invalid"      // the request is wrong, whatever the state
-	NotFound     Kind = "not found"    // what it names is not there
-	Conflict     Kind = "conflict"     // it can not be done as things are
-	Unauthorized Kind = "unauthorized" // the caller has not shown who it is
-	Forbidden    Kind = "forbidden"    // the caller has no right to it
-	Unavailable  Kind = "unavailable"  // who would do it is closed or away
+	Invalid      Kind = "invalid"      // the request is wrong regardless of the current state
+	NotFound     Kind = "not found"    // the named object does not exist
+	Conflict     Kind = "conflict"     // the request conflicts with the current state
+	Unauthorized Kind = "unauthorized" // the caller is not authenticated
+	Forbidden    Kind = "forbidden"    // the caller lacks permission
+	Unavailable  Kind = "unavailable"  // the responsible component is closed or unreachable
 	NotHere      Kind = "not here"     // this node lacks the point; another one may have it
-	Damaged      Kind = "damaged"      // a node's copy of a point or pack does not check
-	Full         Kind = "full"         // a node has no room
-	Version      Kind = "version"      // a file is of a format that this build does not read
+	Damaged      Kind = "damaged"      // a node's copy of a point or pack fails verification
+	Full         Kind = "full"         // a node is out of space
+	Version      Kind = "version"      // a file has a format that this build cannot read
 )
 
 func (k Kind) Error() string { return string(k) }
