@@ -1,3 +1,2 @@
-// Package memory is a target.Device that lives in memory, for tests and for measuring a frontend without a store
-// behind it.
+// Package memory implements target.Device in memory, for tests and for benchmarking a frontend without real storage.
 package memory
