@@ -7,15 +7,15 @@ import (
 )
 
 const (
-	replyRoom  = 64       // bytes of headers in a reply with data; a reply without data that needs more grows its buffer
+	replyRoom  = 64       // bytes for the headers of a data reply; other replies grow their buffer as needed
 	warmStep   = 1 << 20  // bytes that CACHE reads at once
 	holeMin    = 4096     // shorter holes are sent as zeroes
-	holesFrom  = 64 << 10 // bytes from which on a READ asks for holes
+	holesFrom  = 64 << 10 // a READ of at least this many bytes checks for holes
 	denseAfter = 16
 )
 
-// replySize is the most bytes that the reply to r takes if there is no error. Holes make the reply to a READ smaller:
-// a hole of at least holeMin is replaced by two headers.
+// replySize returns the maximum size of a successful reply to r. Holes only make a READ reply smaller, because a hole
+// of at least holeMin bytes is replaced by two headers.
 func replySize(r *request) int {
 	if r.cmd == cmdRead {
 		return int(r.n) + replyRoom
@@ -23,7 +23,7 @@ func replySize(r *request) int {
 	return replyRoom
 }
 
-// answer serves r and appends the whole reply to b. For a READ, b has room for replySize(r).
+// answer executes r and appends the complete reply to b. For a READ, b must have spare capacity for replySize(r) bytes.
 func (c *conn) answer(b []byte, r *request) []byte {
 	if r.refused != nil {
 		return c.finish(b, r, r.refused)
@@ -65,8 +65,8 @@ func zeroFlags(r *request) target.ZeroFlags {
 	return f
 }
 
-// warm serves CACHE by reading, at most as much as one READ could; proto.md, "NBD_CMD_CACHE (5)", leaves it to the
-// server how much it does.
+// warm implements CACHE by reading up to MaxPayload bytes of the range. The server may choose how much to cache;
+// proto.md, "NBD_CMD_CACHE (5)".
 func (c *conn) warm(r *request) error {
 	left := min(r.n, MaxPayload)
 	v := getBuffer(int(min(left, warmStep)))
@@ -81,7 +81,7 @@ func (c *conn) warm(r *request) error {
 	return nil
 }
 
-// read serves READ. The data is read to where it is sent from.
+// read implements READ. It reads the data directly into the reply buffer.
 func (c *conn) read(b []byte, r *request) []byte {
 	if r.n == 0 {
 		return c.style.appendDone(b, r)
@@ -109,8 +109,8 @@ func (c *conn) readChunk(b []byte, r *request, off uint64, n int, flags uint16) 
 	return b[:len(b)+n], nil
 }
 
-// readSparse serves a READ with its holes told as holes; proto.md, "NBD_REPLY_TYPE_OFFSET_HOLE". It returns false if
-// there are none worth it.
+// readSparse implements a READ that reports holes as hole chunks; proto.md, "NBD_REPLY_TYPE_OFFSET_HOLE". It returns
+// false if the range has no hole of at least holeMin bytes.
 func (c *conn) readSparse(b []byte, r *request) ([]byte, bool) {
 	runs, err := c.dev.Extents(int64(r.off), int64(r.n))
 	if err != nil || !anyHole(runs) {
@@ -138,8 +138,8 @@ func (c *conn) readSparse(b []byte, r *request) ([]byte, bool) {
 	return b, true
 }
 
-// mayBeSparse says whether it is worth to ask the device for holes. After denseAfter reads in a row that had none, only
-// one in denseAfter asks.
+// mayBeSparse reports whether a READ should ask the device for holes. After denseAfter consecutive reads without a
+// hole, only one read in denseAfter asks.
 func (c *conn) mayBeSparse() bool {
 	return c.dense.Load() < denseAfter || c.dense.Add(1)%denseAfter == 0
 }
@@ -155,8 +155,8 @@ func anyHole(runs []target.Extent) bool {
 	return false
 }
 
-// nextRun takes the longest run of one kind, at most most bytes, off the front of runs. What runs does not cover is
-// data.
+// nextRun removes the leading run of holes or of data from runs and returns its length, capped at most. Any part that
+// runs does not cover counts as data.
 func nextRun(runs []target.Extent, most uint64) (n uint64, hole bool, rest []target.Extent) {
 	if len(runs) == 0 {
 		return most, false, nil

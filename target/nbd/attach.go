@@ -13,9 +13,9 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Refusal is an error whose text the client is told; of other errors it learns only that there was one.
+// Refusal is an error whose text is sent to the client. For other errors the client gets only a generic message.
 type Refusal struct {
-	Text string // one line for a person: why, and what to do about it
+	Text string // one human-readable line that gives the reason and the remedy
 }
 
 func (r *Refusal) Error() string { return r.Text }
@@ -23,31 +23,31 @@ func (r *Refusal) Error() string { return r.Text }
 // Refuse returns a Refusal.
 func Refuse(format string, args ...any) error { return &Refusal{fmt.Sprintf(format, args...)} }
 
-// Attempt is a client that is about to enter the transmission phase of an export.
+// Attempt describes a client that is about to enter the transmission phase of an export.
 type Attempt struct {
 	Peer   Peer
 	Export ExportInfo
-	Access Access // ReadOnly: the client will be told that the export is read-only, and its writes be refused
+	Access Access // if ReadOnly, the export is advertised as read-only and writes are refused
 
-	// Cut ends the connection, now or whenever it is called; requests with the device are waited for by nobody. It may
-	// be called from anywhere, any number of times.
+	// Cut closes the connection without waiting for requests that the device is executing. It may be called at any
+	// time, from any goroutine, any number of times.
 	Cut func(why error)
 }
 
-// Attachment is the admission that an Attempt was given.
+// Attachment represents an accepted Attempt.
 type Attachment interface {
-	// Detach is called once, when no request of the client is with the device any more.
+	// Detach is called once, after the device has finished all of the client's requests.
 	Detach()
 }
 
-// leash reaches a connection in whatever phase it is.
+// leash lets another goroutine close a connection, whichever phase the connection is in.
 type leash struct {
 	mu  sync.Mutex
-	why error       // it was cut
-	end func(error) // ends the connection; called with mu locked; nil: there is nothing to end
+	why error       // the reason for closing; nil until cut is called
+	end func(error) // closes the connection; called with mu held; nil if there is nothing to close
 }
 
-// cut ends the connection. The first reason counts.
+// cut closes the connection and keeps the first reason given.
 func (l *leash) cut(why error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -59,7 +59,8 @@ func (l *leash) cut(why error) {
 	}
 }
 
-// hold says how the connection ends from now on; nil: it has ended. After hold the end before is not called any more.
+// hold installs end as the function that closes the connection, and calls it at once if cut was already called. Pass
+// nil when the connection has ended. The previous function is not called after hold returns.
 func (l *leash) hold(end func(error)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -83,7 +84,7 @@ func peerOf(conn net.Conn) Peer {
 	return p
 }
 
-// processOf returns the process that connected; unix(7), SO_PEERCRED.
+// processOf returns the PID of the process that connected, or 0 if it is unknown; unix(7), SO_PEERCRED.
 func processOf(c *net.UnixConn) int {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -98,7 +99,7 @@ func processOf(c *net.UnixConn) int {
 	return pid
 }
 
-// String returns where the client is: its address, or its process at a Unix socket.
+// String returns the client's address, or its PID for a Unix socket.
 func (p Peer) String() string {
 	if p.Process > 0 {
 		return fmt.Sprintf("unix:%d", p.Process)
@@ -109,7 +110,8 @@ func (p Peer) String() string {
 	return p.Addr.String()
 }
 
-// attach asks that t be admitted until its end.
+// attach asks Options.Attach to admit the client, and registers a writable connection with the device's Intakes. t.end
+// undoes both.
 func (h *handshake) attach(ctx context.Context, t *terms) error {
 	if h.opt.Attach != nil {
 		h.leash.hold(func(error) { _ = h.conn.Close() })
@@ -125,7 +127,7 @@ func (h *handshake) attach(ctx context.Context, t *terms) error {
 	return nil
 }
 
-// end gives back what t has of device and admission.
+// end releases the intake, the attachment and the device of t.
 func (t *terms) end() {
 	t.intake.Leave()
 	if t.attachment != nil {
@@ -134,7 +136,8 @@ func (t *terms) end() {
 	release(t.dev)
 }
 
-// refuseExport tells why an export can not be had, as far as it is for the client to know.
+// refuseExport sends the error reply for an export that cannot be opened. It reveals the reason only for
+// ErrUnknownExport and for a Refusal.
 func (h *handshake) refuseExport(o option, name string, err error) error {
 	var r *Refusal
 	switch {

@@ -6,19 +6,20 @@ import (
 	"sync/atomic"
 )
 
-// errBroken ends a wait for memory when the connection does.
+// errBroken is returned to a goroutine that waits for memory when the connection ends.
 var errBroken = errors.New("connection is broken")
 
-// ownLeast and ownMost bound the part of the memory for all that a connection has for itself, in bytes.
+// ownLeast and ownMost bound a connection's private share of Options.TotalBytes, in bytes.
 const (
 	ownLeast = 1 << 20
 	ownMost  = 16 << 20
 )
 
-// pool is memory for what does not fit into the connections' own parts: very large reads, and deep queues of large
-// ones. Whoever holds some of it can keep others waiting who want it too, but nobody's own part.
+// pool is the shared memory allowance for requests that exceed a connection's private share: very large reads, and deep
+// queues of large reads. A connection that holds pool memory can delay others that need the pool, but never affects
+// their private shares.
 type pool struct {
-	own atomic.Int64 // bytes that each connection has for itself; follows their number
+	own atomic.Int64 // size of each connection's private share; depends on the number of connections
 
 	mu      sync.Mutex
 	free    int64
@@ -36,7 +37,7 @@ func (p *pool) share(n int, total int64) {
 	p.own.Store(min(ownMost, max(ownLeast, total/int64(max(n, 1)))))
 }
 
-// take takes n bytes, or notes that b waits for them.
+// take reserves n bytes. If they are not available, it registers b to be woken and returns false.
 func (p *pool) take(b *budget, n int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -67,9 +68,9 @@ func (p *pool) forget(b *budget) {
 	p.mu.Unlock()
 }
 
-// budget bounds the bytes in flight of one connection and, through the pool, of all.
+// budget limits the bytes in flight on one connection and, through the pool, on all connections.
 //
-// Invariant: own + pooled are what its grants hold together, at most most.
+// Invariant: own + pooled is the sum of the outstanding grants and does not exceed most.
 type budget struct {
 	pool *pool
 	most int64
@@ -92,7 +93,7 @@ func (b *budget) init(p *pool, most int64) {
 	b.freed.L = &b.mu
 }
 
-// acquire waits until n bytes, at most b.most, are free, or the budget is closed.
+// acquire blocks until it can reserve n bytes or the budget is closed. n must not exceed b.most.
 func (b *budget) acquire(n int64) (grant, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -126,7 +127,7 @@ func (b *budget) tryLocked(n int64) (grant, bool) {
 	return grant{}, false
 }
 
-// release gives g back; the zero grant is nothing.
+// release returns g to the budget. Releasing the zero grant has no effect.
 func (b *budget) release(g grant) {
 	b.mu.Lock()
 	if g.pooled {
@@ -147,7 +148,7 @@ func (b *budget) wake() {
 	b.mu.Unlock()
 }
 
-// close ends all waits.
+// close makes all current and future acquire calls fail.
 func (b *budget) close() {
 	b.mu.Lock()
 	b.broken = true

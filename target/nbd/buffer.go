@@ -30,7 +30,7 @@ func getBuffer(n int) *buffer {
 	return &buffer{b: make([]byte, 0, 1<<class+headroom), class: class}
 }
 
-// free gives v back. Its content must not be used any more.
+// free returns v to its pool. The caller must not use its content afterwards.
 func (v *buffer) free() {
 	if cap(v.b) == 1<<v.class+headroom {
 		v.b = v.b[:0]

@@ -16,43 +16,44 @@ import (
 
 // conn is one connection in the transmission phase.
 //
-// Invariant: exactly one goroutine leads, that is, receives and parses; the lead changes hands under role.
+// Invariant: exactly one goroutine, the leader, receives and parses requests. Leadership changes only under the role
+// lock.
 type conn struct {
 	*terms
 	log     *slog.Logger
 	opt     *Options
 	tr      transport
 	budget  budget
-	queue   target.Queuer // the device, if it keeps writes waiting at times
+	queue   target.Queuer // the device, if it implements target.Queuer
 	monitor *monitor
 	paces   [kinds]pace
 
-	ctx    context.Context // ends when the connection is broken
+	ctx    context.Context // canceled when the connection fails or ends
 	cancel context.CancelFunc
 
-	closing atomic.Bool  // what has arrived is served, or left unanswered; see receive
-	late    int          // bytes received since then; only the leader touches it
-	busy    atomic.Int64 // when the leader began to serve what it has, by now(); 0 while it receives
+	closing atomic.Bool  // shutting down: received requests are served or left unanswered; see receive
+	late    int          // bytes received since closing was set; leader only
+	busy    atomic.Int64 // now() at which the leader entered its current device call; otherwise 0
 	role    struct {
 		sync.Mutex
-		lane *lane // of the leader
+		lane *lane // the leader's lane
 	}
 
 	jobs       chan job       // to the workers; closed by the last leader
 	unfinished atomic.Int64   // jobs given to the workers
-	workers    int64          // started; only the leader touches it
-	aside      atomic.Int64   // passes whose writes wait for their turn, or for their answer
+	workers    int64          // number of workers started; leader only
+	aside      atomic.Int64   // batches of writes that wait in a goroutine of their own; see goAside
 	others     sync.WaitGroup // workers and the leaders after the first
 
-	dense atomic.Int64 // large reads in a row that found no hole
+	dense atomic.Int64 // consecutive large reads that found no hole
 	out   outbox
 
-	dead    atomic.Bool // nothing can be sent any more
+	dead    atomic.Bool // the connection has failed, so nothing more can be sent
 	goodbye atomic.Bool // the client has sent NBD_CMD_DISC
-	stopped atomic.Bool // nobody could read for a while: see stillThere
+	stopped atomic.Bool // reading was stalled for a while; see stillThere
 	broken  struct {
 		sync.Mutex
-		err error // why
+		err error // the first failure
 	}
 
 	stats struct {
@@ -71,12 +72,12 @@ func newConn(s *Server, t *terms, tr transport, log *slog.Logger) *conn {
 	return c
 }
 
-// serve runs the connection until the client leaves, early being what arrived with the handshake. All requests that
-// were received are answered, and all goroutines of the connection have ended, when it returns.
+// serve runs the connection until it ends. early holds request bytes that were read along with the handshake. When
+// serve returns, all received requests have been answered and all goroutines of the connection have exited.
 func (c *conn) serve(early []byte) error {
 	c.intake.Open(c.tr.Socket)
 	defer c.intake.Leave()
-	c.intake.AwaitOlder() // before it has a turn in the device's queue, which they would wait behind
+	c.intake.AwaitOlder() // before taking a queue position, or the older connections would wait behind it
 	l := c.newLane()
 	l.end = copy(l.in, early)
 	c.role.lane = l
@@ -89,7 +90,7 @@ func (c *conn) serve(early []byte) error {
 	return c.broken.err
 }
 
-// fail breaks the connection: err can not be told to the client by a reply.
+// fail aborts the connection because of an error that cannot be reported in a reply.
 func (c *conn) fail(err error) {
 	c.broken.Lock()
 	if c.broken.err == nil {
@@ -102,26 +103,27 @@ func (c *conn) fail(err error) {
 	c.tr.Abort()
 }
 
-// lateMost bounds what is still received of a client that goes on sending while the server closes, in bytes. What it had
-// sent before fits into it.
+// lateMost bounds the bytes still received from a client that keeps sending while the server shuts down. It is large
+// enough for the data that the client had sent before the shutdown.
 const lateMost = 8 << 20
 
-// shutdown lets what was received be answered, then ends the connection. No request is ever refused for it: a client that
-// connects again sends what was not answered once more, but takes an error for the disk's.
+// shutdown ends the connection after the received requests have been answered. It never fails a request, because a
+// client resends unanswered requests after it reconnects but treats an error reply as a disk error.
 func (c *conn) shutdown() {
 	c.closing.Store(true)
 	c.tr.StopReading()
 }
 
-// lead receives and serves until the client is done, or the lead has passed to another goroutine.
+// lead runs the leader's loop of receiving and serving requests, until the connection ends or another goroutine becomes
+// the leader.
 func (c *conn) lead(l *lane) {
 	defer c.leaveLane(l)
-	c.sendLane(l) // there are replies if it was taken over
+	c.sendLane(l) // send any replies inherited from the previous leader
 	l.arrive()
 	for {
 		c.parse(l)
 		if l.pending() {
-			l.waiting = 0 // a request has come whole: a client that is never idle makes progress all the same
+			l.waiting = 0 // a complete request is progress, even if the window never becomes empty
 			if err := c.current(l); err != nil {
 				c.fail(err)
 				break
@@ -153,7 +155,8 @@ func (c *conn) lead(l *lane) {
 	close(c.jobs)
 }
 
-// ended decides what the end of the incoming bytes means.
+// ended handles an error from receive. It fails the connection unless the client disconnected between requests or the
+// server is shutting down.
 func (c *conn) ended(l *lane, err error) {
 	partial := l.end > l.pos || l.skip > 0
 	switch {
@@ -165,7 +168,7 @@ func (c *conn) ended(l *lane, err error) {
 	}
 }
 
-// receive waits for more bytes and appends them to the window, which has room.
+// receive blocks until more bytes arrive and appends them to the window, which must have free space.
 func (c *conn) receive(l *lane) error {
 	l.makeRoom()
 	for {
@@ -194,7 +197,8 @@ func (c *conn) receive(l *lane) error {
 	}
 }
 
-// readSocket is the transport's Read. Under TLS a target.Tap tells the intake: what that has buffered has arrived too.
+// readSocket reads from the transport and informs the intake. With TLS, a target.Tap underneath the TLS layer informs
+// the intake instead, because the bytes that TLS has buffered also count as arrived.
 func (c *conn) readSocket(p []byte) (int, error) {
 	if c.tls {
 		return c.tr.Read(p)
@@ -226,7 +230,7 @@ func (l *lane) waitedFor(since *int64, limit time.Duration, what string) error {
 	return nil
 }
 
-// outbox sends replies, one goroutine at a time. Replies of workers that are ready together leave together.
+// outbox serializes the sending of replies. Replies that workers finish at the same time are sent in one call.
 type outbox struct {
 	sending sync.Mutex
 	queue   struct {
@@ -249,7 +253,7 @@ func (c *conn) send(b []byte) {
 	}
 }
 
-// post hands over the reply of one request, and sends what is queued unless somebody else is about to.
+// post queues the reply to one request and sends all queued replies, unless another goroutine has sent them first.
 func (c *conn) post(v *buffer) {
 	o := &c.out
 	o.queue.Lock()
@@ -273,15 +277,15 @@ func (c *conn) post(v *buffer) {
 			c.fail(err)
 		}
 	}
-	clear(o.bufs) // they are not to be kept alive until the next reply
+	clear(o.bufs) // do not keep the buffers alive until the next reply
 	for i, v := range o.taken {
 		v.free()
 		o.taken[i] = nil
 	}
 }
 
-// finish appends the answer to a request that returns no data. One whose device was closed under it stays without an
-// answer, and the connection ends: the client finds out by connecting again whether the device comes back.
+// finish appends a reply without data, which reports success or err. If the device was closed, it appends no reply and
+// fails the connection, so that the client reconnects and finds out whether the device is back.
 func (c *conn) finish(b []byte, r *request, err error) []byte {
 	if err == nil {
 		return c.style.appendDone(b, r)
@@ -294,7 +298,7 @@ func (c *conn) finish(b []byte, r *request, err error) []byte {
 	return c.style.appendError(b, r, err)
 }
 
-// note logs a failed request. What the client itself did wrong is not worth more than a debug line.
+// note logs a failed request: as a warning for an I/O error, and otherwise at debug level, since the client caused it.
 func (c *conn) note(r *request, err error) {
 	level := slog.LevelDebug
 	if errnoOf(err, r.cmd) == eIO {

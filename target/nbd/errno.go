@@ -32,7 +32,7 @@ func refuse(n errno, format string, args ...any) *refusal {
 	return &refusal{errno: n, why: fmt.Sprintf(format, args...)}
 }
 
-// errnoOf translates an error to what the client of command c is told.
+// errnoOf returns the NBD error code that reports err for command c.
 func errnoOf(err error, c command) errno {
 	var r *refusal
 	switch {

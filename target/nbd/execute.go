@@ -2,9 +2,10 @@ package nbd
 
 import "github.com/weirstor/weir/target"
 
-// execute serves what parse has collected in l: writes first, all of them as one batch, then the other commands. In
-// flight together, they may be served in any order; proto.md, "Ordering of messages and writes". It returns false if
-// the lead was taken over meanwhile; then all that is left of l is answered and l must be left.
+// execute serves the requests that parse has collected in l: first the writes, batched, and then the other commands.
+// Requests that are in flight together may be served in any order; proto.md, "Ordering of messages and writes". It
+// returns false if another goroutine became the leader meanwhile. The requests that remained in l are then answered,
+// and the caller must stop using l.
 func (c *conn) execute(l *lane) bool {
 	l.next.Store(0)
 	c.count(&l.tally)
@@ -15,7 +16,7 @@ func (c *conn) execute(l *lane) bool {
 		c.batch(l, &l.plain)
 	}
 	if len(l.sync.ops) > 0 {
-		c.sendLane(l) // do not let others wait for stable storage
+		c.sendLane(l) // do not hold earlier replies back during the sync
 		c.batch(l, &l.sync)
 	}
 	c.serveRest(l)
@@ -24,8 +25,8 @@ func (c *conn) execute(l *lane) bool {
 	return !l.lost
 }
 
-// enter says that the leader is in a call of the device from now on, until leave. If that takes too long, the monitor
-// may pass the lead on.
+// enter marks the start of a device call by the leader, and leave marks its end. If the call takes too long, the
+// monitor may start a new leader.
 func (c *conn) enter(l *lane) {
 	if l.lost {
 		return
@@ -35,18 +36,19 @@ func (c *conn) enter(l *lane) {
 	c.monitor.watch()
 }
 
-// leave ends what enter began, and notices whether the lead was lost.
+// leave marks the end of a device call. If a new leader has taken over, it sets l.lost and drops the replies that the
+// new leader sends.
 func (c *conn) leave(l *lane) {
 	if l.lost || c.busy.CompareAndSwap(l.entered, 0) {
 		return
 	}
-	c.role.Lock() // until the taker has all that it takes from the lane
+	c.role.Lock() // wait until relieve has finished copying from this lane
 	l.lost = true
 	c.role.Unlock()
 	l.out = l.out[:copy(l.out, l.out[len(l.done):])]
 }
 
-// batch stores w and collects the answers.
+// batch stores the writes in w and appends their replies to l.out.
 func (c *conn) batch(l *lane, w *writes) {
 	c.enter(l)
 	target.WriteBatch(c.dev, w.ops)
@@ -57,7 +59,8 @@ func (c *conn) batch(l *lane, w *writes) {
 	w.reset()
 }
 
-// serveRest serves l.rest in order, each in place or through the workers. What the monitor has claimed is left out.
+// serveRest serves l.rest in order, each request inline or through a worker. It skips requests that the monitor has
+// moved to a new leader.
 func (c *conn) serveRest(l *lane) {
 	for {
 		i := l.next.Add(1) - 1
@@ -83,7 +86,7 @@ func (c *conn) serveRest(l *lane) {
 	}
 }
 
-// inPlace serves r into l.out, or, where its reply is too large for that, sends it on its own.
+// inPlace executes r inline and appends the reply to l.out. A reply that is too large for l.out is sent separately.
 func (c *conn) inPlace(l *lane, r *request) {
 	need := replySize(r)
 	if need > outBytes {
@@ -98,7 +101,7 @@ func (c *conn) inPlace(l *lane, r *request) {
 	c.leave(l)
 }
 
-// alone serves a request with a large reply in place.
+// alone executes a request with a large reply inline, and sends the reply from a separate buffer.
 func (c *conn) alone(l *lane, r *request, need int) {
 	c.sendLane(l)
 	g, err := c.acquire(need)
@@ -134,7 +137,7 @@ func (t *tally) add(r *request) {
 	}
 }
 
-// count adds t to the figures of the session, and clears it.
+// count adds t to the connection's statistics and clears t.
 func (c *conn) count(t *tally) {
 	c.stats.requests.Add(t.requests)
 	if t.written > 0 {
@@ -146,7 +149,7 @@ func (c *conn) count(t *tally) {
 	*t = tally{}
 }
 
-// leaveLane gives the lane back when its leader ends.
+// leaveLane releases the queue position and the memory of a lane when its goroutine exits.
 func (c *conn) leaveLane(l *lane) {
 	l.leave()
 	c.budget.release(l.grant)

@@ -7,10 +7,11 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// ErrUnknownExport says that no export has the name asked for.
+// ErrUnknownExport means that no export has the requested name.
 var ErrUnknownExport = errors.New("no such export")
 
-// Exports is what a Server serves. Its methods are called from many goroutines at once, for every handshake anew.
+// Exports provides the devices that a Server serves. Its methods are called concurrently, and again for every
+// handshake.
 type Exports interface {
 	// Export returns the device called name, or an error: ErrUnknownExport (wrapped or not) when there is none. For
 	// the empty name, the default export, an implementation may return a device of its choice; if it returns
@@ -19,34 +20,33 @@ type Exports interface {
 	// A Device that has a method Release() gets one call of it for each Export that returned it, after the last use.
 	Export(name string) (target.Device, ExportInfo, error)
 
-	// List returns the exports that clients may see, in the order in which they shall see them.
+	// List returns the exports that clients may see, in the order in which they are shown.
 	List() []ExportInfo
 }
 
 // ExportInfo describes an export to clients.
 type ExportInfo struct {
 	Name        string          // UTF-8 without NUL, at most 4096 bytes
-	Description string          // for people; same limits; may be empty
-	Contexts    ContextProvider // what the exporter knows beside the device itself; may be nil
-	Owner       [16]byte        // what the export belongs to, for Options.Authorize and Attach; not told to clients
+	Description string          // human-readable; same limits; may be empty
+	Contexts    ContextProvider // metadata contexts in addition to the device's own; may be nil
+	Owner       [16]byte        // identifies the owner for Options.Authorize and Attach; not sent to clients
 }
 
-// ContextProvider can tell more about the blocks of an export than base:allocation does. It may be implemented by
-// devices; those who export a device can bring one of their own.
-// proto.md, "Metadata querying".
+// ContextProvider offers metadata contexts other than base:allocation; proto.md, "Metadata querying". A device may
+// implement it, and ExportInfo.Contexts may supply another one.
 type ContextProvider interface {
-	// Contexts lists the names of all contexts. A name that ends with a colon stands for a family whose members can
-	// not all be listed; it is shown to clients, and not selected.
+	// Contexts lists the names of all contexts. A name that ends with a colon stands for a family of contexts that
+	// cannot all be listed. Clients see such a name but cannot select it.
 	Contexts() []string
 
 	// Context returns the context of exactly this name, and false if there is none.
 	Context(name string) (Context, bool)
 }
 
-// Context describes the blocks of a device in one respect. Safe for concurrent use.
+// Context is an NBD metadata context: it reports one property of a device's blocks. It must be safe for concurrent use.
 type Context interface {
-	// Status describes at least the first byte of [off, off+n), and at most the whole, as consecutive extents in
-	// address order from off on.
+	// Status returns consecutive extents in address order, starting at off. They cover at least the first byte of [off,
+	// off+n) and at most the whole range.
 	Status(off, n int64) ([]Status, error)
 }
 
@@ -69,7 +69,7 @@ func lookup(e Exports, name string) (target.Device, ExportInfo, error) {
 	return e.Export(list[0].Name)
 }
 
-// release tells dev that one user is gone.
+// release calls the Release method of dev, if it has one.
 func release(dev target.Device) {
 	if r, ok := dev.(interface{ Release() }); ok {
 		r.Release()

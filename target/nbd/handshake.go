@@ -13,7 +13,7 @@ import (
 
 const (
 	maxOptionData  = 64 << 10 // largest option data that is read into memory
-	maxOptionDrain = 1 << 20  // larger than this is not even skipped: the client is cut off
+	maxOptionDrain = 1 << 20  // larger option data is not even skipped: the client is disconnected
 )
 
 var (
@@ -27,7 +27,7 @@ type handshake struct {
 	opt     *Options
 	log     *slog.Logger
 	closing func() bool // reports that the server is being shut down
-	full    func() bool // reports that there is no room for another connection; nil: never
+	full    func() bool // reports whether the connection limit is reached; nil means no limit
 
 	conn net.Conn // the tls.Conn once TLS has begun
 	r    *bufio.Reader
@@ -38,14 +38,14 @@ type handshake struct {
 	tls      bool
 	leash    leash
 
-	// State that STARTTLS forgets.
+	// State that STARTTLS resets.
 	style       style
 	contexts    []metaContext
 	contextsFor string // export name that contexts were selected for
 }
 
-// run negotiates until the client has chosen an export. It returns io.EOF or errAborted when the client has left in
-// order. The caller owns the deadline of the connection and closes it.
+// run negotiates until the client has chosen an export. It returns io.EOF or errAborted if the client disconnects
+// cleanly. The caller sets the connection's deadline and closes the connection.
 func (h *handshake) run(ctx context.Context) (*terms, error) {
 	if err := h.greet(); err != nil {
 		return nil, err
@@ -103,7 +103,8 @@ func (h *handshake) next(ctx context.Context) (*terms, error) {
 	return h.handle(ctx, o, data)
 }
 
-// tooLong skips n bytes of data, within a bound, and refuses the option.
+// tooLong refuses an option with oversized data after discarding the n bytes. If n exceeds maxOptionDrain or the option
+// has no error reply, it returns a protocol error.
 func (h *handshake) tooLong(o option, n uint32) error {
 	if n > maxOptionDrain || o == optExportName {
 		return fmt.Errorf("%w: option %d with %d bytes of data, at most %d are read", errProtocol, o, n, maxOptionData)
@@ -157,7 +158,7 @@ func (h *handshake) handle(ctx context.Context, o option, data []byte) (*terms, 
 	return nil, h.reply(o, repErrUnsup, nil)
 }
 
-// abort acknowledges; proto.md, "NBD_OPT_ABORT (2)": the client may be gone already.
+// abort acknowledges ABORT and ignores errors, because the client may already be gone; proto.md, "NBD_OPT_ABORT (2)".
 func (h *handshake) abort() error {
 	if err := h.reply(optAbort, repAck, nil); err == nil {
 		_ = h.w.Flush()
@@ -222,13 +223,13 @@ func (h *handshake) reply(o option, kind optionReply, data []byte) error {
 	return err
 }
 
-// refuse queues an error reply with a text for people.
+// refuse queues an error reply with a human-readable message.
 func (h *handshake) refuse(o option, kind optionReply, why string) error {
 	h.log.Debug("option refused", "option", uint32(o), "reply", fmt.Sprintf("%#x", uint32(kind)), "why", why)
 	return h.reply(o, kind, []byte(messageOf(errors.New(why))))
 }
 
-// description is what clients are told about e, cut to what the protocol allows.
+// description returns the description of e, or "" if it is not a valid protocol string.
 func description(e ExportInfo) string {
 	if checkText(e.Description) != nil {
 		return ""

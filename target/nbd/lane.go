@@ -10,46 +10,47 @@ import (
 
 const (
 	windowBytes  = 1<<20 + 64<<10 // receive window: a write of 1 MiB, its header, and requests beside it
-	receiveBytes = 256 << 10      // received at once, so that what is served next is still in the processor's cache
-	largeWrite   = 64 << 10       // payload from which on writes are received one by one
+	receiveBytes = 256 << 10      // bytes per receive; small enough to still be in the CPU cache when served
+	largeWrite   = 64 << 10       // writes with at least this much payload are received one at a time
 	parkedBytes  = 4 << 10        // receive window of an idle connection
 	outBytes     = 256 << 10      // replies of one pass, with the data of small reads
 	laneBytes    = windowBytes + outBytes
 	passMost     = 512 // requests of one kind that are served in one pass
 )
 
-// lane is what a leader works with. It is used by one goroutine, but for rest, which the monitor can claim.
+// lane is the working state of a leader. Only one goroutine uses it, except that the monitor can claim the requests in
+// rest.
 type lane struct {
-	*arena          // what in and out are slices of; nil while the connection is idle
+	*arena          // backing memory of in and out; nil while the connection is idle
 	in       []byte // receive window
-	pos, end int    // in[pos:end] has arrived and is not parsed
-	out      []byte // replies that are not sent
+	pos, end int    // in[pos:end] has been received but not parsed
+	out      []byte // unsent replies
 
-	turn  target.Turn  // where writes are stored; nil for a device that keeps nobody waiting
+	turn  target.Turn  // the target of writes; nil unless the device is a target.Queuer
 	plain writes       // without FUA
 	sync  writes       // with FUA
-	zero  writes       // TRIM and WRITE_ZEROES, for a turn only
+	zero  writes       // TRIM and WRITE_ZEROES; used only if turn is set
 	rest  []request    // all other commands
-	next  atomic.Int64 // index in rest of the first that nobody has begun
+	next  atomic.Int64 // index of the first request in rest that has not been started
 	tally tally
 
-	grant grant // memory that the lane's end gives back; guarded by conn.role
+	grant grant // budget to release when the lane ends; guarded by conn.role
 
 	entered int64  // when the device call in progress began
-	done    []byte // out as it was then: whole replies, which whoever takes the lead over sends
-	lost    bool   // the lead has passed to somebody else
-	late    int    // passes whose requests may have lain unread for a while
+	done    []byte // out as of entered: complete replies, which a new leader would send
+	lost    bool   // this lane's goroutine is not, or no longer, the leader
+	late    int    // number of coming passes whose requests may have been unread for a while
 
-	skip    uint64  // bytes of payload of refused still to be dropped
-	refused request // answered when its payload is gone
+	skip    uint64  // payload bytes of the refused request that remain to be discarded
+	refused request // answered once its payload has been discarded
 
-	missing int   // bytes of payload that the write at pos lacks; 0: none, or its header is not complete
+	missing int   // payload bytes missing from the write at pos; 0 if none or if the header is incomplete
 	large   bool  // the last write was a large one
-	big     bool  // head of a write that does not fit into the window is at pos
+	big     bool  // the write whose header is at pos does not fit in the window
 	over    bool  // the client will send no more requests
-	bad     error // what it did that can not be answered
+	bad     error // a protocol error that cannot be reported in a reply
 
-	waiting, quiet int64 // since when the client has owed the rest of a request, or any; 0: not
+	waiting, quiet int64 // now() since which the client has been silent within a request, or between requests; or 0
 }
 
 // writes are WRITE requests whose payload is in the window.
@@ -64,11 +65,11 @@ func (w *writes) add(r request, payload []byte) {
 }
 
 func (w *writes) reset() {
-	clear(w.ops) // the window must not be kept alive by them
+	clear(w.ops) // do not keep the window alive
 	w.ops, w.reqs = w.ops[:0], w.reqs[:0]
 }
 
-// arena is what a lane needs while its connection is not idle.
+// arena holds the buffers that a lane needs while its connection is active.
 type arena struct {
 	window  [windowBytes]byte
 	replies [outBytes + headroom]byte
@@ -82,7 +83,7 @@ func newLane() *lane {
 	return l
 }
 
-// park gives the memory of an idle lane back.
+// park returns the arena of an idle lane to the pool.
 func (l *lane) park() {
 	if l.arena == nil || l.pos < l.end || l.pending() || len(l.out) > 0 {
 		return
@@ -92,7 +93,7 @@ func (l *lane) park() {
 	l.pos, l.end = 0, 0
 }
 
-// unpark takes memory, and moves what has arrived there.
+// unpark gets an arena from the pool and moves the unparsed bytes into it.
 func (l *lane) unpark() {
 	if l.arena != nil {
 		return
@@ -108,8 +109,8 @@ func (l *lane) pending() bool {
 	return len(l.plain.ops)+len(l.sync.ops)+len(l.zero.ops)+len(l.rest) > 0
 }
 
-// appetite is how many bytes to receive at once. Of a large write exactly what is missing is taken: then the window is
-// empty when it is stored, the next one begins at its start, and nothing needs to be moved.
+// appetite returns how many bytes to receive next. For a large write it asks for exactly the missing bytes. The window
+// is then empty once the write is stored, so the next write starts at the beginning and no data has to be moved.
 func (l *lane) appetite() int {
 	switch {
 	case l.missing >= largeWrite/4:
@@ -120,7 +121,7 @@ func (l *lane) appetite() int {
 	return receiveBytes
 }
 
-// makeRoom moves what is not parsed to the start of the window when the room after it is needed.
+// makeRoom moves the unparsed bytes to the start of the window when little space is left after them.
 func (l *lane) makeRoom() {
 	if l.pos == l.end {
 		l.pos, l.end = 0, 0
@@ -130,7 +131,7 @@ func (l *lane) makeRoom() {
 	}
 }
 
-// parse takes the requests off the window that are complete, until a pass is full.
+// parse moves complete requests from the window into the lane's lists, until a list has reached passMost.
 func (c *conn) parse(l *lane) {
 	head := c.style.requestSize()
 	for !l.over && !l.big && len(l.plain.ops) < passMost && len(l.sync.ops) < passMost && len(l.zero.ops)+len(l.rest) < passMost {
@@ -151,7 +152,8 @@ func (c *conn) parse(l *lane) {
 	}
 }
 
-// take puts r, whose header is at pos, where it belongs. It returns false if more has to arrive first.
+// take adds r, whose header is at l.pos, to the appropriate list of l. It returns false if parsing must stop, for
+// example because more data is needed.
 func (c *conn) take(l *lane, r request, head int) bool {
 	if r.cmd == cmdDisc {
 		c.goodbye.Store(true)
@@ -172,8 +174,9 @@ func (c *conn) take(l *lane, r request, head int) bool {
 	return c.takePayload(l, r, head)
 }
 
-// takePayload is take for requests with a payload; ext-header, "Request message": more than the largest payload can
-// not be anything but an attack, any other is dropped and the request refused.
+// takePayload is take for requests with a payload. A payload far above the limit, or any above it with extended
+// headers, is treated as an attack and ends the connection. For other invalid requests the payload is discarded and the
+// request is refused; ext-header, "Request message".
 func (c *conn) takePayload(l *lane, r request, head int) bool {
 	if r.n > 2*MaxPayload || r.n > MaxPayload && c.style == extended {
 		l.over, l.bad = true, fmt.Errorf("%w: payload of %d bytes, at most %d", errProtocol, r.n, MaxPayload)
@@ -216,7 +219,8 @@ func (c *conn) takePayload(l *lane, r request, head int) bool {
 	return true
 }
 
-// needWhole makes sure that the window can take n bytes from pos on, if nothing in front of pos is in use.
+// needWhole compacts the window so that n bytes fit from l.pos on, unless pending requests still refer to the bytes
+// before l.pos.
 func (l *lane) needWhole(n int) {
 	if l.pos+n > len(l.in) && !l.pending() {
 		l.end = copy(l.in, l.in[l.pos:l.end])
@@ -224,12 +228,13 @@ func (l *lane) needWhole(n int) {
 	}
 }
 
-// drop discards payload of a refused request, and queues its answer when all is gone.
+// drop discards payload of a refused request. When all of it is gone, drop queues the request for its error reply and
+// returns true.
 func (l *lane) drop() bool {
 	k := min(l.skip, uint64(l.end-l.pos))
 	l.pos += int(k)
 	if l.skip>>20 != (l.skip-k)>>20 {
-		l.waiting = 0 // another MiB: the client makes progress
+		l.waiting = 0 // each MiB counts as progress
 	}
 	l.skip -= k
 	if l.skip > 0 {

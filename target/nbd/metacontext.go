@@ -15,7 +15,7 @@ type metaContext struct {
 	from Context
 }
 
-// bind attaches m to what is to be served. It is what m was selected on, looked up again.
+// bind looks m up again in t, the export that will be served, which has the name for which m was selected.
 func (m *metaContext) bind(t *terms) {
 	if c, ok := t.findContext(m.name); ok {
 		m.from = c
@@ -38,7 +38,7 @@ func (t *terms) findContext(name string) (Context, bool) {
 	return nil, false
 }
 
-// providers are those who know contexts of t: the device, and who exports it.
+// providers returns the sources of metadata contexts for t: the device and its ExportInfo.
 func (t *terms) providers() (list []ContextProvider) {
 	if p, ok := t.dev.(ContextProvider); ok {
 		list = append(list, p)

@@ -8,12 +8,12 @@ import (
 
 const (
 	monitorTick = 5 * time.Millisecond
-	stuckAfter  = 5 * time.Millisecond // a leader that serves in place for longer is relieved
-	quietTicks  = 20                   // without work after which the monitor sleeps
+	stuckAfter  = 5 * time.Millisecond // a leader that is blocked in an inline call for longer is replaced
+	quietTicks  = 20                   // idle ticks after which the monitor sleeps
 )
 
-// monitor relieves leaders that are stuck in a command which was expected to be fast. It is one goroutine of the
-// server, which sleeps while no connection has work.
+// monitor replaces leaders that are blocked in a command that was expected to be fast. Each server has one monitor
+// goroutine, which sleeps while all connections are idle.
 type monitor struct {
 	asleep atomic.Bool
 	wake   chan struct{}
@@ -45,7 +45,7 @@ func (m *monitor) remove(c *conn) {
 	m.mu.Unlock()
 }
 
-// close ends the goroutine. No connection may be left.
+// close stops the monitor's goroutine. All connections must have been removed.
 func (m *monitor) close() {
 	close(m.stop)
 	<-m.done
@@ -88,7 +88,7 @@ func (m *monitor) run() {
 	}
 }
 
-// sleep waits for work. It returns false if the monitor shall end.
+// sleep blocks until a connection has work. It returns false if the monitor is being stopped.
 func (m *monitor) sleep() bool {
 	m.asleep.Store(true)
 	if m.look() && m.asleep.CompareAndSwap(true, false) {
@@ -102,7 +102,7 @@ func (m *monitor) sleep() bool {
 	}
 }
 
-// look relieves every leader that is stuck, and reports whether any was at work.
+// look replaces every blocked leader, and reports whether any leader was in a device call.
 func (m *monitor) look() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -120,9 +120,9 @@ func (m *monitor) look() bool {
 	return active
 }
 
-// relieve gives the lead of c to a new goroutine, if the leader is still busy with what it began at since, and if the
-// budget has room for one more lane. The new leader takes over what is not parsed, the commands not yet begun, and the
-// replies not sent.
+// relieve starts a new leader for c, provided that the current leader is still in the call that began at since and that
+// the budget allows another lane. The new leader takes over the unparsed bytes, the commands that have not been
+// started, and the unsent replies.
 func (c *conn) relieve(since int64) {
 	c.role.Lock()
 	defer c.role.Unlock()
@@ -136,12 +136,12 @@ func (c *conn) relieve(since int64) {
 		return
 	}
 	old, l := c.role.lane, c.newLane()
-	l.grant, old.grant = old.grant, g // of the lane that ends first
+	l.grant, old.grant = old.grant, g // the old lane ends first, so it releases the new grant
 	l.end = copy(l.in, old.in[old.pos:old.end])
 	l.skip, l.refused = old.skip, old.refused
 	l.over, l.bad, l.big = old.over, old.bad, old.big
 	l.out = append(l.out, old.done...)
-	l.late = 2 // what is in the window, and what came to the socket meanwhile
+	l.late = 2 // one pass for the window, and one for the data that has reached the socket meanwhile
 	c.claim(old, l)
 	c.role.lane = l
 	c.others.Add(1)
@@ -151,7 +151,8 @@ func (c *conn) relieve(since int64) {
 	}()
 }
 
-// claim moves the commands that the leader of old has not begun to l. The kind of the one that it is in is slow.
+// claim moves the commands that the old leader has not started from old to l, and marks the kind of the blocked command
+// as slow.
 func (c *conn) claim(old, l *lane) {
 	n := int64(len(old.rest))
 	begun := min(old.next.Swap(n), n)

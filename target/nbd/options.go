@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TLSMode says what a server asks of clients; proto.md, "Server-side requirements".
+// TLSMode says whether a server refuses, allows or requires TLS; proto.md, "Server-side requirements".
 type TLSMode uint8
 
 const (
@@ -41,7 +41,7 @@ func (m TLSMode) String() string {
 type Peer struct {
 	Addr    net.Addr
 	TLS     *tls.ConnectionState // nil without TLS
-	Process int                  // that has opened the Unix socket; 0 elsewhere
+	Process int                  // PID of the client on a Unix socket; otherwise 0
 }
 
 // Access is what a client may do with an export.
@@ -49,40 +49,40 @@ type Access struct {
 	ReadOnly bool
 }
 
-// Options are the knobs of a Server. The zero value of each field stands for its default.
+// Options configure a Server. A zero field selects the default.
 type Options struct {
 	Logger *slog.Logger // default: discards
 
 	TLS     *tls.Config // needed for TLSAllow and TLSRequire; set ClientAuth there to demand client certificates
 	TLSMode TLSMode
 
-	// Authorize, if set, is asked before a client may list, inspect or attach an export. An error refuses it.
-	// The client learns why if the error is a Refusal.
+	// Authorize, if set, is called before a client may list, inspect or attach an export. An error refuses the client.
+	// The reason is sent to the client only if the error is a Refusal.
 	Authorize func(Peer, ExportInfo) (Access, error)
 
-	// Attach, if set, is asked before a client enters the transmission phase, once for each connection, and may take
-	// its time within HandshakeTimeout. An error refuses the client, as with Authorize.
+	// Attach, if set, is called once per connection before the client enters the transmission phase. It may block,
+	// within HandshakeTimeout. An error refuses the client, as with Authorize.
 	Attach func(context.Context, Attempt) (Attachment, error)
 
 	HandshakeTimeout time.Duration // for the whole handshake, TLS included; default 30 s
-	StallTimeout     time.Duration // for the rest of a request, for replies to be taken, and for the client's host to answer; default 45 s
+	StallTimeout     time.Duration // limit for a half-sent request, unread replies or an unresponsive host; default 45 s
 	IdleTimeout      time.Duration // without any request; default: no limit
-	DrainTimeout     time.Duration // Close waits as long for clients to take their last replies; default 10 s
+	DrainTimeout     time.Duration // how long Close waits for clients to read their last replies; default 10 s
 
 	MaxConnections int   // in the transmission phase; more are refused; default 1024
 	MaxHandshakes  int   // beyond it the oldest unfinished handshake is dropped; default 128
 	ConnBytes      int64 // in flight for one connection, at least 34 MiB; default 64 MiB
 	Workers        int   // goroutines of one connection that serve slow commands; default 32
 
-	// TotalBytes bounds what is in flight for all connections. Each has an equal part of it for itself, at least 1 MiB
-	// and at most 16 MiB; as much again is there for whoever needs more than its part at the moment. At least
-	// ConnBytes; default 512 MiB.
+	// TotalBytes limits the bytes in flight across all connections. Each connection gets an equal private share of it,
+	// between 1 MiB and 16 MiB. A shared pool of another TotalBytes serves connections that temporarily need more. It
+	// is at least ConnBytes; the default is 512 MiB.
 	TotalBytes int64
 }
 
 const minConnBytes = MaxPayload + 2<<20
 
-// withDefaults returns o with every field usable.
+// withDefaults returns o with defaults and minimums applied.
 func (o Options) withDefaults() Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

@@ -14,7 +14,7 @@ const (
 	kindSync       // FLUSH
 	kindQuery      // BLOCK_STATUS
 	kindWarm       // CACHE
-	kindAwait      // the wait of stored writes for their answer
+	kindAwait      // the wait between storing writes and being allowed to acknowledge them
 	kinds
 )
 
@@ -32,18 +32,19 @@ func kindOf(c command) kind {
 	return kindRead
 }
 
-// pace watches how long one kind of command takes on one connection, and says whether the leader shall serve it in
-// place. It starts with "no": a device has to prove that it is fast.
+// pace tracks the latency of one kind of command on one connection, and decides whether the leader executes that kind
+// inline. Initially it does not: a device first has to prove that it is fast.
 type pace struct {
-	mean    atomic.Int64 // ns, weighted towards the last eight or so
+	mean    atomic.Int64 // exponential moving average over about eight commands, in ns
 	inPlace atomic.Bool
 
-	fast, slow int64 // ns; in place from a mean below fast, until it is above slow
+	fast, slow int64 // ns; inPlace is set when mean drops below fast, and cleared when it exceeds slow
 }
 
-// paceLimits are the means below which a kind is served in place, and above which it is not any more. A reply that
-// waits behind an fdatasync is no worse off than if it had been sent just before it; reads that go to a disk gain from
-// being served together.
+// paceLimits holds, for each kind, the mean latency below which it is executed inline and the one above which it goes
+// back to the workers. The limits for FLUSH are high, because a request that waits behind an fdatasync is no worse off
+// than if it had been sent just before it. The limits for READ are low, because reads that go to the disk benefit from
+// running concurrently.
 var paceLimits = [kinds][2]time.Duration{
 	kindRead:  {100 * time.Microsecond, 400 * time.Microsecond},
 	kindZero:  {200 * time.Microsecond, time.Millisecond},
@@ -70,13 +71,13 @@ func (p *pace) observe(ns int64) {
 	}
 }
 
-// stuck says that a command in place has taken too long.
+// stuck records that an inline command blocked for too long, and sends its kind to the workers.
 func (p *pace) stuck() {
 	p.inPlace.Store(false)
 	p.mean.Store(2 * p.slow)
 }
 
-// began is the zero of now.
+// began is the origin of the clock that now reads.
 var began = time.Now()
 
 // now is a monotonic clock, in ns, never 0.

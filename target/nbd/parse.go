@@ -11,7 +11,7 @@ import (
 // errMalformed says that the data of an option does not have the layout that the option demands.
 var errMalformed = errors.New("malformed option")
 
-// maxQueries bounds the queries of one meta context option; with more, a client is told that it is too big.
+// maxQueries limits the number of queries in one metadata context option. An option with more is refused as too big.
 const maxQueries = 256
 
 // infoRequest is the data of INFO and GO; proto.md, "NBD_OPT_INFO (6) and NBD_OPT_GO (7)".
@@ -81,7 +81,7 @@ func checkText(s string) error {
 	return nil
 }
 
-// cursor takes fields off the front of rest. After the first error it returns zero values.
+// cursor consumes fields from the front of rest. After the first error it returns zero values.
 type cursor struct {
 	rest []byte
 	err  error
@@ -114,7 +114,7 @@ func (c *cursor) uint32() uint32 {
 	return 0
 }
 
-// text takes a string that comes after its length.
+// text consumes a length-prefixed string.
 func (c *cursor) text() string {
 	s := string(c.take(uint64(c.uint32())))
 	if c.err == nil {
@@ -123,7 +123,7 @@ func (c *cursor) text() string {
 	return s
 }
 
-// end returns the first error, one for bytes left over included.
+// end returns the first error. Unconsumed bytes are also an error.
 func (c *cursor) end() error {
 	if c.err == nil && len(c.rest) > 0 {
 		return fmt.Errorf("%w: %d bytes too many", errMalformed, len(c.rest))

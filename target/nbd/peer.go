@@ -11,12 +11,12 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// errHungUp ends a connection whose client has closed it without NBD_CMD_DISC while requests waited. They are not served:
-// the client may have sent them again over another connection, and newer ones behind.
+// errHungUp ends a connection that the client closed without NBD_CMD_DISC while requests were waiting. Those requests
+// are dropped, because the client may have resent them on another connection, followed by newer writes.
 var errHungUp = errors.New("client has closed the connection without waiting for its answers")
 
-// hungUp reports whether the client has closed the connection, also while some of what it sent is not read, and has not
-// said goodbye. A server that closes does not hear its clients leave.
+// hungUp reports whether the client has closed the connection without NBD_CMD_DISC, even if some of its data is still
+// unread. It returns false during shutdown, when the server cannot detect a hangup.
 func (c *conn) hungUp() bool {
 	if c.goodbye.Load() || c.closing.Load() {
 		return false
@@ -29,11 +29,12 @@ func (c *conn) hungUp() bool {
 	return left && !c.goodbye.Load()
 }
 
-// current returns an error if what was parsed must not be served, since it lay unread while its client left.
+// current returns an error if the parsed requests must be dropped because the client disconnected while they were
+// waiting to be read.
 func (c *conn) current(l *lane) error {
 	if c.stopped.Load() {
 		c.stopped.Store(false)
-		l.leave() // nobody may wait for this client
+		l.leave() // do not block other writers while waiting for this client
 		defer l.arrive()
 		return c.stillThere()
 	}
@@ -46,8 +47,9 @@ func (c *conn) current(l *lane) error {
 	return nil
 }
 
-// stillThere returns when the client's system has acknowledged every answer, the last of them sent after the server had to
-// stop reading. What lay unread meanwhile may be old: its client may have given the connection up, or be cut off from here.
+// stillThere blocks until the client's TCP stack has acknowledged all replies, the last of which was sent after the
+// server had to stop reading. This proves that the requests that waited unread are not stale: the client might
+// otherwise have abandoned the connection or become unreachable.
 func (c *conn) stillThere() error {
 	for began := now(); !c.closing.Load() && !c.goodbye.Load(); time.Sleep(time.Millisecond) {
 		unheard := 0
@@ -69,7 +71,7 @@ func (c *conn) stillThere() error {
 	return nil
 }
 
-// arrived is how many bytes lie unread.
+// arrived returns the number of unread bytes in the socket's receive buffer.
 func (c *conn) arrived() (n int) {
 	c.tr.Socket(func(fd int) {
 		if k, err := unix.IoctlGetInt(fd, unix.SIOCINQ); err == nil {
@@ -79,8 +81,8 @@ func (c *conn) arrived() (n int) {
 	return n
 }
 
-// watchHost breaks the connection when nothing at all has come from the client's host for StallTimeout, until stop is called. The kernel
-// alone begins to count anew when a late answer is sent.
+// watchHost fails the connection when no packet has come from the client's host for StallTimeout. It runs until stop is
+// called. The kernel's own timeout is not enough, because it restarts when a late reply is sent.
 func (c *conn) watchHost() (stop func()) {
 	limit := max(c.opt.StallTimeout, target.SilenceMin)
 	ended := make(chan struct{})

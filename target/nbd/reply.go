@@ -72,8 +72,8 @@ func (s style) appendHole(b []byte, r *request, off uint64, n uint32, flags uint
 	return binary.BigEndian.AppendUint32(b, n)
 }
 
-// appendError appends the answer to a request that failed. With structured replies it carries the text of err, and
-// where in the range the damage is, if err tells; proto.md, "NBD_REPLY_TYPE_ERROR_OFFSET".
+// appendError appends the reply to a failed request. A structured reply includes the text of err and, if err provides
+// it, the offset of the damaged data; proto.md, "NBD_REPLY_TYPE_ERROR_OFFSET".
 func (s style) appendError(b []byte, r *request, err error) []byte {
 	code := errnoOf(err, r.cmd)
 	if s == simple {
@@ -105,7 +105,7 @@ func damageOffset(err error, r *request) (uint64, bool) {
 	return off, off-r.off < r.n
 }
 
-// messageOf is the text of err as the protocol wants it: UTF-8, no NUL, bounded.
+// messageOf returns the text of err as a valid protocol string: UTF-8, without NUL, and at most maxMessage bytes.
 func messageOf(err error) string {
 	s := err.Error()
 	if len(s) > maxMessage {

@@ -9,16 +9,16 @@ import (
 type request struct {
 	cookie uint64
 	off    uint64
-	n      uint64 // bytes: of payload if there is one, else of the range concerned
+	n      uint64 // length in bytes of the payload if there is one, otherwise of the range
 	cmd    command
 	flags  uint16
 
-	// Either refused or payload is set only for requests whose payload has been dealt with by the lane.
+	// refused and payload are filled in by the lane while it parses the request. At most one of them is set.
 	refused *refusal
-	payload []byte // of BLOCK_STATUS in its payload form; a copy
+	payload []byte // a copy of the payload of a BLOCK_STATUS request, if it has one
 }
 
-// decodeRequest reads the header at the start of b, which holds at least headerSize bytes.
+// decodeRequest decodes the request header at the start of b, which must hold the whole header.
 func decodeRequest(b []byte, ext bool) (request, error) {
 	want := magicRequest
 	if ext {
@@ -41,8 +41,9 @@ func decodeRequest(b []byte, ext bool) (request, error) {
 	return r, nil
 }
 
-// hasPayload reports whether r.n bytes follow the header: always those of WRITE, and in the extended form those of any
-// command whose flag says so. ext-header wants the flag with WRITE too, but QEMU's client sends none.
+// hasPayload reports whether r.n bytes of payload follow the header. That is always true for WRITE, and with extended
+// headers for any command that has the payload flag. ext-header requires the flag on WRITE too, but QEMU's client does
+// not set it.
 func (r *request) hasPayload(ext bool) bool {
 	return r.cmd == cmdWrite || ext && r.flags&cmdFlagPayloadLen != 0
 }
@@ -62,8 +63,8 @@ var allowedFlags = [...]uint16{
 	cmdBlockStatus: cmdFlagFUA | cmdFlagReqOne,
 }
 
-// check returns why r can not be served under t, or nil. It changes nothing but for BLOCK_STATUS with a payload, whose
-// range is checked when the payload is known.
+// check returns the reason why r cannot be served under t, or nil. It has no side effects. The range of a BLOCK_STATUS
+// with a payload is checked later, when the payload is known.
 func (t *terms) check(r *request) *refusal {
 	if int(r.cmd) >= len(allowedFlags) {
 		return refuse(eINVAL, "command %d is not known", r.cmd)
@@ -73,7 +74,7 @@ func (t *terms) check(r *request) *refusal {
 	}
 	switch r.cmd {
 	case cmdFlush:
-		return nil // offset and length are reserved; some clients pass on what a SCSI command had there
+		return nil // offset and length are reserved, but some clients copy them from a SCSI command
 	case cmdWrite, cmdTrim, cmdWriteZeroes:
 		if t.readOnly {
 			return refuse(ePERM, "the export is read-only")
@@ -103,8 +104,8 @@ func (t *terms) checkFlags(r *request) *refusal {
 	return nil
 }
 
-// checkRange holds r against the size of the export and the constraints that the client has accepted; proto.md, "Size
-// constraints".
+// checkRange validates r against the size of the export and the constraints that the client has accepted; proto.md,
+// "Size constraints".
 func (t *terms) checkRange(r *request) *refusal {
 	if r.off > t.size || r.n > t.size-r.off {
 		return refuse(outOfRange(r.cmd), "%d+%d lies beyond the end of the export, %d bytes", r.off, r.n, t.size)

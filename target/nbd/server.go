@@ -24,11 +24,11 @@ type Server struct {
 	exports Exports
 	opt     Options
 	monitor *monitor
-	bytes   *pool // in flight, all connections
+	bytes   *pool // shared memory allowance of all connections
 
-	ctx    context.Context // ends when handshakes shall
+	ctx    context.Context // canceled by Close to abort handshakes
 	cancel context.CancelFunc
-	joined sync.WaitGroup // connections
+	joined sync.WaitGroup // counts the goroutines of connections
 
 	mu struct {
 		sync.Mutex
@@ -39,7 +39,7 @@ type Server struct {
 	}
 }
 
-// session is a connection in the transmission phase, as the server knows it.
+// session is the server's record of a connection in the transmission phase.
 type session struct {
 	*conn
 	since time.Time
@@ -52,14 +52,14 @@ type SessionInfo struct {
 	Since        time.Time
 	TLS          bool
 	ReadOnly     bool
-	Attachment   Attachment // as Options.Attach gave it
+	Attachment   Attachment // the result of Options.Attach
 	BytesRead    uint64     // by the client
 	BytesWritten uint64     // by the client, payload of WRITE only
 	Requests     uint64
-	InFlight     int // commands with the device, writes that arrived together counted as one
+	InFlight     int // commands in progress; writes that arrived together count as one
 }
 
-// NewServer returns a server of e. Close it even if Serve is never called.
+// NewServer returns a server for the exports in e. The caller must call Close, even if it never calls Serve.
 func NewServer(e Exports, opt Options) *Server {
 	s := &Server{exports: e, opt: opt.withDefaults(), monitor: newMonitor()}
 	s.bytes = newPool(s.opt.TotalBytes)
@@ -69,8 +69,8 @@ func NewServer(e Exports, opt Options) *Server {
 	return s
 }
 
-// Serve accepts connections on l until Close, then returns ErrServerClosed; any other error is one of l. It owns l and
-// closes it. Several Serve calls can run at once, each with its listener.
+// Serve accepts connections on l until Close is called, and then returns ErrServerClosed. Any other error comes from l.
+// Serve closes l before it returns. Several Serve calls can run concurrently on different listeners.
 func (s *Server) Serve(l net.Listener) error {
 	if !s.addListener(l) {
 		_ = l.Close()
@@ -100,7 +100,7 @@ func (s *Server) Serve(l net.Listener) error {
 	}
 }
 
-// wait returns false if the server was closed within d.
+// wait sleeps for d. It returns false early if the server is closed.
 func (s *Server) wait(d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -112,9 +112,9 @@ func (s *Server) wait(d time.Duration) bool {
 	}
 }
 
-// Close ends all Serve calls and all handshakes, lets the requests that were received be answered, disconnects the
-// clients and returns when no goroutine of the server is left. Clients that do not take their replies are cut off after
-// Options.DrainTimeout; a device call in progress is always waited for. Further calls wait as well.
+// Close stops all Serve calls and handshakes, answers the requests already received, disconnects the clients, and waits
+// for all goroutines of the server to exit. Clients that do not read their replies are disconnected after
+// Options.DrainTimeout, but a device call in progress is always waited for. Repeated calls also wait.
 func (s *Server) Close() error {
 	s.mu.Lock()
 	first := !s.mu.closed
@@ -162,8 +162,8 @@ func (s *Server) Sessions() []SessionInfo {
 	return list
 }
 
-// admit starts the goroutine of a new connection. When too many handshakes are under way, the oldest is dropped: an
-// honest client is there for milliseconds only.
+// admit starts the goroutine for a new connection. If too many handshakes are in progress it drops the oldest, because
+// a legitimate client finishes its handshake in milliseconds.
 func (s *Server) admit(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -185,7 +185,7 @@ func (s *Server) admit(conn net.Conn) {
 	}()
 }
 
-// greeted takes conn out of the handshakes.
+// greeted removes conn from the list of unfinished handshakes.
 func (s *Server) greeted(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -197,7 +197,7 @@ func (s *Server) greeted(conn net.Conn) {
 	}
 }
 
-// handle takes one connection from its first byte to its end.
+// handle serves one connection, from the handshake until it is closed.
 func (s *Server) handle(conn net.Conn) {
 	log := s.opt.Logger.With("remote", conn.RemoteAddr().String())
 	h := &handshake{
@@ -254,7 +254,7 @@ func (s *Server) transmit(h *handshake, t *terms, early []byte, log *slog.Logger
 	log.Info("client disconnected", "requests", c.stats.requests.Load())
 }
 
-// logEnd logs the end of a connection, quietly where the client just went away.
+// logEnd logs the error that ended a connection, at debug level if the client simply went away.
 func logEnd(log *slog.Logger, what string, err error) {
 	level := slog.LevelWarn
 	if errors.Is(err, io.EOF) || errors.Is(err, errAborted) || errors.Is(err, net.ErrClosed) ||
@@ -316,7 +316,7 @@ func (s *Server) isClosed() bool {
 	return s.mu.closed
 }
 
-// inFlight returns how many commands are with the device, those that a lane has together counted as one.
+// inFlight returns the number of commands in progress. The commands that one lane is executing count as one.
 func (c *conn) inFlight() int {
 	n := int(c.unfinished.Load() + c.aside.Load())
 	if c.busy.Load() != 0 {

@@ -27,7 +27,7 @@ func (h *handshake) startTLS(ctx context.Context, data []byte) error {
 	if err := h.w.Flush(); err != nil {
 		return err
 	}
-	// Whatever was sent in the clear after the option could have been put there by somebody in between.
+	// Plaintext that follows the option could have been injected by a man in the middle.
 	if n := h.r.Buffered(); n > 0 {
 		return fmt.Errorf("%w: %d bytes sent in the clear after STARTTLS", errProtocol, n)
 	}

@@ -10,8 +10,8 @@ import (
 
 const (
 	maxDescriptors   = 4096            // in one reply; proto.md allows 2^20
-	statusWindow     = int64(64 << 20) // bytes that a device is asked about at once
-	statusWindows    = 256             // such questions for one request
+	statusWindow     = int64(64 << 20) // bytes per call of Context.Status
+	statusWindows    = 256             // maximum number of such calls per context and request
 	maxStatusPayload = 8 + 4*maxQueries
 )
 
@@ -32,7 +32,8 @@ func (a allocation) Status(off, n int64) ([]Status, error) {
 	return out, nil
 }
 
-// allocationFlags by target.ExtentKind. The last stands for kinds not known here: a status of 0 is always true.
+// allocationFlags maps a target.ExtentKind to status flags. The last element is for unknown kinds, since a status of 0
+// is always correct.
 var allocationFlags = [...]uint32{
 	target.Data: 0,
 	target.Zero: uint32(stateZero),
@@ -103,7 +104,8 @@ type extent struct {
 	flags uint32
 }
 
-// statusRuns collects the descriptors of one context, neighbours of one status merged, as far as bounds allow.
+// statusRuns collects the descriptors of one context and merges adjacent ones with the same status. It may cover only
+// part of the range, because of the limits on a reply.
 func (c *conn) statusRuns(m *metaContext, q statusQuery) ([]extent, error) {
 	if m.from == nil {
 		return nil, refuse(eINVAL, "metadata context %q is gone", m.name)

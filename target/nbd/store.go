@@ -2,13 +2,15 @@ package nbd
 
 import "github.com/weirstor/weir/target"
 
-// Order among connections: a client whose connection breaks sends again over another one what was not answered, and then
-// newer content. A write that is stored late, after that, would replace the newer content. So
+// Ordering across connections. When its connection breaks, a client resends the unanswered writes on another connection
+// and then writes newer data. A write from the old connection that is stored after that would overwrite the newer data.
+// Four rules prevent this:
 //
-//   - writes that came together are stored together, before any of them waits for stable storage,
-//   - who waits keeps the turn in which it came (target.Turn), and is dropped when its client has hung up,
-//   - what lay unread while the server could not go on is served only if the client is still there: see stillThere,
-//   - a new connection lets the older ones store what has arrived: see target.Intakes.
+//   - Writes that arrived together are all stored before any of them waits for stable storage.
+//   - A waiting write keeps its position in the queue (target.Turn), and is dropped if its client hangs up.
+//   - Requests that stayed unread while the server was stalled are served only if the client is still connected.
+//     See stillThere.
+//   - A new connection waits until older ones have stored the writes that they received. See target.Intakes.
 
 // newLane returns the lane of a new leader.
 func (c *conn) newLane() *lane {
@@ -19,7 +21,7 @@ func (c *conn) newLane() *lane {
 	return l
 }
 
-// arrive gives the writes that are complete in the window their turn; leave gives it up.
+// arrive takes a position in the device's write queue for the complete writes in the window. leave releases it.
 func (l *lane) arrive() {
 	if l.turn != nil {
 		l.turn.Take()
@@ -32,7 +34,7 @@ func (l *lane) leave() {
 	}
 }
 
-// store stores the lane's writes, all before any is answered.
+// store stores all writes of the lane before it acknowledges any of them.
 func (c *conn) store(l *lane) {
 	if len(l.plain.ops)+len(l.sync.ops)+len(l.zero.ops) == 0 {
 		l.turn.Leave()
@@ -63,7 +65,7 @@ func (c *conn) storeNow(l *lane, ticket target.Ticket) {
 	}
 }
 
-// await answers the lane's writes, which are stored, when the device allows it.
+// await waits until the device allows the lane's stored writes to be acknowledged, and then appends their replies.
 func (c *conn) await(l *lane) {
 	began := now()
 	plain, fua := l.kinds()
@@ -71,7 +73,7 @@ func (c *conn) await(l *lane) {
 		c.awaitKind(l, false)
 	}
 	if fua {
-		c.sendLane(l) // do not let others wait for stable storage
+		c.sendLane(l) // do not hold earlier replies back during the sync
 		c.awaitKind(l, true)
 	}
 	c.paces[kindAwait].observe(now() - began)
@@ -87,8 +89,9 @@ func (c *conn) awaitKind(l *lane, fua bool) {
 	c.answerWrites(l, fua, err)
 }
 
-// awaitAside has large writes wait for a slow answer in a goroutine of their own, if the client has sent more: they are received one
-// by one, and would each have a sync to themselves, with the disk idle in between.
+// awaitAside runs await in a separate goroutine if the writes are large, acknowledgements are slow, and the client has
+// sent more data. It reports whether it did. Large writes are received one at a time, so each would otherwise get its
+// own sync, with the disk idle in between.
 func (c *conn) awaitAside(l *lane) bool {
 	if !l.large || l.lost || c.paces[kindAwait].inPlace.Load() || l.pos == l.end && c.arrived() == 0 {
 		return false
@@ -100,14 +103,14 @@ func (c *conn) awaitAside(l *lane) bool {
 	return aside != nil
 }
 
-// putAside has the lane's writes wait for their turn in a goroutine of their own, so that the leader reads on at once. It returns
-// false if there is no memory for them.
+// putAside copies the lane's writes and lets them wait for their turn in a separate goroutine, so that the leader can
+// continue reading. It returns false if the budget has no memory for the copy.
 func (c *conn) putAside(l *lane, ticket target.Ticket) bool {
 	aside := c.split(l)
 	if aside == nil {
 		return false
 	}
-	l.arrive() // more may be complete in the window
+	l.arrive() // the window may hold more complete writes
 	v := getBuffer(int(aside.grant.n))
 	for _, w := range aside.writes() {
 		for i := range w.ops {
@@ -123,8 +126,8 @@ func (c *conn) putAside(l *lane, ticket target.Ticket) bool {
 	return true
 }
 
-// split moves the writes of l, with their turn, to a lane of their own, which takes as much of the budget as they have bytes; nil if
-// that is not free.
+// split moves the writes of l and their queue position to a new lane, and charges their size to the budget. It returns
+// nil if the budget is exhausted.
 func (c *conn) split(l *lane) *lane {
 	size := 0
 	for _, w := range l.writes() {
@@ -136,7 +139,7 @@ func (c *conn) split(l *lane) *lane {
 	if !ok {
 		return nil
 	}
-	// Nobody relieves it of a lead that it does not have: that is what lost says.
+	// Set lost, because the new lane never leads and so the monitor must not try to replace it.
 	aside := &lane{turn: l.turn, plain: l.plain, sync: l.sync, zero: l.zero, grant: g, lost: true}
 	l.turn, l.plain, l.sync, l.zero = c.queue.Turn(c.hungUp), writes{}, writes{}, writes{}
 	return aside
@@ -163,7 +166,7 @@ func (l *lane) kinds() (plain, fua bool) {
 	return plain, fua
 }
 
-// answerWrites answers the writes with FUA, or those without, err being why none of them counts as stored.
+// answerWrites appends the replies to the writes whose FUA flag equals fua. A non-nil err fails all of them.
 func (c *conn) answerWrites(l *lane, fua bool, err error) {
 	for _, w := range l.writes() {
 		for i := range w.ops {
@@ -182,7 +185,7 @@ func (c *conn) answerWrites(l *lane, fua bool, err error) {
 func makeZero(dev target.Device, r *request) error {
 	switch {
 	case r.n == 0:
-		return nil // a range of no bytes needs no call
+		return nil // an empty range needs no device call
 	case r.cmd == cmdTrim:
 		return dev.Trim(int64(r.off), int64(r.n), r.fua())
 	}

@@ -1,12 +1,13 @@
 package nbd
 
-// streamStep is how much of a write that does not fit into the window is stored at once, aligned to its multiples on
-// the device.
+// streamStep is the chunk size for a write that does not fit in the window. Chunks end at device offsets that are
+// multiples of it.
 const streamStep = 1 << 20
 
-// stream serves the write whose header is at pos and which is larger than the window: piece by piece, as it arrives,
-// so that its size costs no memory. Until it is answered it may be on the device in part, which NBD allows; with FUA a
-// flush at the end covers all pieces. A client that breaks it off has written what had arrived.
+// stream serves a write that is larger than the window and whose header is at l.pos. It stores the payload in chunks as
+// they arrive, so that a large write needs no extra memory. Until the reply is sent, the device may hold part of the
+// write, which NBD allows. With FUA, one flush at the end covers all chunks. If the client disconnects midway, the
+// chunks already stored remain.
 func (c *conn) stream(l *lane) {
 	defer func() { l.waiting = 0 }()
 	head := c.style.requestSize()
@@ -25,7 +26,7 @@ func (c *conn) stream(l *lane) {
 	l.tally.add(&r)
 	c.count(&l.tally)
 	if failed == nil {
-		c.enter(l) // from here on the lead can pass to another
+		c.enter(l) // from here on, a new leader can take over
 		switch {
 		case l.turn != nil:
 			failed = l.turn.Await(r.fua())
@@ -38,8 +39,9 @@ func (c *conn) stream(l *lane) {
 	c.sendLane(l)
 }
 
-// takeIn stores the payload of r. Pieces that have arrived are stored together in the order of the device; nobody waits for
-// those that have not. failed is the outcome for the client; err ends the connection.
+// takeIn receives and stores the payload of r. It keeps its position in the device's write queue across chunks that
+// have already arrived, but releases the position before it waits for more data. failed is the result to report to the
+// client, and err ends the connection.
 func (c *conn) takeIn(l *lane, r *request) (failed, err error) {
 	defer l.leave()
 	dev := c.dev
@@ -68,7 +70,7 @@ func (c *conn) takeIn(l *lane, r *request) (failed, err error) {
 	return failed, nil
 }
 
-// fill receives until n bytes that are not parsed are in the window.
+// fill receives until the window holds n unparsed bytes.
 func (c *conn) fill(l *lane, n int) error {
 	if l.pos+n > len(l.in) {
 		l.end = copy(l.in, l.in[l.pos:l.end])

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// terms is what a handshake has agreed on. It does not change during the transmission phase.
+// terms holds the parameters that a handshake has negotiated. They do not change during the transmission phase.
 type terms struct {
 	export   ExportInfo
 	dev      target.Device
@@ -16,16 +16,16 @@ type terms struct {
 	block    uint32 // minimum block size, bytes
 	readOnly bool
 	style    style
-	aligned  bool // the client asked for the block sizes with GO, so it must keep to them
+	aligned  bool // the client requested the block sizes with GO, so it must obey them
 	tls      bool
 	contexts []metaContext // by ID, which is the index + 1
 
 	peer       Peer
 	attachment Attachment     // nil without Options.Attach
-	intake     *target.Intake // nil unless it may write to a target.Queuer
+	intake     *target.Intake // nil unless the client may write to a target.Queuer
 }
 
-// open looks name up. The caller releases t.dev.
+// open looks up the named export and authorizes the client for it. The caller must release the device of the result.
 func (h *handshake) open(name string) (*terms, error) {
 	dev, info, err := lookup(h.exports, name)
 	if err != nil {

@@ -9,33 +9,34 @@ import (
 	"time"
 )
 
-// readTick is how long a transport waits for data before it tells its user that there was none, so that limits on time
-// can be checked.
+// readTick is how long a Read waits for data before it times out, so that the caller can check its own time limits.
 const readTick = 5 * time.Second
 
-// transport carries the bytes of one connection in the transmission phase. Read is called by one goroutine at a time,
-// Write too; the others from anywhere, at any time before Close.
+// transport carries the bytes of one connection in the transmission phase. Only one goroutine at a time may read, and
+// only one may write. The other methods may be called from any goroutine before Close.
 type transport interface {
-	// Read waits for data and returns what there is. After about readTick without any it returns an error that wraps
-	// os.ErrDeadlineExceeded, and can be called again.
+	// Read blocks until data is available and returns it. After about readTick without data it returns an error that
+	// wraps os.ErrDeadlineExceeded, and can then be called again.
 	Read(p []byte) (int, error)
 
-	// Write sends all of p, or fails; it fails when the client takes nothing for the stall timeout.
+	// Write sends all of p or returns an error. It fails if the client reads nothing for the stall timeout.
 	Write(p []byte) (int, error)
 
 	// WriteAll sends all of bufs, in order, and may change the slice itself.
 	WriteAll(bufs net.Buffers) error
 
-	// StopReading makes Read return io.EOF, at the latest when what has arrived is read.
+	// StopReading makes Read return io.EOF, at the latest once the data already received has been read.
 	StopReading()
 
-	// Socket calls do with the descriptor of the socket, if there is one: to ask the kernel about the client.
+	// Socket calls do with the socket's file descriptor, if there is one, so that the caller can query the kernel about
+	// the connection.
 	Socket(do func(fd int))
 
 	// Abort makes Read and Write fail.
 	Abort()
 
-	// Close ends the connection, in order where the transport has one (TLS). Nobody else may use it any more.
+	// Close closes the connection, with an orderly shutdown in the case of TLS. No other goroutine may still be using
+	// the transport.
 	Close() error
 }
 
@@ -63,7 +64,8 @@ func (t *netTransport) Read(p []byte) (int, error) {
 	return 0, err
 }
 
-// netStep is what has to be taken within the stall timeout, in bytes: a slow client makes progress, too.
+// netStep is the number of bytes that a client must read per stall timeout. It lets a slow client count as making
+// progress.
 const netStep = 64 << 10
 
 func (t *netTransport) Write(p []byte) (int, error) {
@@ -110,14 +112,14 @@ func (t *netTransport) Socket(do func(fd int)) {
 	}
 	if c, ok := conn.(syscall.Conn); ok {
 		if raw, err := c.SyscallConn(); err == nil {
-			_ = raw.Control(func(fd uintptr) { do(int(fd)) }) // fails when the connection is closed: nothing is to be asked then
+			_ = raw.Control(func(fd uintptr) { do(int(fd)) }) // fails only if the connection is closed
 		}
 	}
 }
 
 func (t *netTransport) Close() error { return t.conn.Close() }
 
-// isTick reports whether err of Read only says that nothing came.
+// isTick reports whether an error from Read is only the periodic timeout (see readTick).
 func isTick(err error) bool {
 	return err != nil && os.IsTimeout(err)
 }

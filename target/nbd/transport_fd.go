@@ -12,18 +12,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fdTransport is a transport on a blocking socket. Its Read and Write are the system calls themselves: the kernel
-// wakes the thread that waits, and the Go scheduler has no part in it.
+// fdTransport is a transport on a blocking socket. Read and Write make the system calls directly, so the kernel wakes
+// the waiting thread without involving the Go scheduler.
 type fdTransport struct {
 	fd    int
-	stall time.Duration // a client may take no replies for so long
+	stall time.Duration // how long a client may go without reading replies
 }
 
-// writeTick is how long one call waits for the client to take something. A call that ends with part of its data may have
-// waited for nothing since, so the limit is that much less exact.
+// writeTick is how long one write system call waits for the client to read. A partial write counts as progress when the
+// call returns, although the bytes may have been sent at its start, so the stall timeout is accurate only to within
+// writeTick.
 const writeTick = 5 * time.Second
 
-// newTransport takes conn over: the connection itself where it is a plain socket, else a net.Conn.
+// newTransport takes ownership of conn. It returns an fdTransport for a plain TCP or Unix socket, and otherwise a
+// netTransport.
 func newTransport(conn net.Conn, stall time.Duration) (transport, error) {
 	if err := conn.SetDeadline(time.Time{}); err != nil {
 		return nil, err
@@ -125,7 +127,8 @@ func (t *fdTransport) WriteAll(bufs net.Buffers) error {
 	return nil
 }
 
-// writeError is nil if the call shall be made again. The client has taken nothing since then, by now().
+// writeError returns nil if a write that failed with err should be retried. since is the now() value at which the
+// client last made progress.
 func (t *fdTransport) writeError(err error, since int64) error {
 	switch err {
 	case syscall.EINTR:

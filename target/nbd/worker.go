@@ -6,8 +6,8 @@ type job struct {
 	cost grant // taken from the budget
 }
 
-// dispatch gives r to a worker. It waits when all are busy and the queue is full, or when the budget is used up: so
-// the server stops reading, and the client waits. Only the leader calls it.
+// dispatch hands r to a worker. It blocks while the job queue is full or the budget is exhausted. The server then stops
+// reading, which makes the client wait. Only the leader calls it.
 func (c *conn) dispatch(r request) {
 	g, err := c.acquire(replySize(&r))
 	if err != nil {
@@ -15,7 +15,7 @@ func (c *conn) dispatch(r request) {
 	}
 	j := job{r: r, cost: g}
 	if c.unfinished.Add(1) > c.workers && c.workers < int64(cap(c.jobs)) {
-		c.workers++ // so every job has a worker that is not delayed by another
+		c.workers++ // start a worker so that the job does not wait behind another
 		c.others.Add(1)
 		go c.work()
 	}
@@ -27,7 +27,8 @@ func (c *conn) dispatch(r request) {
 	}
 }
 
-// acquire waits until the budget has n bytes. Only the leader calls it, so nobody reads meanwhile.
+// acquire blocks until it can reserve n bytes of the budget. Only the leader calls it, so no requests are read
+// meanwhile.
 func (c *conn) acquire(n int) (grant, error) {
 	if g, ok := c.budget.tryAcquire(int64(n)); ok {
 		return g, nil
