@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Numbers of proto.md, sections "Request types", "Command flags" and "Transmission flags".
+// Constants from proto.md, sections "Request types", "Command flags" and "Transmission flags".
 const (
 	magicRequest = 0x25609513
 	magicSimple  = 0x67446698
@@ -33,18 +33,18 @@ const (
 	FlagMultiConn = 1 << 8
 )
 
-// ErrDisconnected is the outcome of requests whose connection ended before their answer. Whether the server did them
-// is not known.
+// ErrDisconnected is returned for a request whose connection ended before the reply arrived. The server may or may not
+// have executed the request.
 var ErrDisconnected = errors.New("connection ended before the answer")
 
-// Client is one connection to one export. Its methods may be called from any number of goroutines; each call is one
-// request, and all of them are in flight together.
+// Client is one connection to one export. Its methods are safe for concurrent use, and the requests of concurrent calls
+// are in flight together.
 type Client struct {
 	Info
 	conn   net.Conn
-	joined chan struct{} // closed when the receiver has ended
+	joined chan struct{} // closed when the receive goroutine has exited
 
-	allocation    uint32 // number of the context base:allocation
+	allocation    uint32 // ID of the base:allocation context
 	hasAllocation bool
 
 	send sync.Mutex // serialises requests on conn
@@ -58,20 +58,21 @@ type Client struct {
 }
 
 type call struct {
-	read   []byte // where the payload of the answer goes
+	read   []byte // destination for the payload of the reply
 	chunks chunkOf
 	done   chan error
 }
 
 const (
-	goodbye     = time.Second      // that the last message of a connection may take
-	greetingMax = 30 * time.Second // that a server may take for the handshake of Dial and List, which have no context
+	goodbye     = time.Second      // timeout for sending the disconnect request
+	greetingMax = 30 * time.Second // handshake timeout of Dial and List, which take no context
 
-	// rangeMax is how much one request discards or zeroes: its length has 32 bits, and this much is a multiple of every block size.
+	// rangeMax is the most bytes that one request discards or zeroes. It fits the 32-bit length field and is a multiple
+	// of every block size.
 	rangeMax = 1 << 30
 )
 
-// ErrTooLong says that a request has more bytes than the protocol can tell.
+// ErrTooLong means that the length of a request does not fit the protocol's 32-bit field.
 var ErrTooLong = errors.New("too long for one request")
 
 // Dial connects to the server at addr and enters the transmission phase of export.
@@ -94,10 +95,10 @@ func Dial(addr, export string) (*Client, error) {
 	return c, nil
 }
 
-// Close says goodbye, ends the connection and waits for the receiver. Requests that the server has not answered end with
-// ErrDisconnected. A connection that has ended already is no error.
+// Close sends a disconnect request, closes the connection and waits for the receive goroutine. Unanswered requests fail
+// with ErrDisconnected. It is not an error if the connection has already ended.
 func (c *Client) Close() error {
-	_ = c.conn.SetWriteDeadline(time.Now().Add(goodbye)) // a server that reads no more must not keep us
+	_ = c.conn.SetWriteDeadline(time.Now().Add(goodbye)) // do not block on a server that has stopped reading
 	_ = c.write(0, cmdDisconnect, 0, 0, 0, nil)
 	err := c.conn.Close()
 	<-c.joined
@@ -117,15 +118,16 @@ func (c *Client) WriteAt(p []byte, off int64, fua bool) error {
 	return c.do(cmdWrite, fuaFlag(fua), off, len(p), p, nil)
 }
 
-// Flush returns after all writes answered before are on stable storage.
+// Flush blocks until all previously acknowledged writes are on stable storage.
 func (c *Client) Flush() error { return c.do(cmdFlush, 0, 0, 0, nil, nil) }
 
-// Trim discards n bytes at off, in several requests where they are many.
+// Trim discards n bytes at off. A long range is split into several requests.
 func (c *Client) Trim(off, n int64, fua bool) error {
 	return c.ranges(cmdTrim, fuaFlag(fua), off, n)
 }
 
-// WriteZeroes makes n bytes at off read as zeroes, in several requests where they are many. With keep the range stays allocated.
+// WriteZeroes makes n bytes at off read as zeroes. A long range is split into several requests. If keep is set, the
+// range stays allocated.
 func (c *Client) WriteZeroes(off, n int64, fua, keep bool) error {
 	flags := fuaFlag(fua)
 	if keep {
@@ -195,7 +197,7 @@ func (c *Client) write(cookie uint64, cmd, flags uint16, off int64, n int, paylo
 	return err
 }
 
-// receive hands answers to their calls until the connection ends.
+// receive delivers replies to their calls until the connection ends.
 func (c *Client) receive() {
 	defer close(c.joined)
 	for {
@@ -237,7 +239,7 @@ func (c *Client) receiveOne() error {
 	return nil
 }
 
-// fail ends the connection: everything in flight gets ErrDisconnected, and so does what is sent later.
+// fail closes the connection. All pending and future requests fail with ErrDisconnected.
 func (c *Client) fail(err error) {
 	_ = c.conn.Close()
 	c.mu.Lock()

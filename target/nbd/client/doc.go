@@ -1,6 +1,7 @@
-// Package client is a small NBD client: fixed newstyle negotiation, simple and structured replies,
-// base:allocation, TLS, any number of requests in flight. It says what the server answered and hides nothing; retries and
-// reconnects are the caller's. Imports and disks read and write through it, and the tests drive the NBD server with it.
+// Package client is a small NBD client. It supports fixed newstyle negotiation, simple and structured replies,
+// base:allocation, TLS, and any number of requests in flight. It passes the server's results on unchanged and leaves
+// retries and reconnection to the caller. Imports and standby disks use it for their I/O, and tests use it to drive the
+// NBD server.
 //
-// The protocol is that of https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md.
+// The protocol is specified in https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md.
 package client

@@ -8,13 +8,14 @@ import (
 	"time"
 )
 
-// ErrTLSRequired says that the server wants TLS, which this client does not speak.
+// ErrTLSRequired means that the server requires TLS and the connection does not use it.
 var ErrTLSRequired = errors.New("the server requires TLS")
 
 const repErrTLSRequired = repError | 5 // NBD_REP_ERR_TLS_REQD
 
-// Handshake connects to a server ("tcp" or "unix") and enters the transmission phase of an export. The connection is
-// then the caller's, nothing was sent or read on it after the handshake; for handing it to a kernel.
+// Handshake connects to a server over "tcp" or "unix" and enters the transmission phase of an export. The caller owns
+// the returned connection. Nothing has been sent or read on it since the handshake, so it can be handed to the kernel's
+// NBD client.
 func Handshake(ctx context.Context, network, addr, export string) (net.Conn, Info, error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, network, addr)

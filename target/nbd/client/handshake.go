@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Numbers of proto.md, sections "Newstyle negotiation", "Option types" and "Option reply types".
+// Constants from proto.md, sections "Newstyle negotiation", "Option types" and "Option reply types".
 const (
 	magicServer  = 0x4e42444d41474943 // "NBDMAGIC"
 	magicOption  = 0x49484156454f5054 // "IHAVEOPT"
@@ -29,7 +29,7 @@ const (
 	optionReplyMax = 64 << 10
 )
 
-// OptionError is a negative answer to an option.
+// OptionError is an error reply to an option.
 type OptionError struct {
 	Type    uint32 // reply type of proto.md, with bit 31 set
 	Message string
@@ -93,7 +93,7 @@ func readReply(conn net.Conn, option uint32) (typ uint32, data []byte, err error
 	return typ, data, nil
 }
 
-// Info is what the server told about an export.
+// Info holds the properties of an export as reported by the server.
 type Info struct {
 	Size      int64  // bytes
 	Flags     uint16 // transmission flags of proto.md

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Numbers of proto.md, sections "Option types" and "Option reply types".
+// Constants from proto.md, sections "Option types" and "Option reply types".
 const (
 	optStartTLS       = 5
 	optStructured     = 8
@@ -24,8 +24,8 @@ const (
 	allocationContext = "base:allocation"
 )
 
-// Open connects to a place and enters the transmission phase of its export, with structured replies and the context
-// base:allocation where the server has them. ctx ends the handshake, not the connection.
+// Open connects to p and enters the transmission phase of its export. It negotiates structured replies and the
+// base:allocation context if the server supports them. ctx applies only to connecting and to the handshake.
 func Open(ctx context.Context, p Place) (*Client, error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, p.Network, p.Address)
@@ -70,7 +70,8 @@ func (c *Client) enter(ctx context.Context, p Place) error {
 	return err
 }
 
-// offered tells a server that does not know an option from one that broke.
+// offered interprets the result of an optional negotiation step. A refusal by the server yields false and no error, and
+// any other error is returned.
 func offered(err error) (bool, error) {
 	var refused *OptionError
 	if errors.As(err, &refused) {
@@ -90,7 +91,8 @@ func askStructured(conn net.Conn) error {
 	return err
 }
 
-// askAllocation selects base:allocation and returns the number that the server gives it; ok is false when it has none.
+// askAllocation selects base:allocation and returns the ID that the server assigns to it. ok is false if the server
+// does not offer the context.
 func askAllocation(conn net.Conn, export string) (id uint32, ok bool, err error) {
 	data := binary.BigEndian.AppendUint32(nil, uint32(len(export)))
 	data = append(data, export...)
@@ -116,7 +118,8 @@ func askAllocation(conn net.Conn, export string) (id uint32, ok bool, err error)
 	}
 }
 
-// startTLS goes over to TLS (proto.md, section "TLS support"); the server's name is that of the URI.
+// startTLS upgrades the connection to TLS (proto.md, section "TLS support"). The certificate is verified against the
+// host name in the URI.
 func (c *Client) startTLS(ctx context.Context, p Place) error {
 	config, err := p.tlsConfig()
 	if err != nil {

@@ -8,11 +8,12 @@ import (
 	"syscall"
 )
 
-// Numbers of proto.md, sections "Structured reply message", "Structured reply types" and "base:allocation metadata context".
+// Constants from proto.md, sections "Structured reply message", "Structured reply types" and "base:allocation metadata
+// context".
 const (
 	magicStructured = 0x668e33ef
 
-	chunkDone = 1 << 0 // flag of the last one
+	chunkDone = 1 << 0 // flag on the last chunk of a reply
 
 	chunkNone        = 0
 	chunkData        = 1
@@ -25,31 +26,32 @@ const (
 	ExtentHole = 1 << 0
 	ExtentZero = 1 << 1
 
-	extentsMax     = 1 << 20 // of one answer
-	partsMax       = 1 << 13 // of one read's answer
-	blockStatusMax = 1 << 30 // bytes of one request
+	extentsMax     = 1 << 20 // maximum extents in one reply
+	partsMax       = 1 << 13 // maximum chunks in the reply to one read
+	blockStatusMax = 1 << 30 // maximum bytes in one block status request
 )
 
-// ErrNoAllocation says that the server does not tell which ranges hold data.
+// ErrNoAllocation means that the server cannot report which ranges hold data.
 var ErrNoAllocation = errors.New("the server has no context base:allocation")
 
-// Extent is a range of an export of one state.
+// Extent is a range of an export with a single allocation state.
 type Extent struct {
 	Len   int64  // bytes, above 0
 	Flags uint32 // ExtentHole, ExtentZero
 }
 
-// chunkOf is what the chunks of a structured reply have brought so far.
+// chunkOf accumulates the chunks of a structured reply.
 type chunkOf struct {
-	off     int64    // of the request
-	status  bool     // block status was asked for
-	extents []Extent // answered
+	off     int64    // offset of the request
+	status  bool     // the request is BLOCK_STATUS
+	extents []Extent // the extents received so far
 	covered [][2]int // parts of read that are filled, in order of arrival
-	filled  int      // bytes of them
-	err     error    // told by an error chunk
+	filled  int      // total bytes in covered
+	err     error    // the error from an error chunk
 }
 
-// BlockStatus says of the n bytes at off, or of their beginning, which hold data. ErrNoAllocation when the server can not tell.
+// BlockStatus returns the allocation state of the n bytes at off. The result may cover only a prefix of the range. It
+// returns ErrNoAllocation if the server does not support the query.
 func (c *Client) BlockStatus(off, n int64) ([]Extent, error) {
 	if !c.hasAllocation {
 		return nil, ErrNoAllocation
@@ -61,7 +63,7 @@ func (c *Client) BlockStatus(off, n int64) ([]Extent, error) {
 	out := p.chunks.extents
 	for i, e := range out {
 		if e.Len > n {
-			out[i].Len = n // a server may tell of more than was asked
+			out[i].Len = n // a server may report beyond the requested range
 		}
 		if n -= out[i].Len; n == 0 {
 			return out[:i+1], nil
@@ -100,7 +102,7 @@ func (c *Client) receiveChunk(b []byte) error {
 	return err
 }
 
-// outcome is that of a call whose last chunk has come.
+// outcome returns the result of a call after its last chunk has arrived.
 func (p *call) outcome() error {
 	if p.chunks.err == nil && p.chunks.filled != len(p.read) {
 		return fmt.Errorf("%w: the answer has %d of %d bytes", io.ErrUnexpectedEOF, p.chunks.filled, len(p.read))
@@ -125,7 +127,8 @@ func (p *call) take(r io.Reader, typ uint16, n uint32, context uint32) error {
 	return fmt.Errorf("chunk of type %#x with %d bytes", typ, n)
 }
 
-// part returns the part of the read at off, which nothing has filled yet.
+// part returns the n bytes of the read buffer that correspond to export offset off, and marks them as filled. It fails
+// if they lie outside the request or overlap an earlier chunk.
 func (p *call) part(off uint64, n int) ([]byte, error) {
 	at := int64(off) - p.chunks.off
 	if at < 0 || n <= 0 || at > int64(len(p.read))-int64(n) {

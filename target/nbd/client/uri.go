@@ -8,22 +8,23 @@ import (
 	"strings"
 )
 
-// ErrURI says that a text is no NBD URI that this client can follow.
+// ErrURI means that a string is not an NBD URI that this client supports.
 var ErrURI = errors.New("no usable NBD URI")
 
 const defaultPort = "10809"
 
-// Place is where an NBD URI leads.
+// Place is the location of an export, as given by an NBD URI.
 type Place struct {
 	Network string // "tcp" or "unix"
 	Address string // HOST:PORT, or the path of the socket
 	Export  string
 	TLS     bool
-	Certs   string // folder with ca-cert.pem, client-cert.pem, client-key.pem, each optional; "": what the machine trusts
+	Certs   string // directory with optional ca-cert.pem, client-cert.pem, client-key.pem; "" uses the system's roots
 }
 
-// ParseURI takes an NBD URI apart (the NetworkBlockDevice project's uri.md): schemes nbd, nbds, nbd+unix and nbds+unix, the
-// parameters socket and tls-certificates. Other parameters and user names are ErrURI, so that none is passed over in silence.
+// ParseURI parses an NBD URI as specified in the NetworkBlockDevice project's uri.md. It supports the schemes nbd,
+// nbds, nbd+unix and nbds+unix and the parameters socket and tls-certificates. Other parameters and user names yield
+// ErrURI, so that none is silently ignored.
 func ParseURI(uri string) (Place, error) {
 	u, err := url.Parse(uri)
 	if err != nil {
