@@ -12,12 +12,12 @@ const challengeMax = 1024
 // auth is the security negotiation: none, or CHAP one-way or mutual (RFC 7143, section 12.1.3).
 type auth struct {
 	access Access
-	others func() []Access // whose users may prove to be it where nobody has to; nil: nobody's
+	others func() []Access // further accepted users if access requires no authentication; may be nil
 	step   authStep
 	got    map[string]string // CHAP keys of this request
-	method string            // offered in this request
+	method string            // the AuthMethod offer in this request
 
-	user      string // who has proved to be it
+	user      string // the authenticated CHAP user
 	algorithm string
 	id        byte
 	challenge []byte
@@ -27,8 +27,8 @@ type authStep uint8
 
 const (
 	authStart      authStep = iota // nothing chosen
-	authMethodSet                  // CHAP is chosen, CHAP_A is to come
-	authChallenged                 // challenge sent, response is to come
+	authMethodSet                  // CHAP is chosen; waiting for CHAP_A
+	authChallenged                 // the challenge is sent; waiting for the response
 	authDone
 )
 
@@ -53,7 +53,7 @@ func (a *auth) take(p wire.Pair) error {
 	return nil
 }
 
-// answer goes one step on with what the request brought.
+// answer advances the negotiation with the keys of the completed request, and appends the response keys to out.
 func (a *auth) answer(out []byte) ([]byte, error) {
 	got := a.got
 	a.got = nil
@@ -93,8 +93,8 @@ func (a *auth) choose(out []byte) ([]byte, error) {
 	return wire.AppendText(out, wire.Pair{Key: "AuthMethod", Value: want}), nil
 }
 
-// insists reports whether the initiator wants to prove who it is, though it need not, and somebody could know it: ESXi asks
-// for the targets with the CHAP settings that it has for them.
+// insists reports whether the initiator demands authentication although none is required, and some target has CHAP
+// users to check it against. ESXi does this: it runs discovery with the CHAP settings that it has for the targets.
 func (a *auth) insists(offers string) bool {
 	_, none := wire.Choose(offers, "None")
 	return !none && a.others != nil && len(a.others()) > 0
@@ -114,8 +114,8 @@ func (a *auth) sendChallenge(out []byte, offers string) ([]byte, error) {
 		wire.Pair{Key: "CHAP_C", Value: wire.FormatBinary(a.challenge)}), nil
 }
 
-// verify checks the response, and answers the initiator's challenge if it sent one. Why a response is wrong is not
-// told.
+// verify checks the initiator's CHAP response, and answers the initiator's challenge if it sent one. A failure does not
+// reveal whether the user or the secret was wrong.
 func (a *auth) verify(out []byte, got map[string]string) ([]byte, error) {
 	response, err := wire.ParseBinary(got["CHAP_R"], challengeMax)
 	if err != nil {
@@ -133,7 +133,8 @@ func (a *auth) verify(out []byte, got map[string]string) ([]byte, error) {
 	return a.respond(out, got["CHAP_I"], challenge)
 }
 
-// knows checks a response. If it is that of a user of another target, access becomes that target's.
+// knows reports whether response is valid for user. If the user belongs to one of a.others, a.access is set to that
+// entry.
 func (a *auth) knows(user string, response []byte) bool {
 	all := []Access{a.access}
 	if len(a.access.Users) == 0 && a.others != nil {
@@ -149,8 +150,8 @@ func (a *auth) knows(user string, response []byte) bool {
 	return false
 }
 
-// respond proves the target to the initiator. A challenge that is ours sent back is refused (RFC 7143, section 12.1.3:
-// no reflection).
+// respond authenticates the target to the initiator (mutual CHAP). It refuses a challenge that equals the target's own,
+// which would be a reflection attack (RFC 7143, section 12.1.3).
 func (a *auth) respond(out []byte, id, challenge string) ([]byte, error) {
 	if a.access.Mutual == nil {
 		return nil, refuse(loginAuthFailed, "mutual CHAP is not set up")

@@ -5,12 +5,12 @@ import (
 	"sync/atomic"
 )
 
-// budget shares a number of bytes among the tasks of a connection, first come, first served: data-in, and data-out as
-// far as it is solicited. A task that does not fit waits. What comes unsolicited is not in it: the command window bounds
-// that. So whoever was given a share needs nothing else to come to its end, and gives it back.
+// budget shares buffer memory among the tasks of a connection, in arrival order. It covers data-in and solicited
+// data-out. A task that does not fit waits. Unsolicited data is not counted, because the command window bounds it. A
+// task that has been granted memory therefore needs nothing else to finish and release it, which rules out deadlock.
 //
-// Invariant: used is what the tasks hold together; it is more than the limit only while the limit has just been
-// lowered, or while one task alone is larger than it.
+// Invariant: used is the sum of the tasks' grants. It exceeds the limit only if the limit has just been lowered, or if
+// a single task is larger than the limit.
 type budget struct {
 	limit *atomic.Int64 // bytes; changes with the number of sessions
 
@@ -19,8 +19,8 @@ type budget struct {
 	waiting []*task
 }
 
-// acquire takes t.wants bytes for t and reports whether it may go on. Otherwise t waits and will be returned by
-// release.
+// acquire reserves t.wants bytes for t and reports whether it succeeded. Otherwise t is queued, and a later release
+// returns it.
 func (b *budget) acquire(t *task) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -40,8 +40,8 @@ func (b *budget) grantLocked(t *task) {
 	t.wants = 0
 }
 
-// release gives n bytes back. It returns the task that has waited longest and may go on now, if any; after one, call
-// it again with 0.
+// release frees n bytes. If the oldest waiting task now fits, release grants it its memory and returns it. The caller
+// must then call release(0) repeatedly until it returns nil.
 func (b *budget) release(n int64) *task {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -69,11 +69,12 @@ func (b *budget) forget(t *task) bool {
 	return false
 }
 
-// shareLeast is the smallest part of a session, in bytes: one transfer of the size that the block limits call best.
+// shareLeast is the minimum memory of a session, in bytes. It equals the optimal transfer length in the Block Limits
+// VPD page.
 const shareLeast = 1 << 20
 
-// shareOf returns the bytes that each of n sessions may use: an equal part of what there is for all, so that none of
-// them can take from another, and never less than commands of usual size need.
+// shareOf returns the memory that each of n sessions may use: an equal share of MemoryTotal, so that no session can
+// starve another, but at least shareLeast and at most Memory.
 func (o *Options) shareOf(n int) int64 {
 	return min(o.Memory, max(shareLeast, o.MemoryTotal/int64(max(n, 1))))
 }

@@ -11,9 +11,9 @@ var bufferSizes = [...]int{4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20, scsi
 
 var bufferPools [len(bufferSizes)]sync.Pool
 
-// buffer is a pooled slice. Whoever holds it last calls release, once.
+// buffer is a pooled slice. Its last holder must call release exactly once.
 type buffer struct {
-	b    []byte // as long as was asked for
+	b    []byte // has the requested length
 	full []byte
 	pool *sync.Pool
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// immediateMax bounds immediate commands, which the window does not count.
+// immediateMax limits the concurrent immediate commands of a session, which the command window does not count.
 const immediateMax = 64
 
-// onCommand takes a SCSI command (RFC 7143, section 11.3) and its immediate data.
+// onCommand handles a SCSI command (RFC 7143, section 11.3) and its immediate data.
 func (c *conn) onCommand(h *wire.Header, ahs []byte, mark *uint64) error {
 	n := h.DataLen()
 	verdict, err := c.window.accept(h)
@@ -43,7 +43,8 @@ func (c *conn) onCommand(h *wire.Header, ahs []byte, mark *uint64) error {
 	return c.start(t, h, mark)
 }
 
-// begin makes a task for h, unless its tag is in use or there are too many immediate commands.
+// begin creates a task for h. If the tag is in use or there are too many immediate commands, it returns nil and a
+// reject reason.
 func (c *conn) begin(h *wire.Header) (*task, byte) {
 	if !c.window.enter(h.Immediate()) {
 		return nil, rejectTooMany
@@ -64,7 +65,8 @@ func (c *conn) begin(h *wire.Header) (*task, byte) {
 	return t, 0
 }
 
-// badImmediate says what is wrong with the data of a command; empty if nothing (RFC 7143, section 11.3).
+// badImmediate validates the immediate and unsolicited data of a command. It returns a description of the violation, or
+// "" (RFC 7143, section 11.3).
 func (c *conn) badImmediate(t *task, h *wire.Header) string {
 	n, more := h.DataLen(), !h.Final()
 	switch {
@@ -80,7 +82,7 @@ func (c *conn) badImmediate(t *task, h *wire.Header) string {
 	return ""
 }
 
-// start begins a command whose header is in order.
+// start parses the CDB of a command whose header is valid, and reads its immediate data.
 func (c *conn) start(t *task, h *wire.Header, mark *uint64) error {
 	n := h.DataLen()
 	ready := c.nexus.Begin(&t.op, h.LUN(), h[wire.OffCDB:])
@@ -113,8 +115,9 @@ func (c *conn) start(t *task, h *wire.Header, mark *uint64) error {
 	return c.collect(t, mark)
 }
 
-// fits compares what the command takes with what the initiator has. More is ignored and less is written as far as it
-// goes, with the residual in the answer; commands that can not do with that fail before anything is written.
+// fits reconciles the data-out length that the CDB requires with the length that the initiator announced. Excess data
+// is ignored and short data is written as far as it goes, with the residual reported in the response. A command that
+// cannot tolerate the mismatch fails before anything is written, and fits returns false.
 func (c *conn) fits(t *task) bool {
 	have, want := t.expects(), t.op.OutLen
 	if (have < want && !t.op.OutLess) || (have > want && t.op.OutExact) {
@@ -125,8 +128,8 @@ func (c *conn) fits(t *task) bool {
 	return true
 }
 
-// reserveWrite gets t a buffer for the data that comes unsolicited, which has to be taken in any case; the command
-// window has made room for it. The rest is solicited when the budget has room.
+// reserveWrite allocates a buffer for the unsolicited data of t. That data cannot be refused, and the command window
+// accounts for its memory. The remaining data is solicited when the budget allows.
 func (c *conn) reserveWrite(t *task, immediate int) {
 	unsolicited := immediate
 	if t.unsolicited {
@@ -136,7 +139,8 @@ func (c *conn) reserveWrite(t *task, immediate int) {
 	t.out = t.buf.b
 }
 
-// collect goes on with a command after some of its data has come.
+// collect advances a command after some of its data has arrived. It waits for more unsolicited data, solicits the rest,
+// or submits the complete command.
 func (c *conn) collect(t *task, mark *uint64) error {
 	c.mu.Lock()
 	complete := t.got >= t.takes
@@ -161,7 +165,7 @@ func (c *conn) collect(t *task, mark *uint64) error {
 	if len(t.out) < t.takes {
 		t.wants = int64(t.takes - len(t.out))
 		if !c.budget.acquire(t) {
-			return nil // goes on when earlier commands have ended
+			return nil // granted resumes t when earlier commands have released memory
 		}
 		c.enlarge(t)
 	}
@@ -169,7 +173,7 @@ func (c *conn) collect(t *task, mark *uint64) error {
 	return nil
 }
 
-// enlarge gives t a buffer for all of its data, once its share of the budget is there.
+// enlarge replaces the buffer of t with one for all of its data. The budget must have granted the memory.
 func (c *conn) enlarge(t *task) {
 	b := getBuffer(t.takes)
 	copy(b.b, t.out[:min(t.got, len(t.out))])
@@ -183,7 +187,7 @@ func (c *conn) setState(t *task, s taskState) {
 	c.mu.Unlock()
 }
 
-// drop ends t without an answer, because the connection ends.
+// drop finishes t without a response, because the connection is ending.
 func (c *conn) drop(t *task) {
 	a := newAbort(func() {})
 	a.add()

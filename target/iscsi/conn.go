@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	loginBuffer = 8 << 10   // read buffer until the login is done
-	readBuffer  = 128 << 10 // and then
-	textMax     = 64 << 10  // text of one login step or text request, all PDUs together
+	loginBuffer = 8 << 10   // read buffer size during login
+	readBuffer  = 128 << 10 // read buffer size after login
+	textMax     = 64 << 10  // limit on the text of one login step or text request, across all its PDUs
 )
 
 // errProtocol ends a connection whose initiator broke the protocol.
@@ -25,37 +25,37 @@ var errProtocol = errors.New("protocol error")
 type conn struct {
 	srv    *Server
 	nc     net.Conn
-	tap    target.Tap   // what rd reads
-	rd     *wire.Reader // the holder of the role only
+	tap    target.Tap   // the source of rd
+	rd     *wire.Reader // used only by the reader
 	out    outbox
 	neg    negotiated
 	window window
 	send   responder
 	id     sessionID
 
-	info     TargetInfo     // of a normal session
-	nexus    *scsi.Nexus    // of a normal session
-	queue    target.Queuer  // its device, if that keeps writes waiting at times
-	intake   *target.Intake // nil unless it may write to a target.Queuer
+	info     TargetInfo     // set in a normal session
+	nexus    *scsi.Nexus    // nil in a discovery session
+	queue    target.Queuer  // the device, if it implements target.Queuer
+	intake   *target.Intake // nil unless the session may write to a target.Queuer
 	tsih     uint16
 	attached Attachment // guarded by srv.mu until the session begins; nil without Options.Attach
 	user     string     // CHAP name
 	alias    string     // InitiatorAlias
-	since    time.Time  // begin of the session
+	since    time.Time  // when the session started
 
 	stats struct {
 		commands, read, written atomic.Uint64 // read and written in bytes, by the initiator
 	}
 
 	role   role
-	batch  *batch // the holder of the role only
+	batch  *batch // writes that have not been started; used only by the reader
 	paces  [scsi.Other + 1]pace
 	budget budget
 
-	nextTTT uint32 // the holder of the role, or under mu for solicitations
+	nextTTT uint32 // last target transfer tag issued; guarded by mu
 	text    textExchange
 
-	lastSeen atomic.Int64 // clock of the server at the last PDU
+	lastSeen atomic.Int64 // Server.clock when the last PDU arrived
 	pinged   atomic.Bool
 	loggedIn atomic.Bool
 	logout   atomic.Bool // the initiator has logged out
@@ -65,8 +65,8 @@ type conn struct {
 	ended bool // no new tasks
 
 	wg   sync.WaitGroup // workers and readers of this connection
-	done chan struct{}  // closed when all is over
-	why  error          // valid after done
+	done chan struct{}  // closed when the connection has ended completely
+	why  error          // why the connection ended; valid once done is closed
 }
 
 func newConn(s *Server, nc net.Conn) *conn {
@@ -80,7 +80,8 @@ func newConn(s *Server, nc net.Conn) *conn {
 	return c
 }
 
-// serve is the life of the connection: login, PDUs, and the end of all that is under way.
+// serve runs the connection: it performs the login, processes PDUs, and finally waits for outstanding commands and
+// cleans up.
 func (c *conn) serve() {
 	defer close(c.done)
 	err := c.login()
@@ -93,7 +94,7 @@ func (c *conn) serve() {
 			"peer", c.nc.RemoteAddr().String())
 		c.tap.Intake = c.intake
 		c.intake.Open(c.tap.Socket)
-		c.wg.Add(1) // until finishReading, whoever that will be
+		c.wg.Add(1) // released in finishReading, by whichever goroutine is the last reader
 		c.read(0)
 	} else {
 		c.end(err)
@@ -109,10 +110,10 @@ func (c *conn) serve() {
 		"peer", c.nc.RemoteAddr().String(), "reason", c.why)
 }
 
-// read takes PDUs until the connection ends or another goroutine has the role.
+// read processes PDUs until the connection ends or another goroutine takes over as the reader.
 func (c *conn) read(mark uint64) {
 	var h wire.Header
-	if mark != 0 && c.hungUp() { // another goroutine was kept by the device, and what it has read lay there meanwhile
+	if mark != 0 && c.hungUp() { // the previous reader blocked in the device, so the buffered PDUs may be stale
 		c.finishReading(errors.New("initiator has closed the connection"))
 		return
 	}
@@ -133,7 +134,7 @@ func (c *conn) next(h *wire.Header, mark *uint64) error {
 	if !dry {
 		full, err := c.out.full()
 		if err != nil {
-			return err // what is left in the buffer may be old, and its initiator has sent it again elsewhere
+			return err // the buffered PDUs may be stale: the initiator may have resent them on another path
 		}
 		dry = full
 	}
@@ -153,9 +154,9 @@ func (c *conn) next(h *wire.Header, mark *uint64) error {
 
 func (c *conn) hungUp() bool { return !c.srv.closing() && target.HungUp(c.nc) }
 
-// finishReading is the end of the last reader. What the device does not have yet is dropped: nobody would hear of it, and the
-// initiator sends it again over another path, and newer writes behind it. Only while the server closes, writes that have come
-// completely are carried out.
+// finishReading is called by the last reader when it exits. It drops the writes that have not reached the device,
+// because the initiator will never learn their result and will resend them over another path, followed by newer writes.
+// Only during server shutdown are completely received writes still executed.
 func (c *conn) finishReading(err error) {
 	if c.srv.closing() {
 		c.completeBatch()
@@ -171,7 +172,8 @@ func (c *conn) finishReading(err error) {
 	c.wg.Done()
 }
 
-// end drops every command that is not with the device. err is the reason why the connection ends.
+// end aborts the connection's commands. Those that the device is executing run to completion. err is the reason why the
+// connection ends.
 func (c *conn) end(err error) {
 	c.mu.Lock()
 	if !c.ended {
@@ -185,7 +187,7 @@ func (c *conn) end(err error) {
 	c.abortTasks(newAbort(func() {}), everyTask)
 }
 
-// kill ends the connection from outside.
+// kill closes the connection. Any goroutine may call it.
 func (c *conn) kill() { _ = c.nc.Close() }
 
 func (c *conn) handle(h *wire.Header, ahs []byte, mark *uint64) error {

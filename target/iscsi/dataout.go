@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// ask solicits data for t, as far as outstanding R2Ts allow.
+// ask sends R2Ts for the missing data of t, up to the limit on outstanding R2Ts.
 func (c *conn) ask(t *task) {
 	c.out.makeRoom()
 	c.mu.Lock()
@@ -32,7 +32,7 @@ func (c *conn) askLocked(t *task) {
 	}
 }
 
-// newTTT returns a fresh target transfer tag; c.mu is locked.
+// newTTT returns a new target transfer tag. c.mu must be held.
 func (c *conn) newTTT() uint32 {
 	c.nextTTT++
 	if c.nextTTT == wire.NoTag {
@@ -41,7 +41,7 @@ func (c *conn) newTTT() uint32 {
 	return c.nextTTT
 }
 
-// sendR2T queues a ready to transfer (RFC 7143, section 11.8).
+// sendR2T queues a Ready To Transfer PDU (RFC 7143, section 11.8).
 func (c *conn) sendR2T(t *task, b *burst) {
 	var h wire.Header
 	h.SetOpcode(wire.R2T)
@@ -58,8 +58,8 @@ func (c *conn) sendR2T(t *task, b *burst) {
 	c.out.mu.Unlock()
 }
 
-// onDataOut takes data of a write (RFC 7143, section 11.7). Data of a command that has ended already is dropped. Data
-// that is not in order fails its command, since error recovery level 0 can not ask for it again.
+// onDataOut handles a Data-Out PDU (RFC 7143, section 11.7). Data for a command that has already ended is discarded.
+// Out-of-order data fails its command, because error recovery level 0 cannot request it again.
 func (c *conn) onDataOut(h *wire.Header, mark *uint64) error {
 	n := h.DataLen()
 	t := c.receive(h.ITT())
@@ -85,7 +85,8 @@ func (c *conn) onDataOut(h *wire.Header, mark *uint64) error {
 	return c.received(t, h, off+n, mark)
 }
 
-// receive finds the task that waits for data and marks it as busy with the reader.
+// receive returns the task with tag itt and sets its state to receiving. It returns nil unless that task is waiting for
+// data.
 func (c *conn) receive(itt uint32) *task {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -97,8 +98,8 @@ func (c *conn) receive(itt uint32) *task {
 	return t
 }
 
-// checkData holds a Data-Out PDU against what is due: DataSN, offset and amount (RFC 7143, sections 11.7.5 and 11.7.6;
-// DataPDUInOrder and DataSequenceInOrder are Yes).
+// checkData verifies that a Data-Out PDU has the expected DataSN, offset and length (RFC 7143, sections 11.7.5 and
+// 11.7.6; DataPDUInOrder and DataSequenceInOrder are Yes).
 func (t *task) checkData(h *wire.Header, off, n, firstBurst int) error {
 	sn := h.Word(wire.OffDataSN)
 	if h.Word(wire.OffTTT) == wire.NoTag {
@@ -121,7 +122,7 @@ func (t *task) checkData(h *wire.Header, off, n, firstBurst int) error {
 	return nil
 }
 
-// received goes on after data up to end was stored.
+// received advances t after its data up to offset end has been read into its buffer.
 func (c *conn) received(t *task, h *wire.Header, end int, mark *uint64) error {
 	t.got = end
 	if h.Word(wire.OffTTT) == wire.NoTag {

@@ -1,16 +1,16 @@
-// Package iscsi is the iSCSI target (RFC 7143) that shows each volume as LUN 0 of a target of its own.
+// Package iscsi implements the iSCSI target (RFC 7143). Each volume appears as LUN 0 of its own target.
 //
-// A session has one connection. Its PDUs are read by one goroutine at a time, the holder of the connection's reading
-// role. Commands that the device answers quickly run in that goroutine, and writes that arrived together are handed to
-// the device together; anything slower runs in a worker, so that the commands of a session run at the same time and
-// are answered as they finish. Should a command that was expected to be quick block, another goroutine takes the role
-// over and reading goes on. Answers collect in an outbox; whoever finds it idle writes all of them with one call.
+// A session has one connection. One goroutine at a time, the reader, reads its PDUs (see role). The reader executes
+// commands inline if the device has been completing them quickly, and passes writes that arrived together to the device
+// as one batch. Slower commands run in worker goroutines, so the commands of a session run concurrently and are
+// answered as they finish. If an inline command blocks unexpectedly, a new goroutine takes over as the reader.
+// Responses are queued in an outbox, and the first goroutine that finds it idle sends all of them with one call.
 //
-// Flow control, not errors, bounds memory: the command window bounds commands and their unsolicited data, and a budget
-// per connection decides when data is solicited (R2T) and when a read begins. The sessions have equal parts of what
-// there is for all, so that none of them has to wait for another.
+// Memory is bounded by flow control, never by failing commands. The command window limits the number of commands and
+// their unsolicited data. A budget per connection decides when write data is solicited (R2T) and when a read starts.
+// Each session gets an equal share of the total memory, so no session has to wait for another.
 //
-// Error recovery level is 0: after a protocol error or a wrong digest the connection ends, and with it the session.
+// The error recovery level is 0: a protocol error or a digest mismatch ends the connection and with it the session.
 //
-// Sub-packages: wire has the PDUs, scsi the logical unit behind a session, initiator a small client.
+// Subpackage wire encodes and decodes PDUs, scsi implements the logical unit, and initiator is a small client.
 package iscsi

@@ -9,17 +9,17 @@ import (
 	"github.com/weirstor/weir/target/iscsi/scsi"
 )
 
-// pace tells whether commands of one class are quick enough to run in the reading goroutine.
+// pace tracks whether the commands of one class are fast enough to run inline in the reader.
 type pace struct{ ns atomic.Int64 } // moving average of the duration
 
-// quickNs is the average duration up to which a command is run at once: about what it costs to wake a worker on
-// another core and to come back.
+// quickNs is the average duration, in nanoseconds, below which commands run inline. It is roughly the cost of waking a
+// worker on another core and switching back.
 const quickNs = 60_000
 
 func (p *pace) quick() bool { return p.ns.Load() < quickNs }
 
-// note takes the duration of n commands. Slow ones count at once, so that a device that begins to block is noticed
-// at the first command; one that is quick again, after about eight.
+// note records that n commands took d in total. A slow command takes effect at once, so a device that starts to block
+// is noticed at the first command. A device that has become fast again is noticed after about eight.
 func (p *pace) note(d time.Duration, n int) {
 	each := int64(d) / int64(max(n, 1))
 	avg := p.ns.Load()
@@ -73,13 +73,13 @@ func (w *workers) work(j job) {
 	}
 }
 
-// close ends the idle workers and waits for the busy ones.
+// close stops the idle workers and waits for the busy ones.
 func (w *workers) close() {
 	close(w.quit)
 	w.wg.Wait()
 }
 
-// batch is a number of writes that arrived together.
+// batch is a set of writes that arrived together.
 type batch struct {
 	c      *conn
 	tasks  []*task
@@ -88,7 +88,7 @@ type batch struct {
 	ticket target.Ticket
 }
 
-// Limits of a batch: one vectored write of the log.
+// Limits of a batch, which corresponds to one vectored write to the log.
 const (
 	batchOps   = 64
 	batchBytes = 1 << 20
@@ -96,7 +96,7 @@ const (
 
 var batchPool = sync.Pool{New: func() any { return new(batch) }}
 
-// add takes a write whose data is complete.
+// add appends a write whose data has been received completely.
 func (b *batch) add(t *task) {
 	b.tasks = append(b.tasks, t)
 	b.scsi.Add(&t.op, t.out)
@@ -151,7 +151,7 @@ func (c *conn) execute(t *task) {
 	c.paces[t.op.Class].note(time.Since(begin), 1)
 }
 
-// submit starts a command whose data-out is complete. Only the reader calls it, with its mark.
+// submit starts a command whose data-out is complete. Only the reader calls it, passing its mark (see role).
 func (c *conn) submit(t *task, mark *uint64) error {
 	if t.ticket = 0; t.op.Class == scsi.Other {
 		c.intake.AwaitOlder()
@@ -161,7 +161,7 @@ func (c *conn) submit(t *task, mark *uint64) error {
 	case class == scsi.Write:
 		return c.submitWrite(t, mark)
 	case class == scsi.Read && !c.reserveRead(t):
-		return nil // goes on when earlier commands have ended
+		return nil // granted resumes t when earlier commands have released memory
 	case c.paces[class].quick():
 		return c.inline(mark, t)
 	}
@@ -169,7 +169,8 @@ func (c *conn) submit(t *task, mark *uint64) error {
 	return nil
 }
 
-// submitWrite adds a write to the batch that is run when the input runs dry.
+// submitWrite adds a write to the current batch, which runs when it is full or no complete PDU is left in the read
+// buffer.
 func (c *conn) submitWrite(t *task, mark *uint64) error {
 	if c.batch == nil {
 		c.intake.AwaitOlder()
@@ -183,7 +184,8 @@ func (c *conn) submitWrite(t *task, mark *uint64) error {
 	return nil
 }
 
-// reserveRead gets t its share of the budget and a buffer, or leaves it waiting.
+// reserveRead reserves memory for the read t and allocates its buffer. If the budget is exhausted, it queues t and
+// returns false.
 func (c *conn) reserveRead(t *task) bool {
 	t.wants = int64(min(t.op.InLen, t.room()))
 	c.setState(t, queued)
@@ -195,7 +197,7 @@ func (c *conn) reserveRead(t *task) bool {
 	return true
 }
 
-// granted goes on with a task that has waited for its share of the budget.
+// granted resumes a task that was waiting for memory from the budget.
 func (c *conn) granted(t *task) {
 	c.mu.Lock()
 	aborted := t.aborted != nil
@@ -228,7 +230,8 @@ func (c *conn) inline(mark *uint64, t *task) error {
 	return c.leave(mark)
 }
 
-// runBatch runs the writes that have collected, here if the device is quick.
+// runBatch starts the current batch: inline if the device is fast and would not make the writes wait, otherwise in a
+// worker.
 func (c *conn) runBatch(mark *uint64) error {
 	if !c.paces[scsi.Write].quick() || c.queue != nil && c.queue.Waiting() {
 		c.passBatch()
@@ -244,8 +247,8 @@ func (c *conn) runBatch(mark *uint64) error {
 	return c.leave(mark)
 }
 
-// passBatch gives the writes that have collected to a worker. Who has taken a PDU that is not answered yet must not lose
-// the reading role, as it could with runBatch: nobody else knows of the PDU.
+// passBatch hands the current batch to a worker. A reader that has consumed a PDU and not yet handled it must use
+// passBatch. With runBatch it could be replaced, and the next reader would not know about that PDU.
 func (c *conn) passBatch() {
 	if b := c.takeBatch(); b != nil {
 		c.wg.Add(1)
@@ -253,7 +256,7 @@ func (c *conn) passBatch() {
 	}
 }
 
-// completeBatch carries out the writes that have collected, and keeps the role however long that takes.
+// completeBatch executes the current batch inline. The caller remains the reader, however long that takes.
 func (c *conn) completeBatch() {
 	if b := c.takeBatch(); b != nil {
 		b.execute()
@@ -267,7 +270,8 @@ func (c *conn) takeBatch() *batch {
 	return b
 }
 
-// endRound ends a round of reading: nothing complete is left in the input, so what has collected is run and answered.
+// endRound runs the current batch and sends the queued responses. The reader calls it when no complete PDU is left in
+// the read buffer, or when the outbox is due for a write.
 func (c *conn) endRound(mark *uint64) error {
 	if err := c.runBatch(mark); err != nil {
 		return err
@@ -282,7 +286,8 @@ func (c *conn) enter(mark uint64) {
 	c.srv.watcher.stir()
 }
 
-// leave returns errRoleLost, after the answers were sent, if another goroutine reads now.
+// leave ends a section in which the reader might have blocked. If another goroutine has become the reader meanwhile, it
+// flushes the outbox and returns errRoleLost.
 func (c *conn) leave(mark *uint64) error {
 	next, ok := c.role.leave(*mark)
 	if !ok {

@@ -1,7 +1,7 @@
 package iscsi
 
-// finish ends t: its answer is queued, unless it was aborted, and its memory is given back. It is called once for
-// each task, by whoever has it.
+// finish completes t: it queues the response, unless t was aborted, and releases the task's memory. The goroutine that
+// owns the task calls it exactly once.
 func (c *conn) finish(t *task) {
 	if len(t.op.Preempted) > 0 {
 		c.finishAfterAbort(t)
@@ -27,7 +27,8 @@ func (c *conn) finish(t *task) {
 	}
 }
 
-// finishAfterAbort ends a PREEMPT AND ABORT once the commands of the nexuses that it preempted have ended.
+// finishAfterAbort aborts the commands of the nexuses that a PREEMPT AND ABORT has preempted, and completes t once they
+// have ended.
 func (c *conn) finishAfterAbort(t *task) {
 	nexuses := t.op.Preempted
 	t.op.Preempted = nil

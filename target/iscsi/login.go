@@ -57,18 +57,18 @@ func refuse(s loginStatus, format string, args ...any) error {
 // login is the state of the login phase (RFC 7143, section 6.3). It is run by one goroutine before the session begins.
 type login struct {
 	c     *conn
-	h     wire.Header // of the last request
+	h     wire.Header // header of the last request
 	stage byte
-	text  []byte // of the request, so far
+	text  []byte // text of the current request, as received so far
 	isid  [6]byte
-	begun bool // the first request is done
+	begun bool // the first request has been processed
 
 	discovery bool
 	auth      auth
-	declared  bool // our own values are sent
+	declared  bool // the target has declared its own parameters
 }
 
-// login carries out the login phase. After a nil error the session is registered and the last answer is sent.
+// login runs the login phase. On success the session is registered and the final response has been sent.
 func (c *conn) login() error {
 	if err := c.nc.SetDeadline(time.Now().Add(c.srv.opt.LoginTimeout)); err != nil {
 		return err
@@ -92,7 +92,7 @@ func (c *conn) login() error {
 	return fmt.Errorf("%w: login takes more than %d requests", errProtocol, loginRoundsMax)
 }
 
-// round takes one request and answers it.
+// round reads one login request and answers it.
 func (l *login) round() (done bool, err error) {
 	c := l.c
 	if _, err := c.rd.Next(&l.h); err != nil {
@@ -123,7 +123,7 @@ func (l *login) round() (done bool, err error) {
 	return l.step()
 }
 
-// check holds the header against the ones before (section 11.12).
+// check validates the request header against the earlier requests of this login (section 11.12).
 func (l *login) check() error {
 	c, flags := l.c, l.h.Flags()
 	csg := flags >> 2 & 3
@@ -150,7 +150,7 @@ func (l *login) check() error {
 	return nil
 }
 
-// step answers a complete text.
+// step processes the complete text of a request and sends the response.
 func (l *login) step() (done bool, err error) {
 	pairs, err := wire.ParseText(l.text)
 	if err != nil {
@@ -175,7 +175,7 @@ func (l *login) step() (done bool, err error) {
 	transit := l.h.Flags()&wire.Transit != 0
 	next := l.h.Flags() & 3
 	if l.stage == stageSecurity && transit && !l.auth.satisfied() {
-		transit = false // there is more to say first
+		transit = false // authentication needs another round
 	}
 	if l.stage == stageOperational && !l.auth.satisfied() {
 		return false, refuse(loginAuthFailed, "authentication is required")
@@ -187,7 +187,7 @@ func (l *login) step() (done bool, err error) {
 	return l.finish(out, transit, next)
 }
 
-// finish sends the answer of a step, before that entering the session if it is the last.
+// finish sends the response to a step. If this is the last step, it first establishes the session.
 func (l *login) finish(out []byte, transit bool, next byte) (bool, error) {
 	c := l.c
 	if len(out) > loginTextMaxResponse {
@@ -213,7 +213,7 @@ func (l *login) finish(out []byte, transit bool, next byte) (bool, error) {
 	return true, nil
 }
 
-// key answers one key.
+// key processes one key and appends the reply, if any, to out.
 func (l *login) key(out []byte, p wire.Pair) ([]byte, error) {
 	switch p.Key {
 	case "InitiatorName", "InitiatorAlias", "TargetName", "SessionType":
@@ -236,7 +236,8 @@ func (l *login) key(out []byte, p wire.Pair) ([]byte, error) {
 	return wire.AppendText(out, wire.Pair{Key: p.Key, Value: reply}), nil
 }
 
-// identify reads who wants to talk to whom from the first request (section 6.3).
+// identify reads the initiator name, session type and target name from the first request, and checks that the initiator
+// may log in (section 6.3).
 func (l *login) identify(pairs []wire.Pair) ([]byte, error) {
 	c := l.c
 	name, _ := wire.Lookup(pairs, "InitiatorName")

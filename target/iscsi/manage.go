@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// errLoggedOut is the orderly end of a session.
+// errLoggedOut is the reason for ending a connection after an orderly logout.
 var errLoggedOut = errors.New("logged out")
 
 // Task management functions (RFC 7143, section 11.5.1).
@@ -21,7 +21,7 @@ const (
 	taskReassign    = 8
 )
 
-// Answers to them (section 11.6.1).
+// Response codes for task management (section 11.6.1) and logout.
 const (
 	funcComplete       = 0
 	funcNoTask         = 1
@@ -33,8 +33,8 @@ const (
 	logoutNoRecovery   = 2
 )
 
-// onTaskRequest carries out a task management function. The answer is sent when every command that it ends has ended:
-// after it none of them changes anything any more (RFC 7143, section 11.5; SAM-5, section 7).
+// onTaskRequest executes a task management function. The response is sent only after every aborted command has ended,
+// so that none of them can change anything afterwards (RFC 7143, section 11.5; SAM-5, section 7).
 func (c *conn) onTaskRequest(h *wire.Header) error {
 	verdict, err := c.window.accept(h)
 	if err != nil {
@@ -75,7 +75,8 @@ func (c *conn) onTaskRequest(h *wire.Header) error {
 
 func everyTask(*task) bool { return true }
 
-// newTaskAbort returns the abort of the function with tag itt; before and after run around its answer.
+// newTaskAbort returns an abort that, on completion, answers the task management request with tag itt. The optional
+// functions before and after run around sending that response.
 func (c *conn) newTaskAbort(itt uint32, before, after func()) *abort {
 	c.wg.Add(1)
 	return newAbort(func() {
@@ -100,19 +101,20 @@ func (c *conn) answerTaskRequest(itt uint32, response byte) {
 	c.send.reply(&r, nil)
 }
 
-// abortOne ends the command with tag ref. One that is answered already is not there any more.
+// abortOne aborts the command with tag ref. A command that has already been answered is reported as nonexistent.
 func (c *conn) abortOne(itt, ref uint32) {
 	a := c.newTaskAbort(itt, nil, nil)
 	if c.abortTasks(a, func(t *task) bool { return t.itt == ref }) > 0 {
 		a.end()
 		return
 	}
-	c.wg.Done() // a is given up
+	c.wg.Done() // a is abandoned, so undo the Add in newTaskAbort
 	c.answerTaskRequest(itt, funcNoTask)
 }
 
-// abortTasks ends the commands of this connection that match: those that wait for data or budget at once, those that
-// are with the device when it returns. a counts them; so does the result.
+// abortTasks aborts the matching commands of this connection. Commands that wait for data or memory end at once, and
+// those that the device is executing end when the device returns. It registers each command with a and returns their
+// number.
 func (c *conn) abortTasks(a *abort, match func(*task) bool) int {
 	var over []*task
 	n := 0
@@ -127,7 +129,7 @@ func (c *conn) abortTasks(a *abort, match func(*task) bool) int {
 		first := t.aborted == nil
 		t.aborted = append(t.aborted, a)
 		if first && (t.state == collecting || (t.state == queued && c.budget.forget(t))) {
-			t.state = running // it is ours: nobody else finds it in a state to go on with
+			t.state = running // claim t, so that no other goroutine resumes it
 			over = append(over, t)
 		}
 	}
@@ -138,8 +140,8 @@ func (c *conn) abortTasks(a *abort, match func(*task) bool) int {
 	return n
 }
 
-// abortUnit ends the commands of all sessions to this unit. With cleared, other sessions that had any learn of it by a
-// unit attention (CLEAR TASK SET with TAS off; SPC-4, section 7.5.8).
+// abortUnit aborts the commands of all sessions to this unit. If cleared is set, every other session that lost a
+// command gets a unit attention (CLEAR TASK SET with TAS off; SPC-4, section 7.5.8).
 func (c *conn) abortUnit(a *abort, cleared bool) {
 	unit := c.nexus.Unit()
 	for _, o := range c.srv.sessionsOf(unit) {
@@ -150,7 +152,8 @@ func (c *conn) abortUnit(a *abort, cleared bool) {
 	a.end()
 }
 
-// onLogout ends the session: commands are dropped, those with the device are waited for (RFC 7143, section 11.14).
+// onLogout ends the session. It aborts all commands and waits for those that the device is executing (RFC 7143, section
+// 11.14).
 func (c *conn) onLogout(h *wire.Header) error {
 	verdict, err := c.window.accept(h)
 	if err != nil {
@@ -186,7 +189,8 @@ func (c *conn) onLogout(h *wire.Header) error {
 	return errLoggedOut
 }
 
-// onNopOut answers a ping; a NOP-Out without a task tag is the answer to ours (RFC 7143, section 11.18).
+// onNopOut answers the initiator's ping. A NOP-Out without a task tag needs no answer, as it is the reply to the
+// target's own ping (RFC 7143, section 11.18).
 func (c *conn) onNopOut(h *wire.Header, n int) error {
 	buf := getBuffer(n)
 	if err := c.rd.Data(buf.b, n); err != nil {
@@ -216,7 +220,7 @@ func (c *conn) onNopOut(h *wire.Header, n int) error {
 	return nil
 }
 
-// ping asks for a sign of life.
+// ping sends a NOP-In that the initiator must answer.
 func (c *conn) ping() {
 	var h wire.Header
 	h.SetOpcode(wire.NopIn)
@@ -232,7 +236,7 @@ func (c *conn) ping() {
 	c.out.flush()
 }
 
-// abortNexuses ends the commands of the sessions of nexuses.
+// abortNexuses aborts the commands of the sessions that own the given nexuses.
 func (s *Server) abortNexuses(a *abort, nexuses []*scsi.Nexus) {
 	for _, n := range nexuses {
 		for _, c := range s.sessionsOf(n.Unit()) {

@@ -7,10 +7,10 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// maxSendMost bounds the data segments that we send, whatever the initiator takes, in bytes.
+// maxSendMost limits the data segments that the target sends, in bytes, even if the initiator accepts longer ones.
 const maxSendMost = 1 << 20
 
-// negotiated are the values of the operational keys (RFC 7143, section 13), first their defaults.
+// negotiated holds the values of the operational keys (RFC 7143, section 13). They start at their defaults.
 type negotiated struct {
 	headerDigest, dataDigest  bool
 	initialR2T, immediateData bool
@@ -18,7 +18,7 @@ type negotiated struct {
 	maxBurst, firstBurst      int
 	maxR2T                    int
 
-	seen map[string]bool // keys that were negotiated; each may be once
+	seen map[string]bool // keys already negotiated; each may appear only once
 }
 
 func defaultNegotiated() negotiated {
@@ -26,15 +26,15 @@ func defaultNegotiated() negotiated {
 		seen: make(map[string]bool)}
 }
 
-// negotiable has a rule for each operational key. A rule takes the initiator's value, sets the result and returns the
-// answer; an empty answer means that the key is only declared.
+// negotiable maps each operational key to its rule. A rule takes the initiator's value, stores the result and returns
+// the reply. An empty reply means that the key is declarative and needs none.
 var negotiable = map[string]func(n *negotiated, value string) (string, error){
 	"HeaderDigest": func(n *negotiated, v string) (string, error) { return digest(&n.headerDigest, v) },
 	"DataDigest":   func(n *negotiated, v string) (string, error) { return digest(&n.dataDigest, v) },
-	"InitialR2T": func(n *negotiated, v string) (string, error) { // OR; we would do without
+	"InitialR2T": func(n *negotiated, v string) (string, error) { // result is the OR; the target's value is No
 		return boolean(&n.initialR2T, v, func(theirs bool) bool { return theirs })
 	},
-	"ImmediateData": func(n *negotiated, v string) (string, error) { // AND; we take it
+	"ImmediateData": func(n *negotiated, v string) (string, error) { // result is the AND; the target's value is Yes
 		return boolean(&n.immediateData, v, func(theirs bool) bool { return theirs })
 	},
 	"MaxRecvDataSegmentLength": func(n *negotiated, v string) (string, error) {
@@ -125,7 +125,7 @@ func (n *negotiated) answer(p wire.Pair) (reply string, known bool, err error) {
 	return reply, true, nil
 }
 
-// reconcile brings FirstBurstLength below MaxBurstLength (section 13.14).
+// reconcile caps FirstBurstLength at MaxBurstLength (section 13.14).
 func (n *negotiated) reconcile() {
 	n.firstBurst = min(n.firstBurst, n.maxBurst)
 	n.seen = nil

@@ -11,47 +11,47 @@ import (
 type Options struct {
 	Logger *slog.Logger // nil: no logs
 
-	// PortalAddress (host:port) is what discovery tells. Empty: the address that the client connected to, so that
-	// port forwarding and user-mode networking work.
-	// Several addresses are separated by commas.
+	// PortalAddress is the host:port that discovery reports, or several separated by commas. If it is empty, discovery
+	// reports the address that the client connected to, so that port forwarding and user-mode networking work.
 	PortalAddress string
 
-	// Portals (host:port) are told by discovery beside the one that the client connected to, if PortalAddress is empty:
-	// paths to the same units.
+	// Portals are additional paths (host:port) to the same units. If PortalAddress is empty, discovery reports them
+	// after the address that the client connected to.
 	Portals []string
 
-	// DiscoveryAccess says who may discover.
+	// DiscoveryAccess controls who may open a discovery session.
 	DiscoveryAccess Access
 
-	// Attach, if set, is asked before a login becomes a session, and may take its time within LoginTimeout. An error
-	// refuses the login; RFC 7143 has no place for its text, which goes to the log.
+	// Attach, if set, is called before a login becomes a session. It may block, within LoginTimeout. An error refuses
+	// the login. Its text is only logged, because RFC 7143 has no field for it.
 	Attach func(Attempt) (Attachment, error)
 
-	// Reservations keeps persistent reservations across restarts; nil: APTPL is refused.
+	// Reservations stores persistent reservations across restarts. If it is nil, APTPL is refused.
 	Reservations scsi.Store
 
-	// Modes keeps across restarts whether an initiator has switched the write cache of a unit off; nil: it is on again.
+	// Modes stores across restarts whether an initiator has disabled the write cache of a unit. If it is nil, a restart
+	// enables the cache again.
 	Modes scsi.Store
 
 	SessionsMax  int           // sessions at a time; default 4096
-	HalfOpenMax  int           // connections that have not logged in; the oldest gives way; default 512
+	HalfOpenMax  int           // connections that have not logged in; beyond it the oldest is closed; default 512
 	LoginTimeout time.Duration // for the whole login; default 15 s
-	PingAfter    time.Duration // silence after which a NOP-In asks for a sign of life; default 15 s
-	DropAfter    time.Duration // silence after which the connection ends; default 45 s
+	PingAfter    time.Duration // idle time after which the target sends a NOP-In ping; default 15 s
+	DropAfter    time.Duration // idle time after which the connection is closed; default 45 s
 	LogoutGrace  time.Duration // for initiators to log out while the server closes; default 2 s
 
 	QueueDepth int // commands of a session at a time; default 128
 
-	// Memory bounds the bytes of data of one connection at a time, and once more as many that the initiator sends
-	// unsolicited; default and least 16 MiB.
+	// Memory limits the data buffered for one connection, in bytes. Unsolicited data may use the same amount again. The
+	// default and the minimum are 16 MiB.
 	Memory int64
-	// MemoryTotal bounds the same for all connections together: each has an equal part, though at least 1 MiB; default 1 GiB.
-	// A command that is larger than the part of its session goes alone there. Where a session begins while others have more
-	// than their part, what these have begun still comes to its end.
+	// MemoryTotal is the corresponding limit for all connections together; the default is 1 GiB. Each session gets an
+	// equal share, but at least 1 MiB. A command that is larger than its session's share runs alone in that session.
+	// When a new session reduces the shares, commands that have already started still complete.
 	MemoryTotal int64
 }
 
-// withDefaults fills in what is zero.
+// withDefaults returns o with defaults and minimums applied.
 func (o Options) withDefaults() Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -75,7 +75,7 @@ func set[T int | int64 | time.Duration](v *T, def T) {
 	}
 }
 
-// What this target offers in negotiation, in bytes (RFC 7143, section 13).
+// The values that this target offers in negotiation. Lengths are in bytes (RFC 7143, section 13).
 const (
 	ourMaxRecv    = 256 << 10 // MaxRecvDataSegmentLength
 	ourMaxBurst   = 1 << 20   // MaxBurstLength

@@ -9,14 +9,15 @@ import (
 
 const (
 	copyMax     = 2 << 10 // data segments up to this size are copied next to their header
-	outboxBytes = 4 << 20 // unsent bytes from which on answers wait
+	outboxBytes = 4 << 20 // unsent bytes at which new responses have to wait
 	flushBytes  = 256 << 10
 	slabKeep    = 256 << 10 // larger slabs are not kept for reuse
 )
 
-// parcel is a number of PDUs on their way out.
+// parcel is a sequence of encoded PDUs that are written to the socket together.
 //
-// Invariant: slab holds headers, small data and tails in order; before slab[marks[i].at] belongs marks[i].data.
+// Invariant: slab holds the headers, small data segments, padding and digests in order. Each large data segment
+// marks[i].data belongs immediately before slab[marks[i].at].
 type parcel struct {
 	slab  []byte
 	marks []mark
@@ -29,7 +30,8 @@ type mark struct {
 	data []byte
 }
 
-// outbox collects PDUs and writes them. Any goroutine may add; the one that finds nobody writing writes for all.
+// outbox queues PDUs and writes them to the socket. Any goroutine may add PDUs. The goroutine that finds no write in
+// progress writes all of them.
 type outbox struct {
 	nc net.Conn
 
@@ -41,8 +43,8 @@ type outbox struct {
 	err                      error
 	headerDigest, dataDigest bool
 
-	vecs net.Buffers // of the parcel being written
-	rest net.Buffers // what WriteTo has left of vecs
+	vecs net.Buffers // buffers of the parcel being written
+	rest net.Buffers // a copy of vecs that WriteTo consumes
 }
 
 func (o *outbox) init(nc net.Conn) {
@@ -50,8 +52,8 @@ func (o *outbox) init(nc net.Conn) {
 	o.drained = sync.NewCond(&o.mu)
 }
 
-// addLocked appends a PDU. data must stay as it is until it is written; buf, if not nil, is then released. addLocked
-// takes buf in any case.
+// addLocked appends a PDU. data must not change until it has been written. addLocked always takes ownership of buf,
+// which may be nil, and releases it when data is no longer needed.
 func (o *outbox) addLocked(h *wire.Header, data []byte, buf *buffer) {
 	if o.err != nil {
 		buf.release()
@@ -76,7 +78,8 @@ func (o *outbox) addLocked(h *wire.Header, data []byte, buf *buffer) {
 	p.bytes += len(p.slab) - before
 }
 
-// makeRoom waits until the outbox holds less than its limit, writing if nobody else does.
+// makeRoom blocks until the outbox is below its size limit. It writes the queued PDUs itself if no other goroutine is
+// doing so.
 func (o *outbox) makeRoom() {
 	o.mu.Lock()
 	for o.open.bytes >= outboxBytes && o.err == nil {
@@ -89,7 +92,7 @@ func (o *outbox) makeRoom() {
 	o.mu.Unlock()
 }
 
-// flush writes what is in the outbox, unless another goroutine does so already.
+// flush writes the queued PDUs, unless another goroutine is already writing.
 func (o *outbox) flush() {
 	o.mu.Lock()
 	if !o.writing {
@@ -98,7 +101,7 @@ func (o *outbox) flush() {
 	o.mu.Unlock()
 }
 
-// drain returns when nothing is left to write.
+// drain blocks until all queued PDUs are written or the outbox has failed.
 func (o *outbox) drain() {
 	o.mu.Lock()
 	for o.err == nil && (o.writing || o.open.bytes > 0) {
@@ -111,14 +114,15 @@ func (o *outbox) drain() {
 	o.mu.Unlock()
 }
 
-// full reports whether enough is collected to be worth a write, and why nothing can be written any more.
+// full reports whether enough data is queued to be worth a write. It also returns the error that has failed the outbox,
+// if any.
 func (o *outbox) full() (bool, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.open.bytes >= flushBytes, o.err
 }
 
-// writeLocked writes until the outbox is empty. It lets go of the lock while it writes.
+// writeLocked writes until the outbox is empty. It releases the lock during each write.
 func (o *outbox) writeLocked() {
 	o.writing = true
 	for o.open.bytes > 0 && o.err == nil {
@@ -130,7 +134,7 @@ func (o *outbox) writeLocked() {
 		if err != nil {
 			o.err = err
 			o.open.reset()
-			_ = o.nc.Close() // ends the reader too
+			_ = o.nc.Close() // this also stops the reader
 		}
 		o.drained.Broadcast()
 	}
@@ -138,7 +142,7 @@ func (o *outbox) writeLocked() {
 	o.drained.Broadcast()
 }
 
-// fail makes all later PDUs vanish.
+// fail discards the queued PDUs and all later ones.
 func (o *outbox) fail(err error) {
 	o.mu.Lock()
 	if o.err == nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// responder makes the PDUs that a conn sends, numbers them and puts them in its outbox, whose lock keeps them in order. Any goroutine of
-// the connection may call it.
+// responder builds the PDUs that a conn sends, assigns their sequence numbers and queues them in the outbox, whose lock
+// keeps them in order. Any goroutine of the connection may use it.
 type responder struct {
 	out    *outbox
 	window *window
@@ -25,7 +25,7 @@ const (
 	rejectField        = 0x09
 )
 
-// reject tells the initiator that h was not carried out.
+// reject queues a Reject PDU, which tells the initiator that h was not executed.
 func (p responder) reject(h *wire.Header, reason byte) {
 	var r wire.Header
 	r.SetOpcode(wire.Reject)
@@ -35,14 +35,14 @@ func (p responder) reject(h *wire.Header, reason byte) {
 	p.reply(&r, h[:])
 }
 
-// violation rejects h and ends the connection.
+// violation sends a Reject for h and returns a protocol error, with which the caller ends the connection.
 func (p responder) violation(h *wire.Header, what string) error {
 	p.reject(h, rejectProtocol)
 	p.out.drain()
 	return fmt.Errorf("%w: %s", errProtocol, what)
 }
 
-// reply queues a PDU that carries a status, which takes a StatSN.
+// reply queues a PDU that carries a status and therefore consumes a StatSN.
 func (p responder) reply(h *wire.Header, data []byte) {
 	p.out.makeRoom()
 	p.out.mu.Lock()
@@ -51,8 +51,8 @@ func (p responder) reply(h *wire.Header, data []byte) {
 	p.out.mu.Unlock()
 }
 
-// answer queues data-in and status of t. The caller has locked conn.mu, so that nobody
-// finds the command gone before its answer is on the way.
+// answer queues the data-in and the status of t. The caller holds conn.mu, so that no other goroutine can find the task
+// gone before its response is queued.
 func (p responder) answer(t *task) {
 	p.out.mu.Lock()
 	defer p.out.mu.Unlock()
@@ -63,8 +63,8 @@ func (p responder) answer(t *task) {
 	p.sendStatusLocked(t)
 }
 
-// residual returns the flag and the count for the difference between what the initiator expects and what the command
-// moves (RFC 7143, section 11.4.5).
+// residual returns the overflow or underflow flag and the residual count: the difference between the transfer length
+// that the initiator expects and that of the command (RFC 7143, section 11.4.5).
 func (t *task) residual() (flag byte, count int) {
 	moves, expects := max(t.op.InLen, len(t.op.In)), t.room()
 	if t.isWrite || t.op.OutLen > 0 {
@@ -81,8 +81,8 @@ func (t *task) residual() (flag byte, count int) {
 	return 0, 0
 }
 
-// sendDataInLocked queues the data in PDUs and sequences as long as negotiated, and the status in the last one (RFC
-// 7143, section 11.7.3).
+// sendDataInLocked queues the data-in of t, split into PDUs and sequences of the negotiated lengths. The last PDU
+// carries the status (RFC 7143, section 11.7.3).
 func (p responder) sendDataInLocked(t *task) {
 	data := t.op.In[:min(len(t.op.In), t.room())]
 	maxPDU, sequence := p.neg.maxSend, 0
@@ -138,7 +138,7 @@ func (p responder) sendStatusLocked(t *task) {
 // Asynchronous events (RFC 7143, section 11.9.1).
 const asyncLogout = 1
 
-// requestLogout asks the initiator to log out within seconds.
+// requestLogout asks the initiator to log out within the given number of seconds.
 func (p responder) requestLogout(seconds int) {
 	var h wire.Header
 	h.SetOpcode(wire.AsyncMessage)

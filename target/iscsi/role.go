@@ -6,27 +6,29 @@ import (
 	"time"
 )
 
-// errRoleLost ends a reader whose role another goroutine has taken.
+// errRoleLost tells a reader to exit because another goroutine has replaced it.
 var errRoleLost = errors.New("reading role taken over")
 
-// role is the right to read from a connection. Its holder marks when it does something that may block for reasons
-// other than the socket being empty; a watcher that finds the same mark twice gives the role to a new goroutine.
+// role decides which goroutine is the reader of a connection. The reader holds a mark, which is the current value of a
+// counter. It calls enter and leave around any operation that may block, other than waiting for input. If the watcher
+// sees the same odd value twice in a row, it starts a new reader.
 //
-// Invariant: the value grows; it is odd while the holder may block.
+// Invariant: the value only increases, and it is odd while the reader may be blocked.
 type role struct {
 	v    atomic.Uint64
-	seen uint64 // the watcher's
+	seen uint64 // the value at the watcher's last check; watcher only
 }
 
-// enter notes the holder, which has mark, as one that may block.
+// enter records that the reader with the given mark may now block.
 func (r *role) enter(mark uint64) { r.v.Store(mark | 1) }
 
-// leave returns the holder's new mark, or false if it holds the role no more.
+// leave returns the reader's new mark, or false if the reader has been replaced.
 func (r *role) leave(mark uint64) (uint64, bool) {
 	return mark + 2, r.v.CompareAndSwap(mark|1, mark+2)
 }
 
-// take gives the role to the caller if the holder has been blocked since the call before.
+// take revokes the role if the reader has been blocked since the previous call, and returns the mark for the new
+// reader.
 func (r *role) take() (mark uint64, ok bool) {
 	v := r.v.Load()
 	if v&1 == 0 || v != r.seen {
@@ -37,8 +39,8 @@ func (r *role) take() (mark uint64, ok bool) {
 }
 
 const (
-	watchEvery = time.Millisecond // a holder that blocks is replaced after one to two of these
-	watchIdle  = 64               // quiet rounds after which the watcher sleeps
+	watchEvery = time.Millisecond // a blocked reader is replaced after one to two intervals
+	watchIdle  = 64               // idle intervals after which the watcher sleeps
 )
 
 // watcher replaces blocked readers. It sleeps while no connection is busy.
@@ -47,14 +49,14 @@ type watcher struct {
 	wake   chan struct{}
 }
 
-// stir wakes the watcher. Cheap when it is awake.
+// stir wakes the watcher. It is cheap if the watcher is already awake.
 func (w *watcher) stir() {
 	if w.asleep.Load() && w.asleep.CompareAndSwap(true, false) {
 		w.wake <- struct{}{}
 	}
 }
 
-// watch runs until quit is closed.
+// watch is the watcher's goroutine. It runs until quit is closed.
 func (s *Server) watch() {
 	defer s.wg.Done()
 	tick := time.NewTicker(watchEvery)
@@ -79,10 +81,10 @@ func (s *Server) watch() {
 	}
 }
 
-// sleep returns when a connection becomes busy; false when the server ends.
+// sleep blocks until a connection becomes busy. It returns false if the server is closed.
 func (s *Server) sleep() bool {
 	s.watcher.asleep.Store(true)
-	if s.relieve() && s.watcher.asleep.CompareAndSwap(true, false) { // became busy before it could see asleep
+	if s.relieve() && s.watcher.asleep.CompareAndSwap(true, false) { // a connection became busy before asleep was set
 		return true
 	}
 	select {
@@ -93,8 +95,8 @@ func (s *Server) sleep() bool {
 	}
 }
 
-// relieve gives every role whose holder is blocked to a new goroutine. It reports whether any connection was busy
-// since the round before.
+// relieve starts a new reader for each connection whose reader is blocked. It reports whether any connection has been
+// busy since the previous call.
 func (s *Server) relieve() bool {
 	busy := false
 	s.mu.Lock()

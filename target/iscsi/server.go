@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// ErrClosed is what Serve returns after Close.
+// ErrClosed is returned by Serve after Close.
 var ErrClosed = errors.New("iscsi server is closed")
 
 // Server serves targets to initiators. All methods may be called from any number of goroutines.
@@ -21,7 +21,7 @@ type Server struct {
 	opt     Options
 	workers *workers
 	watcher watcher
-	clock   atomic.Int64 // seconds since 1970, about
+	clock   atomic.Int64 // coarse Unix time in seconds
 	share   atomic.Int64 // bytes that each session may use; see Options.shareOf
 	closed  atomic.Bool  // Close was called; set under mu
 	quit    chan struct{}
@@ -39,7 +39,8 @@ type Server struct {
 	}
 }
 
-// NewServer returns a server of targets. It serves nothing until Serve is called; Close ends it in any case.
+// NewServer returns a server for targets. It accepts no connections until Serve is called. The caller must call Close,
+// even if it never calls Serve.
 func NewServer(targets Targets, opt Options) *Server {
 	s := &Server{targets: targets, opt: opt.withDefaults(), workers: newWorkers(), quit: make(chan struct{})}
 	s.share.Store(s.opt.shareOf(1))
@@ -56,8 +57,8 @@ func NewServer(targets Targets, opt Options) *Server {
 	return s
 }
 
-// Serve takes connections from l until Close, then returns ErrClosed; or until l fails. It closes l. Several listeners
-// can be served at a time.
+// Serve accepts connections on l until l fails or Close is called, in which case it returns ErrClosed. It closes l.
+// Several Serve calls can run concurrently on different listeners.
 func (s *Server) Serve(l net.Listener) error {
 	defer l.Close()
 	s.mu.Lock()
@@ -84,7 +85,7 @@ func (s *Server) Serve(l net.Listener) error {
 			return fmt.Errorf("accepting iscsi connections: %w", err)
 		}
 		s.opt.Logger.Warn("iscsi accept failed", "error", err)
-		select { // out of descriptors: let some close
+		select { // out of file descriptors: wait for some to be closed
 		case <-s.quit:
 			return ErrClosed
 		case <-time.After(50 * time.Millisecond):
@@ -98,11 +99,12 @@ func (s *Server) unlisten(l net.Listener) {
 	s.mu.Unlock()
 }
 
-// closing takes no lock: devices ask through conn.hungUp with their own taken, and a login keeps mu while it reads from the disk.
+// closing reports whether Close has been called. It must not take mu: devices call it through conn.hungUp while holding
+// their own lock, and a login holds mu while it reads from the disk.
 func (s *Server) closing() bool { return s.closed.Load() }
 
-// admit starts a connection. When too many have not logged in, the oldest of them ends, so that a flood can not keep
-// good clients out for longer than it keeps going.
+// admit starts serving a new connection. If too many connections have not logged in, it closes the oldest of them, so
+// that a connection flood locks out legitimate clients only for as long as it lasts.
 func (s *Server) admit(nc net.Conn) {
 	s.mu.Lock()
 	if s.closing() {
@@ -152,7 +154,7 @@ func (s *Server) Sessions() []SessionInfo {
 	return list
 }
 
-// keepHouse keeps the clock, pings silent initiators and ends dead connections, until quit is closed.
+// keepHouse updates the clock, pings idle initiators and closes dead connections once a second, until quit is closed.
 func (s *Server) keepHouse() {
 	defer s.wg.Done()
 	tick := time.NewTicker(time.Second)
@@ -168,7 +170,7 @@ func (s *Server) keepHouse() {
 	}
 }
 
-// visit looks after each connection that is logged in; login has its own deadline.
+// visit pings or closes the logged-in connections that have been idle for too long. A login has its own deadline.
 func (s *Server) visit(now int64) {
 	var silent, dead []*conn
 	s.mu.Lock()
@@ -184,7 +186,7 @@ func (s *Server) visit(now int64) {
 	}
 	s.mu.Unlock()
 	for _, c := range silent {
-		s.wg.Go(c.ping) // the socket of a dead peer may block
+		s.wg.Go(c.ping) // writing to a dead peer may block
 	}
 	for _, c := range dead {
 		s.opt.Logger.Warn("iscsi initiator is silent", "initiator", c.id.initiator, "target", c.info.IQN)
@@ -192,9 +194,9 @@ func (s *Server) visit(now int64) {
 	}
 }
 
-// Close stops listening, asks every initiator to log out, waits up to LogoutGrace for that, then ends the sessions
-// that are left: commands that are being carried out are answered, others are not begun. It returns when all
-// goroutines of the server have ended. Further calls do nothing.
+// Close stops listening, asks every initiator to log out, and waits up to LogoutGrace. It then ends the remaining
+// sessions: commands in progress are answered, and no others are started. It returns when all goroutines of the server
+// have exited. Repeated calls only wait.
 func (s *Server) Close() error {
 	s.mu.Lock()
 	if s.closing() {
@@ -218,10 +220,10 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// lastWords is how long an ending connection may take to receive its last answers.
+// lastWords is how long a closing connection may take to send its final responses.
 const lastWords = 5 * time.Second
 
-// farewell ends conns, politely first.
+// farewell ends conns. It first asks normal sessions to log out and gives them LogoutGrace to do so.
 func (s *Server) farewell(conns []*conn) {
 	var asked []*conn
 	for _, c := range conns {
@@ -243,7 +245,7 @@ func (s *Server) farewell(conns []*conn) {
 		break
 	}
 	for _, c := range asked {
-		_ = c.nc.SetReadDeadline(time.Now()) // ends the reader; what is under way is answered
+		_ = c.nc.SetReadDeadline(time.Now()) // stops the reader; commands in progress are still answered
 		_ = c.nc.SetWriteDeadline(time.Now().Add(lastWords))
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/target/iscsi/scsi"
 )
 
-// sessionID is what the initiator brings to tell a session (RFC 7143, section 4.4.1.1).
+// sessionID holds the values with which an initiator identifies a session (RFC 7143, section 4.4.1.1).
 type sessionID struct {
 	initiator string
 	isid      [6]byte
@@ -21,7 +21,7 @@ func (id sessionID) port() string {
 	return fmt.Sprintf("%s,i,0x%x", strings.ToLower(id.initiator), id.isid[:])
 }
 
-// sessionKey tells sessions apart: initiator port and target.
+// sessionKey identifies a normal session by its initiator port and target.
 type sessionKey struct{ port, iqn string }
 
 // SessionInfo describes a session that is logged in.
@@ -30,20 +30,20 @@ type SessionInfo struct {
 	IQN       string    // target; empty in a discovery session
 	Peer      string    // host:port
 	TSIH      uint16    // session handle
-	InFlight  int       // commands being carried out
-	User      string    // CHAP name; empty: nobody was asked for
+	InFlight  int       // commands in progress
+	User      string    // CHAP name; empty without authentication
 	Since     time.Time // when it logged in
 	ReadOnly  bool      // write-protected for this session
 
 	Commands                uint64
 	BytesRead, BytesWritten uint64 // by the initiator
 
-	Attachment Attachment // as Options.Attach gave it
-	LastSeen   time.Time  // last PDU, to a second
+	Attachment Attachment // the result of Options.Attach
+	LastSeen   time.Time  // time of the last PDU, accurate to a second
 }
 
-// enter makes the session of a login that succeeded. A session of the same initiator port to the same target ends
-// first, and with it its commands (session reinstatement, RFC 7143, section 6.3.5).
+// enter establishes the session after a successful login. It first ends any existing session from the same initiator
+// port to the same target, including its commands (session reinstatement, RFC 7143, section 6.3.5).
 func (l *login) enter() error {
 	c, s := l.c, l.c.srv
 	c.user, c.since = l.auth.user, time.Now()
@@ -81,7 +81,7 @@ func (l *login) enter() error {
 	return s.attach(c, dev, info)
 }
 
-// attach gives a registered session its nexus.
+// attach connects a registered session to its logical unit by creating its nexus.
 func (s *Server) attach(c *conn, dev target.Device, info TargetInfo) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,7 +106,7 @@ func (s *Server) attach(c *conn, dev target.Device, info TargetInfo) error {
 	return nil
 }
 
-// register gives c a session handle and its place among the sessions.
+// register assigns c a session handle (TSIH) and adds it to the server's session tables.
 func (s *Server) register(c *conn, key sessionKey) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -130,7 +130,7 @@ func (s *Server) register(c *conn, key sessionKey) error {
 	return nil
 }
 
-// leave removes c from all that knows it, and the unit that nobody needs any more.
+// leave removes c from the server's tables and detaches its nexus. It also discards the unit if that is now idle.
 func (s *Server) leave(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -170,8 +170,8 @@ func (s *Server) sessionsOf(u *scsi.Unit) []*conn {
 	return list
 }
 
-// Drop ends all sessions to a target, at once, and forgets its unit with all reservations; for a volume that is
-// deleted. It returns when nothing of theirs is with the device any more.
+// Drop immediately ends all sessions to a target and discards its unit, including all reservations. It is for a volume
+// that is being deleted. It returns when the device has finished all commands of those sessions.
 func (s *Server) Drop(iqn string) {
 	s.mu.Lock()
 	var conns []*conn
@@ -198,7 +198,7 @@ func (s *Server) dropSessions(u *scsi.Unit) {
 	}
 }
 
-// peer finds the unit with an identifier, if an initiator port has a session to it.
+// peer returns the unit with the given ID if the initiator port has a session to it, and otherwise nil.
 func (s *Server) peer(port string, id [16]byte) *scsi.Unit {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -210,14 +210,14 @@ func (s *Server) peer(port string, id [16]byte) *scsi.Unit {
 	return nil
 }
 
-// shownUnit is a unit with the device that it shows.
+// shownUnit pairs a logical unit with the device behind it.
 type shownUnit struct {
 	dev  target.Device
 	unit *scsi.Unit
 }
 
-// unitLocked returns the unit of a target. It is made when the target is first used, and again when the name stands for
-// another device.
+// unitLocked returns the logical unit of a target. It creates the unit when the target is first used, and again if the
+// name now refers to a different device.
 func (s *Server) unitLocked(dev target.Device, info TargetInfo) (*scsi.Unit, error) {
 	if u, ok := s.mu.units[info.IQN]; ok && u.dev == dev {
 		return u.unit, nil

@@ -9,17 +9,17 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// ErrUnknownTarget is what Targets.Target returns for a name that it does not serve.
+// ErrUnknownTarget is returned by Targets.Target for a name that it does not serve.
 var ErrUnknownTarget = errors.New("no such target")
 
-// namePrefix begins the names of all targets (RFC 7143, section 4.2.7.3).
+// namePrefix is the prefix of all target names (RFC 7143, section 4.2.7.3).
 const namePrefix = "iqn.2026-11.io.weir:"
 
 // IQN returns the target name of a volume.
 func IQN(volume string) string { return namePrefix + volume }
 
-// VolumeOf returns the volume name in a target name that IQN made. Names compare without regard to case (RFC 7143,
-// section 4.2.7.1); the volume name is returned as given.
+// VolumeOf is the inverse of IQN. The prefix is matched case-insensitively (RFC 7143, section 4.2.7.1), and the volume
+// name is returned unchanged.
 func VolumeOf(iqn string) (string, bool) {
 	if len(iqn) <= len(namePrefix) || !strings.EqualFold(iqn[:len(namePrefix)], namePrefix) {
 		return "", false
@@ -27,37 +27,37 @@ func VolumeOf(iqn string) (string, bool) {
 	return iqn[len(namePrefix):], true
 }
 
-// Targets is what the frontend needs to know of the volumes. Its methods are called from any number of goroutines.
+// Targets provides the volumes that a Server serves. Its methods are called concurrently.
 type Targets interface {
-	// Target returns the device that sessions to iqn see. The same device must be returned as long as it is the same
-	// volume: reservations and attentions belong to it.
+	// Target returns the device for the target named iqn. It must keep returning the same Device value for the same
+	// volume, because reservations and unit attentions are tied to that value.
 	Target(iqn string) (target.Device, TargetInfo, error)
-	// List returns the targets that discovery tells.
+	// List returns the targets that discovery reports.
 	List() []TargetInfo
 }
 
 // TargetInfo describes a target.
 type TargetInfo struct {
-	IQN       string   // name, as IQN makes it
-	Unit      string   // iSCSI name of the unit, which no other has; IQN if empty
-	Alias     string   // name for people; the volume name
+	IQN       string   // target name, as returned by the function IQN
+	Unit      string   // unique iSCSI name of the logical unit; IQN if empty
+	Alias     string   // human-readable name; the volume name
 	Serial    string   // unit serial number (VPD page 80); the hexadecimal ID if empty
-	ID        [16]byte // names the volume for ever (VPD page 83)
-	Owner     [16]byte // what the target belongs to, for Options.Attach; not told to initiators
+	ID        [16]byte // permanent identifier of the volume (VPD page 83)
+	Owner     [16]byte // identifies the owner for Options.Attach; not sent to initiators
 	Removable bool     // the medium can be ejected
 	Access    Access
 
-	// AtomicMax is the size in bytes up to which one WriteAt of the device is, after a power loss, there as a whole or
-	// not at all. 0: not known, WRITE ATOMIC is not offered.
+	// AtomicMax is the largest WriteAt, in bytes, that the device keeps atomic across a loss of power. If it is 0,
+	// WRITE ATOMIC is not offered.
 	AtomicMax int
 }
 
-// Access says who may log in. The zero Access lets everybody in.
+// Access controls who may log in. The zero value admits everyone.
 type Access struct {
 	Initiators []string       // iSCSI names that may log in; empty: all
-	Hosts      []netip.Prefix // addresses from which they may; empty: all
-	Users      []Credential   // CHAP users, one of which an initiator must be; empty: no authentication
-	Mutual     *Credential    // what the target answers to an initiator that asks who it is
+	Hosts      []netip.Prefix // addresses from which initiators may log in; empty: all
+	Users      []Credential   // accepted CHAP users; empty: no authentication
+	Mutual     *Credential    // the target's own credential for mutual CHAP
 	Exclusive  bool           // refuse a second initiator name while one is logged in
 	ReadOnly   []string       // iSCSI names for which the volume is write-protected
 }
@@ -71,7 +71,7 @@ func (c Credential) String() string { return c.Name }
 // GoString hides the secret.
 func (c Credential) GoString() string { return c.Name }
 
-// usersOfTargets returns the rules of the targets that have users.
+// usersOfTargets returns the access rules of all targets that have CHAP users.
 func (s *Server) usersOfTargets() []Access {
 	var out []Access
 	for _, t := range s.targets.List() {

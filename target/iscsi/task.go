@@ -8,53 +8,53 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// taskState is how far a SCSI command has come.
+// taskState is the stage that a SCSI command has reached.
 type taskState uint8
 
 const (
 	collecting taskState = iota // waits for data-out
 	receiving                   // the reader is storing data-out
 	queued                      // waits for its share of the budget
-	running                     // with the device
+	running                     // submitted for execution
 )
 
-// task is one SCSI command of a session, from its PDU to its answer.
+// task is one SCSI command of a session, from its command PDU to its response.
 //
-// Invariant: what is under "guarded" belongs to conn.mu; the rest to the goroutine that the task is with: the reader
-// while it collects, then whoever runs it.
+// Invariant: conn.mu guards state and aborted. The other fields belong to the goroutine that currently owns the task:
+// the reader while it collects data, and then the goroutine that executes it.
 type task struct {
 	c   *conn
 	op  scsi.Op
 	itt uint32
 
-	ticket target.Ticket // of a command that may write outside a batch
+	ticket target.Ticket // held by a command that may write outside a batch
 
 	isRead, isWrite bool
 	immediate       bool
 	edtl            int // expected data transfer length, in bytes
 
 	buf *buffer // data-out or data-in
-	out []byte  // data-out, takes bytes once all has come
+	out []byte  // data-out; its length is takes once all data has arrived
 
 	// Data-out. Offsets count from the start of the command's data.
-	takes       int    // bytes that the command takes
-	got         int    // received
-	dataSN      uint32 // next of the unsolicited data
+	takes       int    // bytes that the command consumes
+	got         int    // bytes received
+	dataSN      uint32 // next expected DataSN of unsolicited data
 	unsolicited bool   // more unsolicited data will come
-	asked       int    // solicited up to here
+	asked       int    // offset up to which data has been solicited
 	r2tSN       uint32
-	bursts      [ourMaxR2T]burst // outstanding, oldest first
+	bursts      [ourMaxR2T]burst // outstanding R2Ts, oldest first
 	nBursts     int
 
 	sense [2 + scsi.SenseMax]byte // length and sense data of the answer
 
 	dataIn  uint32 // data-in PDUs sent
-	granted int64  // bytes of the budget that the task has
-	wants   int64  // and that it waits for
+	granted int64  // bytes of the budget that the task holds
+	wants   int64  // bytes of the budget that it is waiting for
 
-	// guarded
+	// Guarded by conn.mu.
 	state   taskState
-	aborted []*abort // not empty: no answer
+	aborted []*abort // the aborts that wait for this task; if any, no response is sent
 }
 
 // burst is the data that one R2T asks for.
@@ -75,7 +75,7 @@ func newTask(c *conn, h *wire.Header) *task {
 	return t
 }
 
-// free returns t to the pool. Nobody may know it any more.
+// free returns t to the pool. No references to t may remain.
 func (t *task) free() {
 	t.buf.release()
 	t.c, t.buf, t.out = nil, nil, nil
@@ -85,7 +85,7 @@ func (t *task) free() {
 	taskPool.Put(t)
 }
 
-// expects returns how much data-out the initiator has for the command.
+// expects returns how many bytes of data-out the initiator has announced.
 func (t *task) expects() int {
 	if t.isWrite {
 		return t.edtl
@@ -93,7 +93,7 @@ func (t *task) expects() int {
 	return 0
 }
 
-// room returns how much data-in the initiator takes.
+// room returns how many bytes of data-in the initiator accepts.
 func (t *task) room() int {
 	if t.isRead && !t.isWrite {
 		return t.edtl
@@ -101,8 +101,8 @@ func (t *task) room() int {
 	return 0
 }
 
-// abort is a request that ends commands: a task management function, a logout. done runs when the last command that
-// was running has ended; its answer is due then.
+// abort tracks a request that aborts commands, such as a task management function or a logout. done runs when the last
+// of those commands has ended, at which point the request can be answered.
 type abort struct {
 	mu      sync.Mutex
 	pending int
@@ -117,7 +117,8 @@ func (a *abort) add() {
 	a.mu.Unlock()
 }
 
-// end counts one ended command, and at last the request itself.
+// end decrements the pending count and runs done when it reaches zero. It is called once per aborted command, and once
+// by the requester after it has added all commands.
 func (a *abort) end() {
 	a.mu.Lock()
 	a.pending--

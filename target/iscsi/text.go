@@ -9,12 +9,12 @@ import (
 
 // textExchange is the state of a text negotiation, which may take several PDUs each way (RFC 7143, section 7.2).
 type textExchange struct {
-	request []byte // so far
-	answer  []byte // not sent yet
+	request []byte // request text received so far
+	answer  []byte // response text not yet sent
 	ttt     uint32 // tag of the exchange; 0 when none is open
 }
 
-// onText takes a text request.
+// onText handles a text request.
 func (c *conn) onText(h *wire.Header, n int) error {
 	data := make([]byte, n)
 	if err := c.rd.Data(data, n); err != nil {
@@ -29,7 +29,7 @@ func (c *conn) onText(h *wire.Header, n int) error {
 	}
 	x := &c.text
 	if ttt := h.Word(wire.OffTTT); ttt == wire.NoTag {
-		*x = textExchange{} // a new request ends what was open (section 11.10.4)
+		*x = textExchange{} // a new request cancels any open exchange (section 11.10.4)
 	} else if ttt != x.ttt || x.ttt == 0 {
 		c.send.reject(h, rejectField)
 		return nil
@@ -55,7 +55,7 @@ func (c *conn) onText(h *wire.Header, n int) error {
 	return nil
 }
 
-// sendText answers with part; the exchange stays open unless it is the last.
+// sendText queues a text response that carries part. The exchange stays open unless last is set.
 func (c *conn) sendText(h *wire.Header, part []byte, last bool) {
 	var r wire.Header
 	r.SetOpcode(wire.TextResp)
@@ -89,7 +89,7 @@ func (c *conn) answerText(pairs []wire.Pair) []byte {
 			out = c.appendTargets(out, p.Value)
 		case "MaxRecvDataSegmentLength":
 			if n, err := wire.ParseNumber(p.Value, 512, 1<<24-1); err == nil {
-				c.out.mu.Lock() // data may be on its way
+				c.out.mu.Lock() // another goroutine may be queuing data-in
 				c.neg.maxSend = min(int(n), maxSendMost)
 				c.out.mu.Unlock()
 			} else {
@@ -99,7 +99,7 @@ func (c *conn) answerText(pairs []wire.Pair) []byte {
 		default:
 			v := "NotUnderstood"
 			if _, known := negotiable[p.Key]; known {
-				v = "Reject" // only during login
+				v = "Reject" // negotiable only during login
 			}
 			out = wire.AppendText(out, wire.Pair{Key: p.Key, Value: v})
 		}
@@ -107,8 +107,8 @@ func (c *conn) answerText(pairs []wire.Pair) []byte {
 	return out
 }
 
-// appendTargets answers SendTargets: All in a discovery session, one name, or in a normal session nothing, which
-// means the target itself (RFC 7143, appendix C).
+// appendTargets answers SendTargets. The value can be "All" in a discovery session, a target name, or empty in a normal
+// session, which means that session's target (RFC 7143, appendix C).
 func (c *conn) appendTargets(out []byte, value string) []byte {
 	portals := c.portals()
 	one := func(name string) {
@@ -136,8 +136,8 @@ func (c *conn) appendTargets(out []byte, value string) []byte {
 	return out
 }
 
-// portals are the addresses that discovery tells: those set, else the one that the client connected to, and after it
-// the others of the server.
+// portals returns the addresses that discovery reports: Options.PortalAddress if set, and otherwise the address that
+// the client connected to, followed by Options.Portals.
 func (c *conn) portals() []string {
 	if c.srv.opt.PortalAddress != "" {
 		return strings.Split(c.srv.opt.PortalAddress, ",")

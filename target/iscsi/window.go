@@ -8,20 +8,21 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// window is the command window of a session, and its sequence numbers (RFC 7143, section 4.2.2). It belongs to a conn and calls nothing.
+// window holds the command window and the sequence numbers of a session (RFC 7143, section 4.2.2). It belongs to a conn
+// and calls no other component.
 type window struct {
-	share      *atomic.Int64 // the session's part of the server's memory, bytes
-	depth      int32         // most commands; set by the login
-	firstBurst int           // most unsolicited data of a command, bytes; 0 until the login is done
+	share      *atomic.Int64 // the session's share of the server's memory, in bytes
+	depth      int32         // maximum number of commands; set during login
+	firstBurst int           // maximum unsolicited bytes per command; 0 until the login is done
 
-	expCmdSN  atomic.Uint32 // written by the holder of the role
+	expCmdSN  atomic.Uint32 // written only by the reader
 	maxCmdSN  atomic.Uint32 // guarded by outbox.mu for writing
 	statSN    uint32        // guarded by outbox.mu
 	inflight  atomic.Int32  // commands in the window
-	immediate atomic.Int32  // immediate commands being carried out
+	immediate atomic.Int32  // immediate commands in progress
 }
 
-// open takes the numbers of the first login request.
+// open initializes the sequence numbers from the first login request.
 func (w *window) open(h *wire.Header) {
 	w.expCmdSN.Store(h.Word(wire.OffCmdSN))
 	w.maxCmdSN.Store(w.expCmdSN.Load() - 1)
@@ -30,12 +31,12 @@ func (w *window) open(h *wire.Header) {
 
 // Verdicts of accept.
 const (
-	take   = iota // carry out
-	ignore        // outside the window: as if it had not come
+	take   = iota // execute the PDU
+	ignore        // outside the window: discard the PDU silently
 )
 
-// accept checks CmdSN (RFC 7143, section 4.2.2.1). With one connection commands come in order, so a gap is a loss
-// that error recovery level 0 does not mend.
+// accept checks the CmdSN of h (RFC 7143, section 4.2.2.1). On a single connection commands arrive in order, so a gap
+// means a lost command, from which error recovery level 0 cannot recover.
 func (w *window) accept(h *wire.Header) (int, error) {
 	if h.Immediate() {
 		return take, nil
@@ -70,7 +71,7 @@ func (w *window) leave(immediate bool) {
 	}
 }
 
-// size returns how many commands the initiator may have with us.
+// size returns how many commands the initiator may have outstanding.
 func (w *window) size() int32 {
 	if w.firstBurst == 0 {
 		return w.depth
@@ -78,7 +79,7 @@ func (w *window) size() int32 {
 	return min(w.depth, windowFor(w.share.Load(), w.firstBurst))
 }
 
-// windowFor returns how many commands have room for their unsolicited data in so many bytes.
+// windowFor returns the number of commands whose unsolicited data fits in memory bytes, but at least windowLeast.
 func windowFor(memory int64, firstBurst int) int32 {
 	return int32(min(max(windowLeast, memory/int64(max(firstBurst, 4096))), math.MaxInt16))
 }
@@ -86,7 +87,7 @@ func windowFor(memory int64, firstBurst int) int32 {
 // windowLeast is the smallest command window of a session.
 const windowLeast = 8
 
-// numberLocked fills in StatSN, ExpCmdSN and MaxCmdSN (RFC 7143, section 4.2.2). MaxCmdSN never goes back.
+// numberLocked fills in StatSN, ExpCmdSN and MaxCmdSN (RFC 7143, section 4.2.2). MaxCmdSN never decreases.
 func (w *window) numberLocked(h *wire.Header, status bool) {
 	h.SetWord(wire.OffStatSN, w.statSN)
 	if status {
