@@ -15,7 +15,7 @@ const (
 	ahsBidiRead    = 2
 )
 
-// AHS is what the additional header segments of a SCSI command say.
+// AHS holds the decoded additional header segments of a SCSI command.
 type AHS struct {
 	ExtendedCDB []byte // bytes 16 and up of the CDB; aliases the parsed bytes
 	BidiRead    uint32 // expected bidirectional read data length

@@ -10,7 +10,7 @@ import (
 // additional header segment.
 func AppendHeader(dst []byte, h *Header, digest bool) []byte {
 	dst = append(dst, h[:]...)
-	if digest { // over the copy, so that h stays off the heap
+	if digest { // checksum the copy, so that h does not escape to the heap
 		dst = binary.LittleEndian.AppendUint32(dst, crc32c.Sum(dst[len(dst)-HeaderLen:]))
 	}
 	return dst
@@ -18,8 +18,8 @@ func AppendHeader(dst []byte, h *Header, digest bool) []byte {
 
 var padding [3]byte
 
-// AppendTail appends what follows the data segment: its padding and, if asked, its digest. It appends nothing after
-// an empty segment.
+// AppendTail appends the padding of a data segment and, if digest is set, its digest. It appends nothing for an empty
+// segment.
 func AppendTail(dst, data []byte, digest bool) []byte {
 	if len(data) == 0 {
 		return dst

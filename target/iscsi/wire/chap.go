@@ -17,7 +17,7 @@ const (
 	CHAPSHA3256 = "8"
 )
 
-// CHAPAlgorithms are all that CHAPResponse computes, the strongest first.
+// CHAPAlgorithms lists the algorithms that CHAPResponse supports, strongest first.
 var CHAPAlgorithms = []string{CHAPSHA3256, CHAPSHA256, CHAPSHA1, CHAPMD5}
 
 // CHAPResponse is the hash of id, secret and challenge (RFC 1994, section 4.1), nil for an unknown algorithm.
@@ -43,7 +43,7 @@ func CHAPResponse(algorithm string, id byte, secret, challenge []byte) []byte {
 	return nil
 }
 
-// CHAPEqual compares two responses without telling by its duration where they differ. An empty one equals nothing.
+// CHAPEqual compares two responses in constant time. An empty response never matches.
 func CHAPEqual(a, b []byte) bool { return len(a) > 0 && subtle.ConstantTimeCompare(a, b) == 1 }
 
 // CHAPChallenge returns a fresh identifier and challenge.

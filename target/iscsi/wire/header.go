@@ -38,14 +38,14 @@ const (
 const (
 	Final    = 0x80 // all types: last PDU of a sequence (RFC 7143, section 11.2.1.3)
 	Transit  = 0x80 // login: this side is ready to leave the stage (section 11.12.1)
-	Continue = 0x40 // login, text: the text goes on in the next PDU (sections 11.10.2, 11.12.2)
+	Continue = 0x40 // login, text: the text continues in the next PDU (sections 11.10.2, 11.12.2)
 
 	CommandRead  = 0x40 // SCSI command: data-in is expected (section 11.3.1)
 	CommandWrite = 0x20 // SCSI command: data-out is expected
 
 	DataStatus   = 0x01 // data-in: status is in this PDU (section 11.7.3)
-	ResidualUnd  = 0x02 // data-in, response: less was moved than expected (section 11.4.1)
-	ResidualOver = 0x04 // data-in, response: more would have been moved
+	ResidualUnd  = 0x02 // data-in, response: residual underflow (section 11.4.1)
+	ResidualOver = 0x04 // data-in, response: residual overflow
 )
 
 // Header is a basic header segment. The accessors name the fields by the offsets of RFC 7143, section 11; which of
@@ -82,7 +82,7 @@ func (h *Header) DataLen() int { return int(h[5])<<16 | int(h[6])<<8 | int(h[7])
 // SetDataLen sets the length of the data segment in bytes, at most 2^24-1.
 func (h *Header) SetDataLen(n int) { h[5], h[6], h[7] = byte(n>>16), byte(n>>8), byte(n) }
 
-// LUN returns the logical unit number field as it stands (SAM-5, section 4.7).
+// LUN returns the raw logical unit number field (SAM-5, section 4.7).
 func (h *Header) LUN() uint64 { return binary.BigEndian.Uint64(h[8:]) }
 
 // SetLUN sets the logical unit number field.

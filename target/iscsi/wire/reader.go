@@ -9,31 +9,31 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// What a Reader finds wrong with a PDU. After any of them the stream is not in step any more.
+// Errors for an invalid PDU. After any of them the Reader has lost the PDU boundaries and cannot continue.
 var (
 	ErrHeaderDigest = errors.New("header digest does not match")
 	ErrDataDigest   = errors.New("data digest does not match")
 	ErrTooLong      = errors.New("data segment longer than declared")
 )
 
-// directMin is the number of bytes from which on a read goes straight to its destination rather than through the buffer.
+// directMin is the size at which a read bypasses the buffer and goes directly to its destination.
 const directMin = 32 << 10
 
-// Reader takes PDUs from a stream. For each PDU call Next, then Data exactly once (also for an empty data segment).
-// Not for concurrent use.
+// Reader reads PDUs from a stream. For each PDU, call Next and then call Data exactly once, even for an empty data
+// segment. A Reader is not safe for concurrent use.
 type Reader struct {
 	src  io.Reader
 	buf  []byte
-	r, w int // Invariant: 0 <= r <= w <= len(buf); buf[r:w] is read and not taken
+	r, w int // Invariant: 0 <= r <= w <= len(buf); buf[r:w] is buffered and not yet consumed
 
-	// MaxData is the longest data segment that Next lets pass, in bytes.
+	// MaxData is the longest data segment that Next accepts, in bytes.
 	MaxData int
 	// HeaderDigest and DataDigest say whether digests follow, as negotiated.
 	HeaderDigest, DataDigest bool
 
 	ahs  [255 * 4]byte
 	sum  [4]byte   // digest as received
-	drop [512]byte // what nobody wants
+	drop [512]byte // scratch space for discarded bytes
 }
 
 // NewReader returns a Reader with a buffer of size bytes, at least HeaderLen.
@@ -41,7 +41,7 @@ func NewReader(src io.Reader, size int) *Reader {
 	return &Reader{src: src, buf: make([]byte, max(size, HeaderLen)), MaxData: 8192}
 }
 
-// Grow replaces the buffer by one of size bytes, keeping what is in it. It does nothing if the buffer is that large.
+// Grow enlarges the buffer to size bytes and keeps its content. It does nothing if the buffer is already large enough.
 func (r *Reader) Grow(size int) {
 	if size <= len(r.buf) {
 		return
@@ -94,8 +94,8 @@ func (r *Reader) Next(h *Header) ([]byte, error) {
 	return ahs, nil
 }
 
-// Data reads the data segment of n bytes with its padding and digest: the first bytes into p, the caller's, and what
-// does not fit there is dropped.
+// Data reads a data segment of n bytes, including its padding and digest. It stores as much as fits in p and discards
+// the rest.
 func (r *Reader) Data(p []byte, n int) error {
 	if n == 0 {
 		return nil
@@ -134,7 +134,7 @@ func (r *Reader) digest(sum uint32, mismatch error) error {
 	return nil
 }
 
-// within is full in the middle of a PDU, where an end of the stream is unexpected.
+// within is like full, but for use inside a PDU: it turns io.EOF into io.ErrUnexpectedEOF.
 func (r *Reader) within(p []byte) error {
 	err := r.full(p)
 	if err == io.EOF {
@@ -143,7 +143,7 @@ func (r *Reader) within(p []byte) error {
 	return err
 }
 
-// full fills p, first from the buffer. What is left of a long p is read from the stream without a copy.
+// full fills p, starting with the buffered bytes. A long remainder is read directly from the stream, without a copy.
 func (r *Reader) full(p []byte) error {
 	n := copy(p, r.buf[r.r:r.w])
 	r.r += n

@@ -9,8 +9,8 @@ import (
 // ErrText is a data segment that is not a list of key=value pairs.
 var ErrText = errors.New("malformed text")
 
-// Limits of text (RFC 7143, sections 6.1 and 6.2): a key has at most 63 bytes, a value at most 255 unless the key
-// says otherwise; the longest allowed here covers CHAP binary items and SendTargets.
+// Limits on text (RFC 7143, sections 6.1 and 6.2). A key has at most 63 bytes. A value has at most 255 unless its key
+// specifies otherwise, so valueMax is large enough for CHAP binary values and SendTargets.
 const (
 	keyMax   = 63
 	valueMax = 8192

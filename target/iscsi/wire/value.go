@@ -79,8 +79,8 @@ func ParseBinary(s string, limit int) ([]byte, error) {
 // FormatBinary returns b in the 0x form.
 func FormatBinary(b []byte) string { return "0x" + hex.EncodeToString(b) }
 
-// Choose returns the first of the comma-separated offers that is also in have; offers are in the order that their
-// sender prefers (RFC 7143, section 6.2.1).
+// Choose returns the first of the comma-separated offers that is also in have. The sender lists its offers in order of
+// preference (RFC 7143, section 6.2.1).
 func Choose(offers string, have ...string) (string, bool) {
 	for offer := range strings.SplitSeq(offers, ",") {
 		for _, h := range have {
