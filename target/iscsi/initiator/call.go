@@ -8,17 +8,17 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// call is one exchange that waits for its answer.
+// call is one request that is waiting for its response.
 type call struct {
 	itt     uint32
-	in      []byte // place for data-in
+	in      []byte // destination for data-in
 	out     []byte // data-out
 	got     int    // bytes of data-in received
 	answer  wire.Header
 	data    []byte // data segment of the answer
 	outcome error
-	asked   chan burst    // what the target has asked for and has not been sent
-	done    chan struct{} // one token when the call has ended
+	asked   chan burst    // R2Ts whose data has not been sent yet
+	done    chan struct{} // receives one value when the call ends
 }
 
 // burst is a part of a call's data-out that an R2T asks for.
@@ -27,7 +27,7 @@ type burst struct {
 	from, to int
 }
 
-// burstsMax is the most R2Ts of a call that wait for their data.
+// burstsMax is the maximum number of unanswered R2Ts per call.
 const burstsMax = 64
 
 var callPool = sync.Pool{New: func() any { return &call{asked: make(chan burst, burstsMax), done: make(chan struct{}, 1)} }}
@@ -41,14 +41,14 @@ func (s *Session) newCall() *call {
 	return c
 }
 
-// end gives the call its outcome. It is called once, by whoever took the call out of the session's table.
+// end completes the call with err. It is called once, by the goroutine that removed the call from the session's table.
 func (c *call) end(err error) {
 	c.outcome = err
 	c.done <- struct{}{}
 }
 
-// begin gives c a tag and fills in the serial numbers of h. It reports false when the window is closed for a command
-// that is not immediate. The write lock is held, so that commands are on the wire in the order of their numbers.
+// begin assigns c a task tag and fills in the sequence numbers of h. It returns false if h is not immediate and the
+// command window is closed. The caller holds the write lock, so that commands are sent in the order of their numbers.
 func (s *Session) begin(c *call, h *wire.Header) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,8 +75,8 @@ func (s *Session) begin(c *call, h *wire.Header) (bool, error) {
 
 func (s *Session) shutLocked() bool { return wire.SNLess(s.maxCmdSN, s.cmdSN) }
 
-// awaitWindow returns when the window may be open or the session has ended. The write lock is not held: answers to
-// R2Ts are what opens the window.
+// awaitWindow blocks until the command window opens or the session ends. The caller must not hold the write lock,
+// because the window opens only after other commands have answered their R2Ts.
 func (s *Session) awaitWindow() {
 	s.mu.Lock()
 	for s.err == nil && s.shutLocked() {
@@ -85,7 +85,7 @@ func (s *Session) awaitWindow() {
 	s.mu.Unlock()
 }
 
-// take removes a call from the table, to end it.
+// take removes a call from the table and returns it, or nil. The caller must end the call.
 func (s *Session) take(itt uint32) *call {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,7 +100,7 @@ func (s *Session) find(itt uint32) *call {
 	return s.calls[itt]
 }
 
-// exchange sends h with data, and what the target asks for, until the answer has come, which is in c then.
+// exchange sends h with data, answers the target's R2Ts, and returns when the response has been stored in c.
 func (s *Session) exchange(c *call, h *wire.Header, data []byte) error {
 	if err := s.submit(c, h, data); err != nil {
 		return err
@@ -121,7 +121,7 @@ func (s *Session) exchange(c *call, h *wire.Header, data []byte) error {
 	}
 }
 
-// submit sends h with data, and what more of c's data-out may go unsolicited.
+// submit sends h with data, followed by as much of c.out as may be sent unsolicited.
 func (s *Session) submit(c *call, h *wire.Header, data []byte) error {
 	s.write.Lock()
 	for {
@@ -149,7 +149,7 @@ func (s *Session) submit(c *call, h *wire.Header, data []byte) error {
 	return nil
 }
 
-// send writes one PDU that no answer is waited for.
+// send writes one PDU that expects no response.
 func (s *Session) send(h *wire.Header, data []byte) error {
 	s.mu.Lock()
 	h.SetWord(wire.OffCmdSN, s.cmdSN)
@@ -161,7 +161,7 @@ func (s *Session) send(h *wire.Header, data []byte) error {
 	return s.writeOut()
 }
 
-// put appends a PDU to what writeOut will write. The write lock is held.
+// put queues a PDU for writeOut. The caller holds the write lock.
 func (s *Session) put(h *wire.Header, data []byte) {
 	w := &s.write
 	h.SetDataLen(len(data))
@@ -178,7 +178,7 @@ func (s *Session) put(h *wire.Header, data []byte) {
 	}
 }
 
-// writeOut writes what put has collected.
+// writeOut writes the PDUs that put has queued.
 func (s *Session) writeOut() error {
 	w := &s.write
 	w.rest = w.vecs
@@ -233,7 +233,7 @@ func (s *Session) onDataIn(h *wire.Header) error {
 	return nil
 }
 
-// onR2T has the caller send the data that the target asks for (RFC 7143, section 11.8).
+// onR2T passes an R2T to the goroutine that issued the command, which sends the data (RFC 7143, section 11.8).
 func (s *Session) onR2T(h *wire.Header) error {
 	off, n := int(h.Word(wire.OffBufferOff)), int(h.Word(wire.OffLength))
 	s.mu.Lock()
@@ -275,12 +275,12 @@ func (s *Session) putData(c *call, ttt uint32, from, to int) {
 	}
 }
 
-// Result is what a command brought.
+// Result is the outcome of a SCSI command.
 type Result struct {
 	Status   scsi.Status
 	Sense    []byte // sense data; empty unless Status is CheckCondition
 	In       int    // bytes of data-in
-	Residual int    // bytes that were expected and not moved; negative: the command would have moved more
+	Residual int    // expected bytes that were not transferred; negative for an overflow
 }
 
 // Err is nil for GOOD and CONDITION MET, else a *StatusError.
@@ -291,9 +291,9 @@ func (r Result) Err() error {
 	return &StatusError{r.Status, r.Sense}
 }
 
-// Command sends a CDB of at most 16 bytes to the session's LUN, with out as data-out or in as the place for data-in; one of them
-// is empty. Both are the session's until Command returns. The error is one of the session: a status that is not GOOD
-// is in the result.
+// Command sends a CDB of at most 16 bytes to the session's LUN. out is the data-out and in receives the data-in; at
+// least one of them must be empty. The caller must not touch either until Command returns. The error reports only
+// session failures. A status other than GOOD is returned in the Result.
 func (s *Session) Command(cdb, out, in []byte) (Result, error) {
 	return s.CommandTo(s.lun(), cdb, out, in)
 }
@@ -301,7 +301,7 @@ func (s *Session) Command(cdb, out, in []byte) (Result, error) {
 // lun is the LUN field: peripheral device addressing (SAM-5, section 4.7.7.2).
 func (s *Session) lun() uint64 { return uint64(s.opt.LUN) << 48 }
 
-// CommandTo is Command for any LUN field.
+// CommandTo is like Command, but takes the raw LUN field.
 func (s *Session) CommandTo(lun uint64, cdb, out, in []byte) (Result, error) {
 	c := s.newCall()
 	defer callPool.Put(c)

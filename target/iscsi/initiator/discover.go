@@ -12,7 +12,7 @@ import (
 // Target is one target that discovery found.
 type Target struct {
 	IQN     string
-	Portals []string // host:port, with ",group" cut off
+	Portals []string // host:port, without the ",group" suffix
 }
 
 // Discover asks addr (host:port) for its targets (RFC 7143, appendix C).
@@ -66,7 +66,7 @@ func (s *Session) Text(request []byte) ([]byte, error) {
 	return nil, fmt.Errorf("%w: endless text", ErrProtocol)
 }
 
-// Ping sends data and returns what comes back (NOP-Out; RFC 7143, section 11.18).
+// Ping sends data in a NOP-Out and returns the target's echo (RFC 7143, section 11.18).
 func (s *Session) Ping(data []byte) ([]byte, error) {
 	var h wire.Header
 	h.SetOpcode(wire.NopOut)

@@ -8,10 +8,10 @@ import (
 	"github.com/weirstor/weir/target/iscsi/scsi"
 )
 
-// attentions is how many unit attentions ready lets pass.
+// attentions is the maximum number of unit attentions that ready tolerates.
 const attentions = 16
 
-// ready waits until the unit has said all that it has to say to a new nexus.
+// ready sends TEST UNIT READY until the unit has reported all unit attentions of the new nexus.
 func (s *Session) ready() error {
 	for range attentions {
 		r, err := s.Command(make([]byte, 6), nil, nil) // TEST UNIT READY
@@ -29,7 +29,7 @@ func (s *Session) ready() error {
 	return fmt.Errorf("%w: more than %d unit attentions", ErrProtocol, attentions)
 }
 
-// readCapacity notes the capacity that ReadAt, WriteAt and Size go by.
+// readCapacity caches the size and block size that ReadAt, WriteAt and Size use.
 func (s *Session) readCapacity() error {
 	var err error
 	s.size, s.blockSize, err = s.Capacity()
@@ -54,10 +54,11 @@ func (s *Session) Capacity() (size int64, blockSize int, err error) {
 	return int64(blocks) * int64(blockSize), blockSize, nil
 }
 
-// transferMax is the longest single READ or WRITE, in bytes. Longer calls take several.
+// transferMax is the longest single READ or WRITE, in bytes. Longer calls are split into several commands.
 const transferMax = 1 << 20
 
-// ReadAt fills p from off. Both are multiples of the block size. After an error the content of p is unspecified.
+// ReadAt fills p from offset off. len(p) and off must be multiples of the block size. After an error the content of p
+// is unspecified.
 func (s *Session) ReadAt(p []byte, off int64) error {
 	return s.pieces(p, off, func(part []byte, at int64) error {
 		cdb := s.cdb16(0x88, 0, at, len(part))
@@ -65,7 +66,8 @@ func (s *Session) ReadAt(p []byte, off int64) error {
 	})
 }
 
-// WriteAt stores p at off. Both are multiples of the block size. With fua the write is on stable storage on return.
+// WriteAt stores p at off. len(p) and off must be multiples of the block size. With fua the write is on stable storage
+// on return.
 func (s *Session) WriteAt(p []byte, off int64, fua bool) error {
 	var flags byte
 	if fua {
@@ -77,7 +79,7 @@ func (s *Session) WriteAt(p []byte, off int64, fua bool) error {
 	})
 }
 
-// Sync returns after every write that was answered before is on stable storage: SYNCHRONIZE CACHE (16).
+// Sync sends SYNCHRONIZE CACHE (16), which returns once all previously acknowledged writes are on stable storage.
 func (s *Session) Sync() error {
 	r, err := s.Command([]byte{0: 0x91, 15: 0}, nil, nil)
 	if err == nil {

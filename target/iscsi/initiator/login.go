@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/target/iscsi/wire"
 )
 
-// negotiated are the operational values that matter to this side (RFC 7143, section 13).
+// negotiated holds the operational parameters that the initiator needs (RFC 7143, section 13).
 type negotiated struct {
 	headerDigest, dataDigest  bool
 	initialR2T, immediateData bool
@@ -28,7 +28,7 @@ const (
 	loginRounds      = 16
 )
 
-// loginState carries the login phase along.
+// loginState is the state of the login phase.
 type loginState struct {
 	s     *Session
 	stage byte
@@ -77,7 +77,7 @@ func (l *loginState) security() error {
 	return l.chap()
 }
 
-// chap is RFC 7143, section 12.1.3.
+// chap performs CHAP authentication (RFC 7143, section 12.1.3).
 func (l *loginState) chap() error {
 	o := l.s.opt
 	answer, err := l.ask([]wire.Pair{{Key: "CHAP_A", Value: "7,5"}}, stageSecurity)
@@ -154,7 +154,7 @@ func (l *loginState) operational() error {
 	return nil
 }
 
-// note takes the target's answer to an operational key.
+// note records the target's reply to an operational key.
 func (l *loginState) note(p wire.Pair) error {
 	var err error
 	number := func(to *int, lo, hi uint64) {
@@ -179,7 +179,8 @@ func (l *loginState) note(p wire.Pair) error {
 	return err
 }
 
-// ask sends pairs, wanting to go to stage next (or to stay), and returns all that the target says until it agrees.
+// ask sends pairs and requests a transition to stage next, unless that is the current stage. It repeats the request
+// until the target agrees, and returns all keys that the target has sent.
 func (l *loginState) ask(pairs []wire.Pair, next byte) ([]wire.Pair, error) {
 	var answers []wire.Pair
 	text := wire.AppendText(nil, pairs...)

@@ -18,19 +18,19 @@ var (
 // Options set up a session. The zero Options are ready to use.
 type Options struct {
 	Name string  // initiator name; default iqn.2026-11.io.weir.initiator:default
-	ISID [6]byte // tells sessions of one initiator to one target apart; the zero ISID means a fixed one
+	ISID [6]byte // distinguishes sessions between one initiator and one target; zero selects a fixed default
 
 	LUN byte // logical unit number; default 0
 
 	User, Secret             string // CHAP, if User is set
-	MutualUser, MutualSecret string // what the target must prove to be, if MutualUser is set
+	MutualUser, MutualSecret string // the credentials that the target must prove, if MutualUser is set
 
 	HeaderDigest, DataDigest bool // ask for CRC-32C
 
 	NoImmediateData bool // send no data with commands
-	InitialR2T      bool // send no data that was not asked for
+	InitialR2T      bool // send only solicited Data-Out PDUs
 
-	MaxRecv    int // longest data segment taken, in bytes; default 256 KiB
+	MaxRecv    int // longest data segment accepted, in bytes; default 256 KiB
 	MaxBurst   int // default 1 MiB
 	FirstBurst int // default 256 KiB
 	MaxR2T     int // default 8, at most 64

@@ -21,7 +21,7 @@ type Session struct {
 	blockSize int
 	size      int64
 
-	write struct { // one PDU, or one command with its data, at a time
+	write struct { // serializes the writing of PDUs; a command and its unsolicited data stay together
 		sync.Mutex
 		head []byte
 		vecs net.Buffers
@@ -29,7 +29,7 @@ type Session struct {
 	}
 
 	mu        sync.Mutex
-	room      *sync.Cond // the window opened, or the session ended
+	room      *sync.Cond // signaled when the command window opens or the session ends
 	calls     map[uint32]*call
 	nextITT   uint32
 	cmdSN     uint32
@@ -37,8 +37,8 @@ type Session struct {
 	expStatSN uint32
 	err       error // why the session ended
 
-	wg     sync.WaitGroup // reader and its helpers
-	asides chan struct{}  // a token for each helper
+	wg     sync.WaitGroup // the reader and the goroutines started by aside
+	asides chan struct{}  // semaphore that limits the goroutines started by aside
 }
 
 // Dial connects to addr (host:port), logs in to the target and reads its capacity.
@@ -95,7 +95,7 @@ func (s *Session) Close() error {
 	return nil
 }
 
-// Logout ends the session in order (RFC 7143, section 11.14).
+// Logout performs an orderly logout and closes the session (RFC 7143, section 11.14).
 func (s *Session) Logout() error {
 	c := s.newCall()
 	err := s.requestLogout(c)
@@ -117,7 +117,7 @@ func (s *Session) requestLogout(c *call) error {
 	return s.submit(c, &h, nil)
 }
 
-// fail ends the session for everybody, once.
+// fail closes the connection and ends all pending calls with err. Only the first call has an effect.
 func (s *Session) fail(err error) {
 	s.mu.Lock()
 	if s.err == nil {
@@ -132,7 +132,8 @@ func (s *Session) fail(err error) {
 	s.mu.Unlock()
 }
 
-// read takes PDUs until the connection ends. It never writes: a target whose answers are not taken stops reading, and both would wait.
+// read processes PDUs until the connection ends. It never writes: a target stops reading when its responses are not
+// consumed, so a blocked write here would deadlock both sides.
 func (s *Session) read() {
 	var h wire.Header
 	for {
@@ -147,7 +148,7 @@ func (s *Session) read() {
 	}
 }
 
-// handle takes one PDU.
+// handle processes one PDU.
 func (s *Session) handle(h *wire.Header) error {
 	n := h.DataLen()
 	s.noteWindow(h)
@@ -176,7 +177,7 @@ func (s *Session) handle(h *wire.Header) error {
 	return fmt.Errorf("%w: opcode %#x", ErrProtocol, h.Opcode())
 }
 
-// noteWindow takes the serial numbers of a PDU of the target (RFC 7143, section 4.2.2).
+// noteWindow updates the sequence numbers from a PDU that the target sent (RFC 7143, section 4.2.2).
 func (s *Session) noteWindow(h *wire.Header) {
 	s.mu.Lock()
 	if last := h.Word(wire.OffMaxCmdSN); wire.SNLess(s.maxCmdSN, last) {
@@ -191,7 +192,7 @@ func (s *Session) noteWindow(h *wire.Header) {
 	s.mu.Unlock()
 }
 
-// onNopIn answers a ping of the target, or ends ours.
+// onNopIn answers the target's ping, or completes a call to Ping.
 func (s *Session) onNopIn(h *wire.Header) error {
 	if h.ITT() != wire.NoTag {
 		return s.onAnswer(h)
@@ -213,10 +214,10 @@ func (s *Session) onNopIn(h *wire.Header) error {
 	return nil
 }
 
-// asideMax is the most answers to the target that wait to be written.
+// asideMax is the maximum number of replies to the target that may be waiting to be written.
 const asideMax = 16
 
-// aside writes for the reader.
+// aside runs write in a new goroutine, because the reader must not write.
 func (s *Session) aside(write func() error) {
 	s.asides <- struct{}{}
 	s.wg.Go(func() {
