@@ -2,7 +2,7 @@ package scsi
 
 import "encoding/binary"
 
-// parseReportGroups is SPC-4, section 6.37.
+// parseReportGroups parses REPORT TARGET PORT GROUPS (SPC-4, section 6.37).
 func parseReportGroups(op *Op) bool {
 	op.alloc = int(op.u32(6))
 	if op.cdb[1]>>5 > 1 { // parameter data format
@@ -11,7 +11,7 @@ func parseReportGroups(op *Op) bool {
 	return true
 }
 
-// runReportGroups tells the one group that there is: always active and optimized.
+// runReportGroups reports the single target port group, which is always active/optimized.
 func runReportGroups(op *Op, _ []byte) {
 	group := op.nexus.unit.id.PortGroup
 	b := make([]byte, 4, 24)

@@ -5,11 +5,11 @@ import (
 	"sync"
 )
 
-// Commands that read, decide and write as one step against every other command that changes the unit through this
-// package. They hold the range lock.
+// This file holds the atomic commands. COMPARE AND WRITE and ORWRITE hold an exclusive range lock while they read and
+// write, which makes them atomic with respect to every other command that modifies the unit through this package.
 
-// parseWriteAtomic is SBC-4, section 5.48, without boundaries. The write then is an ordinary one: the device promises
-// that it is atomic up to AtomicMax.
+// parseWriteAtomic parses WRITE ATOMIC (SBC-4, section 5.48). Atomic boundaries are not supported. The command runs as
+// an ordinary write, because the device guarantees atomicity up to AtomicMax.
 func parseWriteAtomic(op *Op) bool {
 	u := op.nexus.unit
 	blocks := uint64(op.u16(12))
@@ -29,7 +29,8 @@ func parseWriteAtomic(op *Op) bool {
 	return true
 }
 
-// parseCompareAndWrite is SBC-3, section 5.3: the data-out is what to compare and then what to write.
+// parseCompareAndWrite parses COMPARE AND WRITE (SBC-3, section 5.3). The data-out holds the data to compare, followed
+// by the data to write.
 func parseCompareAndWrite(op *Op) bool {
 	op.fua = op.cdb[1]&bitFUA != 0
 	if !op.unprotected() || !op.place(op.u64(2), uint64(op.cdb[13])) {
@@ -62,7 +63,7 @@ func parseOrWrite16(op *Op) bool {
 // orBuffers hold the old content for ORWRITE.
 var orBuffers = sync.Pool{New: func() any { return new([MaxTransfer]byte) }}
 
-// runOrWrite is SBC-3, section 5.12, with the set operation of its 16-byte form.
+// runOrWrite implements ORWRITE (SBC-3, section 5.12). The 16-byte form always combines the old and new data with OR.
 func runOrWrite(op *Op, out []byte) {
 	if len(out) == 0 {
 		return

@@ -3,20 +3,21 @@ package scsi
 // flatZero is LUN 0 in flat space addressing; peripheral device addressing has all zeroes (SAM-5, section 4.7.7).
 const flatZero = 0x4000 << 48
 
-// access says with which reservations of other nexuses a command conflicts (SPC-4, table 66; SBC-3, table 16).
+// access determines which reservations held by other nexuses conflict with a command (SPC-4, table 66; SBC-3, table
+// 16).
 type access uint8
 
 const (
-	accessFree  access = iota // with none
-	accessReady               // with RESERVE(6)
-	accessRead                // and with exclusive access
-	accessWrite               // and with write exclusive; refused on a write-protected unit
-	accessAdmin               // as accessWrite, but changes no medium: allowed on a write-protected unit
+	accessFree  access = iota // never conflicts
+	accessReady               // conflicts with RESERVE(6)
+	accessRead                // also conflicts with Exclusive Access
+	accessWrite               // also conflicts with Write Exclusive; refused on a write-protected unit
+	accessAdmin               // conflicts like accessWrite, but is allowed on a write-protected unit
 )
 
-// Begin reads a command. lun is the LUN field as received; cdb has 16 bytes or more, of which the command uses what
-// it needs. If Begin returns false, op is answered already (Status, Sense and In are set); if true, the transport
-// moves OutLen bytes of data-out and calls Run.
+// Begin parses and validates a command. lun is the LUN field as received. cdb must have at least 16 bytes, even for a
+// shorter command. If Begin returns false, the command is already complete, and Status, Sense and In are set. If it
+// returns true, the transport must receive OutLen bytes of data-out and call Run.
 func (n *Nexus) Begin(op *Op, lun uint64, cdb []byte) bool {
 	op.reset(n, cdb)
 	op.cmd = lookup(n.unit, cdb)
@@ -38,7 +39,8 @@ func (n *Nexus) Begin(op *Op, lun uint64, cdb []byte) bool {
 	return op.parse()
 }
 
-// attended reports a waiting unit attention, unless the command is one that passes it (SPC-4, section 5.14).
+// attended fails op with the oldest pending unit attention, unless the command is exempt (SPC-4, section 5.14). It
+// returns true if the command may proceed.
 func (n *Nexus) attended(op *Op) bool {
 	if n.size.Load() != n.unit.dev.Size() {
 		n.noticeSize()
@@ -52,7 +54,7 @@ func (n *Nexus) attended(op *Op) bool {
 	return true
 }
 
-// admit checks reservations and medium.
+// admit checks that no reservation blocks op and that a medium is present if op needs one.
 func (n *Nexus) admit(op *Op) bool {
 	u := n.unit
 	if u.gate.Load() == 0 {
@@ -88,7 +90,7 @@ func (op *Op) parse() bool {
 	return true
 }
 
-// writable checks write protection, of the device and by SWP.
+// writable fails op if the device or the nexus is read-only, or if software write protection (SWP) is on.
 func (op *Op) writable() bool {
 	u := op.nexus.unit
 	if u.dev.ReadOnly() || op.nexus.reader {
@@ -100,7 +102,8 @@ func (op *Op) writable() bool {
 	return true
 }
 
-// unknown answers a CDB that is not in the table: an unknown service action is a bad field (SPC-4, section 4.2.5.2).
+// unknown fails a CDB that is not in the table. An unknown service action is reported as an invalid field (SPC-4,
+// section 4.2.5.2).
 func (op *Op) unknown() bool {
 	if len(table[op.cdb[0]].actions) > 0 {
 		return op.badField(1)
@@ -108,7 +111,7 @@ func (op *Op) unknown() bool {
 	return op.fail(InvalidOpcode)
 }
 
-// beginElsewhere answers for a LUN that there is not (SPC-4, sections 6.6.1 and 6.33).
+// beginElsewhere handles a command for a LUN that does not exist (SPC-4, sections 6.6.1 and 6.33).
 func (op *Op) beginElsewhere() bool {
 	if op.cmd == nil {
 		return op.fail(LUNotSupported)

@@ -28,8 +28,9 @@ func parseAlloc32At10(op *Op) bool {
 	return true
 }
 
-// runReadCapacity16 is SBC-3, section 5.16.2: thin, unmapped blocks read as zeroes, no protection information.
-// A physical block is a logical one: the write path stores exactly what is written, and no loss of power harms its neighbours.
+// runReadCapacity16 implements READ CAPACITY (16) (SBC-3, section 5.16.2). It reports thin provisioning, that unmapped
+// blocks read as zeroes, and no protection information. The physical block size equals the logical one, because the
+// write path stores exactly the written blocks and a loss of power cannot damage adjacent ones.
 func runReadCapacity16(op *Op, _ []byte) {
 	u := op.nexus.unit
 	var b [32]byte
@@ -39,7 +40,7 @@ func runReadCapacity16(op *Op, _ []byte) {
 	op.reply(b[:])
 }
 
-// Limits of one GET LBA STATUS: descriptors, and bytes that are looked at.
+// Limits of one GET LBA STATUS: the number of descriptors returned, and the number of bytes examined.
 const (
 	statusExtents = 1024
 	statusRange   = 64 << 20
@@ -57,8 +58,8 @@ func parseGetLBAStatus(op *Op) bool {
 	return op.place(lba, min(left, uint64(u.inBlocks(statusRange))))
 }
 
-// runGetLBAStatus is SBC-3, section 5.6: what the device calls a hole is deallocated, all else is mapped. A block
-// that lies in both is mapped.
+// runGetLBAStatus implements GET LBA STATUS (SBC-3, section 5.6). Blocks that lie wholly in a hole of the device are
+// reported as deallocated, and all others as mapped.
 func runGetLBAStatus(op *Op, _ []byte) {
 	u := op.nexus.unit
 	extents, err := u.dev.Extents(op.off, op.n)
@@ -129,7 +130,7 @@ func parseReportLUNs(op *Op) bool {
 	return true
 }
 
-// runReportLUNs tells the one LUN that there is (SPC-4, section 6.33); there are no well-known units.
+// runReportLUNs reports the only LUN (SPC-4, section 6.33). There are no well-known logical units.
 func runReportLUNs(op *Op, _ []byte) {
 	b := make([]byte, 16)
 	b[3] = 8
@@ -157,7 +158,8 @@ func runRequestSense(op *Op, _ []byte) {
 
 func runTestUnitReady(*Op, []byte) {}
 
-// parseReadDefects is SBC-3, sections 5.18 and 5.19: the lists are empty, in short block format.
+// parseReadDefects10 parses READ DEFECT DATA (10). Both forms of the command return empty lists in short block format
+// (SBC-3, sections 5.18 and 5.19).
 func parseReadDefects10(op *Op) bool {
 	op.alloc = int(op.u16(7))
 	return true

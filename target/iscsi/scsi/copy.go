@@ -5,22 +5,22 @@ import (
 	"slices"
 )
 
-// Limits of EXTENDED COPY that the operating parameters tell (SPC-4, section 6.24.4).
+// Limits of EXTENDED COPY, as reported in the operating parameters (SPC-4, section 6.24.4).
 const (
 	copyTargets     = 8
 	copySegments    = 64
 	copyHeader      = 16
-	copyTargetLen   = 32 // of a target descriptor
-	copySegmentLen  = 28 // of a block to block segment descriptor
+	copyTargetLen   = 32 // length of a target descriptor
+	copySegmentLen  = 28 // length of a block-to-block segment descriptor
 	copyDescriptors = copyTargets*copyTargetLen + copySegments*copySegmentLen
-	copySegmentMax  = 0xffff * 4096 // bytes that one segment can name
+	copySegmentMax  = 0xffff * 4096 // maximum bytes that one segment copies
 	copyStatusKept  = 16            // list identifiers remembered for each nexus
 
 	copyTypeIdentity   = 0xe4 // target descriptor: identification descriptor
 	copyTypeBlockBlock = 0x02 // segment descriptor: block device to block device
 )
 
-// copyStatus is what RECEIVE COPY STATUS tells of a copy that has ended.
+// copyStatus is the result of a finished copy, as reported by RECEIVE COPY STATUS.
 type copyStatus struct {
 	id       byte
 	failed   bool
@@ -28,13 +28,13 @@ type copyStatus struct {
 	bytes    int64
 }
 
-// segment is a block to block segment descriptor (SPC-4, section 6.4.6.2), in bytes.
+// segment is a decoded block-to-block segment descriptor (SPC-4, section 6.4.6.2). Offsets and size are in bytes.
 type segment struct {
 	from, to       *Unit
 	src, dst, size int64
 }
 
-// parseExtendedCopy is SPC-4, section 6.3: third-party copy with a list identifier of one byte.
+// parseExtendedCopy parses EXTENDED COPY, the third-party copy with a one-byte list identifier (SPC-4, section 6.3).
 func parseExtendedCopy(op *Op) bool {
 	n := op.u32(10)
 	if n > copyHeader+copyDescriptors+4096 {
@@ -102,7 +102,8 @@ func (op *Op) copyLists(out []byte) (targets, segments []byte, ok bool) {
 	return targets, segments, true
 }
 
-// segment reads a segment descriptor. What it can not reach aborts the copy.
+// segment decodes a segment descriptor. It aborts the copy if the source or destination is unknown, inaccessible or out
+// of range.
 func (op *Op) segment(b, targets []byte) (segment, bool) {
 	s := segment{
 		from: op.copyUnit(targets, binary.BigEndian.Uint16(b[4:])),
@@ -112,7 +113,7 @@ func (op *Op) segment(b, targets []byte) (segment, bool) {
 		op.nexus.reader || !s.to.allows(op.nexus.port, accessWrite) {
 		return s, op.fail(CopyTargetNotReachable)
 	}
-	count := s.from // DC: which side's blocks the length counts
+	count := s.from // the DC bit selects whose block size the length is counted in
 	if b[1]&0x02 != 0 {
 		count = s.to
 	}
@@ -131,7 +132,8 @@ func (u *Unit) holds(lba uint64, n int64) bool {
 	return n%int64(u.blockSize) == 0 && lba <= blocks && uint64(n/int64(u.blockSize)) <= blocks-lba
 }
 
-// allows reports whether reservations and write protection, also that of its own nexus, let an initiator port have access.
+// allows reports whether an initiator port may have access a to the unit. It considers reservations, an ejected medium,
+// and write protection, including that of the port's own nexus.
 func (u *Unit) allows(port string, a access) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -151,7 +153,8 @@ func (u *Unit) readerLocked(port string) bool {
 	return false
 }
 
-// copyUnit finds the unit of a target descriptor by its designator (SPC-4, section 6.4.5.3); nil if it is not ours.
+// copyUnit returns the unit that a target descriptor's designator names (SPC-4, section 6.4.5.3), or nil if the
+// initiator cannot reach such a unit on this server.
 func (op *Op) copyUnit(targets []byte, index uint16) *Unit {
 	if int(index) >= len(targets)/copyTargetLen {
 		return nil
@@ -184,8 +187,8 @@ func (u *Unit) shortNames() []shortName {
 	return []shortName{{0x03, naa[:8]}, {0x0a, append([]byte{0x10, 0}, u.id.ID[:]...)}}
 }
 
-// copySegment copies in steps; from the end if the ranges overlap so that a step would overwrite what is still to be
-// read.
+// copySegment copies s in chunks. Within one unit it copies backward if the destination lies after the source, so that
+// no chunk overwrites data that has not been read yet.
 func (op *Op) copySegment(s segment) bool {
 	buf := scratch.Get().(*[step]byte)
 	defer scratch.Put(buf)
@@ -217,7 +220,7 @@ func (op *Op) copyStep(s segment, at int64, buf []byte) bool {
 	return true
 }
 
-// remember keeps the status of a copy that has ended; of too many the oldest is forgotten.
+// remember stores the status of a finished copy. Beyond copyStatusKept entries it evicts the oldest.
 func (n *Nexus) remember(s copyStatus) {
 	n.unit.mu.Lock()
 	defer n.unit.mu.Unlock()
@@ -233,7 +236,7 @@ func parseReceiveCopy(op *Op) bool {
 	return true
 }
 
-// runCopyStatus is SPC-4, section 6.24.2.
+// runCopyStatus implements RECEIVE COPY STATUS (SPC-4, section 6.24.2).
 func runCopyStatus(op *Op, _ []byte) {
 	n := op.nexus
 	n.unit.mu.Lock()
@@ -257,7 +260,7 @@ func runCopyStatus(op *Op, _ []byte) {
 	op.reply(b)
 }
 
-// runCopyParameters is SPC-4, section 6.24.4.
+// runCopyParameters implements RECEIVE COPY OPERATING PARAMETERS (SPC-4, section 6.24.4).
 func runCopyParameters(op *Op, _ []byte) {
 	b := make([]byte, 46)
 	binary.BigEndian.PutUint32(b, uint32(len(b)-4))
@@ -266,8 +269,8 @@ func runCopyParameters(op *Op, _ []byte) {
 	binary.BigEndian.PutUint16(b[10:], copySegments)
 	binary.BigEndian.PutUint32(b[12:], copyDescriptors)
 	binary.BigEndian.PutUint32(b[16:], copySegmentMax)
-	binary.BigEndian.PutUint16(b[34:], 0xffff) // copies at a time, of all initiators
-	b[36] = 0xff                               // and of one
+	binary.BigEndian.PutUint16(b[34:], 0xffff) // total concurrent copies
+	b[36] = 0xff                               // concurrent copies per initiator
 	b[37] = 9                                  // granularity of data segments, log2
 	b[43] = 2
 	b[44], b[45] = copyTypeBlockBlock, copyTypeIdentity

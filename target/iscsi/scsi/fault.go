@@ -6,8 +6,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// fault turns an error of the device into sense data. code is for damage that has no name of its own:
-// UnrecoveredReadError or WriteError. off is where the failed call began, in bytes.
+// fault fails op with the sense data for a device error. code, either UnrecoveredReadError or WriteError, is used for
+// errors that have no more specific code. off is the byte offset at which the failed call began.
 func (op *Op) fault(err error, code Code, off int64) {
 	bs := int64(op.nexus.unit.blockSize)
 	var damage *target.MediumError

@@ -89,7 +89,8 @@ func (u *Unit) vitalPage(page byte, n *Nexus) ([]byte, bool) {
 		body = make([]byte, 60)
 		binary.BigEndian.PutUint16(body, 1) // non-rotating medium
 	case vpdProvisioning:
-		// UNMAP, WRITE SAME (16) and (10) unmap; unmapped blocks read as zeroes; thin (SBC-3, section 6.6.6)
+		// Supports unmapping by UNMAP and by WRITE SAME (16) and (10). Unmapped blocks read as zeroes, and the unit is
+		// thin provisioned (SBC-3, section 6.6.6).
 		body = []byte{0, 0x80 | 0x40 | 0x20 | 0x04, 0x02, 0}
 	default:
 		return nil, false
@@ -117,8 +118,9 @@ func (u *Unit) blockLimits() []byte {
 	return b
 }
 
-// designators is the body of page 83 (SPC-4, section 7.8.6): of the unit a locally assigned NAA name, a vendor name,
-// a UUID and a SCSI name string; of the port its relative number, its group and its name.
+// designators returns the body of VPD page 83 (SPC-4, section 7.8.6). The unit is identified by a locally assigned NAA
+// name, a vendor name, a UUID and a SCSI name string. The port is identified by its relative number, its group and its
+// name.
 func (u *Unit) designators() []byte {
 	names := u.shortNames()
 	port := []byte{0, 0, byte(u.id.PortGroup >> 8), byte(u.id.PortGroup)}

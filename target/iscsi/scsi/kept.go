@@ -5,13 +5,14 @@ import (
 	"fmt"
 )
 
-// keptModes is what of the mode pages a restart does not change. An initiator that has switched the write cache off stops
-// flushing, and does not ask again when the target was away for a moment or the unit was reset.
+// keptModes holds the mode page settings that survive a restart. An initiator that has disabled the write cache stops
+// flushing, and does not check the setting again after a brief outage of the target or a reset of the unit.
 type keptModes struct {
 	Cache bool `json:"write_cache"` // WCE
 }
 
-// keepModesLocked keeps what list, the pages of a MODE SELECT, sets; if that fails nothing has changed.
+// keepModesLocked saves the persistent settings in list, which holds the pages of a MODE SELECT. After an error nothing
+// has changed.
 func (u *Unit) keepModesLocked(list []byte) error {
 	next := keptModes{u.modes.cache.Load()}
 	for ; len(list) > 0; list = list[2+int(list[1]):] {

@@ -1,13 +1,13 @@
 package scsi
 
-// parseStartStop is SBC-3, section 5.24.
+// parseStartStop parses START STOP UNIT (SBC-3, section 5.24).
 func parseStartStop(op *Op) bool {
 	op.Class = Other
 	return true
 }
 
-// runStartStop flushes when the unit stops, and ejects or loads a removable medium. Power conditions change nothing
-// that could be seen.
+// runStartStop flushes when the unit is stopped, and ejects or loads a removable medium. Power conditions are accepted
+// and have no effect.
 func runStartStop(op *Op, _ []byte) {
 	condition, flags := op.cdb[4]>>4, op.cdb[4]
 	start, eject, noFlush := flags&0x01 != 0, flags&0x02 != 0, flags&0x04 != 0
@@ -30,7 +30,7 @@ func (op *Op) loadEject(load bool) {
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	for n := range u.mu.nexuses { // the prevention holds for loading too, as initiators expect it
+	for n := range u.mu.nexuses { // prevention also blocks loading, as initiators expect
 		if n.prevent {
 			op.fail(MediumRemovalPrevented)
 			return
@@ -43,7 +43,8 @@ func (op *Op) loadEject(load bool) {
 	u.setGateLocked()
 }
 
-// parsePrevent is SPC-4, section 6.15. The prevention ends with the nexus and with a reset.
+// parsePrevent parses PREVENT ALLOW MEDIUM REMOVAL (SPC-4, section 6.15). The prevention ends when the nexus is
+// detached or the unit is reset.
 func parsePrevent(op *Op) bool {
 	if op.cdb[4]&0x03 > 1 {
 		return op.badField(4)

@@ -25,20 +25,21 @@ const (
 	valuesSaved
 )
 
-// modeState is what MODE SELECT can change, kept where the hot path can read it without a lock.
+// modeState holds the settings that MODE SELECT can change. They are atomic so that the hot path can read them without
+// a lock.
 type modeState struct {
 	cache   atomic.Bool // WCE: a write is stable only after SYNCHRONIZE CACHE
 	protect atomic.Bool // SWP: the unit is write-protected
 	dSense  atomic.Bool // D_SENSE: sense data in descriptor format
 }
 
-// reset sets what a reset of the unit sets. The cache stays as it is: see keptModes.
+// reset restores the defaults after a unit reset. The write cache setting is preserved; see keptModes.
 func (m *modeState) reset() {
 	m.protect.Store(false)
 	m.dSense.Store(false)
 }
 
-// modePage returns a page with the kind of values asked for; nil if there is no such page.
+// modePage returns the current, changeable or default values of a mode page, or nil if there is no such page.
 func (u *Unit) modePage(page byte, values int) []byte {
 	bit := func(current *atomic.Bool, def bool, mask byte) byte {
 		if values == valuesChangeable || values == valuesDefault && def || values == valuesCurrent && current.Load() {
@@ -64,7 +65,7 @@ func (u *Unit) modePage(page byte, values int) []byte {
 			b[3] = 0x10             // unrestricted reordering: commands run at the same time
 			b[8], b[9] = 0xff, 0xff // busy timeout: unlimited
 			b[2] |= 0x02            // GLTSD
-			b[5] &^= 0x40           // TAS off: aborted commands of others end without a status
+			b[5] &^= 0x40           // TAS off: commands aborted by another nexus end without a status
 			binary.BigEndian.PutUint16(b[10:], 0)
 		}
 	case pageExceptions:
@@ -75,7 +76,7 @@ func (u *Unit) modePage(page byte, values int) []byte {
 
 var modePages = []byte{pageErrorRecovery, pageDisconnect, pageCaching, pageControl, pageExceptions}
 
-// pages returns what page and subpage ask for.
+// pages returns the mode pages that page and subpage select, or false if they are invalid.
 func (op *Op) pages(page, subpage byte, values int) ([]byte, bool) {
 	u := op.nexus.unit
 	if page == pageAll {
@@ -112,7 +113,7 @@ func (op *Op) modeValues() bool {
 	return true
 }
 
-// deviceSpecific is the byte of SBC-3, section 6.5.1: WP and DPOFUA.
+// deviceSpecific returns the device-specific parameter byte, with the WP and DPOFUA bits (SBC-3, section 6.5.1).
 func (n *Nexus) deviceSpecific() byte {
 	b, u := byte(0x10), n.unit
 	if n.reader || u.dev.ReadOnly() || u.modes.protect.Load() {
@@ -178,7 +179,8 @@ func runModeSense10(op *Op, _ []byte) {
 func parseModeSelect6(op *Op) bool  { return op.modeList(int(op.cdb[4])) }
 func parseModeSelect10(op *Op) bool { return op.modeList(int(op.u16(7))) }
 
-// modeList checks PF and SP: pages are in the standard format and are not saved (SPC-4, section 6.9).
+// modeList validates the PF and SP bits of MODE SELECT: pages must be in the standard format, and saving them is not
+// supported (SPC-4, section 6.9).
 func (op *Op) modeList(n int) bool {
 	if op.cdb[1]&0x10 == 0 || op.cdb[1]&0x01 != 0 {
 		return op.badField(1)
@@ -213,8 +215,8 @@ func runModeSelect10(op *Op, out []byte) {
 	op.selectPages(out, 8, int(binary.BigEndian.Uint16(out[6:])), descriptor)
 }
 
-// selectPages checks the whole list before it changes anything (SPC-4, section 6.9.1). A block descriptor must repeat
-// what MODE SENSE returns, since the format of the medium can not change.
+// selectPages validates the whole parameter list before it applies any page (SPC-4, section 6.9.1). A block descriptor
+// must equal the one that MODE SENSE returns, because the format of the medium cannot change.
 func (op *Op) selectPages(list []byte, at, descLen, descSize int) {
 	u := op.nexus.unit
 	if at+descLen > len(list) {
@@ -242,7 +244,7 @@ func (op *Op) selectPages(list []byte, at, descLen, descSize int) {
 		return
 	}
 	if cached && !u.modes.cache.Load() {
-		op.flush() // from here on every answered write is stable
+		op.flush() // with the cache off, every acknowledged write must be stable
 	}
 }
 
@@ -260,7 +262,8 @@ func (u *Unit) applyPages(by *Nexus, list []byte) error {
 	return nil
 }
 
-// checkPage checks the page at list[at:] against what can be changed and returns its length, 0 after a failure.
+// checkPage verifies that the page at list[at:] modifies only changeable bits. It returns the length of the page, or
+// fails op and returns 0.
 func (op *Op) checkPage(list []byte, at int) int {
 	u := op.nexus.unit
 	if len(list)-at < 2 || len(list)-at < 2+int(list[at+1]) {

@@ -5,17 +5,17 @@ import (
 	"sync/atomic"
 )
 
-// attentionsMax bounds the unit attentions that wait for one nexus; of further ones the last is dropped.
+// attentionsMax limits the pending unit attentions of one nexus. Further ones are dropped.
 const attentionsMax = 16
 
-// Nexus is one initiator port's way to a Unit.
+// Nexus is the connection between one initiator port and a Unit.
 type Nexus struct {
 	unit *Unit
 	port string // initiator port name
 
 	waiting atomic.Int32 // number of unit attentions
-	size    atomic.Int64 // device size that the initiator knows, in bytes
-	reader  bool         // may not write; set before the first command, with unit.mu held
+	size    atomic.Int64 // device size in bytes as last announced to the initiator
+	reader  bool         // the nexus is read-only; set before the first command, with unit.mu held
 	hungUp  func() bool  // may be nil
 
 	// Guarded by unit.mu.
@@ -27,7 +27,7 @@ type Nexus struct {
 // Port returns the name of the initiator port.
 func (n *Nexus) Port() string { return n.port }
 
-// Unit returns the unit that n leads to.
+// Unit returns the unit to which n is attached.
 func (n *Nexus) Unit() *Unit { return n.unit }
 
 // ReadOnly makes the unit write-protected for this nexus. It is called before the first command.
@@ -37,15 +37,15 @@ func (n *Nexus) ReadOnly() {
 	n.reader = true
 }
 
-// WatchInitiator gives the nexus what reports that its initiator has left, as target.Queuer wants it. It is called before the first
-// command.
+// WatchInitiator sets the function that reports whether the initiator has disconnected (see target.Queuer). It must be
+// called before the first command.
 func (n *Nexus) WatchInitiator(hungUp func() bool) { n.hungUp = hungUp }
 
 // WriteProtected reports whether the unit is write-protected for this nexus, or for all.
 func (n *Nexus) WriteProtected() bool { return n.reader || n.unit.dev.ReadOnly() }
 
-// Detach ends the nexus: what it reserved with RESERVE(6) or prevented is released (SPC-2, section 5.5.1; SAM-5,
-// section 6.3.4). Persistent reservations stay.
+// Detach ends the nexus and releases its RESERVE(6) reservation and its prevention of medium removal (SPC-2, section
+// 5.5.1; SAM-5, section 6.3.4). Persistent reservations remain.
 func (n *Nexus) Detach() {
 	u := n.unit
 	u.mu.Lock()
@@ -57,7 +57,7 @@ func (n *Nexus) Detach() {
 	u.setGateLocked()
 }
 
-// attentionLocked queues a unit attention, once.
+// attentionLocked queues a unit attention, unless the same one is already pending.
 func (n *Nexus) attentionLocked(c Code) {
 	if slices.Contains(n.attentions, c) || len(n.attentions) == attentionsMax {
 		return
@@ -79,7 +79,8 @@ func (n *Nexus) takeAttention() (Code, bool) {
 	return c, true
 }
 
-// noticeSize queues a unit attention when the device has another size than the initiator knows (SBC-3, section 4.2.3).
+// noticeSize queues a unit attention if the device's size has changed since the initiator last learned it (SBC-3,
+// section 4.2.3).
 func (n *Nexus) noticeSize() {
 	now := n.unit.dev.Size()
 	if n.size.Swap(now) != now {

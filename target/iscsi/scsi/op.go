@@ -15,23 +15,23 @@ const (
 	Other                // anything else: flushes, zeroes, commands of several steps
 )
 
-// Op is one command between Begin and its answer. An Op may be used again after the answer was sent; the zero Op is
-// ready for Begin. It is not for concurrent use, except Abort.
+// Op is one command, from Begin until its response is sent, after which the Op can be reused. The zero value is ready
+// for Begin. Only Abort is safe to call concurrently with other methods.
 type Op struct {
 	// Set by Begin.
 	Class    Class
 	OutLen   int  // bytes of data-out that the command takes
 	OutExact bool // any other amount of data-out makes the command fail
-	OutLess  bool // less data-out is written as far as it goes (SAM-5, section 5.4.2); else it makes the command fail
+	OutLess  bool // short data-out is written as far as it goes (SAM-5, section 5.4.2) rather than failing
 	InLen    int  // for Class Read: bytes of data-in that the command returns
 
-	// The answer; valid once Begin returned false, or after Run. In holds the data-in; for Class Read it is the slice
-	// that Run was given.
+	// The result, valid after Run or after Begin has returned false. In holds the data-in. For Class Read it is the
+	// slice that was passed to Run.
 	Status Status
 	Sense  Sense
 	In     []byte
 
-	// Preempted are the nexuses whose commands the transport has to end before it answers (PREEMPT AND ABORT).
+	// Preempted lists the nexuses whose commands the transport must abort before it responds (PREEMPT AND ABORT).
 	Preempted []*Nexus
 
 	nexus   *Nexus
@@ -46,10 +46,10 @@ type Op struct {
 	aborted atomic.Bool
 }
 
-// Abort makes a command of several steps stop before its next one. Steps that were done stay done.
+// Abort makes a multi-step command stop before its next step. Completed steps are not undone.
 func (op *Op) Abort() { op.aborted.Store(true) }
 
-// Failed reports whether the status is one that says the command was not carried out.
+// Failed reports whether the status means that the command was not executed successfully.
 func (op *Op) Failed() bool { return op.Status != Good && op.Status != ConditionMet }
 
 // Name returns the command's name, for logs.
@@ -60,7 +60,7 @@ func (op *Op) Name() string {
 	return op.cmd.name
 }
 
-// Mismatch is the answer to an amount of data-out that the command can not do with.
+// Mismatch fails the command because the initiator announced an unacceptable amount of data-out.
 func (op *Op) Mismatch() {
 	if op.OutExact {
 		op.fail(InvalidFieldInCDB)
@@ -69,8 +69,9 @@ func (op *Op) Mismatch() {
 	op.fail(InvalidFieldInCommandIU)
 }
 
-// Run executes the command. out is the data-out, OutLen bytes, or less with OutLess; in, for Class Read, the place for the data-in, at most
-// InLen bytes: less when the initiator expects less. Both are the caller's and are not kept, except that In aliases in.
+// Run executes the command. out is the data-out: OutLen bytes, or fewer if OutLess is set. For Class Read, in receives
+// the data-in. It has InLen bytes, or fewer if the initiator expects less. The caller owns both slices. Run does not
+// retain them, except that op.In aliases in.
 func (op *Op) Run(out, in []byte) {
 	if op.cmd.run == nil {
 		return
@@ -94,27 +95,27 @@ func (op *Op) reset(n *Nexus, cdb []byte) {
 	op.cdbLen = copy(op.cdb[:], cdb)
 }
 
-// fail sets CHECK CONDITION with code. It returns false so that parsers can end with it.
+// fail sets CHECK CONDITION with code. It returns false so that a parse function can return its result.
 func (op *Op) fail(code Code) bool {
 	op.Status, op.Sense, op.In = CheckCondition, Sense{Code: code}, nil
 	return false
 }
 
-// badField is fail(InvalidFieldInCDB) that points to byte at of the CDB.
+// badField fails op with InvalidFieldInCDB and a field pointer to byte at of the CDB.
 func (op *Op) badField(at int) bool {
 	op.fail(InvalidFieldInCDB)
 	op.Sense.Field, op.Sense.HasField, op.Sense.InCDB = uint16(at), true, true
 	return false
 }
 
-// badParam is a failure that points to byte at of the parameter list.
+// badParam fails op with code and a field pointer to byte at of the parameter list.
 func (op *Op) badParam(code Code, at int) bool {
 	op.fail(code)
 	op.Sense.Field, op.Sense.HasField = uint16(at), true
 	return false
 }
 
-// reply returns b as data-in, cut to the allocation length.
+// reply sets the data-in to b, truncated to the allocation length.
 func (op *Op) reply(b []byte) { op.In = b[:min(len(b), op.alloc)] }
 
 func (op *Op) u16(at int) uint16 { return binary.BigEndian.Uint16(op.cdb[at:]) }

@@ -37,11 +37,11 @@ type registration struct {
 	Key  uint64 `json:"key"`
 }
 
-// persistent is the state of persistent reservations of one unit (SPC-4, section 5.13). The target has one port, so
-// an initiator port stands for an I_T nexus.
+// persistent is the persistent reservation state of one unit (SPC-4, section 5.13). The target has a single port, so an
+// initiator port identifies an I_T nexus.
 //
-// Invariant: Type is 0 if and only if nothing is reserved. Holder is registered, or empty when Type is 0 or one where
-// every registrant holds the reservation.
+// Invariant: Type is 0 if and only if there is no reservation. Holder is empty if Type is 0 or an All Registrants type,
+// and is otherwise a registered port.
 type persistent struct {
 	Generation uint32         `json:"-"`
 	Regs       []registration `json:"registrations"`
@@ -112,8 +112,8 @@ func (p *persistent) reserve(port string, t byte) {
 
 func (p *persistent) release() { p.Type, p.Holder = 0, "" }
 
-// drop removes the registrations that match and returns their ports; a reservation without its holder, or without any
-// registrant, ends.
+// drop removes the matching registrations and returns their ports. It releases the reservation if its holder, or the
+// last registrant, was removed.
 func (p *persistent) drop(match func(registration) bool) []string {
 	var ports []string
 	p.Regs = slices.DeleteFunc(p.Regs, func(r registration) bool {
@@ -136,8 +136,8 @@ func (p *persistent) clone() persistent {
 	return c
 }
 
-// commitLocked makes next the state. When it is to be kept across restarts it is saved first; if that fails nothing
-// has changed.
+// commitLocked installs next as the reservation state. If APTPL is or was active, it updates the Store first. After an
+// error nothing has changed.
 func (u *Unit) commitLocked(next persistent) error {
 	if u.id.Persistent != nil && (next.Keep || u.mu.pr.Keep) {
 		var record []byte

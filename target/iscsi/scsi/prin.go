@@ -34,7 +34,7 @@ func runPersistIn(op *Op, _ []byte) {
 	}
 }
 
-// list returns body behind the header of generation and length.
+// list returns body prefixed with the generation and length header.
 func (p *persistent) list(body []byte) []byte {
 	b := make([]byte, 8, 8+len(body))
 	binary.BigEndian.PutUint32(b, p.Generation)
@@ -61,7 +61,7 @@ func (p *persistent) readReservation() []byte {
 	return p.list(body)
 }
 
-// capabilitiesLocked is SPC-4, section 6.16.4.
+// capabilitiesLocked returns the REPORT CAPABILITIES data (SPC-4, section 6.16.4).
 func (u *Unit) capabilitiesLocked() []byte {
 	b := []byte{0, 8, 0x04, 0x80, 0xea, 0x01, 0, 0} // ATP_C; TMV; all types
 	if u.id.Persistent != nil {
@@ -73,7 +73,7 @@ func (u *Unit) capabilitiesLocked() []byte {
 	return b
 }
 
-// fullStatusLocked is SPC-4, section 6.16.5.
+// fullStatusLocked returns the READ FULL STATUS data (SPC-4, section 6.16.5).
 func (u *Unit) fullStatusLocked() []byte {
 	p := &u.mu.pr
 	var body []byte
@@ -92,7 +92,7 @@ func (u *Unit) fullStatusLocked() []byte {
 	return p.list(body)
 }
 
-// transportID is the name of an iSCSI initiator port (SPC-4, section 7.6.4.6).
+// transportID encodes an iSCSI initiator port name as a TransportID (SPC-4, section 7.6.4.6).
 func transportID(port string) []byte {
 	name := nameString(port)
 	for len(name) < 20 {

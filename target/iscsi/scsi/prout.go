@@ -24,7 +24,8 @@ const (
 	proutKeep      = 0x01 // APTPL
 )
 
-// proutParams is the parameter list. Of REGISTER AND MOVE, keep and port come from other bytes.
+// proutParams is the decoded parameter list of PERSISTENT RESERVE OUT. REGISTER AND MOVE has a different layout, and is
+// the only action that sets unregister and port.
 type proutParams struct {
 	key, newKey uint64
 	keep        bool
@@ -116,7 +117,7 @@ func (op *Op) persistParams(out []byte) (proutParams, bool) {
 	return q, true
 }
 
-// parseTransportID reads the name of an iSCSI initiator port of n bytes (SPC-4, section 7.6.4.6).
+// parseTransportID returns the iSCSI initiator port name in a TransportID of n bytes (SPC-4, section 7.6.4.6).
 func parseTransportID(b []byte, n int) (string, bool) {
 	if n < 24 || n > len(b) || b[0] != 0x45 || int(binary.BigEndian.Uint16(b[2:])) != n-4 {
 		return "", false
@@ -131,7 +132,7 @@ type attention struct {
 	code Code
 }
 
-// transaction is one PERSISTENT RESERVE OUT on a copy of the state.
+// transaction applies one PERSISTENT RESERVE OUT to a copy of the reservation state.
 type transaction struct {
 	op         *Op
 	pr         *persistent
@@ -142,7 +143,8 @@ type transaction struct {
 	abort      bool
 }
 
-// run changes pr and returns whether it is to be committed; otherwise the answer is in op.
+// run applies the service action to t.pr and reports whether the result should be committed. If not, t.op holds the
+// failure.
 func (t *transaction) run() bool {
 	port, action := t.op.nexus.port, t.op.cdb[1]&0x1f
 	key, registered := t.pr.key(port)
@@ -181,7 +183,7 @@ func (t *transaction) conflict() bool {
 	return false
 }
 
-// tellOthers leaves code for all registrants but the one that is served.
+// tellOthers schedules the unit attention code for all registrants except the one that sent the command.
 func (t *transaction) tellOthers(code Code) {
 	for _, r := range t.pr.Regs {
 		if r.Port != t.op.nexus.port {
@@ -208,8 +210,8 @@ func (t *transaction) register(registered bool) bool {
 	return true
 }
 
-// unregister removes port. Registrants that had access through a reservation of port learn that it ended (SPC-4,
-// section 5.13.11.3).
+// unregister removes the registration of port. If that releases a reservation which other registrants shared, they get
+// a unit attention (SPC-4, section 5.13.11.3).
 func (t *transaction) unregister(port string) {
 	shared := t.pr.held() && t.pr.forRegs()
 	t.pr.drop(func(r registration) bool { return r.Port == port })
@@ -245,7 +247,7 @@ func (t *transaction) release() bool {
 	return true
 }
 
-// preempt is SPC-4, section 5.13.11.4.
+// preempt implements PREEMPT and PREEMPT AND ABORT (SPC-4, section 5.13.11.4).
 func (t *transaction) preempt() bool {
 	port, kind := t.op.nexus.port, t.op.cdb[2]&0x0f
 	victim := t.q.newKey
@@ -276,7 +278,7 @@ func (t *transaction) preempt() bool {
 	return true
 }
 
-// move is REGISTER AND MOVE (SPC-4, section 5.13.8): the reservation goes to another initiator port.
+// move implements REGISTER AND MOVE, which transfers the reservation to another initiator port (SPC-4, section 5.13.8).
 func (t *transaction) move() bool {
 	port := t.op.nexus.port
 	switch {

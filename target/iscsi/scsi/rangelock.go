@@ -5,26 +5,26 @@ import (
 	"sync"
 )
 
-// span is a byte range [off, end) that a command holds. An exclusive span overlaps no other; plain ones, held by
-// ordinary writes, may overlap each other.
+// span is a byte range [off, end) that a command has locked. An exclusive span conflicts with any overlapping span. The
+// shared spans of ordinary writes may overlap each other.
 type span struct {
 	off, end  int64
 	exclusive bool
-	ready     chan struct{} // made when the span has to wait; closed when it should look again
+	ready     chan struct{} // created when the span has to wait; closed when it should check again
 }
 
 func (s *span) conflicts(o *span) bool {
 	return (s.exclusive || o.exclusive) && o.off < s.end && s.off < o.end
 }
 
-// rangeLock orders commands that must be atomic (COMPARE AND WRITE, ORWRITE) against all that change the medium. Spans
-// that conflict are granted in the order of their arrival.
+// rangeLock serializes atomic commands (COMPARE AND WRITE, ORWRITE) with all other commands that modify the same range.
+// Conflicting spans are granted in arrival order.
 type rangeLock struct {
 	mu    sync.Mutex
 	spans []*span // held and waiting, in order of arrival
 }
 
-// lock takes [off, off+n) and waits for it. s is the caller's place for it until unlock.
+// lock blocks until it has locked [off, off+n). The caller provides s, which must remain valid until unlock.
 func (l *rangeLock) lock(s *span, off, n int64, exclusive bool) {
 	*s = span{off: off, end: off + n, exclusive: exclusive}
 	l.mu.Lock()
@@ -36,8 +36,8 @@ func (l *rangeLock) lock(s *span, off, n int64, exclusive bool) {
 	}
 }
 
-// lockWrites takes the range of every write and waits for all of them. They queue together: were an atomic command between
-// two of them, it could wait for the first while the second waits for it.
+// lockWrites blocks until it has locked the ranges of all ops. It queues them in one step to avoid deadlock: an atomic
+// command queued between two of them could wait for the first while the second waits for the atomic command.
 func (l *rangeLock) lockWrites(ops []*Op) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -52,7 +52,7 @@ func (l *rangeLock) lockWrites(ops []*Op) {
 	}
 }
 
-// waitLocked returns when no span before s, which is in the queue, conflicts with it.
+// waitLocked blocks until no span ahead of s in the queue conflicts with s.
 func (l *rangeLock) waitLocked(s *span) {
 	for slices.ContainsFunc(l.spans[:slices.Index(l.spans, s)], s.conflicts) {
 		ready := make(chan struct{})
@@ -63,7 +63,7 @@ func (l *rangeLock) waitLocked(s *span) {
 	}
 }
 
-// unlock gives s back.
+// unlock releases s and wakes the spans that it may have blocked.
 func (l *rangeLock) unlock(s *span) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

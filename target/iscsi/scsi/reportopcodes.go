@@ -39,7 +39,7 @@ func runReportOpcodes(op *Op, _ []byte) {
 	}
 }
 
-// noTimeout is a command timeouts descriptor that names none (SPC-4, section 6.35.4).
+// noTimeout is a command timeouts descriptor that specifies no timeouts (SPC-4, section 6.35.4).
 var noTimeout = [12]byte{1: 0x0a}
 
 func allCommands(u *Unit, timeouts bool) []byte {
@@ -67,7 +67,8 @@ func allCommands(u *Unit, timeouts bool) []byte {
 	return b
 }
 
-// describe is the one-command format: supported as the standard says, with the bits of the CDB that are looked at.
+// describe returns the one-command parameter data for c: whether the command is supported and, if so, its CDB usage
+// data.
 func describe(u *Unit, c *command, timeouts bool) []byte {
 	if c == nil || !c.offeredBy(u) {
 		return []byte{0, 1, 0, 0}

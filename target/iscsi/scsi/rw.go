@@ -13,8 +13,8 @@ const (
 	bitFUA      = 0x08
 )
 
-// place sets the range of a command and checks it against the capacity (SBC-3, section 4.21: LOGICAL BLOCK ADDRESS
-// OUT OF RANGE, also for a length of zero beyond the end).
+// place sets the byte range of op and checks it against the capacity. An address beyond the end fails with LOGICAL
+// BLOCK ADDRESS OUT OF RANGE even if the length is zero (SBC-3, section 4.21).
 func (op *Op) place(lba, blocks uint64) bool {
 	u := op.nexus.unit
 	capacity := u.lastLBA() + 1
@@ -27,8 +27,8 @@ func (op *Op) place(lba, blocks uint64) bool {
 	return true
 }
 
-// transfer is place for commands that move the blocks: it also checks the maximum transfer length. at is the byte of
-// the CDB that holds the length.
+// transfer is like place, but also enforces the maximum transfer length, for commands that transfer the blocks. at is
+// the offset of the length field in the CDB.
 func (op *Op) transfer(lba, blocks uint64, at int) bool {
 	if !op.place(lba, blocks) {
 		return false
@@ -39,7 +39,8 @@ func (op *Op) transfer(lba, blocks uint64, at int) bool {
 	return true
 }
 
-// unprotected refuses RDPROTECT and its like, since units have no protection information (SBC-3, section 5.8).
+// unprotected fails op if RDPROTECT or a similar field is set, because units have no protection information (SBC-3,
+// section 5.8).
 func (op *Op) unprotected() bool {
 	if op.cdb[1]&protectBits != 0 {
 		return op.badField(1)
@@ -119,8 +120,8 @@ func runWrite(op *Op, out []byte) {
 	}
 }
 
-// through reports whether a write is to be on stable storage before its answer: by FUA, or because the write cache
-// was switched off.
+// through reports whether a write must be on stable storage before it is acknowledged, because FUA is set or the write
+// cache is disabled.
 func (op *Op) through() bool { return op.fua || !op.nexus.unit.modes.cache.Load() }
 
 // flush makes all earlier writes stable.
@@ -139,8 +140,8 @@ type Batch struct {
 	reqs []target.WriteOp
 }
 
-// Add takes op, which Begin has let pass with Class Write, and its data-out of OutLen bytes. Both must stay as they
-// are until Run has returned.
+// Add appends op, which Begin must have accepted with Class Write, and its data-out of OutLen bytes. Neither may be
+// modified until Run has returned.
 func (b *Batch) Add(op *Op, out []byte) {
 	b.ops = append(b.ops, op)
 	b.reqs = append(b.reqs, target.WriteOp{Data: out, Off: op.off, FUA: op.through()})
@@ -170,7 +171,7 @@ func (b *Batch) Run() {
 	b.Drop()
 }
 
-// Drop empties the batch without executing what is in it.
+// Drop empties the batch without executing its commands.
 func (b *Batch) Drop() {
 	clear(b.ops)
 	clear(b.reqs)

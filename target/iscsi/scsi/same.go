@@ -10,7 +10,7 @@ import (
 const (
 	bitAnchor = 0x10
 	bitUnmap  = 0x08
-	bitNDOB   = 0x01 // no data-out; the block is of zeroes
+	bitNDOB   = 0x01 // no data-out; the block is all zeroes
 )
 
 func parseWriteSame10(op *Op) bool { return op.parseWriteSame(uint64(op.u32(2)), uint64(op.u16(7)), 7) }
@@ -41,8 +41,8 @@ func (op *Op) parseWriteSame(lba, blocks uint64, at int) bool {
 	return true
 }
 
-// runWriteSame repeats the block over the range. Zeroes are not written one by one; with UNMAP they are unmapped,
-// since unmapped blocks read as zeroes (LBPRZ).
+// runWriteSame fills the range with copies of block. A block of zeroes becomes a single WriteZeroes call, or a Trim if
+// the UNMAP bit is set, since unmapped blocks read as zeroes (LBPRZ).
 func runWriteSame(op *Op, block []byte) {
 	u := op.nexus.unit
 	u.ranges.lock(&op.span, op.off, op.n, false)
@@ -86,7 +86,7 @@ func (op *Op) repeat(block []byte) {
 	}
 }
 
-// zeroBlock is the longest logical block, of zeroes.
+// zeroBlock is a block of zeroes of the largest logical block size.
 var zeroBlock [4096]byte
 
 func isZero(block []byte) bool { return bytes.Equal(block, zeroBlock[:len(block)]) }

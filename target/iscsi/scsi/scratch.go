@@ -2,10 +2,11 @@ package scsi
 
 import "sync"
 
-// step is how much of the device a command without its own buffer reads or writes at once, in bytes.
+// step is the chunk size, in bytes, for commands that read or write the device through a scratch buffer.
 const step = 256 << 10
 
-// scratch holds buffers of step bytes for commands that look at the medium without sending it.
+// scratch pools buffers of step bytes, for commands that process blocks without transferring them to or from the
+// initiator.
 var scratch = sync.Pool{New: func() any { return new([step]byte) }}
 
 // eachStep calls f for consecutive pieces of op's range, at most size bytes each, until one fails or op is aborted.

@@ -85,7 +85,7 @@ const (
 // Key returns the sense key.
 func (c Code) Key() uint8 { return uint8(c >> 16) }
 
-// Sense is what a command has to say beside its status.
+// Sense is the sense data of a command: the details that accompany its status.
 type Sense struct {
 	Code    Code
 	Info    uint64 // INFORMATION: an LBA, or a byte offset after a miscompare

@@ -9,12 +9,13 @@ func (op *Op) parseSync(lba, blocks uint64) bool {
 	return op.place(lba, blocks)
 }
 
-// runSync makes all writes stable, not only those of the range. IMMED is answered as late as without it.
+// runSync makes all earlier writes stable, not only those in the range. It ignores the IMMED bit and always waits for
+// the flush.
 func runSync(op *Op, _ []byte) { op.flush() }
 
 func parsePreFetch10(op *Op) bool { return op.place(uint64(op.u32(2)), uint64(op.u16(7))) }
 func parsePreFetch16(op *Op) bool { return op.place(op.u64(2), uint64(op.u32(10))) }
 
-// runPreFetch reads nothing: there is no cache of its own to fill, which GOOD says, against CONDITION MET (SBC-3,
-// section 5.10).
+// runPreFetch does nothing, because the unit has no cache of its own to fill. The status GOOD, as opposed to CONDITION
+// MET, tells the initiator that the blocks were not cached (SBC-3, section 5.10).
 func runPreFetch(*Op, []byte) {}

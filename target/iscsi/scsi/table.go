@@ -10,15 +10,15 @@ type command struct {
 
 	access  access
 	medium  bool // needs a medium
-	unaware bool // not kept back by unit attentions, reservations and medium (SPC-4, section 5.14)
+	unaware bool // exempt from unit attentions, reservations and the medium check (SPC-4, section 5.14)
 
-	offered func(*Unit) bool // nil: by every unit
+	offered func(*Unit) bool // reports whether a unit supports the command; nil means all do
 
 	parse func(*Op) bool
 	run   func(op *Op, out []byte)
 }
 
-// mask is the CDB usage data: the bits that are looked at (SPC-4, section 6.35.3).
+// mask returns the CDB usage data: the bits of the CDB that the unit evaluates (SPC-4, section 6.35.3).
 func (c *command) mask() []byte {
 	m := make([]byte, c.length)
 	m[0] = c.opcode
@@ -82,7 +82,7 @@ func withFirst(first int, usage []byte) []byte {
 	return u
 }
 
-// commands lists everything that a unit executes, by topic. REPORT SUPPORTED OPERATION CODES answers from it.
+// commands lists all supported commands, by topic. REPORT SUPPORTED OPERATION CODES is generated from it.
 var commands []*command
 
 func init() {

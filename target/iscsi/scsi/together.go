@@ -2,9 +2,9 @@ package scsi
 
 import "github.com/weirstor/weir/target"
 
-// together runs write, which stores what one command stores in several calls of dev. Where the device keeps writes waiting they
-// have one turn in the order: none of them is stored behind a write that came after the command. What write needs locked is
-// locked before, since others may wait for the turn meanwhile.
+// together runs write, which may make several device calls for one command. On a target.Queuer the calls share one
+// queue position, so that none of them is stored after a write that arrived later than the command. The caller must
+// acquire all locks that write needs beforehand, because other writers may be blocked while write runs.
 func (op *Op) together(write func(dev target.Device) error) error {
 	return op.nexus.inTurn(op.nexus.unit.dev, op.through(), write)
 }
@@ -13,8 +13,8 @@ func (n *Nexus) writeAt(dev target.Device, p []byte, off int64, fua bool) error 
 	return n.inTurn(dev, fua, func(dev target.Device) error { return dev.WriteAt(p, off, fua) })
 }
 
-// inTurn runs write in a turn of dev, if that has turns. A single call needs one too: it may wait for long, and only a turn knows when
-// the initiator has left.
+// inTurn runs write within a target.Turn if dev is a target.Queuer, and directly otherwise. Even a single call needs a
+// Turn, because it may wait for a long time and only a Turn notices that the initiator has disconnected.
 func (n *Nexus) inTurn(dev target.Device, fua bool, write func(dev target.Device) error) error {
 	q, ok := dev.(target.Queuer)
 	if !ok {

@@ -9,38 +9,39 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Limits that the block limits page tells (SBC-3, section 6.6.4), in bytes.
+// Limits reported in the Block Limits VPD page (SBC-3, section 6.6.4), in bytes.
 const (
 	MaxTransfer  = 8 << 20   // one READ, WRITE, VERIFY with data, ORWRITE
-	optTransfer  = 1 << 20   // best size of a transfer
+	optTransfer  = 1 << 20   // optimal transfer length
 	maxCompare   = 255       // COMPARE AND WRITE, in blocks: its field has 8 bits
 	maxWriteSame = 16 << 20  // one WRITE SAME
 	maxUnmap     = 512 << 20 // one UNMAP
 	unmapBest    = 4096      // granularity of UNMAP at which the write path works best
 )
 
-// Identity is what a unit says of itself.
+// Identity holds the identifiers and settings of a unit.
 type Identity struct {
 	ID         [16]byte // never given to another volume
 	Serial     string   // unit serial number; the hexadecimal ID if empty
 	Name       string   // iSCSI name of the target
-	Unit       string   // iSCSI name of the unit, by which Linux tells disks apart; Name if empty
+	Unit       string   // iSCSI name of the unit, which Linux uses to distinguish disks; Name if empty
 	Revision   string   // product revision, 4 characters
 	PortGroup  uint16   // target portal group, which is the relative target port too
 	Removable  bool     // the medium can be ejected with START STOP UNIT
 	Persistent Store    // keeps reservations across restarts; nil: APTPL is refused
-	Modes      Store    // keeps across restarts whether the write cache is on; nil: it is on again
+	Modes      Store    // keeps the write cache setting across restarts; nil: a restart enables the cache
 
-	// AtomicMax is the size in bytes up to which one WriteAt of the device is, after a power loss, there as a whole or
-	// not at all. 0: not known, WRITE ATOMIC is not offered.
+	// AtomicMax is the largest WriteAt, in bytes, that the device keeps atomic across a loss of power. If it is 0,
+	// WRITE ATOMIC is not offered.
 	AtomicMax int
 
-	// Peer finds the unit with an identifier of designators, for EXTENDED COPY; it returns nil unless initiatorPort has
-	// a session to it. nil: copies stay within the unit.
+	// Peer returns the unit with the given ID, for EXTENDED COPY. It returns nil unless initiatorPort has a session to
+	// that unit. If Peer is nil, copies are possible only within the unit.
 	Peer func(initiatorPort string, id [16]byte) *Unit
 }
 
-// gate bits: what may keep a command from being admitted. Zero lets every command pass without a lock.
+// Bits of Unit.gate, one for each condition that can block a command. If none is set, commands are admitted without
+// taking the lock.
 const (
 	gateReserve6 = 1 << iota // RESERVE(6) is held
 	gatePersist              // a persistent reservation is held
@@ -55,7 +56,7 @@ type Unit struct {
 	blockSize int
 	modes     modeState
 	ranges    rangeLock
-	gate      atomic.Uint32 // Invariant: says what the guarded fields say
+	gate      atomic.Uint32 // Invariant: mirrors the state under mu; see setGateLocked
 
 	mu struct {
 		sync.Mutex
@@ -66,7 +67,8 @@ type Unit struct {
 	}
 }
 
-// NewUnit returns the unit that shows dev. It reads the reservations that id.Persistent keeps.
+// NewUnit returns a logical unit backed by dev. It loads the saved reservations and modes from id.Persistent and
+// id.Modes.
 func NewUnit(dev target.Device, id Identity) (*Unit, error) {
 	if id.Serial == "" {
 		id.Serial = hex.EncodeToString(id.ID[:])
@@ -75,7 +77,7 @@ func NewUnit(dev target.Device, id Identity) (*Unit, error) {
 		id.Unit = id.Name
 	}
 	u := &Unit{dev: dev, id: id, blockSize: dev.BlockSize()}
-	u.modes.cache.Store(true) // initiators have to flush: a device may promise more than stable storage for that
+	u.modes.cache.Store(true) // advertise a write cache so that initiators flush; the device's guarantees rely on it
 	u.mu.nexuses = make(map[*Nexus]struct{})
 	if err := errors.Join(u.loadReservations(), u.loadModes()); err != nil {
 		return nil, err
@@ -83,7 +85,7 @@ func NewUnit(dev target.Device, id Identity) (*Unit, error) {
 	return u, nil
 }
 
-// Device returns the device that the unit shows.
+// Device returns the device behind the unit.
 func (u *Unit) Device() target.Device { return u.dev }
 
 // Attach makes a nexus for an initiator port, named as in RFC 7143 section 4.4.1 (iSCSI name, ",i,0x", ISID). Its
@@ -98,15 +100,17 @@ func (u *Unit) Attach(initiatorPort string) *Nexus {
 	return n
 }
 
-// Idle reports whether nothing would be lost if the unit were made anew: nobody is attached and nothing is registered.
+// Idle reports whether the unit can be discarded and recreated without losing state: it has no nexus and no
+// registration.
 func (u *Unit) Idle() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return len(u.mu.nexuses) == 0 && u.mu.pr.registrants() == 0
 }
 
-// Reset is a logical unit reset (SAM-5, section 6.3.3): everything but persistent reservations goes back to how it
-// was after power on, and each nexus gets a unit attention. The caller has ended the commands before.
+// Reset performs a logical unit reset (SAM-5, section 6.3.3). All state except persistent reservations and the write
+// cache setting returns to its power-on value, and each nexus gets a unit attention. The caller must have aborted all
+// commands.
 func (u *Unit) Reset() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -119,7 +123,8 @@ func (u *Unit) Reset() {
 	u.setGateLocked()
 }
 
-// ClearedByOther leaves the unit attention for commands that another nexus has ended (SPC-4, section 5.14).
+// ClearedByOther queues the unit attention that tells n that the nexus by has cleared its commands (SPC-4, section
+// 5.14). It does nothing if the two are the same.
 func (u *Unit) ClearedByOther(by *Nexus, n *Nexus) {
 	if by != n {
 		u.mu.Lock()
@@ -145,7 +150,7 @@ func (u *Unit) setGateLocked() {
 	u.gate.Store(g)
 }
 
-// othersLocked leaves code for every nexus but n.
+// othersLocked queues the unit attention code for every nexus except n.
 func (u *Unit) othersLocked(n *Nexus, code Code) {
 	for o := range u.mu.nexuses {
 		if o != n {

@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// unmapDescriptors is the most block descriptors of one UNMAP.
+// unmapDescriptors is the maximum number of block descriptors in one UNMAP.
 const unmapDescriptors = 256
 
 func parseUnmap(op *Op) bool {
@@ -18,7 +18,7 @@ func parseUnmap(op *Op) bool {
 	return true
 }
 
-// runUnmap is SBC-3, section 5.28. All descriptors are checked before the first is carried out.
+// runUnmap implements UNMAP (SBC-3, section 5.28). It validates all descriptors before it executes the first.
 func runUnmap(op *Op, out []byte) {
 	if len(out) == 0 {
 		return
@@ -39,8 +39,8 @@ func runUnmap(op *Op, out []byte) {
 	op.unmapAll(list)
 }
 
-// unmapAll carries out descriptors that were checked. The range that is locked reaches from the first block to the last, so
-// that no lock is waited for between two of them.
+// unmapAll executes validated descriptors. It locks one range that spans all of them, so that it never has to wait for
+// a lock between two descriptors.
 func (op *Op) unmapAll(list []byte) {
 	u := op.nexus.unit
 	from, to := int64(math.MaxInt64), int64(0)

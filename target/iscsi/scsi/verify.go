@@ -55,7 +55,7 @@ func runVerify(op *Op, out []byte) {
 	}
 }
 
-// readThrough reads the range and drops it, so that damage is found.
+// readThrough reads the range and discards the data, in order to detect corruption.
 func (op *Op) readThrough() {
 	buf := scratch.Get().(*[step]byte)
 	defer scratch.Put(buf)
@@ -80,8 +80,8 @@ func (op *Op) store(p []byte, off int64) bool {
 	return true
 }
 
-// compare reports whether the range holds want. After a difference the sense data tell its offset in the data-out
-// (SBC-3, section 5.31).
+// compare reports whether the range holds want. On a mismatch, the sense data gives the offset of the first differing
+// byte in the data-out (SBC-3, section 5.31).
 func (op *Op) compare(want []byte) bool {
 	buf := scratch.Get().(*[step]byte)
 	defer scratch.Put(buf)
@@ -146,8 +146,8 @@ func (op *Op) parseWriteVerify(lba, blocks uint64, at int) bool {
 	return true
 }
 
-// runWriteVerify writes, makes the blocks stable and reads them back (SBC-3, section 5.45: the verification is of the
-// medium). It holds the range, so that what it reads is what it wrote.
+// runWriteVerify writes the blocks, makes them stable and reads them back, because the verification applies to the
+// medium (SBC-3, section 5.45). It locks the range exclusively, so that it reads back its own data.
 func runWriteVerify(op *Op, out []byte) {
 	if len(out) == 0 {
 		return
