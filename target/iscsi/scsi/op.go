@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 )
 
-// Class says what a command does to the device, so that a transport can schedule it.
+// Class describes how a command accesses the device, so that a transport can schedule it.
 type Class uint8
 
 const (

@@ -99,8 +99,8 @@ type Sense struct {
 // SenseMax is the most bytes that Append adds.
 const SenseMax = 28
 
-// Append appends s as sense data, in descriptor format if descriptor is set, else in fixed format (SPC-4, section
-// 4.5). Fixed format has no room for an INFORMATION of 2^32 and more, which it then leaves out.
+// Append appends s as sense data, in descriptor format if descriptor is set and otherwise in fixed format (SPC-4,
+// section 4.5). Fixed format omits an INFORMATION value that does not fit in 32 bits.
 func (s Sense) Append(dst []byte, descriptor bool) []byte {
 	if descriptor {
 		return s.appendDescriptor(dst)

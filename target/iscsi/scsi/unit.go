@@ -77,7 +77,7 @@ func NewUnit(dev target.Device, id Identity) (*Unit, error) {
 		id.Unit = id.Name
 	}
 	u := &Unit{dev: dev, id: id, blockSize: dev.BlockSize()}
-	u.modes.cache.Store(true) // advertise a write cache so that initiators flush; the device's guarantees rely on it
+	u.modes.cache.Store(true) // make initiators flush: on a flush, a device may guarantee more than stable storage
 	u.mu.nexuses = make(map[*Nexus]struct{})
 	if err := errors.Join(u.loadReservations(), u.loadModes()); err != nil {
 		return nil, err
