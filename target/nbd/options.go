@@ -44,7 +44,7 @@ type Peer struct {
 	Process int                  // PID of the client on a Unix socket; otherwise 0
 }
 
-// Access is what a client may do with an export.
+// Access describes a client's permissions on an export.
 type Access struct {
 	ReadOnly bool
 }

@@ -56,7 +56,7 @@ func (s style) appendDone(b []byte, r *request) []byte {
 	return appendSimple(b, r, 0)
 }
 
-// appendDataHeader appends what comes before the data of a READ answered in one piece: n bytes, from offset off on.
+// appendDataHeader appends the header that precedes n bytes of READ data from offset off.
 func (s style) appendDataHeader(b []byte, r *request, off uint64, n int, flags uint16) []byte {
 	if s == simple {
 		return appendSimple(b, r, 0)

@@ -69,7 +69,8 @@ func (c *conn) blockStatus(b []byte, r *request) []byte {
 	return b
 }
 
-// statusQuery reads what r asks for; ext-header, "NBD_CMD_BLOCK_STATUS", for the form with a payload.
+// statusQuery decodes the range and the contexts that r asks for. For the form with a payload, see ext-header,
+// "NBD_CMD_BLOCK_STATUS".
 func (c *conn) statusQuery(r *request) (statusQuery, error) {
 	q := statusQuery{off: r.off, n: r.n, one: r.flags&cmdFlagReqOne != 0}
 	if r.flags&cmdFlagPayloadLen == 0 {
@@ -133,8 +134,8 @@ func (c *conn) statusRuns(m *metaContext, q statusQuery) ([]extent, error) {
 	return runs, nil
 }
 
-// addStatus appends found to runs, up to most bytes. It returns how many bytes were taken and whether there is room
-// for more.
+// addStatus appends found to runs, covering at most most bytes. It returns the number of bytes covered and whether runs
+// can take more descriptors.
 func addStatus(runs *[]extent, found []Status, most int64, longest uint64, one bool) (covered int64, more bool) {
 	for _, s := range found {
 		n := min(s.Len, most-covered)

@@ -12,7 +12,7 @@ import (
 type terms struct {
 	export   ExportInfo
 	dev      target.Device
-	size     uint64 // bytes, as told to the client; the device may have grown since
+	size     uint64 // bytes, as reported to the client; the device may have grown since
 	block    uint32 // minimum block size, bytes
 	readOnly bool
 	style    style
