@@ -2,11 +2,11 @@ package classify
 
 import "fmt"
 
-// Class is what a change is, from the least to the most that has to travel.
+// Class is the kind of a change. Classes are ordered by the amount of data that must be sent, smallest first.
 type Class uint8
 
 const (
-	ZeroBlock    Class = iota // nothing changed, or the range became zero: a notice, no data
+	ZeroBlock    Class = iota // nothing changed, or the range became zero; a notice is sent instead of data
 	MetadataOnly              // only fields of file-system metadata changed
 	SmallData                 // few bytes of a block changed
 	MediumData                // one contiguous run changed

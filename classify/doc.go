@@ -1,11 +1,11 @@
-// Package classify says what a write is.
+// Package classify sorts writes into classes by their content and their place in the file system.
 //
-// In the path, a Tagger gives each write a Tag within nanoseconds: the class that it seems to have, the kind of
-// file-system region that it falls in, and whether it continues the write before it. What a Tagger knows of the file
-// system is a Map, which ReadMap makes from a volume's content: ext4, XFS and NTFS (classify/fs and below), on the
-// whole volume or behind MBR, GPT, linear LVM2 volumes and unstriped MD members. Which file a byte belongs to, and what
-// changed between two moments, is the business of classify/origin.
+// On the write path, a Tagger gives each write a Tag within nanoseconds. The Tag holds the write's estimated class, the
+// kind of file-system region that it falls in, and whether it is sequential. The Tagger looks regions up in a Map, which
+// ReadMap builds from a volume's content. ReadMap understands ext4, XFS and NTFS (classify/fs and below), on the whole
+// volume or inside MBR, GPT, linear LVM2 volumes and unstriped MD members. Package classify/origin finds the file that a
+// byte belongs to, and the changes between two points in time.
 //
-// At packaging, where old and new content lie side by side, the codec refines the class. A Tag and a Map are hints:
-// a volume that can not be understood is less well classified, never less well replicated.
+// The codec refines the class during packaging, when it can compare old and new content. Tags and Maps are only hints: a
+// volume with an unknown layout is classified less accurately, but is replicated just as reliably.
 package classify

@@ -6,17 +6,18 @@ import (
 	"slices"
 )
 
-// maxSpans bounds the memory of a Map, 16 bytes a span: knowledge beyond it is dropped.
+// maxSpans bounds the memory of a Map, at 16 bytes per span. Further spans are dropped.
 const maxSpans = 1 << 18
 
-// Map is what is known of a volume's layout. It does not change once made; a nil Map knows nothing.
+// Map records the Region of each byte range of a volume. It is immutable. A nil Map reports every range as Unknown.
 type Map struct {
 	fs    string
 	start []int64  // sorted, distinct, start[0] == 0
-	kind  []Region // kind[i] holds from start[i] to start[i+1], the last one to the end
+	kind  []Region // kind[i] applies from start[i] to start[i+1]; the last applies to the rest of the volume
 }
 
-// FileSystem names what was recognised, for people: "ext4", "gpt: ext4, ext4"; empty if nothing.
+// FileSystem describes the recognised layout for display, such as "ext4" or "gpt: ext4, ext4". It is empty if nothing was
+// recognised.
 func (m *Map) FileSystem() string {
 	if m == nil {
 		return ""
@@ -46,7 +47,7 @@ func (m *Map) RegionAt(off int64) (kind Region, end int64) {
 	return m.kind[lo], end
 }
 
-// span is a range of one kind while a Map is being made. A later span lies over an earlier one.
+// span is a byte range of one Region, used while building a Map. Where spans overlap, the one added later wins.
 type span struct {
 	off, end int64
 	kind     Region
@@ -59,7 +60,7 @@ type builder struct {
 	spans []span
 }
 
-// add notes n bytes at off, cut to the volume. Negative or overflowing ranges are ignored.
+// add records a span of n bytes at off, clipped to the volume. Negative or overflowing ranges are ignored.
 func (b *builder) add(off, n int64, kind Region) {
 	if off < 0 || n <= 0 || off >= b.size || len(b.spans) >= maxSpans {
 		return
@@ -107,7 +108,7 @@ func (b *builder) build(fs string) *Map {
 	return m
 }
 
-// set makes kind hold from off on; off is not below the last boundary.
+// set starts a range of the given kind at off, which must not be below the last boundary.
 func (m *Map) set(off int64, kind Region) {
 	last := len(m.start) - 1
 	if m.start[last] == off {
@@ -122,7 +123,7 @@ func (m *Map) set(off int64, kind Region) {
 	}
 }
 
-// spanHeap is a max-heap by order: the span that lies on top comes first.
+// spanHeap is a max-heap on span.order, so the span that was added last comes first.
 type spanHeap []span
 
 func (h *spanHeap) push(s span) {

@@ -5,20 +5,20 @@ import (
 	"github.com/weirstor/weir/classify/fs/layout"
 )
 
-// mapFuel is how many blocks ReadMap reads of each file system to find directories, trees and extent trees; what lies
-// beyond is taken for data.
+// mapFuel is the number of blocks that ReadMap may read in each file system to find directories, trees and extent trees.
+// Structures that it does not reach are treated as data.
 const mapFuel = 1 << 14
 
-// ReadMap looks at the content of a volume of size bytes and returns what it understands of it. Structures that make
-// no sense only lower the knowledge; the error is that of a read of r. Reads, memory and time are bounded by the
-// number of block groups that size has room for. Journals are not looked into.
+// ReadMap builds the Map of a volume of size bytes. Invalid structures only make the Map less detailed; an error means
+// that a read of r failed. Reads, memory and time are bounded by the number of block groups that fit in size. ReadMap
+// does not read journals.
 func ReadMap(r View, size int64) (*Map, error) {
 	m, _, err := readMap(r, size, false)
 	return m, err
 }
 
-// ReadReplayed is ReadMap for the volume as mounts would show its file systems, which it returns too: what their journals
-// hold lies over them. That takes a read of each journal.
+// ReadReplayed is like ReadMap, but overlays each file system with the content of its journal, as mounting it would. This
+// requires reading every journal. It also returns the layout with those file systems.
 func ReadReplayed(r View, size int64) (*Map, *layout.Layout, error) {
 	return readMap(r, size, true)
 }
@@ -43,7 +43,7 @@ type View = fs.View
 // Region is the kind of a range of a volume, as far as its file system is known. It fits in four bits.
 type Region = fs.Region
 
-// The kinds; fs.Region says what each holds.
+// The kinds of Region. See fs.Region for their meaning.
 const (
 	Unknown        = fs.Unknown
 	PartitionTable = fs.PartitionTable

@@ -1,7 +1,7 @@
 package classify
 
-// Tag is what is known of a write in its path, in one byte: bits 0 to 2 the Class, bits 3 to 6 the Region, bit 7
-// whether the write continues the one before it. The zero Tag is ZeroBlock in an unknown region.
+// Tag is the write path's classification of a write, in one byte. Bits 0 to 2 hold the Class, bits 3 to 6 the Region, and
+// bit 7 is set if the write is sequential. The zero Tag is ZeroBlock in an unknown region.
 type Tag uint8
 
 const (
@@ -11,7 +11,7 @@ const (
 	tagSequential  = 1 << 7
 )
 
-// MakeTag returns the Tag of its parts. Class and region must be known ones.
+// MakeTag combines a class, a region and the sequential flag into a Tag. c and r must be valid.
 func MakeTag(c Class, r Region, sequential bool) Tag {
 	t := Tag(c) | Tag(r)<<tagRegionShift
 	if sequential {
@@ -20,7 +20,7 @@ func MakeTag(c Class, r Region, sequential bool) Tag {
 	return t
 }
 
-// Class is the class that the write seemed to have; a byte that no Tagger makes reads as LargeData.
+// Class returns the estimated class of the write, or LargeData if the class bits are invalid.
 func (t Tag) Class() Class {
 	if c := Class(t & tagClassMask); c < NumClasses {
 		return c
@@ -28,7 +28,7 @@ func (t Tag) Class() Class {
 	return LargeData
 }
 
-// Region is the kind of range that the first byte of the write fell in.
+// Region returns the region that contains the first byte of the write.
 func (t Tag) Region() Region {
 	if r := Region(t >> tagRegionShift & tagRegionMask); r < NumRegions {
 		return r
@@ -39,8 +39,8 @@ func (t Tag) Region() Region {
 // Sequential reports whether the write began where the one before it ended.
 func (t Tag) Sequential() bool { return t&tagSequential != 0 }
 
-// Estimate is the number of bytes that a write of n bytes with this Tag is expected to cost on the wire: a rule of
-// thumb for backlog figures, from none for ZeroBlock to half for LargeData.
+// Estimate returns the expected size on the wire, in bytes, of a write of n bytes with this Tag. It is a rule of thumb
+// for reporting the backlog, and ranges from 0 for ZeroBlock to n/2 for LargeData.
 func (t Tag) Estimate(n int64) int64 {
 	switch t.Class() {
 	case ZeroBlock:

@@ -5,13 +5,13 @@ import (
 	"sync/atomic"
 )
 
-// Limits of the in-path rule, bytes.
+// Size thresholds for classifying a write on the write path, in bytes.
 const (
-	smallMax  = 16 << 10 // a write up to this size is taken for SmallData
-	mediumMax = 64 << 10 // a write below this size is taken for MediumData, unless it continues the one before
+	smallMax  = 16 << 10 // a write up to this size is tagged SmallData
+	mediumMax = 64 << 10 // a larger write below this size is tagged MediumData, unless it is sequential
 )
 
-const zeroStep = 4096 // the zero test compares this much at a time
+const zeroStep = 4096 // bytes that isZero compares at a time
 
 var zeroes [zeroStep]byte
 
@@ -21,17 +21,17 @@ type Tagger struct {
 	next  atomic.Int64 // where a sequential write would begin
 }
 
-// NewTagger returns a Tagger that knows no file system yet.
+// NewTagger returns a Tagger that has no Map yet.
 func NewTagger() *Tagger {
 	t := &Tagger{}
 	t.next.Store(-1)
 	return t
 }
 
-// Learn makes m, which may be nil, the file-system knowledge of all later calls of Tag.
+// Learn sets the Map that later calls of Tag use. m may be nil.
 func (t *Tagger) Learn(m *Map) { t.known.Store(m) }
 
-// Known is the knowledge that Tag uses now; nil if there is none.
+// Known returns the Map that Tag currently uses, or nil if there is none.
 func (t *Tagger) Known() *Map { return t.known.Load() }
 
 // Tag classifies a write of p at byte offset off. It keeps no reference to p and does not allocate.
@@ -65,7 +65,7 @@ func guess(p []byte, region Region, sequential bool) Class {
 	return SmallData
 }
 
-// isZero stops at the first step that is not zero.
+// isZero reports whether p contains only zeroes. It stops at the first step that has a non-zero byte.
 func isZero(p []byte) bool {
 	for len(p) > zeroStep {
 		if !bytes.Equal(p[:zeroStep], zeroes[:]) {
