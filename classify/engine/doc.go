@@ -1,10 +1,10 @@
-// Package engine decides how hard packaging looks for fewer bytes.
+// Package engine decides how much effort packaging spends on making data smaller.
 //
-// There are two questions. Search: where the copies of a changed run are looked for, from the same address alone to
-// deflate streams. Squeeze: which compressor a column of a frame is worth. Each is answered by a small decision tree
-// from a few features of what lies there, one tree for each Sensitivity. The trees make up a Model; the shipped one is
-// embedded, another one can be loaded from a file.
+// It answers two questions. Search selects where to look for copies of a changed run, ranging from the same address only
+// to the inside of deflate streams. Squeeze selects the compressor for a column of a frame. Each question has one small
+// decision tree per Sensitivity, which works on a few features of the data. Together the trees form a Model. The default
+// Model is embedded in the binary, and another can be loaded from a file.
 //
-// Learn makes a Model from samples: features, with what each answer would have cost in bytes and in work. A sample
-// contains no content. An answer never changes what is restored, only how many bytes and how much work it takes.
+// Learn trains a Model from samples. A sample holds the features of one decision and the cost of each possible answer in
+// bytes and CPU time, but no volume content. An answer affects only those costs, never the restored data.
 package engine

@@ -6,29 +6,31 @@ import (
 	"slices"
 )
 
-// Outcome is what one answer costs.
+// Outcome is the cost of one answer.
 type Outcome struct {
 	Bytes int64 `json:"bytes"`
-	Work  int64 `json:"work"` // nanoseconds of one core, estimated from what was done, so that it is the same everywhere
+	Work  int64 `json:"work"` // nanoseconds on one core; estimated from the work done, so the same on every machine
 }
 
-// Sample is one time that a question was asked, with what each answer would have cost.
+// Sample records one decision: its features and the cost of each possible answer.
 type Sample struct {
 	Features []float32
-	Outcomes []Outcome // by answer
+	Outcomes []Outcome // indexed by answer
 
 }
 
-// Recorder gets samples. Its methods may be called by several encoders at once and keep nothing of their arguments.
+// Recorder receives samples. Several encoders may call its methods concurrently. The methods must not retain their
+// arguments.
 type Recorder interface {
 	RunSample(x *Run, out *[NumSearch]Outcome)
 	ColumnSample(x *Column, out *[NumSqueeze]Outcome)
 }
 
-// spare: an epoch of so many bytes may spend twice as much on each byte as a very large one, a smaller one more, and a larger one
-// soon next to nothing more. A small epoch is soon done anyway. More of it goes to the search for copies, which saves most of the
-// bytes that it finds, than to better compression, which saves a few of each. For the search the bytes are those that hosts wrote,
-// for compression those that are compressed.
+// spare holds, for each Sensitivity, the epoch size in bytes that may spend twice as much CPU time per saved byte as a
+// very large epoch. Smaller epochs may spend more, because they finish quickly anyway; for larger ones the bonus soon
+// vanishes. The search for copies gets a larger bonus than compression, because a match saves most of its bytes while a
+// better compressor saves only a few. For the search, the size counts bytes that hosts wrote; for compression, bytes that
+// are compressed.
 type spare [NumSensitivities]float64
 
 var (
@@ -36,12 +38,12 @@ var (
 	columnSpare = spare{Fast: 1 << 20, Balanced: 20 << 20, Thorough: 8 << 20}
 )
 
-// price is what an outcome is worth, in bytes.
+// price converts an outcome to a single cost in bytes, by adding the byte equivalent of its CPU time.
 func (s Sensitivity) price(o Outcome, epoch float64, more *spare) float64 {
 	r := more[s] / max(epoch, 1<<16)
 	gain := min(r, r*r)
 	if more == &columnSpare {
-		gain = r * math.Sqrt(r) // the harder levels of a compressor cost ever more for each byte that they save
+		gain = r * math.Sqrt(r) // higher compression levels cost more and more per byte saved
 	}
 	return float64(o.Bytes) + float64(o.Work)/(worth[s]*(1+gain))
 }
@@ -49,15 +51,15 @@ func (s Sensitivity) price(o Outcome, epoch float64, more *spare) float64 {
 // Bounds of learned trees.
 const (
 	learnDepth = 7
-	learnLeaf  = 12     // samples of a leaf
-	learnGain  = 0.0004 // of the whole price that a question must save to be asked
+	learnLeaf  = 12     // minimum number of samples in a leaf
+	learnGain  = 0.0004 // fraction of the total price that a split must save
 )
 
-// epochs are sizes, log2 of bytes, that each sample is learned for besides that of its own epoch: what an answer costs
-// does not depend on it, only what it is worth.
+// epochs lists the epoch sizes (log2 of bytes) that vary uses for copies of a sample. The copies are valid because the
+// epoch size does not change the cost of an answer, only the weight of its CPU time.
 var epochs = []float32{16, 18, 20, 22, 24, 26, 28, 30}
 
-// Learn makes a model from samples of both questions. The same samples in the same order give the same model.
+// Learn trains a model from samples of both questions. The same samples in the same order give the same model.
 func Learn(name string, runs, columns []Sample) *Model {
 	m := &Model{Name: name}
 	runs, columns = vary(runs, RunEpoch, RunLength), vary(columns, ColumnDone, ColumnLength)
@@ -68,7 +70,7 @@ func Learn(name string, runs, columns []Sample) *Model {
 	return m
 }
 
-// vary adds to each sample two of the same with other sizes of the epoch, not below its own length.
+// vary returns each sample together with two copies that have other epoch sizes, never below the sample's own length.
 func vary(samples []Sample, epoch, length int) (out []Sample) {
 	for i, x := range samples {
 		out = append(out, x)
@@ -85,8 +87,8 @@ func vary(samples []Sample, epoch, length int) (out []Sample) {
 type learner struct {
 	q       *Question
 	samples []Sample
-	prices  [][]float64 // by sample and answer
-	least   float64     // what a question must save
+	prices  [][]float64 // indexed by sample, then by answer
+	least   float64     // minimum price that a split must save
 	nodes   []node
 }
 
@@ -110,7 +112,7 @@ func learn(s Sensitivity, q *Question, samples []Sample, epoch int, more *spare)
 	return &Tree{nodes: l.nodes}
 }
 
-// best is the one answer that is cheapest for all samples of list together.
+// best returns the answer with the lowest total price over the samples in list, and that price.
 func (l *learner) best(list []int) (answer int, price float64) {
 	sums := make([]float64, len(l.q.Answers))
 	for _, i := range list {
@@ -130,7 +132,7 @@ func cheapest(sums []float64) (answer int, price float64) {
 	return answer, sums[answer]
 }
 
-// grow adds the tree for list and returns its root.
+// grow builds the subtree for the samples in list and returns the index of its root.
 func (l *learner) grow(list []int, depth int) int {
 	at := len(l.nodes)
 	answer, price := l.best(list)
@@ -162,7 +164,8 @@ func (l *learner) grow(list []int, depth int) int {
 	return at
 }
 
-// split finds the limit of feature f that makes two answers cheapest, and their price.
+// split finds the threshold on feature f that minimises the total price when each side gets its best answer. It returns
+// the threshold and that price.
 func (l *learner) split(list []int, f int) (limit float32, price float64) {
 	sorted := slices.Clone(list)
 	slices.SortStableFunc(sorted, func(a, b int) int {
@@ -194,7 +197,7 @@ func (l *learner) split(list []int, f int) (limit float32, price float64) {
 	return limit, price
 }
 
-// middle is a limit between a and b, above a.
+// middle returns a threshold that is greater than a and at most b.
 func middle(a, b float32) float32 {
 	if m := a + (b-a)/2; m > a {
 		return m

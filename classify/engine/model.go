@@ -10,8 +10,8 @@ import (
 	"sync"
 )
 
-// ModelVersion is the version of the model file. It changes when features or answers do. Files of oldestModel on are read: no
-// feature and no answer was taken away since.
+// ModelVersion is the version of the model file. It changes whenever the features or answers change. Versions from
+// oldestModel on can be read, because no feature or answer has been removed.
 const ModelVersion = 2
 
 const oldestModel = 1
@@ -19,9 +19,9 @@ const oldestModel = 1
 // maxModelBytes bounds a model file.
 const maxModelBytes = 4 << 20
 
-// Model contains a tree for each question and sensitivity. It does not change once made; safe for concurrent use.
+// Model contains a tree for each question and sensitivity. It is immutable and safe for concurrent use.
 type Model struct {
-	Name   string // for people: what it was learned from
+	Name   string // describes the training data, for display
 	search [NumSensitivities]*Tree
 	column [NumSensitivities]*Tree
 }
@@ -33,12 +33,12 @@ var shipped []byte
 var Shipped = sync.OnceValue(func() *Model {
 	m, err := Parse(shipped)
 	if err != nil {
-		panic(fmt.Sprintf("engine: shipped model: %v", err)) // a test reads it
+		panic(fmt.Sprintf("engine: shipped model: %v", err)) // a test checks that the embedded model parses
 	}
 	return m
 })
 
-// Fixed returns a model that gives the same answers whatever it sees.
+// Fixed returns a model that always answers a and b, regardless of the features.
 func Fixed(a Search, b Squeeze) *Model {
 	m := &Model{Name: fmt.Sprintf("always %v, %v", a, b)}
 	for s := range NumSensitivities {
@@ -47,16 +47,16 @@ func Fixed(a Search, b Squeeze) *Model {
 	return m
 }
 
-// Search answers for a changed run.
+// Search selects where to look for copies of a changed run.
 func (m *Model) Search(s Sensitivity, x *Run) Search { return Search(m.search[s].Answer(x[:])) }
 
-// Squeeze answers for a column.
+// Squeeze selects the compressor for a column.
 func (m *Model) Squeeze(s Sensitivity, x *Column) Squeeze { return Squeeze(m.column[s].Answer(x[:])) }
 
-// Why is the path through the tree that led to the answer for a changed run.
+// Why explains the answer of Search by listing the comparisons that led to it.
 func (m *Model) Why(s Sensitivity, x *Run) []string { return m.search[s].Path(&SearchQuestion, x[:]) }
 
-// trees are those of one question.
+// trees returns the trees for question q.
 func (m *Model) trees(q *Question) *[NumSensitivities]*Tree {
 	if q == &SearchQuestion {
 		return &m.search
@@ -64,7 +64,7 @@ func (m *Model) trees(q *Question) *[NumSensitivities]*Tree {
 	return &m.column
 }
 
-// modelFile is the JSON form.
+// modelFile is the JSON form of a Model.
 type modelFile struct {
 	Format  string                         `json:"format"`
 	Version int                            `json:"version"`
@@ -74,7 +74,7 @@ type modelFile struct {
 
 const modelFormat = "weir-model"
 
-// asNode is a node with names instead of numbers.
+// asNode is the JSON form of a node. It refers to features and answers by name instead of by index.
 type asNode struct {
 	Feature string  `json:"feature,omitempty"`
 	Below   float32 `json:"below,omitempty"`
@@ -103,7 +103,7 @@ func Load(path string) (*Model, error) {
 	return m, nil
 }
 
-// Parse reads a model. Names that this build does not know, and trees that do not end, are errors.
+// Parse decodes a model file. It rejects names that this build does not know and trees with cycles.
 func Parse(b []byte) (*Model, error) {
 	var f modelFile
 	d := json.NewDecoder(bytes.NewReader(b))
@@ -144,7 +144,7 @@ func toTree(q *Question, list []asNode) (*Tree, error) {
 	return t, t.check(q)
 }
 
-// MarshalJSON implements json.Marshaler: the model file.
+// MarshalJSON implements json.Marshaler. Its output is a model file.
 func (m *Model) MarshalJSON() ([]byte, error) {
 	f := modelFile{Format: modelFormat, Version: ModelVersion, Name: m.Name, Trees: make(map[string]map[string][]asNode)}
 	for _, q := range Questions {

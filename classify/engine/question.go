@@ -1,42 +1,43 @@
 package engine
 
-// Question is what a tree answers: the features that it sees and the answers that it may give, in order.
+// Question describes a decision that a tree makes: the names of its input features and of its possible answers, in index
+// order.
 type Question struct {
 	Name     string
 	Features []string
 	Answers  []string
 }
 
-// Search is where copies are looked for; each answer includes those before it.
+// Search selects where the encoder looks for copies. Each level includes the levels before it.
 type Search uint8
 
 const (
 	SearchPlain Search = iota // old content of the same address, and zeroes
-	SearchNear                // the last few locations, and blocks that the epoch made before
+	SearchNear                // recently used source locations, and blocks written earlier in the epoch
 	SearchIndex               // the index of earlier content
-	SearchInner               // and within deflate streams
+	SearchInner               // the inside of deflate streams
 	NumSearch
 )
 
 func (s Search) String() string { return SearchQuestion.Answers[s] }
 
-// Run is the features of a changed run.
+// Run holds the features of a changed run, which is a contiguous range of changed blocks.
 type Run [NumRunFeatures]float32
 
 // Features of a changed run.
 const (
 	RunClass    = iota // classify.Class
 	RunRegion          // classify.Region of its first byte
-	RunLength          // log2 of its bytes
-	RunChanged         // share of its bytes that the same address does not contain
-	RunFresh           // share of its leaf blocks that were zeroes
-	RunRepeated        // share of its leaf blocks that the epoch made before
-	RunEntropy         // bits a byte of a sample, 0 to 8
-	RunKnown           // share of a few sampled locations that the index knows; -1: too short for a sample
-	RunStreams         // headers of deflate streams in the sample, a KiB
-	RunIndexed         // share of what the index brought to runs of the volume lately
-	RunNear            // share of what near locations brought lately
-	RunInner           // share of what deflate streams brought lately
+	RunLength          // log2 of its length in bytes
+	RunChanged         // fraction of its bytes that differ from the old content at the same address
+	RunFresh           // fraction of its leaf blocks that were zero before
+	RunRepeated        // fraction of its leaf blocks that occurred earlier in the epoch
+	RunEntropy         // entropy of a sample in bits per byte, 0 to 8
+	RunKnown           // fraction of a few sampled positions that are in the index; -1 if too short to sample
+	RunStreams         // deflate stream headers per KiB of the sample
+	RunIndexed         // fraction of bytes that the index matched in recent runs of the volume
+	RunNear            // the same for recently used source locations
+	RunInner           // the same for deflate streams
 	RunEpoch           // log2 of the bytes of leaf blocks that the epoch wrote
 	NumRunFeatures
 )
@@ -55,8 +56,8 @@ type Squeeze uint8
 const (
 	SqueezeNone        Squeeze = iota
 	SqueezeS2                  // S2, for speed
-	SqueezeSplit               // S2, taken apart and Huffman coded
-	SqueezeSplitBetter         // the same, with a harder look for copies
+	SqueezeSplit               // S2, split into streams that are Huffman coded
+	SqueezeSplitBetter         // the same, with a more thorough search for matches
 	SqueezeLow                 // zstd, fastest
 	SqueezeNormal              // zstd, default
 	SqueezeHigh                // zstd, better
@@ -66,16 +67,16 @@ const (
 
 func (s Squeeze) String() string { return SqueezeQuestion.Answers[s] }
 
-// Column is the features of a frame's column.
+// Column holds the features of one column of a frame.
 type Column [NumColumnFeatures]float32
 
 // Features of a column.
 const (
-	ColumnKind    = iota // its number in the format
-	ColumnLength         // log2 of its bytes
-	ColumnDone           // log2 of the bytes that the epoch will have compressed, as far as can be told
-	ColumnEntropy        // bits a byte of a sample, 0 to 8
-	ColumnRatio          // what S2 makes of a sample, 1: nothing is gained
+	ColumnKind    = iota // the column's number in the pack format
+	ColumnLength         // log2 of its length in bytes
+	ColumnDone           // log2 of the estimated total bytes that the epoch will compress
+	ColumnEntropy        // entropy of a sample in bits per byte, 0 to 8
+	ColumnRatio          // compression ratio of S2 on a sample; 1 means no gain
 	NumColumnFeatures
 )
 
@@ -86,5 +87,5 @@ var SqueezeQuestion = Question{
 	Answers:  []string{"none", "s2", "s2-huffman", "s2-better-huffman", "zstd-1", "zstd-3", "zstd-7", "zstd-11"},
 }
 
-// Questions are all of them.
+// Questions lists all questions.
 var Questions = [...]*Question{&SearchQuestion, &SqueezeQuestion}

@@ -2,20 +2,20 @@ package engine
 
 import "fmt"
 
-// Sensitivity is how hard packaging looks for fewer bytes.
+// Sensitivity is the amount of effort that packaging spends on making data smaller.
 type Sensitivity uint8
 
 const (
 	Balanced Sensitivity = iota // the default
 	Fast                        // for links that are faster than the processor
-	Thorough                    // for links that are dear
+	Thorough                    // for slow or expensive links
 	NumSensitivities
 )
 
 var sensitivityNames = [NumSensitivities]string{"balanced", "fast", "thorough"}
 
-// worth is how much work one byte less on the wire is worth in a large epoch, nanoseconds of one core. So Fast suits a
-// link of 100 MB/s, Balanced one of 12 MB/s and Thorough one of 1 MB/s; see price for small epochs.
+// worth is the CPU time, in nanoseconds on one core, that a large epoch may spend to save one byte on the wire. Fast thus
+// suits a link of 100 MB/s, Balanced 12 MB/s and Thorough 1 MB/s. See price for small epochs.
 var worth = [NumSensitivities]float64{Fast: 10, Balanced: 80, Thorough: 1000}
 
 func (s Sensitivity) String() string {

@@ -8,20 +8,20 @@ const (
 	maxDepth = 64
 )
 
-// Tree answers a question. Node 0 is the root.
+// Tree is a decision tree for one Question. Node 0 is the root.
 type Tree struct {
 	nodes []node
 }
 
-// node is a leaf, with an answer, or asks whether a feature is below a limit.
+// node is either a leaf with an answer or an inner node that tests whether a feature is below limit.
 type node struct {
 	feature    int // -1: leaf
 	limit      float32
-	less, more int // nodes; each is after this one
+	less, more int // indexes of the children, both greater than this node's index
 	answer     int
 }
 
-// Answer walks down the tree. It does not allocate and takes nanoseconds.
+// Answer returns the answer for the features x. It does not allocate and takes nanoseconds.
 func (t *Tree) Answer(x []float32) int {
 	n := &t.nodes[0]
 	for n.feature >= 0 {
@@ -34,7 +34,7 @@ func (t *Tree) Answer(x []float32) int {
 	return n.answer
 }
 
-// Path is the questions that were asked on the way to an answer, for people.
+// Path lists, for display, the comparisons that lead to the answer for x.
 func (t *Tree) Path(q *Question, x []float32) (path []string) {
 	n := &t.nodes[0]
 	for n.feature >= 0 {
@@ -48,10 +48,10 @@ func (t *Tree) Path(q *Question, x []float32) (path []string) {
 	return path
 }
 
-// constant is the tree that always gives the same answer.
+// constant returns a tree that always gives the same answer.
 func constant(answer int) *Tree { return &Tree{nodes: []node{{feature: -1, answer: answer}}} }
 
-// check refuses a tree that could not be walked.
+// check returns an error if the tree is malformed or exceeds the limits.
 func (t *Tree) check(q *Question) error {
 	if len(t.nodes) == 0 || len(t.nodes) > maxNodes {
 		return fmt.Errorf("tree of %d nodes, want 1 to %d", len(t.nodes), maxNodes)
