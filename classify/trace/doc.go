@@ -1,7 +1,7 @@
-// Package trace records what packaging decided and what other decisions would have cost.
+// Package trace records the decisions made during packaging and the cost of their alternatives.
 //
-// A trace teaches the decision engine (classify/engine) what a site's own writes are like, and prices them. It holds
-// numbers only, no content, no names and no addresses: the features of each decision, the bytes and the work of each
-// answer, and for each epoch what sending whole blocks would have cost. docs/format-trace.md specifies the file, which is
-// text, so that everybody can see what it tells before it leaves the site.
+// A trace is used to train the decision engine (classify/engine) on a site's own writes, and to estimate the cost of
+// replicating them. It holds only numbers: the features of each decision, the bytes and CPU time of each possible answer,
+// and for each epoch the cost of sending whole blocks instead. It contains no volume content, names or addresses. The
+// file is text, so that anyone can inspect it before it leaves the site. docs/format-trace.md specifies it.
 package trace

@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// Format names the file, Version its version.
+// Format and Version identify the file format in the Header.
 const (
 	Format  = "weir-trace"
 	Version = 1
@@ -15,10 +15,11 @@ const (
 // MaxBytes bounds a trace file.
 const MaxBytes = 64 << 20
 
-// maxLine bounds a line, bytes.
+// maxLine is the maximum length of a line in bytes.
 const maxLine = 64 << 10
 
-// ErrCorrupt is what Read says of a file that is no whole trace; of another version it says errkind.Version.
+// ErrCorrupt is returned by Read for a file that is not a valid trace. A trace of another version yields errkind.Version
+// instead.
 var ErrCorrupt = errors.New("damaged trace")
 
 // line is one line of the file; exactly one field is set.
@@ -34,24 +35,24 @@ type line struct {
 type Header struct {
 	Format   string `json:"format"`
 	Version  int    `json:"version"`
-	Features int    `json:"features_version"` // of the model file that has the same features and answers
+	Features int    `json:"features_version"` // version of the model file that has the same features and answers
 }
 
-// runLine is a decision: a feature for each of the question, bytes and work for each answer.
+// runLine records one decision: the value of each feature, and the bytes and CPU time of each answer.
 type runLine struct {
 	X   []float32  `json:"x"`
 	Out [][2]int64 `json:"out"`
 }
 
-// Epoch is what an epoch cost, and what it would have cost as whole blocks.
+// Epoch records the size of an epoch as sent, and the size that sending whole blocks would have had.
 type Epoch struct {
 	Host    int64   `json:"host_bytes"`    // leaf blocks that hosts wrote
-	Changed int64   `json:"changed_bytes"` // of these, leaf blocks whose content is another one
+	Changed int64   `json:"changed_bytes"` // the subset of those blocks whose content changed
 	Wire    int64   `json:"wire_bytes"`    // packs, as sent
 	Fixed   []Fixed `json:"fixed"`
 }
 
-// Fixed is what sending whole blocks of one size costs.
+// Fixed is the cost of sending an epoch as whole blocks of one size.
 type Fixed struct {
 	BlockBytes int   `json:"block_bytes"`
 	Raw        int64 `json:"raw_bytes"`
@@ -60,13 +61,13 @@ type Fixed struct {
 
 // endOfFile is the last line of a trace that was not cut off.
 type endOfFile struct {
-	Dropped int64 `json:"dropped"` // lines that the bound left no room for
+	Dropped int64 `json:"dropped"` // lines dropped because of the size limit
 }
 
-// Trace is what a file holds.
+// Trace is the content of a trace file.
 type Trace struct {
 	Runs, Columns []engine.Sample
 	Epochs        []Epoch
 	Dropped       int64
-	Complete      bool // the last line is there
+	Complete      bool // the file has its end line
 }

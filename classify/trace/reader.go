@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Read reads a trace. One that was cut off is read as far as it goes and is not Complete. More than MaxBytes is
-// ErrCorrupt.
+// Read parses a trace. If the trace was cut off after a line, Read returns the lines up to there and leaves Complete
+// false. It returns ErrCorrupt for more than MaxBytes.
 func Read(r io.Reader) (*Trace, error) {
 	t := &Trace{}
 	limited := &io.LimitedReader{R: r, N: MaxBytes + 1}
@@ -32,7 +32,7 @@ func Read(r io.Reader) (*Trace, error) {
 	return t, nil
 }
 
-// add takes line number n.
+// add parses line number n and adds it to t.
 func (t *Trace) add(n int, b []byte) error {
 	var l line
 	d := json.NewDecoder(bytes.NewReader(b))

@@ -9,31 +9,31 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// reserve is kept for epochs and the last line when decisions have used up the bound, as a share of it.
+// reserve sets aside 1/reserve of the size limit for epoch lines and the end line. Decisions cannot use that space.
 const reserve = 16
 
-// endBytes is room for the last line.
+// endBytes is the space reserved for the end line.
 const endBytes = 128
 
-// Writer writes a trace of at most a number of bytes. Safe for concurrent use.
+// Writer writes a trace, dropping lines that would exceed its size limit. It is safe for concurrent use.
 type Writer struct {
 	mu      sync.Mutex
 	out     io.Writer
 	left    int64
-	kept    int64 // of left, not for decisions
+	kept    int64 // the part of left that decisions must not use
 	dropped int64
 	counts  Counts
 	err     error
 }
 
-// Counts says what a Writer has got.
+// Counts holds the number of lines that a Writer has written and dropped, and the bytes written.
 type Counts struct {
 	Runs, Columns, Epochs, Dropped, Bytes int64
 }
 
 var _ engine.Recorder = (*Writer)(nil)
 
-// NewWriter begins a trace of at most limit bytes, 0 for MaxBytes, on out.
+// NewWriter starts a trace on out. The trace has at most limit bytes, or MaxBytes if limit is 0.
 func NewWriter(out io.Writer, limit int64) *Writer {
 	if limit <= 0 || limit > MaxBytes {
 		limit = MaxBytes
@@ -43,7 +43,7 @@ func NewWriter(out io.Writer, limit int64) *Writer {
 	return w
 }
 
-// write adds a line if it leaves kept bytes.
+// write appends a line if at least kept bytes of the limit remain afterwards, and reports whether it did.
 func (w *Writer) write(l line, kept int64) bool {
 	if w.err != nil {
 		return false
@@ -90,7 +90,7 @@ func toLine(x []float32, out []engine.Outcome) *runLine {
 	return l
 }
 
-// Epoch notes what an epoch cost.
+// Epoch records the cost of an epoch.
 func (w *Writer) Epoch(e Epoch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -99,7 +99,7 @@ func (w *Writer) Epoch(e Epoch) {
 	}
 }
 
-// Counts says what has been written so far.
+// Counts returns the totals so far.
 func (w *Writer) Counts() Counts {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -108,7 +108,7 @@ func (w *Writer) Counts() Counts {
 	return c
 }
 
-// Close writes the last line. It does not close what the trace is written to.
+// Close writes the end line. It does not close the underlying io.Writer.
 func (w *Writer) Close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
