@@ -11,24 +11,24 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// Act is what an operator decided for a group that its gateway may not simply go on with.
+// Act is an operator's decision about a group that the gateway is not allowed to resume on its own.
 type Act string
 
 const (
 	None      Act = ""          // nothing was decided
 	Takeover  Act = "takeover"  // take the group from the gateway that owns it; the histories must be the same
-	Overwrite Act = "overwrite" // take it, and make this gateway's content the next point whatever the head contains
+	Overwrite Act = "overwrite" // take the group and make this gateway's content the next point, whatever the head contains
 	// Restored is a takeover by a gateway that Restore has just filled from the head.
 	Restored Act = "restored"
 )
 
-// replaced is a head that the gateway's content replaces.
+// replaced describes the provider's head that is being overwritten with the gateway's content.
 type replaced struct {
 	head    ident.Point
 	volumes []chain.VolumeState
 }
 
-// acted makes durable that the operator's act is done, once it is.
+// acted durably records that the operator's Act has been carried out. It does nothing while an overwrite is pending.
 func (s *Shipper) acted() error {
 	if s.act == None || s.over != nil {
 		return nil
@@ -43,8 +43,8 @@ func (s *Shipper) acted() error {
 	return nil
 }
 
-// replace begins to overwrite the session's head: the next epoch is a point of a new timeline that ends with all that
-// was written so far. What is replaced stays as a named point.
+// replace starts overwriting the session's head. The next epoch becomes a point on a new timeline and includes all writes
+// so far. The old head is kept as a snapshot.
 func (s *Shipper) replace(ctx context.Context, session Session) error {
 	if !session.Head.IsZero() {
 		name := fmt.Sprintf("replaced-%s-%d", session.Head.Timeline.String()[:8], session.Head.End)
@@ -53,7 +53,7 @@ func (s *Shipper) replace(ctx context.Context, session Session) error {
 		}
 	}
 	s.over = &replaced{head: session.Head, volumes: session.Volumes}
-	if s.current != nil { // of an earlier session; its commit did not happen
+	if s.current != nil { // left from an earlier session, and not committed
 		s.current.commit, s.current.inline, s.current.sent = nil, nil, false
 		return nil
 	}
@@ -68,7 +68,7 @@ func (s *Shipper) replace(ctx context.Context, session Session) error {
 	return nil
 }
 
-// packOver begins to package the current epoch as what turns the replaced head into the group's content.
+// packOver starts packaging the current epoch as the difference between the replaced head and the group's content.
 func (s *Shipper) packOver(ctx context.Context, term uint64) error {
 	e := s.current.epoch
 	states := make(map[ident.VolumeID]leaf.State)
@@ -86,7 +86,7 @@ func (s *Shipper) packOver(ctx context.Context, term uint64) error {
 		}
 	}
 	opt := s.opt.Codec
-	opt.IndexBytes = -1 // the old content is far away: only what differs is read of it
+	opt.IndexBytes = -1 // no index: the old content is remote, so only the blocks that differ are read
 	opt.Crew = distant{2}
 	p := *s.packager
 	p.encoder = codec.NewEncoder(opt)
@@ -94,8 +94,8 @@ func (s *Shipper) packOver(ctx context.Context, term uint64) error {
 	return nil
 }
 
-// distant is the crew of an epoch whose old content is read from the provider. It waits for answers most of the time, so it takes no
-// turns from other groups.
+// distant is the codec.Crew for an epoch whose old content is read from the provider. It mostly waits for replies, so it
+// does not take worker slots from other groups.
 type distant struct{ codec.Goroutines }
 
 func (distant) Start(_ context.Context, _ int64, work func()) (func(), error) {
@@ -103,8 +103,8 @@ func (distant) Start(_ context.Context, _ int64, work func()) (func(), error) {
 	return func() {}, nil
 }
 
-// compare makes v the change from was, a volume at the replaced head, to what v is now. was is zero when the volume is
-// not there.
+// compare rewrites v to describe the change from was, the volume at the replaced head, to the current content. was is
+// zero if the head does not have the volume.
 func (s *Shipper) compare(ctx context.Context, v *intercept.EpochVolume, was chain.VolumeState) error {
 	if was.Size > v.Size {
 		return fmt.Errorf("the cluster's volume has %d bytes, this one %d; a volume can only grow: resize it first", was.Size, v.Size)

@@ -5,14 +5,15 @@ import (
 	"fmt"
 )
 
-// Between the last piece of an epoch and the first of the next lie the puts in flight, two syncs and the commit. In a burst, workers and link
-// go on with the next epoch meanwhile. Nothing of it is durable or committed until it is the current one, and whatever keeps the current one from
-// becoming the point that it was packaged on gives it back.
+// After the last piece of an epoch is packaged, the Shipper still waits for the uploads in flight, two syncs and the
+// commit. During a burst it uses that time to package and upload the next epoch. Nothing about that epoch is recorded
+// durably or committed until it becomes the current one. It is returned to the write path if the current epoch fails to
+// become the point that it was packaged against.
 
-// lookAhead takes the epoch after the current one, in a burst, and has it packaged as soon as that one is.
+// lookAhead takes the next epoch during a burst, and starts packaging it as soon as the current epoch is packaged.
 func (s *Shipper) lookAhead(ctx context.Context, term uint64) error {
 	h := s.current
-	// After a break the encoder learns nothing early: packs that are made anew have to be those that were sent.
+	// After a broken session the encoder must not advance early, because the rebuilt packs must equal those already sent.
 	if s.again || s.over != nil || !s.pacer.overlaps(h.effort) || backlog(s.opt.Group, h.epoch) < s.pacer.least {
 		return nil
 	}
@@ -35,7 +36,7 @@ func (s *Shipper) lookAhead(ctx context.Context, term uint64) error {
 	return nil
 }
 
-// goOn ends the current shipment, which is committed; the one ahead, if any, is the current one then.
+// goOn finishes the current shipment after its commit. The shipment ahead, if any, becomes the current one.
 func (s *Shipper) goOn() error {
 	if s.ahead == nil {
 		s.release()
@@ -50,7 +51,7 @@ func (s *Shipper) goOn() error {
 	return nil
 }
 
-// dropAhead gives the epoch ahead back to the write path.
+// dropAhead cancels the shipment ahead and returns its epoch to the write path.
 func (s *Shipper) dropAhead() {
 	if s.ahead != nil {
 		s.ahead.abandon()

@@ -7,18 +7,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// backgroundNice is the nice value of packaging, so that it never takes a core from the requests of hosts:
-// beside busy goroutines a 4 KiB echo falls from 27k/s to 2k/s, beside niced threads it keeps its pace.
+// backgroundNice is the nice value of packaging threads, which keeps them from taking a core from host requests. A 4 KiB
+// echo falls from 27k/s to 2k/s next to busy goroutines, but keeps its rate next to niced threads.
 const backgroundNice = 15
 
-// workers is read before a daemon raises GOMAXPROCS, and so follows the limits of its control group.
+// workers is initialised before a daemon raises GOMAXPROCS, so it reflects the CPU limit of the cgroup.
 var workers = min(runtime.GOMAXPROCS(0), runtime.NumCPU())
 
-// Workers is how many threads of a Pool package at a time.
+// Workers returns the number of threads in a Pool that may package data at the same time.
 func Workers() int { return workers }
 
-// inBackground runs f on an operating-system thread of its own at backgroundNice and returns what f returns. The
-// thread ends with f, so its priority is never lent to another goroutine.
+// inBackground runs f on a dedicated OS thread at backgroundNice and returns its error. The thread exits with f, so no
+// other goroutine inherits the low priority.
 func inBackground(f func() error) error {
 	done := make(chan error, 1)
 	goBackground(func() { done <- f() })
@@ -35,7 +35,8 @@ func goBackground(f func()) {
 	}()
 }
 
-// threadTime is the processor time of the calling thread, which may have run other goroutines before; 0 when it can not be told.
+// threadTime returns the CPU time of the calling thread, including other goroutines that it ran earlier. It returns 0 if
+// the clock cannot be read.
 func threadTime() time.Duration {
 	var t unix.Timespec
 	if unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t) != nil {

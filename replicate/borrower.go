@@ -17,27 +17,27 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// When the provider is asked what it contains, and for how much at a time.
+// Parameters of the deduplication queries, which ask the provider for blocks that it already stores.
 const (
-	borrowMin    = 1 << 20  // an epoch with fewer written bytes is not asked for
-	borrowAlways = 64 << 20 // one with so many is, however often the answer was nothing
-	askBlocks    = 8192     // written blocks that one question is about
-	askNear      = 256      // blocks before and after a hit that are asked for too
-	hookDivisor  = 8        // one block in so many is asked for first of all
-	vainMax      = 5        // after so many vain epochs, one in 2^vainMax is asked for
+	borrowMin    = 1 << 20  // an epoch with fewer written bytes makes no queries
+	borrowAlways = 64 << 20 // an epoch with this many bytes always does, even after queries without hits
+	askBlocks    = 8192     // written blocks covered by one query
+	askNear      = 256      // blocks on each side of a hit that the follow-up query includes
+	hookDivisor  = 8        // the first query samples one block in this many
+	vainMax      = 5        // after this many epochs without hits, only one in 2^vainMax makes queries
 
-	askTimeout = 20 * time.Second // then the epoch is sent as it is
+	askTimeout = 20 * time.Second // after this, the rest of the epoch is sent without deduplication
 )
 
-// borrowing is what a Shipper knows of what its provider lends. Used by the goroutine of Run.
+// borrowing is the Shipper's deduplication state across epochs. It is used by Run's goroutine.
 type borrowing struct {
 	lender Lender
-	off    bool // the provider of the session does not lend
-	vain   int  // epochs for which nothing was found, one after the other
-	skip   int  // epochs that are not asked for
+	off    bool // the session's provider does not offer deduplication
+	vain   int  // consecutive epochs without a hit
+	skip   int  // epochs to skip before the next query
 }
 
-// worth reports whether an epoch in which n bytes were written is worth a question.
+// worth reports whether to make deduplication queries for an epoch with n written bytes.
 func (b *borrowing) worth(n int64) bool {
 	if b.lender == nil || b.off || n < borrowMin {
 		return false
@@ -49,7 +49,7 @@ func (b *borrowing) worth(n int64) bool {
 	return true
 }
 
-// learn notes what became of the questions of one epoch.
+// learn updates the backoff from the results of one epoch's queries.
 func (b *borrowing) learn(l *loans) {
 	switch {
 	case l == nil:
@@ -63,7 +63,7 @@ func (b *borrowing) learn(l *loans) {
 	}
 }
 
-// borrow returns the questions of an epoch in which n bytes were written; nil if there are none.
+// borrow returns the deduplication state for an epoch with n written bytes, or nil if the epoch makes no queries.
 func (s *Shipper) borrow(term uint64, n int64) *loans {
 	if !s.borrowing.worth(n) {
 		return nil
@@ -71,38 +71,38 @@ func (s *Shipper) borrow(term uint64, n int64) *loans {
 	return &loans{lender: s.borrowing.lender, group: s.opt.Group.ID(), term: term, loan: Loan{Cluster: s.cluster()}, stages: s.stages}
 }
 
-// loans are the questions of one epoch, which its pieces ask side by side.
+// loans is the deduplication state of one epoch. The epoch's pieces use it concurrently.
 type loans struct {
 	lender Lender
 	group  ident.GroupID
 	term   uint64
 	stages *stages.Meter
 
-	mu           sync.Mutex // guards what follows, while the epoch is encoded
+	mu           sync.Mutex // guards the fields below while the epoch is encoded
 	loan         Loan
-	off          bool // the provider does not lend
+	off          bool // the provider does not offer deduplication
 	failed       bool
 	asked, found int // blocks
 }
 
-// terms returns the conditions of the loan, and whether more may be asked.
+// terms returns the Loan, and whether further queries are allowed.
 func (l *loans) terms() (on Loan, open bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.loan, !l.failed
 }
 
-// of returns what finds content of one volume.
+// of returns the codec.Stored for one volume.
 func (l *loans) of(c *codec.VolumeChange) codec.Stored { return borrower{l, c} }
 
-// borrower answers codec.Stored for one volume.
+// borrower implements codec.Stored for one volume.
 type borrower struct {
 	*loans
 	change *codec.VolumeChange
 }
 
-// Stored implements codec.Stored. It asks for a few blocks, and for the others around those that are stored. When the provider can not be
-// asked, nothing is.
+// Stored implements codec.Stored. It queries a sample of the blocks first, and then the neighbours of each hit. If a
+// query fails, the remaining blocks count as not stored.
 func (b borrower) Stored(ctx context.Context, off, end int64) (map[int64]pack.Location, error) {
 	stored := make(map[int64]pack.Location)
 	for _, open := b.terms(); open && off < end && ctx.Err() == nil; _, open = b.terms() {
@@ -123,10 +123,10 @@ func (b borrower) Stored(ctx context.Context, off, end int64) (map[int64]pack.Lo
 	return stored, ctx.Err()
 }
 
-// hashBlocks is how many blocks are read at a time: they stay in the processor's cache.
+// hashBlocks is the number of blocks read at a time, few enough to stay in the CPU cache.
 const hashBlocks = 64
 
-// next returns the first written blocks of [off, end), as many as one question is about, and their leaves.
+// next returns the numbers and leaves of the first written blocks in [off, end), at most askBlocks of them.
 func (b borrower) next(off, end int64) (blocks []int64, leaves []leaf.Leaf, err error) {
 	var buf []byte
 	at := off / leaf.BlockSize
@@ -149,7 +149,7 @@ func (b borrower) next(off, end int64) (blocks []int64, leaves []leaf.Leaf, err 
 	return blocks, leaves, nil
 }
 
-// near lists the blocks around hits that are not zero, hits among them.
+// near returns the indexes of the non-zero blocks within askNear of a hit, including the hits.
 func near(hits []int, leaves []leaf.Leaf) (out []int) {
 	done := 0
 	for _, h := range hits {
@@ -163,8 +163,8 @@ func near(hits []int, leaves []leaf.Leaf) (out []int) {
 	return out
 }
 
-// find asks for the leaves that wanted lists, tells found of those that are stored, and returns them. A provider that can not be
-// asked stores nothing, for the rest of the epoch.
+// find queries the leaves at the indexes in wanted. It calls found for each one that the provider stores, and returns
+// those indexes. A failed query disables deduplication for the rest of the epoch.
 func (l *loans) find(ctx context.Context, leaves []leaf.Leaf, wanted []int, found func(int, pack.Location)) (hits []int) {
 	if len(wanted) == 0 {
 		return nil

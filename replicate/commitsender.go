@@ -10,13 +10,14 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// commitSender keeps volumes that did not change off the link. The zero value is ready, and safe for concurrent use.
+// commitSender sends commits as deltas, which omit unchanged volumes. The zero value is ready to use. It is safe for
+// concurrent use.
 type commitSender struct {
-	last sync.Map // by ident.GroupID, the encoded commit that a node which takes deltas has answered last
+	last sync.Map // maps ident.GroupID to the last encoded commit acknowledged by a node that accepts deltas
 }
 
-// send makes the call for c, which q has encoded. A node that can not use the delta is sent the whole: it is of an earlier
-// build, or has made the point already.
+// send sends the request q, which holds the encoding of c. If the node rejects the delta, because it runs an older build
+// or has already created the point, send retries with the full commit.
 func (s *commitSender) send(ctx context.Context, calls rpc.ProviderClient, q *rpc.CommitRequest, c *chain.Commit) (*rpc.CommitReply, error) {
 	whole := q.Commit
 	if last, ok := s.last.LoadAndDelete(c.Group); ok && sha256.Sum256(last.([]byte)) == c.Previous.Digest {

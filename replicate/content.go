@@ -12,21 +12,21 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Content is how the content of points is read from the provider. Every call blocks until it is answered or ctx ends.
-// Safe for concurrent use.
+// Content reads the content of points from the provider. Every call blocks until it is answered or ctx ends. It is safe
+// for concurrent use.
 type Content interface {
-	// Leaves returns count leaves of a volume at a point, from block first on; ranges must lie within the volume.
+	// Leaves returns count leaves of a volume at a point, starting at block first. The range must lie within the volume.
 	Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)
 
 	// ReadPoint returns n bytes of a volume at a point, at most readBytesMax.
 	ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error)
 
-	// Keep makes p, the newest point of its group, a named one, so that retention does not delete it. A point that has a
-	// name keeps that.
+	// Keep names p, the newest point of its group, so that retention does not delete it. If p already has a name, the
+	// name stays unchanged.
 	Keep(ctx context.Context, p ident.Point, name string) error
 }
 
-// How much is asked for at a time.
+// Maximum sizes of one request to the provider.
 const (
 	readBytesMax = 1 << 20
 	leavesAtOnce = 1 << 14
@@ -82,7 +82,7 @@ func (r *Remote) Keep(ctx context.Context, p ident.Point, name string) error {
 
 // remoteView is a View of a volume at a point of the provider. Beyond size it yields zeroes.
 type remoteView struct {
-	ctx     context.Context // of the packaging that it is made for
+	ctx     context.Context // context of the operation that uses the view
 	content Content
 	point   ident.Point
 	volume  ident.VolumeID
@@ -107,8 +107,8 @@ func (v *remoteView) ReadAt(p []byte, off int64) error {
 // blocksOf is the number of leaves of a volume of size bytes.
 func blocksOf(size int64) int64 { return (size + leaf.BlockSize - 1) / leaf.BlockSize }
 
-// differences compares a volume with what the provider has at p, of size bytes there, by leaves, and returns the ranges
-// that differ. Its memory does not depend on the size of the volume, beyond what differs.
+// differences compares the leaves of v with those of the same volume at point p, where it has size bytes, and returns the
+// ranges that differ. Apart from the result, its memory use does not depend on the size of the volume.
 func differences(ctx context.Context, c Content, p ident.Point, v *intercept.EpochVolume, size int64) ([]intercept.Extent, error) {
 	var out []intercept.Extent
 	buf := make([]byte, readBytesMax)
@@ -140,7 +140,7 @@ func differences(ctx context.Context, c Content, p ident.Point, v *intercept.Epo
 	return out, nil
 }
 
-// differ appends the blocks of b, which is at off, whose leaves are not those of theirs.
+// differ appends to out the blocks of b whose leaves differ from theirs. b starts at volume offset off.
 func differ(out []intercept.Extent, b []byte, off int64, theirs []leaf.Leaf) []intercept.Extent {
 	for i := 0; i*leaf.BlockSize < len(b); i++ {
 		block := b[i*leaf.BlockSize : min((i+1)*leaf.BlockSize, len(b))]
@@ -158,5 +158,5 @@ func differ(out []intercept.Extent, b []byte, off int64, theirs []leaf.Leaf) []i
 	return out
 }
 
-// unknownTag says nothing of a write: nobody knows when and how it came.
+// unknownTag is the neutral tag for a difference found by comparison, where the original write is unknown.
 var unknownTag = classify.MakeTag(classify.LargeData, classify.Unknown, false)

@@ -1,20 +1,23 @@
-// Package replicate carries a group from sealed epoch to committed point.
+// Package replicate sends a group's sealed epochs to the provider and commits them as recovery points.
 //
-// The Shipper takes each sealed epoch of a group from the write path, has it packaged (replicate/codec) into
-// content-addressed packs (replicate/pack), puts the packs to the provider (replicate/rpc), commits them as a point
-// under its session term, and tells the write path the outcome. A Commit is the small record that goes through Raft;
-// its digest is part of the point's identity.
+// The Shipper takes each sealed epoch from the write path and encodes it (replicate/codec) into content-addressed packs
+// (replicate/pack). It uploads the packs to the provider (replicate/rpc), commits them as a point under its session term,
+// and reports the outcome to the write path. A commit (replicate/chain) is the small record that goes through Raft; its
+// digest is part of the point's identity.
 //
-// Its parts:
+// The main types are:
 //
-//	Shipper    sessions (shipper.go, session.go), and an epoch's way to its commit (shipment.go, ahead.go)
-//	packager   turns an epoch into packs and a commit; keeps the encoder and what is known of file systems
-//	standIn    has the previous point stand in for damaged content of the gateway
-//	pacer      chooses the effort of a burst
-//	outbox     puts the packs of one epoch
-//	borrower   asks what the provider stores already
-//	learner    reads earlier content into the index
-//	Pool       what the shippers of a gateway share: workers, buffers, link (share.go), memory of indexes (indexbudget.go)
+//	Shipper    runs sessions (shipper.go, session.go) and takes each epoch to its commit (shipment.go, ahead.go)
+//	packager   turns an epoch into packs and a commit; keeps the encoder and the file-system maps
+//	standIn    reads from the provider's previous point where the gateway's copy is damaged
+//	pacer      chooses the packaging effort during a burst of writes
+//	outbox     uploads the packs of one epoch
+//	borrower   deduplicates against blocks that the provider already stores
+//	learner    adds existing volume content to the encoder's index
+//	Pool       shares workers, buffers, the link (share.go) and index memory (indexbudget.go) among shippers
 //
-// The way back from the provider is Restore, Filling and Rewind.
+// Restore, Filling and Rewind copy data in the other direction, from the provider to the gateway.
+//
+// The head is a group's newest point. A leaf is the hash of one 4 KiB block (intercept/leaf). The ledger is the write
+// path's durable record of the last committed point and of a commit that may have been sent.
 package replicate

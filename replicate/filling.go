@@ -14,38 +14,39 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// readsInFlight is how many pieces are asked for at once, so that a long link is filled.
+// readsInFlight is the number of concurrent reads, chosen to saturate a high-latency link.
 const readsInFlight = 4
 
-// Filling fills a folder from one point of a group after the other while another gateway goes on with it, and takes the
-// group in the end. What the folder contains is known by hash, so what an earlier Filling has left is used where it is
-// right. One call at a time.
+// Filling copies successive points of a group into a local directory while another gateway still serves the group, and
+// finally takes the group over. It compares blocks by hash, so it reuses correct data left by an earlier Filling. Its
+// methods must not be called concurrently.
 type Filling struct {
 	opt RestoreOptions
-	at  ident.Point // all of it is in the folder; zero: none is
+	at  ident.Point // the point that the directory fully contains; zero: none
 
-	mu      sync.Mutex // guards what follows, within a call
+	mu      sync.Mutex // guards the fields below against the concurrent reads of one call
 	into    *intercept.Restoring
-	done    int64 // bytes looked at
+	done    int64 // bytes compared
 	total   int64
 	near    int64
 	fetched int64
 }
 
-// NewFilling begins nothing yet.
+// NewFilling returns a Filling. It does no I/O.
 func NewFilling(opt RestoreOptions) *Filling { return &Filling{opt: opt} }
 
-// At is the point that the folder contains; zero while it contains none.
+// At returns the point that the directory contains, or zero if it contains no complete point.
 func (s *Filling) At() ident.Point { return s.at }
 
-// Filled is what was done since the beginning.
+// Filled returns the totals since NewFilling.
 func (s *Filling) Filled() Filled {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return Filled{Point: s.at, Near: s.near, Fetched: s.fetched}
 }
 
-// Advance brings the folder to h, a point that is kept meanwhile, as is At. It takes the group from nobody.
+// Advance updates the directory to the point h, without taking the group over. The provider must keep both h and At until
+// Advance returns.
 func (s *Filling) Advance(ctx context.Context, h Head) error {
 	origin, err := originOf(s.opt.Group, h.Point, h.Volumes)
 	if err != nil {
@@ -54,9 +55,11 @@ func (s *Filling) Advance(ctx context.Context, h Head) error {
 	return s.advance(ctx, origin)
 }
 
-// Finish takes the group from the gateway that owns it, which is fenced by that, and makes the folder the group at its
-// newest point. If holder is not zero, the group is taken from that gateway only: rpc.ErrOwned when it is another's. After an error, or when it is called again, the folder must not be a group any more; what it contains is then read
-// anew.
+// Finish takes the group over, which fences its current gateway, and turns the directory into that group at its newest
+// point. If holder is not zero and another gateway owns the group, Finish returns rpc.ErrOwned.
+//
+// Before Finish is called again, whether after an error or not, the directory must no longer be a group. Its content is
+// then read again.
 func (s *Filling) Finish(ctx context.Context, holder ident.UUID) (Filled, error) {
 	_, origin, err := takeForRestore(ctx, s.opt, holder)
 	if err != nil {
@@ -71,7 +74,7 @@ func (s *Filling) Finish(ctx context.Context, holder ident.UUID) (Filled, error)
 	return filled, err
 }
 
-// Close closes the files and leaves the folder as it is.
+// Close closes the files and leaves the directory as it is.
 func (s *Filling) Close() {
 	if s.into != nil {
 		s.into.Abort()
@@ -88,12 +91,12 @@ func (s *Filling) advance(ctx context.Context, o intercept.Origin) error {
 	if err := s.aim(ctx, o); err != nil {
 		return err
 	}
-	if s.into.Complete() == nil { // nothing but the number has changed
+	if s.into.Complete() == nil { // the new point has the same content
 		s.at = o.Point
 		return nil
 	}
 	err := s.compare(ctx, o, s.changed(ctx, since, o))
-	if err == nil && !since.IsZero() && s.into.Complete() != nil { // it was not all that has changed
+	if err == nil && !since.IsZero() && s.into.Complete() != nil { // the list of changes was incomplete
 		err = s.compare(ctx, o, nil)
 	}
 	if err == nil {
@@ -105,13 +108,13 @@ func (s *Filling) advance(ctx context.Context, o intercept.Origin) error {
 	return err
 }
 
-// aim makes o what is filled in, with what is there already.
+// aim makes o the target of the fill, keeping the data that is already in the directory.
 func (s *Filling) aim(ctx context.Context, o intercept.Origin) (err error) {
 	if s.into != nil {
 		if err = s.into.Aim(o); !errors.Is(err, intercept.ErrArgument) {
 			return err
 		}
-		s.into.Abort() // a volume was made, removed or has grown
+		s.into.Abort() // a volume was added, removed or grown
 		s.into = nil
 	}
 	s.into, err = intercept.Refill(ctx, s.opt.Dir, s.opt.Intercept, o, func(done, total int64) {
@@ -122,7 +125,8 @@ func (s *Filling) aim(ctx context.Context, o intercept.Origin) (err error) {
 	return err
 }
 
-// changed returns what may differ from o, by volume; nil: everything.
+// changed returns, for each volume of o, the ranges that may have changed between since and o. A nil result means that
+// everything must be compared.
 func (s *Filling) changed(ctx context.Context, since ident.Point, o intercept.Origin) [][]target.Range {
 	if since.IsZero() || s.opt.Changes == nil {
 		return nil
@@ -132,7 +136,7 @@ func (s *Filling) changed(ctx context.Context, since ident.Point, o intercept.Or
 		for off := int64(0); off < v.Size; {
 			ranges, end, err := s.opt.Changes.Changes(ctx, since, o.Point, v.ID, off)
 			if err != nil || end <= off {
-				return nil // comparing everything tells it too
+				return nil // a full comparison finds the changes too
 			}
 			out[i], off = joined(out[i], ranges), end
 		}
@@ -140,10 +144,11 @@ func (s *Filling) changed(ctx context.Context, since ident.Point, o intercept.Or
 	return out
 }
 
-// joinedGapBytes is the gap between two ranges below which asking for the leaves of the gap too is cheaper than asking twice.
+// joinedGapBytes is the gap below which two ranges are merged, because fetching the leaves of the gap is cheaper than a
+// second request.
 const joinedGapBytes = 1 << 20
 
-// joined appends ranges to those of out, after which they lie, and joins those that are near.
+// joined appends ranges to out, merging those less than joinedGapBytes apart. All ranges must lie after those in out.
 func joined(out, ranges []target.Range) []target.Range {
 	for _, r := range ranges {
 		if n := len(out); n > 0 && r.Off-(out[n-1].Off+out[n-1].Len) < joinedGapBytes {
@@ -155,7 +160,8 @@ func joined(out, ranges []target.Range) []target.Range {
 	return out
 }
 
-// compare fills in what differs in the ranges, which are of all volumes when nil.
+// compare copies the blocks that differ within ranges, which is indexed by volume. If ranges is nil, it compares all
+// volumes in full.
 func (s *Filling) compare(ctx context.Context, o intercept.Origin, ranges [][]target.Range) error {
 	if ranges == nil {
 		for _, v := range o.Volumes {
@@ -224,8 +230,8 @@ func (s *Filling) dataFrom(i int, off, end int64) int64 {
 	return s.into.DataFrom(i, off, end)
 }
 
-// pieces yields runs of the leaves wanted of blocks that have others, at most readBytesMax long, with where they begin. A run
-// is of zeroes throughout, or has none.
+// pieces yields the runs of want that differ from have, each with its starting index. A run covers at most readBytesMax
+// bytes, and its blocks are either all zero or all non-zero.
 func pieces(want, have []leaf.Leaf) func(yield func(at int, run []leaf.Leaf) bool) {
 	return func(yield func(int, []leaf.Leaf) bool) {
 		for at := 0; at < len(want); {
@@ -244,8 +250,8 @@ func pieces(want, have []leaf.Leaf) func(yield func(at int, run []leaf.Leaf) boo
 	}
 }
 
-// piece fills one run of blocks, which must have the leaves given: those that are near from there, the others from the
-// provider, zeroes from nowhere.
+// piece writes one run of blocks, whose leaves must equal want. It takes blocks from opt.Near where possible and
+// otherwise from the provider. A run of zeroes needs no read.
 func (s *Filling) piece(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, off int64, want []leaf.Leaf) error {
 	b := make([]byte, min(int64(len(want))*leaf.BlockSize, v.Size-off))
 	fetched, near := 0, 0
@@ -262,7 +268,7 @@ func (s *Filling) piece(ctx context.Context, p ident.Point, i int, v intercept.O
 	return s.into.WriteAt(i, b, off)
 }
 
-// find fills b, at off, and returns how much of it was fetched.
+// find fills b with the content at off, and returns the number of bytes that came from the provider.
 func (s *Filling) find(ctx context.Context, p ident.Point, v intercept.OriginVolume, off int64, b []byte, want []leaf.Leaf) (fetched int, err error) {
 	right := make([]bool, len(want))
 	if s.opt.Near != nil && s.opt.Near(v.ID, b, off) {
@@ -287,12 +293,12 @@ func (s *Filling) find(ctx context.Context, p ident.Point, v intercept.OriginVol
 	return fetched, nil
 }
 
-// blockOf is block number j of b.
+// blockOf returns block number j of b.
 func blockOf(b []byte, j int) []byte {
 	return b[j*leaf.BlockSize : min((j+1)*leaf.BlockSize, len(b))]
 }
 
-// fetch fills b, at off, from the provider and checks it.
+// fetch reads the content at off from the provider into b, after verifying it against want.
 func (s *Filling) fetch(ctx context.Context, p ident.Point, v intercept.OriginVolume, off int64, b []byte, want []leaf.Leaf) error {
 	got, err := s.opt.Content.ReadPoint(ctx, p, v.ID, off, len(b))
 	if err != nil {

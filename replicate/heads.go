@@ -10,27 +10,27 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Head is the newest point of a group, and whom the group belongs to.
+// Head describes the newest point of a group and the gateway that owns the group.
 type Head struct {
 	Point   ident.Point // zero: there is none
 	Volumes []chain.VolumeState
-	Gateway ident.UUID // that owns the group; zero: the provider does not say
-	Name    string     // of that gateway
+	Gateway ident.UUID // the owner; zero if the provider does not report it
+	Name    string     // the owner's name
 }
 
-// HandedOver reports whether the gateway that owned the group has left it to another one, and this is all that it had.
+// HandedOver reports whether the last owner handed the group over, with all of its writes included in h.Point.
 func (h Head) HandedOver() bool { return chain.HandedOver(h.Point, h.Gateway) }
 
-// Changes tells what differs between two points.
+// Changes lists the differences between two points.
 type Changes interface {
-	// Changes returns ranges, in bytes and address order, that contain all that differs between the points since and p in what lies at
-	// off and after it in a volume; end is how far they were looked for, at most the end of the volume.
+	// Changes returns byte ranges, in address order, that cover all differences between the points since and p in [off,
+	// end) of a volume. It chooses end, which is at most the size of the volume.
 	Changes(ctx context.Context, since, p ident.Point, v ident.VolumeID, off int64) (ranges []target.Range, end int64, err error)
 }
 
 var _ Changes = (*Remote)(nil)
 
-// Head returns the newest point of a group. rpc.ErrUnknown when the cluster does not know the group.
+// Head returns the newest point of a group, or rpc.ErrUnknown if the cluster does not know the group.
 func (r *Remote) Head(ctx context.Context, group ident.GroupID) (Head, error) {
 	st, err := r.calls.Status(ctx, &rpc.StatusRequest{Only: group.UUID[:]})
 	if err != nil {
@@ -60,7 +60,7 @@ func (r *Remote) Changes(ctx context.Context, since, p ident.Point, v ident.Volu
 	if err != nil {
 		return nil, 0, fmt.Errorf("changes of volume %s since %s: %w", v, since, err)
 	}
-	if at, err := rpc.ToPoint(reply.GetSince()); err != nil || at != since { // of a version that knows no such question
+	if at, err := rpc.ToPoint(reply.GetSince()); err != nil || at != since { // an older node ignores Since
 		return nil, 0, fmt.Errorf("%w: changes of volume %s came since %s, not %s", rpc.ErrUnknown, v, at, since)
 	}
 	var out []target.Range

@@ -10,15 +10,17 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// SparseContent is Content that can tell where a point has holes.
+// SparseContent is implemented by a Content that can locate the holes in a point.
 type SparseContent interface {
-	// DataFrom returns the first offset of [off, end) from which on a volume may contain anything but zeroes at a point; end if there is none.
+	// DataFrom returns the first offset in [off, end) at which the volume may have non-zero data at point p, or end if
+	// there is none.
 	DataFrom(ctx context.Context, p ident.Point, v ident.VolumeID, off, end int64) int64
 }
 
 var _ SparseContent = (*Remote)(nil)
 
-// DataFrom implements SparseContent. What the provider does not tell counts as data: who reads there finds out.
+// DataFrom implements SparseContent. If the provider gives no usable answer, the range counts as data, so the caller
+// reads it.
 func (r *Remote) DataFrom(ctx context.Context, p ident.Point, v ident.VolumeID, off, end int64) int64 {
 	for step := int64(1 << 30); off < end; step = min(8*step, 1<<40) {
 		n := min(step, end-off)
@@ -36,7 +38,8 @@ func (r *Remote) DataFrom(ctx context.Context, p ident.Point, v ident.VolumeID, 
 	return end
 }
 
-// holeBlocks returns how many blocks from off on are a hole both in v and on the gateway, whose next data is at local.
+// holeBlocks returns the number of blocks starting at off that are a hole both in v and on the gateway. local is the
+// offset of the gateway's next data.
 func (v *remoteView) holeBlocks(off, local int64) int64 {
 	c, ok := v.content.(SparseContent)
 	if !ok {
@@ -50,7 +53,8 @@ func (v *remoteView) holeBlocks(off, local int64) int64 {
 	return max(0, local-off) / leaf.BlockSize
 }
 
-// allZero reports whether leaves are those of a hole. Only after one is it worth a call to ask how far that goes.
+// allZero reports whether all leaves belong to zero blocks. Only then is it worth asking the provider where the hole
+// ends.
 func allZero(leaves []leaf.Leaf) bool {
 	return !slices.ContainsFunc(leaves, func(l leaf.Leaf) bool { return l != 0 })
 }

@@ -7,34 +7,36 @@ import (
 )
 
 const (
-	indexIdle = time.Minute // without an epoch, after which a group's index is the first to go
+	indexIdle = time.Minute // time without an epoch after which a group's index is evicted first
 
-	// An index of up to smallIndex bytes is that of volumes of some GiB, and soon learned again. Those of idle groups keep idleIndexes together.
+	// An index of up to smallIndex bytes covers a few GiB of volumes and is quick to rebuild. The small indexes of idle
+	// groups may use idleIndexes bytes in total.
 	smallIndex  = 34 << 20
 	idleIndexes = 192 << 20
 )
 
-// indexBudget divides memory among the indexes of earlier content. An index takes a read of all volumes to learn, so no large one is touched while
-// there is room. When there is not, that of the group goes which was idle longest; if none is idle, the largest by weight begins anew at half
-// its size. Safe for concurrent use.
+// indexBudget divides memory among the groups' indexes of earlier content. Rebuilding an index means reading all of the
+// group's volumes, so a large index is evicted only when memory runs out. The group that has been idle longest loses its
+// index first. If no group is idle, the index that is largest relative to its weight restarts at half its size.
+// indexBudget is safe for concurrent use.
 type indexBudget struct {
 	bytes int64
 	now   func() time.Time
 
-	mu     sync.Mutex // guards claims, and what they have
+	mu     sync.Mutex // guards claims and the fields of each claim
 	claims map[*indexClaim]struct{}
 }
 
 // indexClaim is one group's part of the budget.
 type indexClaim struct {
 	budget *indexBudget
-	drop   chan struct{} // has something when evicted was set
+	drop   chan struct{} // signalled when evicted is set
 
 	weight  int64
 	bytes   int64
 	limit   int64
 	active  time.Time
-	evicted bool // the index has to go, and counts as gone
+	evicted bool // the index must be dropped; its memory already counts as free
 }
 
 func newIndexBudget(bytes int64, now func() time.Time) *indexBudget {
@@ -42,7 +44,7 @@ func newIndexBudget(bytes int64, now func() time.Time) *indexBudget {
 }
 
 func (b *indexBudget) claim() *indexClaim {
-	// Beside its table, which is a power of two, an index has a little more.
+	// Leave some headroom: an index uses a little more memory than its table, whose size is a power of two.
 	return &indexClaim{budget: b, drop: make(chan struct{}, 1), weight: weightDefault, limit: b.bytes / 8 * 7}
 }
 
@@ -52,14 +54,14 @@ func (c *indexClaim) setWeight(weight int) {
 	c.weight = int64(weight)
 }
 
-// touch notes that the group has an epoch.
+// touch marks the group as active.
 func (c *indexClaim) touch() {
 	c.budget.mu.Lock()
 	defer c.budget.mu.Unlock()
 	c.active = c.budget.now()
 }
 
-// report tells what the index takes now. It returns how far it may grow, and whether it has to be dropped first.
+// report records the current size of the index. It returns the size limit, and whether the index must be dropped first.
 func (c *indexClaim) report(bytes int64) (limit int64, drop bool) {
 	b := c.budget
 	b.mu.Lock()
@@ -73,7 +75,7 @@ func (c *indexClaim) report(bytes int64) (limit int64, drop bool) {
 	for o := range b.claims {
 		free -= o.bytes
 	}
-	if !c.evicted && free > b.bytes/2+c.limit { // so much that it will not have to shrink again at once
+	if !c.evicted && free > b.bytes/2+c.limit { // enough is free that the index will not have to shrink again at once
 		c.limit = min(2*c.limit, b.bytes/8*7)
 	}
 	for free < 0 {
@@ -83,7 +85,7 @@ func (c *indexClaim) report(bytes int64) (limit int64, drop bool) {
 	return c.limit, drop
 }
 
-// evictLocked makes one index go, and returns what that frees.
+// evictLocked evicts one index and returns the number of bytes freed.
 func (b *indexBudget) evictLocked() int64 {
 	var oldest, largest *indexClaim
 	for c := range b.claims {
@@ -102,7 +104,7 @@ func (b *indexBudget) evictLocked() int64 {
 	return c.evictLocked()
 }
 
-// dropIdle makes the small indexes of idle groups go that are too many, the oldest first.
+// dropIdle evicts small indexes of idle groups, longest idle first, until the rest fit in idleIndexes.
 func (b *indexBudget) dropIdle() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -12,24 +12,27 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// learner reads what the volumes of a group held before its encoder was made, after a restart for one, so that copies of that are
-// found. It begins with the first epoch: a group that nobody writes to is left alone. One learner of the process reads at a time, on a
-// thread of low priority, and pauses for learnPause times as long as it took: what delays it, a busy disk or processor, makes it slower.
+// learner indexes the content that a group's volumes held before the encoder was created, for example before a restart,
+// so that the encoder finds copies of that content. It starts after the first commit, so a group without writes is never
+// scanned.
+//
+// Only one learner in the process reads at a time, on a low-priority thread. After each read it pauses for learnPause
+// times the duration of the read, so it slows down when the disk or CPU is busy.
 type learner struct {
 	group   *intercept.Group
 	encoder *codec.Encoder
 	memory  *indexClaim
 	log     *slog.Logger
-	epoch   chan struct{} // has something when an epoch was committed
+	epoch   chan struct{} // signalled when an epoch is committed
 
-	// using is locked by whoever uses the encoder. The shipper does from taking an epoch until that is committed or given back: packs that
-	// are made anew after a break must be those that were sent.
+	// using guards the encoder. The Shipper holds it from taking an epoch until the epoch is committed or returned,
+	// because packs that are rebuilt after a broken session must equal those already sent.
 	using sync.Mutex
 }
 
 const learnPause = 9
 
-// learning is the turn to read.
+// learning is the semaphore that lets one learner read at a time.
 var learning = make(chan struct{}, 1)
 
 func newLearner(group *intercept.Group, encoder *codec.Encoder, memory *indexClaim, log *slog.Logger) *learner {
@@ -38,7 +41,7 @@ func newLearner(group *intercept.Group, encoder *codec.Encoder, memory *indexCla
 	return &learner{group: group, encoder: encoder, memory: memory, log: log, epoch: make(chan struct{}, 1)}
 }
 
-// committed tells that there is a point whose content can be learned.
+// committed signals that there is a point whose content can be indexed. It does not block.
 func (l *learner) committed() {
 	select {
 	case l.epoch <- struct{}{}:
@@ -46,13 +49,13 @@ func (l *learner) committed() {
 	}
 }
 
-// unlock ends a use of the encoder, with fit.
+// unlock calls fit, releases l.using and returns the result of fit.
 func (l *learner) unlock() bool {
 	defer l.using.Unlock()
 	return l.fit()
 }
 
-// fit keeps the index within the budget, and reports whether it was dropped. Called by who uses the encoder.
+// fit keeps the index within its budget, and reports whether the index was dropped. The caller must hold l.using.
 func (l *learner) fit() bool {
 	limit, drop := l.memory.report(l.encoder.IndexMemory())
 	if l.encoder.LimitIndex(limit); drop {
@@ -62,7 +65,7 @@ func (l *learner) fit() bool {
 	return drop
 }
 
-// run learns until ctx ends. It has a thread only while it reads.
+// run indexes content until ctx ends. It occupies a thread only while it reads.
 func (l *learner) run(ctx context.Context) {
 	defer l.memory.report(0)
 	for ctx.Err() == nil {
@@ -77,7 +80,7 @@ func (l *learner) run(ctx context.Context) {
 	}
 }
 
-// learn makes all known that the encoder does not know of the volumes yet, unless ctx ends or the index has to go.
+// learn indexes all volume content that the encoder has not seen yet. It stops early if ctx ends or the index is evicted.
 func (l *learner) learn(ctx context.Context) {
 	began, known := time.Now(), int64(0)
 	for {
@@ -110,13 +113,13 @@ func (l *learner) read(ctx context.Context, s *codec.Scan) error {
 		}
 		began := time.Now()
 		more = s.Read()
-		_ = backoff.Sleep(ctx, learnPause*time.Since(began)) // the loop looks at ctx
+		_ = backoff.Sleep(ctx, learnPause*time.Since(began)) // the loop checks ctx
 		<-learning
 	}
 	return ctx.Err()
 }
 
-// volumes are those that have a committed point, as they are now.
+// volumes returns live views of the volumes that have a committed point.
 func (l *learner) volumes() (list []codec.VolumeChange) {
 	states := l.group.Ledger().States
 	for _, v := range l.group.Volumes() {
@@ -127,7 +130,8 @@ func (l *learner) volumes() (list []codec.VolumeChange) {
 	return list
 }
 
-// present is a volume as it is now. What is found in it is looked for in the previous point: where the two differ, in vain.
+// present is a view of a volume's live content. The encoder verifies index hits against the previous point, so an entry
+// for content that differs from that point merely fails to match.
 type present struct{ volume *intercept.Volume }
 
 // ReadAt implements codec.View.

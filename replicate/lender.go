@@ -12,17 +12,20 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Lender is a Provider that tells what it stores already, so that it need not be sent. Safe for concurrent use.
+// Lender is implemented by a Provider that supports deduplication: it reports blocks that it already stores, so that they
+// need not be sent. It is safe for concurrent use.
 type Lender interface {
-	// Find sets locations[i] to where a block of 4 KiB with leaves[i] is stored, or to the zero Location. loan is what PutBorrowed
-	// needs; one without a challenge says that nothing is lent to the group. At most lend.LeavesMax leaves.
+	// Find sets locations[i] to the location of a stored 4 KiB block whose hash is leaves[i], or to the zero Location. It
+	// accepts at most lend.LeavesMax leaves. Pass loan to PutBorrowed. A loan without a challenge means that
+	// deduplication is off for the group.
 	Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, locations []pack.Location) (loan Loan, err error)
 
-	// PutBorrowed is PutPack of a pack that borrows; rpc.ErrMissing when that can not be had any more.
+	// PutBorrowed is like PutPack for a pack that references stored blocks. It returns rpc.ErrMissing if those blocks are
+	// no longer available.
 	PutBorrowed(ctx context.Context, group ident.GroupID, term uint64, loan Loan, p pack.Pack) error
 }
 
-// Loan is under which conditions content is lent for a session.
+// Loan holds the values that a session needs to prove that it has the content of the blocks it references.
 type Loan struct {
 	Cluster   ident.ClusterID
 	Challenge []byte // lend.ChallengeBytes
@@ -30,7 +33,7 @@ type Loan struct {
 
 var _ Lender = (*Remote)(nil)
 
-// Find implements Lender. The cluster of the loan is left to the caller, who knows it.
+// Find implements Lender. It leaves Loan.Cluster for the caller to fill in.
 func (r *Remote) Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, locations []pack.Location) (Loan, error) {
 	q := &rpc.FindRequest{Group: group.UUID[:], Term: term, Leaves: make([]byte, 0, 8*len(leaves))}
 	for _, l := range leaves {

@@ -10,21 +10,22 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// outbox puts the packs of one epoch while it is still being encoded, a few at a time. A first pack that is small is
-// kept back: if it stays the only one it travels with the commit and saves a round trip. Used by one goroutine.
+// outbox uploads the packs of one epoch, a few at a time, while the epoch is still being encoded. It holds back a small
+// first pack: if no other follows, that pack is sent with the commit, which saves a round trip. An outbox is used by one
+// goroutine.
 type outbox struct {
 	ctx   context.Context
 	puts  *errgroup.Group
 	send  func(ctx context.Context, p pack.Pack, on Loan) error
-	loans *loans      // nil: nothing is borrowed
-	kept  []pack.Pack // at most one
-	begun bool        // a pack has been put
-	again bool        // the provider may have packs of the epoch from an earlier session: each is asked for before it is sent
+	loans *loans      // nil: no deduplication
+	kept  []pack.Pack // the pack that is held back, at most one
+	begun bool        // an upload has started
+	again bool        // an earlier session may have uploaded packs of this epoch, so check before sending each
 
 	share *share
 }
 
-// newOutbox returns an outbox for one epoch. wait must be called, whatever happens.
+// newOutbox returns an outbox for one epoch. The caller must always call wait.
 func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint64, loans *loans, s *share) *outbox {
 	o, m := &outbox{share: s, loans: loans}, s.stages
 	o.puts, o.ctx = errgroup.WithContext(ctx)
@@ -35,7 +36,7 @@ func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint6
 				if has, err := to.HasPack(ctx, group, term, p.Ref); err == nil && has {
 					m.Spared(int64(p.Size))
 					return nil
-				} // without an answer it is sent, which tells what is wrong
+				} // if the check failed, send the pack; the upload reports any lasting error
 			}
 			if len(p.Lent) > 0 {
 				if err := loans.lender.PutBorrowed(ctx, group, term, on, p); err == nil || ctx.Err() != nil {
@@ -43,7 +44,7 @@ func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint6
 						m.Spared(int64(l.Blocks) * pack.LentBlock)
 					}
 					return err
-				} // whatever kept it from being lent: a whole pack does not depend on that
+				} // deduplication failed, so fall back to sending the whole pack
 			}
 			m.Offered(int64(p.Size))
 			return to.PutPack(ctx, group, term, p)
@@ -52,7 +53,7 @@ func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint6
 	return o
 }
 
-// put takes p; it blocks while enough is in flight and fails once any put has failed.
+// put queues p for upload. It blocks while too many uploads are in flight, and fails once any upload has failed.
 func (o *outbox) put(p pack.Pack) error {
 	if o.ctx.Err() != nil {
 		return context.Cause(o.ctx)
@@ -61,7 +62,7 @@ func (o *outbox) put(p pack.Pack) error {
 		o.kept = append(o.kept, p)
 		return nil
 	}
-	before := o.share.stages.Enter(stages.Sending) // until there is room to send more
+	before := o.share.stages.Enter(stages.Sending) // while waiting for an upload slot
 	defer o.share.stages.Enter(before)
 	for _, k := range append(o.kept, p) {
 		var on Loan
@@ -82,7 +83,7 @@ func (o *outbox) put(p pack.Pack) error {
 	return nil
 }
 
-// wait returns when every put has been answered, with the pack that was kept back or the first error.
+// wait waits for all uploads. It returns the pack that was held back, if any, or the first error.
 func (o *outbox) wait() ([]pack.Pack, error) {
 	if err := o.puts.Wait(); err != nil {
 		return nil, err

@@ -9,34 +9,39 @@ import (
 )
 
 const (
-	// burstMin is the size from which on an epoch tells what limits replication, and a backlog is a burst, bytes.
+	// burstMin is the size in bytes from which an epoch is large enough to show the bottleneck, and from which a backlog
+	// counts as a burst.
 	burstMin = 16 << 20
 
-	// overlapMax is the time of an epoch beside which the pause before the next one does not count.
+	// overlapMax is the epoch duration from which the gap between two epochs is negligible, so they are not overlapped.
 	overlapMax = 10 * time.Second
 
-	// hurryRate is the rate of a link below which no burst is hurried, bytes per second: one dear epoch says little of the next.
+	// hurryRate is the link rate, in bytes per second, below which a burst never uses codec.Hurried. One epoch that was
+	// slow to package says little about the next.
 	hurryRate = 50e6
 )
 
-// pacer chooses the effort for the epochs of a burst by what the last large one waited for. Used by the goroutine of Run.
+// pacer chooses the packaging effort during a burst, from the bottleneck of the last large epoch. It is used by Run's
+// goroutine.
 type pacer struct {
-	sent, waited float64 // bytes of packs, and seconds that they waited for the link, of late
+	sent, waited float64 // decaying sums of pack bytes, and of seconds spent waiting for the link
 
 	least int64 // burstMin
 	pace  codec.Pace
-	took  time.Duration // the last large epoch; 0: there was none
+	took  time.Duration // duration of the last large epoch; 0: there was none
 	burst int64         // bytes of the burst so far; 0: there is none
 }
 
-// effort is how an epoch is packaged. It stays with the epoch, so that packs made anew after a break are those that were sent.
+// effort holds the packaging settings of an epoch. They stay fixed for that epoch, so that packs rebuilt after a broken
+// session equal those already sent.
 type effort struct {
 	pace   codec.Pace
-	bytes  int64 // of the epoch
-	beside int64 // of its burst, before and after it
+	bytes  int64 // size of the epoch
+	beside int64 // bytes of the same burst before and after the epoch
 }
 
-// choose returns the effort for the next epoch, of so many bytes. slow: packaging has been the limit for a long time, whatever the size of epochs.
+// choose returns the effort for the next epoch, which has the given size. slow means that packaging has been the
+// bottleneck for a long time, regardless of epoch size.
 func (p *pacer) choose(bytes, backlog int64, slow bool) effort {
 	e := effort{bytes: bytes}
 	switch {
@@ -56,8 +61,8 @@ func (p *pacer) overlaps(e effort) bool {
 	return e.bytes >= p.least && p.took > 0 && p.took < overlapMax
 }
 
-// committed learns from where the time of an epoch went. Hurried takes less than half the time for a third more bytes, hence the distance
-// between the bounds.
+// committed updates the pace from the stage times of a committed epoch. Hurried takes less than half the time and
+// produces a third more bytes, so the thresholds are far apart to avoid oscillation.
 func (p *pacer) committed(e effort, packBytes int64, t stages.Times) {
 	if e.bytes < p.least {
 		return
@@ -72,7 +77,7 @@ func (p *pacer) committed(e effort, packBytes int64, t stages.Times) {
 	}
 }
 
-// dataBytes is how much the volumes of an epoch have to package, zeroes aside.
+// dataBytes returns the number of bytes to package in the volumes of an epoch, excluding zero extents.
 func dataBytes(volumes []intercept.EpochVolume) (n int64) {
 	for i := range volumes {
 		for _, x := range volumes[i].Extents {
@@ -84,7 +89,7 @@ func dataBytes(volumes []intercept.EpochVolume) (n int64) {
 	return n
 }
 
-// backlog is about how many bytes wait after the epochs that are on their way: sealed, or left of first syncs.
+// backlog estimates the bytes that wait behind the given epochs in flight, in sealed epochs and unfinished first syncs.
 func backlog(g *intercept.Group, epochs ...*intercept.Epoch) int64 {
 	sealed, left := g.Pending().Bytes, int64(0)
 	for _, v := range g.Volumes() {

@@ -14,25 +14,25 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// packager turns a sealed epoch into packs and the commit that names them. It keeps what outlives an epoch: the
-// encoder's index of earlier content and the file-system knowledge of each volume. Used by one goroutine.
+// packager turns a sealed epoch into packs and the commit that lists them. It keeps the state that outlives an epoch: the
+// encoder's index of earlier content and each volume's file-system map. It is used by one goroutine.
 type packager struct {
 	encoder *codec.Encoder
 	maps    map[ident.VolumeID]*classify.Map
 	ages    map[ident.VolumeID]int              // epochs since the map was read
-	learn   func(ident.VolumeID, *classify.Map) // tells the write path's tagger
+	learn   func(ident.VolumeID, *classify.Map) // passes a new map to the write path's tagger
 	steer   *steering
-	loans   *loans // of the epoch; nil: nothing is borrowed
+	loans   *loans // for the current epoch; nil: no deduplication
 
 	encodings map[ident.VolumeID]codec.EncodingCounts // of the epoch that was packaged last
-	scrambled map[ident.VolumeID]uint64               // of it too, bytes
+	scrambled map[ident.VolumeID]uint64               // bytes, also for the last epoch
 }
 
-// mapHeadBytes is how much of the start of a volume decides what is on it: partition table and first superblock.
+// mapHeadBytes is the size of the area at the start of a volume that holds the partition table and the first superblock.
 const mapHeadBytes = 2 << 20
 
-// pack encodes e, whose volumes are given, on top of the previous point and hands each pack to put in stream order.
-// states are the state hashes at the previous point. The commit names every volume of the group at the epoch's end.
+// pack encodes the given volumes of e against the previous point, and passes each pack to put in stream order. states
+// holds the state hashes at the previous point. The commit lists every volume of the group at the epoch's end.
 func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []intercept.EpochVolume, previous ident.Point, group ident.GroupID,
 	timeline ident.Timeline, states map[ident.VolumeID]leaf.State, put func(pack.Pack) error) (*chain.Commit, error) {
 	sensitivity, traced := p.steer.now()
@@ -67,7 +67,7 @@ func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []inter
 	return c, nil
 }
 
-// encode encodes one epoch, and notes in traced, if any, what it cost.
+// encode encodes one epoch, and records its cost in traced unless traced is nil.
 func (p *packager) encode(ctx context.Context, changes []codec.VolumeChange, traced *trace.Writer, put func(pack.Pack) error) (codec.Summary, error) {
 	if traced == nil {
 		p.encoder.Record(nil)
@@ -103,11 +103,12 @@ func (p *packager) change(v intercept.EpochVolume, state leaf.State) codec.Volum
 	return ch
 }
 
-// mapEpochs is how many epochs a file system that was recognised is taken for what it was: a busy one changes its group
-// descriptors in each, and its directories are many reads.
+// mapEpochs is the minimum number of epochs for which the map of a recognised file system is reused. A busy file system
+// changes its group descriptors in every epoch, and scanning its directories takes many reads.
 const mapEpochs = 16
 
-// knowledge returns the file-system map of v at the epoch's end, read again when the epoch wrote what decides it.
+// knowledge returns the file-system map of v. It rereads the map if the epoch may have changed the layout, subject to
+// mapEpochs.
 func (p *packager) knowledge(v intercept.EpochVolume) *classify.Map {
 	m, known := p.maps[v.ID]
 	p.ages[v.ID]++
@@ -116,7 +117,7 @@ func (p *packager) knowledge(v intercept.EpochVolume) *classify.Map {
 	}
 	fresh, err := classify.ReadMap(v.New, v.Size)
 	if err != nil {
-		return m // less well classified, never less well replicated
+		return m // a stale map affects only classification, not replication
 	}
 	p.maps[v.ID], p.ages[v.ID] = fresh, 0
 	if p.learn != nil {
@@ -125,7 +126,7 @@ func (p *packager) knowledge(v intercept.EpochVolume) *classify.Map {
 	return fresh
 }
 
-// touchesLayout reports whether a write may have changed where things are on the volume.
+// touchesLayout reports whether the writes may have changed the layout of the volume.
 func touchesLayout(m *classify.Map, written []intercept.Extent) bool {
 	for _, x := range written {
 		if x.Off < mapHeadBytes {

@@ -12,36 +12,38 @@ import (
 
 // PoolOptions size a Pool.
 type PoolOptions struct {
-	MemoryBytes int64 // for indexes and buffers, of which 192 MiB count at least; 0: an eighth of what the process may use
+	MemoryBytes int64 // for indexes and buffers, raised to at least 192 MiB; 0: an eighth of the process's memory limit
 }
 
 const (
 	poolBytesMin  = 4 * codec.PieceMemory
 	weightDefault = 100
 
-	checksPerSecond = 10              // of idle sessions, by all groups together, while checkEveryMax allows it
-	checkEveryMax   = 9 * time.Second // a node pings a connection that is silent for 10 s, which costs about as much as a check
+	checksPerSecond = 10              // rate of idle-session checks over all groups, unless checkEveryMax requires more
+	checkEveryMax   = 9 * time.Second // a node pings a connection after 10 s of silence, which costs about as much as a check
 )
 
-// Pool is what the shippers of one gateway share, by turns and weight. Safe for concurrent use.
+// Pool holds the resources that the shippers of one gateway share by weighted fair queuing. It is safe for concurrent
+// use.
 type Pool struct {
-	buffers *fair.Queue // a turn is the memory of a piece
-	workers *fair.Queue // a processor
-	link    *fair.Queue // a pack in flight
-	width   int         // pieces of one group at a time
+	buffers *fair.Queue // one slot is the memory for one piece
+	workers *fair.Queue // one slot is one CPU
+	link    *fair.Queue // one slot is one pack in flight
+	width   int         // maximum number of concurrent pieces of one group
 	indexes *indexBudget
-	running atomic.Int64 // shippers
+	running atomic.Int64 // number of running shippers
 
 	round struct {
 		sync.Mutex
-		at time.Time // of the next checks of idle sessions
+		at time.Time // time of the next round of idle-session checks
 	}
 }
 
 // NewPool returns a Pool. It needs no closing.
 func NewPool(opt PoolOptions) *Pool {
 	memory := max(cmp.Or(opt.MemoryBytes, codec.DefaultMemory()), poolBytesMin)
-	// One group can keep all workers busy while a piece of it waits for the link, and still leaves the memory of one to the others.
+	// One group can keep all workers busy while one of its pieces waits for the link, and still leave the memory for one
+	// piece to the other groups.
 	pieces := min(Workers()+2, int(memory/4*3/codec.PieceMemory))
 	return &Pool{
 		buffers: fair.NewQueue(pieces, 4*Workers()),
@@ -52,8 +54,8 @@ func NewPool(opt PoolOptions) *Pool {
 	}
 }
 
-// nextCheck returns how long an idle session waits for its next check. Those of all groups are checked at one time, because waking
-// two processes for a check costs several times what the check does.
+// nextCheck returns the time until the next check of an idle session. All groups check at the same time, because waking
+// the two processes costs several times as much as the check itself.
 func (p *Pool) nextCheck() time.Duration {
 	p.round.Lock()
 	defer p.round.Unlock()

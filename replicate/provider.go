@@ -12,43 +12,44 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Provider is what a Shipper needs of the provider cluster. Every call blocks until it is answered or ctx ends, and may
-// be repeated without harm. Errors are those of replicate/rpc.
+// Provider is the Shipper's interface to the provider cluster. Every call is idempotent, and blocks until it is answered
+// or ctx ends. The errors are defined in replicate/rpc.
 type Provider interface {
-	// OpenSession gets the next session term of the group.
+	// OpenSession opens a session for the group under the next session term.
 	OpenSession(ctx context.Context, r SessionRequest) (Session, error)
 
-	// PutPack returns when a quorum of the group's replicas has the pack on stable storage. p.Bytes is not kept.
+	// PutPack returns when a quorum of the group's replicas has the pack on stable storage. It does not retain p.Bytes.
 	PutPack(ctx context.Context, group ident.GroupID, term uint64, p pack.Pack) error
 
 	// HasPack reports whether a quorum of the group's replicas has the pack on stable storage already.
 	HasPack(ctx context.Context, group ident.GroupID, term uint64, p pack.Ref) (bool, error)
 
-	// CheckSession returns nil while term is the group's present session term; rpc.ErrStaleTerm when it is not, and
-	// rpc.ErrUnknown when the cluster has forgotten the term, or head.
+	// CheckSession returns nil if term is the group's current session term, and rpc.ErrStaleTerm if it is not. It returns
+	// rpc.ErrUnknown if the cluster has lost the term or the point head.
 	CheckSession(ctx context.Context, group ident.GroupID, term uint64, head ident.Point) error
 
-	// Commit makes c a point, exactly once however often it is called. inline are packs of c that were not put.
+	// Commit turns c into a point, exactly once however often it is called. inline holds the packs of c that were not
+	// uploaded with PutPack.
 	Commit(ctx context.Context, term uint64, c *chain.Commit, inline []pack.Pack) (number uint64, err error)
 }
 
-// SessionRequest says who asks for a group.
+// SessionRequest identifies a gateway and the group for which it wants a session.
 type SessionRequest struct {
 	Group       ident.GroupID
 	GroupName   string
-	Gateway     ident.UUID // of the gateway's data folder
+	Gateway     ident.UUID // ID of the gateway's data directory
 	GatewayName string
 	Cluster     ident.ClusterID // zero: none known yet
 	KnownHead   ident.Point     // last point known to be committed; zero: none
-	Sent        ident.Point     // its commit may have been sent; zero: none
+	Sent        ident.Point     // point whose commit may have been sent; zero: none
 	Takeover    bool            // take the group from another gateway
-	Holder      ident.UUID      // with Takeover: from this one only; zero: from whichever owns it
-	Replace     bool            // go on although the head is neither KnownHead nor Sent
-	Term        uint64          // the newest that the gateway was given; 0: none is known
-	Apart       bool            // begin a group beside one of the same gateway and name
+	Holder      ident.UUID      // with Takeover, take it only from this gateway; zero: from any owner
+	Replace     bool            // continue even if the head is neither KnownHead nor Sent
+	Term        uint64          // newest term that the gateway was granted; 0: unknown
+	Apart       bool            // create the group even if the gateway has another of the same name
 }
 
-// Session is a granted session term and what the provider stores.
+// Session holds a granted session term and the state of the group at the provider.
 type Session struct {
 	Cluster ident.ClusterID
 	Term    uint64
@@ -56,17 +57,18 @@ type Session struct {
 	States  map[ident.VolumeID]leaf.State // at Head
 	Volumes []chain.VolumeState           // at Head, without counts
 
-	FormatMax uint32 // highest format of packs that all members decode; 0: the oldest
+	FormatMax uint32 // newest pack format that all nodes can decode; 0: the oldest
 }
 
-// learnTimeout bounds the one question that a session can do without.
+// learnTimeout bounds the optional Status call in learnNodes.
 const learnTimeout = 2 * time.Second
 
 var _ Provider = (*Remote)(nil)
 
-// Remote is a Provider at the other end of a client.
+// Remote is a Provider that calls the cluster through an rpc.Client.
 type Remote struct {
-	// Now is the clock that the times of commits are of. The provider corrects them by it; nil: it is not told. Set before the first call.
+	// Now is the clock that commit times come from. Its reading is sent with each commit, so that the provider can
+	// correct for clock skew. If Now is nil, no reading is sent. Set it before the first call.
 	Now func() time.Time
 
 	client *rpc.Client
@@ -75,7 +77,7 @@ type Remote struct {
 	commits commitSender
 }
 
-// NewRemote returns a Provider that calls over c; closing c stays with the caller.
+// NewRemote returns a Provider that uses c. The caller remains responsible for closing c.
 func NewRemote(c *rpc.Client) *Remote { return &Remote{client: c, calls: rpc.NewProviderClient(c)} }
 
 func (r *Remote) OpenSession(ctx context.Context, q SessionRequest) (Session, error) {
@@ -113,7 +115,7 @@ func (r *Remote) OpenSession(ctx context.Context, q SessionRequest) (Session, er
 	return s, nil
 }
 
-// toVolumes reads volumes as the provider tells of them, without counts.
+// toVolumes converts volume states from their RPC form, which has no counts.
 func toVolumes(list []*rpc.VolumeState) ([]chain.VolumeState, error) {
 	var out []chain.VolumeState
 	for _, v := range list {
@@ -129,8 +131,8 @@ func toVolumes(list []*rpc.VolumeState) ([]chain.VolumeState, error) {
 	return out, nil
 }
 
-// learnNodes asks for all nodes of the cluster, so that the gateway finds the next leader although it was told of one
-// node only. Without an answer the client goes on with the addresses that it has.
+// learnNodes fetches the addresses of all cluster nodes, so that a gateway that was configured with only one node can
+// find the next leader. If the call fails, the client keeps the addresses that it has.
 func (r *Remote) learnNodes(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, learnTimeout)
 	defer cancel()
@@ -143,7 +145,7 @@ func (r *Remote) learnNodes(ctx context.Context) {
 	}
 }
 
-// knownBytes is how an identity travels that may not be known.
+// knownBytes returns the wire form of an optional ID: nil if u is zero.
 func knownBytes(u ident.UUID) []byte {
 	if u.IsZero() {
 		return nil

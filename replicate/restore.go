@@ -10,56 +10,56 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// RestoreOptions say which group is restored, where to and for whom.
+// RestoreOptions specify the group to restore, the destination and the gateway that takes the group over.
 type RestoreOptions struct {
 	Group       ident.GroupID
 	GroupName   string
 	Provider    Provider
 	Content     Content
-	Gateway     ident.UUID // of the gateway's data folder
+	Gateway     ident.UUID // ID of the gateway's data directory
 	GatewayName string
 	Cluster     ident.ClusterID // zero: not known yet
 
-	Dir       string                               // of the new group; must not contain one, but may contain what an earlier attempt has left
-	Intercept intercept.Options                    // of the new group
-	Report    func(step string, done, total int64) // step is one of the two below, in this order; bytes
+	Dir       string                               // directory for the new group; may hold data from an earlier attempt, but not a group
+	Intercept intercept.Options                    // options of the new group
+	Report    func(step string, done, total int64) // reports progress in bytes, for StepRereading and then StepFilling
 
-	// Near, if given, has content that may be that of the point, and is near: a block of it is taken when it has the point's
-	// leaf. It fills p from byte off of a volume; false: it can not.
+	// Near is an optional local source that may have the point's content. It fills p from byte off of a volume, or
+	// returns false if it cannot. A block from Near is used only if its hash matches the point's leaf.
 	Near func(v ident.VolumeID, p []byte, off int64) bool
 
-	// Changes, if given, tells what differs between points, so that a Filling compares no more than that.
+	// Changes is optional. It lists the differences between points, so that a Filling compares only those ranges.
 	Changes Changes
 }
 
-// The steps of filling a folder, in words.
+// The steps that RestoreOptions.Report is called with, as text for display.
 const (
 	StepRereading = "reading what is there already"
 	StepFilling   = "comparing and fetching"
 )
 
-// Filled is what a Restore did.
+// Filled is the result of a Restore or a Filling.
 type Filled struct {
 	Point   ident.Point
-	Near    int64 // bytes that Near had
+	Near    int64 // bytes that came from RestoreOptions.Near
 	Fetched int64 // bytes that came from the provider
 }
 
-// ErrEmpty says that the cluster stores no point of a group, so that nothing can be restored.
+// ErrEmpty means that the cluster stores no point of the group, so there is nothing to restore.
 var ErrEmpty = errors.New("the cluster holds no point of the group")
 
-// Restore takes the group from whichever gateway owns it, which is fenced by that, and fills a folder from the newest
-// point. When it returns nil the folder is a group whose last commit is that point; a Shipper with Act Restored
-// goes on from there. Called again after a failure it uses what it has left, by hash.
+// Restore takes the group over, which fences its current gateway, and copies the newest point into opt.Dir. On success
+// the directory is a group whose last commit is that point, and a Shipper with Act Restored continues from there. When
+// called again after a failure, Restore reuses the blocks in the directory whose hashes match.
 func Restore(ctx context.Context, opt RestoreOptions) (Filled, error) {
 	s := NewFilling(opt)
 	defer s.Close()
 	return s.Finish(ctx, ident.UUID{})
 }
 
-// Continue takes the group like Restore, and makes a new folder in which the images at the paths given, by volume name,
-// are the content of its volumes. A Shipper with Act Overwrite sends how they differ from the newest point, and goes on
-// from there.
+// Continue takes the group over like Restore, but creates a directory whose volumes are backed by existing images. images
+// maps volume names to paths. A Shipper with Act Overwrite then sends the differences between the images and the newest
+// point, and continues from there.
 func Continue(ctx context.Context, opt RestoreOptions, images map[string]string) (ident.Point, error) {
 	session, origin, err := takeForRestore(ctx, opt, ident.UUID{})
 	if err != nil {
@@ -78,13 +78,14 @@ func Continue(ctx context.Context, opt RestoreOptions, images map[string]string)
 	return session.Head, intercept.RestoreOn(opt.Dir, opt.Intercept, origin, byID)
 }
 
-// heads is a Provider that tells of a group without taking it.
+// heads is implemented by a Provider that can describe a group without taking it over.
 type heads interface {
 	Head(ctx context.Context, group ident.GroupID) (Head, error)
 }
 
-// takeForRestore takes the group, from holder alone if that is not zero, and returns what its newest point contains. A group whose
-// first sync is not complete it leaves to its gateway, which has the only copy and would take no more writes.
+// takeForRestore takes the group over and describes its newest point. If holder is not zero, it takes the group only from
+// that gateway. It refuses a group whose first sync is incomplete, because that would fence the gateway that has the only
+// full copy.
 func takeForRestore(ctx context.Context, opt RestoreOptions, holder ident.UUID) (Session, intercept.Origin, error) {
 	if p, ok := opt.Provider.(heads); ok {
 		h, err := p.Head(ctx, opt.Group)
@@ -106,7 +107,7 @@ func takeForRestore(ctx context.Context, opt RestoreOptions, holder ident.UUID) 
 	return session, origin, err
 }
 
-// originOf describes what a folder is filled with.
+// originOf describes the point head as the source for filling a directory.
 func originOf(group ident.GroupID, head ident.Point, volumes []chain.VolumeState) (intercept.Origin, error) {
 	origin := intercept.Origin{Point: head}
 	if head.IsZero() {
@@ -114,7 +115,7 @@ func originOf(group ident.GroupID, head ident.Point, volumes []chain.VolumeState
 	}
 	for _, v := range volumes {
 		if ident.Arriving(v.Name) {
-			continue // the group that it comes from has the volume
+			continue // the volume is being moved here and still exists in its source group
 		}
 		if v.Partial {
 			return origin, fmt.Errorf("%w: volume %s at %s", chain.ErrPartial, v.Name, head)

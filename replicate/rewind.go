@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	rewindReads = 16   // pieces that are asked for at once: most are a few blocks
-	leavesAhead = 2048 // asked for at least, since changes lie near each other
+	rewindReads = 16   // concurrent reads; most are only a few blocks long
+	leavesAhead = 2048 // minimum number of leaves per request, since changes tend to cluster
 )
 
 // Kept is a point that the provider keeps, with its volumes.
@@ -27,7 +27,7 @@ type Kept struct {
 	Volumes []chain.VolumeState
 }
 
-// KeptOf reads what the provider tells of a point.
+// KeptOf converts the provider's description of a point to a Kept.
 func KeptOf(m *rpc.PointInfo) (k Kept, err error) {
 	if k.Point, err = rpc.ToPoint(m.GetPoint()); err == nil {
 		k.Volumes, err = toVolumes(m.GetVolumes())
@@ -51,37 +51,39 @@ func Changed(ctx context.Context, c Changes, since, p ident.Point, v ident.Volum
 	return all, nil
 }
 
-// Present is what a Rewind reads of an intercept.Volume.
+// Present is the part of intercept.Volume that a Rewind uses to read the live content.
 type Present interface {
 	Size() int64
 	DataFrom(off, end int64) int64
 	Inspect(p []byte, off int64) error
 }
 
-// Rewind finds the writes that make a volume what a volume was at a point. Nobody may write to it meanwhile. One call at a time.
+// Rewind computes the writes that revert a volume to its content at a point. Nothing else may write to the volume
+// meanwhile. The methods must not be called concurrently.
 type Rewind struct {
 	Content Content
 	Volume  Present
 	Point   ident.Point
-	Was     chain.VolumeState // at Point; not larger than Volume, of which the rest becomes zeroes
+	Was     chain.VolumeState // the volume at Point; must not be larger than Volume, whose remainder is zeroed
 
-	// Write is given each write, one at a time and in any order: n bytes at off, at most 1 MiB; zeroes when data is nil.
+	// Write is called for each write of n bytes at off, one call at a time and in any order. n is at most 1 MiB. If data
+	// is nil, the range is to be zeroed.
 	Write  func(off, n int64, data []byte) error
 	Report func(done, total int64) // bytes
 
 	writing sync.Mutex
-	first   int64       // block of leaves[0]
-	leaves  []leaf.Leaf // of Point, as last asked for
+	first   int64       // block number of leaves[0]
+	leaves  []leaf.Leaf // the leaves of Point that were fetched last
 }
 
-// Within looks at ranges of whole blocks only; now is the volume's state hash. ErrStateMismatch when the writes do not lead to the
-// point's: more differs.
+// Within reverts only the given ranges, which must consist of whole blocks. now is the volume's current state hash. It
+// returns ErrStateMismatch if the result would not have the point's state hash, which means that other ranges differ too.
 func (r *Rewind) Within(ctx context.Context, ranges []target.Range, now leaf.State) error {
 	err := r.compare(ctx, ranges, func(block uint64, have, want leaf.Leaf) { now = now.Replace(r.Was.Volume, block, have, want) })
 	return cmp.Or(err, r.reaches(now))
 }
 
-// All looks at the whole volume, of which nothing need be known.
+// All compares and reverts the whole volume. It needs neither a list of changes nor the current state hash.
 func (r *Rewind) All(ctx context.Context) error {
 	var sum leaf.State
 	err := r.compare(ctx, []target.Range{{Len: r.Volume.Size()}}, func(block uint64, _, want leaf.Leaf) { sum = sum.Replace(r.Was.Volume, block, 0, want) })
@@ -95,7 +97,8 @@ func (r *Rewind) reaches(s leaf.State) error {
 	return nil
 }
 
-// compare fetches what differs in the ranges, and tells seen of each of their blocks that is no hole on both sides.
+// compare fetches and writes the blocks that differ within ranges. It calls seen for every block, but may skip blocks
+// that are holes on both sides.
 func (r *Rewind) compare(ctx context.Context, ranges []target.Range, seen func(block uint64, have, want leaf.Leaf)) error {
 	var done, total int64
 	for _, x := range ranges {
@@ -132,7 +135,7 @@ func (r *Rewind) compare(ctx context.Context, ranges []target.Range, seen func(b
 	return reads.Wait()
 }
 
-// wanted returns n leaves of the point from block first on. Those up to block end will be wanted next.
+// wanted returns n leaves of the point, starting at block first. It prefetches leaves towards block end.
 func (r *Rewind) wanted(ctx context.Context, first, n, end int64) ([]leaf.Leaf, error) {
 	if first < r.first || first+n > r.first+int64(len(r.leaves)) {
 		leaves := make([]leaf.Leaf, min(max(end-first, leavesAhead), leavesAtOnce))
@@ -148,7 +151,8 @@ func (r *Rewind) wanted(ctx context.Context, first, n, end int64) ([]leaf.Leaf, 
 	return r.leaves[first-r.first:][:n], ctx.Err()
 }
 
-// present returns the leaves of the volume at off, read through buf. What is damaged differs from want, and so is written anew.
+// present reads the volume at off into buf and returns the leaves. If the range is damaged, it returns leaves that differ
+// from want, so that the range is rewritten.
 func (r *Rewind) present(buf []byte, off int64, want []leaf.Leaf) ([]leaf.Leaf, error) {
 	have := make([]leaf.Leaf, len(want))
 	if end := off + int64(len(buf)); r.Volume.DataFrom(off, end) == end {
@@ -166,7 +170,7 @@ func (r *Rewind) present(buf []byte, off int64, want []leaf.Leaf) ([]leaf.Leaf, 
 	return have, nil
 }
 
-// fetch passes on one run of blocks of the point, which must have the leaves given.
+// fetch reads one run of blocks from the point, verifies them against want and passes them to Write.
 func (r *Rewind) fetch(ctx context.Context, off int64, want []leaf.Leaf) error {
 	n := min(int64(len(want))*leaf.BlockSize, r.Volume.Size()-off)
 	var data []byte

@@ -11,11 +11,12 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// ErrStateMismatch says that gateway and provider agree on the head's identity but not on its content (G8).
+// ErrStateMismatch means that gateway and provider agree on the head's identity but not on its content (G8).
 var ErrStateMismatch = errors.New("gateway and provider differ in the content of the head")
 
-// open gets a session term and resolves what the last session left open: whether the one interval whose commit may
-// have been sent is committed. After it, the provider's head is the write path's last committed point.
+// open opens a session and returns its term. It also resolves whether the one commit that the previous session may have
+// sent took effect. Afterwards the provider's head is the write path's last committed point, unless an overwrite of the
+// head has begun.
 func (s *Shipper) open(ctx context.Context) (term uint64, err error) {
 	ledger := s.opt.Group.Ledger()
 	request := SessionRequest{
@@ -46,20 +47,22 @@ func (s *Shipper) open(ctx context.Context) (term uint64, err error) {
 		}
 		if back && s.over == nil {
 			s.clusterWentBack(session.Head, ledger.Committed)
-			s.drop() // the current epoch continues what the cluster has lost
+			s.drop() // the current epoch builds on a point that the cluster has lost
 		}
 		return session.Term, s.replace(ctx, session)
 	}
 	return session.Term, s.acted()
 }
 
-// wentBack reports whether a cluster that lets the gateway have its group was put back to an earlier state. Nobody else has written then: its
-// head is one of this gateway's earlier points, or it gives a term again.
+// wentBack reports whether a cluster that granted the session was rolled back to an earlier state. That is the case if
+// its head is one of this gateway's earlier points, or if it grants a term a second time. No other gateway has written
+// then.
 func wentBack(session Session, committed ident.Point, term uint64) bool {
 	return session.Head.Behind(committed) || session.Term <= term
 }
 
-// clusterWentBack says loudly what happened. Hosts go on writing; what the cluster lacks is sent anew.
+// clusterWentBack records, logs and reports a rollback of the cluster. Hosts continue to write, and the data that the
+// cluster lacks is sent again.
 func (s *Shipper) clusterWentBack(head, committed ident.Point) {
 	s.mu.Lock()
 	s.mu.status.WentBack = &WentBack{At: time.Now(), Head: head, Committed: committed}
@@ -76,7 +79,7 @@ func (s *Shipper) cluster() ident.ClusterID {
 	return s.mu.status.Cluster
 }
 
-// adopt remembers the cluster of the first session.
+// adopt records the session's term and, on the first session, the cluster ID.
 func (s *Shipper) adopt(session Session) error {
 	if s.cluster().IsZero() && s.opt.OnCluster != nil {
 		if err := s.opt.OnCluster(session.Cluster); err != nil {
@@ -95,7 +98,7 @@ func (s *Shipper) adopt(session Session) error {
 	return nil
 }
 
-// reconcile brings the write path's ledger and the provider's head together.
+// reconcile brings the write path's ledger into agreement with the provider's head, or fails if they have diverged.
 func (s *Shipper) reconcile(session Session) error {
 	group := s.opt.Group
 	ledger := group.Ledger()
@@ -109,7 +112,7 @@ func (s *Shipper) reconcile(session Session) error {
 		}
 		return nil
 	case s.current != nil && s.current.sent && session.Head == s.current.point:
-		if s.current.commit == nil { // it was given up, for packs that were said to be missing
+		if s.current.commit == nil { // the commit was discarded after the provider reported missing packs
 			s.drop()
 			s.over = nil
 			return s.reconcile(session)

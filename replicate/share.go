@@ -11,17 +11,18 @@ import (
 )
 
 const (
-	// briefBytes is the size up to which a piece does not wait for a neighbour's long one: a flush may wait for it.
+	// briefBytes is the size up to which a piece does not queue behind another group's long piece, because a flush may be
+	// waiting for it.
 	briefBytes = 1 << 20
 
-	// stallTime is how long a group that gets no byte over the link keeps its turns there.
+	// stallTime is how long a group keeps its link slots while none of its bytes get through.
 	stallTime = time.Second
 )
 
-// share is one group's part of a Pool, and the crew of its encoder. Safe for concurrent use.
+// share is one group's part of a Pool, and the codec.Crew of its encoder. It is safe for concurrent use.
 //
-// A group with a limit of its own may need minutes for a pack. So it takes no turns on the link, and its finished pieces wait outside the
-// pool's memory.
+// A group with its own bandwidth limit may need minutes for a pack. Such a group therefore takes no link slots, and its
+// finished pieces do not count against the pool's memory.
 type share struct {
 	buffers, workers, link *fair.Share
 
@@ -56,7 +57,7 @@ func (s *share) Width() int { return s.pool.width }
 
 // Start implements codec.Crew.
 func (s *share) Start(ctx context.Context, bytes int64, work func()) (free func(), err error) {
-	if s.pool.link.Crowded() { // then it is the link that keeps the memory from coming free
+	if s.pool.link.Crowded() { // buffers are then held up by the link, so count the wait as link time
 		defer s.stages.Await()()
 	}
 	if free, err = s.buffers.Take(ctx, min(bytes, codec.PieceMemory), bytes <= briefBytes); err != nil {
@@ -70,7 +71,7 @@ func (s *share) Start(ctx context.Context, bytes int64, work func()) (free func(
 	return free, nil
 }
 
-// Turn implements codec.Crew. A turn costs its processor time.
+// Turn implements codec.Crew. The group is charged for the CPU time that the turn uses.
 func (s *share) Turn(ctx context.Context, bytes int64) (func(), error) {
 	rest := s.stages.Work()
 	end, err := s.workers.Take(ctx, 0, bytes <= briefBytes)
@@ -88,7 +89,8 @@ func (s *share) Turn(ctx context.Context, bytes int64) (func(), error) {
 	}, nil
 }
 
-// send waits for a turn on the link for a pack; end must follow its answer. The first of an epoch, most often the only one, counts as brief.
+// send waits for a link slot for one pack. The caller must call end once the upload is answered. The first pack of an
+// epoch, usually the only one, is queued as brief.
 func (s *share) send(ctx context.Context, bytes int64, first bool) (end func(), err error) {
 	if s.limited() {
 		return func() {}, nil
@@ -105,7 +107,8 @@ func (s *share) send(ctx context.Context, bytes int64, first bool) (end func(), 
 	return func() { close(answered) }, nil
 }
 
-// whileCarried returns when a pack is answered, or when it is not the link that it waits for: the group's nodes may lack a quorum.
+// whileCarried blocks until the upload is answered or is no longer waiting for the link, for example because the group's
+// nodes lack a quorum.
 func (s *share) whileCarried(answered <-chan struct{}) {
 	for before := s.carried(); ; {
 		select {

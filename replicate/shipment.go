@@ -16,37 +16,37 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// shipment is one epoch on its way. It goes
+// shipment is one epoch in flight. Its states are:
 //
 //	taken ─pack→ packing ─prepare→ put (commit is set) ─commit→ sent ─committed→ done
 //
-// and back to taken when packaging or a put fails, or the provider misses packs. In a burst the shipment after the current one is packing
-// already (ahead.go); it gets no further before it is the current one.
+// It returns to taken if packaging or an upload fails, or if the provider reports missing packs. During a burst the next
+// shipment is already packing (ahead.go), but it goes no further until it becomes the current one.
 type shipment struct {
 	epoch   *intercept.Epoch
 	effort  effort
 	packing *packing
 	commit  *chain.Commit
 	point   ident.Point
-	inline  []pack.Pack // small enough to travel with the commit
-	sent    bool        // MarkSent has returned: the interval is frozen
-	accept  func()      // tells the encoder of the commit
+	inline  []pack.Pack // packs small enough to be sent with the commit
+	sent    bool        // MarkSent has returned, so the epoch's sequence range is fixed
+	accept  func()      // notifies the encoder of the commit
 
 	encodings map[ident.VolumeID]codec.EncodingCounts
 	scrambled map[ident.VolumeID]uint64 // bytes
 }
 
-// packing is the packaging of a shipment and the puts of its packs. Until done is closed, its goroutine owns the packager and the Shipper's
-// borrowing.
+// packing tracks the encoding of a shipment and the upload of its packs. Until done is closed, its goroutine owns the
+// packager and Shipper.borrowing.
 type packing struct {
 	out    *outbox
 	cancel context.CancelFunc
 	done   chan struct{}
-	commit *chain.Commit // nil: err says why
+	commit *chain.Commit // nil if err is set
 	err    error
 }
 
-// wait returns when every put has been answered, with the pack that was kept back.
+// wait waits for the encoding and all uploads, and returns the pack that the outbox held back, if any.
 func (p *packing) wait() ([]pack.Pack, error) {
 	defer p.cancel()
 	<-p.done
@@ -54,23 +54,23 @@ func (p *packing) wait() ([]pack.Pack, error) {
 	return inline, cmp.Or(err, p.err)
 }
 
-// abandon ends the packing of h, if there is one.
+// abandon cancels the packing of h, if any, and waits for it to stop.
 func (h *shipment) abandon() {
 	if h != nil && h.packing != nil {
 		h.packing.cancel()
-		_, _ = h.packing.wait() // it says that it was cancelled
+		_, _ = h.packing.wait() // the error only reports the cancellation
 		h.packing = nil
 	}
 }
 
-// begin makes e the epoch that is shipped, until release.
+// begin makes e the current epoch and locks the encoder until release.
 func (s *Shipper) begin(e *intercept.Epoch) {
 	s.learner.memory.touch()
 	s.learner.using.Lock()
 	s.current = &shipment{epoch: e, effort: s.effortOf(e)}
 }
 
-// effortOf chooses that of the last of the epochs, which are all that are on their way.
+// effortOf chooses the effort for the last of epochs, which must list all epochs in flight.
 func (s *Shipper) effortOf(epochs ...*intercept.Epoch) effort {
 	return s.pacer.choose(dataBytes(epochs[len(epochs)-1].Volumes()), backlog(s.opt.Group, epochs...), s.stages.LimitedBy(stages.Packaging))
 }
@@ -81,8 +81,8 @@ func (s *Shipper) release() {
 	s.learner.unlock()
 }
 
-// drop gives the current epoch back to the write path. Whether one is committed whose commit may have been sent is for the next
-// session to find out.
+// drop gives the current epoch back to the write path. If its commit may have been sent, the next session finds out
+// whether it took effect.
 func (s *Shipper) drop() {
 	if s.current == nil {
 		return
@@ -96,7 +96,7 @@ func (s *Shipper) drop() {
 	s.release()
 }
 
-// prepare has the current epoch packaged, unless that has begun, and its packs put.
+// prepare starts packaging the current epoch, unless that has already begun, and waits until its packs are uploaded.
 func (s *Shipper) prepare(ctx context.Context, term uint64) error {
 	h := s.current
 	switch ledger := s.opt.Group.Ledger(); {
@@ -121,7 +121,8 @@ func (s *Shipper) prepare(ctx context.Context, term uint64) error {
 	return nil
 }
 
-// pack begins to package h, as what volumes say, on top of the previous point, whose state hashes are states, and to put its packs.
+// pack starts encoding volumes against the previous point and uploading the packs for h, in the background. states holds
+// the state hashes at the previous point.
 func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint64, volumes []intercept.EpochVolume, previous ident.Point,
 	states map[ident.VolumeID]leaf.State) {
 	group := s.opt.Group
@@ -147,7 +148,8 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	}()
 }
 
-// enter begins a stage of the commit. While the next epoch is packaged, that says what replication waits for.
+// enter records the start of a commit stage. It does nothing while the next epoch is being packaged, because that epoch
+// then determines the stage.
 func (s *Shipper) enter(stage stages.Stage) {
 	if s.ahead == nil {
 		s.stages.Divide(stage)
@@ -177,7 +179,8 @@ func (s *Shipper) commit(ctx context.Context, term uint64) error {
 	number, err := s.answeredCommit(ctx, term)
 	s.enter(stages.Log)
 	if errors.Is(err, rpc.ErrMissing) {
-		// Known not to be committed. The packs are made anew; they may differ, so the intent is marked anew too.
+		// The commit certainly did not happen. Rebuild the packs. They may differ, so the intent to commit is recorded
+		// again too.
 		s.dropAhead()
 		h.commit, h.inline, s.again = nil, nil, false
 		return s.prepare(ctx, term)
@@ -188,7 +191,7 @@ func (s *Shipper) commit(ctx context.Context, term uint64) error {
 	return s.committed(number)
 }
 
-// answeredCommit sends the current commit and notes what became of the time.
+// answeredCommit sends the current commit and records its timing.
 func (s *Shipper) answeredCommit(ctx context.Context, term uint64) (number uint64, err error) {
 	err = timed(ctx, s.stages, func(ctx context.Context) (err error) {
 		number, err = s.opt.Provider.Commit(ctx, term, s.current.commit, s.current.inline)
@@ -200,7 +203,7 @@ func (s *Shipper) answeredCommit(ctx context.Context, term uint64) (number uint6
 // committed tells the write path that the current epoch is committed.
 func (s *Shipper) committed(number uint64) error {
 	h := s.current
-	h.accept() // who waits for the point finds what it cost
+	h.accept() // first, so that a caller waiting for the point sees its cost statistics
 	if err := s.opt.Group.Committed(h.epoch, h.point, statesOf(h.commit)); err != nil {
 		return fmt.Errorf("recording that %s is committed: %w", h.point, err)
 	}

@@ -19,35 +19,35 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Options say what a Shipper ships, where to and as whom.
+// Options configure a Shipper: the group, the provider and the gateway's identity.
 type Options struct {
 	Group       *intercept.Group
 	GroupName   string
 	Provider    Provider
-	Gateway     ident.UUID // of the gateway's data folder
+	Gateway     ident.UUID // ID of the gateway's data directory
 	GatewayName string
 	Cluster     ident.ClusterID                   // known from an earlier session; zero: first contact
-	OnCluster   func(ident.ClusterID) error       // makes the cluster of the first session durable; nil: not kept
-	Term        uint64                            // of the last session of an earlier process; 0: not known
-	OnTerm      func(uint64) error                // makes a session's term durable; nil: not kept
-	OnWentBack  func(head, committed ident.Point) // hears that the cluster was put back to an earlier state; nil: nobody does
-	Act         Act                               // the operator's explicit act, for the next session
-	Holder      ident.UUID                        // the Act takes the group from this gateway only; zero: from whichever owns it
-	OnAct       func() error                      // makes durable that the act is done; nil: not kept
-	Content     Content                           // of the provider's points; needed by Overwrite, and where the gateway's copy is damaged
+	OnCluster   func(ident.ClusterID) error       // persists the cluster ID of the first session; may be nil
+	Term        uint64                            // last session term of an earlier process; 0: unknown
+	OnTerm      func(uint64) error                // persists a session's term; may be nil
+	OnWentBack  func(head, committed ident.Point) // called when the cluster was rolled back to an earlier state; may be nil
+	Act         Act                               // the operator's decision, applied to the next session
+	Holder      ident.UUID                        // the Act takes the group only from this gateway; zero: from any owner
+	OnAct       func() error                      // persists that the Act has been carried out; may be nil
+	Content     Content                           // reads the provider's points; needed for Overwrite and when the gateway's copy is damaged
 	CheckEvery  time.Duration                     // how often an idle session is checked; 0: every 5 s, up to 9 s where a Pool has many groups
-	SendAll     bool                              // borrow nothing that the provider stores already
-	Carried     func() int64                      // bytes that have arrived at the provider in all; nil: not known
-	Pool        *Pool                             // what the groups of the gateway share; nil: one of its own
-	Weight      int                               // of the group in the Pool; 0: 100
-	Limited     func() bool                       // whether a limit of the group's own, not the link, bounds what it sends now; nil: never
+	SendAll     bool                              // disables deduplication against blocks that the provider stores
+	Carried     func() int64                      // returns the total bytes delivered to the provider; nil: unknown
+	Pool        *Pool                             // resources shared by the gateway's groups; nil: a private Pool
+	Weight      int                               // the group's weight in the Pool; 0: 100
+	Limited     func() bool                       // reports whether the group's own bandwidth limit, not the link, is the bottleneck; nil: never
 	Codec       codec.Options
 	Logger      *slog.Logger
 }
 
-// Shipper makes the sealed epochs of one group into points at the provider, in order, each exactly once. What it does
-// not know after a failure it asks: a session's reply names the head, and the write path's ledger names the one
-// interval whose commit may have been sent.
+// Shipper turns the sealed epochs of one group into points at the provider, in order and exactly once each. After a
+// failure it compares the head that the new session reports with the write path's ledger, which names the one epoch whose
+// commit may have been sent.
 type Shipper struct {
 	opt       Options
 	share     *share
@@ -57,34 +57,34 @@ type Shipper struct {
 	borrowing borrowing
 	pacer     pacer
 	learner   *learner
-	retry     chan struct{} // an operator has acted: try again from Blocked
+	retry     chan struct{} // signalled by Retry to leave the Blocked state
 	began     time.Time
 
 	// current is the epoch being shipped; it outlives a broken session. Owned by Run, as are act and over.
-	// Invariant: while it is not nil, Run has learner.using.
+	// Invariant: while current is not nil, Run holds learner.using.
 	current  *shipment
-	ahead    *shipment // the one after it, within a session; nil: none
+	ahead    *shipment // the shipment after current; dropped when the session ends; nil: none
 	act      Act
 	term     uint64    // of the last session
-	format   uint32    // highest that the provider of the session decodes
-	over     *replaced // what the current epoch replaces instead of continuing it; nil: nothing
-	again    bool      // the provider may have packs of the epoch that is shipped next, from an earlier session
-	returned bool      // an epoch was refused and given back, and no point is committed since
+	format   uint32    // newest pack format that the session's provider can decode
+	over     *replaced // the head that the current epoch overwrites instead of continuing; nil: none
+	again    bool      // an earlier session may have uploaded packs of the next epoch to ship
+	returned bool      // an epoch was refused and returned, and no point has been committed since
 
 	mu struct {
 		sync.Mutex
 		status Status
-		shown  *Status // has copies of the maps of status, for all readers until the next commit; nil: none were made
+		shown  *Status // copies of the maps in status, shared by all readers until the next commit; nil: not made yet
 	}
 }
 
-// How a Shipper waits and what it keeps in flight.
+// Delays and upload limits of a Shipper.
 const (
 	reconnectDelayMin = 100 * time.Millisecond
 	reconnectDelayMax = 5 * time.Second
 	checkEveryDefault = 5 * time.Second
 	putsInFlight      = 4         // packs of at most 8 MiB each
-	inlineBytesMax    = 256 << 10 // an epoch's only pack, up to here, travels with the commit
+	inlineBytesMax    = 256 << 10 // an epoch's only pack is sent with the commit if it is at most this size
 )
 
 // NewShipper returns a Shipper; Run does the work.
@@ -93,7 +93,7 @@ func NewShipper(opt Options) *Shipper {
 		opt.Pool = NewPool(PoolOptions{})
 	}
 	if opt.Codec.WarmBytes == 0 {
-		opt.Codec.WarmBytes = -1 // the learner sees to it, and packaging never waits for it
+		opt.Codec.WarmBytes = -1 // the learner fills the index in the background, so packaging never waits for that
 	}
 	s := &Shipper{opt: opt, pacer: pacer{least: burstMin},
 		steering: &steering{}, stages: stages.NewMeter(time.Now), act: opt.Act, term: opt.Term, retry: make(chan struct{}, 1), began: time.Now(), again: true}
@@ -116,7 +116,7 @@ func NewShipper(opt Options) *Shipper {
 	return s
 }
 
-// teach tells the write path what is on a volume.
+// teach passes a volume's file-system map to the write path's tagger.
 func (s *Shipper) teach(id ident.VolumeID, m *classify.Map) {
 	for _, v := range s.opt.Group.Volumes() {
 		if v.ID() == id {
@@ -125,7 +125,8 @@ func (s *Shipper) teach(id ident.VolumeID, m *classify.Map) {
 	}
 }
 
-// Status returns what the shipper is doing now. Callers share its maps, and must not change them. Safe for concurrent use.
+// Status returns the current state of the Shipper. Callers share the maps in the result and must not modify them. It is
+// safe for concurrent use.
 func (s *Shipper) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -137,7 +138,7 @@ func (s *Shipper) Status() Status {
 	return st
 }
 
-// Stages returns where the time of replication went. Safe for concurrent use.
+// Stages returns the time spent in each stage of replication. It is safe for concurrent use.
 func (s *Shipper) Stages() stages.Reading { return s.stages.Reading() }
 
 // Retry makes a Blocked shipper try again.
@@ -157,9 +158,12 @@ func (s *Shipper) setState(state State, reason error) {
 	}
 }
 
-// Run ships until ctx ends, and then returns nil; or until the group is fenced or fails, and then returns why. Epochs
-// not committed then stay sealed in the write log. A group that somebody else has written to is fenced too: what would be written to it here
-// could never be committed. Where the cluster went back to an earlier state, nobody has, and hosts go on. An operator's Act, given to a new Shipper on the group opened anew, goes on.
+// Run ships epochs until ctx ends, and then returns nil. If the group is fenced or fails, Run returns the reason.
+// Uncommitted epochs stay sealed in the write log.
+//
+// Run also fences a group to which another gateway has written, because local writes could never be committed. To resume,
+// reopen the group and give a new Shipper an operator's Act. A rollback of the cluster does not fence the group: no other
+// gateway has written, so hosts continue.
 func (s *Shipper) Run(ctx context.Context) error {
 	s.opt.Pool.running.Add(1)
 	defer s.opt.Pool.running.Add(-1)
@@ -199,7 +203,7 @@ func (s *Shipper) Run(ctx context.Context) error {
 		s.again = true
 		if (errors.Is(err, rpc.ErrFull) || damaged(err)) && s.current != nil && !s.current.sent && s.over == nil {
 			s.returned = true
-			s.drop() // merged with what comes next it may need no room, nor what is damaged: hosts discard and overwrite
+			s.drop() // hosts may discard or overwrite data, so merged with later writes the epoch may fit or avoid the damage
 		}
 		s.refused(err)
 		s.noteDamage(err)
@@ -208,13 +212,14 @@ func (s *Shipper) Run(ctx context.Context) error {
 		if time.Since(began) > reconnectDelayMax {
 			delay = reconnectDelayMin
 		}
-		_ = backoff.Sleep(ctx, delay) // the loop looks at ctx
+		_ = backoff.Sleep(ctx, delay) // the loop checks ctx
 		delay = backoff.Policy{First: reconnectDelayMin, Max: reconnectDelayMax}.Next(delay)
 	}
 }
 
-// refused takes note of why the provider takes in no points, if that has ended a session: rpc.ErrFull, rpc.ErrQuota or rpc.ErrNoQuorum. It
-// is so until a point is committed: the next session begins, and what is offered in it is refused again.
+// refused records err in the status if it means that the provider accepts no points: rpc.ErrFull, rpc.ErrQuota or
+// rpc.ErrNoQuorum. The status lasts until a point is committed, because the next session opens successfully even if its
+// epoch is then refused again.
 func (s *Shipper) refused(err error) {
 	for _, e := range []error{rpc.ErrFull, rpc.ErrQuota, rpc.ErrNoQuorum} {
 		if errors.Is(err, e) {
@@ -229,7 +234,7 @@ func (s *Shipper) setRefused(err error) {
 	s.mu.status.Refused = err
 }
 
-// noteDamage takes note of damage that has ended a session. That too is so until a point is committed.
+// noteDamage records err in the status if damaged data ended the session. The status lasts until a point is committed.
 func (s *Shipper) noteDamage(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -238,7 +243,7 @@ func (s *Shipper) noteDamage(err error) {
 	}
 }
 
-// otherHistory reports whether the group's history and the cluster's are known to have parted.
+// otherHistory reports whether err means that the group's history has diverged from the cluster's.
 func otherHistory(err error) bool {
 	for _, e := range []error{rpc.ErrOwned, rpc.ErrForeign, rpc.ErrHistory, rpc.ErrFork, rpc.ErrOtherGroup} {
 		if errors.Is(err, e) {
@@ -248,12 +253,12 @@ func otherHistory(err error) bool {
 	return false
 }
 
-// needsOperator reports whether trying again can not help by itself, although nobody else is known to have written.
+// needsOperator reports whether err cannot be resolved by retrying, although no other gateway is known to have written.
 func needsOperator(err error) bool {
 	return errors.Is(err, ErrStateMismatch) || errors.Is(err, rpc.ErrForgotten)
 }
 
-// learn starts the learner, and returns what ends it and waits for that.
+// learn starts the learner and returns a function that stops it and waits for it.
 func (s *Shipper) learn(ctx context.Context) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
@@ -264,7 +269,7 @@ func (s *Shipper) learn(ctx context.Context) (end func()) {
 	return func() { cancel(); <-ended }
 }
 
-// session opens one session and ships until something breaks; it returns what broke.
+// session opens one session and ships epochs until an error occurs, which it returns.
 func (s *Shipper) session(ctx context.Context) error {
 	term, err := s.open(ctx)
 	if err != nil {
@@ -275,7 +280,7 @@ func (s *Shipper) session(ctx context.Context) error {
 		s.current.abandon()
 	}()
 	s.setState(Following, nil)
-	if s.current == nil && !s.returned { // nothing is offered that could be refused
+	if s.current == nil && !s.returned { // no epoch is pending that could be refused again
 		s.setRefused(nil)
 	}
 	for {
@@ -298,8 +303,8 @@ func (s *Shipper) session(ctx context.Context) error {
 	}
 }
 
-// next waits for an epoch. While there is none, the session is checked now and then, so that a gateway from which the
-// group was taken learns of it before it is written to, and a cluster that has lost points gets them again.
+// next waits for the next epoch. Meanwhile it checks the session periodically, so that an idle gateway notices a takeover
+// before hosts write, and sends lost points again after a rollback of the cluster.
 func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, error) {
 	for {
 		wait, cancel := context.WithTimeout(ctx, cmp.Or(s.opt.CheckEvery, s.opt.Pool.nextCheck()))
@@ -312,7 +317,7 @@ func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, erro
 			return nil, fmt.Errorf("next epoch: %w", err)
 		}
 		var head ident.Point
-		if s.over == nil { // otherwise the cluster is known to have another
+		if s.over == nil { // during an overwrite the cluster is known to have a different head
 			head = s.opt.Group.Ledger().Committed
 		}
 		if err := s.opt.Provider.CheckSession(ctx, s.opt.Group.ID(), term, head); err != nil {

@@ -14,24 +14,25 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// DamageAdvice is what an operator can do about Status.Damage.
+// DamageAdvice tells an operator how to respond to Status.Damage.
 const DamageAdvice = "look at the gateway's disk; that range is lost, and replication goes on once a host has overwritten or discarded it. " +
 	"Take no snapshot until then"
 
 // damaged reports whether err says that the gateway's copy of some content is damaged.
 func damaged(err error) bool { return errors.As(err, new(*target.MediumError)) }
 
-// standIn is a view of an epoch for which the provider's previous point stands in where the gateway's copy is damaged. Packaging reads
-// what a write replaces, so a single damaged block would otherwise end replication when a host writes to it.
+// standIn is a view of an epoch's volume that falls back to the provider's previous point where the gateway's copy is
+// damaged. Packaging reads the content that a write replaces, so without it a write to a single damaged block would stop
+// replication.
 type standIn struct {
 	intercept.View
 	codec.Sparse
 	previous *remoteView
-	written  []intercept.Extent // since that point: only the gateway has those
+	written  []intercept.Extent // ranges written since the previous point; only the gateway has them
 	tell     func(damage error)
 }
 
-// withStandIns returns the volumes of an epoch that follows previous, with such views.
+// withStandIns returns volumes with their views wrapped in standIns that fall back to the point previous.
 func (s *Shipper) withStandIns(ctx context.Context, volumes []intercept.EpochVolume, previous ident.Point) []intercept.EpochVolume {
 	if s.opt.Content == nil || s.over != nil {
 		return volumes
@@ -58,7 +59,8 @@ func (v *standIn) ReadAt(p []byte, off int64) error {
 		return damage
 	}
 	if err := v.previous.ReadAt(p, off); err != nil {
-		// As text: what the provider says of a point, which may not be committed yet, says nothing of the session.
+		// Do not wrap the errors. The point may not be committed yet, and the provider's error about it must not be
+		// mistaken for an error of the session.
 		return fmt.Errorf("%s, and the provider's copy can not be had: %s", damage.Error(), err.Error())
 	}
 	end := off + int64(len(p))

@@ -8,13 +8,13 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// State is what a Shipper is doing.
+// State is the replication state of a Shipper.
 type State string
 
 const (
-	Connecting State = "connecting" // no session with a provider yet, or the last one broke; tries again by itself
+	Connecting State = "connecting" // no session yet, or the last one broke; retries automatically
 	Following  State = "following"  // session open: epochs are shipped as they are sealed
-	Blocked    State = "blocked"    // only an operator can go on; Reason says how
+	Blocked    State = "blocked"    // waiting for an operator; see Status.Reason
 	Fenced     State = "fenced"     // another gateway has taken over; writes are refused
 	Stopped    State = "stopped"    // Run has returned
 )
@@ -22,9 +22,9 @@ const (
 // Status describes a Shipper at one moment.
 type Status struct {
 	State      State           `json:"state"`
-	Reason     string          `json:"reason,omitempty"` // why, in words, when State is not Following
-	Refused    error           `json:"-"`                // why the provider takes in no points: see Shipper.refused
-	Damage     error           `json:"-"`                // of the gateway's only copy of what waits, which keeps it from being packaged
+	Reason     string          `json:"reason,omitempty"` // explanation when State is not Following
+	Refused    error           `json:"-"`                // why the provider accepts no points; see Shipper.refused
+	Damage     error           `json:"-"`                // damage to the gateway's only copy of pending data, which prevents packaging
 	Cluster    ident.ClusterID `json:"cluster"`
 	Term       uint64          `json:"term"`
 	Head       ident.Point     `json:"head"`
@@ -33,21 +33,22 @@ type Status struct {
 	Commits    uint64          `json:"commits"`     // by this process
 	PackBytes  uint64          `json:"pack_bytes"`  // of these commits
 
-	WentBack *WentBack `json:"went_back,omitempty"` // the last time that the cluster did, in this process
+	WentBack *WentBack `json:"went_back,omitempty"` // the last rollback of the cluster that this process saw
 
-	// Volumes is what each volume's changes became, summed over the commits of this process.
+	// Volumes holds each volume's statistics by class, summed over the commits of this process.
 	Volumes map[ident.VolumeID]codec.ClassCounts `json:"volumes"`
 	// Encodings is the same by class and encoding.
 	Encodings map[ident.VolumeID]codec.EncodingCounts `json:"-"`
-	// Scrambled is what of each volume could be compressed and was overwritten by what can not, bytes, as estimated.
+	// Scrambled estimates, for each volume, the bytes of compressible data that were overwritten with incompressible
+	// data.
 	Scrambled map[ident.VolumeID]uint64 `json:"-"`
 }
 
-// WentBack is what a cluster was found to have forgotten, because it was put back to an earlier state.
+// WentBack records that the cluster lost points because it was rolled back to an earlier state.
 type WentBack struct {
 	At        time.Time   `json:"at"`
-	Head      ident.Point `json:"head"`      // that it had then
-	Committed ident.Point `json:"committed"` // the newest that it had said was committed
+	Head      ident.Point `json:"head"`      // the cluster's head after the rollback
+	Committed ident.Point `json:"committed"` // the newest point that the cluster had acknowledged before
 }
 
 func (s *Status) addEncodings(of map[ident.VolumeID]codec.EncodingCounts) {

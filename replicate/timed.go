@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// timed makes one call of the provider and tells m how long it took and what the provider says of that.
+// timed makes one call to the provider, and records in m its duration and the provider's breakdown of that time.
 func timed(ctx context.Context, m *stages.Meter, call func(context.Context) error) error {
 	var account rpc.Account
 	began := time.Now()
@@ -19,7 +19,7 @@ func timed(ctx context.Context, m *stages.Meter, call func(context.Context) erro
 	return err
 }
 
-// hostBytes is what hosts wrote in an epoch.
+// hostBytes returns the number of bytes that hosts wrote in an epoch.
 func hostBytes(e *intercept.Epoch) int64 {
 	var n int64
 	for _, v := range e.Volumes() {
