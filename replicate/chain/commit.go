@@ -12,14 +12,14 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Commit is what makes an epoch's packs a point: the only part of an epoch that goes through Raft. It is immutable
-// once its digest has been taken.
+// Commit is the record that turns an epoch's packs into a point. It is the only part of an epoch that goes through Raft.
+// It must not be modified once its digest has been computed.
 type Commit struct {
 	Group    ident.GroupID
 	Timeline ident.Timeline
 	Previous ident.Point // the head that the packs build on; zero: the empty group
-	First    ident.Seq   // first sequence that the epoch has
-	End      ident.Seq   // last one; > Previous.End on the same timeline
+	First    ident.Seq   // first sequence number of the epoch
+	End      ident.Seq   // last sequence number; > Previous.End on the same timeline
 	Time     int64       // when the epoch was sealed by the gateway's clock, Unix nanoseconds
 	Name     string      // name of the point, "" for an unnamed one
 	Packs    []pack.Ref  // wire packs in stream order
@@ -33,21 +33,21 @@ type VolumeState struct {
 	Size      int64 // bytes
 	BlockSize int   // bytes
 	State     leaf.State
-	Counts    codec.ClassCounts // what the epoch did to it
-	Partial   bool              // its first sync is not complete: what is missing reads as zeroes. No disk may show it
+	Counts    codec.ClassCounts // statistics of the epoch's changes to the volume
+	Partial   bool              // the first sync is incomplete and missing data reads as zeroes; no disk may expose this state
 }
 
-// Limits of what a Commit may have; DecodeCommit refuses more.
+// Limits of a Commit, which DecodeCommit enforces.
 const (
 	MaxVolumes  = 4096
 	MaxPacks    = 1 << 20
 	MaxNameSize = 256 // bytes
 )
 
-// ErrBadCommit says that bytes are not the canonical encoding of a valid commit.
+// ErrBadCommit means that the input is not the canonical encoding of a valid commit.
 var ErrBadCommit = errors.New("not a valid commit")
 
-// ErrPartial refuses what needs all of a volume that is Partial.
+// ErrPartial is returned by operations that need the full content of a volume that is still Partial.
 var ErrPartial = errors.New("the first sync is not complete")
 
 // Digest returns the SHA-256 of the canonical encoding.
@@ -58,7 +58,7 @@ func (c *Commit) Point() ident.Point {
 	return ident.Point{Group: c.Group, Timeline: c.Timeline, End: c.End, Digest: c.Digest()}
 }
 
-// VolumeIDs are the volumes that the commit names, in its order.
+// VolumeIDs returns the IDs of c.Volumes, in the same order.
 func (c *Commit) VolumeIDs() []ident.VolumeID {
 	ids := make([]ident.VolumeID, len(c.Volumes))
 	for i := range c.Volumes {
@@ -76,7 +76,7 @@ func (c *Commit) PackBytes() int64 {
 	return n
 }
 
-// partial reports whether any volume is.
+// partial reports whether any volume is Partial.
 func (c *Commit) partial() bool {
 	return slices.ContainsFunc(c.Volumes, func(v VolumeState) bool { return v.Partial })
 }

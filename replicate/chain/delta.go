@@ -9,17 +9,19 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// A commit lists every volume of its group, and its digest covers them all. Where the commit before it is at hand, it travels and is
-// kept as a delta: without the volumes that read there as they do here. docs/format-meta.md specifies both.
+// A commit lists every volume of its group, and its digest covers them all. When the previous commit is available, a
+// commit is sent and stored as a delta, which omits the volume entries that are identical in both. docs/format-meta.md
+// specifies both encodings.
 const (
 	deltaFlag = 0x80 // in the version byte
-	deltaFrom = 512  // bytes; a shorter commit stays whole
+	deltaFrom = 512  // bytes; a shorter commit is never encoded as a delta
 )
 
-// IsDelta tells a delta from the canonical encoding of a commit.
+// IsDelta reports whether b is a delta rather than the canonical encoding of a commit.
 func IsDelta[T string | []byte](b T) bool { return len(b) > 0 && b[0]&deltaFlag != 0 }
 
-// Delta returns the encoded commit whole without what it has in common with before, another one; whole itself where that saves nothing.
+// Delta encodes whole as a delta against before; both are encoded commits. It returns whole if the delta would not be
+// smaller.
 func Delta(whole, before []byte) []byte {
 	if len(whole) < deltaFrom {
 		return whole
@@ -40,8 +42,9 @@ func Delta(whole, before []byte) []byte {
 	return whole
 }
 
-// Expand fills in what a delta leaves out from what went before it, newest first, deltas or not, and reads no further than it must. If
-// those do not tell of every volume, the result is a delta against what went before them. ErrBadCommit.
+// Expand fills in the volumes that delta omits. before yields the preceding commits, newest first, as deltas or in full;
+// Expand reads only as many as it needs. If volumes are still missing afterwards, the result is a delta against the
+// commit that precedes all of them. Malformed input yields ErrBadCommit.
 func Expand(delta []byte, before iter.Seq[[]byte]) ([]byte, error) {
 	if !IsDelta(delta) {
 		return delta, nil
@@ -61,14 +64,14 @@ func Expand(delta []byte, before iter.Seq[[]byte]) ([]byte, error) {
 	return t.encode(), nil
 }
 
-// table is an encoded commit, cut into its volumes.
+// table is an encoded commit, split into its header and volume entries.
 type table struct {
-	header  []byte   // up to and with the number of volumes
+	header  []byte   // up to and including the number of volumes
 	volumes [][]byte // nil: left out
 	missing int
 }
 
-// add takes the volumes of a commit or delta that the table lacks. The first one gives the header.
+// add fills in the entries that the table lacks from the commit or delta b. The first call also sets the header.
 func (t *table) add(b []byte) error {
 	d := &commitReader{b: b}
 	version := d.bytes(1)[0] &^ deltaFlag
@@ -111,7 +114,8 @@ func (t *table) encode() []byte {
 	return b
 }
 
-// Packs returns the packs that a commit or a delta names, without a look at its volumes. ErrBadCommit.
+// Packs returns the packs listed in an encoded commit or delta, without parsing the volumes. Malformed input yields
+// ErrBadCommit.
 func Packs(b []byte) ([]pack.Ref, error) {
 	var c Commit
 	d := &commitReader{b: b}

@@ -83,8 +83,8 @@ func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// DecodeCommit reads what Encode wrote. It refuses with ErrBadCommit whatever is not the canonical encoding of a valid
-// commit, so that equal digests mean equal commits. The result does not alias b.
+// DecodeCommit is the inverse of Encode. It returns ErrBadCommit unless b is the canonical encoding of a valid commit, so
+// that equal digests mean equal commits. The result does not alias b.
 func DecodeCommit(b []byte) (*Commit, error) {
 	d := &commitReader{b: b}
 	version := d.bytes(1)[0]
@@ -108,7 +108,7 @@ func DecodeCommit(b []byte) (*Commit, error) {
 	return c, nil
 }
 
-// commitReader takes fields off b; after the first error it yields zero values.
+// commitReader consumes fields from b. After the first error it returns zero values.
 type commitReader struct {
 	b   []byte
 	err error
@@ -187,7 +187,7 @@ func (d *commitReader) point() ident.Point {
 	return p
 }
 
-// header reads what stands between the version and the number of volumes.
+// header reads the fields between the version and the number of volumes.
 func (d *commitReader) header(version byte, c *Commit) {
 	if d.err == nil && version != commitVersion && version != commitVersionPartial {
 		d.err = fmt.Errorf("%w: version %d, this build reads %d", ErrBadCommit, version, commitVersionPartial)

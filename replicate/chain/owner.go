@@ -7,24 +7,26 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// FailedOver is whom a group belongs to from a failover until a gateway takes it: an ID that no gateway has, so that the one
-// that had it is fenced. The group keeps the name of that gateway.
+// FailedOver returns the owner ID of a group from its failover until a gateway takes it over. No gateway has this ID, so
+// the previous owner is fenced. The group keeps the name of the previous owner.
 func FailedOver(group ident.GroupID) ident.UUID {
 	return nobody(append([]byte("failed over "), group.UUID[:]...))
 }
 
-// Successor is whom a group is left to by a gateway that hands it over at p, its newest point: a name that no gateway has,
-// and that says where the history ends.
+// Successor returns the owner ID that a gateway sets when it hands a group over at p, its newest point. No gateway has
+// this ID. It is derived from p, so it also records where the history ends.
 func Successor(p ident.Point) ident.UUID {
 	return nobody(fmt.Appendf(nil, "handed over at %x %x %d %x", p.Group.UUID[:], p.Timeline.UUID[:], p.End, p.Digest))
 }
 
-// HandedOver reports whether a group with this head and owner was left to another gateway, with all that its last one had.
+// HandedOver reports whether a group with this head and owner was handed over, with all writes of its last gateway
+// included in head.
 func HandedOver(head ident.Point, owner ident.UUID) bool {
 	return !head.IsZero() && MayBeNobody(owner) && owner == Successor(head)
 }
 
-// MayBeNobody is false of an owner that neither FailedOver nor Successor returns, and spares their hashes.
+// MayBeNobody reports whether owner could have come from FailedOver or Successor. It is a cheap test that avoids
+// computing their hashes.
 func MayBeNobody(owner ident.UUID) bool { return owner[6]&0xf0 == 0x80 }
 
 func nobody(seed []byte) ident.UUID {
