@@ -1,21 +1,24 @@
 package codec
 
-// What the index finds in new programs is mostly a few hundred bytes, and each location costs a read, here and at every node. In a rush that is
-// not worth the time. Figures are bytes of content that are not looked up.
+// In new executables, most index matches are only a few hundred bytes long, yet each candidate costs a read on the
+// gateway and on every node. At the rushed pace that is not worth the time. These constants are in bytes of content
+// skipped without lookups.
 const (
-	readCost      = 8 << 10 // of trying a location
-	foundWorth    = 16      // of a byte that was found
+	readCost      = 8 << 10 // cost of trying one candidate location
+	foundWorth    = 16      // credit for each matched byte
 	allowanceMost = 16 * readCost
 )
 
-// allowance has reads of old content paid for by what they find, or else by leaping over new content. A long copy is still found
-// whole, since a match is extended backwards. It depends on content alone, as packs must.
+// allowance limits reads of old content during index lookups. Matches earn credit for reads, and a deficit is paid off by
+// skipping new content. A long copy is still found in full, because matches are extended backwards. The allowance depends
+// only on content, which keeps the packs deterministic.
 type allowance struct {
 	on   bool
 	left int
 }
 
-// settle notes that a lookup has tried so many locations and found n bytes, and returns how many are to be leapt over.
+// settle accounts for a lookup that read the given number of locations and matched n bytes. It returns the number of
+// bytes to skip.
 func (a *allowance) settle(reads, n int) (leap int) {
 	if !a.on {
 		return 0

@@ -7,16 +7,17 @@ import (
 	"github.com/weirstor/weir/replicate/codec/lanes"
 )
 
-// Content is looked up at positions that the content itself picks, so that they move with it: where the pick, a hash
-// of the beginning, the middle and the end of the next anchorBytes bytes, is largest. A hash of fewer bytes would pick what is
-// common in text, and the index has room for few locations of the same content. The fingerprint of the anchorBytes bytes is what it knows.
-// Neither is a part of the format.
+// anchorBytes is the length of the content that identifies an anchor, which is a position where the index is consulted.
+// Anchors are content-defined, so they move with the data: they are the positions with the locally largest pick. The pick
+// is a hash of the start, middle and end of the next anchorBytes bytes. A hash of fewer bytes would favour strings that
+// are common in text, and the index holds only a few locations for equal content. The index key is the fingerprint of all
+// anchorBytes bytes. Neither hash is part of the format.
 const anchorBytes = lanes.PickBytes
 
-// pickGroup is how many positions have their largest pick found at once.
+// pickGroup is the number of positions whose maximum pick is computed in one step.
 const pickGroup = lanes.PickGroup
 
-// fingerprint is a hash of the first anchorBytes bytes of b; that of zeroes is 0.
+// fingerprint hashes the first anchorBytes bytes of b. It returns 0 for zeroes.
 func fingerprint(b []byte) uint64 {
 	h := load64(b, 0) * 0x9e3779b97f4a7c15
 	h ^= bits.RotateLeft64(load64(b, 8)*0xbf58476d1ce4e5b9, 17)
@@ -24,8 +25,8 @@ func fingerprint(b []byte) uint64 {
 	return h ^ bits.RotateLeft64(load64(b, 24)*0xd6e8feb86659fd93, 47)
 }
 
-// peak returns the position in b, which has at least anchorBytes bytes, that content like it is looked up at, the first
-// of equals, and the fingerprint there.
+// peak returns the first position in b with the largest pick, and the fingerprint at that position. b must have at least
+// anchorBytes bytes.
 func peak(b []byte) (h uint64, at int) {
 	n := len(b) - anchorBytes + 1
 	best, group, i := uint32(0), 0, 0
@@ -52,7 +53,7 @@ func peak(b []byte) (h uint64, at int) {
 	return fingerprint(b[at:]), at
 }
 
-// pickedAt is the first position from i on whose pick is v.
+// pickedAt returns the first position at or after i whose pick is v.
 func pickedAt(b []byte, i int, v uint32) int {
 	for lanes.Pick(b, i) != v {
 		i++
@@ -60,56 +61,56 @@ func pickedAt(b []byte, i int, v uint32) int {
 	return i
 }
 
-// anchor is a position at which content is looked up: the anchorBytes bytes at at have fingerprint h.
+// anchor is a position at which the index is consulted. h is the fingerprint of the anchorBytes bytes there.
 type anchor struct {
 	at int
 	h  uint64
 }
 
-// anchors are the positions in a chunk that are the peak of some stretch of a sub-block's length. So wherever the new
-// content contains a whole sub-block of earlier content, at any alignment, the peak of that sub-block is among them. They
-// are found a piece of the chunk at a time, since most of a chunk is often found otherwise.
+// anchors iterates over the positions in a chunk that are the peak of some range as long as a sub-block. If the new
+// content contains a whole sub-block of earlier content, at any alignment, that sub-block's peak is therefore among them.
+// Anchors are computed lazily, a part of the chunk at a time, because other matches often cover most of a chunk.
 type anchors struct {
 	list   []anchor
-	head   int                            // first of list that was not looked at
-	picks  [anchorStep]uint32             // of all positions of what is searched
-	groups [anchorStep / pickGroup]uint32 // the largest of each pickGroup of them
+	head   int                            // first unvisited entry of list
+	picks  [anchorStep]uint32             // the pick of each position in the searched range
+	groups [anchorStep / pickGroup]uint32 // the maximum of each group of pickGroup picks
 	upto   int                            // the next search begins here
-	done   int                            // anchors before it were looked at, or need not be
-	work   int                            // bytes that were searched, ever
-	vain   int                            // bytes that were searched since something was found
-	all    bool                           // search everything, however long nothing is found
-	raw    bool                           // nothing compressed what is before: leap further
+	done   int                            // anchors before this offset were visited or skipped
+	work   int                            // total bytes searched
+	vain   int                            // bytes searched since the last match
+	all    bool                           // never skip content, however long there has been no match
+	raw    bool                           // the preceding data was incompressible, so skip further
 	met    uint32
 }
 
-// anchorStep is how much content is searched at a time, bytes. Where so much was searched in vain, only samples are,
-// further and further apart: a copy longer than leapMax, leapRaw among what nothing compresses, and three sub-blocks is still found, and
-// its beginning too.
+// anchorStep is the number of bytes searched at a time. After that many bytes without a match, only samples are searched,
+// with growing gaps of at most leapMax, or leapRaw in incompressible data. A copy that is longer than the gap plus three
+// sub-blocks is still found, including its beginning.
 const (
 	anchorStep = 16 << 10
 	leapMax    = 4 << 10
 	leapRaw    = 16 << 10
-	leapShare  = 8 // of what was searched in vain
+	leapShare  = 8 // the gap is 1/leapShare of the bytes searched without a match
 )
 
-// start begins a chunk at at; so much before it was searched in vain.
+// start begins a chunk at offset at. vain is the number of preceding bytes that were searched without a match.
 func (x *anchors) start(at, vain int) {
 	x.list, x.head, x.upto, x.done, x.vain = x.list[:0], 0, at, at, vain
 }
 
-// skip drops the anchors before at, up to where something was found.
+// skip drops the anchors before at, which is the end of a match.
 func (x *anchors) skip(at int) {
 	x.done = max(x.done, at)
 	x.upto = max(x.upto, at)
 	x.vain = 0
 }
 
-// leap leaves out the anchors before at.
+// leap drops the anchors before at, without counting that as a match.
 func (x *anchors) leap(at int) { x.done, x.upto = max(x.done, at), max(x.upto, at) }
 
-// next returns the first anchor that was not looked at; if none is known it searches content before b as far as p.
-// Otherwise it returns one that lies at no position at all.
+// next returns the first unvisited anchor. If none is buffered, it searches content[:b] until the search has passed p. If
+// there is still none, it returns an anchor at math.MaxInt.
 func (x *anchors) next(content []byte, p, b int, known *index) anchor {
 	sub := known.sub
 	for {
@@ -143,16 +144,17 @@ func (x *anchors) next(content []byte, p, b int, known *index) anchor {
 	}
 }
 
-// take marks the anchor that next returned as looked at.
+// take marks the anchor that next returned as visited.
 func (x *anchors) take() {
 	x.done = x.list[x.head].at + 1
 	x.head++
 }
 
-// search fills list with the anchors of content, which begins at lo: the first largest pick of each span of positions.
+// search fills list with the anchors of content, which begins at offset lo. An anchor is the first position with the
+// largest pick in a sliding window of span positions.
 //
-// A span moves over the positions. Its top changes when a larger pick comes in, or when the top falls out: then the
-// largest of what is left is found by groups.
+// The window's maximum changes when a larger pick enters or when the maximum leaves. In the second case, groups speeds up
+// the search for the new maximum.
 func (x *anchors) search(content []byte, lo, sub int) {
 	x.list, x.head = x.list[:0], 0
 	x.work += len(content)
@@ -160,9 +162,9 @@ func (x *anchors) search(content []byte, lo, sub int) {
 	span := min(n, sub-anchorBytes+1)
 	lanes.Picks(x.picks[:n], x.groups[:n/pickGroup], content)
 	top, v := x.largest(0, span, math.MaxUint32)
-	seen := span // positions before it were in a span
+	seen := span // positions before seen have been in the window
 	for {
-		if v == 0 { // zeroes, up to where no pick is 0: nothing is looked up in them
+		if v == 0 { // zeroes are not looked up, so skip to the next non-zero pick
 			if top = x.above(top, n, 0); top == n {
 				return
 			}
@@ -186,7 +188,7 @@ func (x *anchors) search(content []byte, lo, sub int) {
 	}
 }
 
-// above returns the first position of [from, to) whose pick is larger than v; to if there is none.
+// above returns the first position in [from, to) whose pick is larger than v, or to if there is none.
 func (x *anchors) above(from, to int, v uint32) int {
 	for i := from; i < to; {
 		if i%pickGroup == 0 && i+pickGroup <= to && x.groups[i/pickGroup] <= v {
@@ -201,10 +203,11 @@ func (x *anchors) above(from, to int, v uint32) int {
 	return to
 }
 
-// largest returns the first position of [from, to) with the largest pick, which is at most most, and that pick.
+// largest returns the first position in [from, to) with the largest pick, and that pick. most is a known upper bound, at
+// which the search stops early.
 func (x *anchors) largest(from, to int, most uint32) (at int, v uint32) {
 	at, v = from, x.picks[from]
-	group := -1 // the largest is within it, if it is not at at
+	group := -1 // start of the group that holds the maximum; -1 if the maximum is at position at
 	for i := from + 1; i < to && v != most; {
 		if i%pickGroup == 0 && i+pickGroup <= to {
 			if m := x.groups[i/pickGroup]; m > v {
@@ -225,7 +228,7 @@ func (x *anchors) largest(from, to int, most uint32) (at int, v uint32) {
 	return at, v
 }
 
-// add notes the anchor at i, unless it is zeroes or goes on with a run of what the one noted last contains.
+// add appends the anchor at i, unless its content is zeroes or it overlaps a previous anchor with the same fingerprint.
 func (x *anchors) add(content []byte, lo, i int) {
 	h := fingerprint(content[i:])
 	if n := len(x.list); h != 0 && (n == 0 || x.list[n-1].h != h || lo+i-x.list[n-1].at >= anchorBytes) {

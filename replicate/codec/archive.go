@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 )
 
-// What a member of a gzip file (RFC 1952, section 2.3) and an entry of a zip file (APPNOTE.TXT, section 4.3.7) begin with.
+// Magic numbers of a gzip member (RFC 1952, section 2.3) and a zip entry (APPNOTE.TXT, section 4.3.7).
 var (
 	gzipMagic = []byte{0x1f, 0x8b, methodDeflate}
 	zipMagic  = []byte("PK\x03\x04")
@@ -20,14 +20,15 @@ const (
 	zipEncrypted                                                = 1
 )
 
-// member is a header of either kind; offsets count from the bytes that it was found in.
+// member describes a gzip member header or a zip entry header.
 type member struct {
-	body     int // after the header
+	body     int // offset just after the header, in the bytes that were searched
 	deflated bool
-	size     int64 // of a body that is not deflated, if the header tells
+	size     int64 // size of a body that is not deflated, if the header gives it
 }
 
-// firstMember finds the first header that begins within the first n bytes of b. What only begins like one is a member that is not deflated.
+// firstMember finds the first header that begins within the first n bytes of b. An invalid header with a matching magic
+// number is returned as a member that is not deflated.
 func firstMember(b []byte, n int) (m member, ok bool) {
 	read := zipMember
 	at := bytes.Index(b[:min(len(b), n+len(zipMagic)-1)], zipMagic)

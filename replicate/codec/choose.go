@@ -27,7 +27,7 @@ func (j *job) volume(ctx context.Context, in stretch) error {
 	return j.closeZeroes(i, pass)
 }
 
-// thoroughly makes the searches leave nothing out where the sensitivity asks for that.
+// thoroughly configures whether the searches may skip content, according to the sensitivity.
 func (j *job) thoroughly() {
 	all := j.sensitivity == Thorough || j.enc.opt.TryAll
 	j.matcher.anchors.all, j.unpacker.matcher.anchors.all = all, all
@@ -41,7 +41,8 @@ func (ep *epoch) sensitivityOf(c *VolumeChange) Sensitivity {
 	return ep.enc.opt.Sensitivity
 }
 
-// joined joins the first n extents, whose leaf blocks follow each other, and returns these.
+// joined merges the leading extents of xs whose leaf blocks are contiguous. It returns the block-aligned range and the
+// number of extents merged.
 func joined(xs []Extent) (lo, hi int64, n int) {
 	lo = blockFloor(xs[0].Off)
 	for hi = lo; n < len(xs) && blockFloor(xs[n].Off) <= hi; n++ {
@@ -50,11 +51,11 @@ func joined(xs []Extent) (lo, hi int64, n int) {
 	return lo, hi, n
 }
 
-// blockRun encodes what belongs to one pass of the leaf blocks [at, end).
+// blockRun encodes the leaf blocks in [at, end) that belong to the given pass.
 func (j *job) blockRun(ctx context.Context, i, pass int, at, end int64) error {
 	for at < end {
 		p, to := passAt(j.changes[i].Map, at)
-		region := blockCeil(min(to, end)) // a block belongs to where it begins
+		region := blockCeil(min(to, end)) // a block belongs to the region of its first byte
 		if p != pass {
 			at = region
 			continue
@@ -83,7 +84,8 @@ func (j *job) blockRun(ctx context.Context, i, pass int, at, end int64) error {
 	return nil
 }
 
-// window encodes n bytes of leaf blocks at off, or fewer when more of the same pass follow, and returns how many.
+// window encodes n bytes of leaf blocks at off and returns the number of bytes encoded. If more is set, further blocks of
+// the same pass follow, and window may leave a remainder to be encoded with them.
 func (j *job) window(i, pass int, off int64, n int, more bool) (int, error) {
 	c := &j.changes[i]
 	w := &window{volume: j.frame.number(c.Volume), off: off, old: j.old[:n]}
@@ -116,8 +118,8 @@ func (j *job) window(i, pass int, off int64, n int, more bool) (int, error) {
 	return from * blockSize, nil
 }
 
-// allot gives w the memory for n bytes of new content: where the stream of results will have it, if all of the window before was
-// data, so that it need not be copied there.
+// allot provides w with a buffer for n bytes of new content. If the previous window consisted only of data blocks, it
+// uses the memory of the results stream directly, which saves a copy.
 func (j *job) allot(w *window, n int) {
 	if !j.mixed {
 		w.new = j.made.room(n)
@@ -127,7 +129,8 @@ func (j *job) allot(w *window, n int) {
 	}
 }
 
-// leaveStream takes w out of the memory of the stream of results unless all of its blocks will be a part of that.
+// leaveStream moves w's new content out of the results stream's memory, unless all of its blocks will be added to that
+// stream.
 func (j *job) leaveStream(w *window) {
 	j.mixed = false
 	for k := range j.blocks {
@@ -161,7 +164,7 @@ func (j *job) look(c *VolumeChange, w *window, meta bool) error {
 	return nil
 }
 
-// sameChunk reports whether block to can go on with the chunk that began with block from.
+// sameChunk reports whether block to can continue the chunk that starts at block from.
 func (j *job) sameChunk(from, to int) bool {
 	a, b := &j.blocks[from], &j.blocks[to]
 	return a.unchanged == b.unchanged && a.class == b.class && a.lent == b.lent
@@ -184,7 +187,7 @@ func (j *job) tally(i int, off int64, blocks []block) {
 	}
 }
 
-// add counts blocks that did not change.
+// add extends the notice by a number of unchanged blocks in [off, end).
 func (n *notice) add(off, end, blocks int64) {
 	if n.blocks == 0 {
 		n.off = off
@@ -193,8 +196,9 @@ func (n *notice) add(off, end, blocks int64) {
 	n.blocks += blocks
 }
 
-// blocksOf encodes blocks [from, to) of w, which are of one class, and returns the first that it did not: to, or with
-// more, when it is better to go on with what follows, a lower one.
+// blocksOf encodes the blocks [from, to) of w, which have one class, and returns the first block that it did not encode.
+// That is usually to, or a later block if a deflate stream extends further. If more is set, it may return an earlier
+// block so that the remainder is encoded with the next window.
 func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, error) {
 	first := &j.blocks[from]
 	j.gone = j.seen + int64(to)*blockSize
@@ -232,7 +236,7 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 		case u.cut > a:
 			matches, b, to = u.before(matches), u.cut, u.cut/blockSize
 			whole = true
-		case from > 0 || j.reach < windowBytes: // again, with what follows
+		case from > 0 || j.reach < windowBytes: // retry in a larger window that includes the following blocks
 			j.reach = windowBytes
 			return from, nil
 		}
@@ -256,7 +260,7 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 	return to, j.grown(int64((to - from) * blockSize))
 }
 
-// chooseSearch decides where copies for the chunk [a, b) of w are looked for, and tells the matcher.
+// chooseSearch selects the search level for the chunk [a, b) of w and configures the matcher with it.
 func (j *job) chooseSearch(i, pass int, w *window, from, to, a, b int, more bool) engine.Search {
 	opt, x := &j.enc.opt, j.features(i, pass, w, from, to, a, b)
 	level := j.pace().search(opt.Model.Search(j.sensitivity, &x))
@@ -274,7 +278,8 @@ func (j *job) chooseSearch(i, pass int, w *window, from, to, a, b int, more bool
 	return level
 }
 
-// bounds are the first and the last byte in w of the chunk of blocks [from, to): LargeData is whole blocks.
+// bounds returns the byte range [a, b) in w of the chunk that consists of the blocks [from, to). A LargeData chunk covers
+// whole blocks.
 func (j *job) bounds(i int, w *window, from, to int) (a, b int) {
 	first, last := &j.blocks[from], &j.blocks[to-1]
 	a, b = from*blockSize, to*blockSize
@@ -284,7 +289,7 @@ func (j *job) bounds(i int, w *window, from, to int) (a, b int) {
 	return a, min(b, int(j.changes[i].Size-w.off))
 }
 
-// dataUpTo is the first block from k on that did not get new data.
+// dataUpTo returns the first block at or after k that is unchanged or zero.
 func (j *job) dataUpTo(k int) int {
 	for k < len(j.blocks) && !j.blocks[k].unchanged && !j.blocks[k].zero() {
 		k++
@@ -292,7 +297,8 @@ func (j *job) dataUpTo(k int) int {
 	return k
 }
 
-// dataChunk writes the chunk [a, b) of w, which touches the blocks [from, to), and reports whether most of it went raw.
+// dataChunk writes the chunk [a, b) of w, which touches the blocks [from, to). It reports whether most of the chunk was
+// stored as incompressible literals.
 func (j *job) dataChunk(i, pass int, w *window, from, to, a, b int, matches []match) (raw bool) {
 	c, class := &j.changes[i], j.blocks[from].class
 	j.frame.begin(pass, c.Volume, int64((to-from)*blockSize), 0)

@@ -2,9 +2,10 @@ package codec
 
 import "github.com/weirstor/weir/classify"
 
-// Classes calls emit, in address order, for each run of leaf blocks of one class that differ between old and new, the
-// content of a range of a volume at two moments: the class that one epoch with both as its ends would give them. off is
-// where the range begins, a multiple of the leaf block; both slices have its length; m may be nil.
+// Classes compares old and new, the content of one range of a volume at two times. It calls emit, in address order, for
+// each run of changed leaf blocks of one class. The classes are those that a single epoch from old to new would assign.
+// off is the start of the range and must be a multiple of the leaf block size. old and new must have the same length. m
+// may be nil.
 func Classes(old, new []byte, off int64, m *classify.Map, emit func(off, n int64, class classify.Class)) {
 	blocks := make([]block, 0, (len(new)+blockSize-1)/blockSize)
 	for at := 0; at < len(new); at += blockSize {

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// minDeflate is the size below which a column is not worth a compressor's attempt, bytes.
+// minDeflate is the size in bytes below which a column is not compressed.
 const minDeflate = 24
 
 // columns is the content of a frame, column by column.
@@ -21,7 +21,7 @@ func (c *columns) reset() {
 	}
 }
 
-// capacity is how much memory the columns contain, bytes.
+// capacity returns the memory allocated for the columns, in bytes.
 func (c *columns) capacity() (n int) {
 	for i := range c {
 		n += cap(c[i])
@@ -32,8 +32,9 @@ func (c *columns) capacity() (n int) {
 // uvarint appends v to column i.
 func (c *columns) uvarint(i int, v uint64) { c[i] = binary.AppendUvarint(c[i], v) }
 
-// appendTo appends all columns to dst, in a frame of a type, each compressed as e says where that makes it smaller, and tells
-// how many bytes each became. Type 1 has no S2, and type 2 no split columns: they get zstd's fastest.
+// appendTo appends all columns to dst in the format of frameType, and returns the encoded size of each. A column is
+// compressed as e specifies if that makes it smaller. Frame type 1 has no S2, and types 1 and 2 have no split columns;
+// zstd's fastest level is used instead.
 func (c *columns) appendTo(dst, scratch []byte, frameType uint8, e [numColumns]engine.Squeeze) (out, kept []byte, size [numColumns]int) {
 	bits := headBits(frameType)
 	for i, col := range c {
@@ -73,7 +74,7 @@ func isSplit(e engine.Squeeze) bool {
 	return e == engine.SqueezeSplit || e == engine.SqueezeSplitBetter
 }
 
-// headBits is how many bits of a column's head say how it is stored, in a frame of a type.
+// headBits returns the number of bits of a column header that hold the storage method.
 func headBits(frameType uint8) int {
 	if frameType == oldestFrameType {
 		return 1
@@ -81,8 +82,8 @@ func headBits(frameType uint8) int {
 	return storeBits
 }
 
-// parse reads what appendTo wrote, in a frame of a type, and returns what is after it. Stored columns alias b, others
-// room, whose memory is used.
+// parse is the inverse of appendTo, and returns the bytes after the columns. Uncompressed columns alias b. Compressed
+// columns are decompressed into the buffers of room.
 func (c *columns) parse(b []byte, frameType uint8, room *columns, scratch []byte) (rest, kept []byte, err error) {
 	bits := headBits(frameType)
 	if room.capacity() > MaxColumnBytes {
@@ -134,7 +135,7 @@ func (c *columns) parse(b []byte, frameType uint8, room *columns, scratch []byte
 	return b, scratch, nil
 }
 
-// expandS2 returns the n bytes that src contains as an S2 block, in dst if there is room.
+// expandS2 decompresses the S2 block src, which must yield n bytes. It reuses dst if that is large enough.
 func expandS2(dst, src []byte, n int) ([]byte, error) {
 	if got, err := s2.DecodedLen(src); err != nil || got != n {
 		return nil, corrupt("S2 column of %d bytes, want %d: %v", got, n, err)
@@ -149,7 +150,7 @@ func expandS2(dst, src []byte, n int) ([]byte, error) {
 	return out, nil
 }
 
-// takeUvarint cuts a varint off b.
+// takeUvarint consumes a uvarint from the front of b.
 func takeUvarint(b []byte) (v uint64, rest []byte, err error) {
 	v, n := binary.Uvarint(b)
 	if n <= 0 {
@@ -158,7 +159,7 @@ func takeUvarint(b []byte) (v uint64, rest []byte, err error) {
 	return v, b[n:], nil
 }
 
-// take cuts n bytes off b.
+// take consumes n bytes from the front of b.
 func take(b []byte, n uint64) (v, rest []byte, err error) {
 	if n > uint64(len(b)) {
 		return nil, nil, corrupt("%d bytes wanted, %d are left", n, len(b))

@@ -52,10 +52,10 @@ func zeroPrefix(b []byte) int {
 	return i
 }
 
-// zeroWord is the first position in b from which on eight bytes are zero; len(b)-7 if there is none.
+// zeroWord returns the position of the first eight consecutive zero bytes in b, or max(0, len(b)-7) if there are none.
 func zeroWord(b []byte) int {
 	for i := 0; i+8 <= len(b); {
-		// No eight zeroes from i to i+7 on contain the byte at i+7 when it is not zero.
+		// Every word that starts in [i, i+7] contains b[i+7], so none of them is zero unless that byte is.
 		if b[i+7] != 0 {
 			i += 8
 			continue

@@ -2,7 +2,7 @@ package codec
 
 import "fmt"
 
-// Encoding is how a chunk travels: what most of its changed bytes came from.
+// Encoding describes how a chunk is sent, named after the source of most of its changed bytes.
 type Encoding uint8
 
 // The encodings.
@@ -11,11 +11,11 @@ const (
 	EncodedZero                    // zeroes
 	EncodedPatch                   // the same address, with few literal bytes
 	EncodedCopy                    // earlier content from elsewhere in the group
-	EncodedRepeat                  // what the epoch made before
-	EncodedStream                  // deflate streams, as what they contain
+	EncodedRepeat                  // content written earlier in the epoch
+	EncodedStream                  // deflate streams, sent as their uncompressed content
 	EncodedLiteral                 // literal bytes, compressed
-	EncodedRaw                     // literal bytes that nothing compresses
-	EncodedLent                    // content that the provider stores already, named by its location
+	EncodedRaw                     // incompressible literal bytes
+	EncodedLent                    // content that the provider already stores, referenced by its location
 	NumEncodings
 )
 
@@ -28,17 +28,17 @@ func (e Encoding) String() string {
 	return fmt.Sprintf("Encoding(%d)", uint8(e))
 }
 
-// EncodingCount is what chunks of one class in one encoding came to.
+// EncodingCount holds the totals for the chunks of one class and encoding.
 type EncodingCount struct {
 	Chunks uint64
 	Bytes  uint64 // of the chunks; for notices, of the leaf blocks
-	Wire   uint64 // bytes of packs, shares of shared streams included
+	Wire   uint64 // pack bytes, including a proportional part of shared columns
 }
 
 // EncodingCounts is an EncodingCount for each class and encoding.
 type EncodingCounts [numClasses][NumEncodings]EncodingCount
 
-// Add adds o.
+// Add adds the counts in o to c.
 func (c *EncodingCounts) Add(o *EncodingCounts) {
 	for i := range c {
 		for k := range c[i] {
@@ -49,7 +49,8 @@ func (c *EncodingCounts) Add(o *EncodingCounts) {
 	}
 }
 
-// encodingOf is how a chunk of n bytes is encoded that the matches cover; raw: what is left is not compressed.
+// encodingOf returns the Encoding of a chunk of n bytes with the given matches. raw means that its literals are not
+// compressed.
 func encodingOf(n int, matches []match, raw bool) Encoding {
 	var bytes [NumEncodings]int
 	same := 0

@@ -2,22 +2,23 @@ package codec
 
 import "context"
 
-// PieceMemory is about what a piece takes at most, from its beginning until put has its packs, bytes.
+// PieceMemory is the approximate peak memory of a piece in bytes, from its start until its packs are passed to put.
 const PieceMemory = 48 << 20
 
-// Crew gives an Encoder processors and memory. bytes is how much content a piece has; errors are those of ctx. Safe for concurrent use.
+// Crew is the worker pool that provides an Encoder with CPU time and memory. In its methods, bytes is the amount of
+// content in the piece, and the only errors are those of ctx. It is safe for concurrent use.
 type Crew interface {
-	// Width is how many pieces of an epoch may be on their way at a time, at least one.
+	// Width returns the number of pieces of an epoch that may be in progress at once, at least one.
 	Width() int
 
-	// Start waits for the memory of a piece and runs work beside the caller. free gives the memory back.
+	// Start waits until memory for a piece is available and then runs work in the background. free releases the memory.
 	Start(ctx context.Context, bytes int64, work func()) (free func(), err error)
 
-	// Turn waits, within work, for a processor. end gives that back.
+	// Turn is called from work and waits for a CPU. end releases the CPU.
 	Turn(ctx context.Context, bytes int64) (end func(), err error)
 }
 
-// Goroutines is a Crew of that width which shares with nobody.
+// Goroutines is a Crew of the given width that runs plain goroutines and shares no resources.
 type Goroutines int
 
 // Width implements Crew.

@@ -2,30 +2,31 @@ package codec
 
 import "math"
 
-// cursorBytes is how much old content a cursor contains.
+// cursorBytes is the size of a cursor's buffer.
 const cursorBytes = 8 << 10
 
-// cursor reads the old content of one volume, or what the epoch made, at one displacement, a piece at a time.
+// cursor is a buffered reader for one origin: the old content of a volume, or the results stream, at a fixed
+// displacement.
 type cursor struct {
 	from  origin
 	view  View
-	floor int64 // content before this address is not to be used
-	limit int64 // content from this address on is not to be used
+	floor int64 // lowest usable address
+	limit int64 // end of the usable addresses
 	lo    int64 // address of buf[0]
 	n     int   // bytes of buf that are valid
 	buf   [cursorBytes]byte
 
 	base int64 // address of the window's first byte if there were no displacement
-	good int   // end of the last match that was found here, an offset in the window
+	good int   // window offset of the end of the last match from this origin
 }
 
-// aim points the cursor at another origin and forgets what it contains.
+// aim points the cursor at another origin and discards its buffer.
 func (c *cursor) aim(from origin, view View, base int64) {
 	c.from, c.view, c.base, c.n = from, view, base, 0
 	c.floor, c.limit = 0, math.MaxInt64
 }
 
-// aimMade points the cursor into the stream of results.
+// aimMade points the cursor into the results stream.
 func (c *cursor) aimMade(from origin, r *results, base int64) {
 	c.from, c.view, c.base, c.n = from, r, base, 0
 	c.floor, c.limit = max(0, r.total-MaxRepeat), r.total
@@ -34,7 +35,7 @@ func (c *cursor) aimMade(from origin, r *results, base int64) {
 // addr is the source address of offset p in the window.
 func (c *cursor) addr(p int) int64 { return c.base + int64(p) + c.from.disp }
 
-// ahead returns content from addr on, at least one byte unless that is not to be used.
+// ahead returns content that starts at addr. The result is empty only if addr is outside the usable range.
 func (c *cursor) ahead(addr int64) ([]byte, error) {
 	if addr < c.floor || addr >= c.limit {
 		return nil, nil
@@ -47,7 +48,7 @@ func (c *cursor) ahead(addr int64) ([]byte, error) {
 	return c.buf[addr-c.lo : c.n], nil
 }
 
-// before returns content that ends at addr, at least one byte unless that is not to be used.
+// before returns content that ends at addr. The result is empty only if the byte before addr is outside the usable range.
 func (c *cursor) before(addr int64) ([]byte, error) {
 	if addr <= c.floor || addr > c.limit {
 		return nil, nil
@@ -69,7 +70,7 @@ func (c *cursor) load(lo int64) error {
 	return nil
 }
 
-// extend is how far new, which lies at address addr of the cursor's volume, agrees with what is there.
+// extend returns the length of the common prefix of new and the source content that starts at addr.
 func (c *cursor) extend(new []byte, addr int64) (n int, err error) {
 	for n < len(new) {
 		old, err := c.ahead(addr + int64(n))
@@ -85,7 +86,7 @@ func (c *cursor) extend(new []byte, addr int64) (n int, err error) {
 	return n, nil
 }
 
-// extendBack is how far the end of new, which lies just before addr, agrees with what is there.
+// extendBack returns the length of the common suffix of new and the source content that ends at addr.
 func (c *cursor) extendBack(new []byte, addr int64) (n int, err error) {
 	for n < len(new) {
 		old, err := c.before(addr - int64(n))

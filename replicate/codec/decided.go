@@ -13,29 +13,29 @@ type Decision struct {
 	Volume   ident.VolumeID
 	Off, Len int64
 	Class    classify.Class
-	Search   engine.Search // where copies were looked for
+	Search   engine.Search // where the encoder looked for copies
 	Why      []string      // the path through the model's tree
-	Encoding Encoding      // what most of its changed bytes came from
+	Encoding Encoding      // the source of most of its changed bytes
 	From     Shares
-	Out      int64 // bytes of packs, its share of the frame's compressed columns
+	Out      int64 // pack bytes: its part of the frame's compressed columns
 }
 
-// Shares is how many bytes of a chunk each encoder covered in the end: what the others could not do cheaper.
+// Shares breaks the bytes of a chunk down by the source that was finally chosen for them.
 type Shares struct {
 	Same, Zero, Copy, Repeat, Stream, Literal int64
 }
 
-// keptDecisions bounds what an Encoder remembers, some 150 bytes each.
+// keptDecisions is the number of decisions that an Encoder remembers, at about 150 bytes each.
 const keptDecisions = 4096
 
-// decisions are those made last. Safe for concurrent use.
+// decisions is a ring buffer of the most recent decisions. It is safe for concurrent use.
 type decisions struct {
 	mu   sync.Mutex
 	ring []pendingDecision
 	next int
 }
 
-// pendingDecision is a Decision without words.
+// pendingDecision is the compact form of a Decision. It stores the features instead of the explanation.
 type pendingDecision struct {
 	volume      ident.VolumeID
 	off         int64
@@ -51,7 +51,7 @@ type pendingDecision struct {
 	changed     int64
 }
 
-// decided notes a chunk of the open frame, which touches blocks.
+// decided records the decision for a chunk of the open frame that touches the given blocks.
 func (j *job) decided(v ident.VolumeID, off int64, n int, blocks []block, e Encoding, matches []match, got [numColumns]int) {
 	d := pendingDecision{volume: v, off: off, n: int32(n), class: blocks[0].class, search: j.answer, encoding: e, sensitivity: j.sensitivity, run: j.traits}
 	for i := range blocks {
@@ -69,7 +69,7 @@ func (j *job) decided(v ident.VolumeID, off int64, n int, blocks []block, e Enco
 	j.decisions = append(j.decisions, d)
 }
 
-// of is the share that a match belongs to.
+// of returns the counter for the source of match m.
 func (s *Shares) of(m *match) *int64 {
 	switch {
 	case m.op == opInner:
@@ -84,7 +84,8 @@ func (s *Shares) of(m *match) *int64 {
 	return &s.Copy
 }
 
-// priceDecisions shares the compressed columns of the open frame, of which column i takes size[i], among its chunks.
+// priceDecisions apportions the compressed size of the open frame among its chunks. size[i] is the compressed size of
+// column i.
 func (j *job) priceDecisions(size [numColumns]int) {
 	plain := j.frame.sizes()
 	for i := range j.decisions {
@@ -101,7 +102,7 @@ func (j *job) priceDecisions(size [numColumns]int) {
 	j.priced, j.decisions = append(j.priced, j.decisions...), j.decisions[:0]
 }
 
-// keep remembers list instead of the oldest.
+// keep adds list to the ring, overwriting the oldest entries.
 func (k *decisions) keep(list []pendingDecision) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -116,8 +117,8 @@ func (k *decisions) keep(list []pendingDecision) {
 	}
 }
 
-// Decisions returns what was decided last for chunks of volume v within [off, off+n), the latest first, at most limit.
-// Only the last 4096 chunks of the group are remembered. Safe for concurrent use, also with Encode.
+// Decisions returns up to limit recent decisions for chunks of volume v in [off, off+n), newest first. Only the last 4096
+// chunks of the group are remembered. It is safe for concurrent use, including with Encode.
 func (e *Encoder) Decisions(v ident.VolumeID, off, n int64, limit int) (out []Decision) {
 	k := &e.decisions
 	k.mu.Lock()

@@ -13,35 +13,37 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Target is what an epoch is decoded against, and where the result goes.
+// Target provides the old content that an epoch is decoded against, and receives the result.
 type Target struct {
-	// Old is the content of a volume at the previous point, nil for a volume that the point lacks (it reads as zeroes).
+	// Old returns the content of a volume at the previous point. It returns nil for a volume that the point lacks, which
+	// then reads as zeroes.
 	Old func(ident.VolumeID) View
-	// Size is the size of a volume at the epoch's end, bytes; chunks beyond it are refused before any work. nil: not
-	// known, chunks up to MaxOffset are taken.
+	// Size returns the size in bytes of a volume at the epoch's end. Chunks beyond it are rejected before any work is
+	// done. If Size is nil, chunks up to MaxOffset are accepted.
 	Size func(ident.VolumeID) int64
-	// Volumes are those that the epoch's commit names, in any order. Short packs number them.
+	// Volumes lists the volumes of the epoch's commit, in any order. Short packs refer to them by number.
 	Volumes []ident.VolumeID
-	// Emit gets the chunks in frame order, each after the digests of its base and its result were checked. An error
-	// ends the decoding.
+	// Emit receives the chunks in frame order, each after the digests of its old and new content have been verified. An
+	// error stops the decoding.
 	Emit func(Chunk) error
-	// Leaf, if not nil, is told before Emit of each leaf block that chunks touch, in order: its index, and its leaf
-	// before and after. So the state hash needs no second look at the content.
+	// Leaf, if not nil, is called before Emit for each leaf block that the chunks touch, in order, with the block's index
+	// and its old and new leaf. The caller can thus update the state hash without reading the content again.
 	Leaf func(v ident.VolumeID, index uint64, before, after leaf.Leaf) error
-	// Parallel, if not nil, decompresses the frames of a pack side by side, each in memory of its own. All else is still called in order,
-	// by the goroutine of Decode.
+	// Parallel, if not nil, decompresses the frames of a pack concurrently, each into its own buffer. All other callbacks
+	// still run in order on the goroutine of Decode.
 	Parallel Parallel
 }
 
-// StoredView is a View of Target.Old that knows more than its content. With it, old content is read only where a chunk is made of it, and
-// before it is needed. Only the goroutine of Decode calls it, ReadAt included.
+// StoredView is an optional extension of the Views that Target.Old returns. It lets Decode read old content only where a
+// chunk copies from it, and prefetch that content. All methods, including ReadAt, are called only on the goroutine of
+// Decode.
 type StoredView interface {
 	View
 	// Leaves sets out[i] to the leaf of block first+i.
 	Leaves(first uint64, out []leaf.Leaf) error
 	// Waited reports whether the last ReadAt had to wait for a disk.
 	Waited() bool
-	// Prefetch announces a ReadAt.
+	// Prefetch hints that the range will soon be read.
 	Prefetch(off, n int64)
 }
 
@@ -55,14 +57,16 @@ func Packs(packs ...[]byte) func(i int) ([]byte, error) {
 	}
 }
 
-// Decode turns the wire packs of one epoch back into what changed. read returns the pack of index i, in the order in
-// which the Encoder put them, and io.EOF after the last one. The bytes of a pack must not change until the next read.
+// Decode decodes the wire packs of one epoch into chunks. read must return pack number i, in the order in which the
+// Encoder produced the packs, and io.EOF after the last one. The bytes of a pack must not change until the next read.
 //
-// Nothing is emitted of a segment (at most 1 MiB of content, 64 MiB of zeroes) whose base or result digest differs:
-// a *BaseMismatchError says that the old content is not what the epoch was encoded against, ErrCorrupt that the packs
-// make no sense. Memory is bounded by two packs and MaxColumnBytes, whatever they contain, and work by the sizes of the
-// volumes where Target.Size is given. Beside the columns of one frame it holds the leaf blocks of one segment twice, MaxRepeat bytes
-// of results, and the S2 block of a split column while that is joined.
+// Nothing is emitted from a segment (at most 1 MiB of content and 64 MiB of zeroes) whose base or result digest is wrong.
+// A *BaseMismatchError means that the old content differs from the content that the epoch was encoded against. ErrCorrupt
+// means that the packs are invalid.
+//
+// For any input, memory is bounded by two packs and MaxColumnBytes, and work is bounded by the volume sizes if
+// Target.Size is set. Besides the columns of one frame, Decode holds two copies of one segment's leaf blocks, MaxRepeat
+// bytes of the results stream, and the S2 block of a split column while reassembling it.
 func Decode(ctx context.Context, read func(i int) ([]byte, error), to Target) error {
 	d := decoders.get()
 	defer func() {
@@ -87,7 +91,7 @@ func Decode(ctx context.Context, read func(i int) ([]byte, error), to Target) er
 // decoder is the state of decoding one epoch.
 type decoder struct {
 	to      Target
-	volumes []ident.VolumeID // of the commit, in the order of short packs
+	volumes []ident.VolumeID // the commit's volumes, in the order that short packs number them
 	table   []ident.VolumeID
 	views   []View // by volume number, filled when first needed
 	viewed  []bool
@@ -96,7 +100,7 @@ type decoder struct {
 
 	pass, volume int   // of the last chunk in the epoch
 	end          int64 // of the last chunk, bytes
-	gapFrom      int64 // what the next gap counts from: end, or 0 in a new frame
+	gapFrom      int64 // start of the next gap: end, or 0 in a new frame
 
 	chunks   []decoded
 	old, new []byte // leaf blocks of the segment's data chunks, one after the other
@@ -108,14 +112,15 @@ type decoder struct {
 	sources  []sourceRange
 	made     results
 	near     sourceCache
-	known    []leaf.Leaf     // of the old content of the blocks to come, where an encoder's frame is checked; nil: not known
-	proven   map[proof]int64 // there too: slices that the encoder has made and compared, and where they are in its stream of results
-	listed   []leaf.Leaf     // what replaced returns
+	known    []leaf.Leaf     // when verifying an encoder's frame: old leaves of the upcoming blocks; otherwise nil
+	proven   map[proof]int64 // when verifying: slices that the encoder has already checked, with their positions in the results stream
+	listed   []leaf.Leaf     // buffer for the result of replaced
 	scout    scout
 	inner    innerDecoder
 }
 
-// decoded is a chunk of the segment that is being decoded; its leaf blocks begin at at in old and new, unless whole has them.
+// decoded is a chunk of the current segment. Its leaf blocks start at offset at in decoder.old and decoder.new, unless
+// whole holds them.
 type decoded struct {
 	chunk Chunk
 	at    int
@@ -133,10 +138,10 @@ type sourceRange struct {
 	off, len int64
 }
 
-// decoders keep the memory of epochs that were decoded, some MiB, for the next ones.
+// decoders pools decoders, so that later epochs reuse their buffers of a few MiB.
 var decoders = newKept(func() *decoder { return &decoder{} })
 
-// start begins another epoch and keeps the memory.
+// start resets the decoder for another epoch and keeps its buffers.
 func (d *decoder) start(to Target) {
 	d.to, d.table, d.views, d.viewed = to, d.table[:0], d.views[:0], d.viewed[:0]
 	d.volumes = inOrder(to.Volumes)
@@ -176,7 +181,7 @@ func (d *decoder) pack(ctx context.Context, b []byte) error {
 	})
 }
 
-// readable refuses a frame of a type that this build does not know.
+// readable returns an error if this build does not support the type of f.
 func readable(f pack.Frame) error {
 	if f.Type < oldestFrameType || f.Type > FrameType {
 		return errkind.Version.Errorf("encoded epoch is of an unsupported version: frame type %d at %d, this build reads %d to %d",
@@ -208,7 +213,7 @@ func (d *decoder) shortFrame(ctx context.Context, payload []byte) (err error) {
 	return d.content(ctx)
 }
 
-// content decodes what the open frame contains.
+// content decodes the segments and notices of the open frame.
 func (d *decoder) content(ctx context.Context) error {
 	d.gapFrom, d.scout = 0, scout{frame: d.frame, head: -1}
 	last := -1
@@ -232,7 +237,7 @@ func (d *decoder) content(ctx context.Context) error {
 	return nil
 }
 
-// notices emits what the frame tells of unchanged content.
+// notices emits the frame's notices of unchanged content.
 func (d *decoder) notices() error {
 	for len(d.frame.cols[colNotices]) > 0 {
 		var v [4]uint64

@@ -1,19 +1,34 @@
-// Package codec turns the changes of an epoch into packs and back.
+// Package codec encodes the changes of an epoch as packs, and decodes them again. docs/format-pack.md specifies the
+// format.
 //
-// The Encoder compares the new content of what was written with the old, classifies each change, and writes tokens:
-// runs of literals and copies. A copy comes from the same address, from earlier content of the group that the index
-// finds, or from what the epoch made before; a deflate stream travels as what it contains. What has been encoded is decoded
-// again and compared before it counts. Decode is the other side: from the packs and the previous point to the changed
-// ranges. docs/format-pack.md specifies the bytes.
+// The Encoder compares the new content of each written range with the old content, classifies the change, and writes
+// tokens. A token is a run of literal bytes followed by a copy. The source of a copy is the old content at the same
+// address, earlier content of the group found through an index, or content written earlier in the same epoch. A deflate
+// stream is sent as its uncompressed content. Everything that is encoded is decoded again and verified before it is
+// handed out. Decode rebuilds the changed ranges from the packs and the previous point.
 //
-// An epoch is cut into pieces (pieces.go). A job encodes one, on a Crew and beside others; the collector (epoch.go) takes their packs and
-// lessons in order. Only it and Accept change the Encoder.
+// # Terms
 //
-// What becomes of a changed block is decided in job.blocksOf (choose.go), from the class that look (granularity.go) gives it.
+//   - A leaf block is an aligned 4 KiB block, and its leaf is its hash.
+//   - Old content is a volume at the previous point. New content is the volume at the end of the epoch.
+//   - A chunk is a contiguous changed range of one class. A segment is a run of chunks that share a pair of digests.
+//   - A frame holds segments, with each kind of token field in its own compressed column. A pack holds frames.
+//   - An epoch is encoded in two passes: first file-system metadata, then data.
+//   - An origin is the source of a displaced copy: a volume and a distance from the target address.
+//   - The results stream is the new content of the data chunks so far, which later chunks can copy from.
+//   - Inner tokens produce content that is transformed, for example deflated, to give the bytes on the volume.
+//   - A notice reports blocks that the host rewrote with the same content.
 //
-// Two searches improve on the matcher where there is time: for rows that have moved (rows.go), and for gzip and zip files of known
-// content (findstreams.go).
+// # Structure
 //
-// A new encoding is an op in format.go, a search that yields matches for it (matcher.go, lookup.go and unpack.go are the
-// present ones), and its case in frameWriter.copy and decoder.apply.
+// An epoch is split into pieces (pieces.go). Each piece is encoded by a job, and a Crew runs the jobs in parallel. The
+// collector (epoch.go) takes their packs and index updates in order. Only the collector and Accept modify the Encoder.
+//
+// look (granularity.go) classifies each changed block, and job.blocksOf (choose.go) chooses the encoding from that class.
+//
+// When there is time, two further searches improve on the matcher's result: one for database rows that have moved
+// (rows.go), and one for gzip and zip files with known content (findstreams.go).
+//
+// To add an encoding, define an op in format.go, write a search that produces matches for it (see matcher.go, lookup.go
+// and unpack.go), and handle the op in frameWriter.copy and decoder.apply.
 package codec

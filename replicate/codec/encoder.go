@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Summary is what became of an epoch.
+// Summary is the result of encoding an epoch.
 type Summary struct {
 	Volumes []VolumeSummary // one for each VolumeChange, in the same order
 	Packs   []pack.Ref      // in the order in which they must be decoded; none if nothing was written
@@ -29,9 +29,9 @@ type Encoder struct {
 	past      map[ident.VolumeID]*[numPass]past
 	inodeLogs inodeLogs
 	looseEnds map[ident.VolumeID][]looseEnd
-	pending   lesson // of the epoch that was encoded last
+	pending   lesson // updates from the last encoded epoch, applied by Accept
 
-	frameType uint8 // that is written
+	frameType uint8 // the frame type to write
 	pieceSize int64
 	pace      Pace
 	beside    int64   // see SetPace
@@ -41,19 +41,19 @@ type Encoder struct {
 	spent     *account
 }
 
-// NewEncoder returns an Encoder that knows no earlier content yet; it learns it from the epochs that it encodes and,
-// a part with each epoch, from the old content that it is shown.
+// NewEncoder returns an Encoder with an empty index. The index is filled from the epochs that are encoded, and from a
+// further part of the old content with each epoch.
 func NewEncoder(opt Options) *Encoder {
 	opt.setDefaults()
 	return &Encoder{opt: opt, log: opt.Logger, frameType: FrameType, pieceSize: pieceSize,
 		inodeLogs: inodeLogs{of: make(map[ident.VolumeID]*inodeLog)}, past: make(map[ident.VolumeID]*[numPass]past), spent: newAccount()}
 }
 
-// Encode encodes what changes tell, which must name every volume of the group once: volumes without extents only lend
-// their old content. Packs are handed to put in order, by the calling goroutine; each has been decoded again and its result
-// compared before. put owns the pack. When Encode fails, packs that put has got are of no use.
+// Encode encodes one epoch. changes must list every volume of the group once; volumes without extents serve only as
+// sources of copies. Encode passes the packs to put in order, on the calling goroutine, after decoding and verifying
+// each. put takes ownership of the pack. If Encode fails, the packs already passed to put are useless.
 //
-// What Encode learned for later epochs counts after Accept; a call of Encode without one forgets it.
+// The epoch's updates to the Encoder take effect with Accept. Calling Encode again without Accept discards them.
 func (e *Encoder) Encode(ctx context.Context, changes []VolumeChange, put func(pack.Pack) error) (Summary, error) {
 	e.Forget()
 	e.inodeLogs.keep(changes)
@@ -74,20 +74,22 @@ func (e *Encoder) Encode(ctx context.Context, changes []VolumeChange, put func(p
 	return c.summary, nil
 }
 
-// WriteUpTo has the next epochs written in the newest format that is not above formatMax, the highest that whoever decodes them
-// reads; 0 stands for the oldest.
+// WriteUpTo limits the following epochs to the frame type formatMax, the newest that their decoders can read. 0 selects
+// the oldest type.
 func (e *Encoder) WriteUpTo(formatMax uint32) {
 	e.frameType = uint8(min(max(formatMax, oldestFrameType), FrameType))
 }
 
-// Packaged is about the share of the epoch that the packs contain which put has got. It is for put to call.
+// Packaged returns the approximate fraction of the epoch covered by the packs passed to put so far. Call it only from
+// put.
 func (e *Encoder) Packaged() float64 { return e.packaged }
 
-// Accept is to be called when the epoch that was encoded last has been committed: its content is earlier content now.
+// Accept must be called when the last encoded epoch has been committed. Later epochs can then copy from its content.
 func (e *Encoder) Accept() { e.Advance()() }
 
-// Advance is Accept before the commit, so that the next epoch can be encoded on top of this one; committed, which is safe beside Encode, does
-// the rest. If the commit does not happen, what was learned leads nowhere.
+// Advance is like Accept, but is called before the commit, so that the next epoch can be encoded on top of this one. Call
+// committed after the commit to finish; it may run concurrently with Encode. If the commit never happens, the added index
+// entries merely fail to match.
 func (e *Encoder) Advance() (committed func()) {
 	e.insertPending()
 	e.learnLog()
@@ -98,7 +100,7 @@ func (e *Encoder) Advance() (committed func()) {
 	return func() { e.spent.add(spending) }
 }
 
-// Forget drops what the last Encode would have added to what the Encoder knows.
+// Forget discards the pending updates from the last Encode.
 func (e *Encoder) Forget() { e.pending = lesson{} }
 
 func (e *Encoder) insertPending() {
@@ -108,7 +110,7 @@ func (e *Encoder) insertPending() {
 	e.pending.peaks = nil
 }
 
-// IndexMemory is about what the knowledge of earlier content takes now, bytes.
+// IndexMemory returns the approximate memory used for indexing earlier content, in bytes.
 func (e *Encoder) IndexMemory() int64 {
 	n := int64(e.inodeLogs.known) * inodeLogEntryBytes
 	if e.index != nil {
@@ -118,25 +120,26 @@ func (e *Encoder) IndexMemory() int64 {
 	return n
 }
 
-// LimitIndex keeps the index from growing beyond so many bytes, also where the options allow more. A lower limit than before counts from DropIndex on.
+// LimitIndex caps the growth of the index at the given number of bytes, even if the options allow more. A lowered limit
+// takes effect only after DropIndex.
 func (e *Encoder) LimitIndex(bytes int64) { e.indexMax = bytes }
 
-// DropIndex gives up the knowledge of earlier content, and its memory. Scan begins anew.
+// DropIndex discards the index of earlier content and frees its memory. Scan then starts from the beginning.
 func (e *Encoder) DropIndex() {
 	e.index, e.pending.peaks, e.looseEnds = nil, nil, nil
 	e.inodeLogs.keep(nil)
 }
 
-// Record makes r get a sample of each decision of the next epochs; nil ends that. As Options.Recorder.
+// Record sets Options.Recorder, which receives a sample of each decision, for the following epochs. nil stops recording.
 func (e *Encoder) Record(r engine.Recorder) { e.opt.Recorder = r }
 
-// prepare makes the index ready: one that has room for the volumes, with another part of their old content.
+// prepare sizes the index for the volumes and adds the next part of their old content to it.
 func (e *Encoder) prepare(ctx context.Context, changes []VolumeChange) error {
 	e.makeIndex(changes)
 	return e.Warm(ctx, changes, e.opt.WarmBytes)
 }
 
-// makeIndex sees to an index that has room for all volumes of the group.
+// makeIndex ensures that the index can cover all volumes of the group.
 func (e *Encoder) makeIndex(volumes []VolumeChange) {
 	if e.opt.IndexBytes < 0 {
 		return
@@ -157,7 +160,7 @@ func (e *Encoder) makeIndex(volumes []VolumeChange) {
 	e.index.allow(limit, room)
 }
 
-// Prepare makes the Encoder know all old content of the volumes that changes name, as Warm without a limit does.
+// Prepare indexes all old content of the volumes in changes, like Warm without a limit.
 func (e *Encoder) Prepare(ctx context.Context, changes []VolumeChange) error {
 	if err := e.prepare(ctx, changes); err != nil {
 		return err
@@ -165,7 +168,7 @@ func (e *Encoder) Prepare(ctx context.Context, changes []VolumeChange) error {
 	return e.Warm(ctx, changes, math.MaxInt64)
 }
 
-// readView reads old or new content; a nil view contains zeroes.
+// readView reads old or new content. A nil view reads as zeroes.
 func readView(v View, p []byte, id ident.VolumeID, off int64) error {
 	if v == nil {
 		clear(p)
@@ -177,7 +180,7 @@ func readView(v View, p []byte, id ident.VolumeID, off int64) error {
 	return nil
 }
 
-// passAt says which pass the leaf block at off belongs to, and where that ends.
+// passAt returns the pass that the leaf block at off belongs to, and the end of the block's region.
 func passAt(m *classify.Map, off int64) (pass int, end int64) {
 	kind, end := m.RegionAt(off)
 	if kind.IsMetadata() {

@@ -9,20 +9,22 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// wavePieces is how many pieces are encoded against one state of the index. It bounds what waits for Accept: what an earlier wave has learned
-// is added at once, and is a miss until the commit.
+// wavePieces is the number of pieces in a wave, which is encoded against one state of the index. It bounds the index
+// entries that wait for Accept: those of earlier waves are inserted immediately, and fail to match until the epoch is
+// committed.
 const wavePieces = 64
 
-// epoch is what the jobs of one epoch have in common. They change nothing of it, nor of the Encoder but its inodeLogs.
+// epoch is the state shared by the jobs of one epoch. Jobs modify neither this state nor the Encoder, except for
+// Encoder.inodeLogs.
 type epoch struct {
 	enc     *Encoder
 	changes []VolumeChange
 	byID    map[ident.VolumeID]int // index into changes
 	volumes []ident.VolumeID       // of changes
-	named   []ident.VolumeID       // by the first frame: those with extents, and all if there are several pieces, which can not agree on numbers later
+	named   []ident.VolumeID       // listed in the first frame: volumes with extents, or all if several pieces must share the numbering
 	pieces  []piece
 	trails  map[int][]trail // by index into changes
-	written int64           // by hosts, with the rest of its burst, bytes
+	written int64           // bytes written by hosts, including the rest of the burst
 }
 
 func newEpoch(e *Encoder, changes []VolumeChange) (ep *epoch, err error) {
@@ -43,16 +45,16 @@ func newEpoch(e *Encoder, changes []VolumeChange) (ep *epoch, err error) {
 	return ep, nil
 }
 
-// collector has the pieces of an epoch encoded, and takes what they became in order. Used by the goroutine of Encode.
+// collector starts the jobs of an epoch and collects their results in order. It is used by the goroutine of Encode.
 type collector struct {
 	*epoch
 	put     func(pack.Pack) error
 	summary Summary
-	small   pack.Pack // frames of pieces that became too little for a pack of their own
-	done    int       // pieces
+	small   pack.Pack // accumulates the frames of pieces that are too small for a pack of their own
+	done    int       // pieces collected so far
 }
 
-// running is a job that the crew has.
+// running is a job that has been handed to the Crew.
 type running struct {
 	job   *job
 	free  func()
@@ -72,12 +74,12 @@ func (c *collector) run(ctx context.Context) error {
 	return c.putSmall()
 }
 
-// wave encodes pieces side by side. No job runs any more when it returns.
+// wave encodes pieces in parallel. All of their jobs have ended when it returns.
 func (c *collector) wave(ctx context.Context, pieces []piece) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	width := c.enc.opt.Crew.Width()
-	if c.enc.opt.Recorder != nil { // it wants its samples in order
+	if c.enc.opt.Recorder != nil { // a Recorder needs its samples in order
 		width = 1
 	}
 	started, slots := make(chan running, width), make(chan struct{}, width)
@@ -97,7 +99,8 @@ func (c *collector) wave(ctx context.Context, pieces []piece) (err error) {
 	return err
 }
 
-// start hands pieces to the crew as slots become free. They get their memory in order, so the one that is waited for never lacks it.
+// start hands pieces to the Crew as slots become free. Pieces acquire memory in order, so later pieces cannot starve the
+// one that the collector waits for.
 func (ep *epoch) start(ctx context.Context, pieces []piece, slots chan<- struct{}, started chan<- running) {
 	defer close(started)
 	for _, p := range pieces {
@@ -117,7 +120,7 @@ func (ep *epoch) start(ctx context.Context, pieces []piece, slots chan<- struct{
 	}
 }
 
-// take adds the next piece to the epoch.
+// take adds the result of the next job to the epoch.
 func (c *collector) take(j *job) error {
 	for i := range j.summary.Volumes {
 		c.summary.Volumes[i].add(&j.summary.Volumes[i])

@@ -7,14 +7,15 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// What can be wrong with an epoch's packs. Each is wrapped with the frame and what was found. A newer format is errkind.Version.
+// Errors for invalid packs. Each is wrapped with the frame and details. A format that is too new yields errkind.Version
+// instead.
 var (
 	ErrCorrupt      = errors.New("encoded epoch is damaged")
 	ErrBaseMismatch = errors.New("old content differs from what the epoch was encoded against")
 )
 
-// BaseMismatchError is an ErrBaseMismatch with the range whose old content differs, as far as it is known: a hull,
-// within which at least one leaf block differs.
+// BaseMismatchError is an ErrBaseMismatch with an approximate location: at least one leaf block in the range has
+// different old content.
 type BaseMismatchError struct {
 	Volume   ident.VolumeID
 	Off, Len int64 // bytes

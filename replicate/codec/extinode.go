@@ -8,15 +8,16 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// Inodes of ext4, 256 bytes (struct ext4_inode). Their CRC-32C stands in two halves, which count as zeroes in it.
+// Layout of a 256-byte ext4 inode (struct ext4_inode). Its CRC-32C is stored in two halves, which count as zeroes when
+// the CRC is computed.
 const (
 	extInodeBytes = 256
 	extSumLow     = 0x7c
 	extSumHigh    = 0x82
-	extBody       = 0x40 // within the extents or blocks, which seldom change
+	extBody       = 0x40 // an offset within the extent or block list, which seldom changes
 
-	extInodesMin = 2    // so many are worth a token of their own
-	extGapMax    = 4096 // bytes between two of them that are the same as before
+	extInodesMin = 2    // minimum number of inodes that is worth a token
+	extGapMax    = 4096 // maximum unchanged bytes between two inodes of one run
 )
 
 // sumOf reads the checksum of an inode.
@@ -29,8 +30,8 @@ func putSum(b []byte, sum uint32) {
 	binary.LittleEndian.PutUint16(b[extSumHigh:], uint16(sum>>16))
 }
 
-// sumChange is by which bits the checksum of an inode b differs from that of before, what it contains itself left aside. A CRC is
-// linear: this needs neither the number of the inode nor the seed of the file system, which both checksums begin with.
+// sumChange returns the XOR of the correct checksums of the inodes b and before, ignoring their checksum fields. Because
+// a CRC is linear, this needs neither the inode number nor the file system's seed, with which both checksums start.
 func sumChange(b, before []byte) uint32 {
 	var diff [extInodeBytes]byte
 	for i := range diff {
@@ -40,21 +41,21 @@ func sumChange(b, before []byte) uint32 {
 	return ^crc32c.Update(^uint32(0), diff[:])
 }
 
-// turnSums turns the checksums of the inodes b into what they travel as, or back: each as the one of before would have become if all
-// is right, which then is the one of before itself.
+// turnSums converts the checksums of the inodes in b to their wire form, or back. It XORs each with its sumChange, so the
+// wire form of a correct checksum equals the old checksum in before.
 func turnSums(b, before []byte) {
 	for ; len(b) >= extInodeBytes; b, before = b[extInodeBytes:], before[extInodeBytes:] {
 		putSum(b, sumOf(b)^sumChange(b, before))
 	}
 }
 
-// writesSums reports whether inodes of a volume may travel without checksums.
+// writesSums reports whether the volume's inodes may use the ext4 inode encoding, which leaves out checksums.
 func (fm *fsMatcher) writesSums(c *VolumeChange) bool {
 	return fm.frameType >= extInodeFrameType && c.Old != nil && strings.Contains(c.Map.FileSystem(), "ext4")
 }
 
-// extInodes replaces, in the matches that cover the chunk [a, b) of w, those of inodes of ext4 of which only the rest is new by streams
-// that leave the checksums out.
+// extInodes improves the matches for the chunk [a, b) of w. It replaces the matches for runs of modified ext4 inodes with
+// opInner matches that leave out the checksums.
 func (fm *fsMatcher) extInodes(i int, w *window, a, b int, matches []match) []match {
 	c := &fm.changes[i]
 	if !fm.writesSums(c) {
@@ -64,7 +65,7 @@ func (fm *fsMatcher) extInodes(i int, w *window, a, b int, matches []match) []ma
 	var run extRun
 	for p := (a + extInodeBytes - 1) &^ (extInodeBytes - 1); p+extInodeBytes <= b; p += extInodeBytes {
 		disp, ok := sumSource(matches, p, w.volume)
-		if !ok || w.off+int64(p)+disp < 0 { // what was copied may begin within the inode
+		if !ok || w.off+int64(p)+disp < 0 { // the copy may begin in the middle of the inode
 			continue
 		}
 		var before [extInodeBytes]byte
@@ -84,7 +85,8 @@ func (fm *fsMatcher) extInodes(i int, w *window, a, b int, matches []match) []ma
 	return overlay(matches, out)
 }
 
-// sumSource returns how far away the inode at p was before, if its checksum needs a literal and most of the rest none.
+// sumSource returns the displacement of the old version of the inode at p. ok is true if the checksum needs a literal and
+// the inode's body is copied from the same volume.
 func sumSource(matches []match, p, volume int) (disp int64, ok bool) {
 	at := func(p int) *match {
 		k := sort.Search(len(matches), func(k int) bool { return matches[k].at+matches[k].n > p })
@@ -106,14 +108,14 @@ func sumSource(matches []match, p, volume int) (disp int64, ok bool) {
 	}
 }
 
-// extRun is inodes that all were as far away before.
+// extRun is a run of inodes whose old versions all have the same displacement.
 type extRun struct {
 	at, end int
 	inodes  int
 	disp    int64
 }
 
-// goesOn reports whether the inode at p belongs to the run: nothing changed in between.
+// goesOn reports whether the inode at p continues the run, which requires the bytes in between to be unchanged.
 func (r *extRun) goesOn(c *VolumeChange, w *window, p int, disp int64) bool {
 	if r.inodes == 0 || disp != r.disp || p-r.end > extGapMax {
 		return false
@@ -122,7 +124,7 @@ func (r *extRun) goesOn(c *VolumeChange, w *window, p int, disp int64) bool {
 	return readView(c.Old, gap, c.Volume, w.off+int64(r.end)+disp) == nil && matchForward(gap, w.new[r.end:p]) == len(gap)
 }
 
-// appendTo appends the run as a match, if it is worth one.
+// appendTo appends the run to out as a match, if it has enough inodes.
 func (r *extRun) appendTo(out []match, c *VolumeChange, w *window) []match {
 	if r.inodes < extInodesMin {
 		return out
@@ -138,7 +140,7 @@ func (r *extRun) appendTo(out []match, c *VolumeChange, w *window) []match {
 	return append(out, match{at: r.at, n: r.end - r.at, op: opInner, inner: z})
 }
 
-// extInodes decodes the inner tokens of inodes of ext4, size bytes, to out.
+// extInodes decodes size bytes of ext4 inodes from inner tokens into out.
 func (d *decoder) extInodes(out []byte, size uint64, off, stream int64) (used uint64, err error) {
 	p, err := d.frame.source(token{op: opNear}, d.volume)
 	if err != nil {

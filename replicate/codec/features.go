@@ -6,23 +6,23 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// How a run is sampled for its features.
+// Parameters for computing the features of a run.
 const (
-	samplePieces  = 4        // at most, evenly spaced
-	samplePiece   = 512      // bytes of one, for the entropy
-	sampleKnown   = 8 << 10  // a shorter run is not looked up before it is searched
-	sampleAnchors = 2        // that are looked up in each piece
-	sampleHeads   = 16       // leaf blocks whose first bytes are looked at
-	lately        = 1.0 / 16 // weight of the latest run in what is known of runs before
-	curiosity     = 1.0 / 64 // how fast what was not tried is believed to be worth a try again
+	samplePieces  = 4        // maximum number of samples, evenly spaced
+	samplePiece   = 512      // bytes per entropy sample
+	sampleKnown   = 8 << 10  // a shorter run is not sampled against the index
+	sampleAnchors = 2        // anchors looked up per sample
+	sampleHeads   = 16       // leaf blocks checked for a zlib header
+	lately        = 1.0 / 16 // weight of the latest run in the moving averages
+	curiosity     = 1.0 / 64 // rate at which the average of an unused search rises, so that it is tried again
 )
 
-// past is what searches brought to the runs of a volume and pass lately: the share of their bytes.
+// past holds moving averages, for one volume and pass, of the fraction of bytes that each kind of search matched.
 type past struct {
 	indexed, near, inner float32
 }
 
-// features describes the chunk [a, b) of w, the blocks [from, to).
+// features computes the model's features for the chunk [a, b) of w, which touches the blocks [from, to).
 func (j *job) features(i, pass int, w *window, from, to, a, b int) (x engine.Run) {
 	fresh, repeated, changed := 0, 0, 0
 	for k := from; k < to; k++ {
@@ -51,7 +51,7 @@ func (j *job) features(i, pass int, w *window, from, to, a, b int) (x engine.Run
 	return x
 }
 
-// remember updates what is known of runs like this one with the matches that a search of a level brought for n bytes.
+// remember updates the moving averages with the matches that a search at the given level found in n bytes.
 func (h *past) remember(level engine.Search, n int, matches []match) {
 	var indexed, near, inner int
 	for i := range matches {
@@ -76,12 +76,12 @@ func (h *past) remember(level engine.Search, n int, matches []match) {
 	note(&h.inner, inner, level >= engine.SearchInner)
 }
 
-// coarse rounds to steps of one in n, so that a model learns no peculiarity of what it was shown.
+// coarse rounds x to a multiple of 1/n, so that the model does not overfit its training data.
 func coarse(x, n float32) float32 { return float32(math.Round(float64(x*n))) / n }
 
 func log2(n int) float32 { return float32(math.Log2(float64(max(n, 1)))) }
 
-// sampleEntropy is the order-0 entropy of a few pieces of b, bits a byte; -1 if b is too short to tell.
+// sampleEntropy returns the order-0 entropy of a few samples of b in bits per byte, or -1 if b is too short.
 func sampleEntropy(b []byte) float32 {
 	if len(b) < probeMin {
 		return -1
@@ -99,7 +99,7 @@ func sampleEntropy(b []byte) float32 {
 	return float32(min(8, entropy(&count, n)+255/(2*float64(n)*math.Ln2)))
 }
 
-// entropy is that of n bytes counted, at most probeStep, bits a byte.
+// entropy returns the entropy, in bits per byte, of a histogram of n bytes. n must be at most probeStep.
 func entropy(count *[256]uint16, n int) float64 {
 	var sum float32
 	for _, c := range count {
@@ -108,8 +108,8 @@ func entropy(count *[256]uint16, n int) float64 {
 	return math.Log2(float64(n)) - float64(sum)/float64(n)
 }
 
-// streamHeads is the share of sampled leaf blocks of b, which begins at a in its window, that begin with the header of a
-// zlib stream: files begin at leaf blocks.
+// streamHeads returns the fraction of sampled leaf blocks of b that begin with a zlib header. It checks only block
+// starts, because files begin there. a is the offset of b in its window.
 func streamHeads(b []byte, a int) float32 {
 	at := int(blockCeil(int64(a))) - a
 	step := max(1, (len(b)-at)/blockSize/sampleHeads) * blockSize
@@ -126,8 +126,8 @@ func streamHeads(b []byte, a int) float32 {
 	return float32(heads) / float32(n)
 }
 
-// known is the share of a few locations in the chunk [a, b) of w whose content the index finds; -1 if the chunk is short,
-// or there is no index.
+// known returns the fraction of a few sampled anchors in the chunk [a, b) of w that the index has a match for. It returns
+// -1 if the chunk is short or there is no index.
 func (m *matcher) known(w *window, a, b int) float32 {
 	if m.index == nil || b-a < sampleKnown {
 		return -1
@@ -150,7 +150,8 @@ func (m *matcher) known(w *window, a, b int) float32 {
 	return float32(found) / float32(asked)
 }
 
-// columnFeatures describes a column of an epoch that will compress all bytes, about.
+// columnFeatures computes the model's features for column col with content b. all estimates the total bytes that the
+// epoch will compress.
 func columnFeatures(col int, b []byte, all int64, scratch []byte) (x engine.Column, kept []byte) {
 	x[engine.ColumnKind] = float32(col)
 	x[engine.ColumnLength] = coarse(log2(len(b)), 2)

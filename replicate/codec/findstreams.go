@@ -10,60 +10,63 @@ import (
 	"github.com/weirstor/weir/replicate/codec/deflate"
 )
 
-// The stream of a gzip or zip file can only be read from its beginning, and lies in any extents, pieces and epochs. So before the pieces
-// are encoded, a tracer finds such streams (here) and reads along them (follow.go). Where their content is known it leaves trails, from which
-// any job can go on by itself (slices.go). All of it is an offer: what is missed, or can not be read, travels as the bytes that it is.
+// The deflate stream of a gzip or zip file can only be decoded from its beginning, and may be spread over many extents,
+// pieces and epochs. Before the pieces are encoded, a tracer therefore finds such streams (this file) and decodes them
+// (follow.go). Where the index knows their uncompressed content, it records trails, from which any job can resume
+// decoding independently (slices.go). All of this is best effort: a stream that is missed or unreadable is sent as
+// ordinary bytes.
 //
-// The next extent of a stream is guessed, without reading the file system. A wrong guess soon decodes to a match that could have been
-// longer, which these compressors never write.
+// The tracer guesses the next extent of a stream without reading the file system. A wrong guess soon decodes to a match
+// that could have been longer, which these compressors never emit.
 const (
-	traceRunMin = 3 * blockSize // shorter runs of written blocks are not looked at
-	traceStride = 128 << 10     // between samples
+	traceRunMin = 3 * blockSize // shorter runs of written blocks are ignored
+	traceStride = 128 << 10     // distance between samples
 	traceSample = 512
-	traceNear   = 16 << 10 // how far after the beginning of a run, or the end of a stream, every byte is looked at
-	denseBits   = 7        // a byte, from which on a sample may be of a stream
+	traceNear   = 16 << 10 // bytes searched in full after the start of a run or the end of a stream
+	denseBits   = 7        // entropy, in bits per byte, from which a sample is dense and may be compressed data
 
-	// What an epoch may spend in vain: so many bytes, and one in traceShare of its own.
-	traceLooks    = 1 << 20 // that are searched for headers, or tried as the next extent of a stream
-	tracePatience = 1 << 20 // of content that is not known
+	// Budgets for unsuccessful work per epoch, in bytes. Each is increased by 1/traceShare of the epoch's size.
+	traceLooks    = 1 << 20 // bytes searched for headers, or tried as the next extent of a stream
+	tracePatience = 1 << 20 // uncompressed content that the index does not know
 	traceShare    = 128
 
-	// What it may spend at all. The content of trails is compressed again by the gateway and by each node, at about the pace of gzip, which adds to the lag.
-	traceContent = 1 << 30  // that is read
-	traceEven    = 64 << 20 // that becomes trails, unless the link is known to be the limit or the effort is Thorough
-	traceTurn    = 16 << 20 // that is read before others get the processor
+	// Overall budgets per epoch. The gateway and every node recompress the content of trails at about the speed of gzip,
+	// which adds to the lag.
+	traceContent = 1 << 30  // uncompressed bytes decoded
+	traceEven    = 64 << 20 // uncompressed bytes in trails, unless the link is the bottleneck or the effort is Thorough
+	traceTurn    = 16 << 20 // uncompressed bytes decoded before yielding the CPU
 	traceTrails  = 1 << 17
 )
 
-// trail is bytes of a volume that are a part of one stream.
+// trail is a byte range of a volume that belongs to one deflate stream.
 type trail struct {
 	off, end int64
-	from     *deflate.Reader // at off; nobody changes it
+	from     *deflate.Reader // decoder state at off; read-only
 }
 
 // span is the bytes [off, end) of a volume.
 type span struct{ off, end int64 }
 
-// tracer finds the trails of one epoch, a volume after the other.
+// tracer finds the trails of one epoch, one volume at a time.
 type tracer struct {
 	*epoch
 	*traceSpace
 	ctx             context.Context
-	looks, patience int64 // that are left, bytes
-	content, even   int64 // likewise
+	looks, patience int64 // remaining bytes of traceLooks and tracePatience
+	content, even   int64 // remaining bytes of traceContent and traceEven
 	endTurn         func()
-	turnUntil       int64 // of content
+	turnUntil       int64 // value of content at which to yield the CPU
 
 	change  *VolumeChange
 	runs    []span
 	found   []trail
 	ends    []looseEnd
-	orphans []int64        // leaf blocks where dense bytes begin without a header: the next extent of a stream, perhaps
-	taken   map[int64]bool // where a stream was followed from
-	loaded  span           // in buf
+	orphans []int64        // blocks where dense data begins without a header; candidates for a stream's next extent
+	taken   map[int64]bool // offsets from which a stream has been followed
+	loaded  span           // the range held in buf
 }
 
-// traceSpace is the memory of a tracer.
+// traceSpace holds the reusable buffers of a tracer.
 type traceSpace struct {
 	reader  deflate.Reader
 	matcher *matcher
@@ -72,7 +75,7 @@ type traceSpace struct {
 
 var traceSpaces = newKept(func() *traceSpace { return &traceSpace{matcher: newMatcher(nil)} })
 
-// trace sets the trails of the epoch, and returns the streams that may go on in a later one. The error is that of ctx.
+// trace sets ep.trails and returns the streams that may continue in a later epoch. The only errors are those of ctx.
 func (ep *epoch) trace(ctx context.Context) (map[ident.VolumeID][]looseEnd, error) {
 	e := ep.enc
 	if e.frameType < sliceFrameType || e.index == nil {
@@ -105,7 +108,7 @@ func (ep *epoch) trace(ctx context.Context) (map[ident.VolumeID][]looseEnd, erro
 	return ends, ctx.Err()
 }
 
-// turn waits for a processor. If that fails the context is done, and the tracer spent.
+// turn yields the CPU and waits for it again. This fails only if the context is done, which spent then reports.
 func (t *tracer) turn(bytes int64) {
 	t.endTurn()
 	t.endTurn, t.turnUntil = func() {}, t.content-traceTurn
@@ -114,7 +117,7 @@ func (t *tracer) turn(bytes int64) {
 	}
 }
 
-// looksDeep reports whether there is time for the searches that go beyond the model's answer: for slices and moved rows.
+// looksDeep reports whether there is time for the searches beyond the model's answer: those for slices and moved rows.
 func (ep *epoch) looksDeep(c *VolumeChange) bool {
 	s := ep.sensitivityOf(c)
 	return c.Old != nil && (s == Thorough || s == Balanced && ep.enc.pace != Hurried)
@@ -126,7 +129,7 @@ func (t *tracer) source(v ident.VolumeID) (number int, old View, ok bool) {
 	return i, t.changes[i].Old, ok && t.changes[i].Old != nil
 }
 
-// volume leaves the trails of c in found, sorted and not overlapping.
+// volume stores the trails of c in t.found, sorted and not overlapping.
 func (t *tracer) volume(c *VolumeChange) {
 	t.change, t.runs, t.found, t.ends, t.orphans, t.loaded = c, dataRuns(c.Extents), nil, nil, nil, span{}
 	t.taken = make(map[int64]bool)
@@ -153,7 +156,7 @@ func (t *tracer) volume(c *VolumeChange) {
 	t.found = apart
 }
 
-// dataRuns are the runs of leaf blocks that extents other than zeroes touch, but for short ones.
+// dataRuns returns the runs of leaf blocks that non-zero extents touch, omitting runs shorter than traceRunMin.
 func dataRuns(xs []Extent) (runs []span) {
 	var r span
 	for _, x := range xs {
@@ -181,7 +184,8 @@ func (t *tracer) runFrom(at int64) (span, bool) {
 	return span{}, false
 }
 
-// read returns n new bytes from at on, two leaf blocks at most, valid until the next call. What can not be read is zeroes: the job will tell.
+// read returns n bytes of new content at offset at, at most two leaf blocks, valid until the next call. Unreadable
+// content is returned as zeroes; the job that encodes it reports the error.
 func (t *tracer) read(at int64, n int) []byte {
 	if at < t.loaded.off || at+int64(n) > t.loaded.end {
 		b := t.buf[:]
@@ -197,13 +201,14 @@ func (t *tracer) read(at int64, n int) []byte {
 
 func (t *tracer) dense(at int64) bool { return sampleEntropy(t.read(at, traceSample)) >= denseBits }
 
-// spent reports whether no more streams are followed.
+// spent reports whether the tracer must stop, because a budget is used up or the context is done.
 func (t *tracer) spent() bool {
 	return t.content <= 0 || len(t.found) >= traceTrails || t.ctx.Err() != nil
 }
 
-// sweep follows the streams that begin in s, and notes orphans. after: a stream ends where s begins. It takes samples, and looks at every byte only
-// where dense bytes begin: so it reads next to nothing of text, of programs, and of random bytes.
+// sweep follows the streams that begin in s, and records orphans. after means that a stream ends where s begins. sweep
+// takes samples and searches every byte only where dense data begins, so it reads very little of text, executables and
+// random data.
 func (t *tracer) sweep(s span, after bool) {
 	near, wasDense := s.off, false
 	if _, header := firstMember(t.read(s.off, traceSample), 1); header {
@@ -240,7 +245,7 @@ func (t *tracer) sweep(s span, after bool) {
 		switch {
 		case !ok:
 		case t.taken[at]:
-			return // and what comes after it was swept then
+			return // the bytes after that stream were swept when it was followed
 		case m.deflated:
 			t.reader.Resume(streamStart)
 			at, wasDense = t.follow(looseEnd{at: at, from: streamStart}, s.end, true)

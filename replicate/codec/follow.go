@@ -9,32 +9,32 @@ import (
 )
 
 const (
-	judgeBytes = 128 << 10 // of content, which counts as known or not as a whole
+	judgeBytes = 128 << 10 // uncompressed bytes that are judged known or unknown as a unit
 	judgeSpots = 4
-	creditMax  = 32 << 20  // unknown content that a stream is followed through, after as much that was known
-	debtMax    = 512 << 10 // the same, after none
-	trailMax   = 4 << 20   // bytes: a job reads a trail from its beginning
+	creditMax  = 32 << 20  // maximum unknown content to follow a stream through, earned by as much known content
+	debtMax    = 512 << 10 // unknown content to follow a stream through without such credit
+	trailMax   = 4 << 20   // maximum bytes of a trail, because a job decodes a trail from its beginning
 
-	looseMax     = 8       // streams of a volume that wait for their next extent, 40 KiB each
-	looseEpochs  = 128     // for so long; a host writes back its cache within half a minute
-	proofMatches = 512     // after which an extent is taken to go on with a stream
+	looseMax     = 8       // streams per volume that wait for their next extent, at 40 KiB each
+	looseEpochs  = 128     // epochs that they wait; a host writes back its cache within half a minute
+	proofMatches = 512     // valid matches after which an extent is accepted as continuing a stream
 	gapMax       = 4 << 20 // bytes of a stream that an earlier epoch may have brought out of order
 )
 
 // streamStart is a Reader at the beginning of a stream.
 var streamStart = new(deflate.Reader)
 
-// looseEnd is a stream that has been read up to an offset of its volume.
+// looseEnd is an unfinished stream that has been decoded up to the volume offset at.
 type looseEnd struct {
 	at     int64
-	from   *deflate.Reader // nobody changes it
-	credit int64           // known content less unknown content, bytes
+	from   *deflate.Reader // decoder state at that offset; read-only
+	credit int64           // known minus unknown content, in bytes
 	age    int             // epochs
-	tried  int             // ways to go on: at, then the orphans
+	tried  int             // continuations tried so far: first at, then each orphan
 }
 
-// feed gives the reader the bytes from at to the end of their leaf block, in a run up to end. Those that are Broken are taken back. So is the
-// last block of a file that still grows: it will be written again.
+// feed passes the bytes from at to the end of their leaf block to the reader. end is the end of the run. The step is
+// undone if the bytes are Broken, or if they look like the last block of a growing file, which will be written again.
 func (t *tracer) feed(at, end int64) (int64, deflate.Status) {
 	b, before := t.read(at, int(blockSize-at%blockSize)), t.reader
 	n, s := t.reader.Feed(b)
@@ -46,18 +46,18 @@ func (t *tracer) feed(at, end int64) (int64, deflate.Status) {
 	return next, s
 }
 
-// endsFile reports whether the leaf block that ends with b seems to be filled up with zeroes.
+// endsFile reports whether the leaf block that ends with b appears to be padded with zeroes.
 func endsFile(b []byte) bool { return len(b) > 1 && leaf.IsZero(b[len(b)-2:]) }
 
-// breaks reports whether the leaf block at an offset does not go on with the stream. The reader stays where it is.
+// breaks reports whether the leaf block at offset at fails to continue the stream. It does not move the reader.
 func (t *tracer) breaks(at int64) bool {
 	ahead := t.reader
 	_, s := ahead.Feed(t.read(at, blockSize))
 	return s == deflate.Broken
 }
 
-// follow reads on from e, where the reader is, up to end at most. written: the epoch wrote these bytes. It returns where it stopped, and whether that was
-// because the stream is not worth more.
+// follow decodes the stream from e up to at most end. The reader must be at e. written means that this epoch wrote those
+// bytes. follow returns the offset where it stopped, and whether it gave up because the stream was not worth following.
 func (t *tracer) follow(e looseEnd, end int64, written bool) (at int64, gaveUp bool) {
 	t.taken[e.at] = true
 	open, status := trail{e.at, e.at, e.from}, deflate.Open
@@ -82,14 +82,14 @@ func (t *tracer) follow(e looseEnd, end int64, written bool) (at int64, gaveUp b
 	t.leave(open)
 	if status != deflate.Ended && !gaveUp && at > e.at {
 		t.keep(looseEnd{at: at, from: t.mark(), credit: e.credit})
-		if at+blockSize < end { // files that grow in turns lie side by side, and not all of a stream is dense
+		if at+blockSize < end { // files that grow alternately are interleaved, and not every part of a stream is dense
 			t.orphans = append(t.orphans, at, at+blockSize)
 		}
 	}
 	return at, gaveUp
 }
 
-// judge books n bytes of the content of e, and reports whether its trail is to reach over them.
+// judge charges n uncompressed bytes of e to the budgets, and reports whether the trail should include them.
 func (t *tracer) judge(e *looseEnd, n int64, known bool) bool {
 	if t.content -= n; t.content < t.turnUntil {
 		t.turn(traceTurn)
@@ -105,7 +105,8 @@ func (t *tracer) judge(e *looseEnd, n int64, known bool) bool {
 	return t.even >= 0 || t.enc.pace == Thrifty || t.sensitivityOf(t.change) == Thorough
 }
 
-// mark is a Reader that stays where the tracer's is now. It counts as content, which bounds the memory of all to 32 MiB.
+// mark returns a copy of the reader's current state. Each copy is charged to the content budget, which bounds their total
+// memory to 32 MiB.
 func (t *tracer) mark() *deflate.Reader {
 	t.content -= traceContent / 1024
 	r := new(deflate.Reader)
@@ -119,16 +120,17 @@ func (t *tracer) leave(x trail) {
 	}
 }
 
-// keep adds a loose end, if need be instead of the oldest that brought least.
+// keep adds a loose end. If there are too many, it drops the oldest, and among equally old ones the one with the least
+// credit.
 func (t *tracer) keep(e looseEnd) {
 	t.ends = append(t.ends, e)
 	slices.SortStableFunc(t.ends, func(a, b looseEnd) int { return cmp.Or(a.age-b.age, cmp.Compare(b.credit, a.credit)) })
 	t.ends = t.ends[:min(len(t.ends), looseMax)]
 }
 
-// join goes on with loose ends until none has a way left that was not tried.
+// join resumes loose ends until every candidate continuation has been tried or the budget is used up.
 func (t *tracer) join() {
-	t.looks = max(t.looks, traceLooks/4) // whatever the sweep has spent
+	t.looks = max(t.looks, traceLooks/4) // guarantee a minimum budget, however much the sweep used
 	for t.looks > 0 && !t.spent() {
 		i := slices.IndexFunc(t.ends, func(e looseEnd) bool { return e.tried <= len(t.orphans) })
 		if i < 0 {
@@ -146,7 +148,7 @@ func (t *tracer) join() {
 	}
 }
 
-// nextExtent finds the bytes that go on with e, and leaves the reader at e.
+// nextExtent finds the range that continues e, and leaves the reader at e.
 func (t *tracer) nextExtent(e *looseEnd) (next span, written, ok bool) {
 	t.reader.Resume(e.from)
 	for ; e.tried <= len(t.orphans) && t.looks > 0; e.tried++ {
@@ -155,7 +157,7 @@ func (t *tracer) nextExtent(e *looseEnd) (next span, written, ok bool) {
 			at = t.orphans[e.tried-1]
 		}
 		run, ok := t.runFrom(at)
-		if (!ok || run.off > at) && len(t.change.Within(at, at+blockSize)) > 0 { // too short for a run: a last block was filled
+		if (!ok || run.off > at) && len(t.change.Within(at, at+blockSize)) > 0 { // too short for a run: a file's last block was filled up
 			run, ok = span{at, at + blockSize}, true
 		}
 		if !ok || t.taken[at] || run.off-at > gapMax {
@@ -171,7 +173,8 @@ func (t *tracer) nextExtent(e *looseEnd) (next span, written, ok bool) {
 	return span{}, false, false
 }
 
-// goesOn reports whether s goes on with the reader's stream; likely is the answer where nothing tells. The reader stays where it is.
+// goesOn reports whether s continues the reader's stream. It returns likely if the data is inconclusive. It does not move
+// the reader.
 func (t *tracer) goesOn(s span, likely bool) bool {
 	before := t.reader
 	defer func() { t.reader = before }()
@@ -187,7 +190,7 @@ func (t *tracer) goesOn(s span, likely bool) bool {
 	return likely
 }
 
-// knows reports whether the index finds any of a few spots of content.
+// knows reports whether the index has a match for any of a few samples of content.
 func (m *matcher) knows(content []byte) bool {
 	w, spot := &window{new: content}, min((fastLearned+1)*m.index.sub, anchorStep)
 	for a := 0; a+minNew <= len(content); a += max(spot, len(content)/judgeSpots) {

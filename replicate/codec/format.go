@@ -4,37 +4,37 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// FrameType is the type of a pack frame that this package writes. A change of the bytes takes the next number. Those
-// from oldestFrameType on are read.
+// FrameType is the newest type of pack frame that this package writes. Any change to the format needs a new number. All
+// types from oldestFrameType on can be read.
 const FrameType = 6
 
-// sliceFrameType is the first that knows slices of deflate streams.
+// sliceFrameType is the first frame type that supports slices of deflate streams.
 const sliceFrameType = 6
 
-// shortFrameType is the first that a short pack contains.
+// shortFrameType is the first frame type that may appear in a short pack.
 const shortFrameType = 5
 
-// extInodeFrameType is the first that knows inodes of ext4.
+// extInodeFrameType is the first frame type that supports ext4 inodes.
 const extInodeFrameType = 5
 
-// inodeFrameType is the first that knows inodes.
+// inodeFrameType is the first frame type that supports XFS inodes.
 const inodeFrameType = 4
 
-// oldestFrameType knows columns as they are and in zstd only.
+// oldestFrameType supports only uncompressed and zstd columns.
 const oldestFrameType = 1
 
-// splitFrameType is the first that knows split columns.
+// splitFrameType is the first frame type that supports split columns.
 const splitFrameType = 3
 
-// Limits of the format, docs/format-pack.md. They bound what a decoder allocates and contains.
+// Limits of the format, from docs/format-pack.md. They bound the memory that a decoder allocates and keeps.
 const (
 	MaxColumnBytes  = 16 << 20 // all columns of a frame together, decompressed
 	MaxSegmentBytes = 1 << 20  // leaf blocks that the data chunks of a segment touch
 	MaxSegmentZero  = 64 << 20 // leaf blocks that the zero chunks of a segment touch
-	MaxRepeat       = 16 << 20 // leaf blocks made last in an epoch that can be copied again
+	MaxRepeat       = 16 << 20 // how far back a copy can reach in the results stream
 	MaxVolumes      = 1 << 16  // volumes that one epoch names
-	MaxInnerBytes   = 4 << 20  // what a deflate stream contains
-	MaxInnerRatio   = 64       // what a deflate stream contains, as a multiple of its length
+	MaxInnerBytes   = 4 << 20  // uncompressed size of a deflate stream
+	MaxInnerRatio   = 64       // compression ratio of a deflate stream
 	MaxOffset       = 1 << 56  // end of the last chunk of any volume
 	digestBytes     = 8
 )
@@ -44,14 +44,14 @@ const blockSize = leaf.BlockSize
 // The columns of a frame, in order.
 const (
 	colSegments = iota // per segment: volume and pass, tokens, digest of the base, digest of the result
-	colControl         // per token: op, where its literal is, class of the chunk that it begins
+	colControl         // per token: op, column of its literal, class of the chunk that it begins
 	colGaps            // per chunk: bytes since the end of the chunk before it
 	colLiterals        // per token: length of its literal
 	colCopies          // per token with a copy: length of the copy
 	colSources         // per copy from a new origin: displacement or volume and address
 	colNotices         // per notice of unchanged content: volume, offset, length, blocks
 	colData            // the literals that are worth compressing
-	colRaw             // the literals that are not
+	colRaw             // the incompressible literals
 	numColumns
 )
 
@@ -60,24 +60,24 @@ const (
 	storeRaw   = 0
 	storeZstd  = 1 // a zstd frame without its magic number
 	storeS2    = 2 // an S2 block; from frame type 2 on
-	storeSplit = 3 // an S2 block taken apart; from frame type 3 on
+	storeSplit = 3 // an S2 block split into streams; from frame type 3 on
 
-	storeBits = 2 // of a column's head; 1 in frame type 1
+	storeBits = 2 // bits of a column header that hold the method; 1 in frame type 1
 )
 
-// Ops: what follows the literal of a token. Bits 0 to 3 of the control byte.
+// Ops select the copy that follows a token's literal. They occupy bits 0 to 3 of the control byte.
 const (
-	opNone  = 0 // nothing
+	opNone  = 0 // no copy
 	opSelf  = 1 // old content of the same address
-	opLast  = 2 // as far away as the last displaced copy
-	opLast2 = 3 // as the one before that
+	opLast  = 2 // from the most recent origin
+	opLast2 = 3 // from the second most recent origin
 	opLast3 = 4
-	opNear  = 5  // new displacement, bytes, as a difference from the last
-	opPage  = 6  // new displacement, leaf blocks, as a difference from the last
-	opOther = 7  // another volume: its number and the address
+	opNear  = 5  // new displacement in bytes, relative to the last one
+	opPage  = 6  // new displacement in leaf blocks, relative to the last one
+	opOther = 7  // from another volume, given by number and displacement
 	opZero  = 8  // zeroes
-	opMade  = 9  // what this epoch made before
-	opInner = 10 // the inner tokens that follow, deflated
+	opMade  = 9  // from the results stream
+	opInner = 10 // the output of the following inner tokens, deflated or otherwise transformed
 	numOps  = 11
 )
 
@@ -86,38 +86,39 @@ const (
 	opMask     = 15
 	flagRaw    = 1 << 4 // the literal is in colRaw
 	classShift = 5      // class of the chunk that begins here
-	classInner = 6      // the token makes content that is deflated
+	classInner = 6      // the token is an inner token
 	classSame  = 7      // no chunk begins here
 )
 
-// The order of an epoch: everything of passMeta before everything of passData.
+// The passes of an epoch. All chunks of passMeta precede all chunks of passData.
 const (
 	passMeta = 0
 	passData = 1
 	numPass  = 2
 )
 
-// The kind of a deflate stream: its level, and whether it is a whole zlib stream (RFC 1950) or only its deflate part.
+// Kinds of opInner. For a deflate stream the kind is the compression level, plus innerZlib if the deflate data has a zlib
+// header and trailer (RFC 1950).
 const (
 	innerLevels = 9
 	innerZlib   = 16
-	innerInodes = 32 // no deflate stream: inodes of XFS, from frame type 4 on
+	innerInodes = 32 // XFS inodes; from frame type 4 on
 
-	innerExtInodes = 33 // no deflate stream: inodes of ext4, from frame type 5 on
+	innerExtInodes = 33 // ext4 inodes; from frame type 5 on
 	innerSlice     = 34 // a slice of a deflate stream, from frame type 6 on
 )
 
-// origin is where displaced copies come from: an address in the old content of a volume is the target's address plus
-// disp. For what this epoch made, both addresses are positions in the stream of results.
+// origin is the source of a displaced copy. The source address, in the old content of the volume, is the target address
+// plus disp. If volume is made, both addresses are positions in the results stream.
 type origin struct {
 	volume int // number in the epoch's volume table, or made
 	disp   int64
 }
 
-// made stands in an origin for the stream of results.
+// made is the value of origin.volume that denotes the results stream.
 const made = -1
 
-// recent is the last three origins, the latest first. It starts over with each frame.
+// recent holds the last three origins, newest first. It is reset for each frame.
 type recent [3]origin
 
 // use moves entry i to the front.
@@ -127,7 +128,7 @@ func (r *recent) use(i int) {
 	r[0] = p
 }
 
-// push makes p the latest.
+// push inserts p at the front and drops the oldest entry.
 func (r *recent) push(p origin) {
 	r[2], r[1], r[0] = r[1], r[0], p
 }

@@ -11,10 +11,11 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// packMin is the size below which the frames of a piece share a pack with those of its neighbours, bytes.
+// packMin is the size in bytes below which the frames of a piece share a pack with those of neighbouring pieces.
 const packMin = 1 << 20
 
-// closeFrame checks the open frame, compresses it into the open pack or the next one, and checks that too.
+// closeFrame verifies the open frame by decoding it, compresses it into the open pack or a new one, and verifies the
+// compressed form too.
 func (j *job) closeFrame() error {
 	if j.frame.empty() {
 		return nil
@@ -39,13 +40,13 @@ func (j *job) closeFrame() error {
 		j.closePack(j.open[:at])
 		j.open = append(j.open[:pack.HeaderBytes], j.open[at:]...)
 	}
-	j.lent.closeFrame(len(j.open) - len(j.frame.cols[colRaw])) // raw literals are the end of a frame
+	j.lent.closeFrame(len(j.open) - len(j.frame.cols[colRaw])) // raw literals are the last column of a frame
 	j.frame.startFrame()
 	j.touched, j.before = 0, j.made.total
 	return nil
 }
 
-// frameCheck is the memory in which a frame is expanded again.
+// frameCheck holds the buffers for decompressing a frame to verify it.
 type frameCheck struct {
 	reader  frameReader
 	scratch []byte
@@ -62,7 +63,8 @@ func (c *frameCheck) readsAs(payload []byte, frameType uint8, f *frameContent) (
 	return nil
 }
 
-// closePack adds b to the packs of the piece, in memory of its own that is as large as the pack. A small one gets no ID: more may join it.
+// closePack adds a copy of b to the packs of the piece. A small pack gets no ID yet, because the collector may append
+// more frames to it.
 func (j *job) closePack(b []byte) {
 	if len(b) == 0 {
 		return

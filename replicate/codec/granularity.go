@@ -8,22 +8,22 @@ import (
 	"github.com/weirstor/weir/replicate/codec/lanes"
 )
 
-// The rule of the five classes, bytes of a leaf block unless said otherwise.
+// Thresholds for assigning the five classes. Sizes are bytes within one leaf block unless noted.
 const (
-	smallChanged  = 512      // at most so many changed bytes are few
+	smallChanged  = 512      // a block with at most this many changed bytes is SmallData
 	mediumRunMax  = 64 << 10 // a longer contiguous run, over several blocks, is LargeData
-	mediumDensity = 4        // a run is contiguous when at most one byte in so many is unchanged
+	mediumDensity = 4        // a run is contiguous if at most one byte in this many is unchanged
 	edgeSlack     = 16       // bytes at the edge of a block that may be equal by chance within a run
 )
 
-// block is what became of one leaf block of a window.
+// block is the result of comparing the old and new content of one leaf block.
 type block struct {
 	class       classify.Class
 	unchanged   bool
-	lent        bool // the provider stores it: no literal is sent
+	lent        bool // the provider already stores the block, so no literal is sent
 	first, last int  // changed bytes lie in [first, last), within the block
 	changed     int
-	rest        bool // what follows last is zeroes: the end of a file
+	rest        bool // only zeroes follow last, as at the end of a file
 	before      leaf.Leaf
 	after       leaf.Leaf
 }
@@ -71,8 +71,8 @@ func look(old, new []byte, meta bool) block {
 	return b
 }
 
-// joinRuns finds contiguous runs that go on over several blocks: where one begins or ends within a block and is not
-// long it is MediumData as a whole, else its full blocks are LargeData.
+// joinRuns reclassifies contiguous runs that span several blocks. A short run that begins or ends inside a block becomes
+// MediumData as a whole. In any other run, the fully covered blocks become LargeData.
 func joinRuns(blocks []block) {
 	for i := 0; i < len(blocks); {
 		j := i + 1

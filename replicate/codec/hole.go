@@ -2,17 +2,18 @@ package codec
 
 import "github.com/weirstor/weir/classify"
 
-// hole is a stretch of one volume that is zeroes before and after the epoch.
+// hole is a range of one volume that is zero both before and after the epoch.
 type hole struct {
 	change   int // index of changes
 	off, end int64
 }
 
-// holeMin is how long a range must be that a hole is looked for in: to read a short one costs less than the question.
+// holeMin is the minimum length of a range in which to look for a hole. Reading a shorter range is cheaper than asking.
 const holeMin = 64 << 10
 
-// holeAt returns where the hole at off ends, off if there is none: leaf blocks that contain nothing on either side, of those before end. One
-// step for all of it: a host that discards a whole disk writes to next to nothing.
+// holeAt returns the end of the hole that starts at off, or off if there is none. The hole consists of the leaf blocks
+// before end that have no data in either the old or the new content. It is found in one step, because a discard of a
+// whole disk covers a huge range that holds almost no data.
 func (j *job) holeAt(i int, off, end int64) int64 {
 	if h := &j.hole; h.change == i && h.off <= off && off < h.end {
 		return min(h.end, end)

@@ -13,36 +13,36 @@ const (
 	minIndexBytes = 64 << 10
 )
 
-// index finds earlier content of a group by what it contains. The unit is the sub-block, a stretch of 256 to 4096 bytes
-// of a volume at an address that is a multiple of its size: each has one entry of 4 bytes, its location and a tag, in
-// the bucket that the fingerprint of its peak names. Nothing else is stored: what an entry says is checked against
-// the volume, and an entry whose content has changed since is only a miss. Its memory follows what it knows, not the size
-// of the volumes.
+// index finds earlier content of a group by its fingerprint. Its unit is the sub-block, an aligned range of 256 to 4096
+// bytes of a volume. Each sub-block has one 4-byte entry, consisting of its location and a tag, in the bucket selected by
+// the fingerprint of its peak. Nothing else is stored. Every hit is verified against the volume, so a stale entry is only
+// a miss. Memory use grows with the indexed content, not with the size of the volumes.
 type index struct {
 	*locations
 	table   *table
-	reached uint64 // locations below it fit into the table
+	reached uint64 // the table can store locations below this
 	scanned map[ident.VolumeID]int64
-	met     uint32 // means nothing: it keeps the loads of insertAll
+	met     uint32 // unused value that keeps the compiler from removing the loads in insertAll
 }
 
-// newIndex returns an empty index of at most limit bytes for volumes of so many bytes together.
+// newIndex returns an empty index of at most limit bytes, for volumes with a total size of volumeBytes.
 func newIndex(limit, volumeBytes int64) *index {
 	x := &index{locations: newLocations(subBlockFor(limit, volumeBytes)), table: newTable(), scanned: make(map[ident.VolumeID]int64)}
 	x.allow(limit, volumeBytes)
 	return x
 }
 
-// allow lets the index grow as newIndex does.
+// allow raises the size limits of the index. The arguments are those of newIndex.
 func (x *index) allow(limit, volumeBytes int64) {
 	x.table.allow(min(limit, 4*entryBytes*(volumeBytes/int64(x.sub))))
 	x.locations.allow(1 << (leastReach + x.table.most))
 }
 
-// fits reports whether the index can go on with volumes of so many bytes together.
+// fits reports whether the index's sub-block size is still large enough for volumes with a total size of volumeBytes.
 func (x *index) fits(limit, volumeBytes int64) bool { return subBlockFor(limit, volumeBytes) <= x.sub }
 
-// subBlockFor is the smallest sub-block of which an index of limit bytes has an entry for each of volumes of so many bytes together.
+// subBlockFor returns the smallest sub-block size at which an index of limit bytes has an entry for every sub-block in
+// volumeBytes.
 func subBlockFor(limit, volumeBytes int64) int {
 	entries := int64(1)
 	for entries*2*entryBytes <= max(limit, minIndexBytes) {
@@ -55,7 +55,7 @@ func subBlockFor(limit, volumeBytes int64) int {
 	return sub
 }
 
-// location names the sub-block at off of volume v.
+// location returns the location of the sub-block at off in volume v, and grows the table if necessary to store it.
 func (x *index) location(v ident.VolumeID, off int64) uint32 {
 	loc := x.locate(v, off)
 	if end := x.end(); end > x.reached {
@@ -72,7 +72,7 @@ func (x *index) location(v ident.VolumeID, off int64) uint32 {
 // insertGroup is how many entries are inserted at a time.
 const insertGroup = 64
 
-// insertAll inserts a group. The processor waits for its buckets at once, not for one after the other.
+// insertAll inserts a batch of entries. It first touches all of their buckets, so that the cache misses overlap.
 func (x *index) insertAll(group []addition) {
 	for _, a := range group {
 		x.met ^= x.table.first(a.h)
@@ -82,7 +82,7 @@ func (x *index) insertAll(group []addition) {
 	}
 }
 
-// meet loads what lookup will need for each of list: the processor waits for all of it at once. What it returns has no meaning.
+// meet prefetches the buckets for the anchors in list, so that the cache misses overlap. The result is meaningless.
 func (x *index) meet(list []anchor) (any uint32) {
 	for _, a := range list {
 		any ^= x.table.first(a.h)
@@ -96,7 +96,7 @@ type addition struct {
 	loc uint32
 }
 
-// learn makes sub-blocks known.
+// learn adds sub-blocks to the index.
 func (x *index) learn(list ...peaks) {
 	var room [insertGroup]addition
 	group := room[:0]
@@ -114,7 +114,7 @@ func (x *index) learn(list ...peaks) {
 	x.insertAll(group)
 }
 
-// volumesOf sorts volumes by ID, so that work that is spread over calls goes on in the same order.
+// volumesOf returns the volumes sorted by ID, so that work that spans several calls proceeds in a stable order.
 func volumesOf(changes []VolumeChange) []*VolumeChange {
 	vs := make([]*VolumeChange, len(changes))
 	for i := range changes {

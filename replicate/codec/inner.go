@@ -8,16 +8,16 @@ import (
 	"github.com/weirstor/weir/replicate/codec/deflate"
 )
 
-// inner is a deflate stream within a chunk: it travels as what it contains.
+// inner is a range of a chunk, such as a deflate stream, that is sent as the content from which it can be rebuilt.
 type inner struct {
-	kind    int // level, and innerZlib
+	kind    int // level plus optional innerZlib, or another kind of opInner
 	content []byte
 	matches []match // of content
-	from    origin  // of inodes of ext4: where those before them are
-	slice   *slice  // instead of content
+	from    origin  // for ext4 inodes: the origin of their old versions
+	slice   *slice  // for a slice: replaces content
 }
 
-// compressors of deflate streams contain some 100 KiB each; encoders and decoders share them.
+// deflaters pools deflate compressors, a few hundred KiB each, for encoders and decoders.
 var deflaters = sync.Pool{New: func() any { return deflate.NewCompressor() }}
 
 // zlibHead is the header of a zlib stream by level, RFC 1950, section 2.2.
@@ -26,7 +26,7 @@ var zlibHead = [innerLevels + 1][2]byte{1: {0x78, 0x01}, 2: {0x78, 0x5e}, 3: {0x
 
 const zlibTail = 4 // Adler-32 of the content
 
-// deflateAs appends content to dst, deflated as kind says.
+// deflateAs compresses content with the level and framing given by kind, and appends the result to dst.
 func deflateAs(c *deflate.Compressor, dst, content []byte, kind int) []byte {
 	level := kind &^ innerZlib
 	if kind&innerZlib == 0 {
@@ -36,14 +36,14 @@ func deflateAs(c *deflate.Compressor, dst, content []byte, kind int) []byte {
 	return binary.BigEndian.AppendUint32(dst, adler32.Checksum(content))
 }
 
-// innerDecoder is the memory for the stream that is being decoded.
+// innerDecoder holds the buffers for the deflate stream being decoded.
 type innerDecoder struct {
 	content []byte
 	out     []byte
 }
 
-// deflated decodes token t, with the inner tokens that follow, to the beginning of out; off and stream are as for apply.
-// It returns how many inner tokens there were.
+// deflated decodes token t and the inner tokens that follow it into the start of out. off and stream are as for apply. It
+// returns the number of inner tokens.
 func (d *decoder) deflated(t token, out []byte, off, stream int64) (used uint64, err error) {
 	lit, err := d.frame.literal(t)
 	if err != nil {
@@ -110,8 +110,8 @@ func (d *decoder) innerTokens(size int, off, stream int64) (used uint64, err err
 	return used, nil
 }
 
-// innerMismatch is the error for a stream of another length than the encoder's: its content came from elsewhere, unless
-// it all was in the pack.
+// innerMismatch returns the error for a rebuilt stream of the wrong length. It blames the old content if the segment
+// copied any from elsewhere, and otherwise the pack.
 func (d *decoder) innerMismatch(got, want int) error {
 	if len(d.sources) > 0 {
 		return d.sourceMismatch()

@@ -9,11 +9,11 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// inodeLogRead bounds how much of a log that was not seen as it was written is read, bytes.
+// inodeLogRead is the maximum number of bytes read when an existing XFS log is first scanned.
 const inodeLogRead = 256 << 20
 
-// How many inodes, and how many pieces of other metadata, are known to be in the log of a volume, and how many of both in those of all
-// volumes of a group.
+// Limits on the tracked log entries. inodeLogMax applies per volume, to inodes and to pieces of other metadata
+// separately. inodeLogsMax applies to both together over all volumes of a group.
 const (
 	inodeLogMax  = 1 << 17
 	inodeLogsMax = 1 << 18
@@ -21,16 +21,16 @@ const (
 	inodeLogEntryBytes = 50
 )
 
-// inodeLogs are those of the volumes of a group.
+// inodeLogs holds the inodeLog of each volume of a group.
 //
-// Invariant: known is the number of inodes and pieces in all of them together, at most inodeLogsMax.
+// Invariant: known is the total number of inodes and pieces in all logs, and is at most inodeLogsMax.
 type inodeLogs struct {
-	reading sync.Mutex // of jobs: the first that needs a log reads it, and none changes it afterwards
+	reading sync.Mutex // held by jobs; the first job that needs a log reads it, and no job modifies it afterwards
 	of      map[ident.VolumeID]*inodeLog
 	known   int
 }
 
-// keep drops the logs of volumes that are not among changes: they have left the group.
+// keep drops the logs of volumes that are not in changes, because those volumes have left the group.
 func (s *inodeLogs) keep(changes []VolumeChange) {
 	if len(s.of) == 0 {
 		return
@@ -47,7 +47,7 @@ func (s *inodeLogs) keep(changes []VolumeChange) {
 	}
 }
 
-// add makes an item of log l known unless a later change of its inode is, or there is no room.
+// add records the item x in l, unless a later change of the same inode is recorded or the limits are reached.
 func (s *inodeLogs) add(l *inodeLog, x logItem) {
 	have, ok := l.at[x.inode]
 	switch {
@@ -59,24 +59,25 @@ func (s *inodeLogs) add(l *inodeLog, x logItem) {
 	}
 }
 
-// inodeLog knows where in the log of an XFS file system the newest core of each inode is, and the newest content of other
-// metadata. It is a hint: the log is a ring. The log is read once and then followed by the writes to it. Cores are found by magic and
-// inode number, without parsing records, so each find is checked.
+// inodeLog records where the log of an XFS file system holds the newest core of each inode and the newest content of
+// other metadata. It is only a hint, because the log is a ring that overwrites old entries. The log is read once, and the
+// record is then updated from writes to the log. Cores are recognised by magic and inode number, without parsing log
+// records, so every hit is verified.
 type inodeLog struct {
-	at     map[uint64]logItem // by number of the inode
-	pieces map[uint64]int64   // by piece of the file system
-	base   int64              // of the volume: where the file system begins; -1 if that is not known
+	at     map[uint64]logItem // by inode number
+	pieces map[uint64]int64   // log address by piece number in the file system
+	base   int64              // volume offset of the file system; -1 if unknown
 }
 
-// logItem is a core in the log.
+// logItem is an inode core in the XFS log.
 type logItem struct {
 	inode  uint64
-	change uint64 // which change of the inode it is
+	change uint64 // the inode's change counter
 	addr   int64
 }
 
-// eachItem calls f with the cores that content of a log at addr contains whole. They begin at multiples of four; of one that
-// crosses the beginning of a sector, four bytes were replaced.
+// eachItem calls f for each complete inode core in b, which is log content at address addr. Cores start at multiples of
+// four. Where a core crosses a sector boundary, XFS has replaced four of its bytes.
 func eachItem(b []byte, addr int64, f func(logItem)) {
 	for p := 0; p+inodeCore <= len(b); p += 4 {
 		if b[p] != 'N' || b[p+1] != 'I' || b[p+4] != 3 {
@@ -86,14 +87,14 @@ func eachItem(b []byte, addr int64, f func(logItem)) {
 	}
 }
 
-// loggedItem is a core, or pieces, that the epoch has written to the log of a volume.
+// loggedItem is an inode core or a run of pieces that the epoch wrote to a volume's XFS log.
 type loggedItem struct {
 	volume ident.VolumeID
 	logItem
-	logRun // if it has pieces
+	logRun // set if the item is a run of pieces
 }
 
-// learnLog makes what the accepted epoch has written to logs known.
+// learnLog records the items that the accepted epoch wrote to XFS logs.
 func (e *Encoder) learnLog() {
 	for _, x := range e.pending.logged {
 		l := e.inodeLogs.of[x.volume]
@@ -107,7 +108,7 @@ func (e *Encoder) learnLog() {
 	}
 }
 
-// readsInodes reports whether the inodes of a volume may travel as its log has them.
+// readsInodes reports whether the volume's inodes may be encoded as copies from its XFS log.
 func (fm *fsMatcher) readsInodes(c *VolumeChange) bool {
 	return fm.frameType >= inodeFrameType && c.Old != nil && strings.Contains(c.Map.FileSystem(), "xfs")
 }
@@ -125,8 +126,8 @@ func (fm *fsMatcher) hasInodes(i int, w *window, from, to int) bool {
 	return false
 }
 
-// inodeLogOf returns what is known of the log of a volume. The whole log is read once, what each epoch writes to it is known
-// when the epoch is accepted.
+// inodeLogOf returns the inodeLog of volume i, and reads the whole log on first use. An epoch's writes to the log are
+// added when the epoch is accepted.
 func (fm *fsMatcher) inodeLogOf(i int) *inodeLog {
 	c := &fm.changes[i]
 	fm.logs.reading.Lock()
@@ -140,7 +141,7 @@ func (fm *fsMatcher) inodeLogOf(i int) *inodeLog {
 	return l
 }
 
-// readLog reads the log as it was at the previous point. What can not be read is not known.
+// readLog scans the log at the previous point into l. It skips unreadable parts.
 func (fm *fsMatcher) readLog(c *VolumeChange, l *inodeLog) {
 	var buf []byte
 	left := int64(inodeLogRead)
@@ -173,13 +174,13 @@ func (fm *fsMatcher) readLog(c *VolumeChange, l *inodeLog) {
 			if int64(len(p)) <= inodeCore {
 				break
 			}
-			at += int64(len(p)) - blockSize*int64(min(1, len(p)/scanPiece)) // items that cross the end
+			at += int64(len(p)) - blockSize*int64(min(1, len(p)/scanPiece)) // overlap the reads to catch items that cross the end
 		}
 		at = end
 	}
 }
 
-// noteLog notes the cores in blocks [from, to) of w, if they are of a log, for Accept.
+// noteLog saves the cores and pieces in the blocks [from, to) of w for Accept, if the blocks belong to an XFS log.
 func (fm *fsMatcher) noteLog(i int, w *window, from, to int) {
 	c := &fm.changes[i]
 	if kind, _ := c.Map.RegionAt(w.off + int64(from*blockSize)); kind != classify.Journal || !fm.readsInodes(c) {

@@ -2,14 +2,14 @@ package codec
 
 import "bytes"
 
-// Which copies within an inode are worth a token, and how much of one its log must bring.
+// Thresholds for encoding an XFS inode as copies from the log.
 const (
-	inodeRunMin  = 12  // bytes of a copy
-	inodeCopyMin = 120 // bytes of the core that are copied
+	inodeRunMin  = 12  // minimum bytes of one copy
+	inodeCopyMin = 120 // minimum bytes of the core that must be copied
 	opHeader     = 12  // bytes between the core and what follows it in the log
 )
 
-// widen moves the bounds [a, b) of a chunk to those of the inodes in which they are.
+// widen extends the chunk [a, b) to the boundaries of the inodes in which its ends lie.
 func widen(w *window, a, b, limit int) (int, int) {
 	if lo := a &^ (inodeBytes - 1); isInode(w.new[lo:]) {
 		a = lo
@@ -20,8 +20,8 @@ func widen(w *window, a, b, limit int) (int, int) {
 	return a, b
 }
 
-// inodes replaces, in the matches that cover the chunk [a, b) of w, those of inodes that the log has by streams of cores as
-// the log has them.
+// inodes improves the matches for the chunk [a, b) of w. It replaces the matches for XFS inodes that are in the log with
+// opInner matches that hold the inodes in their log format.
 func (fm *fsMatcher) inodes(i int, w *window, a, b int, matches []match) []match {
 	l := fm.inodeLogOf(i)
 	var out []match
@@ -42,7 +42,7 @@ func (fm *fsMatcher) inodes(i int, w *window, a, b int, matches []match) []match
 	return overlay(matches, out)
 }
 
-// inode adds the inode at p of w to the stream z, which begins at first, if it has changed and the log has it.
+// inode appends the inode at offset p of w to z, if the inode has changed and is in the log. z starts at offset first.
 func (fm *fsMatcher) inode(i int, w *window, p int, l *inodeLog, z *inner, first int) bool {
 	var content [inodeBytes]byte
 	if w.old != nil && bytes.Equal(w.old[p:p+inodeBytes], w.new[p:p+inodeBytes]) || !logged(content[:], w.new[p:]) {
@@ -74,7 +74,8 @@ func (fm *fsMatcher) inode(i int, w *window, p int, l *inodeLog, z *inner, first
 	return true
 }
 
-// runs appends copies of the bytes that content, which is at at of a stream, and source have alike, of at least least bytes.
+// runs appends a copy for each run of at least least bytes that is equal in content and source. at is the offset of
+// content in its window or inner content.
 func runs(dst []match, content, source []byte, at, volume int, disp int64, least int) []match {
 	for k := 0; k < len(content); {
 		n := matchForward(content[k:], source[k:len(content)])
@@ -86,7 +87,8 @@ func runs(dst []match, content, source []byte, at, volume int, disp int64, least
 	return dst
 }
 
-// zeroTail adds the zeroes at the end of an inode at at of a stream to the matches that it has so far.
+// zeroTail covers the trailing zeroes of an inode with an opZero match, and trims the matches that overlap them. at is
+// the offset of the inode in the inner content.
 func zeroTail(matches []match, content []byte, at int) []match {
 	end := len(content)
 	for end > 0 && content[end-1] == 0 {
@@ -106,7 +108,7 @@ func zeroTail(matches []match, content []byte, at int) []match {
 	return matches
 }
 
-// inodes decodes the inner tokens of inodes, size bytes, to out.
+// inodes decodes size bytes of XFS inodes from inner tokens into out.
 func (d *decoder) inodes(out []byte, size uint64, off, stream int64) (used uint64, err error) {
 	if size != uint64(len(out)) || size%inodeBytes != 0 || size > MaxInnerBytes {
 		return 0, corrupt("%d bytes of inodes from %d", len(out), size)

@@ -10,25 +10,27 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// When a frame is closed, bytes: so that two of them go into a pack, and a decoder's memory stays within its bound.
+// Sizes in bytes at which a frame is closed. They are chosen so that two frames fit in a pack and a decoder stays within
+// its memory limit.
 const (
 	frameLiterals = 3 << 20
 	frameControl  = 1 << 20
 	frameTouched  = 64 << 20
 	frameMade     = MaxRepeat - 2*windowBytes
-	frameRaw      = 512 << 10 // where next to nothing else is in it: so much stays in the processor's cache until the pack has it
-	frameRawOnly  = 4 << 10   // of what is compressed
+	frameRaw      = 512 << 10 // raw literals in a frame with little else; this much stays in the CPU cache until it is packed
+	frameRawOnly  = 4 << 10   // frameRaw applies while the other columns total less than this
 )
 
-// windowBytes is how much content is compared at a time; rawWindow where nothing compresses it, lookBytes how much of it is read
-// and compared before the next piece, so that it is in the processor's cache.
+// windowBytes is the amount of content compared at a time, and rawWindow replaces it for incompressible content. Within a
+// window, lookBytes are read and compared in one step, so that they are still in the CPU cache.
 const (
 	windowBytes = 1 << 20
 	rawWindow   = 256 << 10
 	lookBytes   = 128 << 10
 )
 
-// workspace is the memory of a job. Groups share them: an epoch of a few KiB must not cost each group some MiB.
+// workspace holds the buffers of a job. Workspaces are pooled across groups, so that epochs of a few KiB do not cost
+// several MiB per group.
 type workspace struct {
 	old, new []byte
 	blocks   []block
@@ -42,8 +44,8 @@ type workspace struct {
 	verify   *decoder
 	check    frameCheck
 	scratch  []byte
-	literals []byte // of a trial
-	packed   []byte // of a trial: literals that are compressed
+	literals []byte // buffer for a trial's literals
+	packed   []byte // buffer for a trial's compressible literals
 }
 
 var workspaces = newKept(func() *workspace {
@@ -53,20 +55,20 @@ var workspaces = newKept(func() *workspace {
 	return s
 })
 
-// job encodes one piece of an epoch. What it makes depends on nothing that an earlier job has left in the workspace.
+// job encodes one piece of an epoch. Its output does not depend on anything that an earlier job left in the workspace.
 type job struct {
 	*epoch
-	*workspace // while it runs
+	*workspace // set only while the job runs
 	piece      piece
 
 	packs   []pack.Pack
-	summary Summary // of the piece alone: states are what it adds to them
+	summary Summary // for this piece only; its states are deltas to add to the state hashes
 	lesson  lesson
 	priced  []pendingDecision
-	largest share // of the last frame; it pays for the header of the pack
+	largest share // largest share of the last frame, which is charged for the pack header
 
-	endTurn   func() // nil: it has no processor
-	turnBytes int64  // that were looked at in this turn
+	endTurn   func() // releases the CPU; nil if the job holds none
+	turnBytes int64  // bytes processed since the job last got the CPU
 
 	sensitivity engine.Sensitivity // of the open frame
 
@@ -75,13 +77,13 @@ type job struct {
 	decisions []pendingDecision // of the open frame
 
 	lent     lending
-	mixed    bool  // of the window before, not every block became a part of the stream of results
-	reach    int   // how much of what comes next is compared at a time, bytes
-	touched  int64 // by the open frame
-	before   int64 // of the stream of results: where the open frame begins
+	mixed    bool  // some blocks of the previous window were not added to the results stream
+	reach    int   // size of the next window in bytes
+	touched  int64 // bytes of leaf blocks that the open frame touches
+	before   int64 // position in the results stream where the open frame begins
 	deflated int64 // bytes that went through the compressor
 	seen     int64 // host bytes of the windows that are done
-	gone     int64 // host bytes that are done
+	gone     int64 // host bytes that are done, including those of the current window so far
 	fs       fsMatcher
 	zeroes   zeroRun
 	hole     hole
@@ -91,7 +93,7 @@ type job struct {
 // notice counts unchanged blocks of a volume.
 type notice struct{ off, end, blocks int64 }
 
-// begin takes a workspace, until release.
+// begin takes a workspace from the pool and initialises it. release returns it.
 func (j *job) begin() {
 	e := j.enc
 	j.workspace = workspaces.get()
@@ -104,7 +106,7 @@ func (j *job) begin() {
 	for _, v := range j.named {
 		j.frame.number(v)
 	}
-	j.open = j.open[:0] // an epoch that failed leaves something
+	j.open = j.open[:0] // a failed epoch may have left data behind
 	j.made.reset()
 	j.matcher.start(e.index, j)
 	j.unpacker.start(e.index, j)
@@ -112,12 +114,12 @@ func (j *job) begin() {
 	j.thoroughly()
 	j.verify.start(Target{Old: j.oldView, Volumes: j.volumes, Emit: func(Chunk) error { return nil }})
 	j.verify.made.from = &j.made
-	if j.piece.from != (position{}) { // the first piece names them
+	if j.piece.from != (position{}) { // only the first piece lists the volumes in its frame
 		j.verify.table, j.frame.fresh = append(j.verify.table, j.named...), j.frame.fresh[:0]
 	}
 }
 
-// release gives the memory and the processor back.
+// release returns the workspace and the CPU.
 func (j *job) release() {
 	j.matcher.start(nil, nil)
 	j.unpacker.start(nil, nil)
@@ -139,7 +141,7 @@ func (j *job) oldView(v ident.VolumeID) View {
 	return nil
 }
 
-// numbered is the old content of the volume that has a number in the epoch's table.
+// numbered returns the old content of the volume with the given number in the epoch's volume table.
 func (j *job) numbered(volume int) View {
 	for v, n := range j.frame.numbers {
 		if n == volume {
@@ -158,10 +160,11 @@ func (j *job) source(v ident.VolumeID) (number int, old View, ok bool) {
 	return j.frame.number(v), j.changes[i].Old, true
 }
 
-// turnMax is after how much content others get the processor, bytes. A piece that discards data can be of any length.
+// turnMax is the number of bytes after which a job yields the CPU. It is needed because a piece with discards can be
+// arbitrarily long.
 const turnMax = 32 << 20
 
-// turn sees to a processor for n more bytes.
+// turn ensures that the job holds a CPU for the next n bytes, yielding it after every turnMax bytes.
 func (j *job) turn(ctx context.Context, n int64) (err error) {
 	if j.turnBytes += n; j.endTurn != nil {
 		if j.turnBytes < turnMax {
@@ -174,7 +177,7 @@ func (j *job) turn(ctx context.Context, n int64) (err error) {
 	return err
 }
 
-// run encodes the piece. While it waits for the provider it has neither processor nor workspace.
+// run encodes the piece. It holds neither a CPU nor a workspace while it waits for the provider.
 func (j *job) run(ctx context.Context) error {
 	stretches := j.piece.stretches(j.changes)
 	if err := j.lent.ask(ctx, j.changes, stretches); err != nil {
@@ -207,7 +210,7 @@ func (j *job) run(ctx context.Context) error {
 	return nil
 }
 
-// grown closes the frame when it is large enough.
+// grown adds touched bytes to the open frame's total, and closes the frame if it has reached a size limit.
 func (j *job) grown(touched int64) error {
 	j.touched += touched
 	c := &j.frame.cols

@@ -2,11 +2,12 @@ package codec
 
 import "sync"
 
-// keptFew is how many values of a kind stay when nobody uses them.
+// keptFew is the number of idle values that a kept retains permanently.
 const keptFew = 2
 
-// kept contains memory that is dear to get, for the next one who needs it: a few for good, so that an epoch each second does
-// not begin anew after each garbage collection, and more as long as the collector leaves them. Safe for concurrent use.
+// kept is a pool of values that are expensive to allocate. It retains keptFew of them permanently, so that one epoch per
+// second does not reallocate them after every garbage collection. Further values go into a sync.Pool. It is safe for
+// concurrent use.
 type kept[T any] struct {
 	few  chan *T
 	more sync.Pool

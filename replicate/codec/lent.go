@@ -8,32 +8,34 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Stored tells which blocks of a volume's new content the provider stores already, of another volume or an older point. What
-// it tells is a hint: the pack has the content in any case, and says beside it where the provider has the same.
+// Stored finds blocks of a volume's new content that the provider already stores, in another volume or an older point.
+// Its answers are hints: the pack always contains the content, and Pack.Lent additionally lists where the provider has
+// it.
 type Stored interface {
-	// Stored returns where the written blocks of 4 KiB in [off, end) are stored, by their numbers. Safe for concurrent use.
+	// Stored returns the locations of the written 4 KiB blocks in [off, end) that the provider stores, keyed by block
+	// number. It is safe for concurrent use.
 	Stored(ctx context.Context, off, end int64) (map[int64]pack.Location, error)
 }
 
-// lentFrame is how much content a frame has at most when some of it is lent, bytes: together with a last chunk and the
-// columns that say what is what it must fit into a pack.
+// lentFrame is the maximum bytes of literals in a frame that has deduplicated blocks. The frame must still fit in a pack
+// after adding one last chunk and the control columns.
 const lentFrame = 5 << 20
 
-// lending notes what of the open frame and pack the provider stores.
+// lending tracks the blocks of the open frame and pack that the provider already stores.
 type lending struct {
-	stored map[int]map[int64]pack.Location // of the piece, by change and block
+	stored map[int]map[int64]pack.Location // for the piece, by index into changes and block number
 	frame  []lentRun                       // of the open frame
-	bytes  int                             // that these stand for
+	bytes  int                             // total size of the runs in frame
 	pack   []pack.Lent                     // of the open pack
 }
 
-// lentRun is content of the column of raw literals.
+// lentRun is a run of deduplicated blocks in the column of raw literals.
 type lentRun struct {
-	at        int // in the column
+	at        int // offset in the column
 	locations []pack.Location
 }
 
-// ask finds out what the provider stores of the data of a piece.
+// ask queries which data blocks of a piece the provider already stores.
 func (l *lending) ask(ctx context.Context, changes []VolumeChange, stretches []stretch) (err error) {
 	l.stored = make(map[int]map[int64]pack.Location)
 	for _, s := range stretches {
@@ -46,7 +48,7 @@ func (l *lending) ask(ctx context.Context, changes []VolumeChange, stretches []s
 	return nil
 }
 
-// lookLent marks the new blocks of w that the provider stores and that would travel as a whole.
+// lookLent marks the blocks of w that the provider stores and that would otherwise be sent whole.
 func (j *job) lookLent(i int, w *window) {
 	stored := j.lent.stored[i]
 	for k := range w.blocks {
@@ -56,7 +58,7 @@ func (j *job) lookLent(i int, w *window) {
 	}
 }
 
-// borrow writes the blocks [from, to) of w as literals that are not compressed, and notes where the provider has them.
+// borrow writes the blocks [from, to) of w as raw literals, and records where the provider stores them.
 func (j *job) borrow(i int, w *window, from, to int) {
 	c, f := &j.changes[i], &j.frame
 	a, b := from*blockSize, to*blockSize
@@ -90,8 +92,8 @@ func (j *job) borrow(i int, w *window, from, to int) {
 	j.decided(c.Volume, off, b-a, j.blocks[from:to], EncodedLent, nil, got)
 }
 
-// unlent is how much of the bound on a frame's literals the open frame has used, bytes: what is lent counts only as far as
-// the frame must fit into a pack.
+// unlent returns the number of bytes that count against frameLiterals in the open frame. Deduplicated bytes do not count,
+// unless the frame has reached lentFrame.
 func (j *job) unlent() int {
 	all := len(j.frame.cols[colData]) + len(j.frame.cols[colRaw])
 	if j.lent.bytes > 0 && all >= lentFrame {
@@ -100,7 +102,7 @@ func (j *job) unlent() int {
 	return all - j.lent.bytes
 }
 
-// closeFrame notes that the raw literals of the frame begin at byte raw of the open pack.
+// closeFrame moves the frame's runs to the open pack. raw is the offset of the frame's raw literals in that pack.
 func (l *lending) closeFrame(raw int) {
 	for _, r := range l.frame {
 		l.pack = pack.AppendLent(l.pack, raw+r.at, r.locations)
@@ -108,7 +110,7 @@ func (l *lending) closeFrame(raw int) {
 	l.frame, l.bytes = nil, 0
 }
 
-// closePack returns what the pack borrows.
+// closePack returns and resets the deduplicated ranges of the open pack.
 func (l *lending) closePack() []pack.Lent {
 	lent := l.pack
 	l.pack = nil

@@ -6,17 +6,19 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// lesson is what an epoch, or a piece of it, teaches the Encoder once it is committed.
+// lesson holds the updates to the Encoder's state from an epoch, or from one piece. They are applied when the epoch is
+// committed.
 type lesson struct {
 	peaks    []peaks
 	logged   []loggedItem
 	spending []spending
 	past     map[ident.VolumeID]*[numPass]past
 
-	looseEnds map[ident.VolumeID][]looseEnd // of the whole epoch
+	looseEnds map[ident.VolumeID][]looseEnd // for the whole epoch, not per piece
 }
 
-// peaks are what sub-blocks of a volume are known by, of one in every step bytes from off on; 0: there is nothing to look for.
+// peaks holds the fingerprints of sub-blocks of a volume, one for every step bytes starting at off. A fingerprint of 0 is
+// not indexed.
 type peaks struct {
 	volume    ident.VolumeID
 	off, step int64
@@ -34,14 +36,14 @@ func (l *lesson) add(o *lesson) {
 	maps.Copy(l.past, o.past)
 }
 
-// Of what content one sub-block in so many is learned: what nothing compresses is seldom copied in pieces, and Fast does not
-// look for small ones.
+// Only one sub-block in this many is indexed. Incompressible content is seldom copied in parts, and Fast does not look
+// for short copies.
 const (
 	rawLearned  = 16
 	fastLearned = 4
 )
 
-// learn notes one in every sub-blocks of the new content of leaf blocks.
+// learn fingerprints the new content of leaf blocks for the index, taking one sub-block out of each group of every.
 func (j *job) learn(v ident.VolumeID, off int64, content []byte, every int) {
 	x := j.enc.index
 	if x == nil {
@@ -55,7 +57,7 @@ func (j *job) learn(v ident.VolumeID, off int64, content []byte, every int) {
 	j.lesson.peaks = append(j.lesson.peaks, p)
 }
 
-// pastOf is what searches brought to a volume lately. A volume that is new may go either way.
+// pastOf returns the job's copy of a volume's recent search statistics. A new volume starts with neutral values.
 func (j *job) pastOf(v ident.VolumeID) *[numPass]past {
 	p := j.lesson.past[v]
 	if p == nil {

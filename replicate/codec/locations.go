@@ -2,8 +2,9 @@ package codec
 
 import "github.com/weirstor/weir/intercept/ident"
 
-// locations gives the sub-blocks of volumes numbers, their locations, a slot of neighbours at a time and only where there is content. When
-// it has given out all, the slot that was given out first serves anew: entries that meant its old location lead to other content then.
+// locations assigns compact numbers, called locations, to the sub-blocks of volumes. It assigns them a slot of adjacent
+// sub-blocks at a time, and only where there is content. When all slots are in use, the oldest is reused, and the index
+// entries for its previous range then point to other content.
 type locations struct {
 	sub     int // bytes of a sub-block
 	per     uint32
@@ -11,31 +12,31 @@ type locations struct {
 	numbers map[ident.VolumeID]uint64 // index into volumes
 	slots   []slot                    // by number; 0 stays unused
 	first   map[slot]uint32
-	most    int // slots
-	next    int // the one that serves anew
+	most    int // maximum number of slots
+	next    int // the next slot to reuse
 
-	lately struct { // what was asked for last; slot 0: nothing
+	lately struct { // caches the last lookup; empty if slot is 0
 		volume ident.VolumeID
 		n      int64
 		slot   uint32
 	}
 }
 
-// slot is slotBytes of a volume: the volume's number, and in the lower half offset / slotBytes.
+// slot identifies slotBytes of a volume. The upper 32 bits are the volume's number, the lower are offset / slotBytes.
 type slot uint64
 
 const (
 	slotBytes  = 1 << 20
-	slotMemory = 32 // that it takes to know one, bytes
+	slotMemory = 32 // approximate bytes of bookkeeping per slot
 )
 
-// newLocations returns locations for sub-blocks of so many bytes.
+// newLocations returns locations for sub-blocks of sub bytes.
 func newLocations(sub int) *locations {
 	return &locations{sub: sub, per: uint32(slotBytes / sub), numbers: make(map[ident.VolumeID]uint64), slots: make([]slot, 1),
 		first: make(map[slot]uint32), next: 1}
 }
 
-// allow has locations below end given out.
+// allow permits locations below end to be assigned.
 func (p *locations) allow(end uint64) { p.most = int(end / uint64(p.per)) }
 
 // locate returns the location of the sub-block at off of volume v.
@@ -74,7 +75,7 @@ func (p *locations) number(v ident.VolumeID, n int64) uint32 {
 	return number
 }
 
-// end is above all locations that were given out.
+// end returns an exclusive upper bound of the assigned locations.
 func (p *locations) end() uint64 { return uint64(len(p.slots)) * uint64(p.per) }
 
 // address is the inverse of locate.

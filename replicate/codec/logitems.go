@@ -2,18 +2,18 @@ package codec
 
 import "github.com/weirstor/weir/classify"
 
-// What stands around the core of an inode in the log of XFS, bytes: the operation and the item that it belongs to
-// (struct xfs_inode_log_format) before it, and what of its forks changed after it.
+// Bytes around an inode core in the XFS log. The operation headers and the log item (struct xfs_inode_log_format) precede
+// the core, and the changed parts of the inode's forks follow it.
 const (
 	itemBefore = opHeader + 56 + opHeader
 	itemAfter  = opHeader + 336
 
-	itemRunMin  = 8   // bytes of a copy
-	itemCopyMin = 120 // bytes of an item that are copied
+	itemRunMin  = 8   // minimum bytes of one copy
+	itemCopyMin = 120 // minimum bytes of an item that must be copied
 )
 
-// logItems replaces, in the matches that cover the chunk [a, b) of w, a piece of a log of XFS, those of what the log had before by
-// copies from there, and those of what it did not by copies from the location of that.
+// logItems improves the matches for the chunk [a, b) of w if the chunk is part of an XFS log. Items that were logged
+// before are copied from their previous log entry. Other metadata is copied from its home location on the volume.
 func (fm *fsMatcher) logItems(i int, w *window, a, b int, matches []match) []match {
 	c := &fm.changes[i]
 	if kind, _ := c.Map.RegionAt(w.off + int64(a)); kind != classify.Journal || !fm.readsInodes(c) {
@@ -43,21 +43,22 @@ func (fm *fsMatcher) logItems(i int, w *window, a, b int, matches []match) []mat
 	return over.over(matches)
 }
 
-// covering is what is to replace other matches.
+// covering collects matches that replace the existing matches in some ranges.
 type covering struct {
 	done    int // where the last range ends
 	matches []match
 	ranges  [][2]int
 }
 
-// add has [from, to) covered by matches, unless there are none.
+// add records that the matches ms replace those in [from, to). It does nothing if ms is empty or the range starts before
+// the end of the last one.
 func (o *covering) add(from, to int, ms []match) {
 	if len(ms) > 0 && from >= o.done {
 		o.done, o.matches, o.ranges = to, append(o.matches, ms...), append(o.ranges, [2]int{from, to})
 	}
 }
 
-// over returns matches with what covers the ranges instead of what did.
+// over returns matches with the collected replacements applied.
 func (o *covering) over(matches []match) []match {
 	if len(o.matches) == 0 {
 		return matches
@@ -65,8 +66,8 @@ func (o *covering) over(matches []match) []match {
 	return overlay(without(matches, o.ranges), o.matches)
 }
 
-// logItem is what the log had of the item x, whose core is at x.addr of w, from which [from, to) is to be covered; nil if that is
-// not enough.
+// logItem returns copies for [from, to) of w from the previous log entry of x's inode, or nil if they cover too little.
+// x.addr is the offset of the core in w.
 func (fm *fsMatcher) logItem(c *VolumeChange, w *window, l *inodeLog, x logItem, from, to int) []match {
 	before, ok := l.at[x.inode]
 	disp := before.addr - (w.off + x.addr)
@@ -89,7 +90,7 @@ func (fm *fsMatcher) logItem(c *VolumeChange, w *window, l *inodeLog, x logItem,
 	return ms
 }
 
-// without takes ranges, in order, out of matches, of which those of inner tokens stay.
+// without removes the sorted ranges from matches. It leaves opInner matches intact.
 func without(matches []match, ranges [][2]int) []match {
 	out := make([]match, 0, len(matches)+len(ranges))
 	for _, m := range matches {

@@ -5,26 +5,26 @@ import (
 	"math/bits"
 )
 
-// Other metadata in the log of XFS (struct xfs_buf_log_format): the sectors that it is of, a map of the pieces that changed, and
-// after an operation's header each run of these.
+// Layout of other metadata in the XFS log (struct xfs_buf_log_format). An item names the sectors of a buffer and has a
+// bitmap of the 128-byte pieces that changed. Each run of changed pieces follows, after an operation header.
 const (
 	pieceBytes  = 128
-	pieceItem   = 0x123c // its first two bytes
-	pieceMap    = 20     // where the map begins
-	pieceWords  = 32     // that a map has at most
+	pieceItem   = 0x123c // magic number in the item's first two bytes
+	pieceMap    = 20     // offset of the bitmap
+	pieceWords  = 32     // maximum number of 32-bit words in the bitmap
 	sectorBytes = 512
 
-	superblocksRead = 64 // of the superblocks on a volume
+	superblocksRead = 64 // maximum number of superblocks read per volume
 )
 
-// logRun is n pieces in a row, from piece first of the file system on, that lie in the log at addr.
+// logRun is n consecutive pieces of the file system, starting with piece number first, that the log holds at address at.
 type logRun struct {
 	first uint64
 	n     int
 	at    int64
 }
 
-// addRun makes pieces of log l known, unless there is no room.
+// addRun records the pieces of x in l, as far as the limits allow.
 func (s *inodeLogs) addRun(l *inodeLog, x logRun) {
 	for i := range x.n {
 		p := x.first + uint64(i)
@@ -38,7 +38,8 @@ func (s *inodeLogs) addRun(l *inodeLog, x logRun) {
 	}
 }
 
-// address is where piece p was last, in the log or in its location; false if that is not known.
+// address returns the volume offset of the newest copy of piece p, in the log or at its home location. It returns false
+// if that is unknown.
 func (l *inodeLog) address(p uint64) (int64, bool) {
 	if at, ok := l.pieces[p]; ok {
 		return at, true
@@ -46,7 +47,7 @@ func (l *inodeLog) address(p uint64) (int64, bool) {
 	return l.base + int64(p)*pieceBytes, l.base >= 0
 }
 
-// eachRun calls f with the runs that content of a log at addr contains whole.
+// eachRun calls f for each complete run of pieces in b, which is log content at address addr.
 func eachRun(b []byte, addr int64, f func(logRun)) {
 	for p := 0; p+pieceMap+4+opHeader <= len(b); p += 4 {
 		if binary.LittleEndian.Uint16(b[p:]) != pieceItem {
@@ -74,7 +75,7 @@ func eachRun(b []byte, addr int64, f func(logRun)) {
 	}
 }
 
-// eachRunOf calls f with the runs of pieces that a map names, at most runs, until it returns false.
+// eachRunOf calls f for up to runs runs of set bits in the bitmap words. It stops when f returns false.
 func eachRunOf(words []byte, sectors, runs int, f func(first, n int) bool) {
 	set := func(i int) bool { return i < 8*len(words) && words[i/8]>>(i%8)&1 != 0 }
 	for i := 0; i < 8*len(words) && runs > 0; {
@@ -97,7 +98,7 @@ func eachRunOf(words []byte, sectors, runs int, f func(first, n int) bool) {
 	}
 }
 
-// logRun adds what is known of the pieces x of w to what covers the chunk.
+// logRun adds to over the copies for the pieces x of w from their previous versions.
 func (fm *fsMatcher) logRun(c *VolumeChange, w *window, l *inodeLog, x logRun, over *covering) {
 	var source [pieceBytes]byte
 	for i := range x.n {
@@ -117,10 +118,10 @@ func (fm *fsMatcher) logRun(c *VolumeChange, w *window, l *inodeLog, x logRun, o
 	}
 }
 
-// superblocks finds where file systems with a log begin.
+// superblocks finds the start of the XFS file system that a log belongs to.
 type superblocks struct {
 	left int
-	logs map[int64]int64 // by address of a log
+	logs map[int64]int64 // start of the file system, by address of its log
 }
 
 // look reads the superblock at addr.
@@ -138,7 +139,7 @@ func (s *superblocks) look(c *VolumeChange, addr int64) {
 	s.logs[addr+int64(log&(MaxOffset-1))] = addr
 }
 
-// of is where the file system whose log is at addr begins, -1 if that is not known.
+// of returns the start of the file system whose log is at addr, or -1 if that is unknown.
 func (s *superblocks) of(addr int64) int64 {
 	if at, ok := s.logs[addr]; ok {
 		return at

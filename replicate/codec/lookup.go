@@ -2,8 +2,8 @@ package codec
 
 import "github.com/weirstor/weir/replicate/codec/lanes"
 
-// lookup asks the index at an anchor and returns the best match that it finds in the chunk [a, b), or none. It may
-// reach back to a.
+// lookup queries the index for anchor x and returns the best match in the chunk [a, b), or a zero match. The match may
+// extend backwards as far as a.
 func (m *matcher) lookup(w *window, x anchor, a, b int) (best match) {
 	m.work, m.tried = m.work+workLookup, 0
 	var room [bucketWays]uint32
@@ -21,7 +21,7 @@ func (m *matcher) lookup(w *window, x anchor, a, b int) (best match) {
 	return best
 }
 
-// gains reports whether enough of what x covers is not old content of the same address.
+// gains reports whether at least minGain bytes of x differ from the old content at the same address.
 func gains(w *window, x match) bool {
 	if w.old == nil {
 		return true
@@ -40,8 +40,8 @@ func gains(w *window, x match) bool {
 // gainLook is how many bytes of a match are compared with the same address at a time.
 const gainLook = 4096
 
-// try checks one location for anchor x: it rereads the sub-block, finds its peak, and extends both ways. A match
-// longer than than leaves its cursor in m.spare.
+// try verifies one candidate location for anchor x. It reads the sub-block, finds its peak, and extends the match in both
+// directions. It returns the match only if its length exceeds than, and then leaves its cursor in m.spare.
 func (m *matcher) try(w *window, x anchor, loc uint32, a, b, than int) match {
 	id, off := m.index.address(loc)
 	number, view, ok := m.volumes.source(id)
@@ -61,7 +61,7 @@ func (m *matcher) try(w *window, x anchor, loc uint32, a, b, than int) match {
 	}
 	c.from.disp = off + int64(at) - w.off - int64(x.at)
 	if c.from.disp == 0 && number == w.volume && w.old != nil {
-		return match{} // the same address is tried everywhere
+		return match{} // the same address is always tried anyway
 	}
 	addr := off + int64(at)
 	n, err := c.extend(w.new[x.at:b], addr)

@@ -1,4 +1,4 @@
 package codec
 
-// MachineBytes is how much memory the process may use, by the machine and by the limits of its control groups.
+// MachineBytes returns the memory that the process may use: the smaller of the machine's memory and the cgroup limit.
 func MachineBytes() int64 { return machineBytes() }

@@ -6,45 +6,45 @@ import (
 	"github.com/weirstor/weir/replicate/codec/lanes"
 )
 
-// What a copy must save to be worth its token, bytes.
+// Thresholds of the matcher, in bytes. The first four are the minimum sizes at which a copy is worth its token.
 const (
 	minZeroRun  = 32       // zeroes within a chunk
 	minRecent   = 8        // copy from a recent origin
 	minNew      = 40       // copy from a new origin, as a whole
-	minGain     = 24       // copy from a new origin, bytes of it that the same address does not contain
-	solidMatch  = 32       // a shorter match may give way to one that the index finds
-	lookupAfter = 16       // bytes without such a match after which the index is asked
-	recentReach = 8 << 10  // bytes since its last match after which a recent origin is only tried where a chunk begins
-	enough      = 64 << 10 // a match so long is not compared with others
+	minGain     = 24       // copy from a new origin, counting only bytes that differ from the old content at the same address
+	solidMatch  = 32       // a shorter match may be replaced by one from the index
+	lookupAfter = 16       // bytes without a solid match after which the index is queried
+	recentReach = 8 << 10  // this far after its last match, a recent origin is tried again only at the start of a chunk
+	enough      = 64 << 10 // a match of this length ends the search for a better one
 )
 
-// window is contiguous leaf blocks of a volume, old beside new.
+// window holds the old and new content of contiguous leaf blocks of a volume.
 //
-// What a deflate stream of it contains is a window too: off is the address of the stream, and old is nil.
+// The uncompressed content of a deflate stream is also a window. Then off is the address of the stream and old is nil.
 type window struct {
-	volume   int // its number
+	volume   int // number in the epoch's volume table
 	off      int64
 	old, new []byte
 	blocks   []block
-	inStream bool // new lies where the stream of results has it, and every block becomes a part of that
+	inStream bool // new aliases the results stream's buffer, and every block will be added to that stream
 }
 
-// sources knows the volumes that content can be copied from.
+// sources provides the volumes that content can be copied from.
 type sources interface {
-	// source returns the number of a volume and its old content; false if this epoch does not show it.
+	// source returns the number and old content of a volume, or false if this epoch has no old content for it.
 	source(v ident.VolumeID) (number int, old View, ok bool)
 }
 
-// matcher finds where new content comes from; level says where it looks. Sources are an offer: one that can not be read
-// is not used. It keeps the three last origins, as cursors, over all chunks of an epoch.
+// matcher finds copies for new content, in the sources that level selects. It ignores sources that cannot be read. It
+// keeps cursors for the three most recent origins from one chunk to the next.
 type matcher struct {
 	level   engine.Search
-	work    int64  // that was done, picoseconds
+	work    int64  // estimated CPU time so far, in picoseconds
 	index   *index // nil: only the same address and recent origins
 	volumes sources
 	made    *results // shared by matchers of one epoch
 	repeats repeats
-	stream  int64 // position in made of the window's first byte, were it all in the chunk
+	stream  int64 // position in made that the window's first byte would have if the chunk started there
 	recents [3]*cursor
 	trial   *cursor // of the location that is being tried
 	spare   *cursor // of the best location so far
@@ -57,7 +57,8 @@ type matcher struct {
 	tried     int // locations that the last lookup has read
 }
 
-// lastChunk is where a chunk ended, and how much of its end was searched in vain: one that begins there goes on with that.
+// lastChunk records where the previous chunk ended, and how many of its last bytes were searched without a match. A chunk
+// that starts there inherits the count.
 type lastChunk struct {
 	volume int
 	end    int64
@@ -72,7 +73,7 @@ func newMatcher(made *results) *matcher {
 	return m
 }
 
-// start forgets what another job left.
+// start resets the matcher for a new job.
 func (m *matcher) start(x *index, volumes sources) {
 	m.index, m.volumes = x, volumes
 	m.repeats.reset()
@@ -82,8 +83,8 @@ func (m *matcher) start(x *index, volumes sources) {
 	}
 }
 
-// cover returns copies for the chunk [a, b) of w, sorted and not overlapping. They are valid until the next call.
-// end must follow.
+// cover returns copies for the chunk [a, b) of w, sorted and not overlapping. They are valid until the next call. The
+// caller must call end afterwards.
 func (m *matcher) cover(w *window, a, b int) []match {
 	m.begin(w, a, m.made.total-blockFloor(int64(a)))
 	m.search(w, a, b)
@@ -92,8 +93,8 @@ func (m *matcher) cover(w *window, a, b int) []match {
 
 // search fills out with the copies for [a, b).
 func (m *matcher) search(w *window, a, b int) {
-	solid := a // content before it is in a match that is not to be improved
-	seen := -1 // the last leaf block that was looked for in the stream of results
+	solid := a // end of the last match that is too good to be replaced
+	seen := -1 // the last leaf block that was looked up in the results stream
 	near, deep := m.level >= engine.SearchNear, m.level >= engine.SearchIndex && m.index != nil
 	m.work += int64(b-a) * workScan
 	if near {
@@ -153,8 +154,8 @@ func (m *matcher) search(w *window, a, b int) {
 	}
 }
 
-// begin prepares for a chunk of w that begins at a. stream is the position in the stream of results of the window's
-// first byte.
+// begin prepares for a chunk of w that begins at a. stream is the position of the window's first byte in the results
+// stream.
 func (m *matcher) begin(w *window, a int, stream int64) {
 	m.out = m.out[:0]
 	vain := 0
@@ -171,7 +172,7 @@ func (m *matcher) begin(w *window, a int, stream int64) {
 	}
 }
 
-// end adds the leaf blocks of the chunk [a, b) to the stream of results.
+// end adds the leaf blocks of the chunk [a, b) to the results stream.
 func (m *matcher) end(w *window, a, b int) {
 	m.last = lastChunk{w.volume, w.off + int64(b), m.anchors.vain}
 	for k := a / blockSize; k*blockSize < b; k++ {
@@ -186,7 +187,7 @@ func (m *matcher) end(w *window, a, b int) {
 	}
 }
 
-// again returns a match from p on if this epoch made the leaf block at p before.
+// again returns a match that starts at p if the leaf block at p already occurs in the results stream.
 func (m *matcher) again(w *window, p, b int) match {
 	k := p / blockSize
 	if w.old == nil {
@@ -207,10 +208,10 @@ func (m *matcher) again(w *window, p, b int) match {
 	return x
 }
 
-// scanStep is how far one origin is scanned while another may have something nearer, bytes.
+// scanStep is the number of bytes that one origin is scanned ahead, since another origin may have an earlier match.
 const scanStep = 512
 
-// scan returns the first position from p on, before stop, at which here may find something.
+// scan returns the first position in [p, stop) at which matcher.here may find a match, or stop if there is none.
 func (m *matcher) scan(w *window, p, stop int) int {
 	for p < stop {
 		end, hit := stop, stop
@@ -232,7 +233,8 @@ func (m *matcher) scan(w *window, p, stop int) int {
 	return p
 }
 
-// scanRecent returns the first position from p on, before stop, at which the origin of c may have a match, or at which c has to load more.
+// scanRecent returns the first position in [p, stop) at which c may have a match or must load more content, or stop if
+// there is none.
 func scanRecent(c *cursor, w *window, p, stop int) int {
 	reach := min(stop, c.good+recentReach+1)
 	at := c.addr(p) - c.lo
@@ -246,7 +248,7 @@ func scanRecent(c *cursor, w *window, p, stop int) int {
 	return p
 }
 
-// here tries the same address, zeroes and the recent origins at p.
+// here returns the best match at p among the same address, zeroes and the recent origins.
 func (m *matcher) here(w *window, p, b int) (best match) {
 	word := load64(w.new, p)
 	if w.old != nil && load64(w.old, p) == word {
@@ -272,8 +274,8 @@ func (m *matcher) here(w *window, p, b int) (best match) {
 	return best
 }
 
-// recentAt is how many bytes of w from p on, which begin with word, the origin of c contains. An origin that can not be read
-// is forgotten.
+// recentAt returns the length of the match at p from the origin of c. word holds the eight bytes at p. An origin that
+// cannot be read is dropped.
 func (m *matcher) recentAt(c *cursor, p, b int, w *window, word uint64) int {
 	addr := c.addr(p)
 	old, err := c.ahead(addr)
@@ -291,7 +293,8 @@ func (m *matcher) recentAt(c *cursor, p, b int, w *window, word uint64) int {
 	return n
 }
 
-// accept adds a match and returns its end. One that the index found may reach back over shorter ones before it.
+// accept appends a match and returns its end. A match from the index may extend backwards over earlier matches, which are
+// then trimmed or removed.
 func (m *matcher) accept(x match) int {
 	for len(m.out) > 0 {
 		last := &m.out[len(m.out)-1]

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Measurement is what it costs to send the difference between two images of a volume.
+// Measurement is the cost of sending the difference between two images of a volume.
 type Measurement struct {
 	Changed    int64          `json:"changed_bytes"` // leaf blocks that differ, bytes
 	Wire       int64          `json:"wire_bytes"`    // packs, envelope included
@@ -21,19 +21,19 @@ type Measurement struct {
 	Counts     ClassCounts    `json:"counts"`
 	Encodings  EncodingCounts `json:"-"`
 	FileSystem string         `json:"file_system"` // as ReadMap names it
-	Learn      time.Duration  `json:"learn_ns"`    // reading the old image into the index
-	Encode     time.Duration  `json:"encode_ns"`   // decode-and-compare included
+	Learn      time.Duration  `json:"learn_ns"`    // time to read the old image into the index
+	Encode     time.Duration  `json:"encode_ns"`   // time to encode, including verification
 	Fixed      []FixedCost    `json:"fixed"`
 }
 
-// FixedCost is what sending whole blocks of one size would cost instead.
+// FixedCost is the cost of sending whole blocks of one size instead.
 type FixedCost = trace.Fixed
 
-// fixedBlocks are the block sizes that Measure prices.
+// fixedBlocks lists the block sizes for which a FixedCost is computed.
 var fixedBlocks = []int{4 << 10, 64 << 10, 1 << 20}
 
-// Measure encodes the difference between two images of size bytes as one epoch, as an Encoder that has seen all of the
-// old image would, and throws the packs away. It reads both images once more than that takes.
+// Measure encodes the difference between two images of size bytes as one epoch, with the whole old image indexed, and
+// discards the packs. It reads both images one extra time to find the differences.
 func Measure(ctx context.Context, old, new View, size int64, opt Options) (Measurement, error) {
 	var m Measurement
 	for _, n := range fixedBlocks {
@@ -69,7 +69,7 @@ func Measure(ctx context.Context, old, new View, size int64, opt Options) (Measu
 	return m, nil
 }
 
-// compare finds the leaf blocks that differ and prices fixed blocks.
+// compare returns the leaf blocks that differ, and fills in m.Changed and m.Fixed.
 func (m *Measurement) compare(ctx context.Context, old, new View, size int64) (xs []Extent, err error) {
 	a, b := make([]byte, windowBytes), make([]byte, windowBytes)
 	for off := int64(0); off < size; off += windowBytes {
@@ -100,7 +100,7 @@ func (m *Measurement) compare(ctx context.Context, old, new View, size int64) (x
 	return xs, nil
 }
 
-// addFixed prices the blocks of new that differ from old.
+// addFixed adds to f the cost of the blocks of new that differ from old.
 func addFixed(f *FixedCost, old, new []byte) {
 	var out []byte
 	for len(new) > 0 {
@@ -114,15 +114,15 @@ func addFixed(f *FixedCost, old, new []byte) {
 	}
 }
 
-// PriceFixed tells what sending whole blocks of the usual sizes would cost for an epoch. It reads every MiB in which
-// something was written, on both sides.
+// PriceFixed computes the cost of sending an epoch as whole blocks of each size in fixedBlocks. It reads the old and new
+// content of every MiB that the epoch wrote to.
 func PriceFixed(ctx context.Context, changes []VolumeChange) (e trace.Epoch, err error) {
 	for _, n := range fixedBlocks {
 		e.Fixed = append(e.Fixed, FixedCost{BlockBytes: n})
 	}
 	a, b := make([]byte, windowBytes), make([]byte, windowBytes)
 	for i := range changes {
-		c, done := &changes[i], int64(0) // content before it has been priced
+		c, done := &changes[i], int64(0) // content before done has been counted
 		for _, x := range c.Extents {
 			e.Host += blockCeil(x.Off+x.Len) - blockFloor(x.Off)
 			for off := max(done, x.Off/windowBytes*windowBytes); off < x.Off+x.Len; off += windowBytes {

@@ -18,8 +18,8 @@ func (d *decoder) view(v int) View {
 	return d.views[v]
 }
 
-// replaced returns the leaves that the whole blocks at off had, which hold until the next call. p has room for them, and gets their old
-// content if that is needed, or the only way to the leaves.
+// replaced returns the old leaves of the whole blocks at off that p spans. The result is valid until the next call. It
+// also reads the old content into p if needed is set, or if the leaves are not available otherwise.
 func (d *decoder) replaced(p []byte, off int64, needed bool) ([]leaf.Leaf, error) {
 	n := len(p) / blockSize
 	d.listed = slices.Grow(d.listed[:0], n)[:n]
@@ -53,7 +53,7 @@ func (d *decoder) replaced(p []byte, off int64, needed bool) ([]leaf.Leaf, error
 	return d.listed, nil
 }
 
-// prefetch announces old content of volume number v, which a frame has named and may not have.
+// prefetch hints that old content of volume number v will be read. v comes from a frame and may be invalid.
 func (d *decoder) prefetch(v uint64, off, n int64) {
 	if v >= uint64(len(d.table)) {
 		return

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// Sensitivity is how hard the encoder looks for fewer bytes.
+// Sensitivity is the amount of effort that the encoder spends on making data smaller.
 type Sensitivity = engine.Sensitivity
 
 // The sensitivities.
@@ -20,37 +20,39 @@ const (
 	Thorough = engine.Thorough
 )
 
-// Options of an Encoder. The zero Options are sound.
+// Options configure an Encoder. The zero value is valid.
 type Options struct {
-	Sensitivity Sensitivity   // of volumes that do not say their own
-	Model       *engine.Model // what decides; nil: the shipped one
-	// Recorder, if not nil, gets a sample of each decision, for which all answers are tried: that takes many times the
-	// work of packaging.
+	Sensitivity Sensitivity   // default for volumes that do not set their own
+	Model       *engine.Model // chooses searches and compressors; nil: the embedded model
+	// Recorder, if not nil, receives a sample of each decision. Sampling tries every possible answer, which multiplies
+	// the CPU time of packaging.
 	Recorder engine.Recorder
-	// TryAll takes the answer with the fewest bytes instead of the model's, whatever the work: the measure of a model.
+	// TryAll ignores the model and picks the answer with the fewest bytes, regardless of CPU time. It is the baseline for
+	// evaluating a model.
 	TryAll bool
-	// IndexBytes bounds the memory of the index of earlier content, which grows with that. 0: a thousandth of the volumes' size
-	// plus 32 MiB, but at most an eighth of the memory that the process may use; negative: no index.
+	// IndexBytes limits the memory of the index, which grows with the indexed content. If it is 0, the limit is 32 MiB
+	// plus a thousandth of the volumes' size, but at most an eighth of the memory that the process may use. A negative
+	// value disables the index.
 	IndexBytes int64
-	// WarmBytes is how much old content the index learns with each epoch until it has seen all. 0: 32 MiB; negative:
-	// none.
+	// WarmBytes is the amount of old content that is indexed with each epoch, until all of it is indexed. 0 means 32 MiB,
+	// and a negative value means none.
 	WarmBytes int64
-	Crew      Crew         // encodes the pieces of an epoch; nil: one after the other
+	Crew      Crew         // encodes the pieces of an epoch; nil: sequentially
 	Logger    *slog.Logger // nil: none
 }
 
 const (
 	defaultIndexBytes = 32 << 20
-	defaultIndexShare = 1024 // of the volumes' size
+	defaultIndexShare = 1024 // divisor of the volumes' size
 	defaultWarmBytes  = 32 << 20
-	machineShare      = 8 // one part of so many of the memory
+	machineShare      = 8 // divisor of the process's memory limit
 )
 
-// machineBytes is how much memory the process may use, by the machine and by the limits of its control groups.
+// machineBytes returns the memory that the process may use: the smaller of the machine's memory and the cgroup limit.
 var machineBytes = sync.OnceValue(func() int64 {
 	system, err := memlimit.FromSystem()
 	if err != nil || system == 0 {
-		system = 4 << 30 // what a machine of today has at least
+		system = 4 << 30 // a safe assumption for a current machine
 	}
 	if group, err := memlimit.FromCgroup(); err == nil {
 		system = min(system, group)
@@ -73,7 +75,7 @@ func (o *Options) setDefaults() {
 	}
 }
 
-// indexBytes is the memory bound for volumes of so many bytes together.
+// indexBytes returns the memory limit of the index for volumes with a total size of volumeBytes.
 func (o *Options) indexBytes(volumeBytes int64) int64 {
 	if o.IndexBytes > 0 {
 		return o.IndexBytes
@@ -81,5 +83,5 @@ func (o *Options) indexBytes(volumeBytes int64) int64 {
 	return min(volumeBytes/defaultIndexShare+defaultIndexBytes, DefaultMemory())
 }
 
-// DefaultMemory is what packaging may take unless it is told otherwise, bytes.
+// DefaultMemory returns the default memory limit for packaging, in bytes.
 func DefaultMemory() int64 { return machineBytes() / machineShare }

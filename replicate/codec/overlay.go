@@ -2,7 +2,7 @@ package codec
 
 import "sort"
 
-// overlay returns matches with over, in order, in place of what they hide.
+// overlay merges two sorted lists of matches. Where they overlap, the matches in over win.
 func overlay(matches, over []match) []match {
 	if len(over) == 0 {
 		return matches
@@ -37,13 +37,14 @@ func overlay(matches, over []match) []match {
 	return append(out, matches...)
 }
 
-// touching are the matches that have bytes of [a, b).
+// touching returns the matches that overlap [a, b).
 func touching(matches []match, a, b int) []match {
 	matches = matches[sort.Search(len(matches), func(i int) bool { return matches[i].at+matches[i].n > a }):]
 	return matches[:sort.Search(len(matches), func(i int) bool { return matches[i].at >= b })]
 }
 
-// costOf is about what [a, b) costs with these matches, before literals are compressed: the bytes that none covers, and the tokens of those within it.
+// costOf estimates the size of [a, b) with these matches, before literals are compressed. It counts the unmatched bytes,
+// and a token for each match that lies fully in the range.
 func costOf(matches []match, a, b int) int {
 	cost := b - a
 	for _, m := range touching(matches, a, b) {

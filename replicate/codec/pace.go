@@ -2,26 +2,27 @@ package codec
 
 import "github.com/weirstor/weir/classify/engine"
 
-// Pace says what limits replication, which the model can not know. It moves the effort of Balanced, and no other.
+// Pace names the current bottleneck of replication, which the model cannot know. It adjusts the effort of Balanced only.
 type Pace uint8
 
 const (
-	Even    Pace = iota // nothing does: the model decides
+	Even    Pace = iota // no bottleneck: the model decides
 	Hurried             // the link waits for packaging
 	Thrifty             // packaging waits for the link
 
-	// rushed is Hurried for a piece of large writes. They are what a burst consists of, and end with it; small ones may go on all day, so
-	// they keep most of their compression.
+	// rushed replaces Hurried for a piece that consists mostly of large writes, and compresses even less. Large writes
+	// make up a burst and end with it. Small writes may continue all day, so they keep most of their compression.
 	rushed
 )
 
-// pacedMin is the length from which on a column follows the pace, bytes.
+// pacedMin is the minimum length in bytes of a column whose compression the pace affects.
 const pacedMin = 64 << 10
 
-// SetPace sets that of the next epochs, and how many bytes their burst has beside each: a part of it gets the effort that all of it would get as one epoch.
+// SetPace sets the pace of the following epochs. beside is the number of bytes in the same burst outside the epoch, so
+// that each epoch gets the effort that the whole burst would get as a single epoch.
 func (e *Encoder) SetPace(p Pace, beside int64) { e.pace, e.beside = p, beside }
 
-// pace is that of the open frame.
+// pace returns the pace for the open frame.
 func (j *job) pace() Pace {
 	if j.sensitivity != Balanced {
 		return Even
@@ -32,7 +33,7 @@ func (j *job) pace() Pace {
 	return j.enc.pace
 }
 
-// squeeze is what becomes of the model's answer for a column of n bytes.
+// squeeze adjusts the model's answer for a column of n bytes to the pace.
 func (p Pace) squeeze(s engine.Squeeze, n int) engine.Squeeze {
 	switch {
 	case n < pacedMin || p == Even:
@@ -45,7 +46,7 @@ func (p Pace) squeeze(s engine.Squeeze, n int) engine.Squeeze {
 	return max(s, engine.SqueezeNormal)
 }
 
-// search is what becomes of the model's answer for a chunk.
+// search adjusts the model's answer for a chunk to the pace.
 func (p Pace) search(s engine.Search) engine.Search {
 	if p == Thrifty {
 		return max(s, engine.SearchIndex)

@@ -6,40 +6,42 @@ import (
 	"github.com/weirstor/weir/classify"
 )
 
-// An epoch is cut into pieces, which are encoded side by side. A piece copies from itself and from the previous point, and where it ends
-// depends on the epoch alone: so the packs are the same whoever made them, and those that are made anew after a break need not travel.
+// An epoch is split into pieces, which are encoded in parallel. A piece copies only from itself and from the previous
+// point, and its boundaries depend only on the epoch. The packs are therefore the same regardless of which worker encodes
+// them, and packs rebuilt after a broken session need not be uploaded again.
 const (
-	pieceSize = frameMade // of leaf blocks: one frame where little has changed, two packs where nothing compresses
+	pieceSize = frameMade // bytes of leaf blocks: one frame if little changed, two packs if incompressible
 
-	// Half of all changed metadata equals another block of its epoch, so a piece takes so many times as much of it.
+	// A piece holds metaTimes as much metadata as data, because half of all changed metadata blocks equal another block
+	// of the same epoch.
 	metaTimes = 4
 )
 
-// position is a leaf block in the order of an epoch.
+// position identifies a leaf block in the encoding order of an epoch: by pass, then volume, then offset.
 type position struct {
 	pass   int
 	change int // index of the volume's change
 	off    int64
 }
 
-// piece is what an epoch wrote from one position up to another.
+// piece is the part of an epoch between two positions.
 type piece struct {
 	from, to position
-	bytes    int64 // of its leaf blocks, but for extents of zeroes
+	bytes    int64 // size of its leaf blocks, excluding zero extents
 	zeroes   int64
-	large    int64 // of bytes, what the path has tagged as LargeData
+	large    int64 // the part of bytes that the write path tagged LargeData
 }
 
 // bulk reports whether most of p came in large writes.
 func (p *piece) bulk() bool { return p.large > p.bytes/2 }
 
-// stretch is the part of a piece that is of one pass and volume.
+// stretch is the part of a piece that belongs to one pass and one volume.
 type stretch struct {
 	position
 	end int64
 }
 
-// stretches lists those of p in order.
+// stretches returns the stretches of p in order.
 func (p *piece) stretches(changes []VolumeChange) (list []stretch) {
 	for at := p.from; at.pass < p.to.pass || at.pass == p.to.pass && at.change <= p.to.change; {
 		if at.change == len(changes) {
@@ -59,14 +61,15 @@ func (p *piece) stretches(changes []VolumeChange) (list []stretch) {
 	return list
 }
 
-// cutter makes the pieces of an epoch.
+// cutter splits an epoch into pieces.
 type cutter struct {
 	size   int64 // of a piece, bytes
-	room   int64 // of the last one
+	room   int64 // space left in the last piece
 	pieces []piece
 }
 
-// cut returns pieces of so many bytes, at least one. Of several, none is empty.
+// cut splits an epoch into pieces of about size bytes. It returns at least one piece, and no empty piece if there are
+// several.
 func cut(changes []VolumeChange, size int64) ([]piece, error) {
 	k := cutter{size: size, room: size, pieces: make([]piece, 1)}
 	for pass := range numPass {
@@ -77,7 +80,7 @@ func cut(changes []VolumeChange, size int64) ([]piece, error) {
 		}
 	}
 	k.pieces[len(k.pieces)-1].to = position{pass: passData, change: len(changes)}
-	for i := 1; i < len(k.pieces) && len(k.pieces) <= wavePieces; i++ { // a longer epoch would wait for these reads
+	for i := 1; i < len(k.pieces) && len(k.pieces) <= wavePieces; i++ { // skipped for longer epochs, which these reads would delay
 		if at := &k.pieces[i].from; at.pass == passData {
 			at.off = fileStart(&changes[at.change], at.off, size/8)
 			k.pieces[i-1].to = *at
@@ -86,11 +89,12 @@ func cut(changes []VolumeChange, size int64) ([]piece, error) {
 	return k.pieces, nil
 }
 
-// fileStart is where the file that was written at off seems to begin, after a block that ends in zeroes; off if that is not within reach
-// bytes. A deflate stream that is cut in two would travel as it is.
+// fileStart guesses the start of the file that was written at off, by searching backwards for a block that ends in
+// zeroes. It returns off if there is none within reach bytes. Pieces are split there because a deflate stream that spans
+// two pieces would be sent as ordinary bytes.
 func fileStart(c *VolumeChange, off, reach int64) int64 {
-	room := make([]byte, lookBytes) // block by block and backwards, a log that is not cached would take a seek for each
-	var before []byte               // what ends at at
+	room := make([]byte, lookBytes) // reading backwards block by block would cost a seek each if the write log is not cached
+	var before []byte               // content that ends at offset at
 	for at := off; at >= off-reach; at, before = at-blockSize, before[:len(before)-blockSize] {
 		if len(c.Within(at-blockSize, at)) == 0 {
 			return at
@@ -98,7 +102,7 @@ func fileStart(c *VolumeChange, off, reach int64) int64 {
 		if len(before) == 0 {
 			before = room[:min(lookBytes, at)]
 			if readView(c.New, before, c.Volume, at-int64(len(before))) != nil {
-				return at // who encodes what can not be read tells of it
+				return at // the job that encodes this range reports the error
 			}
 		}
 		if [4]byte(before[len(before)-4:]) == [4]byte{} {
@@ -108,7 +112,7 @@ func fileStart(c *VolumeChange, off, reach int64) int64 {
 	return off
 }
 
-// volume adds what belongs to one pass of one volume.
+// volume adds the blocks of one volume that belong to the pass of at.
 func (k *cutter) volume(c *VolumeChange, at position) error {
 	var last int64
 	for _, x := range c.Extents {
@@ -121,7 +125,7 @@ func (k *cutter) volume(c *VolumeChange, at position) error {
 			end = blockCeil(min(end, last))
 			switch {
 			case pass != at.pass:
-			case x.Zero && x.Len > 2*blockSize: // a discard of any length becomes next to nothing
+			case x.Zero && x.Len > 2*blockSize: // a discard of any length encodes to almost nothing
 				k.pieces[len(k.pieces)-1].zeroes += end - at.off
 			default:
 				k.add(at, end, x.Tag.Class())

@@ -1,14 +1,15 @@
 package codec
 
-// book counts what the open frame has cost: total bytes of its pack, of which column i takes size[i].
+// book adds the cost of the open frame to the statistics. total is the frame's size in the pack, and size[i] is the size
+// of column i.
 func (j *job) book(size [numColumns]int, total int) {
 	j.priceDecisions(size)
 	size[colRaw] -= j.lent.bytes
 	j.price(j.frame.shares, size, total-j.lent.bytes)
 }
 
-// price shares the total bytes of a frame, of which column i takes size[i], among the volumes, classes and encodings that caused
-// them: a column by how much each put into it, the rest by what each pays for columns.
+// price apportions the total bytes of a frame among volumes, classes and encodings. Column i, of size[i] bytes, is
+// divided by how much each wrote to it. The remaining overhead is divided in proportion to those column costs.
 func (j *job) price(shares map[share]*[numColumns]int, size [numColumns]int, total int) {
 	var sums [numColumns]float64
 	for _, s := range shares {
@@ -32,7 +33,7 @@ func (j *job) price(shares map[share]*[numColumns]int, size [numColumns]int, tot
 	j.charge(paid, all, total)
 }
 
-// charge adds total bytes to the counts in the proportion of paid; rounding goes to the largest.
+// charge adds total bytes to the statistics in the proportions of paid. The rounding remainder goes to the largest share.
 func (j *job) charge(paid map[share]float64, all float64, total int) {
 	left := total
 	var largest share
@@ -49,7 +50,7 @@ func (j *job) charge(paid map[share]float64, all float64, total int) {
 	j.largest = largest
 }
 
-// pay adds n bytes to what a share costs.
+// pay adds n wire bytes to the statistics of share k in s.
 func (ep *epoch) pay(s *Summary, k share, n uint64) {
 	v := &s.Volumes[ep.byID[ep.named[k.volume]]]
 	v.Counts[k.class].WireBytes += n

@@ -2,17 +2,17 @@ package codec
 
 import "math"
 
-// The entropy probe: literals whose bytes are as evenly spread as random ones are stored as they are.
+// Parameters of the entropy probe. Literals whose bytes are distributed as evenly as random data are stored uncompressed.
 const (
-	probeStep  = 4096 // looked at at a time
-	probeMin   = 256  // fewer bytes tell too little
-	probeSlack = 0.22 // bits a byte below what as many random bytes would show
+	probeStep  = 4096 // bytes classified at a time
+	probeMin   = 256  // fewer bytes are inconclusive
+	probeSlack = 0.22 // data within this many bits per byte of random data counts as random
 
-	probeShort  = 1024 // fewer bytes are looked at in full
-	probeSample = 512  // bytes of a step that are looked at first
+	probeShort  = 1024 // shorter input is counted in full instead of sampled
+	probeSample = 512  // bytes of a step that are sampled first
 	probePiece  = 64
-	probeDoubt  = 0.11 // bits a byte; nearer to the slack the sample does not tell
-	probePairs  = 570  // pairs of equal bytes in a sample: random ones show 511, with a deviation of 23
+	probeDoubt  = 0.11 // bits per byte; a sample this close to probeSlack is inconclusive
+	probePairs  = 570  // most pairs of equal bytes in a random sample; the mean is 511, the standard deviation 23
 )
 
 // xlog2 is n*log2(n) for the counts of one probe.
@@ -23,8 +23,8 @@ var xlog2 = func() (t [probeStep + 1]float32) {
 	return t
 }()
 
-// probe returns how many of the first bytes of lit, at least one, are of the same kind, and whether they are not
-// worth compressing.
+// probe returns the length of the longest prefix of lit that is either all compressible or all incompressible, and
+// whether it is incompressible. n is at least 1 unless lit is empty.
 func probe(lit []byte) (n int, raw bool) {
 	for n < len(lit) {
 		step := lit[n:min(len(lit), n+probeStep)]
@@ -38,7 +38,8 @@ func probe(lit []byte) (n int, raw bool) {
 	return n, raw
 }
 
-// random reports whether b looks like random bytes. A rest that is too short to tell is like what is before it.
+// random reports whether b looks like random data. If b is too short to judge, it returns like, the verdict for the
+// preceding bytes.
 func random(b []byte, like bool) bool {
 	if len(b) < probeMin {
 		return like
@@ -62,8 +63,9 @@ func random(b []byte, like bool) bool {
 	return belowRandom(&count, len(b)) < probeSlack
 }
 
-// countSample counts the bytes of evenly spaced pieces of b, probeSample of them, and returns how many pairs of equal ones there are. No
-// entropy is lower than the one that these tell, that of order 2: few pairs are enough to know random bytes, and are soon counted.
+// countSample adds probeSample bytes from evenly spaced parts of b to the histogram count, and returns the number of
+// pairs of equal bytes. The pairs give the collision entropy (Rényi order 2), a lower bound of the Shannon entropy. A low
+// number of pairs is thus a cheap and sufficient test for random data.
 func countSample(b []byte, count *[256]uint16) (pairs int) {
 	const pieces = probeSample / probePiece
 	for i := range pieces {
@@ -76,7 +78,7 @@ func countSample(b []byte, count *[256]uint16) (pairs int) {
 	return pairs
 }
 
-// belowRandom is how much less entropy n bytes that were counted show than as many random bytes would, bits a byte.
+// belowRandom returns how far the entropy of a histogram of n bytes lies below that of n random bytes, in bits per byte.
 func belowRandom(count *[256]uint16, n int) float64 {
 	return 8 - 255/(2*float64(n)*math.Ln2) - entropy(count, n) // Miller's correction
 }

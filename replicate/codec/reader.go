@@ -7,17 +7,17 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// frameReader takes a frame's columns apart, token by token.
+// frameReader parses the columns of a frame, token by token.
 type frameReader struct {
 	cols     columns
 	segments uint64
 	recent   recent
-	room     *columns // memory for columns that were compressed
+	room     *columns // buffers for decompressed columns
 
-	baseDigest int // bytes of the digest of a segment's base
+	baseDigest int // length of a segment's base digest in bytes
 }
 
-// token is one token, taken apart.
+// token is one parsed token.
 type token struct {
 	op    uint8
 	class uint8 // classSame, classInner: no chunk begins here
@@ -26,7 +26,7 @@ type token struct {
 	copy  uint64
 }
 
-// open reads the head and the columns of the payload of a frame of a type, and adds the volumes that it names to table.
+// open parses the header and columns of a frame's payload, and appends the volumes that the frame lists to table.
 func (r *frameReader) open(payload []byte, frameType uint8, table []ident.VolumeID, scratch []byte) ([]ident.VolumeID, []byte, error) {
 	n, b, err := takeUvarint(payload)
 	if err != nil {
@@ -56,7 +56,7 @@ func (r *frameReader) open(payload []byte, frameType uint8, table []ident.Volume
 	return table, scratch, err
 }
 
-// uvarint takes a varint off column i.
+// uvarint consumes a uvarint from column i.
 func (r *frameReader) uvarint(i int) (v uint64, err error) {
 	if c := r.cols[i]; len(c) > 0 && c[0] < 0x80 {
 		r.cols[i] = c[1:]
@@ -66,7 +66,7 @@ func (r *frameReader) uvarint(i int) (v uint64, err error) {
 	return v, err
 }
 
-// segment takes the beginning of a segment: its volume and pass, how many tokens it has, and its digests.
+// segment consumes a segment header: the volume and pass, the number of tokens, and the digests.
 func (r *frameReader) segment() (head, tokens uint64, digests []byte, err error) {
 	if head, err = r.uvarint(colSegments); err == nil {
 		tokens, err = r.uvarint(colSegments)
@@ -77,7 +77,7 @@ func (r *frameReader) segment() (head, tokens uint64, digests []byte, err error)
 	return head, tokens, digests, err
 }
 
-// next takes one token.
+// next consumes one token.
 func (r *frameReader) next() (t token, err error) {
 	c := r.cols[colControl]
 	if len(c) == 0 {
@@ -98,7 +98,7 @@ func (r *frameReader) next() (t token, err error) {
 	return t, err
 }
 
-// literal takes the bytes of t's literal.
+// literal consumes the bytes of t's literal.
 func (r *frameReader) literal(t token) (b []byte, err error) {
 	col := colData
 	if t.raw {
@@ -108,7 +108,7 @@ func (r *frameReader) literal(t token) (b []byte, err error) {
 	return b, err
 }
 
-// source is the origin that a displaced copy of t, within volume, comes from.
+// source decodes the origin of t's displaced copy and updates the recent origins. volume is the target volume.
 func (r *frameReader) source(t token, volume int) (origin, error) {
 	if t.op >= opLast && t.op <= opLast3 {
 		r.recent.use(int(t.op - opLast))
@@ -142,10 +142,10 @@ func (r *frameReader) source(t token, volume int) (origin, error) {
 	return p, nil
 }
 
-// span is the length of the chunk that begins with the next token of at most n: the sum of the used ones. self says whether any of
-// them copies from the same address.
+// span looks ahead at the chunk that starts with the next token, reading at most n tokens. It returns the chunk's length,
+// whether any token copies from the same address, and the number of tokens.
 func (r *frameReader) span(n uint64) (length int64, self bool, used uint64, err error) {
-	ahead := *r // the columns are slices: taking from the copy leaves r as it is
+	ahead := *r // consuming from this shallow copy leaves r unchanged
 	for ; used < n; used++ {
 		t, err := ahead.next()
 		if err != nil {

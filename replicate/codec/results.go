@@ -2,19 +2,21 @@ package codec
 
 import "github.com/weirstor/weir/intercept/leaf"
 
-// results is the stream of leaf blocks that the data chunks of an epoch made so far, of which the last MaxRepeat bytes can be
-// copied. Encoder and decoder keep the same. It begins anew with each epoch.
+// results is the results stream: the leaf blocks that the data chunks of an epoch have produced so far. Its last
+// MaxRepeat bytes can be the source of copies. Encoder and decoder build identical streams, starting empty with each
+// epoch.
 //
-// The decoder that checks an encoder's frame is lent the encoder's stream, which is ahead of its own by that frame. What it
-// decoded of the stream has been compared by its leaves, so both contain the same.
+// The decoder that verifies an encoder's frame reads the encoder's stream instead of storing its own. The encoder's
+// stream is ahead by that frame. The part already decoded has been verified by its leaves, so both streams have the same
+// content.
 type results struct {
 	buf   []byte   // grows up to ring bytes, then is a ring
-	total int64    // bytes that were ever added
-	ahead int64    // by which the one that this is lent to may lag, bytes
-	from  *results // lent; nil: buf contains the stream
+	total int64    // total bytes added
+	ahead int64    // extra bytes kept for a verifying decoder that lags behind
+	from  *results // the encoder's stream, when verifying; nil: buf holds the stream
 }
 
-// ring is how much of the stream is stored, bytes.
+// ring returns the number of bytes of the stream that are retained.
 func (r *results) ring() int64 { return MaxRepeat + r.ahead }
 
 func (r *results) reset() { r.buf, r.total, r.from = r.buf[:0], 0, nil }
@@ -42,8 +44,8 @@ func (r *results) add(b []byte) {
 	}
 }
 
-// room is the memory of the next n bytes of the stream, to be filled before take; nil where they would not lie in one piece. What
-// is in it counts only after take, and stays until as many bytes as the ring contains have been taken.
+// room returns the buffer for the next n bytes of the stream, or nil if they would not be contiguous. The caller fills
+// the buffer and then calls take to add it to the stream. The content stays valid until the ring wraps around to it.
 func (r *results) room(n int) []byte {
 	ring := int(r.ring())
 	at := len(r.buf)
@@ -59,7 +61,7 @@ func (r *results) room(n int) []byte {
 	return r.buf[at : at+n]
 }
 
-// take adds the next n bytes to the stream that were filled into its room.
+// take adds to the stream the next n bytes, which the caller has written to the buffer from room.
 func (r *results) take(n int) {
 	if end := len(r.buf) + n; end <= int(r.ring()) {
 		r.buf = r.buf[:end]
@@ -72,7 +74,7 @@ func (r *results) has(at, n int64) bool {
 	return at >= 0 && n >= 0 && at >= r.total-MaxRepeat && at+n <= r.total
 }
 
-// ReadAt implements View, so that a cursor can look at the stream. What is not stored reads as zeroes.
+// ReadAt implements View, so that a cursor can read the stream. Bytes that are not retained read as zeroes.
 func (r *results) ReadAt(p []byte, at int64) error {
 	if r.from != nil {
 		return r.from.ReadAt(p, at)
@@ -96,7 +98,8 @@ func (r *results) ReadAt(p []byte, at int64) error {
 	return nil
 }
 
-// repeats finds leaf blocks of the stream by their leaf: a table without chains, a newer block replaces an older one.
+// repeats finds leaf blocks in the results stream by their leaf. It is a direct-mapped table: on a collision, the newer
+// block replaces the older.
 type repeats struct {
 	table []repeat
 }
@@ -106,7 +109,7 @@ type repeat struct {
 	at   int64
 }
 
-const repeatEntries = 1 << 13 // twice the leaf blocks that the stream contains
+const repeatEntries = 1 << 13 // twice the number of leaf blocks in MaxRepeat
 
 func (r *repeats) reset() { clear(r.table) }
 
@@ -117,7 +120,7 @@ func (r *repeats) add(l leaf.Leaf, at int64) {
 	r.table[l%repeatEntries] = repeat{l, at}
 }
 
-// find returns where in the stream a block with leaf l, which is not 0, was.
+// find returns the stream position of a block with leaf l, which must not be 0.
 func (r *repeats) find(l leaf.Leaf) (at int64, ok bool) {
 	if r.table == nil {
 		return 0, false

@@ -6,43 +6,44 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// When a table is rewritten its rows move one by one, and most are too short for the index. But they keep their neighbours. So where the index
-// has found one, the old pages around it get a fine index for a while, in which the others are looked up; each that is found leads on.
+// When a database table is rewritten, its rows move individually, and most are too short for the index to find. Rows do
+// stay near their neighbours, however. So when the index finds one row, the old pages around it are added to a temporary
+// fine-grained index, in which the other rows are looked up. Each row that is found adds further pages.
 const (
 	rowPage  = 8 << 10
 	rowPages = 32
-	rowBits  = 17 // of a hash
-	rowWord  = 16 // bytes that are looked up, and that a copy must save
-	rowStep  = 4  // one position in so many of a page is known
+	rowBits  = 17 // bits of a hash
+	rowWord  = 16 // bytes hashed per lookup, and the minimum that a copy must save
+	rowStep  = 4  // one position in this many is indexed
 
-	rowSolid  = 64       // a match so long is no accident
-	rowNear   = 1 << 10  // nor are two that are so close to each other, here and where they come from
-	rowReach  = 8 << 10  // bytes before and after a copy that are searched
-	rowWorth  = 256      // what these must cost for that
-	rowSample = 64 << 10 // bytes of a chunk that tell whether its rows pay
+	rowSolid  = 64       // a match of this length is not a coincidence
+	rowNear   = 1 << 10  // nor are two matches this close together in both target and source
+	rowReach  = 8 << 10  // bytes searched before and after a copy
+	rowWorth  = 256      // minimum encoded size of those bytes that justifies a search
+	rowSample = 64 << 10 // bytes of a chunk sampled to decide whether the row copies save space
 )
 
-// The search pays its way, in positions that are hashed.
+// The search has a budget, counted in hashed positions, that its savings replenish.
 const (
-	rowCredit = 128 << 10 // that a job begins with
-	rowSaved  = 1 << 20   // that a chunk begins with at most
-	rowTimes  = 64        // earned by a byte that is saved
-	rowShare  = 64        // so many bytes of any chunk earn one
+	rowCredit = 128 << 10 // initial budget of a job
+	rowSaved  = 1 << 20   // maximum budget at the start of a chunk
+	rowTimes  = 64        // budget earned per byte saved
+	rowShare  = 64        // bytes of any chunk that earn one position
 )
 
 // oldPage is rowPage bytes of old content.
 type oldPage struct {
-	volume int // its number
+	volume int // number in the epoch's volume table
 	off    int64
 }
 
-// rowFinder is the fine index of one job.
+// rowFinder is the fine-grained index of one job.
 type rowFinder struct {
 	view    func(volume int) View
 	content [rowPages * rowPage]byte
 	table   [1 << rowBits]uint32 // by hash: a position in content
 	pages   [rowPages]oldPage
-	loaded  int // pages, ever: the next one replaces the oldest
+	loaded  int // total pages loaded; the next page replaces the oldest
 	credit  int
 	going   bool // the last chunk ended within reach of a row
 
@@ -50,7 +51,7 @@ type rowFinder struct {
 	literals, packed []byte
 }
 
-// start forgets what another job left.
+// start resets the rowFinder for a new job.
 func (r *rowFinder) start(view func(volume int) View) {
 	if r.loaded > 0 {
 		clear(r.table[:])
@@ -62,7 +63,7 @@ func rowHash(b []byte, at int) uint64 {
 	return (load64(b, at)*0x9e3779b97f4a7c15 + load64(b, at+rowWord-8)) * 0xbf58476d1ce4e5b9 >> (64 - rowBits)
 }
 
-// cover lays copies of rows over the matches of the chunk [a, b) of w.
+// cover finds moved rows in the chunk [a, b) of w. It overlays their copies on matches if that saves space.
 func (r *rowFinder) cover(w *window, a, b int, matches []match) []match {
 	r.found, r.credit = r.found[:0], min(r.credit+(b-a)/rowShare, rowSaved)
 	done, credit := a, r.credit
@@ -87,7 +88,7 @@ func (r *rowFinder) cover(w *window, a, b int, matches []match) []match {
 	if len(r.found) == 0 {
 		return matches
 	}
-	// What all rows have in common is found too, as in lines of a log, and compresses to less than its copies take.
+	// The search also matches text that all rows share, as in log lines, which compresses to less than its copies cost.
 	with, middle := overlay(slices.Clone(matches), r.found), r.found[len(r.found)/2].at
 	lo, hi := max(a, middle-rowSample/2), min(b, middle+rowSample/2)
 	if r.price(w, lo, hi, with) < r.price(w, lo, hi, matches) {
@@ -97,7 +98,7 @@ func (r *rowFinder) cover(w *window, a, b int, matches []match) []match {
 	return matches
 }
 
-// price is about what [lo, hi) of w takes on the wire with these matches.
+// price estimates the wire size of [lo, hi) of w with these matches.
 func (r *rowFinder) price(w *window, lo, hi int, matches []match) int {
 	if matches = touching(matches, lo, hi); len(matches) > 0 {
 		last := matches[len(matches)-1]
@@ -109,7 +110,7 @@ func (r *rowFinder) price(w *window, lo, hi int, matches []match) int {
 	return int(tokens) + len(r.packed)
 }
 
-// loadAround makes the page known that m is copied from, and its neighbours.
+// loadAround indexes the source page of m and its neighbours.
 func (r *rowFinder) loadAround(w *window, m match) {
 	middle := (w.off + int64(m.at) + m.from.disp) &^ (rowPage - 1)
 	for off := max(0, middle-rowPage); off <= middle+2*rowPage; off += rowPage {
@@ -123,7 +124,7 @@ func (r *rowFinder) load(p oldPage) {
 	slot := r.loaded % rowPages
 	b := r.content[slot*rowPage:][:rowPage]
 	if r.credit -= rowPage / rowStep; r.view(p.volume).ReadAt(b, p.off) != nil {
-		r.start(r.view) // the slot is spoilt
+		r.start(r.view) // the failed read may have overwritten part of the slot
 		r.credit = -rowSaved
 		return
 	}
@@ -134,11 +135,12 @@ func (r *rowFinder) load(p oldPage) {
 	}
 }
 
-// search looks for rows from lo on, until it is out of reach of the offset lead and of all that it finds, or at b. It returns where that is.
+// search looks for rows starting at lo. It stops at b, or rowReach bytes after both lead and the last row that it finds,
+// and returns that offset.
 func (r *rowFinder) search(w *window, lo, lead, b int, matches []match) int {
 	ahead := touching(matches, lo, b)
 	p, before := lo, len(r.found)
-	var last, maybe match // the last row, and what is one if a neighbour follows
+	var last, maybe match // the last row, and a candidate that counts as a row if a neighbour follows
 	for ; p+rowWord <= b && p < lead+rowReach && r.loaded > 0; p++ {
 		if len(ahead) > 0 && ahead[0].at <= p {
 			if m := ahead[0]; m.n >= rowSolid || m.op == opZero {
@@ -173,12 +175,12 @@ func (r *rowFinder) search(w *window, lo, lead, b int, matches []match) int {
 	return min(p, b)
 }
 
-// neighbours reports whether b is copied from near where a is, which comes before it.
+// neighbours reports whether b closely follows a and has a similar displacement.
 func neighbours(a, b match) bool {
 	return a.n > 0 && b.at > a.at && b.at-a.at-a.n < rowNear && a.from.volume == b.from.volume && max(a.from.disp-b.from.disp, b.from.disp-a.from.disp) < rowNear
 }
 
-// add notes m if it saves enough. It may reach back over the copy before it.
+// add records m if it saves enough. m may extend backwards over the previous copy.
 func (r *rowFinder) add(m match, matches []match) {
 	if n := len(r.found); n > 0 && r.found[n-1].n < rowSolid && r.found[n-1].at >= m.at {
 		r.found = r.found[:n-1]
@@ -192,7 +194,7 @@ func (r *rowFinder) add(m match, matches []match) {
 	}
 }
 
-// extend is the copy within [lo, b) of w that has the byte at p from position src of the content.
+// extend returns the longest copy within [lo, b) of w that takes the byte at p from position src of r.content.
 func (r *rowFinder) extend(w *window, lo, p, b, src int) match {
 	page, old, at := r.pages[src/rowPage], r.content[src&^(rowPage-1):][:rowPage], src%rowPage
 	back := matchBackward(w.new[lo:p], old[:at])

@@ -1,6 +1,7 @@
 package codec
 
-// elementShort is how many bytes of a literal or a copy are moved at once: most have no more. Streams have as much room after their end.
+// elementShort is the fixed size of the fast path for copying a literal or a match; most are no longer. Stream buffers
+// have this much slack after their end.
 const elementShort = 16
 
 // Kinds of elements of an S2 block: bits 0 and 1 of the tag.
@@ -11,15 +12,15 @@ const (
 	elementFar     = 3
 )
 
-// element is what a tag says of an element.
+// element holds the decoded fields of an S2 tag byte.
 type element struct {
-	bits uint16 // of the offset, that are in the tag
-	mask uint16 // of the offset, that are in its second byte
-	n    uint8  // bytes of the literal, or of a copy with an offset; 0: more than the tag tells, or far away
-	high uint8  // bytes that it has in the stream of high bytes
+	bits uint16 // offset bits stored in the tag
+	mask uint16 // mask for the offset bits in the second offset byte
+	n    uint8  // length of the literal or copy; 0 for a long literal or a far copy
+	high uint8  // bytes that the element has in the splitHigh stream
 }
 
-// elements tells of each tag.
+// elements is the lookup table for tag bytes.
 var elements = func() (list [256]element) {
 	for tag := range list {
 		e := &list[tag]
@@ -37,10 +38,10 @@ var elements = func() (list [256]element) {
 	return list
 }()
 
-// literalMore is how many bytes of length follow the tag of a literal.
+// literalMore returns the number of length bytes that follow the tag of a literal.
 func literalMore(tag byte) int { return max(0, int(tag>>2)-59) }
 
-// literalBytes is how long a literal is; more is what follows its tag.
+// literalBytes returns the length of a literal. more holds the length bytes after its tag.
 func literalBytes(tag byte, more []byte) (n int) {
 	if len(more) == 0 {
 		return int(tag>>2) + 1
@@ -51,7 +52,8 @@ func literalBytes(tag byte, more []byte) (n int) {
 	return n + 1
 }
 
-// repeatMore is how many bytes of length follow the tag and the byte of a near copy: some if it is a repeated one.
+// repeatMore returns the number of length bytes after the tag and offset byte of a near copy. Only a repeat of the
+// previous offset has any.
 func repeatMore(tag, offset byte) int {
 	if offset|tag>>5 != 0 {
 		return 0
@@ -59,7 +61,8 @@ func repeatMore(tag, offset byte) int {
 	return max(0, int(tag>>2&7)-4)
 }
 
-// repeatBytes is how long a copy with the offset of the one before is; more is what follows its tag and the byte of the offset.
+// repeatBytes returns the length of a copy that repeats the previous offset. more holds the length bytes after its tag
+// and offset byte.
 func repeatBytes(tag byte, more []byte) (n int) {
 	for i, c := range more {
 		n |= int(c) << (8 * i)

@@ -11,17 +11,17 @@ import (
 // Bounds of a Scan.
 const (
 	scanPiece     = 256 << 10 // bytes that are read at a time
-	scanSubBlocks = 1 << 17   // of the index: 8 bytes each, and what Learn adds at a time
+	scanSubBlocks = 1 << 17   // maximum sub-blocks per Scan, at 8 bytes each; also bounds one call of Learn
 )
 
-// Sparse is implemented by a View that knows where there is nothing.
+// Sparse is implemented by a View that can locate its holes.
 type Sparse interface {
 	View
-	// DataFrom returns the first offset of [off, end) from which on there may be anything but zeroes; end if there is none.
+	// DataFrom returns the first offset in [off, end) that may hold non-zero data, or end if there is none.
 	DataFrom(off, end int64) int64
 }
 
-// dataFrom is the first offset of [off, end) from which on v may have anything but zeroes; end if there is none.
+// dataFrom returns the first offset in [off, end) at which v may hold non-zero data, or end if there is none.
 func dataFrom(v View, off, end int64) int64 {
 	if v == nil {
 		return end
@@ -32,22 +32,22 @@ func dataFrom(v View, off, end int64) int64 {
 	return off
 }
 
-// Scan reads a stretch of a volume's old content for the index, apart from the Encoder that it comes from: that may be in use
-// meanwhile. What it finds counts once Encoder.Learn has it. It knows what was there when it was read; where that has changed since,
-// the index has an entry that leads nowhere. Not safe for concurrent use.
+// Scan fingerprints a range of a volume's old content for the index. It runs independently of its Encoder, which may be
+// in use meanwhile. Pass the finished Scan to Encoder.Learn. If the content changes after it was read, the resulting
+// index entries merely fail to match. A Scan is not safe for concurrent use.
 type Scan struct {
 	index    *index
 	volume   ident.VolumeID
 	old      View
 	from, to int64 // bytes of the volume, multiples of scanPiece
 	at       int64
-	peaks    []uint64 // what each sub-block is known by; 0: there is nothing to look for
+	peaks    []uint64 // fingerprint of each sub-block; 0 is not indexed
 	piece    []byte
-	failed   error // the first that a piece was left out for
+	failed   error // the first read error; unreadable parts are skipped
 }
 
-// Scan returns a Scan of old content that the index has not seen, at most limit bytes; nil: there is none. volumes must name all
-// volumes of the group; of each Volume, Size and Old count.
+// Scan returns a Scan of up to limit bytes of old content that is not indexed yet, or nil if there is none. volumes must
+// list all volumes of the group. Only their Volume, Size and Old fields are used.
 func (e *Encoder) Scan(volumes []VolumeChange, limit int64) *Scan {
 	e.makeIndex(volumes)
 	if e.index == nil || limit <= 0 || e.index.table.full() {
@@ -71,7 +71,7 @@ func (e *Encoder) Scan(volumes []VolumeChange, limit int64) *Scan {
 	return nil
 }
 
-// Read reads the next piece, at most 256 KiB, and reports whether there is more. What can not be read is left out.
+// Read reads the next part, at most 256 KiB, and reports whether more remains. It skips unreadable parts.
 func (s *Scan) Read() (more bool) {
 	s.at = dataFrom(s.old, s.at, s.to) / scanPiece * scanPiece
 	if s.at >= s.to || s.old == nil {
@@ -92,11 +92,11 @@ func (s *Scan) Read() (more bool) {
 	return s.at < s.to
 }
 
-// Learn adds what a Scan that has been read to its end found to the index, and returns how much content that was, bytes. It takes some
-// milliseconds at most.
+// Learn adds the results of a finished Scan to the index, and returns the number of bytes that the Scan covered. It takes
+// at most a few milliseconds.
 func (e *Encoder) Learn(s *Scan) int64 {
 	if s.index != e.index {
-		return 0 // there is a larger one, which begins anew
+		return 0 // the index was replaced, and the new one is scanned from the beginning
 	}
 	s.index.learn(peaks{s.volume, s.from, int64(s.index.sub), s.peaks})
 	if s.failed != nil {
@@ -106,8 +106,8 @@ func (e *Encoder) Learn(s *Scan) int64 {
 	return s.to - s.from
 }
 
-// Warm makes up to limit bytes of old content known that the index has not seen. Encode calls it with Options.WarmBytes. The error is
-// that of ctx.
+// Warm indexes up to limit bytes of old content that is not indexed yet. Encode calls it with Options.WarmBytes. The only
+// errors are those of ctx.
 func (e *Encoder) Warm(ctx context.Context, changes []VolumeChange, limit int64) error {
 	for s := e.Scan(changes, limit); s != nil; s = e.Scan(changes, limit) {
 		for s.Read() {

@@ -2,17 +2,18 @@ package codec
 
 import "github.com/weirstor/weir/intercept/vfs"
 
-// scout goes through the chunks of a frame ahead of the decoder, to tell which old content they need. It checks nothing: at the first thing that makes
-// no sense it stops, and the decoder will say why.
+// scout walks the chunks of a frame ahead of the decoder, to prefetch the old content that they need. It does not report
+// errors: it stops at the first invalid input, which the decoder reports when it gets there.
 type scout struct {
-	frame  frameReader // a copy of the decoder's at the beginning
-	head   int64       // of the segment at hand; -1 before the first
-	tokens uint64      // that are left of it
+	frame  frameReader // a copy of the decoder's reader at the start of the frame
+	head   int64       // volume and pass of the current segment; -1 before the first
+	tokens uint64      // tokens left in the current segment
 	end    int64       // of the last chunk
-	lead   int         // chunks by which it is ahead of the decoder, which counts it down
+	lead   int         // number of chunks ahead of the decoder, which decrements it
 }
 
-// advance gives the scout a lead of two batches of reads, unless it has one still.
+// advance moves the scout two prefetch batches ahead of the decoder, unless it is still one batch ahead. It calls needs
+// for each range of old content to prefetch.
 func (s *scout) advance(needs func(volume uint64, off, n int64)) {
 	if s.lead >= vfs.PrefetchCount {
 		return
@@ -29,7 +30,7 @@ func (s *scout) advance(needs func(volume uint64, off, n int64)) {
 	}
 }
 
-// chunk passes the next chunk, and returns where it begins and whether it copies from there.
+// chunk skips the next chunk, and returns its offset and whether it copies from the same address.
 func (s *scout) chunk() (off int64, self, ok bool) {
 	for s.tokens == 0 {
 		if !s.segment() {
@@ -42,7 +43,7 @@ func (s *scout) chunk() (off int64, self, ok bool) {
 		return 0, false, false
 	}
 	for range used {
-		_, _ = s.frame.next() // span has read it
+		_, _ = s.frame.next() // span has already validated the token
 	}
 	off = s.end + int64(gap)
 	s.tokens, s.end = s.tokens-used, off+length

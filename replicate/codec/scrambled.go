@@ -1,10 +1,10 @@
 package codec
 
-// scrambleStep is how often old content is looked at: one block in so many bytes.
+// scrambleStep is the distance in bytes between the blocks that scrambled samples.
 const scrambleStep = 8 * blockSize
 
-// scrambled estimates how many bytes of old could have been compressed: those that are neither zero nor like random ones.
-// It looks at the first block of each scrambleStep and takes the rest to be like it.
+// scrambled estimates the number of compressible bytes in old, meaning those that are neither zero nor random. It samples
+// the first block of each scrambleStep bytes and assumes that the rest is similar.
 func scrambled(old []byte) (n uint64) {
 	for at := 0; at < len(old); at += scrambleStep {
 		piece := old[at:min(len(old), at+blockSize)]

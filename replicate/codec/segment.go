@@ -35,7 +35,7 @@ func (d *decoder) segment(last int) (int, error) {
 	return int(head), d.emit()
 }
 
-// enter begins a segment of a volume: the order within an epoch is by pass, then volume, then offset.
+// enter starts a segment, and checks that the segments of the epoch are ordered by pass and then by volume.
 func (d *decoder) enter(pass, volume int, fresh bool) error {
 	if pass < d.pass {
 		return corrupt("pass %d after pass %d", pass, d.pass)
@@ -55,7 +55,7 @@ func (d *decoder) enter(pass, volume int, fresh bool) error {
 	return nil
 }
 
-// chunk decodes one chunk of at most n tokens, and returns how many it took.
+// chunk decodes one chunk of at most n tokens, and returns the number of tokens consumed.
 func (d *decoder) chunk(n uint64) (used uint64, err error) {
 	length, self, _, err := d.frame.span(n)
 	if err != nil {
@@ -87,7 +87,7 @@ func (d *decoder) chunk(n uint64) (used uint64, err error) {
 	return d.dataChunk(c, t, n, self)
 }
 
-// advance checks where the next chunk lies and moves the position after it.
+// advance validates the range of the next chunk and moves the position to its end.
 func (d *decoder) advance(off, length int64) error {
 	limit := int64(MaxOffset)
 	if d.to.Size != nil {
@@ -161,7 +161,8 @@ func (d *decoder) dataChunk(c Chunk, t token, n uint64, self bool) (used uint64,
 	return used, nil
 }
 
-// wholeChunk decodes a chunk of whole leaf blocks that is one literal: it is left where it is.
+// wholeChunk decodes a chunk of whole leaf blocks that consists of a single literal, without copying the literal into
+// d.new.
 func (d *decoder) wholeChunk(c Chunk, t token) error {
 	lit, err := d.frame.literal(t)
 	if err != nil {
@@ -182,7 +183,7 @@ func (d *decoder) wholeChunk(c Chunk, t token) error {
 	return nil
 }
 
-// extended is b, n bytes longer; these contain anything.
+// extended returns b lengthened by n bytes of unspecified content.
 func extended(b []byte, n int64) []byte {
 	if int64(cap(b)-len(b)) < n {
 		b = append(make([]byte, 0, max(int64(len(b))+n, min(2*int64(cap(b)), MaxSegmentBytes))), b...)
@@ -190,8 +191,8 @@ func extended(b []byte, n int64) []byte {
 	return b[:int64(len(b))+n]
 }
 
-// apply writes what token t says to the beginning of out, which lies at off, and at off + stream in the stream of results.
-// old is the old content there; no token that needs it is given without.
+// apply writes the output of token t to the start of out, which is at volume offset off and at position off + stream in
+// the results stream. old is the old content at off; it may be nil unless t is an opSelf.
 func (d *decoder) apply(t token, out, old []byte, off, stream int64) error {
 	lit, err := d.frame.literal(t)
 	if err != nil {
@@ -228,10 +229,11 @@ func (d *decoder) apply(t token, out, old []byte, off, stream int64) error {
 	return d.copyOld(p.volume, out, src)
 }
 
-// zeroStep is how much old content is read at a time beneath zeroes, bytes.
+// zeroStep is the number of bytes of old content read at a time for a zero chunk.
 const zeroStep = 256 << 10
 
-// zeroChunk notes the leaves beneath a chunk of zeroes. It covers whole leaf blocks, or the volume's last one.
+// zeroChunk records the old leaves of the blocks that a zero chunk covers. The chunk must cover whole leaf blocks, except
+// at the end of the volume.
 func (d *decoder) zeroChunk(c Chunk) error {
 	hull := blockCeil(c.Off+c.Len) - c.Off
 	if d.zeroed += hull; c.Off%blockSize != 0 || d.zeroed > MaxSegmentZero {
@@ -260,14 +262,14 @@ func (d *decoder) zeroChunk(c Chunk) error {
 	return nil
 }
 
-// pair notes the leaves of the block at off.
+// pair records the old and new leaf of the block at off.
 func (d *decoder) pair(off int64, before, after leaf.Leaf) {
 	d.base = binary.LittleEndian.AppendUint64(d.base, uint64(before))
 	d.after = binary.LittleEndian.AppendUint64(d.after, uint64(after))
 	d.leaves = append(d.leaves, leafPair{uint64(off / blockSize), before, after})
 }
 
-// check compares the digests of the segment with those that its encoder had.
+// check compares the digests of the decoded segment with those that the encoder wrote.
 func (d *decoder) check(want []byte) error {
 	base := binary.LittleEndian.AppendUint64(nil, xxh3.Hash(d.base))
 	if n := d.frame.baseDigest; !bytes.Equal(base[:n], want[:n]) && len(d.chunks) > 0 {
@@ -283,7 +285,7 @@ func (d *decoder) check(want []byte) error {
 	return nil
 }
 
-// sourceMismatch blames the hull of the sources within the volume of the first one.
+// sourceMismatch returns a BaseMismatchError for the range that spans all copy sources in the volume of the first source.
 func (d *decoder) sourceMismatch() error {
 	s := d.sources[0]
 	lo, hi := s.off, s.off+s.len
@@ -295,7 +297,7 @@ func (d *decoder) sourceMismatch() error {
 	return &BaseMismatchError{d.table[s.volume], lo, hi - lo}
 }
 
-// emit hands out the chunks of a checked segment.
+// emit passes the chunks of a verified segment to the Target.
 func (d *decoder) emit() error {
 	if d.to.Leaf != nil {
 		for _, l := range d.leaves {

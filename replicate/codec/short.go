@@ -12,24 +12,24 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// An epoch that is one small frame travels as a short pack: its columns go through package tight, the volumes are named by
-// their number in the commit, and of the digests of bases four bytes are left. The digests of results and the state hashes
-// in the commit are what they always are.
+// An epoch that fits in one small frame is sent as a short pack. Its columns are compressed with package tight, volumes
+// are referenced by their number in the commit, and base digests are truncated to four bytes. The result digests and the
+// state hashes in the commit keep their full length.
 const (
-	kindHead     = numColumns     // of runs in the tight stream: volumes, segments, lengths of columns
-	kindHeadSize = numColumns + 1 // the length of that
+	kindHead     = numColumns     // kind of the tight run that holds the header: volumes, segments, column lengths
+	kindHeadSize = numColumns + 1 // kind of the run that holds the header's length
 
-	shortRaw        = 64 << 10 // bytes of raw literals that a short pack has at most
+	shortRaw        = 64 << 10 // maximum bytes of raw literals in a short pack
 	shortHead       = 255
 	shortBaseDigest = 4
 )
 
-// inOrder are the volumes as short packs number them.
+// inOrder returns the volumes sorted by ID, the order in which short packs number them.
 func inOrder(volumes []ident.VolumeID) []ident.VolumeID {
 	return slices.SortedFunc(slices.Values(volumes), func(a, b ident.VolumeID) int { return bytes.Compare(a.UUID[:], b.UUID[:]) })
 }
 
-// shortened is the column of segments with short digests of bases.
+// shortened returns the segments column with truncated base digests.
 func shortened(segments []byte) (out []byte) {
 	for len(segments) > 0 {
 		_, a := binary.Uvarint(segments)
@@ -41,8 +41,8 @@ func shortened(segments []byte) (out []byte) {
 	return out
 }
 
-// appendShort closes the frame and appends it as the payload of a short pack of a group with these volumes, unless it is too
-// large for one. It tells how many bytes each column became.
+// appendShort closes the frame and appends it to dst as the payload of a short pack. volumes lists the group's volumes,
+// sorted by inOrder. It returns the encoded size of each column, and false if the frame is too large.
 func (w *frameWriter) appendShort(dst []byte, volumes []ident.VolumeID) (out []byte, size [numColumns]int, ok bool) {
 	w.closeSegment()
 	cols := w.cols
@@ -74,7 +74,7 @@ func (w *frameWriter) appendShort(dst []byte, volumes []ident.VolumeID) (out []b
 	return t.Finish(), size, true
 }
 
-// openShort is open for the payload of a short pack of a group with these volumes.
+// openShort is like open for the payload of a short pack. volumes lists the group's volumes, sorted by inOrder.
 func (r *frameReader) openShort(payload []byte, volumes, table []ident.VolumeID) ([]ident.VolumeID, error) {
 	n, b, err := takeUvarint(payload)
 	if err != nil {
@@ -93,7 +93,7 @@ func (r *frameReader) openShort(payload []byte, volumes, table []ident.VolumeID)
 	return table, err
 }
 
-// readShort reads head and columns.
+// readShort reads the header and the columns from t.
 func (r *frameReader) readShort(t *tight.Reader, volumes, table []ident.VolumeID) ([]ident.VolumeID, error) {
 	var size [1]byte
 	if err := t.Read(kindHeadSize, size[:]); err != nil {
@@ -137,7 +137,7 @@ func (r *frameReader) readShort(t *tight.Reader, volumes, table []ident.VolumeID
 	return table, err
 }
 
-// closeShort ends the epoch with a short pack, if what is open fits into one.
+// closeShort finishes the epoch as a short pack if the open frame is the whole epoch and fits in one.
 func (j *job) closeShort() (done bool, err error) {
 	if j.enc.frameType < shortFrameType || j.frame.empty() || len(j.open) > 0 || len(j.pieces) > 1 || j.lent.bytes > 0 {
 		return false, nil

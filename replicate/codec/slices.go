@@ -11,33 +11,33 @@ import (
 )
 
 const (
-	sliceContent = MaxInnerBytes - MaxInnerRatio*blockSize // after so much a slice ends
-	sliceChunk   = 2 << 20                                 // what the streams of a chunk may put into the columns, bytes: a frame must fit a pack
-	sliceToken   = 16                                      // what a token puts there, about at most
-	sliceWork    = 16                                      // a byte of content takes as long as so many bytes of other chunks
+	sliceContent = MaxInnerBytes - MaxInnerRatio*blockSize // uncompressed bytes after which a slice ends
+	sliceChunk   = 2 << 20                                 // bytes that the streams of a chunk may add to the columns, so that the frame fits in a pack
+	sliceToken   = 16                                      // approximate maximum column bytes per token
+	sliceWork    = 16                                      // one uncompressed byte takes as much CPU time as this many bytes of other chunks
 )
 
 var makers = newKept(deflate.NewMaker)
 
-// slice is a stretch of a deflate stream that travels as its content and a recipe.
+// slice is a part of a deflate stream that is sent as its uncompressed content and a recipe for recompressing it.
 type slice struct {
 	recipe   []byte
 	size     int    // of the content
-	literals []byte // of the content, one after the other: all of it could be 64 MiB a chunk
+	literals []byte // only the unmatched bytes of the content, since all of it could take 64 MiB per chunk
 }
 
-// slicer reads along the trails of a job.
+// slicer decodes the trails that a job encounters.
 type slicer struct {
 	reader deflate.Reader
-	trail  *trail // that the reader is on; nil: none
-	at     int64  // up to where it has read
+	trail  *trail // the trail that reader is on, or nil
+	at     int64  // volume offset that reader has reached
 	level  int    // of the last slice
-	room   int    // that the chunk has left, bytes
+	room   int    // bytes left of the chunk's sliceChunk budget
 
 	found []match
 }
 
-// slices lays the slices of deflate streams over the matches of the chunk [a, b) of w, where they are cheaper.
+// slices overlays slices of deflate streams on the matches for the chunk [a, b) of w, where slices are smaller.
 func (j *job) slices(i int, w *window, a, b int, matches []match) []match {
 	s, trails := &j.slicer, j.trails[i]
 	lo, hi := w.off+int64(a), w.off+int64(b)
@@ -54,7 +54,7 @@ func (j *job) slices(i int, w *window, a, b int, matches []match) []match {
 	for ; k < len(trails) && trails[k].off < hi; k++ {
 		t := &trails[k]
 		from, to := int(max(lo, t.off)-w.off), int(min(hi, t.end)-w.off)
-		if costOf(matches, from, to) < max(innerMin, (to-from)/16) { // a copy of a file that is known as it is
+		if costOf(matches, from, to) < max(innerMin, (to-from)/16) { // the compressed bytes themselves already match earlier content
 			continue
 		}
 		s.seek(&j.changes[i], t, w.off+int64(from))
@@ -67,7 +67,7 @@ func (j *job) slices(i int, w *window, a, b int, matches []match) []match {
 	return overlay(matches, s.found)
 }
 
-// seek brings the reader to an offset of t, or leaves it on no trail.
+// seek advances the reader to offset off in t. On failure it sets s.trail to nil.
 func (s *slicer) seek(c *VolumeChange, t *trail, off int64) {
 	if s.trail != t {
 		s.reader.Resume(t.from)
@@ -82,7 +82,7 @@ func (s *slicer) seek(c *VolumeChange, t *trail, off int64) {
 	}
 }
 
-// read begins a slice with b, and returns how much of b it takes.
+// read starts a new slice with the bytes b, and returns the number of bytes that the slice consumes.
 func (s *slicer) read(b []byte) (n int) {
 	s.reader.Cut()
 	for n < len(b) && s.trail != nil {
@@ -98,7 +98,8 @@ func (s *slicer) read(b []byte) (n int) {
 	return n
 }
 
-// slice adds the reader's slice, which is [a, b) of w, to those found if it saves a quarter of what the matches leave.
+// slice adds the reader's current slice, which is [a, b) of w, to slicer.found if it is at least a quarter smaller than
+// the encoding with matches.
 func (j *job) slice(w *window, a, b int, matches []match) {
 	s, m := &j.slicer, j.unpacker.matcher
 	content, _ := s.reader.Content()
@@ -131,7 +132,8 @@ func (j *job) slice(w *window, a, b int, matches []match) {
 	s.found = append(s.found, match{at: a, n: b - a, op: opInner, inner: z})
 }
 
-// proof names all that Maker.Make is given. The decoder that checks a frame does not call it a second time with the same.
+// proof identifies the arguments of a call to Maker.Make. The decoder that verifies a frame uses it to skip calls that
+// the encoder has already made.
 type proof struct {
 	recipe, content xxh3.Uint128
 	n               int
@@ -141,7 +143,7 @@ func proofOf(recipe, content []byte, n int) proof {
 	return proof{xxh3.Hash128(recipe), xxh3.Hash128(content), n}
 }
 
-// slice writes what follows the kind of a slice.
+// slice writes the fields and inner tokens that follow the kind of a slice.
 func (w *frameWriter) slice(z *inner) {
 	s := z.slice
 	w.cols.uvarint(colSources, uint64(s.size))
@@ -158,7 +160,7 @@ func (w *frameWriter) slice(z *inner) {
 	w.rest, w.stable = classSame, stable
 }
 
-// slice decodes what follows the kind and the size of a slice, as deflated does.
+// slice decodes the recipe and inner tokens of a slice into out. It is the part of deflated that handles innerSlice.
 func (d *decoder) slice(out []byte, size uint64, off, stream int64) (used uint64, err error) {
 	n, err := d.frame.uvarint(colSources)
 	if err != nil {

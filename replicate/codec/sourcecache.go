@@ -2,20 +2,19 @@ package codec
 
 import "github.com/weirstor/weir/intercept/ident"
 
-// How much old content a decoder keeps at hand for displaced copies. Such copies are often short and close together:
-// reading each by itself costs more than the copy saves.
+// Size of the decoder's cache of old content for displaced copies. Such copies are often short and close together, and
+// reading each separately would cost more than the copy saves.
 const (
 	sourcePageBytes = 16 << 10
 	sourcePages     = 64
 )
 
-// sourceCache is pages of the old content of the volumes of an epoch: a table without chains, a page that is read
-// replaces the one that was there.
+// sourceCache is a direct-mapped cache of pages of old content, for the volumes of one epoch.
 type sourceCache struct {
 	pages [sourcePages]sourcePage
 }
 
-// sourcePage is sourcePageBytes of a volume from off on; valid says whether it contains anything.
+// sourcePage holds sourcePageBytes of a volume starting at off, if valid is set.
 type sourcePage struct {
 	valid  bool
 	volume ident.VolumeID
@@ -23,20 +22,20 @@ type sourcePage struct {
 	data   []byte
 }
 
-// reset forgets everything and keeps the memory.
+// reset invalidates all pages and keeps their memory.
 func (c *sourceCache) reset() {
 	for i := range c.pages {
 		c.pages[i].valid = false
 	}
 }
 
-// read fills p with the content of a volume at off, as view has it.
+// read fills p from view, the old content of volume v, at offset off.
 func (c *sourceCache) read(view View, v ident.VolumeID, p []byte, off int64) error {
 	for len(p) > 0 {
 		at := off % sourcePageBytes
 		n := min(int64(len(p)), sourcePageBytes-at)
 		if n == sourcePageBytes {
-			n = int64(len(p)) / sourcePageBytes * sourcePageBytes // whole pages need no help
+			n = int64(len(p)) / sourcePageBytes * sourcePageBytes // whole pages bypass the cache
 			if err := view.ReadAt(p[:n], off); err != nil {
 				return err
 			}
@@ -50,8 +49,8 @@ func (c *sourceCache) read(view View, v ident.VolumeID, p []byte, off int64) err
 	return nil
 }
 
-// page returns the page at off, nil if it can not be read: then what was asked for is to be read by itself, since the
-// page may contain damage beside it.
+// page returns the page at off, or nil if it cannot be read. The caller must then read the requested range directly,
+// because the damage may lie elsewhere in the page.
 func (c *sourceCache) page(view View, v ident.VolumeID, off int64) []byte {
 	p := &c.pages[(uint64(off)/sourcePageBytes+uint64(v.UUID[0])*7)%sourcePages]
 	if p.valid && p.off == off && p.volume == v {

@@ -8,15 +8,15 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Spent is what the data chunks that began at one location, of one length and class, have cost in committed epochs.
+// Spent is the total cost, over committed epochs, of the data chunks with one offset, length and class.
 type Spent struct {
 	Off, Len int64
 	Class    classify.Class
-	Changed  int64 // bytes that differed from those before
-	Wire     int64 // bytes of packs, shares of shared streams included
+	Changed  int64 // bytes that differed from the old content
+	Wire     int64 // pack bytes, including a proportional part of shared columns
 }
 
-// spentMax bounds how many locations are told apart, over all volumes; some 100 bytes each.
+// spentMax is the maximum number of individually tracked entries over all volumes, at about 100 bytes each.
 const spentMax = 1 << 16
 
 type spentKey struct {
@@ -27,13 +27,13 @@ type spentKey struct {
 
 type spentSum struct{ changed, wire int64 }
 
-// account sums what chunks cost, so that the dearest can be named. Safe for concurrent use.
+// account sums the cost of chunks by location, so that the most expensive can be reported. It is safe for concurrent use.
 //
-// Invariant: rest and locations together are all that was added.
+// Invariant: chunks and rest together sum to everything that was added.
 type account struct {
 	mu     sync.Mutex
 	chunks map[spentKey]spentSum
-	rest   map[ident.VolumeID]spentSum // of locations that were given up, the cheapest ones
+	rest   map[ident.VolumeID]spentSum // totals of the cheapest entries, which were pruned from chunks
 }
 
 func newAccount() *account {
@@ -58,7 +58,7 @@ func (a *account) add(list []spending) {
 	}
 }
 
-// pruneLocked gives up the cheaper half of the locations.
+// pruneLocked folds the cheaper half of the entries into rest.
 func (a *account) pruneLocked() {
 	costs := make([]int64, 0, len(a.chunks))
 	for _, s := range a.chunks {
@@ -77,7 +77,7 @@ func (a *account) pruneLocked() {
 	}
 }
 
-// of lists the locations of a volume, by address.
+// of returns the entries of volume v sorted by address, and the total of its pruned entries.
 func (a *account) of(v ident.VolumeID) (list []Spent, rest Spent) {
 	a.mu.Lock()
 	for k, s := range a.chunks {
@@ -96,7 +96,7 @@ func (a *account) of(v ident.VolumeID) (list []Spent, rest Spent) {
 	return list, Spent{Changed: r.changed, Wire: r.wire}
 }
 
-// Spent returns, by address, what the data chunks of volume v have cost since the Encoder was made, in epochs that were
-// accepted. Only the dearest locations are told apart; rest is the sum of the others. Safe for concurrent use, also with
+// Spent returns the cost of the data chunks of volume v, by address, over all epochs that the Encoder has accepted. Only
+// the most expensive locations are listed; rest is the total of the others. It is safe for concurrent use, including with
 // Encode.
 func (e *Encoder) Spent(v ident.VolumeID) (list []Spent, rest Spent) { return e.spent.of(v) }

@@ -8,10 +8,10 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// A split column is an S2 block, taken apart into streams that are each alike, each of them Huffman coded. That is a third
-// faster than zstd's fastest level, for nearly the same bytes.
+// A split column is an S2 block that is split into streams of similar bytes, each of which is Huffman coded. This is a
+// third faster than zstd's fastest level, with nearly the same size.
 const (
-	splitTags = iota // what begins each element of the block
+	splitTags = iota // the tag byte of each element
 	splitLits        // the bytes of literals
 	splitLow         // low bytes of offsets, and bytes of lengths
 	splitHigh        // the other bytes of offsets
@@ -25,25 +25,25 @@ const splitPart = 64 << 10
 const (
 	partRaw  = 0
 	partHuff = 1 // a Huffman table and four streams, RFC 8878, section 4.2
-	partByte = 2 // one byte, again and again
+	partByte = 2 // one repeated byte
 
-	partBits = 2 // of a part's head
+	partBits = 2 // bits of a part's header that hold the method
 )
 
-// splitter is the memory for columns that are taken apart or put together.
+// splitter holds the buffers for splitting and reassembling a column.
 type splitter struct {
 	streams [numStreams][]byte
-	block   []byte // of S2
+	block   []byte // the S2 block
 	coder   huff0.Scratch
 	decoder *huff0.Scratch
 }
 
 var splitters = newKept(func() *splitter { return &splitter{} })
 
-// splitKept is how much memory is kept for the next column, bytes: a frame of the usual size needs less.
+// splitKept is the maximum buffer size, in bytes, of a splitter that is pooled. A frame of the usual size needs less.
 const splitKept = 32 << 20
 
-// release gives the memory back.
+// release returns s to the pool, unless its buffers exceed splitKept.
 func (s *splitter) release() {
 	n := cap(s.block)
 	for _, b := range s.streams {
@@ -54,7 +54,7 @@ func (s *splitter) release() {
 	}
 }
 
-// appendSplit appends col to dst; better looks harder for copies in it.
+// appendSplit appends col to dst as a split column. better selects S2's more thorough search for matches.
 func appendSplit(dst, col []byte, better bool) []byte {
 	s := splitters.get()
 	defer s.release()
@@ -88,11 +88,11 @@ func (s *splitter) appendPart(dst, b []byte) []byte {
 	return append(dst, out...)
 }
 
-// apart fills the streams from the block, which S2 has written.
+// apart splits s.block into s.streams. The block must be valid S2 output.
 func (s *splitter) apart() {
 	_, at := binary.Uvarint(s.block)
 	end := len(s.block)
-	b := append(s.block, 0) // a near copy may be read as one with a second byte of offset
+	b := append(s.block, 0) // padding, because a second offset byte is read even for a near copy
 	for i := range s.streams {
 		if cap(s.streams[i]) < end+elementShort {
 			s.streams[i] = make([]byte, end+elementShort)
@@ -100,7 +100,7 @@ func (s *splitter) apart() {
 		s.streams[i] = s.streams[i][:end+elementShort]
 	}
 	tags, lits, low, high := s.streams[splitTags], s.streams[splitLits], s.streams[splitLow], s.streams[splitHigh]
-	var t, l, o, h int // how much of each is filled
+	var t, l, o, h int // write position in each stream
 	for at < end {
 		tag := b[at]
 		e := &elements[tag]

@@ -6,22 +6,22 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// ratioPiece is how much of a column is compressed to see what that brings, twice, bytes.
+// ratioPiece is the size in bytes of each of the two samples that sampleRatio compresses.
 const ratioPiece = 4 << 10
 
-// squeezeWork is what compressing a byte takes, and expanding it to compare, picoseconds of one core.
+// squeezeWork is the CPU time to compress one byte and decompress it for verification, in picoseconds on one core.
 var squeezeWork = [engine.NumSqueeze]int64{
 	engine.SqueezeNone: 200, engine.SqueezeS2: 1800, engine.SqueezeSplit: 3100, engine.SqueezeSplitBetter: 4500, engine.SqueezeLow: 5900, engine.SqueezeNormal: 8500,
 	engine.SqueezeHigh: 14500, engine.SqueezeMost: 60000,
 }
 
-// squeezeStart is what beginning to compress a column takes, nanoseconds.
+// squeezeStart is the fixed CPU time to compress a column, in nanoseconds.
 var squeezeStart = [engine.NumSqueeze]int64{
 	engine.SqueezeS2: 1000, engine.SqueezeSplit: 6000, engine.SqueezeSplitBetter: 8000, engine.SqueezeLow: 6000, engine.SqueezeNormal: 8000, engine.SqueezeHigh: 12000,
 	engine.SqueezeMost: 40000,
 }
 
-// sampleRatio is what S2 makes of two pieces of b; 1 if it gains nothing.
+// sampleRatio returns the S2 compression ratio of two samples of b, or 1 if they do not shrink.
 func sampleRatio(b, scratch []byte) (ratio float32, kept []byte) {
 	n, out := 0, 0
 	for _, at := range []int{len(b) / 4, len(b) / 4 * 3} {
@@ -59,13 +59,14 @@ func (j *job) squeezes() (e [numColumns]engine.Squeeze) {
 	return e
 }
 
-// expected is how many bytes the epoch will have compressed, with n that are to be now, if all of it is like the piece so far.
+// expected estimates the total bytes that the epoch will compress, by extrapolating from the piece so far plus the next n
+// bytes.
 func (j *job) expected(n int) int64 {
 	so := float64(j.deflated + int64(n))
 	return int64(so * max(1, float64(j.written)/float64(max(j.gone, 1))))
 }
 
-// trySqueezes compresses a column in all ways.
+// trySqueezes compresses col with every method and returns the cost of each.
 func (j *job) trySqueezes(col []byte) (out [engine.NumSqueeze]engine.Outcome) {
 	n := int64(len(col))
 	for e := range out {
@@ -87,7 +88,7 @@ func (j *job) trySqueezes(col []byte) (out [engine.NumSqueeze]engine.Outcome) {
 	return out
 }
 
-// fewest is the answer with the fewest bytes, the one with the least work among equals.
+// fewest returns the answer with the fewest bytes, breaking ties by CPU time.
 func fewest(out []engine.Outcome) (answer int) {
 	for i, o := range out {
 		if o.Bytes < out[answer].Bytes || o.Bytes == out[answer].Bytes && o.Work < out[answer].Work {

@@ -1,22 +1,24 @@
 package codec
 
-// table contains the entries of an index, 4 bytes each, in buckets of bucketWays, the latest first. An entry is a location and a tag:
-// what the location of the bucket does not say of the first nameBits bits of the hash.
+// table is the hash table of an index. It stores 4-byte entries in buckets of bucketWays, newest first. An entry holds a
+// location and a tag. The tag consists of those of the hash's first nameBits bits that the bucket's position does not
+// already imply.
 //
-// The table grows with what is in it. It consists of parts, one for each value of the first bits of the hash, and each doubles by
-// itself: so growing never takes long, nor much memory beside what stays. When a part doubles, the first bit of a tag becomes a bit of
-// the bucket's number, and leaves room for locations twice as high: nothing is lost, and nothing is read again.
+// The table grows with its content. It is divided into parts by the first leadBits bits of the hash, and each part
+// doubles on its own, so growing never takes long or needs much temporary memory. When a part doubles, the first bit of
+// each tag becomes a bit of the bucket number, which frees a bit for the location. No entry is lost, and no volume
+// content is read again.
 //
-// Invariant: an entry is never 0 when it is in use; location 0 is not given out.
+// Invariant: an entry in use is never 0, because location 0 is never assigned.
 type table struct {
 	parts [1 << leadBits]part
-	most  uint // bits of a part at most
+	most  uint // upper limit of part.bits
 }
 
-// part is the entries of the hashes that begin alike.
+// part holds the entries whose hashes share their first leadBits bits.
 type part struct {
 	entries []uint32 // bucketWays<<bits
-	bits    uint     // of the number of a bucket
+	bits    uint     // bits in a bucket number
 	used    int
 }
 
@@ -26,8 +28,8 @@ const (
 	leadBits   = 8
 	nameBits   = 28
 	leastReach = 32 - (nameBits - leadBits) // bits of a location in a part of one bucket; each doubling adds one
-	mostBits   = nameBits - leadBits - 1    // a tag has one bit at least: a table of 2 GiB
-	fillShare  = 16                         // a part doubles when one entry in so many is used: a bucket seldom overflows
+	mostBits   = nameBits - leadBits - 1    // leaves a tag at least one bit; gives a table of 2 GiB
+	fillShare  = 16                         // a part doubles when one entry in this many is used, so buckets seldom overflow
 )
 
 // newTable returns an empty table that does not grow yet.
@@ -39,17 +41,17 @@ func newTable() *table {
 	return t
 }
 
-// allow lets the table grow to limit bytes, or to 64 KiB where that is less.
+// allow lets the table grow to limit bytes, but to at least 64 KiB.
 func (t *table) allow(limit int64) {
 	for t.most < mostBits && bytesOf(t.most+1) <= max(limit, minIndexBytes) {
 		t.most++
 	}
 }
 
-// bytesOf is what a table takes whose parts all have so many bits.
+// bytesOf returns the size of a table in which every part has the given number of bits.
 func bytesOf(bits uint) int64 { return entryBytes * bucketWays << leadBits << bits }
 
-// size returns how many entries there is room for, and how many are used.
+// size returns the table's capacity in entries, and the number in use.
 func (t *table) size() (room, used int) {
 	for i := range t.parts {
 		room, used = room+len(t.parts[i].entries), used+t.parts[i].used
@@ -57,13 +59,13 @@ func (t *table) size() (room, used int) {
 	return room, used
 }
 
-// full reports whether next to all that comes in replaces something else.
+// full reports whether the table has reached its limit and nearly every insert evicts an entry.
 func (t *table) full() bool {
-	p := &t.parts[0] // hashes are even: one is like the others
+	p := &t.parts[0] // hashes are uniform, so one part is representative
 	return p.bits == t.most && p.used > len(p.entries)*15/16
 }
 
-// reach makes every part take locations below 1<<(leastReach+bits).
+// reach grows every part until it can store locations below 1<<(leastReach+bits).
 func (t *table) reach(bits uint) {
 	for i := range t.parts {
 		for t.parts[i].bits < bits {
@@ -72,7 +74,7 @@ func (t *table) reach(bits uint) {
 	}
 }
 
-// double gives each bucket a second one, and divides its entries by the first bit of their tags.
+// double splits each bucket in two, by the first bit of the entries' tags.
 func (p *part) double() {
 	low := uint32(1)<<(leastReach+p.bits) - 1
 	next := make([]uint32, 2*len(p.entries))
@@ -97,7 +99,7 @@ func mix(h uint64) uint64 {
 	return h * 0xbf58476d1ce4e5b9
 }
 
-// bucket returns where the entries of fingerprint h are, their tag, and which bits of an entry are the location.
+// bucket returns the part, bucket and tag for fingerprint h, and the mask of the location bits in an entry.
 func (t *table) bucket(h uint64) (p *part, bucket []uint32, tag, low uint32) {
 	h = mix(h)
 	p = &t.parts[h>>(64-leadBits)]
@@ -107,14 +109,14 @@ func (t *table) bucket(h uint64) (p *part, bucket []uint32, tag, low uint32) {
 	return p, p.entries[at : at+bucketWays : at+bucketWays], uint32(h<<p.bits>>32) &^ low, low
 }
 
-// insert makes loc the latest entry for fingerprint h.
+// insert adds loc as the newest entry for fingerprint h.
 func (t *table) insert(h uint64, loc uint32) {
 	p, b, tag, low := t.bucket(h)
 	if p.used*fillShare > len(p.entries) && p.bits < t.most {
 		p.double()
 		p, b, tag, low = t.bucket(h)
 	}
-	at := len(b) - 1 // of the entry that e replaces: an unused one, or the oldest of the same content, or the oldest of all
+	at := len(b) - 1 // entry to replace: a free one, else the oldest of several with this tag, else the oldest
 	for i, same := 0, 0; i < len(b); i++ {
 		if b[i] == 0 || b[i] == tag|loc {
 			at = i
@@ -133,7 +135,7 @@ func (t *table) insert(h uint64, loc uint32) {
 	b[0] = tag | loc
 }
 
-// first loads what a lookup of h will need, and returns something of it that has no meaning.
+// first prefetches the bucket of h. The result is meaningless.
 func (t *table) first(h uint64) uint32 {
 	_, b, _, _ := t.bucket(h)
 	return b[0]

@@ -1,19 +1,20 @@
 package codec
 
-// Records of one length that have moved by it look much like those that were there before: the same address has most of each,
-// and only a few bytes between such matches tell that all came from somewhere else. They are too few for a look into the
-// index each. So what lies between matches of the same address is added up, and now and then the index is asked near them.
+// Fixed-length records that have shifted by whole records resemble the records that were there before. Most of each
+// record matches at the same address, and only the few bytes between those matches show that the data came from
+// elsewhere. Each gap is too short to justify an index lookup. The gaps are therefore summed, and the index is queried
+// near them whenever the sum reaches a threshold.
 const (
-	tattersMin   = 48  // bytes between such matches, a token each included, before the index is asked
-	tattersMax   = 384 // the same where that has brought nothing lately
-	tattersReach = 768 // bytes that are searched for anchors, one half of them on either side
-	tattersAsked = 12  // anchors that are looked up
+	tattersMin   = 48  // threshold in bytes, counting tokenCost for each gap
+	tattersMax   = 384 // maximum threshold, reached by doubling after unsuccessful queries
+	tattersReach = 768 // bytes searched for anchors, half on each side
+	tattersAsked = 12  // maximum number of anchors looked up
 )
 
-// tatters adds up what lies between matches of the same address in one chunk.
+// tatters sums the gaps between same-address matches in one chunk.
 type tatters struct {
 	sum     int
-	enough  int // the sum at which to ask, for all chunks of an epoch
+	enough  int // the current threshold, kept from one chunk to the next
 	anchors anchors
 }
 
@@ -23,14 +24,14 @@ func (t *tatters) start() {
 	t.enough = max(t.enough, tattersMin)
 }
 
-// add notes gap bytes before a match and reports whether to ask.
+// add records a gap of the given length before a match, and reports whether to query the index.
 func (t *tatters) add(gap int) bool {
 	t.sum += gap + tokenCost
 	return t.sum >= t.enough
 }
 
-// mend looks for a copy that replaces the matches of the same address around p, the end of the last one, in the
-// chunk [a, b), and returns where what is covered ends now.
+// mend looks for one copy that replaces the same-address matches around p in the chunk [a, b). p is the end of the last
+// match. It returns the new end of the matched content.
 func (m *matcher) mend(w *window, a, p, b int) int {
 	t := &m.tatters
 	t.sum, t.enough = 0, min(2*t.enough, tattersMax)
@@ -49,7 +50,7 @@ func (m *matcher) mend(w *window, a, p, b int) int {
 	return p
 }
 
-// covered is where the last match of the chunk that begins at a ends.
+// covered returns the end of the chunk's last match, or the chunk's start a if there is none.
 func (m *matcher) covered(a int) int {
 	if n := len(m.out); n > 0 {
 		return m.out[n-1].at + m.out[n-1].n

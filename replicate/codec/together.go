@@ -9,15 +9,16 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Parallel does work side by side.
+// Parallel runs function calls concurrently.
 type Parallel interface {
-	// Size is how many calls it makes at a time, at most.
+	// Size returns the maximum number of concurrent calls.
 	Size() int
-	// Each calls f with 0 to n-1, and returns when all calls have.
+	// Each calls f for each i from 0 to n-1, and waits for all calls to return.
 	Each(n int, f func(i int))
 }
 
-// openedFrame is a frame whose columns are decompressed. That is most of the work of decoding, and needs no other frame.
+// openedFrame is a frame whose columns have been decompressed. Decompression is most of the work of decoding, and does
+// not depend on other frames.
 type openedFrame struct {
 	reader  frameReader
 	fresh   []ident.VolumeID
@@ -27,7 +28,7 @@ type openedFrame struct {
 
 var openedFrames = sync.Pool{New: func() any { return new(openedFrame) }}
 
-// together decodes a pack, as many frames at a time as are opened side by side.
+// together decodes a pack in batches of Parallel.Size frames.
 func (d *decoder) together(ctx context.Context, b []byte) error {
 	own := d.frame.room
 	defer func() { d.frame = frameReader{room: own} }()
@@ -45,7 +46,7 @@ func (d *decoder) together(ctx context.Context, b []byte) error {
 	return d.some(ctx, frames)
 }
 
-// some opens frames side by side and decodes them in order.
+// some decompresses frames concurrently and then decodes them in order.
 func (d *decoder) some(ctx context.Context, frames []pack.Frame) error {
 	opened := make([]*openedFrame, len(frames))
 	for i := range opened {

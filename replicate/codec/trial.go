@@ -4,20 +4,20 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// What the parts of a search take, picoseconds of one core, and what a token costs, bytes.
+// Estimated costs of a search. The work constants are CPU time in picoseconds on one core. The others are bytes.
 const (
 	workScan    = 100    // a byte that is compared with the same address
 	workNear    = 500    // a byte that is compared with near origins too
 	workAnchor  = 500    // a byte that is searched for anchors
 	workLookup  = 100000 // an anchor that is looked up
 	workSeek    = 200    // a byte that is searched for deflate streams
-	workInflate = 5000   // a byte that a stream contains
-	workDeflate = 30000  // a byte that is compressed again to compare
+	workInflate = 5000   // an uncompressed byte of a stream that is inflated
+	workDeflate = 30000  // a byte that is recompressed for comparison
 	tokenCost   = 3      // a token with a copy
 	originCost  = 2      // a new origin
 )
 
-// matcherState is what a search changes in a matcher.
+// matcherState is the part of a matcher's state that a search modifies.
 type matcherState struct {
 	from [3]origin
 	view [3]View
@@ -30,18 +30,18 @@ func (m *matcher) save() (s matcherState) {
 	return s
 }
 
-// restore makes the matcher as it was; what its cursors held is read again.
+// restore resets the matcher to the saved state s. The cursors' buffers are discarded.
 func (m *matcher) restore(s matcherState) {
 	for i, c := range m.recents {
 		c.aim(s.from[i], s.view[i], 0)
 	}
 }
 
-// try searches the chunk [a, b) of w in all ways and tells what each would cost; more says whether content that follows w
-// can be taken together with it. What the job and its searches remember stays as it is.
+// try searches the chunk [a, b) of w at every level and returns the cost of each. more means that the content after w can
+// be encoded together with it. The state of the job and its matchers is left unchanged.
 //
-// Where deflate streams do not end with the chunk, all ways are tried for what the chunk would become if they travelled as what
-// they contain.
+// If a deflate stream crosses the end of the chunk, all levels are tried on the bounds that the chunk would have if
+// streams were sent uncompressed.
 func (j *job) try(w *window, a, b int, data, more bool) (out [engine.NumSearch]engine.Outcome) {
 	t := trial{job: j, w: w, matcher: j.matcher.save(), inner: j.unpacker.matcher.save(), tried: j.unpacker.tried}
 	if data {
@@ -61,16 +61,16 @@ func (j *job) try(w *window, a, b int, data, more bool) (out [engine.NumSearch]e
 	return out
 }
 
-// trial is what is tried for one chunk.
+// trial holds the state for trying all search levels on one chunk.
 type trial struct {
 	*job
 	w              *window
 	matcher, inner matcherState
 	tried          int64
-	tail, alone    int // bytes of literals before the chunk that those of the chunk are compressed after, and what they become
+	tail, alone    int // length of the preceding literals used as compression context, and their compressed size
 }
 
-// restore makes the searches as they were.
+// restore resets the matchers to their state before the trial.
 func (t *trial) restore() {
 	u := t.unpacker
 	t.job.matcher.restore(t.matcher)
@@ -79,7 +79,7 @@ func (t *trial) restore() {
 	t.job.matcher.work, u.work, u.matcher.work = 0, 0, 0
 }
 
-// search returns the matches that a level brings for [a, b).
+// search returns the matches that level s finds in [a, b).
 func (t *trial) search(s engine.Search, a, b int) []match {
 	t.restore()
 	m := t.job.matcher
@@ -92,8 +92,8 @@ func (t *trial) search(s engine.Search, a, b int) []match {
 	return matches
 }
 
-// whole is the chunk that [a, b) would become with deflate streams: up to the end of the last one that begins in it, or up to the
-// beginning of one that goes on after w.
+// whole returns the bounds that the chunk [a, b) would have with SearchInner. The chunk extends to the end of the last
+// stream that begins in it, or stops at the start of a stream that continues after w.
 func (t *trial) whole(a, b int, more bool) (int, int) {
 	u := t.unpacker
 	for {
@@ -112,21 +112,22 @@ func (t *trial) whole(a, b int, more bool) (int, int) {
 	return a, b
 }
 
-// What literals are compressed after, at most: as many times the bytes of the chunk, and some more.
+// The compression context of a trial is tailTimes times the chunk's size plus tailMore bytes, but at most tailMax.
 const (
 	tailMax   = 128 << 10
 	tailTimes = 4
 	tailMore  = 4 << 10
 )
 
-// context prepares to price the literals of a chunk of n bytes as what they are, the continuation of those before.
+// context selects the preceding literals that serve as compression context when estimating the cost of a chunk of n
+// bytes.
 func (t *trial) context(n int) {
 	data := t.frame.cols[colData]
 	t.tail = min(len(data), tailMax, tailTimes*n+tailMore)
 	t.alone = t.squeezed(data[len(data)-t.tail:])
 }
 
-// squeezed is how many bytes b becomes.
+// squeezed returns the compressed size of b.
 func (t *trial) squeezed(b []byte) int {
 	if len(b) < minDeflate {
 		return len(b)
@@ -135,7 +136,7 @@ func (t *trial) squeezed(b []byte) int {
 	return min(len(b), len(t.scratch)-4)
 }
 
-// cost estimates what content, which begins at base, takes on the wire when matches need no literal.
+// cost estimates the wire size of content with the given matches. base is the window offset of content.
 func (t *trial) cost(base int, matches []match, content []byte) int64 {
 	n := int64(1)
 	t.literals, n = literalsOf(t.literals[:0], n, content, base, matches)
@@ -157,7 +158,7 @@ func (t *trial) cost(base int, matches []match, content []byte) int64 {
 	return n
 }
 
-// literalsOf appends the bytes of content that no match covers to dst, and adds what the tokens cost.
+// literalsOf appends the unmatched bytes of content to dst, and adds the size of the tokens to cost.
 func literalsOf(dst []byte, cost int64, content []byte, base int, matches []match) ([]byte, int64) {
 	at := 0
 	for i := range matches {

@@ -8,20 +8,20 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// View is the content of one volume at one point. A read beyond the size that the volume had there yields zeroes.
-// Safe for concurrent use.
+// View is the content of one volume at one point. Reads beyond the volume's size at that point yield zeroes. It is safe
+// for concurrent use.
 type View interface {
 	ReadAt(p []byte, off int64) error
 }
 
-// Extent is a range that the epoch wrote, with the in-path tag of what was written last in it.
+// Extent is a range that the epoch wrote. Tag is the write path's tag for the last write to it.
 type Extent struct {
 	Off, Len int64 // bytes; Len > 0
 	Zero     bool  // the range reads as zeroes
 	Tag      classify.Tag
 }
 
-// VolumeChange is what an epoch did to one volume.
+// VolumeChange describes an epoch's writes to one volume.
 type VolumeChange struct {
 	Volume  ident.VolumeID
 	Size    int64         // bytes, at the epoch's end
@@ -29,10 +29,10 @@ type VolumeChange struct {
 	Old     View          // at the previous point
 	New     View          // at the epoch's end
 	State   leaf.State    // state hash of Old
-	Map     *classify.Map // file-system knowledge; nil: none
+	Map     *classify.Map // file-system map; may be nil
 
-	Sensitivity *Sensitivity // nil: that of the Options
-	Stored      Stored       // what of New the provider stores; nil: nothing is known
+	Sensitivity *Sensitivity // nil: use Options.Sensitivity
+	Stored      Stored       // finds blocks of New that the provider already stores; may be nil
 }
 
 // Within returns the extents that touch [off, end).
@@ -41,12 +41,12 @@ func (c *VolumeChange) Within(off, end int64) []Extent {
 	return xs[:sort.Search(len(xs), func(i int) bool { return xs[i].Off >= end })]
 }
 
-// ClassCount is what one class did to one volume in one epoch.
+// ClassCount holds the statistics of one class for one volume in one epoch.
 type ClassCount struct {
 	Chunks     uint64 `json:"chunks"`
-	HostBytes  uint64 `json:"host_bytes"`  // bytes of the ranges, as the host wrote them, coalesced
-	WireBytes  uint64 `json:"wire_bytes"`  // bytes of packs that they became, shares of shared streams included
-	ShareBytes uint64 `json:"share_bytes"` // bytes changed really, as found by comparing
+	HostBytes  uint64 `json:"host_bytes"`  // bytes that the host wrote, after coalescing overlapping writes
+	WireBytes  uint64 `json:"wire_bytes"`  // resulting pack bytes, including a proportional part of shared columns
+	ShareBytes uint64 `json:"share_bytes"` // bytes that actually differ from the old content
 }
 
 const numClasses = classify.NumClasses
@@ -54,7 +54,7 @@ const numClasses = classify.NumClasses
 // ClassCounts is a ClassCount for each class.
 type ClassCounts [classify.NumClasses]ClassCount
 
-// Add adds o.
+// Add adds the counts in o to c.
 func (c *ClassCounts) Add(o *ClassCounts) {
 	for i, n := range o {
 		c[i].Chunks += n.Chunks
@@ -64,7 +64,7 @@ func (c *ClassCounts) Add(o *ClassCounts) {
 	}
 }
 
-// VolumeSummary is what became of a VolumeChange.
+// VolumeSummary is the result of encoding a VolumeChange.
 type VolumeSummary struct {
 	Volume ident.VolumeID
 	State  leaf.State // state hash of New
@@ -72,12 +72,11 @@ type VolumeSummary struct {
 
 	Encodings EncodingCounts
 
-	// Scrambled is an estimate of the bytes that could be compressed before and were overwritten by what nothing
-	// compresses.
+	// Scrambled estimates the bytes of compressible data that were overwritten with incompressible data.
 	Scrambled uint64
 }
 
-// add adds what a piece did.
+// add merges the summary of one piece into s.
 func (s *VolumeSummary) add(o *VolumeSummary) {
 	s.State = s.State.Plus(o.State)
 	s.Counts.Add(&o.Counts)
@@ -94,8 +93,8 @@ type Chunk struct {
 	Zero   bool   // the range is zero now; Data is nil
 	Data   []byte // Len bytes, valid during the call only
 
-	// Unchanged is a notice: the host wrote Blocks leaf blocks between Off and Off+Len with the content that they had.
-	// Other chunks may lie in that range. Data is nil and there is nothing to apply.
+	// Unchanged marks a notice: the host rewrote Blocks leaf blocks between Off and Off+Len with the same content. Other
+	// chunks may lie in that range. Data is nil and there is nothing to apply.
 	Unchanged bool
 	Blocks    int64
 }

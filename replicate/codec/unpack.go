@@ -11,30 +11,30 @@ import (
 	"github.com/weirstor/weir/replicate/codec/lanes"
 )
 
-// Which deflate streams are worth the attempt.
+// Limits that decide which deflate streams are worth trying.
 const (
-	innerMin      = 48       // bytes of a stream; shorter ones are not looked at
-	innerChunk    = 4 << 20  // literals of all streams of a chunk
-	innerInflated = 16 << 20 // content of all streams of a chunk
-	innerTried    = 64 << 20 // content of all streams of an epoch that are looked at
-	hiddenReach   = 64 << 10 // bytes at the end of a match within which a stream that it hides may begin
-	innerToken    = 5        // what a copy in the content costs, about, bytes
-	innerFactor   = 5        // literals of the content become a fifth, about
+	innerMin      = 48       // minimum compressed bytes of a stream
+	innerChunk    = 4 << 20  // maximum literal bytes in all streams of a chunk
+	innerInflated = 16 << 20 // maximum uncompressed bytes in all streams of a chunk
+	innerTried    = 64 << 20 // maximum uncompressed bytes in all streams tried since unpacker.start
+	hiddenReach   = 64 << 10 // bytes at the end of a match that are searched for the start of a hidden stream
+	innerToken    = 5        // approximate bytes per copy in the uncompressed content
+	innerFactor   = 5        // approximate compression ratio of the content's literals
 )
 
-// unpacker finds deflate streams in new content that compress again to the same bytes.
+// unpacker finds deflate streams in new content that recompress to exactly the same bytes.
 type unpacker struct {
-	matcher  *matcher // of what the streams contain
+	matcher  *matcher // searches the uncompressed content of streams
 	inflater *deflate.Inflater
 	tried    int64
-	work     int64 // that was done, picoseconds
+	work     int64 // estimated CPU time so far, in picoseconds
 	scratch  []byte
 	out      []match
 
-	literals int // of the streams of this chunk
-	inflated int // content of the streams of this chunk
+	literals int // literal bytes in the streams of this chunk
+	inflated int // uncompressed bytes in the streams of this chunk
 	beyond   int // end of a stream that begins in the chunk and ends after it; -1: none
-	cut      int // where a stream begins that goes on after what was searched, if that is at a leaf block; -1: none
+	cut      int // start of a block-aligned stream that continues past the searched range; -1: none
 }
 
 func newUnpacker(made *results) *unpacker {
@@ -43,21 +43,22 @@ func newUnpacker(made *results) *unpacker {
 	return u
 }
 
-// start begins an epoch.
+// start resets the unpacker for a new job.
 func (u *unpacker) start(x *index, volumes sources) {
 	u.matcher.start(x, volumes)
 	u.tried = 0
 }
 
-// unpack replaces, in the matches that cover the chunk [a, b) of w, what begins a deflate stream where no match is, or where
-// one covers only its beginning. The result is valid until the next call. stream is the position in the stream of results of the window's first byte.
+// unpack adds opInner matches for deflate streams to the matches for the chunk [a, b) of w. It finds streams that start
+// outside any match, and streams of which a match covers only the beginning. The result is valid until the next call.
+// stream is the position of the window's first byte in the results stream.
 //
-// Streams are looked for up to end, after the chunk: one that ends after b sets beyond, and one that goes on after
-// end sets cut; the caller moves b then.
+// Streams are decoded up to end, which may lie after the chunk. A stream that ends after b sets u.beyond, and one that
+// continues past end sets u.cut. The caller then adjusts b.
 func (u *unpacker) unpack(w *window, a, b, end int, matches []match, stream int64) []match {
 	u.out = u.out[:0]
 	u.literals, u.inflated, u.cut, u.beyond = 0, 0, -1, -1
-	at := a // content before it is done
+	at := a // content before at has been handled
 	for i := 0; ; i++ {
 		gap := b
 		if i < len(matches) {
@@ -105,9 +106,9 @@ func (u *unpacker) unpack(w *window, a, b, end int, matches []match, stream int6
 	}
 }
 
-// hidden is find for a stream that begins at a leaf block of b within m and ends after m: many streams begin alike, and such
-// a match would hide them. It returns where the stream begins too. Only the last block near m's end that looks like the
-// beginning of a stream is tried.
+// hidden is like find for a stream that starts at a leaf block inside m and ends after m. Many streams begin with the
+// same bytes, so a match could otherwise hide their start. It also returns the start of the stream. Only the last block
+// near the end of m that has a zlib header is tried.
 func (u *unpacker) hidden(b []byte, m match) (p, n int, z *inner) {
 	stop := m.at + m.n
 	for p = (stop - 1) / blockSize * blockSize; p >= max(m.at, stop-hiddenReach) && p+innerMin <= len(b); p -= blockSize {
@@ -122,7 +123,7 @@ func (u *unpacker) hidden(b []byte, m match) (p, n int, z *inner) {
 	return 0, 0, nil
 }
 
-// appendUpTo appends what of m lies before end, if anything does.
+// appendUpTo appends the part of m before end, if there is one.
 func appendUpTo(dst []match, m match, end int) []match {
 	if m.n = end - m.at; m.n > 0 {
 		dst = append(dst, m)
@@ -130,7 +131,7 @@ func appendUpTo(dst []match, m match, end int) []match {
 	return dst
 }
 
-// before returns the matches that lie before cut, the last one shortened.
+// before returns the matches that lie before u.cut, with the last one shortened if necessary.
 func (u *unpacker) before(matches []match) []match {
 	for i := range matches {
 		if m := &matches[i]; m.at+m.n > u.cut {
@@ -143,7 +144,8 @@ func (u *unpacker) before(matches []match) []match {
 	return matches
 }
 
-// find returns the length and the content of a deflate stream that begins at p, if it is one that can be made again.
+// find returns the length and content of the deflate stream at p. It returns nil unless the stream can be reproduced
+// exactly.
 func (u *unpacker) find(b []byte, p int) (int, *inner) {
 	if isZlibHead(b, p) {
 		return u.zlib(b, p)
@@ -156,7 +158,7 @@ func isZlibHead(b []byte, p int) bool {
 	return lanes.IsZlibHead(b[p], b[p+1])
 }
 
-// levelsOf are the levels that a zlib header stands for, the usual one first (RFC 1950, section 2.2, FLEVEL).
+// levelsOf maps the FLEVEL field of a zlib header to the possible levels, most common first (RFC 1950, section 2.2).
 var levelsOf = [4][]int{{1}, {5, 4, 3, 2}, {6}, {9, 8, 7}}
 
 // zlib is find for a zlib stream.
@@ -192,8 +194,9 @@ func (u *unpacker) zlib(b []byte, p int) (int, *inner) {
 	return 0, nil
 }
 
-// mayBegin reports whether b may begin with a deflate block (RFC 1951, section 3.2.3) that zlib makes: the lengths of a stored one
-// agree, and the code of a dynamic one's code lengths is complete. It tells most of what is none without the cost of an attempt.
+// mayBegin reports whether b could start with a deflate block from zlib (RFC 1951, section 3.2.3). A stored block must
+// have consistent lengths, and a dynamic block must have a complete code for its code lengths. This rejects most other
+// data without the cost of inflating it.
 func mayBegin(b []byte) bool {
 	if len(b) < 16 {
 		return true
@@ -221,8 +224,8 @@ func mayBegin(b []byte) bool {
 	return all == 128
 }
 
-// worth looks for copies in what a stream at p contains, and reports whether that is likely cheaper than the n bytes of the
-// stream that no match covers.
+// worth searches for copies in the uncompressed content of the stream z at p. It reports whether sending that content is
+// likely smaller than n, the number of the stream's bytes that no match covers.
 func (u *unpacker) worth(w *window, p, n int, z *inner, stream int64) bool {
 	v := &window{volume: w.volume, off: w.off + int64(p), new: z.content}
 	u.matcher.begin(v, 0, stream+int64(p))

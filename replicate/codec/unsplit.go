@@ -5,7 +5,7 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// expandSplit returns the n bytes that src contains taken apart, in dst if there is room.
+// expandSplit decodes the split column src, which must yield n bytes. It reuses dst if that is large enough.
 func expandSplit(dst, src []byte, n int) ([]byte, error) {
 	s := splitters.get()
 	defer s.release()
@@ -69,7 +69,7 @@ func (s *splitter) stream(dst, src []byte, size int) (out, rest []byte, err erro
 	return dst, src, nil
 }
 
-// huffman fills to with what part contains.
+// huffman decodes part into to, which it must fill exactly.
 func (s *splitter) huffman(to, part []byte) (err error) {
 	if s.decoder, part, err = huff0.ReadTable(part, s.decoder); err != nil {
 		return corrupt("Huffman table: %v", err)
@@ -81,12 +81,12 @@ func (s *splitter) huffman(to, part []byte) (err error) {
 	return nil
 }
 
-// together fills out with what the streams say.
+// together decodes the S2 elements in s.streams into out.
 func (s *splitter) together(out []byte) error {
 	tags, lits, low, high := s.streams[splitTags], s.streams[splitLits], s.streams[splitLow], s.streams[splitHigh]
 	nl, no, nh := len(lits), len(low), len(high)
 	lits, low, high = lits[:nl+elementShort], low[:no+elementShort], high[:nh+elementShort]
-	var d, l, o, h int // how much of each is done
+	var d, l, o, h int // position in out and in each stream
 	offset := 0
 	for _, tag := range tags {
 		e := &elements[tag]
@@ -141,7 +141,7 @@ func (s *splitter) together(out []byte) error {
 	return nil
 }
 
-// again copies n bytes from offset bytes before d to d; both may overlap, and then what was copied is copied again.
+// again copies n bytes from out[d-offset:] to out[d:]. If the ranges overlap, the pattern repeats, as in LZ77.
 func again(out []byte, d, n, offset int) {
 	for n > 0 {
 		k := copy(out[d:d+n], out[d-offset:d])

@@ -11,43 +11,43 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// match says that n bytes at at, an offset in the window that is being encoded, need no literal.
+// match is a range of n bytes at window offset at that is encoded as a copy instead of a literal.
 type match struct {
 	at, n int
 	op    uint8 // opSelf, opZero, opInner, or opNear for any displaced copy
 	from  origin
-	fresh bool   // the index found it, or the stream of results: no recent origin
+	fresh bool   // found through the index or the results stream, not a recent origin
 	inner *inner // with opInner
 }
 
-// share is what a volume and class, in one encoding, put into each column, bytes before compression.
+// share is the key under which column bytes are attributed to a volume, class and encoding.
 type share struct {
 	volume   int
 	class    classify.Class
 	encoding Encoding
 }
 
-// frameContent is what a frame contains, before it is compressed.
+// frameContent is the content of a frame before compression.
 type frameContent struct {
-	fresh    []ident.VolumeID // named for the first time in this frame
+	fresh    []ident.VolumeID // volumes that this frame adds to the epoch's volume table
 	segments int
 	cols     columns
 }
 
-// frameWriter collects the chunks of one frame after the other. Volumes keep their numbers for a whole epoch.
+// frameWriter builds frames from chunks, one frame at a time. Volumes keep their numbers for the whole epoch.
 type frameWriter struct {
 	frameContent
 	numbers map[ident.VolumeID]int
 	recent  recent
 	shares  map[share]*[numColumns]int
 
-	own    [numColumns][]byte // memory of columns that are a part of the content instead
-	stable bool               // content of the chunk that is being written stays as it is until the frame is closed
+	own    [numColumns][]byte // a column's own buffer, set aside while the column aliases the content
+	stable bool               // the content of the current chunk stays unchanged until the frame is closed
 
-	known  []leaf.Leaf // of the old content of the blocks that the frame touches, in order
+	known  []leaf.Leaf // old leaves of the blocks that the frame touches, in order
 	seg    segment
 	rest   uint8 // class of tokens that begin no chunk: classSame, or classInner within a deflate stream
-	pass   int   // of the last chunk in this frame; with volume and end the origin of the next gap
+	pass   int   // pass, volume and end describe the frame's last chunk, where the next gap starts
 	volume int
 	end    int64
 }
@@ -63,7 +63,7 @@ type segment struct {
 
 func (w *frameWriter) startEpoch() {
 	w.numbers = make(map[ident.VolumeID]int)
-	w.seg = segment{base: w.seg.base[:0], after: w.seg.after[:0]} // an epoch that failed leaves one open
+	w.seg = segment{base: w.seg.base[:0], after: w.seg.after[:0]} // a failed epoch may have left a segment open
 	w.startFrame()
 }
 
@@ -80,7 +80,7 @@ func (w *frameWriter) startFrame() {
 	w.segments, w.pass, w.volume, w.end = 0, 0, -1, 0
 }
 
-// number is the number of a volume in the epoch's table.
+// number returns the number of a volume in the epoch's table, and adds the volume if necessary.
 func (w *frameWriter) number(v ident.VolumeID) int {
 	n, ok := w.numbers[v]
 	if !ok {
@@ -96,7 +96,8 @@ func (w *frameWriter) empty() bool {
 	return w.segments == 0 && !w.seg.open && len(w.cols[colNotices]) == 0
 }
 
-// begin makes sure that a segment is open for a chunk of volume v that touches so many bytes of leaf blocks.
+// begin ensures that a segment is open for a chunk of volume v. touched and zero are the bytes of leaf blocks that the
+// chunk covers with data and with zeroes.
 func (w *frameWriter) begin(pass int, v ident.VolumeID, touched, zero int64) {
 	n := w.number(v)
 	if w.seg.open && (w.pass != pass || w.volume != n || w.seg.touched+touched > MaxSegmentBytes ||
@@ -111,7 +112,7 @@ func (w *frameWriter) begin(pass int, v ident.VolumeID, touched, zero int64) {
 	w.seg.zero += zero
 }
 
-// leaves notes the leaves of the next block that a chunk of the open segment touches.
+// leaves records the old and new leaf of the next block in the open segment.
 func (w *frameWriter) leaves(before, after leaf.Leaf) {
 	w.known = append(w.known, before)
 	w.seg.base = binary.LittleEndian.AppendUint64(w.seg.base, uint64(before))
@@ -139,7 +140,7 @@ func (w *frameWriter) sizes() (n [numColumns]int) {
 	return n
 }
 
-// account adds what the columns have grown by since before to a class and encoding.
+// account attributes the growth of the columns since the sizes in before to a class and encoding.
 func (w *frameWriter) account(class classify.Class, e Encoding, before [numColumns]int) {
 	k := share{w.volume, class, e}
 	s := w.shares[k]
@@ -161,8 +162,8 @@ func (w *frameWriter) zeroChunk(off, n int64) {
 	w.account(classify.ZeroBlock, EncodedZero, before)
 }
 
-// dataChunk writes the chunk of content new at off, of which matches, sorted, need no literal. base is what their
-// offsets count from: new begins at matches offset base. It returns how it is encoded and what each column has got.
+// dataChunk writes a chunk with the content new at volume offset off. matches must be sorted, and base is the window
+// offset of new[0]. It returns the chunk's encoding and the bytes added to each column.
 func (w *frameWriter) dataChunk(off int64, class classify.Class, new []byte, base int, matches []match) (e Encoding, got [numColumns]int) {
 	before := w.sizes()
 	w.cols.uvarint(colGaps, uint64(off-w.end))
@@ -178,7 +179,7 @@ func (w *frameWriter) dataChunk(off int64, class classify.Class, new []byte, bas
 	return e, got
 }
 
-// tokens writes the content new, as dataChunk says. begin is the class that the first token carries.
+// tokens writes the tokens for new. The arguments are as for dataChunk, and begin is the class of the first token.
 func (w *frameWriter) tokens(begin uint8, new []byte, base int, matches []match) {
 	at := 0
 	for i := range matches {
@@ -258,7 +259,7 @@ func (w *frameWriter) copy(begin uint8, lit []byte, raw bool, m *match) {
 	w.recent.push(m.from)
 }
 
-// lastDisp is what a new displacement within the volume is told from.
+// lastDisp returns the displacement that a new displacement in the same volume is encoded relative to.
 func (w *frameWriter) lastDisp() int64 {
 	if w.recent[0].volume == w.volume {
 		return w.recent[0].disp
@@ -282,7 +283,8 @@ func (w *frameWriter) token(op, begin uint8, lit []byte, raw bool, n int64) {
 	w.seg.tokens++
 }
 
-// put appends literal bytes to column i. Stable ones are not copied as long as all of the column is one piece of stable content.
+// put appends literal bytes to column i. As long as the whole column is one contiguous range of stable content, the
+// column aliases that content instead of copying it.
 func (w *frameWriter) put(i int, lit []byte) {
 	col := w.cols[i]
 	n := len(col)
@@ -300,7 +302,7 @@ func (w *frameWriter) put(i int, lit []byte) {
 	}
 }
 
-// notice writes that the host wrote blocks leaf blocks within n bytes at off without changing them.
+// notice records that the host rewrote some leaf blocks in [off, off+n) without changing them. blocks is their number.
 func (w *frameWriter) notice(v ident.VolumeID, off, n, blocks int64) {
 	w.closeSegment()
 	c := &w.cols

@@ -6,36 +6,36 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// Inodes of XFS, version 3, 512 bytes (struct xfs_dinode). The log contains the same core with its numbers in the order of the
-// machine that wrote it (struct xfs_log_dinode), little-endian here, and without checksum.
+// Layout of a 512-byte, version 3 XFS inode (struct xfs_dinode). The log holds the same core without the checksum, in the
+// byte order of the machine that wrote it (struct xfs_log_dinode). This code assumes little-endian.
 const (
 	inodeBytes  = 512
 	inodeCore   = 176
-	inodeCRC    = 100 // CRC-32C of the inode with zeroes here, little-endian
-	inodeChange = 104 // counts changes
+	inodeCRC    = 100 // little-endian CRC-32C of the inode, computed with this field zeroed
+	inodeChange = 104 // change counter
 	inodeFlags2 = 120
 	inodeNumber = 152
 
-	inodeBigTime = 1 << 3 // of the flags: times are one number instead of two
+	inodeBigTime = 1 << 3 // flag: each timestamp is one 64-bit number instead of two 32-bit numbers
 )
 
-// inodeTimes are where times stand.
+// inodeTimes lists the offsets of the timestamps.
 var inodeTimes = [...]int{32, 40, 48, 144}
 
-// inodeFields are the other numbers of a core: where they stand, and how long they are.
+// inodeFields lists the offset and length of the other integer fields of a core.
 var inodeFields = [...]struct{ at, n int }{
 	{0, 2}, {2, 2}, {8, 4}, {12, 4}, {16, 4}, {20, 2}, {22, 2}, {24, 8}, {56, 8}, {64, 8}, {72, 4}, {76, 4}, {80, 2}, {84, 4},
 	{88, 2}, {90, 2}, {92, 4}, {96, 4}, {inodeChange, 8}, {112, 8}, {inodeFlags2, 8}, {128, 4}, {inodeNumber, 8},
 }
 
-// reverse turns the n bytes at p round.
+// reverse reverses the n bytes of b at offset at.
 func reverse(b []byte, at, n int) {
 	for i, k := at, at+n-1; i < k; i, k = i+1, k-1 {
 		b[i], b[k] = b[k], b[i]
 	}
 }
 
-// turnCore changes the order of the bytes of all numbers of a core; bigTime says what its times are.
+// turnCore swaps the byte order of all integer fields of a core. bigTime selects the timestamp format.
 func turnCore(b []byte, bigTime bool) {
 	for _, f := range inodeFields {
 		reverse(b, f.at, f.n)
@@ -50,7 +50,8 @@ func turnCore(b []byte, bigTime bool) {
 	}
 }
 
-// inodesOf makes the inodes b, a multiple of inodeBytes, of what they travel as: cores as the log has them, no checksums.
+// inodesOf converts the inodes in b from their wire form, which is the log's byte order without checksums, to their
+// on-disk form. len(b) must be a multiple of inodeBytes.
 func inodesOf(b []byte) {
 	for ; len(b) >= inodeBytes; b = b[inodeBytes:] {
 		turnCore(b, binary.LittleEndian.Uint64(b[inodeFlags2:])&inodeBigTime != 0)
@@ -64,7 +65,8 @@ func seal(b []byte) {
 	binary.LittleEndian.PutUint32(b[inodeCRC:], crc32c.Sum(b))
 }
 
-// logged is the other way: what the inode b travels as. It returns false if b is no inode whose checksum is right.
+// logged writes the wire form of the inode b to dst; it is the inverse of inodesOf. It returns false unless b is an inode
+// with a correct checksum.
 func logged(dst, b []byte) bool {
 	if !isInode(b) {
 		return false

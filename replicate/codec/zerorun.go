@@ -8,10 +8,10 @@ import (
 // zeroRun is a zero chunk that may still grow.
 type zeroRun struct {
 	off, end int64
-	leaves   []leaf.Leaf // before
+	leaves   []leaf.Leaf // old leaves of its blocks
 }
 
-// zero adds blocks that became zero to the zero chunk that is open, or begins one.
+// zero adds blocks that became zero to the open zero chunk, or starts a new one.
 func (j *job) zero(i, pass int, off int64, blocks []block) error {
 	z := &j.zeroes
 	if len(z.leaves) > 0 && (z.end != off || off+int64(len(blocks)*blockSize)-z.off > MaxSegmentZero) {

@@ -10,14 +10,14 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 )
 
-// The compressors are shared by all groups: the larger ones keep tables of tens of MiB. A window of a whole column
-// costs no more than the column.
+// zstdWindow is the window size of the compressors. A window that spans a whole column costs no more memory than the
+// column. All groups share the compressors, because the higher levels keep tables of tens of MiB.
 const zstdWindow = 8 << 20
 
 // zstdMagic begins each zstd frame (RFC 8878, section 3.1.1) and is left out of packs.
 const zstdMagic = 0xfd2fb528
 
-// squeezeLevels are the levels of the answers from engine.SqueezeLow on.
+// squeezeLevels maps engine.SqueezeLow and the answers above it to zstd levels.
 var squeezeLevels = [engine.NumSqueeze]zstd.EncoderLevel{
 	engine.SqueezeLow:    zstd.SpeedFastest,
 	engine.SqueezeNormal: zstd.SpeedDefault,
@@ -40,7 +40,7 @@ var compressors = func() (all [engine.NumSqueeze]*kept[zstd.Encoder]) {
 	return all
 }()
 
-// appendZstd appends src to dst as a zstd frame, for an answer from engine.SqueezeLow on.
+// appendZstd appends src to dst as a zstd frame. e must be engine.SqueezeLow or higher.
 func appendZstd(dst, src []byte, e engine.Squeeze) []byte {
 	enc := compressors[e].get()
 	defer compressors[e].put(enc)
@@ -56,13 +56,15 @@ var decompressor = sync.OnceValue(func() *zstd.Decoder {
 	return dec
 })
 
-// compress returns src, compressed and without the magic number, in the memory of scratch, which it also returns.
+// compress returns src as a zstd frame without the magic number. The result aliases scratch, which is returned as kept
+// for reuse.
 func compress(src, scratch []byte, e engine.Squeeze) (out, kept []byte) {
 	scratch = appendZstd(scratch[:0], src, e)
 	return scratch[4:], scratch
 }
 
-// expand appends to dst the n bytes that src contains compressed, without a magic number.
+// expand decompresses src, a zstd frame without the magic number, and appends the result to dst. The frame must yield n
+// bytes.
 func expand(dst, src []byte, n int, scratch []byte) (out, kept []byte, err error) {
 	scratch = binary.LittleEndian.AppendUint32(scratch[:0], zstdMagic)
 	scratch = append(scratch, src...)
@@ -77,5 +79,5 @@ func expand(dst, src []byte, n int, scratch []byte) (out, kept []byte, err error
 	if len(out)-at != n {
 		return dst, scratch, corrupt("zstd column of %d bytes, want %d", len(out)-at, n)
 	}
-	return dst[:at+n], scratch, nil // the limit of the capacity keeps the result in dst
+	return dst[:at+n], scratch, nil // the capacity limit guarantees that DecodeAll wrote into dst
 }
