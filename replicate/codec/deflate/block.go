@@ -12,7 +12,7 @@ type blocks struct {
 	syms          []symbol
 }
 
-// symbol is a literal (dist 0) or a match: length less minMatch, and distance.
+// symbol is a literal byte if dist is 0. Otherwise it is a match at that distance, and lit is its length minus minMatch.
 type symbol struct {
 	dist uint16
 	lit  uint8
@@ -68,7 +68,7 @@ func (b *blocks) put(v uint64, n uint) {
 
 func (b *blocks) code(c symbolCode) { b.put(uint64(c.code), uint(c.len)) }
 
-// align fills up to a whole byte.
+// align pads the output to a byte boundary and flushes the buffered bits.
 func (b *blocks) align() {
 	for ; b.nbits > 0; b.nbits -= min(8, b.nbits) {
 		b.out = append(b.out, byte(b.bits))
@@ -84,7 +84,7 @@ const (
 	typeDynamic = 2
 )
 
-// flush writes the block, of which raw is the content, nil if that is no longer at hand.
+// flush writes the open block. raw is its uncompressed content, or nil if that has left the window.
 func (b *blocks) flush(raw []byte, last bool) {
 	var s sizes
 	b.lit.build(&s)
@@ -123,7 +123,7 @@ func (b *blocks) stored(raw []byte) {
 	b.out = append(b.out, raw...)
 }
 
-// header builds the code of the code lengths, and returns the last of blOrder that is sent.
+// header builds the Huffman code for the code lengths, and returns the index of the last entry of blOrder to send.
 func (b *blocks) header(s *sizes) int {
 	count := func(code uint8, _ int) { b.bl.freq[code]++ }
 	b.lit.runs(count)
@@ -153,7 +153,7 @@ func (b *blocks) trees(top int) {
 	b.dist.runs(send)
 }
 
-// symbols writes the content of a block, without its end.
+// symbols writes the symbols of a block, without the end-of-block code.
 func (b *blocks) symbols(lit, dist []symbolCode) {
 	for _, s := range b.syms {
 		if s.dist == 0 {

@@ -5,13 +5,13 @@ import (
 	"sync"
 )
 
-// bitReader reads bits, the least significant of a byte first. Beyond the end there are zeroes.
+// bitReader reads bits, least significant first. Reads past the end yield zeroes.
 type bitReader struct {
 	in []byte
-	at int // bits
+	at int // position in bits
 }
 
-// peek returns the next 57 bits at least.
+// peek returns at least the next 57 bits, without consuming them.
 func (b *bitReader) peek() uint64 {
 	if i := b.at >> 3; i+8 <= len(b.in) {
 		return binary.LittleEndian.Uint64(b.in[i:]) >> (b.at & 7)
@@ -27,10 +27,10 @@ func (b *bitReader) take(n int) int {
 	return int(v)
 }
 
-// overrun reports whether more was read than there is.
+// overrun reports whether bits past the end of the input were consumed.
 func (b *bitReader) overrun() bool { return b.at > 8*len(b.in) }
 
-// quickBits is the length up to which a code is decoded by one look into a table.
+// quickBits is the maximum length of a code that is decoded with a single table lookup.
 const quickBits = 10
 
 // alphabet is a Huffman code for reading and writing.
@@ -41,7 +41,8 @@ type alphabet struct {
 	sorted [litCodes + 2]uint16   // symbols in the order of their codes
 }
 
-// set makes the code from the lengths (RFC 1951, section 3.2.2), and reports whether it is complete, or has one code at most.
+// set builds the code from the code lengths (RFC 1951, section 3.2.2). It reports whether the code is complete or has at
+// most one symbol.
 func (a *alphabet) set(lengths []symbolCode) bool {
 	space, used := 0, 0
 	for _, c := range lengths {
@@ -72,10 +73,10 @@ func (a *alphabet) set(lengths []symbolCode) bool {
 	return true
 }
 
-// noSymbol is beyond every alphabet.
+// noSymbol marks an invalid code. It is larger than any symbol.
 const noSymbol = 1 << 9
 
-// decode returns the symbol that v begins with, times 16, plus the length of its code.
+// decode decodes the symbol in the low bits of v, and returns symbol<<4 | code length.
 func (a *alphabet) decode(v uint64) uint16 {
 	if e := a.quick[v%(1<<quickBits)]; e != 0 {
 		return e
@@ -84,7 +85,7 @@ func (a *alphabet) decode(v uint64) uint16 {
 }
 
 func (a *alphabet) decodeLong(v uint64) uint16 {
-	rank, shorter := 0, 0 // among the codes of this length; how many are shorter
+	rank, shorter := 0, 0 // rank among the codes of this length; number of shorter codes
 	for l := uint16(1); l <= maxBits; l++ {
 		rank, v = rank<<1|int(v&1), v>>1
 		n := int(a.count[l])
@@ -96,17 +97,18 @@ func (a *alphabet) decodeLong(v uint64) uint16 {
 	return noSymbol<<4 | maxBits
 }
 
-// codes are those of one block. They do not change once they are made.
+// codes holds the Huffman codes of one block. It is immutable once built.
 type codes struct{ lit, dist alphabet }
 
 var fixedCodes = sync.OnceValue(func() *codes {
 	c := new(codes)
 	c.lit.set(fixedLit[:])
-	c.dist.set(append(fixedDist[:], symbolCode{len: 5}, symbolCode{len: 5})) // two that never occur complete the code
+	c.dist.set(append(fixedDist[:], symbolCode{len: 5}, symbolCode{len: 5})) // two unused symbols complete the code
 	return c
 })
 
-// readCodes reads the header of a dynamic block after its first three bits (RFC 1951, section 3.2.7); nil: it is none.
+// readCodes reads the header of a dynamic block after its first three bits (RFC 1951, section 3.2.7). It returns nil if
+// the header is invalid.
 func readCodes(b *bitReader) *codes {
 	lits, dists, told := b.take(5)+literals+1, b.take(5)+1, b.take(4)+4
 	var short [blCodes]symbolCode

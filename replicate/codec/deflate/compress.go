@@ -35,21 +35,21 @@ var levels = [10]level{
 	9: {32, 258, 258, 4096, true},
 }
 
-// Compressor compresses one stream after the other. It contains about 320 KiB. Not safe for concurrent use.
+// Compressor compresses one stream at a time. It occupies about 320 KiB and is not safe for concurrent use.
 type Compressor struct {
-	window [2*windowSize + maxMatch]byte // the rest is never part of a match
+	window [2*windowSize + maxMatch]byte // the last maxMatch bytes are padding and never part of a match
 	head   [hashSize]uint16
 	prev   [windowSize]uint16
 	*blocks
 	level
 
 	in         []byte // not yet in the window
-	want       []byte // what the output is to be; nil: anything
+	want       []byte // expected output; nil if the output is not compared
 	lookahead  int
 	start      int // of the string to match
 	blockStart int // of the open block; negative: no longer in the window
 	matchStart int
-	from       int // length of the caller's bytes in out
+	from       int // length of the caller's prefix in out
 }
 
 // NewCompressor returns a Compressor.
@@ -61,7 +61,7 @@ func (c *Compressor) Append(dst, src []byte, level int) []byte {
 	return c.out
 }
 
-// Equal reports whether src compresses to exactly want. It stops at the first block that does not.
+// Equal reports whether src compresses to exactly want. It stops at the first block that differs.
 func (c *Compressor) Equal(src, want, scratch []byte, level int) bool {
 	return c.run(scratch[:0], src, want, level) && bytes.Equal(c.out, want)
 }
@@ -82,7 +82,7 @@ func (c *Compressor) run(dst, src, want []byte, level int) bool {
 	return ok
 }
 
-// flushBlock writes the open block and reports whether the output is still what is wanted.
+// flushBlock writes the open block and reports whether the output still matches c.want.
 func (c *Compressor) flushBlock(last bool) bool {
 	var raw []byte
 	if c.blockStart >= 0 {
@@ -97,7 +97,7 @@ func (c *Compressor) flushBlock(last bool) bool {
 	return len(made) <= len(c.want) && bytes.Equal(made, c.want[:len(made)])
 }
 
-// fill moves the window on when its end is near, and reads what fits.
+// fill slides the window if its end is near, and then reads as much input as fits.
 func (c *Compressor) fill() {
 	room := 2*windowSize - c.lookahead - c.start
 	if c.start >= windowSize+maxDist {
@@ -120,7 +120,8 @@ func slide(table []uint16) {
 	}
 }
 
-// insert adds the string at position p to its chain and returns the one before it, 0 if there is none.
+// insert adds the string at position p to its hash chain, and returns the previous head of the chain, or 0 if it was
+// empty.
 func (c *Compressor) insert(p int) int {
 	w := c.window[p : p+3]
 	h := (uint(w[0])<<10 ^ uint(w[1])<<5 ^ uint(w[2])) & (hashSize - 1)
@@ -258,7 +259,7 @@ func (c *Compressor) lazyMatch() bool {
 	return c.flushBlock(true)
 }
 
-// skip moves on over the rest of a match, of which n strings are still to be inserted, and one position more.
+// skip inserts the remaining n strings of a match into the hash chains, and advances by n+1 positions.
 func (c *Compressor) skip(n int) {
 	last := c.start + c.lookahead - minMatch
 	c.lookahead -= n + 1

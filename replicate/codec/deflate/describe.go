@@ -5,19 +5,20 @@ import (
 	"encoding/binary"
 )
 
-// How many symbols may be others than expected: a few, and one in so many.
+// Limits on mispredicted symbols: missesFree, plus one for every missesRight or missesWorth correct predictions.
 const (
 	missesFree  = 3
-	missesRight = 512 // at the level that made the stream
-	missesWorth = 8   // at the nearest one, for another compressor's stream
+	missesRight = 512 // to accept a level as the one that produced the stream
+	missesWorth = 8   // to accept the closest level for another compressor's stream
 )
 
-// likelyLevels are all levels, the usual ones first.
+// likelyLevels lists all compression levels, most common first.
 var likelyLevels = [...]int{6, 9, 1, 5, 4, 3, 2, 7, 8}
 
-// Describe returns the recipe by which Make turns the content of r's slice into want: the bytes that were fed since the Cut, but for
-// those Pending. It has made them and compared. nil: there is none, or none that is short. The level guess is tried first unless it is 0;
-// level is the guess for the next slice.
+// Describe returns the recipe with which Make turns the content of r's slice into want. want must be the bytes fed since
+// the last Cut, without the Pending ones. Describe verifies the recipe by running it, and returns nil if it finds no
+// short recipe. It tries the compression level guess first, unless that is 0, and returns the level to guess for the next
+// slice.
 func (m *Maker) Describe(r *Reader, want []byte, guess int) (recipe []byte, level int) {
 	parts := r.parts
 	if r.inBlock {
@@ -40,7 +41,8 @@ func (m *Maker) Describe(r *Reader, want []byte, guess int) (recipe []byte, leve
 	return recipe, level
 }
 
-// bestLevel finds the level that foretells the symbols, and those that it misses; level 0: none does.
+// bestLevel returns the compression level that best predicts the symbols, and the corrections for its mispredictions. The
+// level is 0 if none is good enough.
 func (m *Maker) bestLevel(r *Reader, parts []part, guess int) (misses []byte, level int) {
 	furthest, tried := -1, 0
 	for i, l := range append([]int{guess}, likelyLevels[:]...) {
@@ -67,12 +69,13 @@ func (m *Maker) bestLevel(r *Reader, parts []part, guess int) (misses []byte, le
 	return nil, 0
 }
 
-// misses lists the symbols that are others than a level expects. It gives up when these are more than one in so many, and tells how many were right.
+// misses encodes a correction for each symbol that the given level mispredicts, and counts the correct predictions. It
+// gives up, with all set to false, if more than one symbol in oneIn is mispredicted.
 func (m *Maker) misses(r *Reader, parts []part, level, oneIn int) (list []byte, right int, all bool) {
 	p := &m.predictor
 	p.start(r.content, r.history, level)
 	syms, run, wrong := r.syms, 0, 0
-	guessed := 0 // before it the chains of a greedy level are a guess, and misses say nothing
+	guessed := 0 // before this offset a greedy level's hash chains are guessed, so misses do not count
 	if r.history > 0 {
 		guessed = r.history + windowSize
 	}
@@ -106,7 +109,7 @@ func (m *Maker) misses(r *Reader, parts []part, level, oneIn int) (list []byte, 
 	return list, right, true
 }
 
-// appendParts appends where blocks end, and the headers that do not follow from their symbols.
+// appendParts appends the block boundaries, and the block headers that cannot be derived from the symbols.
 func (m *Maker) appendParts(recipe []byte, parts []part, syms []symbol) []byte {
 	for i, p := range parts {
 		if p.blockType() == typeDynamic && p.form&(formNoHead|formNoEnd) == 0 && p.syms <= maxDerived {

@@ -1,12 +1,15 @@
-// Package deflate compresses to exactly the bytes that zlib makes, so that what zlib compressed can travel as its
-// content and be compressed again where it arrives. Git objects, and much of zip, docx and png, are of that kind.
+// Package deflate reproduces the output of zlib byte for byte, so that zlib-compressed data can be sent uncompressed and
+// be recompressed by the receiver. Such data includes Git objects and much of zip, docx and png files.
 //
-// It follows the algorithm of zlib 1.2.x and 1.3.x at levels 1 to 9 with a window of 32 KiB, memory level 8 and the
-// default strategy: hash chains of three bytes, greedy (levels 1 to 3) or lazy (4 to 9) matching, blocks of 16,383
-// symbols, each stored, fixed or dynamic, whichever is shortest. The result is part of the wire format: it must never
-// change. Whoever uses it compares before relying on it; other compressors' streams simply do not compare equal.
+// The package follows the algorithm of zlib 1.2.x and 1.3.x at levels 1 to 9, with a window of 32 KiB, memory level 8 and
+// the default strategy. It uses hash chains of three bytes, greedy (levels 1 to 3) or lazy (4 to 9) matching, and blocks
+// of 16,383 symbols, each stored, fixed or dynamic, whichever is shortest. The output is part of the wire format and must
+// never change. Callers compare it with the original stream before relying on it; streams from other compressors simply
+// differ.
 //
-// That is the Compressor, for whole streams. A slice is any stretch of a stream, also of gzip or zip, which find the same matches
-// but end their blocks elsewhere. A Reader takes it apart; a Maker describes it by a recipe and makes it again. The recipe
-// tells what does not follow from the content: where blocks end, headers of blocks that are cut, symbols that the predictor misses.
+// A Compressor handles whole streams. The other types handle slices. A slice is any part of a stream, including streams
+// from gzip and zip, which find the same matches as zlib but end their blocks elsewhere. A Reader parses a slice. A Maker
+// computes a recipe for it, and rebuilds the slice from the recipe and the uncompressed content. The recipe holds
+// everything that cannot be derived from the content: block boundaries, the headers of partial blocks, and mispredicted
+// symbols.
 package deflate

@@ -9,7 +9,7 @@ import (
 	"github.com/klauspost/compress/flate"
 )
 
-// Inflater decompresses one stream after the other. Not safe for concurrent use.
+// Inflater decompresses one stream at a time. It is not safe for concurrent use.
 type Inflater struct {
 	in bytes.Reader
 	r  io.ReadCloser
@@ -18,8 +18,8 @@ type Inflater struct {
 // NewInflater returns an Inflater.
 func NewInflater() *Inflater { return &Inflater{r: flate.NewReader(bytes.NewReader(nil))} }
 
-// Append appends to dst what the raw deflate stream at the beginning of src contains, at most limit bytes, and returns how
-// long the stream is.
+// Append decompresses the raw deflate stream at the start of src and appends the result to dst. used is the compressed
+// length of the stream. Append fails if the result exceeds limit bytes.
 func (f *Inflater) Append(dst, src []byte, limit int) (out []byte, used int, err error) {
 	f.in.Reset(src)
 	if err := f.r.(flate.Resetter).Reset(&f.in, nil); err != nil {

@@ -9,25 +9,26 @@ import (
 
 // Limits of a recipe.
 const (
-	MaxMargin  = 512     // bytes that a slice has before those that are wanted, and after them
-	maxDerived = 1 << 15 // symbols of a block whose header follows from them
+	MaxMargin  = 512     // extra bytes that a slice may produce on each side of the wanted bytes
+	maxDerived = 1 << 15 // maximum symbols in a block whose header is derived from them
 )
 
 var errRecipe = errors.New("the recipe is cut off, or has a number out of range")
 
-// Maker makes slices of deflate streams from their content and a recipe, and finds such recipes. Not safe for concurrent use.
+// Maker rebuilds slices of deflate streams from their content and a recipe, and computes such recipes. It is not safe for
+// concurrent use.
 type Maker struct {
 	predictor predictor
 	blocks    *blocks
 	parts     fields
 	missed    fields
-	run       int // symbols before the next one of missed; negative: there is none
+	run       int // predicted symbols before the next correction in missed; negative: none is left
 }
 
 // NewMaker returns a Maker.
 func NewMaker() *Maker { return &Maker{blocks: newBlocks()} }
 
-// fields is what is left of a part of a recipe. After a fault it is empty and yields zeroes.
+// fields parses one section of a recipe. After an error it is empty and returns zeroes.
 type fields struct {
 	b     []byte
 	fault bool
@@ -52,8 +53,8 @@ func (f *fields) bytes(n int) (b []byte) {
 	return b
 }
 
-// Make returns the n bytes that a recipe makes of content, valid until the Maker is used again. Work and memory are bounded by the
-// lengths of the three, whatever they contain.
+// Make rebuilds n compressed bytes from a recipe and the uncompressed content. The result is valid until the Maker is
+// used again. For any input, time and memory are bounded by n and the lengths of recipe and content.
 func (m *Maker) Make(recipe, content []byte, n int) ([]byte, error) {
 	defer func() { m.predictor.content, m.parts, m.missed = nil, fields{}, fields{} }()
 	m.parts = fields{b: recipe}
@@ -82,7 +83,7 @@ func (m *Maker) Make(recipe, content []byte, n int) ([]byte, error) {
 	return b.out[skip : skip+n], nil
 }
 
-// part writes what the slice has of the next block.
+// part writes the slice's part of the next block.
 func (m *Maker) part(first bool) error {
 	f, b := &m.parts, m.blocks
 	left := m.predictor.content[m.predictor.at:]
@@ -111,7 +112,7 @@ func (m *Maker) part(first bool) error {
 	return nil
 }
 
-// coded is part for a block with Huffman codes.
+// coded implements part for a block with Huffman codes.
 func (m *Maker) coded(p *part, head bool) error {
 	if err := m.parse(p.bytes); err != nil {
 		return err
@@ -145,7 +146,7 @@ func (m *Maker) coded(p *part, head bool) error {
 	return nil
 }
 
-// parse begins a block with the symbols of the next n bytes.
+// parse starts a block and fills it with the symbols for the next n bytes of content.
 func (m *Maker) parse(n int) error {
 	p := &m.predictor
 	m.blocks.startBlock()
@@ -184,7 +185,7 @@ func (m *Maker) add(s symbol) {
 	}
 }
 
-// derive writes the header that zlib gives the symbols of the block.
+// derive writes the header that zlib would generate for the block's symbols.
 func (m *Maker) derive() {
 	var s sizes
 	b := m.blocks

@@ -2,27 +2,28 @@ package deflate
 
 import "encoding/binary"
 
-// MaxSteps bounds the work for a slice: earlier positions that are compared, for each byte of its content.
+// MaxSteps bounds the work for a slice. It is the number of match candidates that may be compared per byte of content.
 const MaxSteps = 256
 
-// predictor tells the symbol that a compressor of zlib's family writes next, from the content and the symbols before. Unlike a
-// Compressor it can begin anywhere, and goes on from what was really written. docs/format-pack.md specifies it.
+// predictor predicts the next symbol that a zlib-like compressor writes, from the content and the preceding symbols.
+// Unlike a Compressor, it can start anywhere in a stream, and it continues from the symbol that was actually written.
+// docs/format-pack.md specifies it.
 type predictor struct {
 	level
 	content []byte
 	at      int
-	chained int // positions before it are in the chains, or left out for good
-	steps   int // that may still be taken
+	chained int // positions before this are in the hash chains or permanently skipped
+	steps   int // remaining budget of comparisons
 	later   symbol
-	laterAt int // where later was found, for the sake of which a match was passed over
+	laterAt int // position of later, the match for which lazy matching deferred a shorter one
 
-	head [hashSize]int32 // 0: none, so the first position is never matched
+	head [hashSize]int32 // 0 means empty, so position 0 is never matched
 	prev [windowSize]int32
 }
 
 func matchOf(dist, length int) symbol { return symbol{uint16(dist), uint8(length - minMatch)} }
 
-// length is how much content s stands for.
+// length returns the number of content bytes that s represents.
 func (s symbol) length() int {
 	if s.dist == 0 {
 		return 1
@@ -30,14 +31,15 @@ func (s symbol) length() int {
 	return int(s.lit) + minMatch
 }
 
-// start begins after so many bytes of history.
+// start resets the predictor to the position after the first history bytes of content.
 func (p *predictor) start(content []byte, history, level int) {
 	p.level, p.content, p.at, p.chained, p.laterAt, p.steps = levels[level], content, 0, 0, -1, MaxSteps*len(content)
 	clear(p.head[:])
 	p.pass(history)
 }
 
-// pass moves over n bytes whose symbols are not known. Greedy levels leave long matches out of their chains, so these are guessed.
+// pass skips n bytes whose symbols are unknown. Greedy levels omit long matches from their hash chains, so for those
+// levels pass guesses the symbols.
 func (p *predictor) pass(n int) {
 	end := p.at + n
 	for !p.slow && p.at < end {
@@ -50,7 +52,7 @@ func (p *predictor) pass(n int) {
 	p.at = end
 }
 
-// next is the symbol that is expected.
+// next returns the predicted symbol.
 func (p *predictor) next() symbol {
 	s := p.later
 	if p.laterAt != p.at {
@@ -67,7 +69,7 @@ func (p *predictor) next() symbol {
 	return s
 }
 
-// take moves over the symbol that was written, after next.
+// take advances over the symbol that was actually written. Call it after next.
 func (p *predictor) take(s symbol) {
 	n := s.length()
 	if p.at += n; !p.slow && n > p.lazy {
@@ -75,7 +77,7 @@ func (p *predictor) take(s symbol) {
 	}
 }
 
-// search returns the longest match at a position that is longer than best; distance 0: there is none.
+// search returns the longest match at position at that is longer than best, or a symbol with distance 0 if there is none.
 func (p *predictor) search(at, best int) (s symbol) {
 	c := p.content
 	most := min(maxMatch, len(c)-at)
@@ -116,7 +118,7 @@ func (p *predictor) search(at, best int) (s symbol) {
 	return s
 }
 
-// commonUpTo is the length of the common prefix of the first most bytes of a and b.
+// commonUpTo returns the length of the common prefix of a and b, up to most bytes.
 func commonUpTo(a, b []byte, most int) (n int) {
 	if most == maxMatch {
 		return common(a, b)

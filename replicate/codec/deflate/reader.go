@@ -5,44 +5,46 @@ import (
 	"slices"
 )
 
-// Status is what a Reader makes of the bytes that it got.
+// Status is the result of feeding bytes to a Reader.
 type Status uint8
 
 const (
-	Open   Status = iota // the stream goes on after them
-	Ended                // the stream ends within them
-	Broken               // they do not go on with the stream
+	Open   Status = iota // the stream continues after the bytes
+	Ended                // the stream ends within the bytes
+	Broken               // the bytes do not continue the stream
 )
 
-// Reader takes a deflate stream apart as its bytes come, and keeps a slice of it: all since the last Cut. The zero Reader is at the
-// beginning of a stream. Feed only appends: assigning a copy that was taken since the last Cut takes back what was fed after it.
+// Reader parses a deflate stream incrementally and keeps the current slice, which is everything since the last Cut. The
+// zero Reader is at the start of a stream. Feed only appends, so assigning a copy of the Reader taken since the last Cut
+// undoes the later Feeds.
 //
-// Nearly any bytes decode to something. But compressors do not end a match that could go on, and bytes from elsewhere soon do: a Reader
-// takes that for Broken. So it tells where the extent of a file ends, and which one follows.
+// Almost any bytes decode to something. Compressors never end a match that could be longer, however, while unrelated
+// bytes soon decode to such a match. The Reader reports that as Broken, which lets callers find where a file's extent
+// ends and which extent follows.
 type Reader struct {
-	content []byte // history, then what the slice contains
+	content []byte // history, followed by the slice's uncompressed content
 	history int
 	syms    []symbol
-	parts   []part // of the slice, but for the open one
-	phase   int    // bits of the slice's first byte that lie before it
+	parts   []part // the slice's finished blocks
+	phase   int    // bits of the slice's first byte that precede the slice
 	lead    int    // bytes of the slice that were fed before the Cut
 
-	rest    []byte // fed, but no whole symbol or header
-	bit     int    // of rest that are done
+	rest    []byte // fed bytes that do not yet form a whole symbol or header
+	bit     int    // bits of rest that are already consumed
 	inBlock bool
 	open    part
 	codes   *codes
-	stored  int // bytes that are left of a stored block
-	ended   int // distance of the last symbol, if that is a match that could have been longer
+	stored  int // bytes remaining in a stored block
+	ended   int // distance of the last symbol if it is a match shorter than maxMatch, else 0
 	matches int
 }
 
-// part is what a slice has of one block.
+// part is the portion of one deflate block that lies in a slice.
 type part struct {
 	form   byte   // the block's first three bits, and flags
-	bytes  int    // of content
-	syms   int    // none in a stored block
-	size   int    // of all of a stored block
+	bytes  int    // bytes of uncompressed content
+	syms   int    // number of symbols; 0 in a stored block
+	size   int    // full length of a stored block
 	header []byte // of a dynamic block, after its first three bits
 }
 
@@ -50,26 +52,28 @@ type part struct {
 const (
 	formLast    = 1
 	formNoHead  = 1 << 3 // the block begins before the slice
-	formNoEnd   = 1 << 4 // it ends after the slice
-	formDerived = 1 << 5 // its header follows from its symbols
-	formRest    = 1 << 6 // it has all content that is left
+	formNoEnd   = 1 << 4 // the block ends after the slice
+	formDerived = 1 << 5 // the header is derived from the symbols
+	formRest    = 1 << 6 // the block holds all remaining content
 )
 
 func (p *part) blockType() byte { return p.form >> 1 & 3 }
 
-// Content is up to 32 KiB that the stream contains before the slice, so many bytes, and then what the slice contains. Valid until Cut.
+// Content returns the uncompressed content of the slice, preceded by history bytes (at most 32 KiB) from before the
+// slice. The result is valid until Cut.
 func (r *Reader) Content() (content []byte, history int) { return r.content, r.history }
 
-// Matches counts those that were read: each makes it less likely that the bytes are from elsewhere.
+// Matches returns the number of matches decoded so far. Each makes it less likely that the bytes are unrelated to the
+// stream.
 func (r *Reader) Matches() int { return r.matches }
 
-// Pending is how many of the bytes that were fed last are not a part of the slice, or not wholly.
+// Pending returns the number of trailing fed bytes that are not yet fully part of the slice.
 func (r *Reader) Pending() int { return len(r.rest) }
 
 // Cut begins the next slice.
 func (r *Reader) Cut() { r.Resume(r) }
 
-// Resume begins a slice where from is, in r's own memory.
+// Resume starts a new slice at the position of from, reusing r's buffers.
 func (r *Reader) Resume(from *Reader) {
 	content, syms, parts := append(r.content[:0], from.content[max(0, len(from.content)-windowSize):]...), r.syms[:0], r.parts[:0]
 	*r = *from
@@ -78,8 +82,8 @@ func (r *Reader) Resume(from *Reader) {
 	r.open.form, r.open.bytes, r.open.syms = r.open.form|formNoHead, 0, 0
 }
 
-// Feed reads the next bytes of the stream, and returns how many belong to it. The content grows by at most 1032 bytes for each.
-// Only after Open may more be fed.
+// Feed decodes the next bytes of the stream, and returns how many of them belong to it. The content grows by at most 1032
+// bytes per input byte. Feed may be called again only if it returned Open.
 func (r *Reader) Feed(in []byte) (int, Status) {
 	b := bitReader{slices.Concat(r.rest, in), r.bit}
 	for {
@@ -106,7 +110,8 @@ func (r *Reader) Feed(in []byte) (int, Status) {
 	}
 }
 
-// head reads the header of a block, all or nothing of it. The Status is that of the header.
+// head reads a block header, or consumes nothing if the header is incomplete. The Status refers to the header, not the
+// stream.
 func (r *Reader) head(b *bitReader) Status {
 	from := b.at
 	p, sound := part{form: byte(b.take(3))}, false
@@ -135,7 +140,7 @@ func (r *Reader) head(b *bitReader) Status {
 	return Ended
 }
 
-// body reads on in the open block. The Status is that of the block.
+// body continues decoding the open block. The Status refers to the block, not the stream.
 func (r *Reader) body(b *bitReader) (s Status) {
 	content, syms := len(r.content), len(r.syms)
 	if r.open.blockType() == typeStored {
@@ -152,7 +157,7 @@ func (r *Reader) body(b *bitReader) (s Status) {
 	return s
 }
 
-// symbols is body for a block with Huffman codes (RFC 1951, section 3.2.5).
+// symbols implements body for a block with Huffman codes (RFC 1951, section 3.2.5).
 func (r *Reader) symbols(b *bitReader) Status {
 	for {
 		v := b.peek()

@@ -16,12 +16,12 @@ const (
 
 // Codes of the code length alphabet that repeat.
 const (
-	repeat3to6     = 16 // the last length, 2 bits
-	repeatZero3    = 17 // zeroes, 3 bits
-	repeatZero11   = 18 // zeroes, 7 bits
+	repeat3to6     = 16 // repeats the previous length; 2 extra bits
+	repeatZero3    = 17 // repeats zero; 3 extra bits
+	repeatZero11   = 18 // repeats zero; 7 extra bits
 	minMatch       = 3
 	maxMatch       = 258
-	blockSymbols   = 1<<14 - 1 // a block is closed when it contains so many
+	blockSymbols   = 1<<14 - 1 // a block is closed at this many symbols
 	heapSize       = 2*litCodes + 1
 	distTableBytes = 512
 )
@@ -33,9 +33,9 @@ var (
 	extraBL = [blCodes]uint8{16: 2, 17: 3, 18: 7}
 	blOrder = [blCodes]uint8{16, 17, 18, 0, 8, 7, 9, 6, 10, 5, 11, 4, 12, 3, 13, 2, 14, 1, 15}
 
-	lengthCode [maxMatch - minMatch + 1]uint8 // code of a match length, less minMatch
+	lengthCode [maxMatch - minMatch + 1]uint8 // indexed by match length minus minMatch
 	baseLength [lengthCodes]uint16
-	distCode   [distTableBytes]uint8 // code of a distance less 1: below 256 itself, else 256 + its upper bits
+	distCode   [distTableBytes]uint8 // indexed by d = distance-1 if d < 256, else by 256 + d>>7
 	baseDist   [distCodes]uint16
 
 	fixedLit  [litCodes + 2]symbolCode
@@ -113,10 +113,10 @@ func assign(codes []symbolCode, count [maxBits + 1]uint16) {
 	}
 }
 
-// reverse turns the low n bits of v around.
+// reverse returns the low n bits of v in reverse order.
 func reverse(v, n uint16) uint16 { return bits.Reverse16(v) >> (16 - n) }
 
-// codeOfDist is the code of a distance less 1.
+// codeOfDist returns the distance code for d, which is the distance minus 1.
 func codeOfDist(d uint16) uint8 {
 	if d < 256 {
 		return distCode[d]

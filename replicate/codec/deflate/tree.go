@@ -1,12 +1,12 @@
 package deflate
 
-// tree builds the Huffman code of one alphabet as zlib's trees.c does, ties included.
+// tree builds the Huffman code of one alphabet exactly as zlib's trees.c does, including how it breaks ties.
 type tree struct {
 	codes   []symbolCode // by symbol, and one more as a guard
 	freq    []uint16     // by node: symbols, then inner nodes
 	dad     []uint16
 	len     []uint16
-	fixed   []symbolCode // lengths to compare with; nil: none
+	fixed   []symbolCode // the fixed code, for comparing sizes; may be nil
 	extra   []uint8
 	base    int // first symbol that has extra bits
 	elems   int
@@ -20,13 +20,13 @@ func newTree(elems, base, maxBits int, extra []uint8, fixed []symbolCode) *tree 
 		fixed: fixed, extra: extra, base: base, elems: elems, maxBits: maxBits}
 }
 
-// sizes are the lengths in bits that a block would have.
+// sizes holds the length in bits of a block with dynamic and with fixed codes.
 type sizes struct {
 	dynamic, fixed int
 }
 
-// heap is the priority queue while a tree is built: at [1, n] the nodes that have no dad yet, from max on all others in
-// the order of their frequency.
+// heap is the priority queue for building a tree. node[1] to node[n] are the nodes without a parent. node[max:] holds all
+// others, ordered by frequency.
 type heap struct {
 	node  [heapSize]uint16
 	depth [heapSize]uint8
@@ -88,7 +88,7 @@ func (t *tree) sink(h *heap, k int) {
 	h.node[k] = v
 }
 
-// join makes inner nodes of the two least frequent ones until one is left.
+// join repeatedly merges the two least frequent nodes into an inner node, until only the root is left.
 func (t *tree) join(h *heap) {
 	for node := uint16(t.elems); ; node++ {
 		n := h.node[1]
@@ -147,7 +147,7 @@ func (t *tree) lengths(h *heap, s *sizes) {
 	assign(t.codes[:t.maxCode+1], count)
 }
 
-// shorten moves leaves up until no code is longer than maxBits, then gives the lengths out anew by frequency.
+// shorten moves leaves up until no code is longer than maxBits, and then reassigns the lengths by frequency.
 func (t *tree) shorten(h *heap, s *sizes, count *[maxBits + 1]uint16, overflow int) {
 	for ; overflow > 0; overflow -= 2 {
 		l := t.maxBits - 1
@@ -175,8 +175,8 @@ func (t *tree) shorten(h *heap, s *sizes, count *[maxBits + 1]uint16, overflow i
 	}
 }
 
-// runs calls f for the code lengths up to maxCode as the header of a dynamic block codes them: a length, or a repeat
-// code with its count.
+// runs run-length encodes the code lengths up to maxCode for the header of a dynamic block. It calls f with each length,
+// or with a repeat code and its count.
 func (t *tree) runs(f func(code uint8, count int)) {
 	prev, next := -1, int(t.codes[0].len)
 	count, most, least := 0, 7, 4
