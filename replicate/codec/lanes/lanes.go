@@ -6,20 +6,20 @@ import (
 	"math/bits"
 )
 
-// PickBytes is how many bytes a pick is made of, PickGroup how many positions PickMaxes takes together.
+// PickBytes is the number of bytes that a pick spans. PickGroup is the number of positions in one group of PickMaxes.
 const (
 	PickBytes = 32
 	PickGroup = 16
 )
 
-// Where the three words lie that a pick hashes.
+// Offsets of the words that a pick hashes after the first, and the hash multiplier.
 const (
 	pickMiddle = 14
 	pickEnd    = PickBytes - 4
 	pickFactor = 0x9e3779b1
 )
 
-// Pick is a hash of the beginning, the middle and the end of the PickBytes bytes of b from i on; that of zeroes is 0.
+// Pick hashes the first, middle and last word of b[i:i+PickBytes]. It returns 0 for zeroes.
 func Pick(b []byte, i int) uint32 {
 	p := (*[PickBytes]byte)(b[i:])
 	x := binary.LittleEndian.Uint32(p[:]) ^ bits.RotateLeft32(binary.LittleEndian.Uint32(p[pickMiddle:]), 8)
@@ -27,8 +27,8 @@ func Pick(b []byte, i int) uint32 {
 	return x * pickFactor
 }
 
-// PickMaxes fills dst: entry g is the largest Pick of the PickGroup positions of b from g*PickGroup on. b has at least
-// len(dst)*PickGroup+PickBytes-1 bytes.
+// PickMaxes sets dst[g] to the largest Pick among the PickGroup positions of b that start at g*PickGroup. b must have at
+// least len(dst)*PickGroup+PickBytes-1 bytes.
 func PickMaxes(dst []uint32, b []byte) {
 	done := pickMaxesFast(dst, b)
 	for g := done; g < len(dst); g++ {
@@ -40,8 +40,8 @@ func PickMaxes(dst []uint32, b []byte) {
 	}
 }
 
-// Picks fills picks with the Pick of each position of b, and maxes as PickMaxes does. b has len(picks)+PickBytes-1 bytes, and maxes
-// an entry for each whole PickGroup of them.
+// Picks fills picks with the Pick of each position of b, and fills maxes as PickMaxes does. b must have
+// len(picks)+PickBytes-1 bytes, and maxes one entry for each whole group of picks.
 func Picks(picks, maxes []uint32, b []byte) {
 	i := picksFast(picks, maxes, b) * PickGroup
 	for ; i < len(picks); i++ {
@@ -55,7 +55,7 @@ func Picks(picks, maxes []uint32, b []byte) {
 	}
 }
 
-// Changed is the number of positions at which a and b, of the same length, differ.
+// Changed returns the number of positions at which a and b differ. They must have the same length.
 func Changed(a, b []byte) int {
 	i := changedStart(a, b)
 	n := changedFast(a[:i], b[:i])
@@ -75,11 +75,11 @@ func Changed(a, b []byte) int {
 	return n
 }
 
-// SameWord is the first position from which on eight bytes of a and b, of the same length, are equal, or eight bytes of b
-// are zero; len(b)-7, or 0 if that is less, if there is none.
+// SameWord returns the first position at which the next eight bytes of b are zero or equal those of a. It returns max(0,
+// len(b)-7) if there is none. a and b must have the same length.
 func SameWord(a, b []byte) int {
 	for i := sameWordFast(a, b); i+8 <= len(b); {
-		// Neither can contain the byte at i+7 when it differs and is not zero.
+		// If byte i+7 differs and is not zero, no word that contains it can qualify.
 		if b[i+7] != 0 && a[i+7] != b[i+7] {
 			i += 8
 			continue
@@ -93,8 +93,8 @@ func SameWord(a, b []byte) int {
 	return max(0, len(b)-7)
 }
 
-// ZlibHead is the first position in b at which the header of a zlib stream with a window of 32 KiB and without a dictionary begins (RFC
-// 1950, section 2.2); len(b) if there is none.
+// ZlibHead returns the position of the first zlib header in b, or len(b) if there is none. It recognises only streams
+// with a 32 KiB window and no dictionary (RFC 1950, section 2.2).
 func ZlibHead(b []byte) int {
 	for i := zlibHeadFast(b); i+1 < len(b); i++ {
 		k := bytes.IndexByte(b[i:len(b)-1], zlibMethod)
@@ -109,10 +109,10 @@ func ZlibHead(b []byte) int {
 	return len(b)
 }
 
-// zlibMethod begins a zlib stream with a window of 32 KiB (RFC 1950, section 2.2, CMF).
+// zlibMethod is the first byte of a zlib stream with a window of 32 KiB (RFC 1950, section 2.2, CMF).
 const zlibMethod = 0x78
 
-// IsZlibHead reports whether two bytes are such a header.
+// IsZlibHead reports whether two bytes are the header of a zlib stream with a 32 KiB window and no dictionary.
 func IsZlibHead(method, flags byte) bool {
 	return method == zlibMethod && (int(method)<<8|int(flags))%31 == 0 && flags&0x20 == 0
 }
