@@ -9,22 +9,22 @@ import (
 
 // Limits of the format.
 const (
-	Kinds      = 16       // of bytes that are told apart
-	BytesMax   = 4 << 10  // that one stream contains
-	learnedMax = 12 << 10 // bytes that a model knows from the beginning
-	newStream  = 0xff     // in learned: a stream begins
+	Kinds      = 16       // number of kinds of runs
+	BytesMax   = 4 << 10  // maximum uncompressed bytes in one stream
+	learnedMax = 12 << 10 // maximum bytes of training data
+	newStream  = 0xff     // marks the start of a stream in learned
 )
 
-// ErrCorrupt says that a stream is none that a Writer wrote.
+// ErrCorrupt means that a stream is not valid Writer output.
 var ErrCorrupt = errors.New("tight stream is damaged")
 
-// learned are runs of bytes that a new model has seen: kind, length (two bytes, the low one first), content. They are those of small
-// frames, newStream before each.
+// learned is the model's training data: the runs of sample small frames, with a newStream byte before each frame. A run
+// consists of its kind, a two-byte little-endian length, and its content.
 //
 //go:embed learned.bin
 var learned []byte
 
-// taught is a model that has seen what is in learned.
+// taught returns the model after training on learned.
 var taught = sync.OnceValue(func() *model { return teach(learned) })
 
 func teach(runs []byte) *model {
@@ -49,7 +49,7 @@ func teach(runs []byte) *model {
 	return m
 }
 
-// models are some 500 KiB each.
+// models pools models, which are about 500 KiB each.
 var models = sync.Pool{New: func() any { return new(model) }}
 
 func fresh() *model {
@@ -59,18 +59,18 @@ func fresh() *model {
 	return m
 }
 
-// Writer codes runs of bytes. Not safe for concurrent use.
+// Writer compresses runs of bytes. It is not safe for concurrent use.
 type Writer struct {
 	m      *model
 	out    []byte
-	lo, hi uint32 // what the bytes after out may be
+	lo, hi uint32 // current range of the arithmetic coder
 	n      int
 }
 
-// NewWriter returns a Writer that appends to dst. Finish must follow.
+// NewWriter returns a Writer that appends to dst. The caller must call Finish.
 func NewWriter(dst []byte) *Writer { return &Writer{m: fresh(), out: dst, hi: ^uint32(0)} }
 
-// Write codes a run of bytes of a kind below Kinds. All runs together must not have more than BytesMax bytes.
+// Write encodes a run of bytes. kind must be below Kinds. Write panics if all runs together exceed BytesMax bytes.
 func (w *Writer) Write(kind int, run []byte) {
 	if w.n += len(run); w.n > BytesMax {
 		panic(fmt.Sprintf("tight: %d bytes, at most %d", w.n, BytesMax))
@@ -89,12 +89,12 @@ func (w *Writer) Write(kind int, run []byte) {
 	}
 }
 
-// Len is how many bytes there are so far, those before the stream included; up to four more may follow.
+// Len returns the length of the output so far, including the initial dst. Finish may add up to four bytes.
 func (w *Writer) Len() int { return len(w.out) }
 
-// Finish returns dst with the stream after it. The Writer must not be used any more.
+// Finish returns dst with the stream appended. The Writer must not be used afterwards.
 func (w *Writer) Finish() []byte {
-	for n := range 5 { // as few bytes as name a number from lo to hi; a Reader sees zeroes after them
+	for n := range 5 { // write the fewest bytes that, padded with zeroes by a Reader, lie in [lo, hi]
 		step := uint64(1) << (32 - 8*n)
 		if v := (uint64(w.lo) + step - 1) / step * step; v <= uint64(w.hi) {
 			for i := range n {
@@ -108,7 +108,7 @@ func (w *Writer) Finish() []byte {
 	return w.out
 }
 
-// narrow is the part of [lo, hi] that stands for a bit.
+// narrow returns the part of [lo, hi] that encodes bit, where p is the probability of a 1.
 func narrow(lo, hi, p uint32, bit int) (uint32, uint32) {
 	mid := lo + uint32(uint64(hi-lo)*uint64(p)>>pointBits)
 	if bit == 1 {
@@ -117,16 +117,16 @@ func narrow(lo, hi, p uint32, bit int) (uint32, uint32) {
 	return mid + 1, hi
 }
 
-// Reader reads what a Writer wrote. Not safe for concurrent use.
+// Reader decodes the output of a Writer. It is not safe for concurrent use.
 type Reader struct {
 	m      *model
 	in     []byte
 	lo, hi uint32
-	v      uint32 // the next four bytes, zeroes after the last one
+	v      uint32 // the next four input bytes, padded with zeroes after the end
 	n      int
 }
 
-// NewReader returns a Reader of the stream in. Close must follow.
+// NewReader returns a Reader for the stream in. The caller must call Close.
 func NewReader(in []byte) *Reader {
 	r := &Reader{m: fresh(), in: in, hi: ^uint32(0)}
 	for range 4 {
@@ -143,8 +143,8 @@ func (r *Reader) shift() {
 	}
 }
 
-// Read fills run with bytes of a kind. Where the stream is damaged they are anything; ErrCorrupt comes when it asks for more than
-// BytesMax bytes in all.
+// Read fills run with the next run, which must be of the given kind. A damaged stream yields arbitrary bytes. Read
+// returns ErrCorrupt if more than BytesMax bytes are requested in total.
 func (r *Reader) Read(kind int, run []byte) error {
 	if r.n += len(run); r.n > BytesMax {
 		return fmt.Errorf("%w: %d bytes, at most %d", ErrCorrupt, r.n, BytesMax)
@@ -171,7 +171,7 @@ func (r *Reader) Read(kind int, run []byte) error {
 	return nil
 }
 
-// Close ends the use of the Reader. ErrCorrupt says that bytes of the stream are left.
+// Close releases the Reader. It returns ErrCorrupt if part of the stream is unread.
 func (r *Reader) Close() error {
 	models.Put(r.m)
 	r.m = nil

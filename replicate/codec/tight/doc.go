@@ -1,9 +1,11 @@
-// Package tight codes a few KiB in as few bytes as it can: the columns of a small frame, of which a compressor for long
-// content saves nothing.
+// Package tight compresses inputs of a few KiB as far as possible. It is used for the columns of a small frame, on which
+// general-purpose compressors save nothing.
 //
-// A model foretells each bit from the bytes before it, and an arithmetic coder spends on the bit what it was surprised. The
-// model does not begin empty: it has learned the columns of typical small frames, which are a part of the format
-// (learned.bin). A Writer and a Reader that are given the same kinds of bytes in the same order do the same.
+// A context-mixing model predicts each bit from the preceding bytes, and an arithmetic coder encodes the bit with that
+// probability. The model is pretrained on the columns of typical small frames; that training data (learned.bin) is part
+// of the format. Input is written as runs of bytes, each with a kind that selects the model's context. A Reader must read
+// runs of the same kinds and lengths, in the same order, as the Writer wrote.
 //
-// A byte takes a fraction of a microsecond, so this is for what is small; both sides refuse more than BytesMax.
+// Each byte takes a fraction of a microsecond, so the package suits only small inputs. Writer and Reader both reject more
+// than BytesMax.
 package tight

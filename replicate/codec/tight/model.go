@@ -4,51 +4,52 @@ import "math"
 
 // Sizes of the model. All of them are a part of the format.
 const (
-	orders    = 5          // contexts that are looked up
-	inputs    = orders + 2 // of the mixer: these, what a match foretells, and a constant
-	slotBits  = 14         // of a context's table
-	matchMin  = 3          // bytes that agree before what followed them is foretold
-	matchMax  = 15         // more of them count as so many
-	countMax  = 60         // bits after which a slot learns no slower
-	pointBits = 16         // of weights and probabilities, after the point
-	learnBits = 12         // by which the mixer's steps are shifted
-	lastBits  = 12         // of the table of locations
-	pairBits  = 10         // of the table of what followed two bytes
-	placeMax  = 40         // in a run; what stands farther counts as there
+	orders    = 5          // number of contexts
+	inputs    = orders + 2 // mixer inputs: the contexts, the match prediction and a bias
+	slotBits  = 14         // log2 of the size of a context's table
+	matchMin  = 3          // matching bytes needed before the next byte is predicted from a match
+	matchMax  = 15         // match lengths are capped at this
+	countMax  = 60         // observed bits after which a slot's learning rate stops falling
+	pointBits = 16         // fractional bits of weights and probabilities
+	learnBits = 12         // right shift that sets the mixer's learning rate
+	lastBits  = 12         // log2 of the size of model.last
+	pairBits  = 10         // log2 of the size of model.after
+	placeMax  = 40         // positions within a run are capped at this
 )
 
-// slot is how often a bit was set: a probability, and how many bits it has seen.
+// slot holds the probability p that a bit is set, and the number n of bits observed.
 type slot struct{ p, n uint16 }
 
-// learn moves the probability towards bit, the less the more it has seen.
+// learn moves the probability towards bit, in steps that shrink as n grows.
 func (s *slot) learn(bit int) {
 	s.p = uint16(int32(s.p) + (int32(-bit)&math.MaxUint16-int32(s.p))*2/int32(2*s.n+3))
 	s.n = min(s.n+1, countMax)
 }
 
-// model foretells bits: contexts look up how often a bit was set after them, and a mixer, a neuron that learns which of
-// them to trust, makes one probability of these. It counts in whole numbers, so that it is the same on every machine.
+// model predicts bits. Each context yields a probability from the bits seen in that context before. A mixer, a single
+// neuron that learns which contexts to trust, combines them into one probability. All arithmetic uses integers, so the
+// result is the same on every machine.
 type model struct {
 	slots   [orders][1 << slotBits]slot
-	matches [matchMax + 1]slot              // how often what a match foretells is right, by its length
-	weights [Kinds][inputs]int32            // by kind of the bytes
-	last    [1 << lastBits]uint16           // where in seen the last bytes stood before
-	seen    [learnedMax + BytesMax + 1]byte // from 1 on
-	n       int                             // how much of it is filled
-	after   [1 << pairBits]byte             // what followed two bytes last, in this stream
+	matches [matchMax + 1]slot              // probability that a match predicts correctly, by match length
+	weights [Kinds][inputs]int32            // mixer weights, by kind of run
+	last    [1 << lastBits]uint16           // latest position in seen, by hash of the three bytes that end there
+	seen    [learnedMax + BytesMax + 1]byte // all bytes so far, starting at index 1
+	n       int                             // number of bytes in seen
+	after   [1 << pairBits]byte             // the byte that last followed each pair of bytes in this stream, by hash
 
 	kind    int
-	recent  uint64 // the last bytes of this run, the latest lowest
-	at      int    // bytes of this run
-	match   int    // where in seen stands what a match foretells; 0: there is none
-	agreed  int    // bytes before that agree
-	partial uint32 // the bits of the byte so far, after a one
+	recent  uint64 // the last bytes of this run, the newest in the low bits
+	at      int    // position in this run
+	match   int    // position in seen of the byte that the match predicts; 0: no match
+	agreed  int    // length of the match
+	partial uint32 // a 1 bit, followed by the bits of the current byte so far
 
-	hashes  [orders]uint32 // of the contexts of this byte
-	used    [orders]uint32 // slots that the last bit was foretold from
-	signals [inputs]int32  // what the mixer was given for it
-	matched int            // the bit that the match foretold; -1: none
-	mixed   int32          // the probability
+	hashes  [orders]uint32 // context hashes for the current byte
+	used    [orders]uint32 // slots used for the last prediction
+	signals [inputs]int32  // mixer inputs of the last prediction
+	matched int            // the bit that the match predicted; -1: none
+	mixed   int32          // the last predicted probability
 }
 
 // knots are 1<<pointBits / (1 + exp(-x)) for x from -8 to 8, in steps of a half.
@@ -57,8 +58,8 @@ var knots = [33]int32{
 	40793, 47911, 53581, 57724, 60565, 62428, 63615, 64357, 64816, 65097, 65269, 65374, 65438, 65476, 65500, 65514,
 }
 
-// squashed are probabilities by ln(p / (1 - p)), 8 bits after the point, from -8 on; stretched is the inverse, for p in steps of
-// 1/4096.
+// squashed maps ln(p / (1 - p)), with 8 fractional bits and starting at -8, to the probability p. stretched is the
+// inverse, for p in steps of 1/4096.
 var stretched, squashed = curves()
 
 func curves() (stretch, squash [4096]int32) {
@@ -76,20 +77,20 @@ func curves() (stretch, squash [4096]int32) {
 	return stretch, squash
 }
 
-// stream begins a stream.
+// stream resets the state that belongs to one stream.
 func (m *model) stream() { m.after = [1 << pairBits]byte{} }
 
-// begin begins a run of bytes of a kind.
+// begin starts a run of the given kind.
 func (m *model) begin(kind int) {
 	m.kind, m.recent, m.at, m.match, m.agreed = kind, 0, 0, 0, 0
 	m.next()
 }
 
-// pair is the slot of the last two bytes in after.
+// pair returns the entry of m.after for the last two bytes.
 func (m *model) pair() *byte { return &m.after[uint16(m.recent)*0x9e37>>(16-pairBits)] }
 
-// next sets the contexts of the next byte: the byte before it; three of them; where in the run it stands; the two before the last
-// two; and what followed the last two before.
+// next computes the contexts for the next byte: the previous byte, the previous three bytes, the position in the run, the
+// two bytes before the previous two, and the byte that last followed the previous two.
 func (m *model) next() {
 	m.partial = 1
 	kind, r := uint64(m.kind), m.recent
@@ -98,7 +99,7 @@ func (m *model) next() {
 	}
 }
 
-// foretell returns the probability that the next bit is set, of 1<<pointBits.
+// foretell returns the probability that the next bit is set, scaled by 1<<pointBits.
 func (m *model) foretell() uint32 {
 	w, sum := &m.weights[m.kind], int64(0)
 	for i := range orders {
@@ -117,7 +118,7 @@ func (m *model) foretell() uint32 {
 	return uint32(m.mixed)
 }
 
-// matching is the signal of the match: nothing once the byte differs from what it foretold.
+// matching returns the mixer input from the match. It is 0 once the current byte differs from the predicted one.
 func (m *model) matching() int32 {
 	m.matched = -1
 	next := uint32(m.seen[m.match]) | 1<<8
@@ -136,7 +137,7 @@ func (m *model) matching() int32 {
 	return x
 }
 
-// learn tells the model what the bit was that it foretold.
+// learn updates the model with the actual value of the bit that it just predicted.
 func (m *model) learn(bit int) {
 	off := int32(bit<<pointBits) - m.mixed
 	w := &m.weights[m.kind]
@@ -154,7 +155,7 @@ func (m *model) learn(bit int) {
 	}
 }
 
-// end notes a whole byte, and looks for where the last ones stood before.
+// end records a completed byte, and looks for an earlier occurrence of the last bytes.
 func (m *model) end(b byte) {
 	if m.match > 0 && m.seen[m.match] == b {
 		m.match, m.agreed = m.match+1, m.agreed+1
@@ -178,7 +179,7 @@ func (m *model) end(b byte) {
 	m.next()
 }
 
-// follow makes what stands after the byte at p of seen the match, if enough before that agrees.
+// follow starts a match that predicts seen[p+1], if the bytes up to p match at least the last matchMin bytes.
 func (m *model) follow(p int) {
 	n := 0
 	for n < min(p, m.at, matchMax) && m.seen[p-n] == m.seen[m.n-n] {
@@ -189,7 +190,7 @@ func (m *model) follow(p int) {
 	}
 }
 
-// start makes a model that has seen nothing.
+// start initialises an untrained model.
 func (m *model) start() {
 	for i := range m.slots {
 		for k := range m.slots[i] {
