@@ -1,6 +1,8 @@
-// Package fair divides something scarce among groups by turns and weight: the workers of packaging, its buffers, the link.
+// Package fair shares a limited resource among groups by weight. It schedules the packaging workers, their buffers and
+// the link.
 //
-// It is start-time fair queueing. Each group has a clock that a turn advances by its cost divided by the group's weight; of those who
-// wait, the one whose turn starts earliest is next. A group that was idle begins at the present, so it has saved nothing up, and nobody
-// waits while a turn is free.
+// The algorithm is start-time fair queueing. A turn is the use of one slot of the resource. Each group has a virtual
+// clock, which a turn advances by its cost divided by the group's weight. The waiter with the earliest clock goes next.
+// An idle group's clock catches up to the current virtual time, so the group accumulates no credit. No group waits while
+// a slot is free.
 package fair

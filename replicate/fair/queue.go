@@ -6,22 +6,22 @@ import (
 	"sync"
 )
 
-// Queue gives out a fixed number of turns at a time. Safe for concurrent use.
+// Queue grants a fixed number of concurrent turns. It is safe for concurrent use.
 type Queue struct {
 	turns, spare int
 
-	mu      sync.Mutex // guards what follows, and all shares
+	mu      sync.Mutex // guards the fields below and all Shares
 	used    int
-	long    int       // of used, those that are not brief
-	now     float64   // the latest start of a turn that passed nobody
-	waiting []*waiter // in the order in which they came
+	long    int       // turns in use that are not brief
+	now     float64   // virtual time: the latest start of a turn that overtook no waiter
+	waiting []*waiter // in order of arrival
 }
 
 // Share is the claim of one group on a Queue. It needs no closing.
 type Share struct {
 	queue  *Queue
 	weight float64
-	clock  float64 // where its next turn starts
+	clock  float64 // virtual start time of the next turn
 }
 
 type waiter struct {
@@ -31,34 +31,35 @@ type waiter struct {
 	granted chan struct{}
 }
 
-// NewQueue returns a Queue of so many turns, and spare ones beyond them for brief work, which so never waits for the end of a long one.
+// NewQueue returns a Queue that grants up to turns concurrent turns. It has spare further turns for brief work only, so
+// that brief work never waits for long work to end.
 func NewQueue(turns, spare int) *Queue { return &Queue{turns: turns, spare: spare} }
 
-// Share returns a claim of weight 1.
+// Share returns a new Share with weight 1.
 func (q *Queue) Share() *Share { return &Share{queue: q, weight: 1} }
 
-// Crowded reports whether somebody waits for a turn.
+// Crowded reports whether any caller is waiting for a turn.
 func (q *Queue) Crowded() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.waiting) > 0
 }
 
-// SetWeight sets the weight, which is above 0, of the turns to come.
+// SetWeight sets the weight for future turns. It must be positive.
 func (s *Share) SetWeight(weight int) {
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
 	s.weight = float64(weight)
 }
 
-// Charge adds to the cost of a turn what was not known when it was taken.
+// Charge adds a cost that was not yet known when the turn was taken.
 func (s *Share) Charge(cost int64) {
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
 	s.clock += float64(cost) / s.weight
 }
 
-// Take waits for a turn, and returns what ends it; that may be called more than once. The error is that of ctx.
+// Take waits for a turn. Calling end finishes the turn, and may be done more than once. The only errors are those of ctx.
 func (s *Share) Take(ctx context.Context, cost int64, brief bool) (end func(), err error) {
 	q, w := s.queue, &waiter{s, cost, brief, make(chan struct{})}
 	q.mu.Lock()
@@ -75,7 +76,7 @@ func (s *Share) Take(ctx context.Context, cost int64, brief bool) (end func(), e
 	}
 }
 
-// leave ends the wait of w, or its turn.
+// leave removes w from the queue, or ends its turn if it has one.
 func (q *Queue) leave(w *waiter) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -108,7 +109,7 @@ func (q *Queue) grantLocked() {
 	}
 }
 
-// nextLocked is the index of the waiter whose turn it is; -1: nobody's.
+// nextLocked returns the index of the waiter to serve next, or -1 if none is eligible.
 func (q *Queue) nextLocked() int {
 	next := -1
 	for i, w := range q.waiting {
