@@ -1,8 +1,9 @@
-// Package lend is the conversation in which a gateway learns what content a provider stores already, and sends a pack
-// without it. docs/format-lending.md specifies it; service Lending of replicate/rpc carries it.
+// Package lend implements the deduplication protocol. A gateway finds out which blocks the provider already stores, and
+// sends a pack without them. The provider is said to lend those blocks, and the pack to borrow them.
+// docs/format-lending.md specifies the protocol, and the Lending service of replicate/rpc carries it.
 //
-// A gateway asks by leaves (hashes of 64 bits), which only find: what counts is a proof over the content itself, keyed by
-// the cluster and by a challenge of the node, and the SHA-256 by which the pack is named. So whoever does not have the
-// content can not borrow it, whatever hash he guesses, and content that has changed meanwhile is noticed. The provider
-// puts the pack together before it acknowledges it: a pack that borrowed is stored like any other.
+// The gateway queries by leaves, which are 64-bit block hashes and serve only to find candidates. Correctness rests on
+// the SHA-256 that names the pack, and on a proof over the content itself, keyed by the cluster and a challenge from the
+// node. A caller that lacks the content therefore cannot borrow it by guessing a hash, and content that has changed in
+// the meantime is detected. The provider reassembles the pack before acknowledging it, and stores it like any other pack.
 package lend

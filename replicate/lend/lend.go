@@ -11,28 +11,28 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// ErrBad says that a message of the conversation says nothing sensible.
+// ErrBad means that a protocol message is malformed.
 var ErrBad = errkind.Invalid.Errorf("bad message about content to lend")
 
-// Limits and sizes of the conversation.
+// Limits and sizes of the protocol.
 const (
-	LeavesMax      = 65536 // that one question asks for
+	LeavesMax      = 65536 // maximum leaves in one query
 	ChallengeBytes = 16
 	ProofBytes     = sha256.Size
 
-	runNumbers  = 5 // that describe a run of blocks, or a part of a pack
+	runNumbers  = 5 // numbers that encode one run of blocks, or one part of a pack
 	proofPrefix = "weir lending 1"
 )
 
-// Proof returns the hash that is fed all content that a pack borrows, in its order. Its sum proves to the node that gave
-// the challenge that whoever computed it has the content.
+// Proof returns a keyed hash, to which the caller writes all content that a pack borrows, in order. The sum proves to the
+// node that issued the challenge that the caller has the content.
 func Proof(cluster ident.ClusterID, group ident.GroupID, challenge []byte) hash.Hash {
 	key := append([]byte(proofPrefix), cluster.UUID[:]...)
 	key = append(key, group.UUID[:]...)
 	return hmac.New(sha256.New, append(key, challenge...))
 }
 
-// AppendFound appends the locations that are not zero to runs, as FindReply carries them.
+// AppendFound appends the non-zero locations to runs, in the run-length encoding of FindReply.
 func AppendFound(runs []uint64, locations []pack.Location) []uint64 {
 	skipped := 0
 	for i := 0; i < len(locations); {
@@ -50,7 +50,7 @@ func AppendFound(runs []uint64, locations []pack.Location) []uint64 {
 	return runs
 }
 
-// Found reads what AppendFound wrote into locations, one for each leaf that was asked for, which are zero before.
+// Found decodes the output of AppendFound into locations, which must have one zero entry for each queried leaf.
 func Found(runs []uint64, locations []pack.Location) error {
 	if len(runs)%runNumbers != 0 {
 		return fmt.Errorf("%w: %d numbers", ErrBad, len(runs))
@@ -74,14 +74,15 @@ func Found(runs []uint64, locations []pack.Location) error {
 	return nil
 }
 
-// run is one run of blocks, or one part of a pack: what comes before it, and where its blocks are.
+// run is a run of stored blocks in a reply or a pack. before counts the leaves (in a reply) or literal bytes (in a pack)
+// between the previous run and this one.
 type run struct {
 	before int
 	blocks int
 	from   pack.Location
 }
 
-// parse reads a run; neither number in it may be above max.
+// parse decodes one run. Neither before nor blocks may exceed max.
 func parse(n []uint64, max int) (run, error) {
 	if n[0] > uint64(max) || n[1] > uint64(max) {
 		return run{}, fmt.Errorf("%w: %d, then %d blocks, of %d", ErrBad, n[0], n[1], max)

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Split takes what p borrows out of it: literals is the rest, parts how both go together again. The proof is fed what is
-// borrowed.
+// Split removes the borrowed blocks from p and writes them to proof. It returns the remaining bytes as literals, and the
+// parts that tell Join how to reassemble the pack.
 func Split(p pack.Pack, proof hash.Hash) (literals []byte, parts []uint64) {
 	at := 0
 	for _, l := range p.Lent {
@@ -21,8 +21,8 @@ func Split(p pack.Pack, proof hash.Hash) (literals []byte, parts []uint64) {
 	return append(literals, p.Bytes[at:]...), parts
 }
 
-// Join makes the size bytes of a pack of what Split made of it. read fills b with the blocks from a location on; proof is fed
-// what it brings. What read refuses ends it.
+// Join reassembles a pack of size bytes from the output of Split. It calls read to fill b with the blocks that start at a
+// location, and writes those blocks to proof. An error from read stops it.
 func Join(size int, literals []byte, parts []uint64, proof hash.Hash, read func(from pack.Location, b []byte) error) ([]byte, error) {
 	if size < 0 || size > pack.MaxBytes || len(parts)%runNumbers != 0 {
 		return nil, fmt.Errorf("%w: pack of %d bytes in %d numbers", ErrBad, size, len(parts))
@@ -48,7 +48,7 @@ func Join(size int, literals []byte, parts []uint64, proof hash.Hash, read func(
 	return append(out, literals...), nil
 }
 
-// check refuses parts that do not come to size bytes, before anything is read for them.
+// check verifies, before any block is read, that literals and parts add up to size bytes.
 func check(size int, literals []byte, parts []uint64) error {
 	before, blocks := 0, 0
 	for p := parts; len(p) > 0; p = p[runNumbers:] {
