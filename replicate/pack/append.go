@@ -2,15 +2,15 @@ package pack
 
 import "encoding/binary"
 
-// AppendHeader appends the header of a pack of the kind to b, for a pack that is written piece by piece.
+// AppendHeader appends a pack header of the given kind to b, for building a pack incrementally.
 func AppendHeader(b []byte, kind Kind) []byte {
 	var head [HeaderBytes]byte
 	putHeader(head[:], kind)
 	return append(b, head[:]...)
 }
 
-// AppendFrame appends a frame to b. The payload must be at most MaxPayloadBytes long; it is copied. typ is the
-// caller's.
+// AppendFrame appends a frame with a copy of payload to b. The payload must be at most MaxPayloadBytes long. The caller
+// defines the meaning of typ.
 func AppendFrame(b []byte, typ uint8, payload []byte) []byte {
 	at := len(b)
 	b = append(BeginFrame(b), payload...)
@@ -18,10 +18,10 @@ func AppendFrame(b []byte, typ uint8, payload []byte) []byte {
 	return b
 }
 
-// BeginFrame appends room for the head of a frame whose payload the caller appends next; EndFrame must follow.
+// BeginFrame reserves space for a frame header. The caller then appends the payload and calls EndFrame.
 func BeginFrame(b []byte) []byte { return append(b, make([]byte, FrameHeadBytes)...) }
 
-// EndFrame fills in the head of the frame that begins at at and ends with b. typ is the caller's.
+// EndFrame fills in the header of the frame b[at:]. The caller defines the meaning of typ.
 func EndFrame(b []byte, at int, typ uint8) {
 	head, payload := b[at:at+FrameHeadBytes], b[at+FrameHeadBytes:]
 	clear(head)

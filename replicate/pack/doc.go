@@ -1,6 +1,6 @@
-// Package pack is the envelope in which bulk data travels and is stored: an immutable file of at most MaxBytes, named
-// by its content, made of frames that can be read one by one. docs/format-pack.md specifies the bytes.
+// Package pack implements the container in which bulk data is sent and stored. A pack is an immutable, content-addressed
+// file of at most MaxBytes, made of frames that can be read individually. docs/format-pack.md specifies the format.
 //
-// Wire packs carry an epoch's encoded changes from gateway to provider; store packs contain the provider's own frames.
-// This package knows nothing of what a frame means.
+// Wire packs carry an epoch's encoded changes from gateway to provider. Store packs contain the provider's own frames.
+// This package does not interpret the content of a frame.
 package pack

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Sizes and marks of the format, docs/format-pack.md.
+// Constants of the format, from docs/format-pack.md.
 const (
 	MaxBytes        = 8 << 20 // a pack is never larger
 	HeaderBytes     = 16
@@ -38,7 +38,7 @@ func (k Kind) String() string {
 	return fmt.Sprintf("Kind(%d)", uint8(k))
 }
 
-// What can be wrong with a pack. Each is wrapped with the pack, the offset, got and want.
+// Errors for invalid or full packs. Each is wrapped with the pack, the offset, and the actual and expected values.
 var (
 	ErrCorrupt   = errkind.Invalid.Errorf("pack is damaged")
 	ErrVersion   = errkind.Invalid.Errorf("pack is of an unsupported version")

@@ -22,14 +22,14 @@ func Sum(b []byte) ID {
 	return id
 }
 
-// Namer computes the ID of a pack piece by piece, while what was written last is still in the processor's cache. Not safe for
-// concurrent use.
+// Namer computes the ID of a pack incrementally, so that data can be hashed while it is still in the CPU cache. It is not
+// safe for concurrent use.
 type Namer struct{ h hash.Hash }
 
-// NewNamer returns a Namer that has seen nothing.
+// NewNamer returns an empty Namer.
 func NewNamer() *Namer { return &Namer{sha256.New()} }
 
-// Reset forgets what was added.
+// Reset discards the bytes added so far.
 func (n *Namer) Reset() { n.h.Reset() }
 
 // Add adds the next bytes of the pack.
@@ -42,13 +42,13 @@ func (n *Namer) ID() (id ID) {
 	return id
 }
 
-// IsZero reports whether id names nothing.
+// IsZero reports whether id is the zero ID, which names no pack.
 func (id ID) IsZero() bool { return id == ID{} }
 
 // String returns the ID as 66 hexadecimal digits.
 func (id ID) String() string { return hex.EncodeToString(id[:]) }
 
-// ParseID reads what String wrote.
+// ParseID is the inverse of ID.String.
 func ParseID(s string) (ID, error) {
 	var id ID
 	b, err := hex.DecodeString(s)
@@ -85,5 +85,5 @@ type Pack struct {
 	Ref
 	Bytes []byte
 
-	Lent []Lent // what of it the provider stores already, in order; none: nothing is known of it
+	Lent []Lent // ranges that the provider is known to store already, in order
 }

@@ -13,7 +13,8 @@ type Frame struct {
 	Type    uint8
 }
 
-// Open checks that b is the whole pack id, and returns its kind. Frames are checked as they are read.
+// Open verifies that b is the complete pack with the given id, and returns its kind. Frames are verified when they are
+// read.
 func Open(b []byte, id ID) (Kind, error) {
 	if len(b) > MaxBytes {
 		return 0, fmt.Errorf("%w: %d bytes, at most %d", ErrCorrupt, len(b), MaxBytes)
@@ -24,8 +25,9 @@ func Open(b []byte, id ID) (Kind, error) {
 	return readHeader(b)
 }
 
-// Checker is Open piece by piece: the function it returns takes the pieces of b in order, and then nil, when it tells whether b
-// is the whole pack id. Not safe for concurrent use.
+// Checker is the incremental form of Open. Call the returned function with successive parts of b, and finally with nil.
+// The final call returns an error unless b is the complete pack with the given id. The function is not safe for
+// concurrent use.
 func Checker(b []byte, id ID) func(piece []byte) error {
 	n := NewNamer()
 	return func(piece []byte) error {
@@ -44,7 +46,7 @@ func Checker(b []byte, id ID) func(piece []byte) error {
 // KindOf reads the kind from a pack's first HeaderBytes without checking the rest.
 func KindOf(b []byte) (Kind, error) { return readHeader(b) }
 
-// Frames calls f with each frame of the pack b in order, until f returns an error, which it returns.
+// Frames calls f with each frame of the pack b in order. It stops at the first error and returns it.
 func Frames(b []byte, f func(Frame) error) error {
 	if _, err := readHeader(b); err != nil {
 		return err

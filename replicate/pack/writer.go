@@ -15,7 +15,7 @@ func NewWriter(kind Kind) *Writer {
 	return w
 }
 
-// Reset forgets all frames. The Pack that the last Finish returned keeps its bytes.
+// Reset discards all frames. A Pack that Finish returned earlier stays valid.
 func (w *Writer) Reset() {
 	w.buf = make([]byte, HeaderBytes, 64<<10)
 	putHeader(w.buf, w.kind)
@@ -30,7 +30,8 @@ func (w *Writer) Empty() bool { return len(w.buf) == HeaderBytes }
 // Fits reports whether a frame with n bytes of payload can be appended.
 func (w *Writer) Fits(n int) bool { return n >= 0 && n <= MaxBytes-len(w.buf)-FrameHeadBytes }
 
-// Append adds a frame and returns the offset by which Frame finds it. payload is copied. typ is the caller's.
+// Append adds a frame with a copy of payload, and returns its offset for ReadFrame. The caller defines the meaning of
+// typ.
 func (w *Writer) Append(typ uint8, payload []byte) (uint32, error) {
 	if !w.Fits(len(payload)) {
 		return 0, fmt.Errorf("%w: frame of %d bytes at %d of %d", ErrFull, len(payload), len(w.buf), MaxBytes)
