@@ -12,25 +12,25 @@ import (
 )
 
 const (
-	// bookKey is the metadata of a call by which its caller says which addresses it knows: their digest.
+	// bookKey is the request metadata key for the digest of the caller's address book, its list of node addresses.
 	bookKey = "weir-book"
-	// nodesKey is the trailer with the addresses at which the cluster's nodes answer, for callers that know others:
-	// HOST:PORT, separated by commas.
+	// nodesKey is the trailer key for the cluster's node addresses, as comma-separated HOST:PORT. The trailer is sent to
+	// callers whose address book differs.
 	nodesKey = "weir-nodes"
 
-	bookMax     = 64 // addresses that one answer may bring
-	hearsayMax  = 16 // other addresses that a Client knows beside those it was given, and those of the latest answer
+	bookMax     = 64 // maximum addresses in one reply
+	hearsayMax  = 16 // maximum addresses that a Client keeps besides the configured ones and the latest book
 	addressSize = 255
 )
 
-// digest is the name of a list of addresses, in order.
+// digest returns a short hash of an ordered list of addresses.
 func digest(addresses []string) string {
 	h := xxh3.HashString(strings.Join(addresses, ","))
 	return hex.EncodeToString([]byte{byte(h >> 24), byte(h >> 16), byte(h >> 8), byte(h)})
 }
 
-// TellBook has the answer to a call tell where the cluster's nodes answer, if its caller knows otherwise. The order of the
-// list, which is not kept, means nothing. Outside of a handler it does nothing.
+// TellBook adds the cluster's node addresses to the reply's trailer if the caller's address book differs. The order of
+// the addresses does not matter, and the slice is not retained. Outside a handler it does nothing.
 func TellBook(ctx context.Context, addresses func() []string) {
 	known := metadata.ValueFromIncomingContext(ctx, bookKey)
 	if len(known) == 0 {
@@ -42,14 +42,14 @@ func TellBook(ctx context.Context, addresses func() []string) {
 	}
 }
 
-// book returns ctx with what the client knows, for the node that is asked.
+// book returns ctx with the digest of the client's address book in the outgoing metadata.
 func (c *Client) book(ctx context.Context) context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return metadata.AppendToOutgoingContext(ctx, bookKey, c.mu.digest)
 }
 
-// learnBook takes the addresses that an answer has brought in place of those that an earlier one did.
+// learnBook replaces the address book with the one in a reply's trailer, if there is one.
 func (c *Client) learnBook(trailer metadata.MD) {
 	v := trailer.Get(nodesKey)
 	if len(v) != 1 {
@@ -58,15 +58,15 @@ func (c *Client) learnBook(trailer metadata.MD) {
 	c.LearnBook(strings.Split(v[0], ","))
 }
 
-// Book lists where the cluster's nodes answer, by the latest answer that told; nil when none has.
+// Book returns the node addresses that the cluster reported last, or nil if it has reported none.
 func (c *Client) Book() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.mu.latest)
 }
 
-// LearnBook takes a list that was told to somebody else, as if the latest answer had brought it. A list that can not be one
-// is ignored.
+// LearnBook replaces the address book with a list obtained elsewhere, as if a reply had carried it. It ignores an invalid
+// list.
 func (c *Client) LearnBook(list []string) {
 	if len(list) == 0 || len(list) > bookMax || slices.ContainsFunc(list, func(a string) bool { return a == "" || len(a) > addressSize }) {
 		return
@@ -83,7 +83,8 @@ func (c *Client) LearnBook(list []string) {
 	c.mu.latest, c.mu.digest = list, digest(list)
 }
 
-// hearLocked adds an address to try when nobody else answers. Of too many the oldest is forgotten.
+// hearLocked adds a fallback address, which is tried when no other node answers. It drops the oldest if there are more
+// than hearsayMax.
 func (c *Client) hearLocked(addr string) {
 	if addr == "" || slices.Contains(c.mu.heard, addr) {
 		return
@@ -93,13 +94,13 @@ func (c *Client) hearLocked(addr string) {
 		c.mu.heard = c.mu.heard[1:]
 		if cc := c.mu.conns[gone]; cc != nil && !slices.Contains(c.addressesLocked(), gone) {
 			delete(c.mu.conns, gone)
-			_ = cc.Close() // calls under way fail, and are tried elsewhere
+			_ = cc.Close() // calls in flight fail and are retried on another node
 		}
 	}
 }
 
-// addressesLocked lists the providers known: the one that answered last, those of the latest answer, those that the client
-// was given, and others.
+// addressesLocked lists the known nodes without duplicates: the one that answered last, the address book, the configured
+// addresses, and the fallback addresses.
 func (c *Client) addressesLocked() []string {
 	var list []string
 	for _, a := range slices.Concat([]string{c.mu.preferred}, c.mu.latest, c.opt.Addresses, c.mu.heard) {

@@ -13,15 +13,16 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// MaxMessageBytes bounds one message in either direction: a pack with its head, or a commit with small packs.
+// MaxMessageBytes bounds one message in either direction. It allows for a pack with its header, or a commit with small
+// packs.
 const MaxMessageBytes = pack.MaxBytes + 4<<20
 
-// PutPackRequest asks a node to bring a pack to a quorum of the group's replicas.
+// PutPackRequest asks a node to store a pack on a quorum of the group's replicas.
 type PutPackRequest struct {
 	Group     ident.GroupID
 	Term      uint64
 	ID        pack.ID
-	Forwarded bool   // between nodes: store it here and nowhere else
+	Forwarded bool   // sent by another node: store the pack locally and do not forward it
 	Data      []byte // the whole pack; a server may keep it
 }
 
@@ -32,7 +33,7 @@ type PackData struct {
 
 const putHeadBytes = 16 + 8 + 33 + 1
 
-// bulk is a message that is not protobuf: a short head and a long body that is not copied when sent.
+// bulk is a message that bypasses protobuf. It has a short header and a long body, which is sent without copying.
 type bulk interface {
 	marshalBulk() mem.BufferSlice
 	unmarshalBulk(mem.BufferSlice) error
@@ -72,7 +73,7 @@ func (d *PackData) unmarshalBulk(s mem.BufferSlice) error {
 	return nil
 }
 
-// codec is protobuf for protobuf messages and no-copy for bulk messages.
+// codec encodes bulk messages without copying, and all other messages as protobuf.
 type codec struct{ proto encoding.CodecV2 }
 
 // Codec returns the codec that both ends of every connection must use.
@@ -106,7 +107,7 @@ const (
 	fetchMethod   = "/" + bulkService + "/FetchPack"
 )
 
-// RegisterBulkServer makes s answer the bulk calls that reach r.
+// RegisterBulkServer registers s with r as the handler of the bulk calls.
 func RegisterBulkServer(r grpc.ServiceRegistrar, s BulkServer) {
 	r.RegisterService(&grpc.ServiceDesc{
 		ServiceName: bulkService,

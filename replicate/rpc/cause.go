@@ -12,12 +12,13 @@ import (
 // Unreached reports whether a call failed because no connection to a node could be made or kept.
 func Unreached(err error) bool { return status.Code(err) == codes.Unavailable }
 
-// Unanswered reports whether a call ran out of time with no word of why.
+// Unanswered reports whether a call timed out without any more specific error.
 func Unanswered(err error) bool {
 	return status.Code(err) == codes.DeadlineExceeded || errors.Is(err, context.DeadlineExceeded) && !retryable(err)
 }
 
-// Cause says to a person why a call failed, without the wrappings of gRPC: "10.0.0.5:8481: connection refused".
+// Cause describes a failed call for a user, without gRPC's wrapping text, for example "10.0.0.5:8481: connection
+// refused".
 func Cause(err error) string {
 	const late = "no answer in time"
 	var failed interface{ GRPCStatus() *status.Status }
@@ -31,7 +32,8 @@ func Cause(err error) string {
 	if _, inner, wrapped := strings.Cut(text, "desc = "); wrapped {
 		text = strings.Trim(inner, `"`)
 	}
-	// gRPC keeps only the text of why a connection failed. A handshake that times out would read as a fault of certificates.
+	// gRPC keeps only the text of a connection error. A handshake timeout would otherwise look like a certificate
+	// problem.
 	if strings.HasSuffix(text, context.DeadlineExceeded.Error()) || strings.HasSuffix(text, "timeout") {
 		return late
 	}

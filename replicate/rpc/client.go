@@ -22,33 +22,34 @@ import (
 
 var _ grpc.ClientConnInterface = (*Client)(nil)
 
-// ClientOptions says where the providers are and who asks.
+// ClientOptions specify the provider's addresses and the caller's credentials.
 type ClientOptions struct {
-	Addresses []string    // HOST:PORT of one provider or more; more are learnt from answers and by Learn
+	Addresses []string    // HOST:PORT of one or more nodes; more are added from replies and by Learn
 	TLS       *tls.Config // mutual TLS: the caller's certificate and the cluster's CA
 	Traffic   *Traffic    // counts the bytes of all connections; nil: not counted
 }
 
-// Client calls whichever node can answer. It starts with any of the addresses, follows a NotLeader to the leader, goes
-// on to the next address when one is out of reach, or silent while another node leads, and keeps trying until the call's
-// context ends: every call of this package may be repeated without harm. Errors are those of this package where the server
-// returned one (FromStatus).
+// Client sends each call to a node that can answer it. It starts with any known address and follows NotLeader redirects.
+// It moves on to the next address if a node is unreachable, or is unresponsive while another node leads. It retries until
+// the call's context ends, which is safe because every call of this package is idempotent. Errors from the server are
+// converted to this package's errors by FromStatus.
 //
-// A Client is a grpc.ClientConnInterface, so NewProviderClient(client) has all calls. Safe for concurrent use.
+// A Client implements grpc.ClientConnInterface, so NewProviderClient(client) provides all calls. It is safe for
+// concurrent use.
 type Client struct {
 	opt     ClientOptions
 	trouble trouble
 
-	silence time.Duration // after which a node is looked after; silenceMax
+	silence time.Duration // time without a reply after which a node is probed; silenceMax
 
 	mu struct {
 		sync.Mutex
 		conns     map[string]*grpc.ClientConn
 		watches   map[string]*watch
-		latest    []string // where nodes answer, by the latest answer that told
+		latest    []string // the address book: node addresses that the cluster reported last
 		digest    string   // of latest
-		heard     []string // where nodes may answer, by others; the oldest first
-		preferred string   // answered last
+		heard     []string // fallback addresses from other sources, oldest first
+		preferred string   // the node that answered last
 		closed    bool
 	}
 }
@@ -76,7 +77,7 @@ func Dial(opt ClientOptions) (*Client, error) {
 	return c, nil
 }
 
-// Close ends all connections; calls under way fail.
+// Close closes all connections. Calls in flight fail.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -89,8 +90,8 @@ func (c *Client) Close() error {
 	return errors.Join(errs...)
 }
 
-// Addresses lists the providers known, in the order in which they are asked: the one that answered last, where nodes answer
-// by the latest answer that told, those that the client was given, and others that it has learnt of.
+// Addresses lists the known nodes in the order in which they are tried: the one that answered last, those that the
+// cluster reported last, the configured ones, and any others that the client has learned of.
 func (c *Client) Addresses() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -122,12 +123,12 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 	}
 }
 
-// NewStream refuses: no call of this package streams.
+// NewStream always fails, because this package has no streaming calls.
 func (c *Client) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
 	return nil, status.Error(codes.Unimplemented, "streams are not used")
 }
 
-// round tries each known address once, and where a NotLeader points to first of all.
+// round tries each known address once. The target of a NotLeader redirect is tried next.
 func (c *Client) round(ctx context.Context, method string, args, reply any, opts []grpc.CallOption, trailer *metadata.MD) error {
 	queue := c.Addresses()
 	tried := make(map[string]bool)
@@ -147,7 +148,7 @@ func (c *Client) round(ctx context.Context, method string, args, reply any, opts
 		err = c.ask(ctx, addr, cc, method, args, reply, opts)
 		c.learnBook(*trailer)
 		if !waitsForQuorum(last) || waitsForQuorum(err) {
-			last = err // what a node answered says more than that another one is out of reach
+			last = err // prefer a node's actual answer over another node being unreachable
 		}
 		var nl *NotLeader
 		if errors.As(err, &nl) && nl.Address != "" {
@@ -176,7 +177,7 @@ func retryable(err error) bool {
 	return status.Code(err) == codes.Unavailable
 }
 
-// Learn adds the address of a further provider, to be tried when others are out of reach.
+// Learn adds a fallback address, which is tried when the other nodes are unreachable.
 func (c *Client) Learn(addr string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -208,8 +209,8 @@ func (c *Client) conn(addr string) (*grpc.ClientConn, error) {
 	return cc, nil
 }
 
-// DialNode returns a connection to the one node at addr, with the codec, limits and keep-alive that all connections
-// between gateways and providers use. A peer that answers nothing for 20 s is given up.
+// DialNode returns a connection to the single node at addr, with the codec, limits and keep-alive settings that all
+// connections between gateways and providers use. The connection is dropped if the peer is unresponsive for 20 s.
 func DialNode(addr string, conf *tls.Config, traffic *Traffic) (*grpc.ClientConn, error) {
 	creds := credentials.NewTLS(conf)
 	if traffic != nil {

@@ -2,12 +2,13 @@ package rpc
 
 import "github.com/weirstor/weir/target/errkind"
 
-// What a provider refuses because of who asks. Both cross the wire as an ErrBadRequest with a mark: builds that do not know
-// the mark take them for that, and give up a restore instead of trying for ever with their volumes closed.
+// Authorisation errors. Both are sent as an ErrBadRequest with a marker. An older build that does not know the marker
+// sees ErrBadRequest, and so abandons a restore instead of retrying forever with its volumes closed.
 var (
-	// ErrDenied says that the caller has no right to the call, or to its object. It is an ErrBadRequest.
+	// ErrDenied means that the caller is not permitted to make the call or to access its object. It wraps ErrBadRequest.
 	ErrDenied error = &denial{"denied", "refused by the cluster", ErrBadRequest}
-	// ErrRevoked says that the caller's certificate does not count: it was revoked, or its node is no member. It is an ErrDenied.
+	// ErrRevoked means that the caller's certificate was revoked, or belongs to a node that is not a member. It wraps
+	// ErrDenied.
 	ErrRevoked error = &denial{"revoked", "the cluster does not accept this certificate", ErrDenied}
 )
 

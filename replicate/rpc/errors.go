@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// What a provider refuses, and why. They keep their identity across the wire: a server returns them through ToStatus,
-// a client gets them back through FromStatus, wrapped with the server's text.
+// Errors with which a provider refuses a call. They keep their identity across the wire: the server converts them with
+// ToStatus, and the client restores them with FromStatus, together with the server's text.
 var (
 	ErrNotLeader   = errkind.Unavailable.Errorf("this node does not lead the cluster")
 	ErrStaleTerm   = errors.New("another gateway session has taken over the group")
@@ -71,7 +71,7 @@ var reasons = []struct {
 	{ErrTooOld, "TOO_OLD", codes.FailedPrecondition},
 }
 
-// LeaderKey is the metadata of an ErrNotLeader that has the leader's address, when it is known.
+// LeaderKey is the metadata key under which an ErrNotLeader carries the leader's address, if known.
 const LeaderKey = "leader"
 
 // NotLeader is an ErrNotLeader that says where the leader is.
@@ -81,12 +81,13 @@ func (e *NotLeader) Error() string { return fmt.Sprintf("%v; leader is %q", ErrN
 
 func (e *NotLeader) Unwrap() error { return ErrNotLeader }
 
-// ToStatus turns err into what gRPC sends. Errors without a sentinel become codes.Internal with their text.
+// ToStatus converts err to a gRPC status error. An error with neither a sentinel nor a status becomes codes.Internal with
+// its text.
 func ToStatus(err error) error {
 	if err == nil {
 		return nil
 	}
-	for _, r := range reasons { // first of all: a sentinel may wrap the status of another call
+	for _, r := range reasons { // check sentinels first, because err may also wrap the status of another call
 		if !errors.Is(err, r.err) {
 			continue
 		}
@@ -108,9 +109,9 @@ func ToStatus(err error) error {
 	return status.Error(codes.Internal, err.Error())
 }
 
-// FromStatus turns an error of a gRPC call back into the sentinel that the server returned, wrapped with its text. One of a
-// call that was ended by its deadline or its caller is the context's, whichever side was first to notice. Any other error is
-// returned as it is.
+// FromStatus converts the error of a gRPC call back to the sentinel that the server returned, with the server's text. A
+// call that timed out or was cancelled yields the context's error, whichever side noticed first. Any other error is
+// returned unchanged.
 func FromStatus(err error) error {
 	st, ok := status.FromError(err)
 	if !ok || err == nil {
@@ -143,7 +144,7 @@ func FromStatus(err error) error {
 	return err
 }
 
-// remoteError is a sentinel that came over the wire, with the text that it had there.
+// remoteError is a sentinel error received over the wire, with the server's text.
 type remoteError struct {
 	text     string
 	sentinel error

@@ -6,23 +6,24 @@ import (
 )
 
 const (
-	// limitSlice is what a limited connection writes at once, bytes: what waits after it, such as a commit, waits so much less.
+	// limitSlice is the number of bytes that a rate-limited connection writes at once. Small writes shorten the wait of
+	// other traffic, such as a commit.
 	limitSlice = 16 << 10
-	// limitBurst is how much of what was not used may be made up for.
+	// limitBurst is how long unused bandwidth may accumulate for a later burst.
 	limitBurst = 100 * time.Millisecond
 )
 
-// Limit bounds the bytes per second that connections send together, as Traffic counts them. The zero value does not. Safe for
-// concurrent use.
+// Limit is a token bucket that caps the combined send rate of connections, in bytes as Traffic counts them. The zero
+// value is unlimited. It is safe for concurrent use.
 type Limit struct {
 	mu      sync.Mutex
 	rate    float64 // bytes per second; 0: no limit
-	left    float64 // bytes that may be sent now; below 0 after a write that was let through whole
+	left    float64 // bytes that may be sent now; negative after a write that exceeded them
 	at      time.Time
-	changed chan struct{} // closed when the rate changes, for those who wait
+	changed chan struct{} // closed when the rate changes, to wake waiters
 }
 
-// Set changes the limit, for what waits already too; 0 is none.
+// Set changes the limit, including for writes that are already waiting. 0 removes the limit.
 func (l *Limit) Set(bytesPerSecond float64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -36,7 +37,8 @@ func (l *Limit) Set(bytesPerSecond float64) {
 	}
 }
 
-// take counts n bytes if some may be sent now; otherwise it returns how long to wait, or for what.
+// take deducts n bytes if the balance is not negative. Otherwise it returns the time to wait, and a channel that is
+// closed if the rate changes.
 func (l *Limit) take(n int, now time.Time) (wait time.Duration, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -55,7 +57,7 @@ func (l *Limit) take(n int, now time.Time) (wait time.Duration, changed <-chan s
 	return time.Duration(-l.left / l.rate * float64(time.Second)), l.changed
 }
 
-// wait returns when n bytes may be sent; false when ended is closed before.
+// wait blocks until n bytes may be sent. It returns false if ended is closed first.
 func (l *Limit) wait(n int, ended <-chan struct{}) bool {
 	for {
 		d, changed := l.take(n, time.Now())

@@ -9,30 +9,30 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// What a cluster admits of things that its answers list whole.
+// Limits on the number of objects in a cluster, for objects that replies list in full.
 const (
 	MaxGroups        = 1 << 16
-	MaxGatewayGroups = 1 << 10 // with those that it has given up; so that one gateway does not use up those of the cluster
+	MaxGatewayGroups = 1 << 10 // includes groups that the gateway gave up; keeps one gateway from exhausting MaxGroups
 
 	listedNodes   = 1 << 10
-	listedVolumes = 1 << 12 // of a point
+	listedVolumes = 1 << 12 // per point
 	listedClasses = 16
 )
 
-// listLimits has the most items of lists in an answer. Who makes the list keeps to it, in the way that stands above each block;
-// the server sends no answer that does not.
+// listLimits holds the maximum length of each list in a reply. The comment above each section says how the producer stays
+// within the limit. The server refuses to send a reply that exceeds it.
 var listLimits = map[string]int{
-	// In pages: the caller asks on.
-	"PointsReply.points":        1 << 17, // for builds that know no pages; 1000 for the others
+	// Paginated: the caller requests the next page.
+	"PointsReply.points":        1 << 17, // for builds without pagination; others get pages of 1000
 	"PointExtentsReply.extents": 1 << 19,
 	"ExplainPointReply.chunks":  1 << 16,
 
-	// As long as the question, which is refused when it is too long.
+	// Sized by the request, which is rejected if it is too long.
 	"HavePacksReply.missing": 1 << 20,
 	"HasReply.have":          1 << 20,
 	"FindReply.runs":         5 << 16,
 
-	// Whole: one more is refused when it is made.
+	// Listed in full: creating an object beyond the limit is refused.
 	"StatusReply.groups":        MaxGroups,
 	"ReportReply.groups":        MaxGroups,
 	"TogetherReply.groups":      MaxGroups,
@@ -52,7 +52,7 @@ var listLimits = map[string]int{
 	"GroupStatus.replicas":      listedNodes,
 	"PlacementGroup.replicas":   listedNodes,
 	"PlacementGroup.joining":    listedNodes,
-	"EnrollReply.addresses":     2 * listedNodes, // a node that has moved may be told of twice
+	"EnrollReply.addresses":     2 * listedNodes, // a node that has moved may be listed twice
 	"HereReply.addresses":       2 * listedNodes,
 	"OpenSessionReply.volumes":  listedVolumes,
 	"PointInfo.volumes":         listedVolumes,
@@ -63,8 +63,8 @@ var listLimits = map[string]int{
 	"ExplainPointReply.totals":  listedClasses,
 }
 
-// cutLimits is listLimits for lists of which a part will do: the rest is counted, or told the next time. The server cuts what is longer,
-// as what a node of an earlier build has found may be.
+// cutLimits is like listLimits for lists that may be partial, because the remainder is counted or reported next time. The
+// server truncates longer lists, which can come from a node that runs an older build.
 var cutLimits = map[string]int{
 	"RuleReply.drops":               1 << 14,
 	"GroupReport.gaps":              1 << 10,
@@ -81,18 +81,18 @@ var cutLimits = map[string]int{
 	"ReportReply.needed_objects":    1 << 12,
 }
 
-// listName is what a field is called in the tables.
+// listName returns the key of a field in listLimits and cutLimits.
 func listName(f protoreflect.FieldDescriptor) string {
 	return string(f.FullName()[len(f.ParentFile().Package())+1:])
 }
 
-// ListLimit returns the most items that a repeated field of an answer has; false if none is laid down.
+// ListLimit returns the maximum length of a repeated field in a reply, or false if no limit is defined.
 func ListLimit(f protoreflect.FieldDescriptor) (int, bool) {
 	limit := max(listLimits[listName(f)], cutLimits[listName(f)])
 	return limit, limit > 0
 }
 
-// limitLists is the interceptor that keeps answers to listLimits.
+// limitLists is the server interceptor that enforces listLimits and cutLimits.
 func limitLists(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	reply, err := handle(ctx, req)
 	if m, ok := reply.(proto.Message); ok && err == nil {

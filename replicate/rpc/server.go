@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc/keepalive"
 )
 
-// ServerOptions are the options that every server of this package must be made with, so that it fits DialNode. The
-// transport credentials are the caller's to add.
+// ServerOptions returns the options that every server must use to be compatible with DialNode. The caller adds the
+// transport credentials.
 func ServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.ForceServerCodecV2(Codec()),

@@ -14,15 +14,16 @@ import (
 )
 
 const (
-	// silenceMax is how long a node may take for a call before the caller looks whether it is there at all.
+	// silenceMax is how long a call may go unanswered before the client probes whether the node is alive.
 	silenceMax = 3 * time.Second
-	// knockTimeout bounds the question who leads, over a connection of its own.
+	// knockTimeout bounds one probe, which asks a node for the leader over a separate connection.
 	knockTimeout = 3 * time.Second
 )
 
-// ask makes one call to the node at addr. A node that takes long is waited for as long as it answers anything: it may have
-// much to store, over a slow link. One that answers nothing, while another node says that it leads, is left as if it had said
-// so itself: its process stands still, or the way to it is cut, and TCP would take much longer to find out.
+// ask makes one call to the node at addr. It waits for a slow node as long as the node answers any call, because it may
+// be storing much data over a slow link. If the node answers nothing and another node claims to lead, ask returns a
+// NotLeader that points to that leader. The node's process has then stalled or its network path is cut, which TCP would
+// take much longer to detect.
 func (c *Client) ask(ctx context.Context, addr string, cc *grpc.ClientConn, method string, args, reply any, opts []grpc.CallOption) error {
 	call, leave := context.WithCancelCause(ctx)
 	looked := make(chan struct{})
@@ -45,7 +46,7 @@ func (c *Client) ask(ctx context.Context, addr string, cc *grpc.ClientConn, meth
 	return err
 }
 
-// lookAfter ends a call at addr by leave once nothing answers there and another node leads.
+// lookAfter monitors a call to addr, and cancels it with leave once that node is unresponsive and another node leads.
 func (c *Client) lookAfter(ctx context.Context, leave context.CancelCauseFunc, addr string) {
 	w := c.watchOf(addr)
 	for ctx.Err() == nil {
@@ -54,18 +55,18 @@ func (c *Client) lookAfter(ctx context.Context, leave context.CancelCauseFunc, a
 			leave(&NotLeader{Address: leader})
 			return
 		}
-		_ = backoff.Sleep(ctx, again) // the loop looks at ctx
+		_ = backoff.Sleep(ctx, again) // the loop checks ctx
 	}
 }
 
-// watch looks after one node for all calls that wait for it, one look at a time: a thousand calls that each made a connection to ask
-// would keep the node from ever answering them.
+// watch probes one node on behalf of all calls that wait for it, one probe at a time. If a thousand calls each opened a
+// connection to probe the node, it would never get to answer them.
 type watch struct {
 	addr string
-	turn chan struct{} // has one token; who takes it looks, and guards found and leader
+	turn chan struct{} // holds one token; its holder runs the probe and may access found and leader
 
-	found  time.Time // when the last look ended; zero: never
-	leader string    // what it found: who leads in place of the node, "" for nobody
+	found  time.Time // when the last probe ended; zero: never
+	leader string    // result of the last probe: the node that leads instead, or ""
 
 	answered atomic.Int64 // when the node last answered a call; Unix nanoseconds
 }
@@ -82,11 +83,11 @@ func (c *Client) watchOf(addr string) *watch {
 	return w
 }
 
-// note says that the node has answered.
+// note records that the node has answered a call.
 func (w *watch) note() { w.answered.Store(time.Now().UnixNano()) }
 
-// look returns the address of a node that leads while the node that is watched answers nothing, or "" and after which time to look
-// again. A node that has answered any call lately is there.
+// look returns the leader's address if the watched node is unresponsive and another node leads. Otherwise it returns ""
+// and the time after which to look again. A node that recently answered any call is not probed.
 func (w *watch) look(ctx context.Context, c *Client) (leader string, again time.Duration) {
 	began := time.Now()
 	if quiet := began.Sub(time.Unix(0, w.answered.Load())); quiet >= 0 && quiet < c.silence {
@@ -110,7 +111,7 @@ func (w *watch) look(ctx context.Context, c *Client) (leader string, again time.
 	return leader, c.silence
 }
 
-// leaderBeside returns the address of a node that says that it leads, other than that at addr.
+// leaderBeside returns the address of a node other than addr that claims to lead, or "" if there is none.
 func (c *Client) leaderBeside(ctx context.Context, addr string) string {
 	asked := map[string]bool{addr: true}
 	queue := c.Addresses()
@@ -133,8 +134,8 @@ func (c *Client) leaderBeside(ctx context.Context, addr string) string {
 	return ""
 }
 
-// knock asks the node at addr who leads, over a connection of its own. An error that a node has answered is no error: it is
-// there, and of an earlier version.
+// knock asks the node at addr for the leader, over a separate connection. An Unimplemented reply counts as success,
+// because it shows that the node is alive and runs an older version.
 func (c *Client) knock(ctx context.Context, addr string) (*LeadReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, knockTimeout)
 	defer cancel()
@@ -142,7 +143,7 @@ func (c *Client) knock(ctx context.Context, addr string) (*LeadReply, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = cc.Close() }() // nothing is left to do on it
+	defer func() { _ = cc.Close() }() // the connection is no longer needed
 	r, err := NewClusterClient(cc).Lead(ctx, &LeadRequest{})
 	if unimplemented(err) {
 		return &LeadReply{}, nil

@@ -11,11 +11,11 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// Spent is what a provider did with the time between a request and its answer. What of the caller's time is neither went
-// to the link, and to queues before it. A provider that does not tell leaves both zero.
+// Spent is the provider's breakdown of the time between a request and its reply. The rest of the time that the caller
+// measured was spent on the link or queued for it. Both fields are zero if the provider reports nothing.
 type Spent struct {
-	Disk   time.Duration // the provider's own disk, or that of the replica that was waited for
-	Quorum time.Duration // other replicas, and those that had to agree
+	Disk   time.Duration // waiting for the node's own disk, or for that of the awaited replica
+	Quorum time.Duration // waiting for other replicas and for consensus
 }
 
 // Add adds o to s.
@@ -31,12 +31,12 @@ func (s Spent) String() string {
 	return fmt.Sprintf("%d %d", s.Disk.Nanoseconds(), s.Quorum.Nanoseconds())
 }
 
-// SetSpent tells the caller of a handler what became of its time. Without a caller it does nothing.
+// SetSpent reports s to the caller in the reply's trailer. Outside a handler it does nothing.
 func SetSpent(ctx context.Context, s Spent) {
 	_ = grpc.SetTrailer(ctx, metadata.Pairs(spentKey, s.String())) // only fails outside of a handler
 }
 
-// SpentOf reads a trailer; zero when it tells nothing that can be read.
+// SpentOf returns the Spent in a trailer, or zero if it is missing or malformed.
 func SpentOf(trailer metadata.MD) Spent {
 	v := trailer.Get(spentKey)
 	if len(v) != 1 {
@@ -49,20 +49,20 @@ func SpentOf(trailer metadata.MD) Spent {
 	return Spent{time.Duration(disk), time.Duration(quorum)}
 }
 
-// Account sums up what providers did with the time of calls. Safe for concurrent use.
+// Account sums the Spent of several calls. It is safe for concurrent use.
 type Account struct {
 	mu    sync.Mutex
 	spent Spent
 }
 
-// Add adds to the account.
+// Add adds s to the total.
 func (a *Account) Add(s Spent) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.spent.Add(s)
 }
 
-// Sum returns what is on the account.
+// Sum returns the total.
 func (a *Account) Sum() Spent {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -71,7 +71,7 @@ func (a *Account) Sum() Spent {
 
 type accountKey struct{}
 
-// WithAccount returns a context whose calls, made through a Client, enter what became of their time into a.
+// WithAccount returns a context that makes Client calls add their Spent to a.
 func WithAccount(ctx context.Context, a *Account) context.Context {
 	return context.WithValue(ctx, accountKey{}, a)
 }
@@ -81,14 +81,15 @@ func accountOf(ctx context.Context) *Account {
 	return a
 }
 
-// NoteSpent enters s into the account of ctx, if it has one: for providers that are not at the other end of a Client.
+// NoteSpent adds s to the Account of ctx, if there is one. It is for providers that are not called through a Client.
 func NoteSpent(ctx context.Context, s Spent) {
 	if a := accountOf(ctx); a != nil {
 		a.Add(s)
 	}
 }
 
-// noteRetry enters a round that was answered by nothing but "not enough replicas", and the pause after it.
+// noteRetry counts a failed round and the pause after it as quorum time, if err means that the cluster was waiting for
+// replicas or a leader.
 func (a *Account) noteRetry(err error, took time.Duration) {
 	if a != nil && waitsForQuorum(err) {
 		a.Add(Spent{Quorum: took})

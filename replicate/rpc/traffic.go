@@ -12,21 +12,20 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// Traffic counts the bytes of connections as the application sends and receives them: HTTP/2 frames with all their
-// heads, before TLS. Safe for concurrent use.
+// Traffic counts the bytes that connections send and receive, including HTTP/2 framing but not TLS overhead. It is safe
+// for concurrent use.
 type Traffic struct {
 	Sent     atomic.Uint64 // bytes
 	Received atomic.Uint64 // bytes
-	Limit    Limit         // of what is sent
+	Limit    Limit         // limits the send rate
 
-	// Common, if not nil, bounds what is sent instead of Limit, together with what others send that have the same.
+	// Common, if not nil, replaces Limit with a limit that is shared with other Traffics.
 	Common atomic.Pointer[Limit]
 
-	open sync.Map // of *countedConn, to nothing
+	open sync.Map // set of *countedConn
 }
 
-// Queued returns the bytes that were given to the kernel and have not arrived at the other end, over all connections: what
-// the link still has to carry.
+// Queued returns the bytes, over all connections, that were written to the kernel but have not yet reached the peer.
 func (t *Traffic) Queued() int64 {
 	var sum int64
 	t.open.Range(func(c, _ any) bool {
@@ -36,15 +35,15 @@ func (t *Traffic) Queued() int64 {
 	return sum
 }
 
-// Carried returns the bytes that have arrived at the other end in all.
+// Carried returns the total bytes that have reached the peer.
 func (t *Traffic) Carried() int64 { return int64(t.Sent.Load()) - t.Queued() }
 
-// Limited reports whether Limit, and not the link or the Common one, bounds what is sent.
+// Limited reports whether t.Limit is in effect, meaning that it is set and Common is nil.
 func (t *Traffic) Limited() bool { return t.Common.Load() == nil && t.Limit.limited() }
 
 func (t *Traffic) limit() *Limit { return cmp.Or(t.Common.Load(), &t.Limit) }
 
-// counted is transport credentials whose connections count into traffic.
+// counted wraps transport credentials so that their connections are counted in traffic.
 type counted struct {
 	credentials.TransportCredentials
 	traffic *Traffic
@@ -73,7 +72,7 @@ type countedConn struct {
 	ended   chan struct{} // closed by Close
 }
 
-// queued asks the kernel for what the other end has not acknowledged (SIOCOUTQ, tcp(7)); 0 when it can not say.
+// queued returns the bytes that the peer has not acknowledged (SIOCOUTQ, tcp(7)), or 0 if the kernel cannot report them.
 func (c *countedConn) queued() int64 {
 	if c.raw == nil {
 		return 0

@@ -5,20 +5,20 @@ import (
 	"time"
 )
 
-// Trouble says why calls of a Client are being tried again.
+// Trouble describes why a Client is retrying calls.
 type Trouble struct {
-	Err    error     // of the latest try; nil: no call waits to be tried again
-	Since  time.Time // of the first try that failed
-	Quorum bool      // a provider answered: too few replicas, or no leader. Otherwise none was reached
+	Err    error     // error of the latest attempt; nil: no call is being retried
+	Since  time.Time // time of the first failed attempt
+	Quorum bool      // a node reported too few replicas or no leader; false: no node was reachable
 }
 
-// trouble keeps the present Trouble.
+// trouble holds a Client's current Trouble.
 type trouble struct {
 	mu  sync.Mutex
 	now Trouble
 }
 
-// note takes the outcome of one round over the addresses.
+// note records the outcome of one round over the addresses.
 func (t *trouble) note(err error, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -32,7 +32,8 @@ func (t *trouble) note(err error, now time.Time) {
 	t.now.Err, t.now.Quorum = err, waitsForQuorum(err)
 }
 
-// Trouble returns why calls are being tried again; zero when the last round was answered. Safe for concurrent use.
+// Trouble returns the reason why calls are being retried, or zero if the last round was answered. It is safe for
+// concurrent use.
 func (c *Client) Trouble() Trouble {
 	c.trouble.mu.Lock()
 	defer c.trouble.mu.Unlock()

@@ -7,15 +7,15 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// StatusWatch is for who asks for the status again and again: groups and disks that have not changed do not cross the link. The zero value
-// is ready. One call at a time.
+// StatusWatch polls the provider's status incrementally, so that unchanged groups and disks are not sent again. The zero
+// value is ready to use. Its methods must not be called concurrently.
 type StatusWatch struct {
 	groups watched[*GroupStatus]
 	disks  watched[*DiskStatus]
 }
 
-// Status is c.Status, with all groups that q asks for. One that has not changed may be the same message as in the answer before, so
-// none may be changed.
+// Status is like c.Status, and returns all groups that q asks for. An unchanged group may share its message with the
+// previous reply, so the caller must not modify the groups.
 func (w *StatusWatch) Status(ctx context.Context, c ProviderClient, q *StatusRequest) (*StatusReply, error) {
 	q = proto.CloneOf(q)
 	q.Watch, q.Since = true, w.groups.edition
@@ -27,7 +27,7 @@ func (w *StatusWatch) Status(ctx context.Context, c ProviderClient, q *StatusReq
 	return r, nil
 }
 
-// Disks is c.Disks for all groups, in the same way.
+// Disks is like c.Disks for all groups. As with Status, the caller must not modify the disks.
 func (w *StatusWatch) Disks(ctx context.Context, c ProviderClient) (*DisksReply, error) {
 	r, err := c.Disks(ctx, &DisksRequest{Watch: true, Since: w.disks.edition})
 	if err != nil {
@@ -37,13 +37,13 @@ func (w *StatusWatch) Disks(ctx context.Context, c ProviderClient) (*DisksReply,
 	return r, nil
 }
 
-// watched is a list as of an edition.
+// watched is a cached list, with the provider's version number (edition) for it.
 type watched[T any] struct {
 	edition uint64
 	items   []T
 }
 
-// take returns the whole list that an answer stands for.
+// take updates the cache from a reply and returns the full list. If changes is set, items holds only the changed entries.
 func (w *watched[T]) take(items []T, edition uint64, changes bool, id func(T) []byte) []T {
 	if changes {
 		changed := make(map[string]T, len(items))
