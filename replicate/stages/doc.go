@@ -1,9 +1,9 @@
-// Package stages measures where the time of replication goes. A Meter is always in exactly one stage, so that the times
-// of all stages add up to the time that has passed: the stage with the largest fraction is the one that limits the others,
-// and a large fraction of Idle says that nothing does, because hosts write no more than what all stages can carry.
+// Package stages measures where replication spends its time. A Meter is always in exactly one stage, so the times of all
+// stages add up to the elapsed time. The stage with the largest fraction is the bottleneck. A large fraction of Idle
+// means that there is none, because replication keeps up with the hosts' writes.
 //
-// Sending is the time in which packaging has nothing to do but wait for the provider. Divide gives it to the link, the
-// provider's disk and its quorum in the proportion in which the provider said to have spent the time of its answers.
+// Sending is the time during which packaging only waits for the provider. Divide apportions that time among the link, the
+// provider's disk and its quorum, according to the timings in the provider's replies.
 //
-// It costs a few readings of the clock for each epoch and pack, and takes no lock of the write path.
+// Measuring costs a few clock readings per epoch and pack, and takes no lock of the write path.
 package stages

@@ -7,11 +7,12 @@ import (
 
 const (
 	epochsKept = 256
-	// Window is how far back a Snapshot looks.
+	// Window is the period that a Reading covers.
 	Window = time.Minute
 )
 
-// Meter measures one group. Safe for concurrent use; what changes it is called in the order in which an epoch travels.
+// Meter measures the stages of one group. It is safe for concurrent use. The methods that update it must be called in the
+// order in which an epoch passes through the stages.
 type Meter struct {
 	now func() time.Time
 
@@ -19,27 +20,28 @@ type Meter struct {
 		sync.Mutex
 		stage    Stage
 		since    time.Time
-		open     Epoch   // under way
+		open     Epoch   // the epoch in progress
 		recent   []Epoch // oldest first, at most epochsKept
 		total    Times   // of all epochs that ended
 		counted  Totals
 		answered Spent // since the last Divide
 		progress progress
 
-		working, awaiting int // pieces
+		working, awaiting int // number of pieces in Work and in Await
 	}
 }
 
-// Epoch is what one epoch took.
+// Epoch holds the measurements of one epoch.
 type Epoch struct {
 	Ended     time.Time
 	Times     Times
-	CPU       time.Duration // of packaging, on its processor
-	HostBytes int64         // that hosts wrote
-	PackBytes int64         // that were sent for it
+	CPU       time.Duration // CPU time of packaging
+	HostBytes int64         // bytes that hosts wrote
+	PackBytes int64         // bytes of packs sent
 }
 
-// Totals are sums since the process started. They never fall, but for Sending, which becomes other stages' time.
+// Totals are sums since the process started. They never decrease, except for Sending, whose time is later moved to other
+// stages.
 type Totals struct {
 	Times     Times
 	CPU       time.Duration
@@ -54,7 +56,7 @@ func NewMeter(now func() time.Time) *Meter {
 	return m
 }
 
-// Enter ends the present stage, begins s, and returns the one that ended.
+// Enter switches to stage s and returns the previous stage.
 func (m *Meter) Enter(s Stage) Stage {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -64,7 +66,7 @@ func (m *Meter) Enter(s Stage) Stage {
 	return before
 }
 
-// passLocked gives the time up to now to s.
+// passLocked attributes the time since the last update to s.
 func (m *Meter) passLocked(s Stage) {
 	now := m.now()
 	if d := now.Sub(m.mu.since); d > 0 {
@@ -73,7 +75,8 @@ func (m *Meter) passLocked(s Stage) {
 	m.mu.since = now
 }
 
-// stageLocked is the present stage. Packaging of which some pieces wait for the provider, and none is worked on, is Sending.
+// stageLocked returns the current stage. Packaging counts as Sending while some pieces wait for the provider and none is
+// being worked on.
 func (m *Meter) stageLocked() Stage {
 	if m.mu.stage == Packaging && m.mu.working == 0 && m.mu.awaiting > 0 {
 		return Sending
@@ -81,10 +84,10 @@ func (m *Meter) stageLocked() Stage {
 	return m.mu.stage
 }
 
-// Work notes that a piece has a processor or waits for one, until end is called.
+// Work records that a piece is using or waiting for a CPU, until end is called.
 func (m *Meter) Work() (end func()) { return m.during(&m.mu.working) }
 
-// Await notes that a piece waits for the provider, until end is called.
+// Await records that a piece is waiting for the provider, until end is called.
 func (m *Meter) Await() (end func()) { return m.during(&m.mu.awaiting) }
 
 func (m *Meter) during(pieces *int) (end func()) {
@@ -100,7 +103,7 @@ func (m *Meter) during(pieces *int) (end func()) {
 	return func() { add(-1) }
 }
 
-// Answered notes one answer of the provider.
+// Answered records the timing of one reply from the provider.
 func (m *Meter) Answered(s Spent) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -109,7 +112,8 @@ func (m *Meter) Answered(s Spent) {
 	m.mu.answered.Quorum += s.Quorum
 }
 
-// Divide gives what was spent Sending so far to the stages after it, by the answers since the last Divide, and begins s.
+// Divide apportions the Sending time so far among Link, ProviderDisk and Quorum, according to the replies since the last
+// Divide. It then switches to stage s.
 func (m *Meter) Divide(s Stage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -119,14 +123,14 @@ func (m *Meter) Divide(s Stage) {
 	m.mu.stage = s
 }
 
-// Packaged notes the processor time of packaging an epoch.
+// Packaged adds CPU time spent on packaging the current epoch.
 func (m *Meter) Packaged(cpu time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.open.CPU += cpu
 }
 
-// End closes the epoch under way, which is committed, begins Idle, and returns what the epoch took.
+// End finishes the current epoch after its commit, switches to Idle, and returns the epoch's stage times.
 func (m *Meter) End(hostBytes, packBytes int64) Times {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -135,7 +139,8 @@ func (m *Meter) End(hostBytes, packBytes int64) Times {
 	return took
 }
 
-// EndEarlier is End where the next epoch has begun already: its stage and progress stay. The time is that since the commit before.
+// EndEarlier is like End when the next epoch has already begun. It keeps that epoch's stage and progress, and returns the
+// stage times since the previous commit.
 func (m *Meter) EndEarlier(hostBytes, packBytes int64) Times {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -159,20 +164,20 @@ func (m *Meter) endLocked(hostBytes, packBytes int64) Times {
 	return e.Times
 }
 
-// Reading is what a Meter knows at one moment.
+// Reading holds the measurements of a Meter at one moment.
 type Reading struct {
-	Stage  Stage         // present
-	For    time.Duration // since when
-	Epochs int           // that ended within Window
-	Recent Epoch         // their sum, and what the epoch under way took so far
-	Last   Epoch         // the latest that ended, whenever that was; zero: none did
-	Totals Totals        // of everything, the epoch under way included
+	Stage  Stage         // the current stage
+	For    time.Duration // time spent in it so far
+	Epochs int           // number of epochs that ended within Window
+	Recent Epoch         // sum of those epochs and the one in progress
+	Last   Epoch         // the last finished epoch, however old; zero if there is none
+	Totals Totals        // totals of all epochs, including the one in progress
 
 	UnderWay UnderWay
 }
 
-// Reading sums up the epochs that ended within Window and the one under way. Stages that have gone on for longer than
-// Window count as Window.
+// Reading sums the epochs that ended within Window and the one in progress. Each stage time of the epoch in progress is
+// capped at Window.
 func (m *Meter) Reading() Reading {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -184,7 +189,7 @@ func (m *Meter) Reading() Reading {
 	s.Totals.Times = m.mu.total
 	s.Totals.Times.Add(&open.Times)
 	s.Totals.CPU += open.CPU
-	unanswered := max(open.Times[Sending]-m.mu.answered.Wall, 0) // a short answer says nothing of a long wait
+	unanswered := max(open.Times[Sending]-m.mu.answered.Wall, 0) // do not apportion a long wait by the timing of a short reply
 	open.Times[Sending] -= unanswered
 	open.Times.divide(m.mu.answered)
 	open.Times[Sending] = unanswered
@@ -209,8 +214,8 @@ func (m *Meter) Reading() Reading {
 	return s
 }
 
-// LimitedBy reports whether a stage took three quarters of the last minute: what hosts write has to wait for it. A group that is
-// younger than half a minute is limited by nothing.
+// LimitedBy reports whether stage s is the bottleneck, meaning that it took at least three quarters of the last minute.
+// It returns false until half a minute has been measured.
 func (m *Meter) LimitedBy(s Stage) bool {
 	times, all := m.Reading().Recent.Times, time.Duration(0)
 	for _, t := range times {

@@ -2,7 +2,7 @@ package stages
 
 import "time"
 
-// Stage is what replication is doing.
+// Stage is a step of replication.
 type Stage uint8
 
 // The stages, in the order in which an epoch goes through them.
@@ -10,15 +10,15 @@ const (
 	Connecting   Stage = iota // there is no session with a provider
 	Idle                      // waits for the next epoch
 	Packaging                 // reads, compares and encodes
-	Log                       // makes what it is about to do, or what came of it, durable on the gateway
-	Sending                   // waits for the provider; Divide turns it into the next three
-	Link                      // bytes are on their way, or wait for it
-	ProviderDisk              // a provider's disk makes them durable
-	Quorum                    // other providers do, or agree
+	Log                       // durably records the intent to commit, or the outcome, on the gateway
+	Sending                   // waits for the provider; Divide splits this time among the next three
+	Link                      // data is in transit or queued for the link
+	ProviderDisk              // a node's disk makes the data durable
+	Quorum                    // other nodes store the data or reach consensus
 	count
 )
 
-// All lists the stages, Sending left out: it stands for the three after it.
+// All lists the stages except Sending, whose time is split among the three stages after it.
 var All = []Stage{Connecting, Idle, Packaging, Log, Link, ProviderDisk, Quorum}
 
 var names = [count]string{"connecting", "idle", "packaging", "gateway_disk", "sending", "link", "provider_disk", "quorum"}
@@ -50,15 +50,17 @@ func (t *Times) Sum() time.Duration {
 	return n
 }
 
-// Busy is the time of the stages in which an epoch is on its way.
+// Busy returns the time of all stages except Connecting and Idle.
 func (t *Times) Busy() time.Duration { return t.Sum() - t[Connecting] - t[Idle] }
 
-// Spent is what the provider said to have done with the time of answers that took Wall together.
+// Spent holds the total duration (Wall) of some calls, and the parts of it that the provider attributed to its disk and
+// its quorum.
 type Spent struct {
 	Wall, Disk, Quorum time.Duration
 }
 
-// divide gives the time of Sending to the stages that it was waited for. Without an answer it goes to the link.
+// divide splits the Sending time among Link, ProviderDisk and Quorum in the proportions of s. If s is empty, all of it
+// goes to Link.
 func (t *Times) divide(s Spent) {
 	all := t[Sending]
 	t[Sending] = 0

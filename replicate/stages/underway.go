@@ -2,36 +2,37 @@ package stages
 
 import "time"
 
-// linkSpan is how far back the link's rate looks, up to twice that; linkSpanMin is the least that tells anything.
+// The link rate is averaged over one to two times linkSpan. No rate is reported for less than linkSpanMin.
 const (
 	linkSpan    = 5 * time.Second
 	linkSpanMin = 2 * time.Second
 )
 
-// UnderWay is how far the epoch has come that is being shipped. On a slow link that is the only news for hours.
+// UnderWay is the progress of the epoch that is being shipped. On a slow link it can be the only sign of progress for
+// hours.
 type UnderWay struct {
-	HostBytes int64         // that hosts wrote in it; 0: there is none
-	For       time.Duration // since it was begun
-	Packaged  float64       // the fraction of it that packs were made of
-	Made      int64         // bytes of these packs that the link has to carry
-	Offered   int64         // bytes of them that it was given: the others wait for answers of the provider
-	Carried   int64         // bytes that it has carried
-	LinkRate  float64       // bytes per second, of late; 0: not known
+	HostBytes int64         // bytes that hosts wrote in the epoch; 0: no epoch is in progress
+	For       time.Duration // time since packaging began
+	Packaged  float64       // fraction of the epoch that has been packaged
+	Made      int64         // pack bytes so far that must be sent
+	Offered   int64         // bytes of Made handed to the link; the rest wait for replies from the provider
+	Carried   int64         // bytes that have reached the provider
+	LinkRate  float64       // recent rate in bytes per second; 0: unknown
 }
 
-// OnLink reports whether the link has yet to carry something that it was given.
+// OnLink reports whether some offered bytes have not reached the provider yet.
 func (u *UnderWay) OnLink() bool { return u.Carried < u.Offered }
 
-// mark is what the link had carried in all at some time.
+// mark is a sample of the total bytes that the link has carried.
 type mark struct {
 	at      time.Time
 	carried int64
 }
 
-// progress is what a Meter keeps of the epoch under way.
+// progress is a Meter's state for the epoch in progress.
 type progress struct {
 	UnderWay
-	link                func() int64 // nil: not known
+	link                func() int64 // returns the total bytes carried; nil: unknown
 	began, older, newer mark
 }
 
@@ -42,7 +43,7 @@ func (p *progress) mark(now time.Time) mark {
 	return mark{now, p.link()}
 }
 
-// at brings p up to date.
+// at returns the progress at time now, and updates the rate samples.
 func (p *progress) at(now time.Time) UnderWay {
 	if p.began.at.IsZero() {
 		return UnderWay{}
@@ -58,7 +59,8 @@ func (p *progress) at(now time.Time) UnderWay {
 	return u
 }
 
-// Begin notes that packaging of an epoch begins, or begins anew. link says how many bytes have arrived at the provider in all; it may be nil.
+// Begin records that packaging of an epoch starts or restarts. link returns the total bytes that have reached the
+// provider, and may be nil.
 func (m *Meter) Begin(hostBytes int64, link func() int64) {
 	p := progress{UnderWay: UnderWay{HostBytes: hostBytes}, link: link}
 	p.began = p.mark(m.now())
@@ -68,7 +70,7 @@ func (m *Meter) Begin(hostBytes int64, link func() int64) {
 	m.mu.progress = p
 }
 
-// Made notes one more pack, and the fraction of the epoch that is packaged with it.
+// Made records a finished pack, and the fraction of the epoch that is now packaged.
 func (m *Meter) Made(bytes int64, packaged float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -76,14 +78,14 @@ func (m *Meter) Made(bytes int64, packaged float64) {
 	m.mu.progress.Packaged = packaged
 }
 
-// Offered notes that a pack is given to the link.
+// Offered records that a pack is handed to the link.
 func (m *Meter) Offered(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.progress.Offered += bytes
 }
 
-// Spared notes bytes of packs that did not have to travel: the provider had them.
+// Spared records pack bytes that did not have to be sent, because the provider already had them.
 func (m *Meter) Spared(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
