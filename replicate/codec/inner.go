@@ -17,7 +17,7 @@ type inner struct {
 	slice   *slice  // for a slice: replaces content
 }
 
-// deflaters pools deflate compressors, a few hundred KiB each, for encoders and decoders.
+// deflaters pools deflate compressors, about 320 KiB each, for encoders and decoders.
 var deflaters = sync.Pool{New: func() any { return deflate.NewCompressor() }}
 
 // zlibHead is the header of a zlib stream by level, RFC 1950, section 2.2.
