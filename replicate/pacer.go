@@ -56,7 +56,7 @@ func (p *pacer) choose(bytes, backlog int64, slow bool) effort {
 	return e
 }
 
-// overlaps reports whether it pays to begin the next epoch before the commit of this one.
+// overlaps reports whether it is worth starting the next epoch before this one is committed.
 func (p *pacer) overlaps(e effort) bool {
 	return e.bytes >= p.least && p.took > 0 && p.took < overlapMax
 }

@@ -24,7 +24,7 @@ type packager struct {
 	steer   *steering
 	loans   *loans // for the current epoch; nil: no deduplication
 
-	encodings map[ident.VolumeID]codec.EncodingCounts // of the epoch that was packaged last
+	encodings map[ident.VolumeID]codec.EncodingCounts // statistics of the last packaged epoch
 	scrambled map[ident.VolumeID]uint64               // bytes, also for the last epoch
 }
 

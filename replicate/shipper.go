@@ -65,7 +65,7 @@ type Shipper struct {
 	current  *shipment
 	ahead    *shipment // the shipment after current; dropped when the session ends; nil: none
 	act      Act
-	term     uint64    // of the last session
+	term     uint64    // term of the last session
 	format   uint32    // newest pack format that the session's provider can decode
 	over     *replaced // the head that the current epoch overwrites instead of continuing; nil: none
 	again    bool      // an earlier session may have uploaded packs of the next epoch to ship

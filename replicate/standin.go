@@ -18,7 +18,7 @@ import (
 const DamageAdvice = "look at the gateway's disk; that range is lost, and replication goes on once a host has overwritten or discarded it. " +
 	"Take no snapshot until then"
 
-// damaged reports whether err says that the gateway's copy of some content is damaged.
+// damaged reports whether err means that the gateway's copy of some content is damaged.
 func damaged(err error) bool { return errors.As(err, new(*target.MediumError)) }
 
 // standIn is a view of an epoch's volume that falls back to the provider's previous point where the gateway's copy is
