@@ -31,7 +31,7 @@ func (e Encoding) String() string {
 // EncodingCount holds the totals for the chunks of one class and encoding.
 type EncodingCount struct {
 	Chunks uint64
-	Bytes  uint64 // of the chunks; for notices, of the leaf blocks
+	Bytes  uint64 // size of the chunks; for notices, size of the leaf blocks
 	Wire   uint64 // pack bytes, including a proportional part of shared columns
 }
 

@@ -98,8 +98,8 @@ type decoder struct {
 	frame   frameReader
 	scratch []byte
 
-	pass, volume int   // of the last chunk in the epoch
-	end          int64 // of the last chunk, bytes
+	pass, volume int   // position of the last chunk in the epoch
+	end          int64 // end offset of the last chunk
 	gapFrom      int64 // start of the next gap: end, or 0 in a new frame
 
 	chunks   []decoded

@@ -111,7 +111,7 @@ const (
 // origin is the source of a displaced copy. The source address, in the old content of the volume, is the target address
 // plus disp. If volume is made, both addresses are positions in the results stream.
 type origin struct {
-	volume int // number in the epoch's volume table, or made
+	volume int // number in the epoch's volume table, or the constant made
 	disp   int64
 }
 

@@ -12,7 +12,7 @@ import (
 type inner struct {
 	kind    int // level plus optional innerZlib, or another kind of opInner
 	content []byte
-	matches []match // of content
+	matches []match // copies that cover content
 	from    origin  // for ext4 inodes: the origin of their old versions
 	slice   *slice  // for a slice: replaces content
 }

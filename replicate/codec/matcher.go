@@ -46,8 +46,8 @@ type matcher struct {
 	repeats repeats
 	stream  int64 // position in made that the window's first byte would have if the chunk started there
 	recents [3]*cursor
-	trial   *cursor // of the location that is being tried
-	spare   *cursor // of the best location so far
+	trial   *cursor // cursor for the candidate being tried
+	spare   *cursor // cursor for the best candidate so far
 	out     []match
 	anchors anchors
 	tatters tatters

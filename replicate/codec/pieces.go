@@ -63,7 +63,7 @@ func (p *piece) stretches(changes []VolumeChange) (list []stretch) {
 
 // cutter splits an epoch into pieces.
 type cutter struct {
-	size   int64 // of a piece, bytes
+	size   int64 // target size of a piece in bytes
 	room   int64 // space left in the last piece
 	pieces []piece
 }

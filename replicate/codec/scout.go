@@ -8,7 +8,7 @@ type scout struct {
 	frame  frameReader // a copy of the decoder's reader at the start of the frame
 	head   int64       // volume and pass of the current segment; -1 before the first
 	tokens uint64      // tokens left in the current segment
-	end    int64       // of the last chunk
+	end    int64       // end offset of the last chunk
 	lead   int         // number of chunks ahead of the decoder, which decrements it
 }
 

@@ -103,8 +103,8 @@ func (d *decoder) advance(off, length int64) error {
 	return nil
 }
 
-// dataChunk decodes the tokens of a data chunk, at most n, over its old content; t is the first one. self says whether a token
-// needs that content.
+// dataChunk decodes a data chunk of at most n tokens, the first of which is t. self is true if any token copies from the
+// old content at the same address.
 func (d *decoder) dataChunk(c Chunk, t token, n uint64, self bool) (used uint64, err error) {
 	lo := blockFloor(c.Off)
 	hull := blockCeil(c.Off+c.Len) - lo

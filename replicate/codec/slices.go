@@ -12,7 +12,7 @@ import (
 
 const (
 	sliceContent = MaxInnerBytes - MaxInnerRatio*blockSize // uncompressed bytes after which a slice ends
-	sliceChunk   = 2 << 20                                 // bytes that the streams of a chunk may add to the columns, so that the frame fits in a pack
+	sliceChunk   = 2 << 20                                 // column bytes for a chunk's streams; the frame must fit in a pack
 	sliceToken   = 16                                      // approximate maximum column bytes per token
 	sliceWork    = 16                                      // one uncompressed byte takes as much CPU time as this many bytes of other chunks
 )
@@ -22,7 +22,7 @@ var makers = newKept(deflate.NewMaker)
 // slice is a part of a deflate stream that is sent as its uncompressed content and a recipe for recompressing it.
 type slice struct {
 	recipe   []byte
-	size     int    // of the content
+	size     int    // uncompressed size
 	literals []byte // only the unmatched bytes of the content, since all of it could take 64 MiB per chunk
 }
 
@@ -31,7 +31,7 @@ type slicer struct {
 	reader deflate.Reader
 	trail  *trail // the trail that reader is on, or nil
 	at     int64  // volume offset that reader has reached
-	level  int    // of the last slice
+	level  int    // compression level of the last slice
 	room   int    // bytes left of the chunk's sliceChunk budget
 
 	found []match
