@@ -37,7 +37,7 @@ const quickBits = 10
 type alphabet struct {
 	codes  [litCodes + 2]symbolCode
 	quick  [1 << quickBits]uint16 // symbol<<4 | length; 0: the code is longer
-	count  [maxBits + 1]uint16    // of codes, by length
+	count  [maxBits + 1]uint16    // number of codes of each length
 	sorted [litCodes + 2]uint16   // symbols in the order of their codes
 }
 

@@ -46,8 +46,8 @@ type Compressor struct {
 	in         []byte // not yet in the window
 	want       []byte // expected output; nil if the output is not compared
 	lookahead  int
-	start      int // of the string to match
-	blockStart int // of the open block; negative: no longer in the window
+	start      int // position of the string to match
+	blockStart int // start of the open block; negative: no longer in the window
 	matchStart int
 	from       int // length of the caller's prefix in out
 }
