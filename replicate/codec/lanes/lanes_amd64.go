@@ -17,7 +17,7 @@ const (
 //go:noescape
 func pickMaxesAVX2(dst *uint32, b *byte, n int)
 
-// picksAVX2 is Picks for n > 0 groups; it reads as pickMaxesAVX2 does.
+// picksAVX2 implements Picks for n > 0 groups. It reads the same bytes as pickMaxesAVX2.
 //
 //go:noescape
 func picksAVX2(picks, maxes *uint32, b *byte, n int)
