@@ -20,7 +20,7 @@ const (
 
 var magic = [8]byte{'W', 'E', 'I', 'R', 'P', 'A', 'C', 'K'}
 
-// Kind is what a pack is used for.
+// Kind distinguishes wire packs from store packs.
 type Kind uint8
 
 const (
