@@ -47,7 +47,7 @@ type Client struct {
 		conns     map[string]*grpc.ClientConn
 		watches   map[string]*watch
 		latest    []string // the address book: node addresses that the cluster reported last
-		digest    string   // of latest
+		digest    string   // digest of latest
 		heard     []string // fallback addresses from other sources, oldest first
 		preferred string   // the node that answered last
 		closed    bool
