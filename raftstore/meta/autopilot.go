@@ -6,17 +6,17 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Limits of Autopilot.
+// The minimum and default values of Autopilot.Grace.
 const (
 	GraceMin     = time.Minute
 	GraceDefault = time.Hour
 )
 
-// Autopilot says whether the leader removes members that are gone, by itself. The zero value: it does not.
+// Autopilot configures whether the leader automatically removes unreachable members. The zero value disables removal.
 type Autopilot struct {
 	Cleanup bool
-	Grace   time.Duration // how long a member must not have answered; at least GraceMin
-	Keep    uint32        // members that are left at least; 0: as many as a group has replicas
+	Grace   time.Duration // how long a member must have been unreachable; at least GraceMin
+	Keep    uint32        // minimum number of members to keep; 0 means the replication factor
 }
 
 func (a *Autopilot) code(c *coder) {
@@ -27,7 +27,7 @@ func (a *Autopilot) code(c *coder) {
 	c.uint32(&a.Keep)
 }
 
-// SetAutopilot replaces the settings.
+// SetAutopilot replaces the autopilot settings.
 type SetAutopilot struct{ Autopilot Autopilot }
 
 func (*SetAutopilot) Kind() Kind { return KindSetAutopilot }
@@ -46,7 +46,7 @@ func (m *SetAutopilot) apply(s *State, _ uint64) Result {
 	return Result{}
 }
 
-// Autopilot returns the settings; Keep is never 0.
+// Autopilot returns the autopilot settings with defaults filled in. Keep is never 0.
 func (m *Members) Autopilot() Autopilot {
 	a := m.autopilot
 	if a.Grace == 0 {

@@ -6,11 +6,11 @@ import (
 	"fmt"
 )
 
-// ErrBadEncoding says that bytes are not a command or snapshot of a version that this build reads.
+// ErrBadEncoding means that the input is not a command or snapshot in a version that this build can read.
 var ErrBadEncoding = errors.New("not a valid encoding of cluster metadata")
 
-// coder writes fields to b, or takes them off b when reading. One function per type that calls its methods therefore
-// describes both directions. After the first error it yields zero values.
+// coder appends fields to b or, if reading is set, consumes them from b. A single code method per type therefore
+// defines both encoding and decoding. After the first error, reads yield zero values.
 type coder struct {
 	b       []byte
 	reading bool
@@ -23,7 +23,7 @@ func (c *coder) fail(format string, args ...any) {
 	}
 }
 
-// fixed codes exactly len(p) bytes.
+// fixed encodes or decodes exactly len(p) bytes.
 func (c *coder) fixed(p []byte) {
 	if !c.reading {
 		c.b = append(c.b, p...)
@@ -81,7 +81,7 @@ func (c *coder) flag(v *bool) {
 	*v = b[0] == 1
 }
 
-// count codes the length of a list of at most limit items that have at least itemBytes each.
+// count encodes or decodes the length of a list of at most limit items, each at least itemBytes long.
 func (c *coder) count(n, limit, itemBytes int) int {
 	u := uint64(n)
 	c.uvarint(&u)
@@ -101,7 +101,7 @@ func (c *coder) text(s *string, limit int) {
 	}
 }
 
-// blob codes a byte slice; what is read is a copy.
+// blob encodes or decodes a byte slice. A decoded slice does not alias the input.
 func (c *coder) blob(p *[]byte, limit int) {
 	n := c.count(len(*p), limit, 1)
 	if !c.reading {
@@ -111,7 +111,7 @@ func (c *coder) blob(p *[]byte, limit int) {
 	}
 }
 
-// list codes a slice of at most limit items of at least itemBytes each.
+// list encodes or decodes a slice of at most limit items, each at least itemBytes long.
 func list[T any](c *coder, items *[]T, limit, itemBytes int, item func(*T)) {
 	n := c.count(len(*items), limit, itemBytes)
 	if c.reading {

@@ -13,7 +13,7 @@ import (
 // Version is the first byte of an encoded command; the second is its kind.
 const Version = 1
 
-// Limits of what a command may have.
+// Limits on the contents of a command.
 const (
 	MaxNodes       = 1024
 	MaxTextBytes   = 4096
@@ -21,7 +21,7 @@ const (
 	MaxListItems   = 1 << 20
 )
 
-// Kind is what a command does. The numbers are part of the format.
+// Kind identifies the type of a command. The values are part of the stored format.
 type Kind uint8
 
 const (
@@ -66,89 +66,89 @@ const (
 
 // Command is one change of the State.
 type Command interface {
-	// Kind tells the commands apart in their encoding.
+	// Kind returns the byte that identifies the command's type in its encoding.
 	Kind() Kind
 	code(c *coder)
 	apply(s *State, index uint64) Result
 }
 
-// Init founds the cluster.
+// Init initializes a new cluster.
 type Init struct {
 	Cluster  ident.ClusterID
-	Replicas uint32 // replicas of a group when there are enough nodes, at least 1
-	KeepLast uint32 // unnamed points that a new group keeps; 0: all
+	Replicas uint32 // replicas per group, given enough nodes; at least 1
+	KeepLast uint32 // number of unnamed points that a new group keeps; 0 keeps all
 }
 
-// SetNode makes a node known, or changes its address. A node of the same name with another ID is replaced: its name
-// came back with an empty disk.
+// SetNode adds a node or changes its address. If a node has the same name but a different ID, it is replaced: the
+// machine has come back with an empty disk.
 type SetNode struct{ Node Node }
 
-// RemoveNode forgets a node; other nodes take its place in groups. Its disks stay registered.
+// RemoveNode removes a node. Other nodes take its place in its groups. Its standby disks stay registered.
 type RemoveNode struct{ Name string }
 
-// OpenSession grants a gateway the next term of a group. The group is made at first use.
+// OpenSession grants a gateway the next session term of a group. The first session creates the group.
 type OpenSession struct {
 	Group       ident.GroupID
 	GroupName   string
 	Gateway     ident.UUID
 	GatewayName string
-	Cluster     ident.ClusterID // that the gateway knows; zero: none yet
+	Cluster     ident.ClusterID // the cluster that the gateway expects; zero if it knows none yet
 	Takeover    bool            // take the group from another gateway
 }
 
-// Commit makes a point. Acks name the nodes that have its packs on stable storage.
+// Commit creates a recovery point. Acks lists the nodes that have the point's packs on stable storage.
 type Commit struct {
 	Group ident.GroupID
 	Term  uint64
 	Data  []byte // chain.Commit, canonical encoding
 	Acks  []Ack
-	Masks []uint64 // per pack, in order, which Acks have it: bit i is Acks[i]; one mask alone stands for all packs
+	Masks []uint64 // one per pack; bit i is set if Acks[i] has the pack. A single mask applies to all packs
 }
 
-// Ack says that a node had packs on stable storage after it had carried out all deletions up to log index Freed.
+// Ack records that a node had packs on stable storage after it had executed all pack deletions up to log index Freed.
 type Ack struct {
-	Node  string // ID, not name: an empty disk acknowledges nothing of its predecessor
+	Node  string // the node's ID, not its name, so that a new, empty disk does not inherit acknowledgements
 	Freed uint64
 }
 
-// NamePoint names a point, or takes its name away.
+// NamePoint sets or clears the name of a point.
 type NamePoint struct {
 	Point ident.Point
 	Name  string
 }
 
-// DeletePoints forgets points at an operator's request, named ones too.
+// DeletePoints deletes points, including named ones, at an operator's request.
 type DeletePoints struct{ Points []ident.Point }
 
-// Prune is the leader's housekeeping for many groups at once.
+// Prune is the leader's periodic cleanup. One command covers many groups.
 type Prune struct{ Groups []PruneGroup }
 
 // PruneGroup deletes unnamed points of a group by number, and releases the wire packs of all points up to a number.
 type PruneGroup struct {
 	Group   ident.GroupID
 	Delete  []uint64
-	Release uint64 // 0: none
+	Release uint64 // highest point number to release; 0 releases nothing
 }
 
-// SetRetention sets how many unnamed points a group keeps; 0: all.
+// SetRetention sets how many unnamed points a group keeps. Zero keeps all.
 type SetRetention struct {
 	Group    ident.GroupID
 	KeepLast uint32
 }
 
-// AddDisk registers a disk that follows a volume.
+// AddDisk registers a standby disk for a volume.
 type AddDisk struct{ Disk Disk }
 
-// RemoveDisk forgets a disk.
+// RemoveDisk unregisters a standby disk.
 type RemoveDisk struct{ ID ident.UUID }
 
-// DropPacks deletes packs that no point references, everywhere. Referenced ones are left alone.
+// DropPacks deletes the given packs on all nodes, except those that a point references.
 type DropPacks struct{ Packs []pack.ID }
 
 // Assign moves a group to other nodes.
 type Assign struct {
 	Group  ident.GroupID
-	Before []string // must be the group's present replicas
+	Before []string // must match the group's current replicas
 	After  []string
 }
 
@@ -251,8 +251,8 @@ func Encode(cmd Command) []byte {
 	return c.b
 }
 
-// Decode reads what Encode wrote. It refuses with ErrBadEncoding whatever is not the canonical encoding of a command.
-// The result does not alias b.
+// Decode is the inverse of Encode. It returns ErrBadEncoding for anything but the canonical encoding of a command. The
+// result does not alias b.
 func Decode(b []byte) (Command, error) {
 	if len(b) < 2 || b[0] != Version {
 		return nil, fmt.Errorf("%w: command %.2x, this build reads version %d", ErrBadEncoding, b[:min(len(b), 2)], Version)
@@ -351,7 +351,7 @@ func codePoint(c *coder, p *ident.Point) {
 	c.fixed(p.Digest[:])
 }
 
-// CheckText refuses a text that no command could carry.
+// CheckText returns an error if s is too long for a text field of a command.
 func CheckText(what, s string) error {
 	if len(s) > MaxTextBytes {
 		return fmt.Errorf("%w: %s of %d bytes, at most %d", rpc.ErrBadRequest, what, len(s), MaxTextBytes)

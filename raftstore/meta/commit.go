@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Check tells what Apply would say of a commit now, acknowledgements aside; so a leader can answer before it moves
-// data. When the point exists already, it returns its Entry and true.
+// Check validates a commit as Apply would now, except for its acknowledgements, so that the leader can answer before it
+// transfers any data. If the point already exists, Check returns its Entry and true.
 func (s *State) Check(term uint64, c *chain.Commit) (Entry, bool, error) {
 	if err := s.CheckTerm(c.Group, term); err != nil {
 		return Entry{}, false, err
@@ -41,7 +41,7 @@ func (m *Commit) applyShifted(s *State, by int64) Result {
 	return m.makePoint(s, c, m.Data, by)
 }
 
-// makePoint decides whether c, whose canonical encoding is whole, becomes the head.
+// makePoint validates c and, if it is acceptable, makes it the group's head. whole is the canonical encoding of c.
 func (m *Commit) makePoint(s *State, c *chain.Commit, whole []byte, by int64) Result {
 	if c.Group != m.Group {
 		return refuse(rpc.ErrBadRequest, "commit of group %s: it is of another group", m.Group)

@@ -9,10 +9,11 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// DeleteGroup forgets a group with all of its points. Nodes drop their copies; its objects are condemned, for the leader to delete.
+// DeleteGroup deletes a group and all of its points. Nodes drop their replicas. The group's objects are condemned, and
+// the leader deletes them later.
 type DeleteGroup struct {
 	Group ident.GroupID
-	Term  uint64 // that was the group's when the deletion was allowed
+	Term  uint64 // the group's term when the deletion was authorized
 }
 
 func (*DeleteGroup) Kind() Kind { return KindDeleteGroup }
@@ -43,7 +44,7 @@ func (m *DeleteGroup) apply(s *State, _ uint64) Result {
 	return r
 }
 
-// Check returns why the group stays: rpc.ErrInUse, rpc.ErrUnknown.
+// Check returns the reason why the group cannot be deleted (rpc.ErrInUse or rpc.ErrUnknown), or nil.
 func (m *DeleteGroup) Check(s *State) error {
 	g, err := s.group(m.Group)
 	switch {
@@ -67,8 +68,9 @@ func (m *DeleteGroup) Check(s *State) error {
 	return nil
 }
 
-// deletedGroup is what stays of a group, for ever. By it a node that was away tells a copy that is to go from one that the cluster has
-// lost, and no number of a point is given twice under the ID. The founder does not become a standby gateway, with the rights of one.
+// deletedGroup is the permanent tombstone of a group. It lets a node that was offline distinguish a deleted group from
+// one that the cluster has lost, and it prevents the reuse of point numbers under the same ID. It records the founder
+// so that the deletion does not give that gateway the rights of a standby gateway.
 type deletedGroup struct {
 	id      ident.GroupID
 	founder string
@@ -85,7 +87,7 @@ func (s *State) Deleted(id ident.GroupID) bool {
 	return ok
 }
 
-// DeletedGroups lists the groups that were deleted, by ID.
+// DeletedGroups returns the IDs of the deleted groups in sorted order.
 func (s *State) DeletedGroups() []ident.GroupID {
 	ids := slices.Collect(maps.Keys(s.deleted))
 	sortGroups(ids)

@@ -10,12 +10,13 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// A point keeps its commit as a delta against the point before it in the tree, so that it takes room for what changed. The first
-// point of each run of wholeEvery numbers is whole: no commit is put together of more points than that.
+// wholeEvery bounds the length of delta chains. To save memory, a point stores its commit as a delta against the
+// preceding point in the tree. The first point in each run of wholeEvery numbers stores the full commit, so rebuilding
+// a commit never reads more points than that.
 const wholeEvery = 256
 
-// ErrDelta says that a delta is not of a commit that builds on the head. Only the whole commit tells what is to be said of it. It is an
-// rpc.ErrBadRequest, as nodes that know no deltas answer.
+// ErrDelta means that a delta does not describe a commit that builds on the head. The sender must send the full commit
+// to get a definite answer. ErrDelta wraps rpc.ErrBadRequest, which is also the answer of nodes without delta support.
 var ErrDelta = fmt.Errorf("%w: the commit is a delta, and not one against the head; send it whole", rpc.ErrBadRequest)
 
 // DeltaCommit is a ShiftedCommit whose Data is a delta against the head.
@@ -31,7 +32,8 @@ func (m *DeltaCommit) apply(s *State, _ uint64) Result {
 	return m.makePoint(s, c, whole, m.Shift)
 }
 
-// Next decodes a commit, whole or a delta against e, and returns its canonical encoding too. ErrDelta, rpc.ErrBadRequest.
+// Next decodes data, which is a full commit or a delta against e, and also returns the commit's canonical encoding. It
+// fails with ErrDelta or rpc.ErrBadRequest.
 func (e Entry) Next(data []byte) (c *chain.Commit, whole []byte, err error) {
 	if whole, err = chain.Expand(data, only(e.Data)); err == nil {
 		c, err = chain.DecodeCommit(whole)
@@ -49,7 +51,8 @@ func only(commit string) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) { yield([]byte(commit)) }
 }
 
-// expand is chain.Expand for what the State has taken. Of a snapshot that was made up it leaves the delta, which nothing decodes.
+// expand is chain.Expand for commits that the State has already accepted. If expansion fails, which takes a forged
+// snapshot, it returns the delta unchanged, and decoding that fails later.
 func expand(commit string, before iter.Seq[[]byte]) string {
 	if chain.IsDelta(commit) {
 		if b, err := chain.Expand([]byte(commit), before); err == nil {
@@ -75,7 +78,7 @@ func (ps *Points) after(s stored) (next stored, ok bool) {
 	return next, ok
 }
 
-// setCommit replaces the form in which a point keeps its commit.
+// setCommit replaces the stored form (full or delta) of a point's commit.
 func (ps *Points) setCommit(s stored, commit string) {
 	p := ps.unpack(s)
 	p.commit = commit
@@ -86,10 +89,10 @@ func (ps *Points) setCommit(s stored, commit string) {
 	}
 }
 
-// insert takes a point with its whole commit into the tree.
+// insert adds a point to the tree. p.commit must be the full commit.
 func (ps *Points) insert(p point) stored {
 	whole, key := p.commit, stored{timeline: p.timeline, end: p.end}
-	if next, ok := ps.after(key); ok { // out of order, which a damaged store can bring about
+	if next, ok := ps.after(key); ok { // out of order, which a damaged store can cause
 		ps.setCommit(next, ps.whole(next))
 	} else if last, ok := ps.tree.Max(); ok && storedLess(last, key) && last.number()/wholeEvery == p.number/wholeEvery {
 		p.commit = string(chain.Delta([]byte(whole), []byte(ps.entry(last).Data)))
@@ -100,14 +103,14 @@ func (ps *Points) insert(p point) stored {
 	return s
 }
 
-// newest is the point that was inserted last, ready for use: every commit and every status asks for the head.
+// newest caches the full commit of the point inserted last, because every commit and status request reads the head.
 type newest struct {
 	of     stored
 	commit string
 	digest ident.Digest
 }
 
-// remove takes a point out of the tree. The next one inherits what it alone has told.
+// remove deletes a point from the tree. If the next point is a delta, the removed commit is merged into it.
 func (ps *Points) remove(key stored) {
 	s, _ := ps.tree.Delete(key)
 	if next, ok := ps.after(s); ok && next.delta() {

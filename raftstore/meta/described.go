@@ -6,8 +6,9 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Described returns what people have said of the groups, and nothing that packs tell: a group's name, who owns it, its rule, its quota,
-// its lock, the names, pins and times of its points. With it Remnant goes on as before; without it nobody knows which points were to stay.
+// Described returns a State with only the group metadata that cannot be rebuilt from packs: each group's name, owner,
+// retention rule, quota and lock, and the names, pins and times of its points. Remnant needs this metadata to know
+// which points must be kept after a recovery.
 func (s *State) Described() *State {
 	c := New()
 	c.cluster, c.Members.replicas, c.keepLast = s.cluster, s.Members.replicas, s.keepLast
@@ -25,10 +26,12 @@ func (s *State) Described() *State {
 	return c
 }
 
-// Descriptions counts the changes of what Described returns, but for numbers and terms. It begins anew with each State.
+// Descriptions counts the changes to the result of Described, ignoring point numbers and terms. The counter is not
+// persisted: it restarts with each State.
 func (s *State) Descriptions() uint64 { return s.described }
 
-// describe chooses, for each group, the description that knows most of its points. Of two that know the same the later one in noted counts.
+// describe chooses, for each group, the State that has seen the highest point number. In a tie, the later entry of
+// noted wins.
 func describe(told map[ident.GroupID]*State, noted []*State) map[ident.GroupID]*State {
 	best := cloneMap(told)
 	for _, n := range noted {

@@ -7,10 +7,10 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// MaxDisks bounds the disks of a cluster.
+// MaxDisks is the maximum number of standby disks in a cluster.
 const MaxDisks = 1 << 16
 
-// apply takes the same disk again as done.
+// apply is idempotent: adding an identical disk again succeeds.
 func (m *AddDisk) apply(s *State, _ uint64) Result {
 	d := m.Disk
 	if d.ID.IsZero() || d.Volume.IsZero() || d.Kind == "" || d.Place == "" {
@@ -46,13 +46,13 @@ func (m *RemoveDisk) apply(s *State, _ uint64) Result {
 	return Result{Disks: true, Changed: []ident.GroupID{d.Group}}
 }
 
-// Disk is a destination disk that follows a volume.
+// Disk is a standby disk: a disk at the destination that is kept up to date with a volume.
 type Disk struct {
 	ID         ident.UUID
 	Group      ident.GroupID
 	Volume     ident.VolumeID
 	VolumeName string
-	Node       string // name
+	Node       string // the node's name, not its ID
 	Kind       string
 	Place      string
 	Policy     string
@@ -70,12 +70,12 @@ func (d *Disk) code(c *coder) {
 // Disks are the standby disks of all groups.
 type Disks struct{ byID map[ident.UUID]Disk }
 
-// All lists the disks by ID.
+// All returns the disks sorted by ID.
 func (ds *Disks) All() []Disk {
 	return sorted(ds.byID, func(a, b Disk) int { return slices.Compare(a.ID[:], b.ID[:]) })
 }
 
-// Get returns one disk.
+// Get returns the disk with the given ID.
 func (ds *Disks) Get(id ident.UUID) (Disk, bool) {
 	d, ok := ds.byID[id]
 	return d, ok

@@ -1,15 +1,16 @@
-// Package meta is the provider cluster's agreed state: which nodes there are, which groups, who may commit to them,
-// which points exist and which disks follow. It is a pure state machine: the same commands in the same order give the
-// same State on every node, without clock, disk, network or randomness.
+// Package meta is the state that the provider cluster replicates with Raft: its nodes, its groups, the gateway that may
+// commit to each group, the recovery points and the standby disks. It is a pure state machine: the same commands in the
+// same order produce the same State on every node, without using a clock, disk, network or randomness.
 //
-// A Command is proposed by the leader, travels through the Raft log in its canonical encoding, and is applied on every
-// node. Snapshots are exact: the same State always encodes to the same bytes. docs/format-meta.md specifies both.
+// The leader proposes a Command, the Raft log carries its canonical encoding, and every node applies it. Raft snapshots
+// are deterministic: the same State always encodes to the same bytes. docs/format-meta.md specifies both encodings.
 //
-// The errors are those of package rpc, which owns them, so that they keep their meaning on the way to the caller.
+// Errors wrap the sentinels of package rpc, so that they keep their meaning when they are sent to a remote caller.
 //
 // # Adding to the state
 //
-// Never extend an existing command or snapshot record: during an upgrade older builds apply the same log, and refuse bytes that they
-// do not know. Add a new Kind, and a record that is written only when there is something to say. Both belong to a new level
-// (members.Level), which the leader requires before it proposes. CONTRIBUTING.md has the steps.
+// Never extend an existing command or snapshot record: during an upgrade, older builds apply the same log and reject
+// bytes that they do not know. Instead, add a new Kind, and a new record that is written only when it has content. Both
+// belong to a new feature level (members.Level), which the leader checks before it proposes the command.
+// CONTRIBUTING.md lists the steps.
 package meta

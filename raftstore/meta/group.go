@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// group is one consistency group: whose it is, where it is kept, and its points. Slices in it are replaced, never changed in place.
+// group holds the owner, placement and points of one consistency group. Its slices are copy-on-write.
 type group struct {
 	Points
 	name        string
@@ -19,9 +19,9 @@ type group struct {
 	owners      owners
 	keepLast    uint32
 	origin      RuleOrigin
-	replicas    []string // node names; they count for a quorum
-	joining     []string // node names; they take the group in and become replicas when they have it
-	assigned    uint64   // number of the head when the replicas last changed by Assign
+	replicas    []string // names of the nodes that count toward a quorum
+	joining     []string // names of the nodes that are copying the group and then become replicas
+	assigned    uint64   // the head's number when Assign last changed the replicas
 }
 
 func newGroup(id ident.GroupID, name string, keepLast uint32, replicas []string) *group {
@@ -35,7 +35,7 @@ func (g *group) clone() *group {
 	return &c
 }
 
-// Group is what is known of a consistency group.
+// Group describes a consistency group.
 type Group struct {
 	ID          ident.GroupID
 	Name        string
@@ -43,16 +43,16 @@ type Group struct {
 	Gateway     ident.UUID
 	GatewayName string
 	KeepLast    uint32
-	Replicas    []string    // node names; they count for a quorum
-	Joining     []string    // node names; they are taking the group in to become replicas
-	Assigned    uint64      // number of the head when the replicas last changed by Assign
-	Head        ident.Point // zero: none yet
-	Number      uint64      // of the head
-	Points      int         // kept
-	Named       int         // of them
-	Released    uint64      // points up to this number need their wire packs no more
+	Replicas    []string    // names of the nodes that count toward a quorum
+	Joining     []string    // names of the nodes that are copying the group to become replicas
+	Assigned    uint64      // the head's number when Assign last changed the replicas
+	Head        ident.Point // the newest point; zero if there is none yet
+	Number      uint64      // the head's number
+	Points      int         // number of kept points
+	Named       int         // number of kept points that have a name
+	Released    uint64      // points up to this number no longer need their wire packs
 	Origin      RuleOrigin
-	LockDays    uint32 // 0: no lock
+	LockDays    uint32 // 0 if the group has no retention lock
 }
 
 func (g *group) info() Group {
@@ -63,7 +63,7 @@ func (g *group) info() Group {
 	}
 }
 
-// Groups lists the groups by ID.
+// Groups returns the groups sorted by ID.
 func (s *State) Groups() []Group {
 	l := make([]Group, 0, len(s.groups))
 	for _, g := range sorted(s.groups, func(a, b *group) int { return bytes.Compare(a.id.UUID[:], b.id.UUID[:]) }) {
@@ -90,7 +90,8 @@ func (s *State) Find(p ident.Point) (Entry, error) {
 	return g.kept(p)
 }
 
-// Number returns the number of a point, deleted ones included while they are not released; 0: no such point.
+// Number returns the number of a point, or 0 if there is no such point. Deleted points are found until they are
+// released.
 func (s *State) Number(p ident.Point) uint64 {
 	g := s.groups[p.Group]
 	if g == nil {
@@ -103,8 +104,8 @@ func (s *State) Number(p ident.Point) uint64 {
 	return found.number()
 }
 
-// Follows reports whether a node keeps a copy of a group: because the group is kept there or will be, or because a disk
-// there follows one of its volumes.
+// Follows reports whether a node keeps a copy of a group. That is the case if the node is a replica, is joining as one,
+// or has a standby disk for one of the group's volumes.
 func (s *State) Follows(node string, id ident.GroupID) bool {
 	g := s.groups[id]
 	if g == nil {
@@ -121,7 +122,7 @@ func (s *State) Follows(node string, id ident.GroupID) bool {
 	return false
 }
 
-// FollowedBy lists the groups of which Follows is true, in no order.
+// FollowedBy returns the groups for which Follows is true, in no particular order.
 func (s *State) FollowedBy(node string) (ids []ident.GroupID) {
 	disks := map[ident.GroupID]bool{}
 	for _, d := range s.Disks.byID {
@@ -137,8 +138,8 @@ func (s *State) FollowedBy(node string) (ids []ident.GroupID) {
 	return ids
 }
 
-// Reached reports whether point p, or a later one of its timeline, has been committed. When the group has left that
-// timeline before p, it never will be: ErrFork.
+// Reached reports whether point p, or a later point on its timeline, has been committed. It returns ErrFork if the
+// group left that timeline before p, because p can then never be reached.
 func (s *State) Reached(p ident.Point) (bool, error) {
 	g, err := s.group(p.Group)
 	if err != nil {

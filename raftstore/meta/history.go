@@ -9,14 +9,14 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// History is the kept points of a group at one moment. It decodes a commit only when that is asked for: all of them may be more
-// than memory has. Safe for concurrent use, also while the State changes.
+// History is an immutable view of a group's kept points. It decodes commits on demand, because all of them together may
+// not fit in memory. It is safe for concurrent use, even while the State changes.
 type History struct {
-	group  Points   // what unpack needs of it
-	points []stored // hidden ones too: deltas build on them
+	group  Points   // only the fields that unpack needs
+	points []stored // includes hidden points, because deltas build on them
 }
 
-// History returns the kept points.
+// History returns a view of the points that are currently kept.
 func (ps *Points) History() *History {
 	return &History{
 		group:  Points{id: ps.id, timelines: ps.timelines},
@@ -24,7 +24,7 @@ func (ps *Points) History() *History {
 	}
 }
 
-// Numbers are those of the points, ascending.
+// Numbers returns the numbers of the kept points in ascending order.
 func (h *History) Numbers() []uint64 {
 	out := make([]uint64, 0, len(h.points))
 	for _, p := range h.points {

@@ -10,35 +10,35 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// MaxLockDays bounds a lock.
+// MaxLockDays is the maximum duration of a retention lock.
 const MaxLockDays = 3650
 
-// The times of a lock are seconds of its own clock, which only Tick moves.
+// A lock measures time in seconds on its own clock, which only Tick advances.
 const (
 	lockHour   = 3600
 	lockDay    = 24 * lockHour
-	hourlyDays = 2 // for which the point of each hour is locked
+	hourlyDays = 2 // number of days for which hourly points stay locked
 )
 
-// lock is the retention lock of a group: once an hour it takes the head, so that nobody chooses the points, and their number does not
-// depend on what is written. The zero value is no lock.
+// lock is the retention lock of a group. Once an hour it locks the current head, so that nobody can choose which points
+// are locked and their number does not depend on the write load. The zero value means no lock.
 type lock struct {
 	days   uint32
 	clock  uint64
-	points []lockedPoint // oldest first; a point that was the head for long stands several times. Replaced, never changed in place
+	points []lockedPoint // oldest first, copy-on-write; a point repeats if it was the head for several hours
 }
 
 type lockedPoint struct {
 	number      uint64
-	since       uint64 // by the lock's clock
-	daily       bool   // locked for all days of the lock
-	storedBytes uint64 // bytes that the group had then; 0: not known
+	since       uint64 // when the point was locked, on the lock's clock
+	daily       bool   // locked for the lock's full duration, not only for hourlyDays
+	storedBytes uint64 // the group's size at that time; 0 if unknown
 }
 
 func (l *lock) code(c *coder) {
 	c.uint32(&l.days)
 	c.uvarint(&l.clock)
-	points := slices.Clone(l.points) // the coder stores what it writes, and clones share the list
+	points := slices.Clone(l.points) // the coder assigns to fields even when encoding, and clones share the list
 	list(c, &points, MaxListItems, 4, func(p *lockedPoint) {
 		c.uvarint(&p.number)
 		c.uvarint(&p.since)
@@ -59,7 +59,7 @@ func (l *lock) left(p lockedPoint) time.Duration {
 	return time.Duration(max(p.since+days*lockDay, l.clock)-l.clock) * time.Second
 }
 
-// leftOf returns how long the point with a number stays locked; 0: it is not.
+// leftOf returns how long the point with the given number stays locked, or 0 if it is not locked.
 func (l *lock) leftOf(number uint64) (left time.Duration) {
 	for _, p := range l.points {
 		if p.number == number {
@@ -69,7 +69,8 @@ func (l *lock) leftOf(number uint64) (left time.Duration) {
 	return left
 }
 
-// anew returns the lock with the full time left for each point: what is written beside Raft then does not change with each Tick.
+// anew returns a copy of the lock in which every point has its full time left. Metadata saved outside Raft uses this
+// form, so that it does not change with every Tick.
 func (l *lock) anew() lock {
 	out := lock{days: l.days}
 	for _, p := range l.points {
@@ -78,7 +79,8 @@ func (l *lock) anew() lock {
 	return out
 }
 
-// advanceLock frees the points whose time is over, and locks the head if this hour of the lock has no point yet.
+// advanceLock unlocks expired points, and locks the head if no point has been locked in the current hour of the lock's
+// clock.
 func (s *State) advanceLock(g *group, storedBytes uint64) {
 	l := &g.lock
 	points := slices.DeleteFunc(slices.Clone(l.points), func(p lockedPoint) bool { return l.left(p) == 0 })
@@ -93,19 +95,20 @@ func (s *State) advanceLock(g *group, storedBytes uint64) {
 	}
 }
 
-// usable reports whether a point has a volume whose first sync is complete. The others do not wait for one that was added later.
+// usable reports whether a point has at least one volume whose first sync is complete. One is enough, so that adding a
+// volume does not delay the locking of the others.
 func (ps *Points) usable(p stored) bool {
 	c, err := chain.DecodeCommit([]byte(ps.whole(p)))
 	return err == nil && slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool { return !v.Partial })
 }
 
-// SetLock sets the lock of a group, and with it the quota, without which a locked group could fill the disk of all. The days count for the
-// points that are locked already too.
+// SetLock sets a group's retention lock together with its quota. Without a quota, a locked group could fill the disks
+// that all groups share. The new duration also applies to points that are already locked.
 type SetLock struct {
 	Group   ident.GroupID
-	Days    uint32 // 0: no lock
+	Days    uint32 // 0 removes the lock
 	Quota   uint64 // bytes
-	Shorten bool   // Days may be fewer than they are
+	Shorten bool   // allow Days to be less than the current duration
 }
 
 func (*SetLock) Kind() Kind { return KindSetLock }
@@ -138,16 +141,16 @@ func (m *SetLock) apply(s *State, _ uint64) Result {
 	return Result{}
 }
 
-// Tick moves the clocks of locks by time that the leader has measured, on a clock that nobody sets.
+// Tick advances the clocks of retention locks by an interval that the leader has measured on a monotonic clock.
 type Tick struct {
 	Seconds uint32
 	Groups  []TickGroup
 }
 
-// TickGroup is a group that was locked for all the time of a Tick.
+// TickGroup identifies a group that was locked during the whole interval of a Tick.
 type TickGroup struct {
 	Group  ident.GroupID
-	Stored uint64 // bytes, on the node that has most; 0: not known
+	Stored uint64 // bytes on the node that stores the most of the group; 0 if unknown
 }
 
 func (*Tick) Kind() Kind { return KindTick }
@@ -170,7 +173,7 @@ func (m *Tick) apply(s *State, _ uint64) Result {
 	return Result{}
 }
 
-// LockedFor returns how long a point stays locked at least; 0: it is not.
+// LockedFor returns the minimum time for which a point stays locked, or 0 if it is not locked.
 func (ps *Points) LockedFor(number uint64) time.Duration { return ps.lock.leftOf(number) }
 
 // Locked returns the numbers of the locked points, ascending.
@@ -181,8 +184,8 @@ func (ps *Points) Locked() (numbers []uint64) {
 	return slices.Compact(numbers)
 }
 
-// Growth returns by how many bytes a day a locked group, which has so many now, has grown during the last day. ok is false until an hour
-// of it is known.
+// Growth returns the growth rate of a locked group over the last day, in bytes per day, given its current size. ok is
+// false until at least an hour of history is available.
 func (ps *Points) Growth(storedBytes uint64) (perDay uint64, ok bool) {
 	if storedBytes == 0 {
 		return 0, false
@@ -195,7 +198,8 @@ func (ps *Points) Growth(storedBytes uint64) (perDay uint64, ok bool) {
 	return 0, false
 }
 
-// protected returns the numbers of the points of a group that no rule deletes, beside named ones and the head: pinned and locked ones.
+// protected returns the numbers of a group's pinned and locked points. Like named points and the head, these are never
+// deleted by a retention rule.
 func (s *State) protected(g *group) map[uint64]bool {
 	out := cloneMap(s.pinned(g.id))
 	for _, p := range g.lock.points {

@@ -8,17 +8,17 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Members are the nodes of the cluster, and how groups are spread over them.
+// Members holds the nodes of the cluster and the settings for placing groups on them.
 type Members struct {
 	nodes     map[string]Node
-	replicas  uint32 // of a group when there are enough nodes; 0: the cluster is not founded
+	replicas  uint32 // replicas per group, given enough nodes; 0 until the cluster is initialized
 	autopilot Autopilot
 }
 
 // Node is a member of the cluster.
 type Node struct {
 	Name    string
-	ID      string // Raft server ID; has the UUID of the data folder
+	ID      string // Raft server ID; contains the UUID of the data directory
 	Address string // HOST:PORT for Raft and RPC
 }
 
@@ -28,7 +28,7 @@ func (n *Node) code(c *coder) {
 	c.text(&n.Address, MaxTextBytes)
 }
 
-// All lists the members by name.
+// All returns the members sorted by name.
 func (m *Members) All() []Node {
 	return sorted(m.nodes, func(a, b Node) int { return cmp.Compare(a.Name, b.Name) })
 }
@@ -39,7 +39,7 @@ func (m *Members) Named(name string) (Node, bool) {
 	return n, ok
 }
 
-// Ideal returns the nodes that a group would be kept on if it were made now.
+// Ideal returns the nodes on which a group would be placed if it were created now.
 func (m *Members) Ideal(group ident.GroupID) []string {
 	names := make([]string, 0, len(m.nodes))
 	for n := range m.nodes {
@@ -49,7 +49,7 @@ func (m *Members) Ideal(group ident.GroupID) []string {
 	return ranked[:min(len(ranked), int(m.replicas))]
 }
 
-// Replicas is how many replicas a group has when there are enough nodes.
+// Replicas returns the number of replicas per group, given enough nodes.
 func (m *Members) Replicas() uint32 { return m.replicas }
 
 var errBadAssignment = fmt.Errorf("no such placement: %w", rpc.ErrBadRequest)
@@ -69,7 +69,7 @@ func (m *Init) apply(s *State, _ uint64) Result {
 	return Result{}
 }
 
-// MayBe returns why a node can not become, or stay, a member as it is described; nil: it can.
+// MayBe returns the reason why n cannot become or remain a member with this name, ID and address, or nil if it can.
 func (s *State) MayBe(n Node) error {
 	if n.Name == "" || n.ID == "" || n.Address == "" {
 		return refuse(rpc.ErrBadRequest, "node %+v", n).Err

@@ -8,7 +8,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// MoveDisks has the disks of a volume follow it into another group, whose newest point must have all of it. Repeated, it does nothing.
+// MoveDisks reassigns the standby disks of a volume that has moved to another group. The newest point of that group
+// must contain the complete volume. The command is idempotent.
 type MoveDisks struct {
 	Volume   ident.VolumeID
 	From, To ident.GroupID

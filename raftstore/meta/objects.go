@@ -9,24 +9,24 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Bounds of what is known of the bucket.
+// Limits on the bucket's metadata.
 const (
 	MaxObjectNumber = 1<<31 - 1 // the highest number that an object can get
-	bansMax         = 1 << 12   // banned objects that are remembered
+	bansMax         = 1 << 12   // the number of banned objects that are remembered
 )
 
-// Object is a store pack in the bucket that all nodes share. Its name is its ID; its number, given when it is agreed on,
-// is what indexes say.
+// Object is a store pack in the bucket that all nodes share. The bucket names it by its ID. Indexes refer to it by its
+// number, which AddObject assigns.
 //
-// Invariant: the object is whole in the bucket from the command that adds it to the one that drops it.
+// Invariant: the object is complete in the bucket from the command that adds it until the command that drops it.
 type Object struct {
-	Number    uint32 // from 1, never given twice
+	Number    uint32 // starts at 1 and is never reused
 	Group     ident.GroupID
 	ID        pack.ID
 	Size      uint32 // bytes
-	Catalogue uint32 // offset of the frame that says what is in it
-	Newest    uint64 // number of the newest point whose changes it has
-	Condemned bool   // no node may begin to refer to it
+	Catalogue uint32 // offset of the frame that lists the object's contents
+	Newest    uint64 // number of the newest point whose changes the object contains
+	Condemned bool   // marked for deletion; no node may add a reference to it
 }
 
 func (o *Object) code(c *coder) {
@@ -39,12 +39,12 @@ func (o *Object) code(c *coder) {
 	c.flag(&o.Condemned)
 }
 
-// Objects is what the cluster knows of its bucket.
+// Objects is the cluster's record of the objects in its bucket.
 type Objects struct {
-	bucket ident.UUID // zero: nothing was ever stored there
-	last   uint32     // highest number given
+	bucket ident.UUID // zero until the first object is stored
+	last   uint32     // highest number assigned
 	known  objectTable
-	bans   []pack.ID // oldest first; replaced, never changed in place
+	bans   []pack.ID // oldest first; copy-on-write
 }
 
 func (o *Objects) clone() Objects {
@@ -53,39 +53,39 @@ func (o *Objects) clone() Objects {
 	return c
 }
 
-// codeBucket codes everything but the objects themselves.
+// codeBucket encodes or decodes all fields except the objects themselves.
 func (o *Objects) codeBucket(c *coder) {
 	c.fixed(o.bucket[:])
 	c.uint32(&o.last)
 	list(c, &o.bans, bansMax, len(pack.ID{}), func(id *pack.ID) { c.fixed(id[:]) })
 }
 
-// AddObject makes a store pack that was durably stored in the bucket known to all nodes, and gives it its number. The
-// same object again answers with the number that it has.
+// AddObject registers a store pack that is durably stored in the bucket, and assigns its number. Adding the same object
+// again returns the existing number.
 type AddObject struct {
 	Bucket ident.UUID
-	Object Object // Number is 0, Condemned false
+	Object Object // Number must be 0 and Condemned false
 }
 
-// MarkObjects condemns objects that no node refers to, spares condemned ones that a node does refer to, or forgets
-// condemned ones that were deleted. Objects that are not there, or not condemned where they should be, are left alone.
+// MarkObjects condemns objects that no node references, spares condemned objects that a node does reference, or drops
+// condemned objects that have been deleted from the bucket. It skips unknown objects, and drops only condemned ones.
 type MarkObjects struct {
 	Mark    Mark
 	Numbers []uint32
 }
 
-// Mark is what MarkObjects does.
+// Mark selects the action of MarkObjects.
 type Mark uint8
 
-// What MarkObjects does. The numbers are part of the format.
+// The actions of MarkObjects. The values are part of the stored format.
 const (
 	Condemn Mark = 1
 	Spare   Mark = 2
 	Drop    Mark = 3
 )
 
-// BanObjects keeps objects that lie in the bucket, and that nobody has added, from being added later: they are about to
-// be deleted. Known ones are left alone; Result.Banned names the others.
+// BanObjects prevents unregistered objects in the bucket from being added later, because they are about to be deleted.
+// Registered objects are skipped. Result.Banned lists the others.
 type BanObjects struct{ IDs []pack.ID }
 
 func (*AddObject) Kind() Kind   { return KindAddObject }
@@ -123,7 +123,7 @@ func (m *AddObject) apply(s *State, _ uint64) Result {
 	case known != nil:
 		return Result{Object: o.known.object(known), Repeat: true}
 	case slices.Contains(o.bans, x.ID):
-		// It was taken for one that nobody needs before it was agreed on: it has to be stored again, under another name.
+		// The object was treated as garbage before it was registered. It must be uploaded again under another ID.
 		return Result{Err: fmt.Errorf("object was deleted as one that nobody needs: %w: %s", rpc.ErrMissing, x.ID)}
 	case x.Newest > g.numbers:
 		return refuse(rpc.ErrBadRequest, "object %s holds point %d of group %s, which has %d", x.ID, x.Newest, x.Group, g.numbers)
@@ -172,15 +172,15 @@ func (m *BanObjects) apply(s *State, _ uint64) Result {
 	return r
 }
 
-// Bucket returns the identity of the bucket that has the cluster's store packs; zero while none was stored.
+// Bucket returns the ID of the bucket that holds the cluster's store packs, or zero if none has been stored yet.
 func (o *Objects) Bucket() ident.UUID { return o.bucket }
 
-// All lists the store packs in the bucket by number.
+// All returns the store packs in the bucket, sorted by number.
 func (o *Objects) All() []Object {
 	return o.known.list(func(*objectRow) bool { return true })
 }
 
-// Of lists the store packs in the bucket that have content of a group, by number.
+// Of returns a group's store packs in the bucket, sorted by number.
 func (o *Objects) Of(g ident.GroupID) []Object {
 	no, ok := o.known.groupNo[g]
 	if !ok {
@@ -189,7 +189,7 @@ func (o *Objects) Of(g ident.GroupID) []Object {
 	return o.known.list(func(r *objectRow) bool { return r.group == no })
 }
 
-// Numbered returns a store pack in the bucket.
+// Numbered returns the object with the given number.
 func (o *Objects) Numbered(number uint32) (Object, bool) {
 	r := o.known.numbered(number)
 	if r == nil {
@@ -198,5 +198,5 @@ func (o *Objects) Numbered(number uint32) (Object, bool) {
 	return o.known.object(r), true
 }
 
-// Knows reports whether a store pack of the name was agreed on and is not dropped.
+// Knows reports whether an object with the given ID has been added and not dropped.
 func (o *Objects) Knows(id pack.ID) bool { return o.known.named(id) != nil }

@@ -9,21 +9,22 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// objectTable has objects in few bytes, since there may be millions: rows in the order of their numbers, and a table that finds them by
-// name. A row that was removed stays, dead, until as many are.
+// objectTable stores objects compactly, since there may be millions. It consists of rows sorted by number and a hash
+// table by ID. A removed row is only marked dead. The table is rebuilt when more than half of its rows are dead.
 type objectTable struct {
-	chunks [][]objectRow // all of objectChunk rows but the last one
-	count  int           // rows
-	dead   int           // of them
+	chunks [][]objectRow // every chunk but the last has objectChunk rows
+	count  int           // number of rows, including dead ones
+	dead   int           // number of dead rows
 
-	// byID is an open-addressed table of 1 + the position of a row, 0 for none. Its size is a power of two, at least a quarter of it free.
+	// byID is an open-addressed hash table. Each slot holds a row's position plus 1, or 0 if it is empty. Its size is a
+	// power of two, and at least a quarter of the slots are empty.
 	byID []uint32
 
-	groups  []ident.GroupID // that rows name by their position here; none is ever removed
+	groups  []ident.GroupID // append-only; rows refer to a group by its position here
 	groupNo map[ident.GroupID]uint32
 }
 
-// objectChunk is how many rows are allocated together, so that a table that grows is never copied.
+// objectChunk is the number of rows allocated at once, so that growing the table never copies rows.
 const objectChunk = 1 << 10
 
 type objectRow struct {
@@ -42,7 +43,8 @@ func (t *objectTable) object(r *objectRow) Object {
 // len is the number of objects.
 func (t *objectTable) len() int { return t.count - t.dead }
 
-// add adds an object and reports whether it could: its number must be above all others, its name must not be there.
+// add adds an object and reports whether it succeeded. The number must be higher than all others, and the ID must be
+// new.
 func (t *objectTable) add(x Object) bool {
 	if t.count > 0 && t.row(t.count-1).number >= x.Number || t.named(x.ID) != nil {
 		return false
@@ -62,7 +64,7 @@ func (t *objectTable) add(x Object) bool {
 	return true
 }
 
-// push appends a row, for which byID has room.
+// push appends a row. byID must have a free slot for it.
 func (t *objectTable) push(r objectRow) {
 	if t.count%objectChunk == 0 {
 		t.chunks = append(t.chunks, make([]objectRow, 0, objectChunk))
@@ -73,7 +75,7 @@ func (t *objectTable) push(r objectRow) {
 	t.enter(t.count - 1)
 }
 
-// enter makes a row known by its name.
+// enter adds a row to byID.
 func (t *objectTable) enter(row int) {
 	i := t.start(t.row(row).id)
 	for t.byID[i] != 0 {
@@ -82,14 +84,15 @@ func (t *objectTable) enter(row int) {
 	t.byID[i] = uint32(row + 1)
 }
 
-// start is where the search for a name begins. Names are digests; what tests make up is mixed too.
+// start returns the first slot to probe for id. Real IDs are digests, but the bits are mixed anyway for the synthetic
+// IDs that tests use.
 func (t *objectTable) start(id pack.ID) int {
 	h := binary.LittleEndian.Uint64(id[1:]) ^ binary.LittleEndian.Uint64(id[len(id)-8:])*0x9e3779b97f4a7c15
 	h *= 0x9e3779b97f4a7c15
 	return int(h>>32) % len(t.byID)
 }
 
-// named returns the row of the object with the name; nil if there is none.
+// named returns the row of the object with the given ID, or nil.
 func (t *objectTable) named(id pack.ID) *objectRow {
 	if len(t.byID) == 0 {
 		return nil
@@ -102,7 +105,7 @@ func (t *objectTable) named(id pack.ID) *objectRow {
 	return nil
 }
 
-// numbered returns the row of the object with the number; nil if there is none.
+// numbered returns the row of the object with the given number, or nil.
 func (t *objectTable) numbered(n uint32) *objectRow {
 	i := sort.Search(t.count, func(i int) bool { return t.row(i).number >= n })
 	if i == t.count || t.row(i).number != n || t.row(i).dead {
@@ -111,7 +114,7 @@ func (t *objectTable) numbered(n uint32) *objectRow {
 	return t.row(i)
 }
 
-// remove takes an object off the table.
+// remove marks a row as dead, and rebuilds the table if too many rows are dead.
 func (t *objectTable) remove(r *objectRow) {
 	r.dead = true
 	t.dead++
@@ -120,10 +123,10 @@ func (t *objectTable) remove(r *objectRow) {
 	}
 }
 
-// rebuild makes the table anew, without dead rows, with a table of names for at least so many.
+// rebuild drops dead rows and recreates byID with capacity for at least room objects.
 func (t *objectTable) rebuild(room int) {
 	size := 64
-	for size*3 < room*4+room/2 { // an eighth more than asked for, so that it is not made anew soon
+	for size*3 < room*4+room/2 { // add an eighth, so that the next rebuild is not soon
 		size *= 2
 	}
 	t.byID = make([]uint32, size)
@@ -144,7 +147,7 @@ func (t *objectTable) rebuild(room int) {
 	}
 }
 
-// list returns the objects for which keep is true, by number.
+// list returns the objects for which keep is true, sorted by number.
 func (t *objectTable) list(keep func(*objectRow) bool) []Object {
 	var l []Object
 	for _, chunk := range t.chunks {
@@ -157,7 +160,7 @@ func (t *objectTable) list(keep func(*objectRow) bool) []Object {
 	return l
 }
 
-// clone returns a copy that shares nothing which changes.
+// clone returns a copy that shares no mutable data with t.
 func (t *objectTable) clone() objectTable {
 	c := *t
 	c.chunks = make([][]objectRow, len(t.chunks))

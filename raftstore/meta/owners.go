@@ -10,31 +10,33 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// MaxFormer bounds the gateways that a group remembers beside its owner.
+// MaxFormer is the maximum number of gateways that a group remembers besides its current owner.
 const MaxFormer = 16
 
-// owners is what a group remembers of changing hands.
+// owners is the ownership history of a group.
 //
-// Every node works it out from the sessions in its log, also from those that an earlier build has granted. Nodes whose logs begin
-// at different entries may differ in it until a SetOwners makes it the same on all. Until then it is in no snapshot, which members
-// of that build would have to read, and no command depends on it.
+// Every node derives it from the sessions in its log, including sessions granted by an older build. Nodes whose logs
+// start at different entries may therefore disagree until a SetOwners command sets the same value on all of them. Until
+// then no command depends on it, and it is left out of snapshots, which older builds must still be able to read.
 type owners struct {
-	founder string   // the gateway that began the group; "": its owner
-	former  []string // have owned it, or were granted it; the oldest first. Replaced, never changed in place
-	cutOver uint64   // number of the head at which its owner cut it over; 0: none
+	founder string   // the gateway that created the group; "" means the current owner
+	former  []string // former owners and gateways granted access; oldest first, copy-on-write
+	cutOver uint64   // the head's number when the owner cut the group over; 0 if it did not
 	agreed  bool
 }
 
 func (h owners) empty() bool { return h.founder == "" && len(h.former) == 0 && h.cutOver == 0 }
 
-// kept is h as it is noted for a recovery, after which there is one node, and no other to agree with.
+// kept returns h in the form that is saved for a recovery. It is marked as agreed, because a recovered cluster has only
+// one node.
 func (h owners) kept() owners {
 	h.agreed = !h.empty()
 	return h
 }
 
-// pass takes note of a session that is about to be granted, and reports whether that changed anything. A cutover is known by
-// its form: the owner takes the group, by name, for another ID. The way back looks the same, but begins with a group that was left.
+// pass updates the ownership history for a session that is about to be granted, and reports whether it changed. A
+// cutover is recognized by its shape: the owner takes over the group, naming it, under a different gateway ID. A
+// failback has the same shape, but starts from a group for which left is true.
 func (g *group) pass(m *OpenSession) bool {
 	h, other := &g.owners, g.gatewayName != m.GatewayName
 	if g.gateway.IsZero() || !other && g.gateway == m.Gateway && (m.Takeover || h.cutOver == 0) {
@@ -69,18 +71,18 @@ func (s *State) Left(id ident.GroupID) bool {
 	return g != nil && g.left()
 }
 
-// HasOwned reports whether a gateway owns a group, has owned it, or was granted it.
+// HasOwned reports whether a gateway owns a group, owned it earlier, or was granted access to it.
 func (s *State) HasOwned(id ident.GroupID, gateway string) bool {
 	g := s.groups[id]
 	return g != nil && (g.gatewayName == gateway || slices.Contains(g.owners.former, gateway))
 }
 
-// OwnedBy lists the groups of which HasOwned is true.
+// OwnedBy returns the groups for which HasOwned is true.
 func (s *State) OwnedBy(gateway string) []Group {
 	return slices.DeleteFunc(s.Groups(), func(g Group) bool { return !s.HasOwned(g.ID, gateway) })
 }
 
-// Standby reports whether a gateway has begun no group that has, or had, a point.
+// Standby reports whether a gateway is a standby gateway: one that has not created any group that has or had a point.
 func (s *State) Standby(gateway string) bool {
 	for _, g := range s.groups {
 		if g.founder() == gateway {
@@ -90,7 +92,7 @@ func (s *State) Standby(gateway string) bool {
 	return !slices.Contains(slices.Collect(maps.Values(s.deleted)), gateway)
 }
 
-// SetOwners says who has owned a group. It is refused when a session was granted since Term.
+// SetOwners sets the ownership history of a group. It is rejected if a session has been granted since Term.
 type SetOwners struct {
 	Group   ident.GroupID
 	Term    uint64
@@ -132,7 +134,7 @@ func (g *group) setOwners() *SetOwners {
 	return &SetOwners{Group: g.id, Term: g.term, Founder: g.owners.founder, Former: g.owners.former, CutOver: g.owners.cutOver}
 }
 
-// OwnersToAgree returns the commands that make lasting what this State has worked out.
+// OwnersToAgree returns the commands that persist the ownership histories that this State has only derived locally.
 func (s *State) OwnersToAgree() (cmds []Command) {
 	for _, g := range s.groups {
 		if !g.owners.agreed && !g.owners.empty() {
@@ -142,7 +144,7 @@ func (s *State) OwnersToAgree() (cmds []Command) {
 	return cmds
 }
 
-// Grant returns the command that has a gateway count as one that has owned a group, or with withdraw as one that has not.
+// Grant returns the command that adds a gateway to a group's former owners or, if withdraw is set, removes it.
 func (s *State) Grant(id ident.GroupID, gateway string, withdraw bool) (*SetOwners, error) {
 	g, err := s.group(id)
 	switch {
@@ -171,7 +173,7 @@ func (b *builder) owners(c *coder) {
 	b.g.owners = m.owners()
 }
 
-// founder is the gateway that began the group; "" while it has no point.
+// founder returns the gateway that created the group, or "" while the group has no point.
 func (g *group) founder() string {
 	if g.head.IsZero() {
 		return ""

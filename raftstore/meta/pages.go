@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Back calls f with the kept points, newest first, until it returns false; with those of lower numbers than before only,
-// unless that is 0. It costs what f is called with.
+// Back calls f for each kept point, newest first, until f returns false. If before is not 0, only points with lower
+// numbers are visited. The cost is proportional to the number of points visited.
 func (ps *Points) Back(before uint64, f func(Entry) bool) {
 	each := func(p stored) bool { return p.hidden || f(ps.entry(p)) }
 	if before == 0 || before > ps.numbers {
@@ -24,8 +24,9 @@ func (ps *Points) Back(before uint64, f func(Entry) bool) {
 	}
 }
 
-// Outline returns some kept points, oldest first: up to spread, at least 2, at even distances from the oldest to the head, and the
-// newest marks of those that have a name. named is how many have one.
+// Outline returns a sample of the kept points, oldest first. The sample has up to spread points (spread must be at
+// least 2), evenly spaced from the oldest to the head, plus up to marks of the newest named points. named is the total
+// number of named points.
 func (ps *Points) Outline(spread, marks int) (points []Entry, named int) {
 	var positions []int
 	for i := range spread {
@@ -51,8 +52,9 @@ func (ps *Points) from(number uint64) int {
 	})
 }
 
-// Called returns the newest kept point that has the name or, in decimal digits, the end; ErrUnknown if there is none.
-// A gateway chooses names and ends, so the oldest locked point with the end goes first, unless the digits have a leading zero.
+// Called returns the newest kept point whose name, or whose end in decimal, equals called. It returns ErrUnknown if
+// there is none. Because a gateway controls names and ends, the oldest locked point with that end takes precedence,
+// unless the number is written with a leading zero.
 func (ps *Points) Called(called string) (Entry, error) {
 	for _, l := range ps.lock.points {
 		if p, ok := ps.tree.GetAt(ps.from(l.number)); ok && p.number() == l.number && strconv.FormatUint(uint64(p.end), 10) == called {

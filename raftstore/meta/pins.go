@@ -7,18 +7,18 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// MaxPins bounds the pins of a cluster.
+// MaxPins is the maximum number of pins in a cluster.
 const MaxPins = 1 << 16
 
-// Pins are those of all groups.
+// Pins holds the pins of all groups.
 type Pins struct{ byID map[ident.UUID]Pin }
 
-// Pin keeps a point, whatever retention says, for somebody who reads it: a clone, or an export.
+// Pin protects a point from retention while a clone or an export reads it.
 type Pin struct {
 	ID    ident.UUID
 	Point ident.Point
-	Owner string // who releases it: role and name, as in its certificate
-	Note  string // for people
+	Owner string // who releases the pin: the role and name from its certificate
+	Note  string // human-readable description
 }
 
 func (p *Pin) code(c *coder) {
@@ -41,7 +41,7 @@ func (m *AddPin) code(c *coder) { m.Pin.code(c) }
 
 func (m *RemovePin) code(c *coder) { c.fixed(m.ID[:]) }
 
-// apply takes the same pin again as done.
+// apply is idempotent: adding an identical pin again succeeds.
 func (m *AddPin) apply(s *State, _ uint64) Result {
 	if m.Pin.ID.IsZero() || m.Pin.Owner == "" {
 		return refuse(rpc.ErrBadRequest, "pin %+v", m.Pin)
@@ -72,7 +72,7 @@ func (m *RemovePin) apply(s *State, _ uint64) Result {
 	return Result{}
 }
 
-// All lists the pins by ID.
+// All returns the pins sorted by ID.
 func (ps *Pins) All() []Pin {
 	return sorted(ps.byID, func(a, b Pin) int { return slices.Compare(a.ID[:], b.ID[:]) })
 }
@@ -102,7 +102,7 @@ func (s *State) pinned(id ident.GroupID) map[uint64]bool {
 	return out
 }
 
-// takePins copies those pins of another State that are of kept points of a group.
+// takePins copies from another State the pins of a group whose points exist in s.
 func (s *State) takePins(from *State, id ident.GroupID) {
 	for _, p := range from.Pins.byID {
 		if p.Point.Group == id && s.Number(p.Point) != 0 {

@@ -11,8 +11,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// rank orders nodes by how much a group prefers them (rendezvous hashing, by name so that a node that comes back with
-// a new disk keeps its groups). Adding or removing a node moves only the groups that it wins or had.
+// rank sorts nodes by a group's preference for them, using rendezvous hashing. Adding or removing a node therefore
+// moves only the groups that the node gains or held. The hash uses the name, so that a node that returns with a new
+// disk keeps its groups.
 func rank(group ident.GroupID, names []string) []string {
 	type scored struct {
 		name  string
@@ -32,11 +33,12 @@ func rank(group ident.GroupID, names []string) []string {
 	return ranked
 }
 
-// GroupCount is how many groups there are.
+// GroupCount returns the number of groups.
 func (s *State) GroupCount() int { return len(s.groups) }
 
-// fill adjusts all groups to the nodes there are. Nodes that are no members any more leave at once. Nodes that should
-// have a group and do not yet begin to join it; an empty group they have at once.
+// fill adjusts the placement of all groups to the current members and returns the groups that changed. Former members
+// are removed at once. Nodes that should hold a group start joining it, or become replicas at once if the group is
+// empty.
 func (s *State) fill() []ident.GroupID {
 	var changed []ident.GroupID
 	for id, g := range s.groups {
@@ -56,7 +58,7 @@ func (s *State) fill() []ident.GroupID {
 	return changed
 }
 
-// empty takes a node out of the replicas of all groups that have points: its disk is new.
+// empty handles a node that has a new, empty disk by removing it from the replicas of all groups that have points.
 func (s *State) empty(node string) {
 	for _, g := range s.groups {
 		if g.tree.Len() > 0 {
@@ -65,7 +67,7 @@ func (s *State) empty(node string) {
 	}
 }
 
-// soleReplica returns a group with points that only the node has.
+// soleReplica returns a group that has points and whose only replica is node.
 func (s *State) soleReplica(node string) (ident.GroupID, bool) {
 	var sole []ident.GroupID
 	for id, g := range s.groups {
@@ -80,8 +82,8 @@ func (s *State) soleReplica(node string) (ident.GroupID, bool) {
 	return sole[0], true
 }
 
-// Promotion makes a node that joins a group one of its replicas. It returns nil when the node does not join the group,
-// or the group has one replica too many already.
+// Promotion returns the command that makes a joining node a replica of a group. It returns nil if the node is not
+// joining, or if the group already has one replica too many.
 func (s *State) Promotion(id ident.GroupID, node string) *Assign {
 	g := s.groups[id]
 	if g == nil || !slices.Contains(g.joining, node) || len(g.replicas) > int(s.Members.replicas) {
@@ -90,8 +92,9 @@ func (s *State) Promotion(id ident.GroupID, node string) *Assign {
 	return &Assign{Group: id, Before: g.replicas, After: append(slices.Clone(g.replicas), node)}
 }
 
-// Relief takes away the replica that a group prefers least, if it has one too many; nil if not. It must wait until a
-// quorum of those that stay has verified Group.Assigned: what came later is on a quorum of them anyway.
+// Relief returns the command that removes a group's least preferred replica, or nil if the group has no surplus
+// replica. The caller must wait until a quorum of the remaining replicas has verified point Group.Assigned. Later
+// points are on a quorum of them anyway.
 func (s *State) Relief(id ident.GroupID) *Assign {
 	g := s.groups[id]
 	if g == nil || len(g.replicas) <= int(s.Members.replicas) {

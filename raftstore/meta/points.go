@@ -12,33 +12,34 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Points are the points of one group, with their names, times and lock. Slices in it are replaced, never changed in place. A point goes
+// Points holds the recovery points of one group, with their names, times and lock. Its slices are copy-on-write. A
+// point passes through one of these sequences of states:
 //
 //	kept -delete-> hidden -release-> gone
 //	kept -release-> kept without wire packs -delete-> gone
 //
-// Invariant: points in tree order have rising numbers, and rising times unless a leader's clock went back;
-// the head is the last one and is never hidden.
+// Invariant: in tree order, numbers increase, and so do times unless a leader's clock went back. The head is the last
+// point and is never hidden.
 type Points struct {
 	id        ident.GroupID
 	timelines []timeline
-	numbers   uint64 // last number given
-	released  uint64 // points up to this number need their wire packs no more
+	numbers   uint64 // last point number assigned
+	released  uint64 // points up to this number no longer need their wire packs
 	head      ident.Point
 	headTime  int64
 	hidden    int // points in the tree that are deleted but not released
 	tree      *btree.BTreeG[stored]
 	newest    newest
-	names     map[uint64]string // by number; replaced, never changed in place
+	names     map[uint64]string // keyed by point number; copy-on-write
 	lock      lock
-	shifts    []shift // by number; appended to, so copies clip it
+	shifts    []shift // sorted by point number; grows by append, so copies must clip it
 }
 
 func newPoints(id ident.GroupID) Points {
 	return Points{id: id, tree: btree.NewBTreeGOptions(storedLess, btree.Options{NoLocks: true})}
 }
 
-// PointsOf returns the points of a group; one that is not known has none.
+// PointsOf returns the points of a group. For an unknown group the result is empty.
 func (s *State) PointsOf(id ident.GroupID) *Points {
 	if g := s.groups[id]; g != nil {
 		return &g.Points
@@ -46,7 +47,8 @@ func (s *State) PointsOf(id ident.GroupID) *Points {
 	return new(newPoints(id))
 }
 
-// timeline is one history of a group. End is the last sequence that was committed on it, set when the next one begins.
+// timeline is one uninterrupted history of a group. end is the last sequence number committed on it, and is set when
+// the next timeline begins.
 type timeline struct {
 	id  ident.Timeline
 	end ident.Seq
@@ -64,7 +66,7 @@ type Entry struct {
 // Commit decodes the commit that made the point.
 func (e Entry) Commit() (*chain.Commit, error) { return chain.DecodeCommit([]byte(e.Data)) }
 
-// append makes c the group's head, with a time.
+// append makes c the group's head, with time at.
 func (ps *Points) append(c *chain.Commit, data string, at int64) Entry {
 	if ps.timeline(c.Timeline) < 0 {
 		closed := append([]timeline(nil), ps.timelines...)
@@ -100,12 +102,12 @@ func (ps *Points) entry(s stored) Entry {
 	}
 }
 
-// timeline returns the index of a timeline, -1 when the group never was on it.
+// timeline returns the index of a timeline, or -1 if the group was never on it.
 func (ps *Points) timeline(id ident.Timeline) int {
 	return slices.IndexFunc(ps.timelines, func(t timeline) bool { return t.id == id })
 }
 
-// find returns the point with an identity's timeline and end, whatever its digest.
+// find returns the point with the timeline and end of p. It ignores the digest.
 func (ps *Points) find(p ident.Point) (stored, bool) {
 	i := ps.timeline(p.Timeline)
 	if i < 0 {
@@ -161,7 +163,7 @@ func (ps *Points) Head() Entry {
 	return ps.entry(p)
 }
 
-// List lists the kept points, oldest first; the newest limit ones only, unless limit is 0.
+// List returns the kept points, oldest first. If limit is not 0, it returns only that many of the newest points.
 func (ps *Points) List(limit int) []Entry {
 	var l []Entry
 	ps.tree.Reverse(func(p stored) bool {
@@ -174,8 +176,8 @@ func (ps *Points) List(limit int) []Entry {
 	return l
 }
 
-// Chain lists the points, deleted ones too, that may have wire packs: what a replica that follows decodes
-// one after the other. Oldest first.
+// Chain returns the points that may still have wire packs, including deleted ones, oldest first. A replica decodes them
+// in this order to catch up.
 func (ps *Points) Chain() []Entry {
 	var l []Entry
 	ps.tree.Reverse(func(p stored) bool {

@@ -33,7 +33,7 @@ func (m *SetRetention) apply(s *State, _ uint64) Result {
 	return Result{}
 }
 
-// apply deletes all of the points or, when one is refused, none.
+// apply is atomic: if any point cannot be deleted, none is.
 func (m *DeletePoints) apply(s *State, _ uint64) Result {
 	for _, p := range m.Points {
 		e, err := s.Find(p)
@@ -76,7 +76,8 @@ func (ps *Points) forget(p stored) {
 	ps.tree.Set(p)
 }
 
-// apply leaves out what has become wrong since the leader decided: groups that are gone, points that got a name.
+// apply skips entries that have become invalid since the leader proposed the command, such as deleted groups and points
+// that have been named.
 func (m *Prune) apply(s *State, _ uint64) Result {
 	var r Result
 	for _, t := range m.Groups {
@@ -92,10 +93,10 @@ func (m *Prune) apply(s *State, _ uint64) Result {
 	return r
 }
 
-// prune deletes the points with the numbers, named and protected ones and the head excepted, and returns those that it
-// deleted.
+// prune deletes the points with the given numbers, except named points, protected points and the head. It returns the
+// numbers that it deleted.
 func (ps *Points) prune(numbers []uint64, protected map[uint64]bool) (gone []uint64) {
-	for _, n := range slices.Backward(slices.Sorted(slices.Values(numbers))) { // so no point that goes inherits first
+	for _, n := range slices.Backward(slices.Sorted(slices.Values(numbers))) { // newest first, to avoid merging deltas into doomed points
 		p, ok := ps.tree.GetAt(ps.from(n))
 		if ok && p.number() == n && !protected[n] && !p.hidden && ps.names[n] == "" && n != ps.numbers {
 			ps.forget(p)
@@ -106,7 +107,8 @@ func (ps *Points) prune(numbers []uint64, protected map[uint64]bool) (gone []uin
 	return gone
 }
 
-// release gives up the wire packs of all points up to a number: enough replicas have made store packs of them.
+// release drops the references to the wire packs of all points up to number upTo. By then, enough replicas have
+// converted them to store packs.
 func (s *State) release(g *group, upTo uint64, r *Result) {
 	if upTo <= g.released || upTo > g.numbers {
 		return

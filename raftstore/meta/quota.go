@@ -5,8 +5,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// SetQuota sets how many bytes the points of a group may have on each of its replicas; 0: as many as there is room for. What
-// has more already stays: a replica takes no more packs of the group.
+// SetQuota limits the bytes that a group's points may occupy on each replica. Zero means no limit. Data that already
+// exceeds the quota is kept, but the replica accepts no more packs for the group.
 type SetQuota struct {
 	Group ident.GroupID
 	Bytes uint64
@@ -39,5 +39,5 @@ func (s *State) setQuota(id ident.GroupID, bytes uint64) {
 	}
 }
 
-// QuotaOf returns the quota of a group in bytes; 0: it has none.
+// QuotaOf returns the quota of a group in bytes, or 0 if it has none.
 func (s *State) QuotaOf(id ident.GroupID) uint64 { return s.quotas[id] }

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Only returns what the State knows of one group and of the objects with its content: a snapshot of that is enough to go on with the
-// group where the rest is lost.
+// Only returns a State with just one group and its objects. A snapshot of that State is enough to recover the group if
+// the rest of the cluster is lost.
 func (s *State) Only(id ident.GroupID) (*State, error) {
 	g := s.groups[id]
 	if g == nil {
@@ -36,15 +36,17 @@ func (s *State) Only(id ident.GroupID) (*State, error) {
 	return c, nil
 }
 
-// lastRounding rounds the number of the last object up, so that a group is not described anew for each object of another one.
+// lastRounding rounds up the last object number, so that the result of Only does not change whenever another group adds
+// an object.
 const lastRounding = 1<<16 - 1
 
-// generationShift: the upper half of a session term counts how often the group was left of a lost cluster. So no term is given again,
-// and sessions of before are told to begin anew.
+// generationShift selects the upper half of a session term, which counts how often the group was recovered from a lost
+// cluster. As a result no term is reused, and gateways with a session from before a recovery are told to open a new
+// one.
 const generationShift = 32
 
-// staleTerm says why a session may not go on whose term is below the group's. rpc.ErrBadRequest has the gateway begin another one;
-// rpc.ErrStaleTerm means that another gateway has.
+// staleTerm returns the error for a session whose term is below the group's. rpc.ErrBadRequest makes the gateway open a
+// new session. rpc.ErrStaleTerm means that another gateway has opened one.
 func (g *group) staleTerm(term uint64) error {
 	if term>>generationShift < g.term>>generationShift {
 		return fmt.Errorf("%w: session %d of group %s is of before the cluster was recovered: begin another", rpc.ErrBadRequest, term, g.id)
@@ -52,38 +54,38 @@ func (g *group) staleTerm(term uint64) error {
 	return fmt.Errorf("%w: term is %d, session has %d", rpc.ErrStaleTerm, g.term, term)
 }
 
-// Remnant is what is left of a cluster whose agreement is lost.
+// Remnant holds the surviving data of a cluster whose Raft state is lost. It is the input for building a new State.
 type Remnant struct {
 	Cluster  ident.ClusterID
 	Node     Node            // the only member
-	Key      Key             // of its certificate
-	Bucket   ident.UUID      // zero: there is none
-	Replicas uint32          // of a group, when there are enough nodes again
-	KeepLast uint32          // unnamed points of groups that begin later
-	Told     []*State        // by Only, at most one of a group
-	Noted    []*State        // by Described, or whole ones; each may know more of a group than Told does
-	Points   []LeftPoint     // that the node has
-	Objects  map[uint32]bool // numbers of those in the bucket that are needed
+	Key      Key             // the key of the node's certificate
+	Bucket   ident.UUID      // zero if there is no bucket
+	Replicas uint32          // replicas per group, once there are enough nodes again
+	KeepLast uint32          // number of unnamed points that new groups keep
+	Told     []*State        // results of Only, at most one per group
+	Noted    []*State        // results of Described, or complete States; each may be newer than Told for a group
+	Points   []LeftPoint     // the points that the node has
+	Objects  map[uint32]bool // numbers of the objects in the bucket that are still needed
 
-	KeepLastSet bool // KeepLast was asked for, and goes before the default rule that the cluster had
+	KeepLastSet bool // KeepLast was set explicitly and overrides the cluster's previous default rule
 }
 
-// LeftPoint is a point that can be read.
+// LeftPoint is a surviving point whose data is readable.
 type LeftPoint struct {
 	Group  ident.GroupID
 	Number uint64
 	Commit string // canonical encoding
 }
 
-// State returns the State with which the node goes on. Points keep their numbers, and none is given again. A group of which nobody has told
-// or noted a rule keeps every point, until somebody gives it one. Locks begin anew, with their full time.
-// Nothing follows a volume any more, and nobody has a session: disks may show points that are lost.
+// State builds the State of the recovered cluster. Points keep their numbers, and no number is reused. A group whose
+// retention rule is in neither Told nor Noted keeps every point until it is given a rule. Locks restart with their full
+// duration. There are no sessions, and no standby disks, because the disks may hold points that were lost.
 func (r *Remnant) State() (*State, error) {
 	s := New()
 	s.cluster, s.Members.replicas, s.keepLast = r.Cluster, max(r.Replicas, 1), r.KeepLast
 	s.Members.nodes[r.Node.Name] = r.Node
 	told := map[ident.GroupID]*State{}
-	newest := map[ident.GroupID]uint64{} // numbers that stand in objects
+	newest := map[ident.GroupID]uint64{} // per group, the highest point number in any object
 	var objects []Object
 	for _, t := range r.Told {
 		for id := range t.groups {
@@ -132,7 +134,7 @@ func (r *Remnant) State() (*State, error) {
 	return s, nil
 }
 
-// NewestRoster returns the Roster that a recovery from these States goes on with.
+// NewestRoster returns the Roster with the highest version among states, which is the one that a recovery uses.
 func NewestRoster(states []*State) (newest Roster) {
 	for _, s := range states {
 		if s.roster.version > newest.version {
@@ -142,7 +144,8 @@ func NewestRoster(states []*State) (newest Roster) {
 	return newest
 }
 
-// left takes a point, after those before it, whose group known describes, if it is not nil.
+// left adds a surviving point to s. Points must be added in ascending order. known holds the metadata of the point's
+// group, or is nil.
 func (s *State) left(p LeftPoint, known *State, r *Remnant) error {
 	c, err := chain.DecodeCommit([]byte(p.Commit))
 	if err != nil || c.Group != p.Group {
@@ -172,8 +175,8 @@ func (s *State) left(p LeftPoint, known *State, r *Remnant) error {
 	return nil
 }
 
-// finishLeft gives the points the names that they are known to have, and lets no number be given again: newest is the highest in the
-// group's objects.
+// finishLeft restores the known names of the surviving points, and advances the group's counter so that no point number
+// is reused. newest is the highest point number in the group's objects.
 func (g *group) finishLeft(known *State, newest uint64) {
 	g.assigned = g.numbers
 	if known != nil {
@@ -199,13 +202,13 @@ func (g *group) finishLeft(known *State, newest uint64) {
 		g.numbers = max(g.numbers, old.numbers)
 	}
 	g.numbers = max(g.numbers, newest)
-	if g.owners.cutOver == g.numbers { // a cutover stands while no number is given after it
+	if g.owners.cutOver == g.numbers { // a cutover is in effect only while cutOver equals numbers
 		g.owners.cutOver += numbersLost
 	}
 	g.numbers += numbersLost
 	g.released = g.numbers
 }
 
-// numbersLost is more points than can have been committed and lost since the last one that is left was: their numbers may stand in
-// objects and packs.
+// numbersLost is the gap that a recovery leaves in the point numbers. It exceeds the number of points that can have
+// been lost after the last surviving one. Objects and packs may still contain the numbers of those points.
 const numbersLost = 1 << 20

@@ -9,16 +9,16 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// MaxKeys bounds the keys and the bans of a cluster together.
+// MaxKeys is the maximum combined number of keys and bans in a cluster.
 const MaxKeys = 1 << 16
 
-// Bearer is whom a certificate names.
+// Bearer is the subject of a certificate.
 type Bearer struct {
 	Role string `json:"role"`
 	Name string `json:"name"`
 }
 
-// String returns ROLE/NAME, as pins and tokens have it.
+// String returns ROLE/NAME, the form used in pins and tokens.
 func (b Bearer) String() string { return b.Role + "/" + b.Name }
 
 func (b *Bearer) code(c *coder) {
@@ -26,18 +26,18 @@ func (b *Bearer) code(c *coder) {
 	c.text(&b.Name, MaxTextBytes)
 }
 
-// KeyHash is the SHA-256 of a public key, PKIX. It stays the same when a certificate is renewed.
+// KeyHash is the SHA-256 of a public key in PKIX encoding. It stays the same when a certificate is renewed.
 type KeyHash [32]byte
 
 func (h KeyHash) String() string { return hex.EncodeToString(h[:]) }
 
-// Standing is what a key is worth. The numbers are part of the format.
+// Standing is the trust status of a key. The values are part of the stored format.
 type Standing uint32
 
 const (
 	Accepted Standing = 0
-	Removed  Standing = 1 // of a node that was removed, and may still join again
-	Revoked  Standing = 2 // for good
+	Removed  Standing = 1 // the node was removed, but may join again
+	Revoked  Standing = 2 // permanent
 )
 
 func (s Standing) String() string { return [...]string{"accepted", "removed", "revoked"}[s] }
@@ -62,13 +62,14 @@ func (k *Key) code(c *coder) {
 	}
 }
 
-// Ban revokes the certificates of a bearer that were issued before a time, Unix seconds, and that the cluster has never seen.
+// Ban revokes those certificates of a bearer that the cluster has never seen and that were issued before the time
+// Before, in Unix seconds.
 type Ban struct {
 	Bearer
 	Before int64
 }
 
-// Roster says whose certificates count. It is immutable. By the zero Roster all do.
+// Roster records which certificates the cluster accepts. It is immutable. The zero Roster accepts all certificates.
 type Roster struct {
 	version uint64
 	leaked  KeyHash
@@ -79,13 +80,14 @@ type Roster struct {
 // Roster returns the cluster's Roster.
 func (s *State) Roster() Roster { return s.roster }
 
-// Version counts the changes, over recoveries too.
+// Version returns the number of changes to the Roster. The count survives a recovery.
 func (r Roster) Version() uint64 { return r.version }
 
-// Closed reports whether a machine has left with the key of an authority, so that its signature alone proves nothing.
+// Closed reports whether a machine that held the given certificate authority's key has left the cluster. If so, that
+// authority's signature alone proves nothing.
 func (r Roster) Closed(authority KeyHash) bool { return r.leaked == authority }
 
-// Find returns what is listed of k's hash. A key that is not listed comes back as it is, or revoked if a Ban covers it.
+// Find returns the entry for k's hash. An unlisted key is returned unchanged, or marked as revoked if a Ban covers it.
 func (r Roster) Find(k Key) (found Key, listed bool) {
 	if have, ok := r.keys[k.Hash]; ok {
 		return have, true
@@ -107,7 +109,7 @@ func (r Roster) Knows(b Bearer) bool {
 	return banned
 }
 
-// Banned reports whether a bearer was revoked, and has got no new key since.
+// Banned reports whether a bearer was revoked and has no accepted key.
 func (r Roster) Banned(b Bearer) bool {
 	if _, banned := r.bans[b]; !banned {
 		return false
@@ -145,7 +147,7 @@ func (r *Roster) code(c *coder) {
 	}
 }
 
-// With returns the Roster that m makes of r.
+// With returns the Roster that results from applying m to r.
 func (r Roster) With(m *SetKeys) Roster {
 	next := Roster{version: r.version + 1, leaked: cmp.Or(m.Leaked, r.leaked), keys: cloneMap(r.keys), bans: cloneMap(r.bans)}
 	for _, k := range m.Keys {
@@ -159,11 +161,11 @@ func (r Roster) With(m *SetKeys) Roster {
 	return next
 }
 
-// SetKeys changes the Roster. A key that is revoked stays so. Tokens end with a ban of who made them.
+// SetKeys changes the Roster. A revoked key stays revoked. A ban also deletes the tokens that its bearer issued.
 type SetKeys struct {
 	Keys   []Key
 	Bans   []Ban
-	Leaked KeyHash // the authority whose key a machine has left with, by the SHA-256 of its key identifier; zero: as before
+	Leaked KeyHash // SHA-256 of the key ID of the authority whose key a departed machine holds; zero: unchanged
 }
 
 func (*SetKeys) Kind() Kind { return KindSetKeys }

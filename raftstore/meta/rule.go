@@ -9,9 +9,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Rule says which unnamed points of a group are kept: the newest Last, and of each of the newest minutes, hours, days, weeks (from
-// Monday), months and years that have points the newest point. Calendars are those of UTC. A point that one part of the
-// rule keeps is kept; the rule of all zeroes keeps everything.
+// Rule is the retention rule for a group's unnamed points. It keeps the Last newest points. For each calendar unit, it
+// also keeps the newest point in each of that many most recent periods that have points. Periods are in UTC, and weeks
+// start on Monday. A point is kept if any part of the rule keeps it. The zero Rule keeps everything.
 type Rule struct {
 	Last, Hourly, Daily, Weekly, Monthly, Yearly uint32
 	Minutely                                     uint32
@@ -20,7 +20,7 @@ type Rule struct {
 // IsZero reports whether the rule keeps everything.
 func (r Rule) IsZero() bool { return r == Rule{} }
 
-// calendar reports whether the rule looks at the time of points.
+// calendar reports whether the rule depends on the times of points.
 func (r Rule) calendar() bool { return r.Minutely|r.Hourly|r.Daily|r.Weekly|r.Monthly|r.Yearly != 0 }
 
 func (r *Rule) code(c *coder) {
@@ -89,7 +89,7 @@ func (s *State) RuleOf(id ident.GroupID) Rule {
 	return Rule{}
 }
 
-// bucket numbers the hours, days, … that a time falls into.
+// bucket maps a time to the number of its calendar period, such as its hour or day.
 type bucket func(t time.Time) int
 
 func minuteOf(t time.Time) int { return int(t.Unix() / 60) }
@@ -99,16 +99,16 @@ func weekOf(t time.Time) int   { return int((t.Unix()/86400 + 3) / 7) } // 1970-
 func monthOf(t time.Time) int  { return t.Year()*12 + int(t.Month()) }
 func yearOf(t time.Time) int   { return t.Year() }
 
-// periods is one calendar part of a rule at work, from the newest point to older ones.
+// periods evaluates one calendar unit of a rule while the points are visited from newest to oldest.
 type periods struct {
 	left  uint32
 	of    bucket
-	last  int // bucket of the point before
+	last  int // period of the previously kept point
 	begun bool
 }
 
-// takes reports whether the part keeps a point of time t: the newest of its hour, day, …. An hour that comes twice, because
-// the clock went back, counts twice: the later points do not stand in for the earlier ones.
+// takes reports whether a point with time t is kept as the newest in its period. A period that occurs twice because the
+// clock went back counts twice, so that the later points do not displace the earlier ones.
 func (s *periods) takes(t time.Time) bool {
 	if s.left == 0 {
 		return false
@@ -121,7 +121,7 @@ func (s *periods) takes(t time.Time) bool {
 	return true
 }
 
-// keeper decides for one point after the other, from the newest on, whether the rule keeps it.
+// keeper decides for each point in turn, newest first, whether a rule keeps it.
 type keeper struct {
 	last  uint32
 	parts [6]periods
@@ -148,11 +148,12 @@ func (k *keeper) keeps(at int64) bool {
 	return keep
 }
 
-// sealedAt returns when the gateway sealed a point, by its clock. Before the first Upgrade the times of points only rise: when the
-// clock was once ahead, all that follows has the same hour until that has come.
+// sealedAt returns the time at which the gateway sealed a point, on the gateway's clock. Retention uses it because,
+// before the first Upgrade, the stored times of points only increase: after a clock that was ahead, all later points
+// fall into the same hour until real time catches up.
 func (ps *Points) sealedAt(s stored) int64 {
 	p := ps.unpack(s)
-	const builds = 1 + 16 + 16 // of the byte that is 1 when the commit builds on a point
+	const builds = 1 + 16 + 16 // offset of the byte that is 1 if the commit builds on a point
 	if len(p.commit) > builds && p.commit[builds] == 1 {
 		if at, ok := commitTime(p.commit); ok {
 			return at
@@ -164,7 +165,8 @@ func (ps *Points) sealedAt(s stored) int64 {
 	return p.time
 }
 
-// excessByCalendar is ExcessBy for a rule with a calendar: it names the oldest points that the rule does not keep.
+// excessByCalendar implements ExcessBy for a rule with calendar units. It returns the oldest points that the rule does
+// not keep.
 func (ps *Points) excessByCalendar(r Rule, limit int, pinned func(number uint64) bool) []uint64 {
 	var drop []uint64 // newest first
 	k := r.keeper()
@@ -183,12 +185,13 @@ func (ps *Points) excessByCalendar(r Rule, limit int, pinned func(number uint64)
 	return drop[:min(len(drop), limit)]
 }
 
-// Excess returns the numbers of the unnamed points of a group that its retention rule does not keep, oldest first, at most limit of them; points for which inUse is true, pinned and locked ones and the head are left out.
+// Excess returns the numbers of up to limit unnamed points that the group's retention rule does not keep, oldest first.
+// It omits the head, pinned and locked points, and points for which inUse is true.
 func (s *State) Excess(id ident.GroupID, limit int, inUse func(number uint64) bool) []uint64 {
 	return s.ExcessBy(id, s.RuleOf(id), limit, inUse)
 }
 
-// ExcessBy is Excess for any rule.
+// ExcessBy is like Excess, but uses r instead of the group's rule.
 func (s *State) ExcessBy(id ident.GroupID, r Rule, limit int, inUse func(number uint64) bool) []uint64 {
 	g := s.groups[id]
 	if g == nil || r.IsZero() {
@@ -202,7 +205,7 @@ func (s *State) ExcessBy(id ident.GroupID, r Rule, limit int, inUse func(number 
 	return g.excessByCount(int(r.Last), limit, pinned)
 }
 
-// excessByCount is ExcessBy for a rule that keeps the last points.
+// excessByCount implements ExcessBy for a rule that only keeps a number of the newest points.
 func (ps *Points) excessByCount(last, limit int, pinned func(number uint64) bool) []uint64 {
 	head, _ := ps.tree.Max()
 	over := ps.tree.Len() - ps.hidden - len(ps.names) - last

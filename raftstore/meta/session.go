@@ -29,7 +29,7 @@ func (m *OpenSession) apply(s *State, _ uint64) Result {
 	return Result{Term: g.term, Changed: []ident.GroupID{m.Group}}
 }
 
-// Owner returns the gateway that a group belongs to, and its name; zero when there is no such group.
+// Owner returns the ID and name of the gateway that owns a group, or zero values if there is no such group.
 func (s *State) Owner(id ident.GroupID) (ident.UUID, string) {
 	g := s.groups[id]
 	if g == nil {
@@ -38,8 +38,9 @@ func (s *State) Owner(id ident.GroupID) (ident.UUID, string) {
 	return g.gateway, g.gatewayName
 }
 
-// MayOpen tells whether a gateway may open a session of a group: whether it knows the right cluster, and whether the
-// group is its own; one that was left without a gateway by a Remnant is anybody's who continues it. ErrForeign, ErrOwned, ErrNoQuorum, ErrBadRequest.
+// MayOpen checks that a gateway may open a session: it must expect this cluster, and must own the group or be taking it
+// over. A group that was recovered without an owner (see Remnant) is open to any gateway that continues its history.
+// The errors are ErrForeign, ErrOwned, ErrNoQuorum and ErrBadRequest.
 func (s *State) MayOpen(m *OpenSession) error {
 	if m.Group.IsZero() || m.Gateway.IsZero() {
 		return fmt.Errorf("%w: session of gateway %s for group %s", rpc.ErrBadRequest, m.Gateway, m.Group)
@@ -60,17 +61,21 @@ func (s *State) MayOpen(m *OpenSession) error {
 	return nil
 }
 
-// Forgot reports whether a group belongs to another gateway by this State, while the one of m shows a term that the State has not given yet, or has
-// given to that other one: the State was put back to before m's gateway took the group over.
+// Forgot reports whether the State was rolled back to before m's gateway took over the group. That is the case if the
+// State lists another owner, while m's gateway presents a term that the State has not yet granted, or has granted to
+// that other owner.
 func (s *State) Forgot(m *OpenSession, term uint64) bool {
 	g := s.groups[m.Group]
 	return g != nil && !g.gateway.IsZero() && g.gateway != m.Gateway && term > 0 && term >= g.term
 }
 
-// MayContinue tells whether a gateway's history leads to the head: known is the last point that it knows committed,
-// sent one whose commit it may have sent, both may be zero. A gateway that knows no point must not begin a group beside
-// another one of its name, unless apart says so: it has most likely lost its folder. term is the newest that it was given. A State that was put
-// back to an earlier one has a head that the gateway has gone on from; it may, since nobody else has written. ErrHistory, ErrOtherGroup.
+// MayContinue checks that a gateway's history leads to the group's head. known is the last point that the gateway knows
+// to be committed, and sent is a point whose commit it may have sent. Both may be zero. term is the newest term that
+// the gateway was granted. The errors are ErrHistory and ErrOtherGroup.
+//
+// A gateway that knows no point must not create a second group with the name of one of its existing groups unless apart
+// is set, because it has most likely lost its data directory. If the State was rolled back, the gateway is ahead of the
+// head. It may then continue, since nobody else has written.
 func (s *State) MayContinue(m *OpenSession, known, sent ident.Point, apart bool, term uint64) error {
 	g := s.groups[m.Group]
 	switch {
@@ -94,8 +99,8 @@ func (s *State) MayContinue(m *OpenSession, known, sent ident.Point, apart bool,
 	return nil
 }
 
-// namesake returns the group with the newest point that has the name of m's group and belongs to a gateway of the same name.
-// One whose volumes were all deleted or moved does not count.
+// namesake returns another group that has the same group name and gateway name as m, or nil. If there are several, it
+// picks the one with the newest point. Groups whose volumes were all deleted or moved are ignored.
 func (s *State) namesake(m *OpenSession) *group {
 	var found *group
 	for _, g := range s.groups {
@@ -107,8 +112,9 @@ func (s *State) namesake(m *OpenSession) *group {
 	return found
 }
 
-// CheckTerm tells whether a session term is the group's present one: ErrUnknown, ErrStaleTerm or nil. A term above
-// the present one means that this State lags; that is reported as ErrUnknown. One of before a recovery is ErrBadRequest.
+// CheckTerm returns nil if term is the group's current session term. It returns ErrStaleTerm for an older term, and
+// ErrBadRequest for a term from before a recovery. It returns ErrUnknown for an unknown group, and also for a newer
+// term, which means that this State is lagging.
 func (s *State) CheckTerm(id ident.GroupID, term uint64) error {
 	g, err := s.group(id)
 	switch {

@@ -15,14 +15,15 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// A snapshot is snapshotMagic, then records: a varint length, and that many bytes beginning with the record's type. The
-// last record is an end record, followed by the CRC-32C of all bytes before, little-endian.
+// A snapshot consists of snapshotMagic followed by records. Each record is a varint length and that many bytes, the
+// first of which is the record type. The last record is recordEnd. It is followed by the little-endian CRC-32C of all
+// preceding bytes.
 const (
 	snapshotMagic    = "WEIRMETA\x01"
 	maxRecordBytes   = MaxCommitBytes + 1<<20
 	recordCluster    = 1
 	recordNode       = 2
-	recordGroup      = 3 // its points follow
+	recordGroup      = 3 // followed by the group's points
 	recordPoint      = 4
 	recordDisk       = 5
 	recordEnd        = 6
@@ -119,7 +120,8 @@ func (s *State) writeRecords(e *recordWriter) {
 	}
 }
 
-// writePoints writes the points as they are kept, or whole for members that know no deltas.
+// writePoints writes the points in their stored form or, if deltas is false, as full commits for members without delta
+// support.
 func (ps *Points) writePoints(e *recordWriter, deltas bool) {
 	var before string
 	ps.tree.Scan(func(s stored) bool {
@@ -135,7 +137,7 @@ func (ps *Points) writePoints(e *recordWriter, deltas bool) {
 	})
 }
 
-// writeRetention writes the records that stand between a group and its points.
+// writeRetention writes the records that come between a group's record and its points.
 func (g *group) writeRetention(e *recordWriter) {
 	if g.origin != RuleGiven {
 		e.record(recordOrigin, g.codeOrigin)
@@ -234,7 +236,8 @@ func (e *recordWriter) record(typ byte, code func(*coder)) {
 	e.write(e.c.b)
 }
 
-// Restore reads a snapshot that WriteTo wrote. It refuses with ErrBadEncoding whatever is damaged or of another version.
+// Restore reads a snapshot that WriteTo wrote. It returns ErrBadEncoding if the snapshot is damaged or has another
+// version.
 func Restore(r io.Reader) (*State, error) {
 	d := &recordReader{r: bufio.NewReaderSize(r, 256<<10), sum: crc32c.New()}
 	magic := make([]byte, len(snapshotMagic))
@@ -289,7 +292,7 @@ func (d *recordReader) next() (byte, *coder, error) {
 	if err != nil || n == 0 || n > maxRecordBytes {
 		return 0, nil, fmt.Errorf("%w: snapshot record of %d bytes (%v)", ErrBadEncoding, n, err)
 	}
-	// Grow as bytes arrive, so that a damaged length allocates no more than the file has.
+	// Grow the buffer as bytes arrive, so that a corrupt length cannot allocate more than the file contains.
 	d.buf = d.buf[:0]
 	for left := int(n); left > 0; {
 		step := min(left, 1<<20)
@@ -314,7 +317,7 @@ func (d *recordReader) checkSum() error {
 	return nil
 }
 
-// builder puts records together again.
+// builder rebuilds a State from snapshot records.
 type builder struct {
 	s *State
 	g *group

@@ -10,11 +10,11 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// State is what the cluster agrees on. Each part is asked about its own matter; the State has the groups, and the rules that concern
-// several parts. Only Apply changes anything.
+// State is the replicated state of the cluster. Each exported field answers queries on its own topic. State itself
+// holds the groups and enforces the rules that span several fields. Only Apply modifies it.
 //
-// It is not safe for concurrent use: its owner lets one command in at a time and keeps readers out meanwhile. But for the parts, nothing
-// that its methods return changes later.
+// A State is not safe for concurrent use: its owner must apply one command at a time and exclude readers meanwhile.
+// Except for those parts of the State itself, values returned by its methods do not change afterwards.
 type State struct {
 	Members Members
 	Disks   Disks
@@ -25,44 +25,44 @@ type State struct {
 	roster  Roster
 
 	cluster  ident.ClusterID
-	upgrade  Upgrade // the level, and the default rule, that upgrades have led to
+	upgrade  Upgrade // the current feature level and default rule
 	keepLast uint32  // for new groups
 	groups   map[ident.GroupID]*group
-	rules    map[ident.GroupID]Rule   // rules with a calendar; others are keepLast of their group
-	quotas   map[ident.GroupID]uint64 // bytes; none is 0
+	rules    map[ident.GroupID]Rule   // only rules with calendar units; the others are in group.keepLast
+	quotas   map[ident.GroupID]uint64 // in bytes; no entry is 0
 	deleted  map[ident.GroupID]string // see deletedGroup
 
 	described uint64 // see Descriptions; not part of a snapshot
 }
 
-// Result is the outcome of a command. Err is nil when the State took it; the other fields belong to the commands that
-// say so.
+// Result is the outcome of a command. Err is nil if the command was accepted. The other fields are set only by the
+// commands that they apply to.
 type Result struct {
 	Err       error
 	Term      uint64          // OpenSession
-	Point     Entry           // Commit: the point, new or made by the same commit before
-	Repeat    bool            // Commit: the point was there already
-	Commit    *chain.Commit   // Commit: what a new point was made by
-	Forgotten []Forgotten     // points that are not kept any more
+	Point     Entry           // Commit: the new point, or the existing one if the commit is a repeat
+	Repeat    bool            // Commit: the point already existed
+	Commit    *chain.Commit   // Commit: the decoded commit of a new point
+	Forgotten []Forgotten     // points that were deleted
 	Freed     []pack.ID       // packs that no node needs any more
-	Changed   []ident.GroupID // groups whose kept points or replicas are others now; Commit leaves it empty
+	Changed   []ident.GroupID // groups whose kept points or replicas changed; Commit leaves it empty
 	Disks     bool            // disks were added or removed
 	Object    Object          // AddObject: the object, new or added before
-	Marked    []uint32        // MarkObjects: objects that may be condemned, spared or gone now
-	Banned    []pack.ID       // BanObjects: those that will not be added
+	Marked    []uint32        // MarkObjects: objects that may have been condemned, spared or dropped
+	Banned    []pack.ID       // BanObjects: objects that can no longer be added
 }
 
-// Forgotten names points of a group by number.
+// Forgotten lists the deleted points of a group by number.
 type Forgotten struct {
 	Group   ident.GroupID
 	Numbers []uint64
 }
 
-// New returns the State of a cluster that is not founded yet.
-func New() *State { return new(State).Clone() } // a clone has all of its maps
+// New returns the State of an uninitialized cluster.
+func New() *State { return new(State).Clone() } // Clone allocates all the maps
 
-// Apply carries out the command encoded in b, which stands at a log index. An error that is ErrBadEncoding means that
-// this build does not know the command: the State lags from here on and must not be used further.
+// Apply executes the encoded command b, which is at the given log index. If the error is ErrBadEncoding, this build
+// does not know the command. The State has then fallen behind the log and must no longer be used.
 func (s *State) Apply(index uint64, b []byte) Result {
 	cmd, err := Decode(b)
 	if err != nil {
@@ -73,7 +73,8 @@ func (s *State) Apply(index uint64, b []byte) Result {
 	return r
 }
 
-// Clone returns a copy that later commands to s do not change. It shares what is immutable, so that it is cheap.
+// Clone returns a copy that is unaffected by later commands applied to s. It is cheap, because immutable data is
+// shared.
 func (s *State) Clone() *State {
 	c := *s
 	c.Members.nodes = cloneMap(s.Members.nodes)
@@ -101,7 +102,7 @@ func cloneMap[K comparable, V any](m map[K]V) map[K]V {
 	return c
 }
 
-// Cluster returns the cluster's ID, zero while it is not founded.
+// Cluster returns the cluster's ID, or zero if the cluster is not initialized.
 func (s *State) Cluster() ident.ClusterID { return s.cluster }
 
 func sorted[K comparable, V any](m map[K]V, by func(a, b V) int) []V {

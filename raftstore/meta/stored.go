@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// point is one recovery point. Deleted points stay, hidden, until they are released: the points after them are decoded
-// against them.
+// point is one recovery point. A deleted point stays in the tree, hidden, until it is released, because later points
+// are decoded against it.
 type point struct {
 	end      ident.Seq
 	number   uint64
@@ -19,11 +19,11 @@ type point struct {
 	hidden   bool
 }
 
-// stored is a point as a group keeps it, in as few bytes as can be: there may be a million of them. data is
+// stored is the compact in-memory form of a point. A group may have a million of them. The layout of data is:
 //
 //	uvarint   number
 //	byte      form
-//	svarint   time; in formShort its distance from the commit's time
+//	svarint   time; in formShort, relative to the commit's time
 //	          formWhole: the commit or delta
 //	          formShort: the commit without its first commitHeadBytes, which follow from group and timeline
 type stored struct {
@@ -37,11 +37,11 @@ const (
 	formWhole = 0
 	formShort = 1
 
-	shortBelow = 4096 // bytes; a longer commit gains little, and would be copied for each look at its time
+	shortBelow = 4096 // bytes; a longer commit would save little, and be copied whenever its time is read
 )
 
-// What chain.Commit begins with when it builds on a point of its own timeline: a version byte, group, timeline, a
-// byte 1, and group and timeline of the previous point.
+// commitHeadBytes is the length of the prefix of an encoded chain.Commit that builds on a point of its own timeline: a
+// version byte, the group, the timeline, the byte 1, and the group and timeline of the previous point.
 const commitHeadBytes = 1 + 16 + 16 + 1 + 16 + 16
 
 func storedLess(a, b stored) bool {
@@ -51,7 +51,7 @@ func storedLess(a, b stored) bool {
 	return a.end < b.end
 }
 
-// commitHead returns the head that a commit of the group on a timeline has, for a version of its encoding.
+// commitHead returns that prefix for a commit of this group on timeline t, in the given encoding version.
 func (ps *Points) commitHead(version byte, t uint32) []byte {
 	id, tl := ps.id.UUID, ps.timelines[t].id.UUID
 	b := append(make([]byte, 0, commitHeadBytes), version)
@@ -59,10 +59,10 @@ func (ps *Points) commitHead(version byte, t uint32) []byte {
 	return append(append(append(b, 1), id[:]...), tl[:]...)
 }
 
-// commitHeadVersion is the version of commits that have such a head.
+// commitHeadVersion is the encoding version of commits that have this prefix.
 const commitHeadVersion = 1
 
-// pack returns p as it is kept. What can not be told again from a short form is kept whole.
+// pack converts p to its stored form. It uses formWhole if the commit could not be rebuilt from formShort.
 func (ps *Points) pack(p point) stored {
 	s := stored{end: p.end, timeline: p.timeline, hidden: p.hidden}
 	form, time, commit := byte(formWhole), p.time, p.commit
@@ -84,7 +84,7 @@ func (ps *Points) unpack(s stored) point {
 	return p
 }
 
-// fields cuts data into its fields.
+// fields parses s.data.
 func (s stored) fields() (p point, form byte) {
 	p = point{end: s.end, timeline: s.timeline, hidden: s.hidden}
 	b := []byte(s.data[:min(len(s.data), 2*binary.MaxVarintLen64+1)])
@@ -99,7 +99,7 @@ func (s stored) delta() bool {
 	return form == formWhole && chain.IsDelta(p.commit)
 }
 
-// number reads the point's number alone.
+// number decodes only the point's number.
 func (s stored) number() uint64 {
 	var n uint64
 	for i := 0; ; i++ {
@@ -111,8 +111,8 @@ func (s stored) number() uint64 {
 	}
 }
 
-// commitTime reads the time from an encoded commit whose head is a commitHead: after the head stand the end of the
-// previous point, its digest, first and end. ok is false when the commit is too short for that.
+// commitTime reads the time from an encoded commit that starts with a commitHead. The time comes after the previous
+// point's end and digest and the commit's own First and End. ok is false if the commit is too short.
 func commitTime(commit string) (at int64, ok bool) {
 	if len(commit) < commitHeadBytes {
 		return 0, false

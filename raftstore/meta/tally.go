@@ -11,10 +11,11 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Replicas are the nodes that a group is kept on. A set of them is a mask: bit i is node i.
+// Replicas are the nodes that store a group. A subset is represented as a bit mask in which bit i stands for node i.
 type Replicas []Node
 
-// ReplicasOf returns the replicas of a group. rpc.ErrUnknown, or rpc.ErrNoQuorum when it has none.
+// ReplicasOf returns the replicas of a group. It returns rpc.ErrUnknown for an unknown group, and rpc.ErrNoQuorum if
+// the group has no replicas.
 func (s *State) ReplicasOf(id ident.GroupID) (r Replicas, err error) {
 	g, err := s.group(id)
 	if err != nil {
@@ -31,7 +32,7 @@ func (s *State) ReplicasOf(id ident.GroupID) (r Replicas, err error) {
 	return r, nil
 }
 
-// Bit returns the set of the node with a server ID; the empty one if that is no replica.
+// Bit returns the mask of the node with the given server ID, or 0 if that node is not a replica.
 func (r Replicas) Bit(id string) uint64 {
 	if i := slices.IndexFunc(r, func(n Node) bool { return n.ID == id }); i >= 0 {
 		return 1 << i
@@ -39,22 +40,22 @@ func (r Replicas) Bit(id string) uint64 {
 	return 0
 }
 
-// Enough reports whether a set is a quorum. No pack counts by another rule (G4).
+// Enough reports whether set is a quorum. This is the only rule by which a pack counts as durable (G4).
 func (r Replicas) Enough(set uint64) bool {
 	return bits.OnesCount64(set&(1<<len(r)-1)) >= Quorum(len(r))
 }
 
-// Tally is which replicas have which packs of a commit. The leader fills one to know whom to ask; the one that decides is filled from
-// the Commit, on each node.
+// Tally tracks which replicas have which packs of a commit. The leader uses one to find the nodes that it still has to
+// ask. The authoritative Tally is built from the Commit command on each node.
 type Tally struct {
 	Replicas Replicas
 
-	floor     []uint64 // by pack: older acknowledgements do not count
-	have, old []uint64 // by pack: whose acknowledgement counts, and whose is too old
-	acks      []Ack    // by replica; Freed is the oldest of those that count
+	floor     []uint64 // per pack: acknowledgements with a lower Freed do not count
+	have, old []uint64 // per pack: masks of the valid and of the outdated acknowledgements
+	acks      []Ack    // per replica; Freed is the lowest among its valid acknowledgements
 }
 
-// Tally returns the empty tally of packs of a group.
+// Tally returns an empty Tally for the given packs of a group.
 func (s *State) Tally(id ident.GroupID, packs []pack.Ref) (*Tally, error) {
 	r, err := s.ReplicasOf(id)
 	if err != nil {
@@ -70,7 +71,7 @@ func (s *State) Tally(id ident.GroupID, packs []pack.Ref) (*Tally, error) {
 	return t, nil
 }
 
-// Count enters acknowledgements of pack i.
+// Count records acknowledgements of pack i.
 func (t *Tally) Count(i int, acks ...Ack) {
 	for _, a := range acks {
 		if bit := t.Replicas.Bit(a.Node); a.Freed < t.floor[i] {
@@ -83,7 +84,7 @@ func (t *Tally) Count(i int, acks ...Ack) {
 	}
 }
 
-// Missing lists the packs that no quorum has, by index.
+// Missing returns the indexes of the packs that are not on a quorum.
 func (t *Tally) Missing() (packs []int) {
 	for i, set := range t.have {
 		if !t.Replicas.Enough(set) {
@@ -93,7 +94,8 @@ func (t *Tally) Missing() (packs []int) {
 	return packs
 }
 
-// Floor is how far a node must have carried out deletions for its answer to count for every pack.
+// Floor returns the log index up to which a node must have executed deletions for its acknowledgement to count for
+// every pack.
 func (t *Tally) Floor() uint64 {
 	if len(t.floor) == 0 {
 		return 0
@@ -101,7 +103,7 @@ func (t *Tally) Floor() uint64 {
 	return slices.Max(t.floor)
 }
 
-// Proof returns the tally as a Commit carries it.
+// Proof returns the tally in the form of Commit.Acks and Commit.Masks.
 func (t *Tally) Proof() (acks []Ack, masks []uint64) {
 	if slices.ContainsFunc(t.have, func(set uint64) bool { return set != t.have[0] }) {
 		return t.acks, t.have
@@ -138,9 +140,9 @@ func (m *Commit) acknowledged(s *State, packs []pack.Ref) error {
 	return nil
 }
 
-// Quorum is the number of replicas, of n, that must have a pack before it counts.
+// Quorum returns how many of n replicas must have a pack before it counts as durable.
 func Quorum(n int) int { return n/2 + 1 }
 
-// ErrOldAcks says that packs were deleted after a commit's acknowledgements were given: ask the nodes again. It is an
-// rpc.ErrMissing.
+// ErrOldAcks means that packs were deleted after a commit's acknowledgements were given, so the nodes must be asked
+// again. It wraps rpc.ErrMissing.
 var ErrOldAcks = fmt.Errorf("acknowledgements are older than the last deletion: %w", rpc.ErrMissing)

@@ -11,11 +11,12 @@ import (
 const (
 	// clockSlack is how far two clocks may differ before one of them counts as wrong.
 	clockSlack = int64(time.Minute)
-	// shiftSlack is how far a point's time may be from the best guess, so that one shift serves many points.
+	// shiftSlack is the error allowed in a point's time, so that many points can share one shift.
 	shiftSlack = int64(2 * time.Second)
 )
 
-// ShiftedCommit is a Commit whose time, which is of the gateway's clock, is not believed: the point's time is Shift nanoseconds later.
+// ShiftedCommit is a Commit with a correction for the gateway's clock. The point's time is the commit's time plus Shift
+// nanoseconds.
 type ShiftedCommit struct {
 	Commit
 	Shift int64
@@ -30,11 +31,13 @@ func (m *ShiftedCommit) code(c *coder) {
 
 func (m *ShiftedCommit) apply(s *State, _ uint64) Result { return m.applyShifted(s, m.Shift) }
 
-// ShiftFor returns the Shift of the next commit of a group; 0: a plain Commit will do. sealed is the time in the commit, sent the gateway's
-// clock when it sent it (0: not told), now the leader's clock, all in Unix nanoseconds.
+// ShiftFor returns the Shift for a group's next commit, or 0 if a plain Commit is enough. sealed is the time in the
+// commit, sent is the gateway's clock when it sent the commit (0 if unknown), and now is the leader's clock. All are
+// Unix nanoseconds.
 //
-// Whatever the gateway says, the point's time lies between that of the head and now: it can make no hour that has not passed, and none twice.
-// Only the leader's clock leads back, so that one which was ahead once leaves no lasting mark.
+// Whatever the gateway claims, the point's time lies between the head's time and now. A gateway therefore cannot create
+// points in a future hour, or repeat a past one. Only the leader's clock can move time backwards, so that a clock that
+// was once ahead has no lasting effect.
 func (s *State) ShiftFor(id ident.GroupID, sealed, sent, now int64) int64 {
 	g := s.groups[id]
 	if g == nil || s.Level() == 0 {
@@ -61,8 +64,8 @@ func (s *State) ShiftFor(id ident.GroupID, sealed, sent, now int64) int64 {
 
 func within(a, b, slack int64) bool { return a >= b-slack && a <= b+slack }
 
-// shift is the Shift of the points from a number on, up to the next shift. Packs have only the gateway's times: with the shifts a Remnant
-// gives each point the time that it had.
+// shift is the Shift of all points from a given number up to the next shift. Packs contain only the gateway's times, so
+// a Remnant needs the shifts to restore each point's time.
 type shift struct {
 	from uint64
 	by   int64
@@ -73,7 +76,7 @@ func (s *shift) code(c *coder) {
 	c.varint(&s.by)
 }
 
-// shiftIndex returns the position of the shift that counts for a point; -1: none does.
+// shiftIndex returns the index of the shift that applies to a point, or -1 if there is none.
 func (ps *Points) shiftIndex(number uint64) int {
 	return sort.Search(len(ps.shifts), func(i int) bool { return ps.shifts[i].from > number }) - 1
 }
@@ -85,7 +88,8 @@ func (ps *Points) shiftOf(number uint64) int64 {
 	return 0
 }
 
-// dropShifts forgets the shifts that count for no point any more. It waits until they outnumber the points by far, so that it costs little for each.
+// dropShifts removes the shifts that no longer apply to any point. To amortize the cost, it does nothing until shifts
+// far outnumber points.
 func (ps *Points) dropShifts() {
 	if len(ps.shifts) <= 2*ps.tree.Len() {
 		return
@@ -100,7 +104,7 @@ func (ps *Points) dropShifts() {
 	ps.shifts = slices.Compact(used)
 }
 
-// nextTime returns the time of the next point of a group, whose commit says sealed.
+// nextTime returns the time of a group's next point, given the time sealed in its commit.
 func (s *State) nextTime(g *group, sealed int64) int64 {
 	at := sealed + g.shiftOf(g.numbers+1)
 	if s.Level() > 0 && at < g.headTime-clockSlack {
@@ -109,8 +113,8 @@ func (s *State) nextTime(g *group, sealed int64) int64 {
 	return max(at, g.headTime+1)
 }
 
-// Oldest returns the time of the oldest kept point that has no name, or of the head if all have one: from there on the
-// rule has kept points. Unix nanoseconds; 0: there is no point.
+// Oldest returns the time of the oldest kept unnamed point, which shows how far back the retention rule reaches. If all
+// points are named, it returns the head's time. The result is in Unix nanoseconds, or 0 if there is no point.
 func (ps *Points) Oldest() int64 {
 	at := ps.headTime
 	ps.tree.Scan(func(p stored) bool {

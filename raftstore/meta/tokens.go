@@ -10,33 +10,34 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// MaxTokens bounds the tokens that a cluster remembers.
+// MaxTokens is the maximum number of tokens that a cluster stores.
 const MaxTokens = 1024
 
-// tokenKept is how long a token is remembered after its end, so that whoever comes late is told why it is refused.
+// tokenKept is how long an expired token is remembered, so that a machine that comes too late learns why it is
+// rejected.
 const tokenKept = 24 * time.Hour
 
-// Tokens are those that the cluster remembers.
+// Tokens holds the cluster's enrollment tokens.
 type Tokens struct{ byHash map[TokenHash]Token }
 
-// TokenHash is the SHA-256 of a token's secret. The secret itself is known to its bearer alone.
+// TokenHash is the SHA-256 of a token's secret. Only the token's holder knows the secret itself.
 type TokenHash [32]byte
 
-// String returns the first 8 hexadecimal digits, by which people tell tokens apart.
+// String returns the first 8 hexadecimal digits, which identify the token to users.
 func (h TokenHash) String() string { return hex.EncodeToString(h[:4]) }
 
 // Token admits one machine to the cluster, once.
 type Token struct {
 	Hash    TokenHash
-	Role    string // what the machine will be: a role of a certificate
-	Name    string // that it must have; "": any
-	Issuer  string // who asked for the token: role and name, as in its certificate
+	Role    string // the role in the certificate that the machine gets
+	Name    string // the name that the machine must have; "" allows any
+	Issuer  string // who requested the token: the role and name from its certificate
 	Expires int64  // Unix nanoseconds
-	Bearer  string // name of the machine that used it; "": nobody has
+	Bearer  string // name of the machine that used the token; "" if it is unused
 	Key     [32]byte
 }
 
-// Used reports whether the token has admitted somebody.
+// Used reports whether a machine has used the token.
 func (t Token) Used() bool { return t.Bearer != "" }
 
 func (t *Token) code(c *coder) {
@@ -49,14 +50,14 @@ func (t *Token) code(c *coder) {
 	c.fixed(t.Key[:])
 }
 
-// AddToken makes a token. Now is the leader's clock, Unix nanoseconds: by it old tokens are forgotten.
+// AddToken creates a token. Now is the leader's clock in Unix nanoseconds, and is used to purge old tokens.
 type AddToken struct {
 	Token Token
 	Now   int64
 }
 
-// UseToken admits the machine called Name, which has the private key to the public key with hash Key. The same machine
-// with the same key may ask again, since an answer can be lost.
+// UseToken admits the machine called Name, whose public key has the hash Key. The same machine may repeat the request
+// with the same key, since a response can be lost.
 type UseToken struct {
 	Hash TokenHash
 	Role string
@@ -65,7 +66,7 @@ type UseToken struct {
 	Now  int64    // the leader's clock, Unix nanoseconds
 }
 
-// RemoveToken forgets a token.
+// RemoveToken deletes a token.
 type RemoveToken struct{ Hash TokenHash }
 
 func (*AddToken) Kind() Kind    { return KindAddToken }
@@ -140,10 +141,10 @@ func (m *RemoveToken) apply(s *State, _ uint64) Result {
 	return Result{}
 }
 
-// at is a time as people read it, in the zone of every node alike.
+// at formats a time for messages. It uses UTC so that the result is the same on every node.
 func at(unixNano int64) string { return time.Unix(0, unixNano).UTC().Format(time.RFC3339) }
 
-// All lists the tokens that are remembered, those that end first first.
+// All returns the tokens sorted by expiry, earliest first.
 func (ts *Tokens) All() []Token {
 	return sorted(ts.byHash, func(a, b Token) int {
 		return cmp.Or(cmp.Compare(a.Expires, b.Expires), slices.Compare(a.Hash[:], b.Hash[:]))

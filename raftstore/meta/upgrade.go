@@ -5,14 +5,16 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// LevelDeltas is the level from which on commands and snapshots have deltas of commits, and groups can be deleted.
+// LevelDeltas is the first feature level at which commands and snapshots contain commit deltas and groups can be
+// deleted.
 const LevelDeltas = 6
 
-// Upgrade says that every member applies the commands of a level. From then on a leader may propose them unasked, also while a member is away.
+// Upgrade records that every member supports the commands of a feature level. From then on, a leader may propose those
+// commands without asking the members, even while one is unreachable.
 type Upgrade struct {
 	Level uint32
-	// Default, unless it is zero, is the rule of groups that begin from now on. Those that have the rule which new groups got so far
-	// become RuleOutdated.
+	// Default, unless it is zero, becomes the retention rule for new groups. Existing groups that have the previous
+	// default rule are marked RuleOutdated.
 	Default Rule
 }
 
@@ -41,7 +43,7 @@ func (m *Upgrade) apply(s *State, _ uint64) Result {
 	return Result{}
 }
 
-// Level returns the level of the last Upgrade; 0: there was none.
+// Level returns the feature level of the last Upgrade, or 0 if there was none.
 func (s *State) Level() uint32 { return s.upgrade.Level }
 
 // DefaultRule returns the rule that a new group gets.
@@ -52,13 +54,13 @@ func (s *State) DefaultRule() Rule {
 	return s.upgrade.Default
 }
 
-// RuleOrigin says how a group came by its rule. The numbers are part of the format.
+// RuleOrigin records how a group got its retention rule. The values are part of the stored format.
 type RuleOrigin uint32
 
 const (
-	RuleGiven    RuleOrigin = 0 // at the group's beginning, or by somebody since
-	RuleOutdated RuleOrigin = 1 // it was the default before an Upgrade, and nobody has confirmed it
-	RuleAdopted  RuleOrigin = 2 // by AdoptDefault
+	RuleGiven    RuleOrigin = 0 // set when the group was created, or explicitly since then
+	RuleOutdated RuleOrigin = 1 // the default from before an Upgrade, which nobody has confirmed
+	RuleAdopted  RuleOrigin = 2 // set by AdoptDefault
 )
 
 // AdoptDefault gives the default rule to a group whose rule is RuleOutdated.

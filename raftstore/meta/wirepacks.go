@@ -7,10 +7,10 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// WirePacks knows which wire packs are needed, and which were deleted last.
+// WirePacks tracks which wire packs are referenced and which were recently deleted.
 type WirePacks struct {
-	refs      map[pack.ID]uint32 // by points that are not released; no entry is 0
-	deletions deletions          // acknowledgements from before these are not trusted
+	refs      map[pack.ID]uint32 // reference counts from unreleased points; no entry is 0
+	deletions deletions          // acknowledgements that predate a pack's deletion are not trusted
 }
 
 func (w *WirePacks) reference(packs []pack.Ref) {
@@ -22,7 +22,7 @@ func (w *WirePacks) reference(packs []pack.Ref) {
 func (w *WirePacks) unreference(p point, r *Result) {
 	packs, err := chain.Packs([]byte(p.commit))
 	if err != nil {
-		return // can not be: apply and Restore have checked it; the packs are kept then
+		return // unreachable, since apply and Restore validate the commit; keeping the packs is safe
 	}
 	for _, ref := range packs {
 		if w.refs[ref.ID]--; w.refs[ref.ID] == 0 {
@@ -35,7 +35,7 @@ func (w *WirePacks) unreference(p point, r *Result) {
 // Referenced reports whether a point that is not released needs the pack.
 func (w *WirePacks) Referenced(id pack.ID) bool { return w.refs[id] > 0 }
 
-// AckFloor returns how far a node must have carried out deletions, by log index, for its acknowledgement of a pack to
+// AckFloor returns the log index up to which a node must have executed deletions for its acknowledgement of a pack to
 // count.
 func (w *WirePacks) AckFloor(id pack.ID) uint64 {
 	if at, ok := w.deletions.at[id]; ok {
@@ -62,13 +62,13 @@ func (m *DropPacks) apply(s *State, _ uint64) Result {
 	return Result{Freed: free}
 }
 
-// deletionsMax is how many deleted packs are remembered one by one.
+// deletionsMax is the number of deleted packs that are remembered individually.
 const deletionsMax = 1 << 12
 
-// deletions remembers which packs were deleted by which log entry, the last deletionsMax of them. A node may
-// acknowledge a pack and then, late, carry out a deletion that named an earlier copy of it.
+// deletions records the log index at which each of the last deletionsMax packs was deleted. This is needed because a
+// node may acknowledge a pack and only afterwards execute a deletion that was meant for an earlier copy of it.
 //
-// Invariant: at[id] is the index of the last item of list with that id; indexes in list do not fall.
+// Invariant: at[id] is the log index of the last item in list with that id. The indexes in list never decrease.
 type deletions struct {
 	list  []deletion
 	at    map[pack.ID]uint64
