@@ -7,15 +7,16 @@ import (
 	"time"
 )
 
-// board has the Status of a Disk, so that it can be read while the disk is worked at or does not answer. It calls nothing.
+// board holds the Status of a Disk, so that the Status can be read while the disk is busy or unresponsive. It depends
+// on no other component.
 type board struct {
-	asked atomic.Int64 // since when the disk has not answered, as for patient
+	asked atomic.Int64 // start time of the pending I/O call; see patient
 
 	mu     sync.Mutex
 	status Status
 }
 
-// get returns the condition of the disk.
+// get returns the status of the disk.
 func (b *board) get() Status {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -32,7 +33,7 @@ func (b *board) set(f func(s *Status)) {
 	f(&b.status)
 }
 
-// silence is why a disk counts as failed that has not answered for long; nil when it has, or nothing was asked.
+// silence returns an error if an I/O call has been pending for longer than answerMax. The disk then counts as failed.
 func (b *board) silence() error {
 	since := b.asked.Load()
 	if waits := time.Since(time.Unix(0, since)); since != 0 && waits > answerMax {
@@ -41,7 +42,7 @@ func (b *board) silence() error {
 	return nil
 }
 
-// suspect is doubted for a disk that may have failed, or be in conflict: it stays so.
+// suspect is like doubted, but leaves the states Failed and Conflict unchanged.
 func (b *board) suspect() {
 	b.set(func(s *Status) {
 		if s.Doubted = s.State != Conflict; s.State == Clean {
@@ -50,5 +51,5 @@ func (b *board) suspect() {
 	})
 }
 
-// doubted says that the disk may not have what it showed.
+// doubted records that the disk's content may no longer match its point.
 func (b *board) doubted() { b.set(func(s *Status) { s.State, s.Doubted = Checking, true }) }

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// ErrGone says that the node does not store a point any more.
+// ErrGone means that the node no longer stores a point.
 var ErrGone = errors.New("point is not stored any more")
 
 // Content is a volume at one point. Safe for concurrent use.
@@ -20,54 +20,59 @@ type Content interface {
 	Size() int64 // bytes
 	State() leaf.State
 
-	// ReadAt fills p with the content at off; beyond Size it reads as zeroes.
+	// ReadAt fills p with the content at off. Bytes beyond Size read as zeroes.
 	ReadAt(p []byte, off int64) error
 
-	// Blocks sets out[i] to leaf and class of block first+i; beyond Size they are zero.
+	// Blocks sets out[i] to the leaf and class of block first+i. Blocks beyond Size yield the zero BlockInfo.
 	Blocks(first uint64, out []BlockInfo) error
 }
 
-// BlockInfo is what is known of one block at a point.
+// BlockInfo describes one block at a point.
 type BlockInfo struct {
 	Leaf  leaf.Leaf
-	Class classify.Class // of the change that brought it
+	Class classify.Class // class of the change that wrote the block
 }
 
 // Volume is the history of one volume, as far as its node stores it.
 type Volume interface {
-	// Newest returns the newest point of the volume and keeps it, and the points with the given numbers, from being
-	// forgotten until the next call. It returns nil, nil when the volume is not part of the newest point.
+	// Newest returns the newest point of the volume. It protects that point, and the points with the given numbers,
+	// from deletion until the next call. It returns nil, nil if the volume is not part of the newest point.
 	Newest(needs ...uint64) (Content, error)
 
 	// At returns a point, or ErrGone.
 	At(p ident.Point) (Content, error)
 
-	// Changed calls f with runs of blocks, ascending, outside of which from and to are equal. With from nil they are
-	// compared with zeroes.
+	// Changed calls f, in ascending order, with runs of blocks that cover all differences between from and to. A nil
+	// from stands for a volume of zeroes.
 	Changed(from, to Content, f func(first, count uint64) error) error
 }
 
-// Backing is what a disk is kept in. One goroutine uses it at a time; Close of an export may be called meanwhile too.
+// Backing is the storage behind a disk: a file, a device or an NBD export. Only one goroutine may use it at a time,
+// except that Close may be called concurrently on an export.
 type Backing interface {
-	ReadAt(p []byte, off int64) error  // fills p; beyond the end it reads as zeroes
-	WriteAt(p []byte, off int64) error // if it fails, a later WriteAt or Sync may be the one that says so
+	ReadAt(p []byte, off int64) error  // fills p; bytes beyond the end read as zeroes
+	WriteAt(p []byte, off int64) error // a failure may be reported only by a later WriteAt or Sync
 	Zero(off, n int64) error           // makes the range read as zeroes
 	Sync() error                       // everything written is on stable storage on return
-	Close() error                      // a call that waits for a server ends with an error
+	Close() error                      // makes a call that is waiting for a server return an error
 
-	// Grow makes room for size bytes; the bytes that come into being read as zeroes, unless Grow found them there.
+	// Grow ensures that the backing has at least size bytes. Bytes that it adds read as zeroes. Existing bytes are
+	// unchanged.
 	Grow(size int64) error
 
 	// Size is the size in bytes.
 	Size() (int64, error)
 
-	// Data calls f with the parts of r, ascending, that may have anything but zeroes, until f returns an error.
+	// Data calls f, in ascending order, with the parts of r that may contain nonzero bytes. It stops if f returns an
+	// error.
 	Data(r target.Range, f func(target.Range) error) error
 }
 
-// movable is a Backing that can tell whether its place has something else by now, or nothing: whoever took it away may use it.
+// movable is a Backing that can detect that its path was removed or now names another file. Whoever moved the original
+// file may be using it.
 type movable interface{ moved() bool }
 
-// OpenBackingFunc opens what a Spec names, for this process alone: ErrBusy when another one has it. A file that is not there is made
-// only when the disk is new, and created says so; for one that has shown a point it is ErrNoFile. The end of ctx ends the call.
+// OpenBackingFunc opens the backing that a Spec names, for exclusive use. It returns ErrBusy if another process is
+// using it. A missing file is created only if isNew is set, and created then reports that. For a disk that has already
+// held a point, a missing file is ErrNoFile. Canceling ctx aborts the call.
 type OpenBackingFunc func(ctx context.Context, s Spec, isNew bool) (b Backing, created bool, err error)

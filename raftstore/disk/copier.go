@@ -7,19 +7,20 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// copier reads, compares and writes the blocks of a disk, in steps between which more urgent disks go first. It decides nothing. It
-// belongs to a Disk, which uses it with its work locked; it calls the Backing and the Content of points, and counts on the board.
+// copier reads, compares and writes the blocks of a disk. It works in steps, and yields to more urgent disks between
+// them. It makes no decisions. Its Disk uses it with the work mutex held. It calls the Backing and the Content of
+// points, and reports progress to the board.
 type copier struct {
 	backing   *patient
 	board     *board
-	job       *job            // of the work under way
-	finishing context.Context // of Disk.begin: for a change that is under way
+	job       *job            // the current operation
+	finishing context.Context // from Disk.begin; used for a change that has already started
 }
 
-// steps are buffers for one step, so that an idle disk has none.
+// steps pools the buffers for one step, so that an idle disk holds none.
 var steps = sync.Pool{New: func() any { return new([stepBlocks * leaf.BlockSize]byte) }}
 
-// withBuffer lends a buffer of n bytes, at most those of a step, until done is called.
+// withBuffer returns a pooled buffer of n bytes, at most the size of a step. It is valid until done is called.
 func withBuffer(n int64) (b []byte, done func()) {
 	buf := steps.Get().(*[stepBlocks * leaf.BlockSize]byte)
 	return buf[:n], func() { steps.Put(buf) }
@@ -28,7 +29,7 @@ func withBuffer(n int64) (b []byte, done func()) {
 // stepBlocks is how many blocks are read, compared or written at a time: 1 MiB.
 const stepBlocks = 256
 
-// writeAll writes blocks, in steps between which it gives way to more urgent work at other disks.
+// writeAll writes blocks in steps, and yields to more urgent work on other disks between the steps.
 func (k *copier) writeAll(to Content, blocks, bridges runs, u urgency) error {
 	k.job.become(u)
 	return blocks.pieces(stepBlocks, func(first, count uint64) error {
@@ -41,7 +42,8 @@ func (k *copier) writeAll(to Content, blocks, bridges runs, u urgency) error {
 	})
 }
 
-// write brings a run of at most stepBlocks blocks over from the store, but for the bridges among them, which the disk has.
+// write copies a run of at most stepBlocks blocks from the store to the disk. Bridges in the run are read from the disk
+// instead.
 func (k *copier) write(to Content, first, count uint64, bridges runs) error {
 	off := int64(first) * leaf.BlockSize
 	n := min(int64(count)*leaf.BlockSize, to.Size()-off)
@@ -70,7 +72,7 @@ func (k *copier) write(to Content, first, count uint64, bridges runs) error {
 	return nil
 }
 
-// stretch returns how far b goes on, by whole blocks, being zero or not being zero.
+// stretch returns the length of the leading run of blocks in b that are all zero or all nonzero, and which of the two.
 func stretch(b []byte) (zero bool, n int64) {
 	zero = leaf.IsZero(b[:min(len(b), leaf.BlockSize)])
 	for at := 0; at < len(b); at += leaf.BlockSize {
@@ -82,12 +84,12 @@ func stretch(b []byte) (zero bool, n int64) {
 	return zero, int64(len(b))
 }
 
-// clip cuts the data of a block at the end of a volume of size bytes.
+// clip truncates the data of a block at the end of a volume of size bytes.
 func clip(data []byte, block uint64, size int64) []byte {
 	return data[:max(0, min(int64(len(data)), size-int64(block)*leaf.BlockSize))]
 }
 
-// walk calls f with blocks of a point and the leaf that the disk has there.
+// walk calls f for each of the blocks, with its description at point c and the leaf of its data on the disk.
 func (k *copier) walk(ctx context.Context, blocks runs, c Content, f func(block uint64, want BlockInfo, got leaf.Leaf)) error {
 	buf, done := withBuffer(stepBlocks * leaf.BlockSize)
 	defer done()

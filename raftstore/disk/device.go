@@ -10,20 +10,21 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// identityBytesMax bounds what is remembered of a device.
+// identityBytesMax is the maximum size of a stored device identity.
 const identityBytesMax = 64 << 10
 
-// identified is a Backing that can tell which device it is, whatever its name: "" where the device does not say.
+// identified is a Backing that can identify its device independently of the device's name. The identity is "" if the
+// device reports none.
 type identified interface{ identity() (string, error) }
 
-// identity implements identified, by what the kernel knows of the device that is open.
+// identity implements identified, using the kernel's information about the open device.
 func (b *file) identity() (string, error) {
 	id, _, err := intercept.OS{}.Identity(fmt.Sprintf("/proc/self/fd/%d", b.f.Fd()))
 	return id, err
 }
 
-// sameDevice refuses a device that is not the one that the disk was first opened with: names such as /dev/sdb move from one to another
-// when a machine starts anew.
+// sameDevice returns an error if b is not the device with which the disk was first opened. Names such as /dev/sdb can
+// move between devices on reboot.
 func (r *records) sameDevice(b Backing) error {
 	device, ok := b.(identified)
 	if !ok || r.spec.Kind != Block {

@@ -13,56 +13,60 @@ import (
 )
 
 const (
-	directMin = 256 << 10 // bytes of a write
+	directMin = 256 << 10 // minimum size of a direct write, in bytes
 
-	// A disk that takes none of its first writes at this rate, one at a time, needs the queue that the page cache gives it.
-	directRate  = 300e6 // bytes a second
+	// If none of the first directTries serial writes reaches this rate, the disk needs the queue depth that the page
+	// cache provides, and direct I/O is turned off.
+	directRate  = 300e6 // bytes per second
 	directTries = 16
 )
 
-// direct writes long runs past the page cache: nobody reads a standby disk, and new pages for it cost more processor time than all else that
-// is done for it. One write is under way while the next is prepared. Everything else that touches the file's content waits for it: the flag is
-// the descriptor's, and Linux does not keep the two kinds of access apart. It belongs to a file.
+// direct writes long runs of a file with O_DIRECT. Nobody reads a standby disk, and allocating page cache for it costs
+// more CPU time than all other work on it. One write is in flight while the next is prepared. Every other access to the
+// file's content must wait for that write, because O_DIRECT is a flag of the descriptor and Linux does not keep direct
+// and buffered access coherent.
 type direct struct {
 	f       *os.File
 	writing sync.WaitGroup
 
-	// Those of the write under way, until it has ended.
+	// The write in flight owns these fields until it completes.
 	on     bool
-	slow   int   // writes so far, if none was fast; else -1
-	failed error // of a write, until that was told
+	slow   int   // number of writes so far if all were slow, otherwise -1
+	failed error // a write error that has not been reported yet
 }
 
-// suitsDirect leaves out file systems that would not compress such writes, or would send each to a server and wait.
+// suitsDirect reports whether to use direct I/O on f. It excludes file systems that would not compress direct writes,
+// or that would send each one to a server and wait.
 func suitsDirect(f *os.File, device bool) bool {
 	var st unix.Statfs_t
 	return device || unix.Fstatfs(int(f.Fd()), &st) == nil && (st.Type == unix.EXT4_SUPER_MAGIC || st.Type == unix.XFS_SUPER_MAGIC)
 }
 
-// wait returns when no write is under way.
+// wait blocks until no write is in flight.
 func (d *direct) wait() { d.writing.Wait() }
 
-// finish is wait, and tells once of a write that has failed.
+// finish is like wait, but also returns and clears the error of a failed write.
 func (d *direct) finish() (err error) {
 	d.wait()
 	err, d.failed = d.failed, nil
 	return err
 }
 
-// start begins to write a copy of p, or reports that p is for the page cache. An error is that of the write before.
+// start begins an asynchronous write of a copy of p. If started is false, the caller must write p through the page
+// cache. A returned error belongs to the previous write.
 func (d *direct) start(p []byte, off int64) (started bool, err error) {
 	n := int64(len(p))
 	if err := d.finish(); err != nil || !d.on || n < directMin || n > stepBlocks*leaf.BlockSize || (off|n)%leaf.BlockSize != 0 {
 		return false, err
 	}
-	own, done := withBuffer(n) // of a size that the runtime aligns to pages
+	own, done := withBuffer(n) // the runtime page-aligns buffers of this size
 	copy(own, p)
 	d.writing.Go(func() {
 		defer done()
 		began := time.Now()
 		err := d.write(own, off)
 		d.judge(float64(n) / time.Since(began).Seconds())
-		if errors.Is(err, unix.EINVAL) { // it has no such writes, or larger sectors
+		if errors.Is(err, unix.EINVAL) { // no O_DIRECT support, or the sectors are larger
 			d.on = false
 			_, err = d.f.WriteAt(own, off)
 		}
@@ -86,7 +90,7 @@ func (d *direct) write(p []byte, off int64) error {
 	return errors.Join(err, back)
 }
 
-// judge takes the rate of a write. The fastest counts, since a busy processor makes any of them look slow.
+// judge records the rate of a write. One fast write is enough, since a busy CPU can make any write look slow.
 func (d *direct) judge(rate float64) {
 	switch {
 	case d.slow < 0:

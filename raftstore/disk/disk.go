@@ -17,45 +17,45 @@ import (
 
 // Options configure a Disk.
 type Options struct {
-	Dir         string          // folder for the sidecars of disks that have no place of their own for one
-	FS          vfs.FS          // of sidecars; default: the operating system's
+	Dir         string          // directory for the sidecars that cannot be stored next to their disk
+	FS          vfs.FS          // for sidecars; default: the operating system's
 	OpenBacking OpenBackingFunc // default OpenBacking
-	Precedence  *Precedence     // shared by the disks of a node; default: one of its own
+	Precedence  *Precedence     // shared by the disks of a node; default: a private one
 	Logger      *slog.Logger    // default: discard
 }
 
-// Disk is one disk that follows a volume. It decides what is done to the disk, in follow.go, and owns the parts that do it. Follow,
-// Verify, Repair and Close exclude each other; Status may be called at any time.
+// Disk is one standby disk of a volume. It decides what to do to the disk (see follow.go) and owns the components that
+// do it. Follow, Verify, Repair and Close are mutually exclusive. Status may be called at any time.
 type Disk struct {
 	spec  Spec
 	opt   Options
 	board board
 
-	work    sync.Mutex // locked by Follow, Verify, Repair, Close; guards what follows
+	work    sync.Mutex // held by Follow, Verify, Repair and Close; guards the fields below
 	records records
 	watch   watch
 	copier  copier
-	backing *patient // nil: not opened yet
-	closed  bool     // by Close; nothing opens it again
+	backing *patient // nil until opened
+	closed  bool     // set by Close; prevents reopening
 	created bool
-	side    *sidecar  // nil: the disk is not adopted yet
-	began   time.Time // of the latest Follow
-	// doubt says that others may have written to the disk, also where no change will look: all of it is compared before it is called
-	// clean again.
+	side    *sidecar  // nil until the disk is adopted
+	began   time.Time // start time of the latest Follow
+	// doubt is set if another program may have written to the disk, even in blocks that no change would check. The
+	// whole disk is compared before it is reported as clean again.
 	doubt bool
-	left  ident.UUID // the disk that the sidecar was written for, when that was let go and added anew; zero once all was compared
+	left  ident.UUID // the ID in the sidecar if the disk was detached and added again; zero after a full comparison
 
-	life    context.Context // ends with Close
+	life    context.Context // canceled by Close
 	end     context.CancelFunc
-	staying context.Context // ends with Leave
+	staying context.Context // canceled by Leave
 	leave   context.CancelFunc
 
-	remote  atomic.Pointer[patient] // an export that is open
-	looks   atomic.Int32            // calls of Look that are under way
-	waiting int                     // callers of Hurry; guarded by the lock of opt.Precedence
+	remote  atomic.Pointer[patient] // the open NBD export, if any
+	looks   atomic.Int32            // number of Look calls in progress
+	waiting int                     // number of Hurry calls in effect; guarded by the mutex of opt.Precedence
 }
 
-// New returns a disk that has not been looked at yet.
+// New returns a Disk without opening or reading it.
 func New(spec Spec, opt Options) (*Disk, error) {
 	if spec.Policy == "" {
 		spec.Policy = Refuse
@@ -84,13 +84,14 @@ func New(spec Spec, opt Options) (*Disk, error) {
 	return d, nil
 }
 
-// Spec returns what the disk was made with.
+// Spec returns the Spec with which the Disk was created.
 func (d *Disk) Spec() Spec { return d.spec }
 
-// Status returns the condition of the disk.
+// Status returns the current status of the disk.
 func (d *Disk) Status() Status { return d.board.get() }
 
-// Remember returns what Needs will once the disk is open, by its sidecar alone: a disk that does not answer needs its points too.
+// Remember is like Needs, but reads the sidecar if the disk is not open. The points of an unreachable disk must be kept
+// too.
 func (d *Disk) Remember() []uint64 {
 	d.work.Lock()
 	defer d.work.Unlock()
@@ -99,13 +100,13 @@ func (d *Disk) Remember() []uint64 {
 	}
 	side, err := d.records.load()
 	if err != nil {
-		return nil // Follow says why
+		return nil // Follow reports the error
 	}
 	return (&Disk{side: side}).needs()
 }
 
-// Needs returns the numbers of the points that the disk needs to go on: what it shows and, in the middle of a change,
-// what it changes to.
+// Needs returns the numbers of the points that the disk needs in order to continue: the point that it holds and, during
+// a change, the target point.
 func (d *Disk) Needs() []uint64 {
 	d.work.Lock()
 	defer d.work.Unlock()
@@ -122,11 +123,12 @@ func (d *Disk) needs() []uint64 {
 	return []uint64{d.side.From.Number}
 }
 
-// Leave has the disk stay at the point that it shows, or is being brought to: Follow begins no other change. It does not wait.
+// Leave stops the disk at the point that it holds or is currently changing to: Follow starts no further change. Leave
+// does not block.
 func (d *Disk) Leave() { d.leave() }
 
-// Close ends the use of the disk, also in the middle of a change. Its content and sidecar stay. What is called afterwards fails with
-// errkind.Unavailable: the disk may belong to somebody else by then.
+// Close stops using the disk, even in the middle of a change. The disk's content and sidecar remain. Later calls fail
+// with errkind.Unavailable, because someone else may own the disk by then.
 func (d *Disk) Close() error {
 	d.end()
 	d.work.Lock()
@@ -135,11 +137,11 @@ func (d *Disk) Close() error {
 	return d.disconnect()
 }
 
-// ErrTorn says that a disk was let go between two points.
+// ErrTorn means that a disk was detached in the middle of a change between two points.
 var ErrTorn = errors.New("disk was left between two points")
 
-// LetGo is Close for a disk that follows no more: whoever finds it by an old list of disks is told so by its sidecar. ErrTorn when
-// it shows no point.
+// LetGo closes the disk and marks it as detached in its sidecar, so that a node with an outdated list of disks does not
+// use it again. It returns ErrTorn if the disk is between two points.
 func (d *Disk) LetGo() error {
 	err := d.Close()
 	d.work.Lock()
@@ -156,8 +158,8 @@ func (d *Disk) LetGo() error {
 	return err
 }
 
-// Follow brings the disk to the volume's newest point. It returns without error when the disk shows it, and also when
-// there is none yet. ErrConflict stays until the policy of the disk is changed; other errors may go away.
+// Follow brings the disk to the volume's newest point. It returns nil once the disk holds that point, or if there is no
+// point yet. ErrConflict persists until the disk's policy is changed. Other errors may be temporary.
 func (d *Disk) Follow(ctx context.Context, v Volume) error {
 	ctx, end := d.begin(ctx)
 	defer end()
@@ -176,7 +178,7 @@ func (d *Disk) Follow(ctx context.Context, v Volume) error {
 	return d.failed(err)
 }
 
-// reconnect lets go of an export after an error: its connection may have ended, and the next call opens it again.
+// reconnect closes an NBD export after an error, because its connection may be broken. The next operation reopens it.
 func (d *Disk) reconnect() error {
 	if d.spec.Kind != NBD {
 		return nil
@@ -195,7 +197,7 @@ func (d *Disk) disconnect() error {
 	return err
 }
 
-// failed puts an error into the status.
+// failed records a non-nil err in the status and returns it with context added.
 func (d *Disk) failed(err error) error {
 	if err == nil {
 		return nil
@@ -210,12 +212,13 @@ func (d *Disk) failed(err error) error {
 	return fmt.Errorf("disk %s at %s: %w", d.spec.ID, d.spec.Place, err)
 }
 
-// looksMax bounds the calls of Look that wait for a file system that does not answer.
+// looksMax limits the number of Look calls that can be blocked on an unresponsive file system.
 const looksMax = 16
 
-// Look finds out, without reading the disk, whether it may have become another one since it was called clean: its file was taken away
-// or replaced, or somebody has written to it. It is not called clean any more then, and Follow finds out what it has. So it does when a
-// file that was gone is back. Look waits for no work on the disk, and finds nothing while Weir itself writes to it.
+// Look checks, without reading the disk, whether its file was removed, replaced or written to since it was reported
+// clean. If so, the disk stops being clean, and the next Follow checks its content. Look also returns true when a
+// missing file has reappeared. It does not wait for other operations on the disk, and detects nothing while Weir itself
+// is writing.
 func (d *Disk) Look() (changed bool) {
 	defer d.looks.Add(-1)
 	if d.looks.Add(1) > looksMax {
@@ -239,13 +242,13 @@ func (d *Disk) Look() (changed bool) {
 	return changed
 }
 
-// resting reports whether the disk has shown a point, and Weir does not write to it.
+// resting reports whether the disk has reached a point and Weir is not writing to it.
 func (s Status) resting() bool {
 	return (s.State == Clean || s.State == Checking) && !s.Point.IsZero()
 }
 
-// begin takes the disk for work until end is called. The context that it returns ends with ctx and with Close; a call to a server
-// that does not answer ends then, too.
+// begin locks the disk for one operation, until end is called. The returned context is canceled with ctx and by Close.
+// Cancellation also aborts a call to an unresponsive NBD server.
 func (d *Disk) begin(ctx context.Context) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	closing := context.AfterFunc(d.life, cancel)
@@ -257,7 +260,7 @@ func (d *Disk) begin(ctx context.Context) (_ context.Context, end func()) {
 		d.interrupt()
 	})
 	return ctx, func() {
-		if !interrupt() { // its connection has ended; the next call opens it again
+		if !interrupt() { // the connection was closed; the next operation reopens it
 			<-hung
 			_ = d.reconnect()
 		}
@@ -268,8 +271,8 @@ func (d *Disk) begin(ctx context.Context) (_ context.Context, end func()) {
 	}
 }
 
-// interrupt ends the connection of an export: whoever waits for its server's answer gets an error. Files need none: their calls
-// are short, and nothing could end them.
+// interrupt closes the connection of an NBD export, so that pending calls fail. Calls on files are short and cannot be
+// interrupted anyway.
 func (d *Disk) interrupt() {
 	if b := d.remote.Load(); b != nil {
 		_ = b.Close()

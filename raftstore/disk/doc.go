@@ -1,13 +1,15 @@
-// Package disk keeps the disks of destination VMs in step with the recovery points of a volume.
+// Package disk keeps standby disks, the disks of destination VMs, up to date with the recovery points of a volume.
 //
-// A disk shows exactly one point. What it shows stands in its sidecar, a small file: either `clean N`, or
-// `applying N→M` with the list of the blocks that are being rewritten. The list is durable before the first of them is
-// touched, so that a crash in the middle is repaired by writing the listed blocks again, blindly, from point M.
-// The sidecar of a raw file lies beside it, that of any other disk in the node's folder; docs/format-store.md specifies the bytes.
+// A disk holds exactly one point. A small state file, the sidecar, records which one: either `clean N`, or `applying
+// N→M` with the list of blocks being rewritten. The list is durable before the first block is written, so recovery from
+// a crash simply rewrites all listed blocks from point M. The sidecar of a raw file is stored next to it. Other
+// sidecars are in the node's directory. docs/format-store.md specifies the format.
 //
-// Before a disk is written, the blocks that will change are read and their leaves compared with the point that the disk
-// shows. A difference means that somebody else has written to the disk; what happens then is the disk's Policy.
+// Before a disk is written, the blocks that will change are read, and their hashes (leaves) are compared with the point
+// that the disk should hold. A difference means that another program has written to the disk. The disk's Policy decides
+// what happens then.
 //
-// A Disk decides; Disk.follow is its state machine. Its parts do the work: the copier reads and writes blocks, the watch notices other
-// writers, the records are its small files, and the board has its Status. The disks of a node share a Precedence.
+// Disk makes the decisions, in the state machine Disk.follow. Its components do the work: copier reads and writes
+// blocks, watch detects other writers, records manages the state files, and board holds the Status. The disks of a node
+// share a Precedence, which schedules their I/O.
 package disk

@@ -12,15 +12,15 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// follow is the state machine of a disk. The state is what its sidecar says:
+// follow is the state machine of a disk. The state is the phase in the sidecar:
 //
-//	none      adopt: all zero → clean; else a difference
-//	clean     recheck, when in doubt; apply: the blocks that will change are as they should be → applying; else a difference
-//	applying  finish, after a crash redo: the listed blocks are written and synced → clean
-//	conflict  stays, until the policy is another or Repair is called
-//	any, of the group that the volume has left: regroup → applying; or a difference
+//	none      adopt: all zero → clean; otherwise a difference
+//	clean     recheck if in doubt; apply: the blocks to be changed are as expected → applying; otherwise a difference
+//	applying  finish, or redo after a crash: the listed blocks are written and synced → clean
+//	conflict  remains until the policy is changed or Repair is called
+//	any, if the volume has moved to another group: regroup → applying, or a difference
 //
-// A difference leads to conflict under policy Refuse, and by resync to applying under the others.
+// A difference leads to conflict under policy Refuse. Under the other policies it leads through resync to applying.
 func (d *Disk) follow(ctx context.Context, v Volume) error {
 	newest, err := v.Newest(d.needs()...)
 	if err != nil {
@@ -63,7 +63,7 @@ func (d *Disk) follow(ctx context.Context, v Volume) error {
 	return d.apply(ctx, v, newest)
 }
 
-// adopt begins with a disk that has no sidecar. One that is all zero is as good as a new one.
+// adopt starts using a disk that has no sidecar. A disk that is all zero is treated as new.
 func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
 	d.board.set(func(s *Status) { s.State = Checking })
 	d.watch.fresh()
@@ -72,13 +72,14 @@ func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
 		return err
 	}
 	if d.spec.Kind == Block && d.spec.Policy == Resync && size >= newest.Size() {
-		// A device tells of no holes, but can be given some: what it has is to go anyway. After a crash it is adopted again.
+		// A device cannot report holes, but it can be zeroed cheaply, and this policy discards its content anyway.
+		// After a crash the disk is adopted again.
 		data, err := ofPoint(ctx, v, newest)
 		if err != nil {
 			return err
 		}
 		if d.copier.blankAround(ctx, data, newest.Size()) {
-			if err := d.backing.Sync(); err != nil { // before a sidecar says which blocks are left to write
+			if err := d.backing.Sync(); err != nil { // must precede the sidecar that lists the remaining blocks
 				return err
 			}
 			return d.resyncWithin(ctx, newest, data)
@@ -128,7 +129,7 @@ func (d *Disk) apply(ctx context.Context, v Volume, to Content) error {
 	return d.change(ctx, d.side.From, to, p)
 }
 
-// shown returns the content of the point that the disk shows; nil for nothing but zeroes.
+// shown returns the content of the point that the disk holds, or nil if the disk is all zeroes.
 func (d *Disk) shown(v Volume) (Content, error) {
 	if d.side.From.Point.IsZero() {
 		return nil, nil
@@ -136,14 +137,14 @@ func (d *Disk) shown(v Volume) (Content, error) {
 	return v.At(d.side.From.Point)
 }
 
-// change makes the planned changes: list durable, blocks, new point durable.
+// change executes a plan: it durably records the block list, writes the blocks, and durably records the new point.
 func (d *Disk) change(ctx context.Context, from mark, to Content, p *plan) error {
 	if d.watch.touched() {
 		return d.written()
 	}
 	d.watch.checkAlone()
 	d.board.set(func(s *Status) { s.State, s.Target = Applying, to.Point() })
-	if err := cmp.Or(ctx.Err(), d.staying.Err()); err != nil { // the last moment for it: what has begun is finished, so that a disk that is let go shows a point
+	if err := cmp.Or(ctx.Err(), d.staying.Err()); err != nil { // last chance to stop: a started change is finished, so that a detached disk holds a point
 		return err
 	}
 	side := d.newSidecar(phaseApplying, from, markOf(to))
@@ -155,8 +156,8 @@ func (d *Disk) change(ctx context.Context, from mark, to Content, p *plan) error
 	return d.finish(to, p)
 }
 
-// finish writes the blocks of an applying sidecar, the important ones of the plan first, and makes the disk clean. Without a plan
-// all of them come from the store.
+// finish writes the blocks listed in a sidecar in phaseApplying, starting with the plan's important blocks, and marks
+// the disk clean. With an empty plan, all blocks are read from the store.
 func (d *Disk) finish(to Content, p *plan) error {
 	if err := d.grow(to.Size()); err != nil {
 		return err
@@ -188,7 +189,7 @@ func (d *Disk) finish(to Content, p *plan) error {
 	return nil
 }
 
-// grow makes the disk as large as the volume. What lies after the old size is not known and made zero.
+// grow extends the disk to the size of the volume. The content beyond the old size is unknown, so grow zeroes it.
 func (d *Disk) grow(size int64) error {
 	if err := d.backing.Grow(size); err != nil {
 		return err
@@ -199,11 +200,11 @@ func (d *Disk) grow(size int64) error {
 	return nil
 }
 
-// redo completes a change that a crash has cut off, by writing the listed blocks again whatever the disk has there. If
-// the point that it was going to is gone, the blocks are written as newest has them, with those that newest has changed.
+// redo completes a change that a crash interrupted, by rewriting the listed blocks whatever they contain. If the target
+// point is gone, redo changes to newest instead, and also writes the blocks that newest has changed.
 func (d *Disk) redo(ctx context.Context, v Volume, newest Content) error {
 	d.board.set(func(s *Status) { s.State, s.Target = Applying, d.side.To.Point })
-	d.watch.set(d.backing.b, stamp{}, false) // who else has written to it since can not be told
+	d.watch.set(d.backing.b, stamp{}, false) // writes by others since the crash cannot be detected
 	to, err := v.At(d.side.To.Point)
 	if err == nil {
 		d.side.To.State = to.State()
@@ -236,8 +237,8 @@ func (d *Disk) redo(ctx context.Context, v Volume, newest Content) error {
 	return d.change(ctx, d.side.From, newest, p)
 }
 
-// resync compares the whole disk with a point and rewrites the blocks that differ, after saving what they have if the
-// policy says so.
+// resync compares the whole disk with a point and rewrites the blocks that differ. Under policy Overwrite it saves
+// their old content first.
 func (d *Disk) resync(ctx context.Context, v Volume, to Content) error {
 	d.board.set(func(s *Status) { s.State, s.Target = Checking, to.Point() })
 	d.watch.fresh()
@@ -248,7 +249,7 @@ func (d *Disk) resync(ctx context.Context, v Volume, to Content) error {
 	return d.resyncWithin(ctx, to, blocks)
 }
 
-// resyncWithin is resync for a disk that is known to be the point outside of blocks.
+// resyncWithin is like resync for a disk that is known to match the point outside of blocks.
 func (d *Disk) resyncWithin(ctx context.Context, to Content, blocks runs) error {
 	p := &plan{}
 	err := d.copier.walk(ctx, blocks, to, func(block uint64, want BlockInfo, got leaf.Leaf) {
@@ -275,15 +276,15 @@ func (d *Disk) resyncWithin(ctx context.Context, to Content, blocks runs) error 
 	return d.change(ctx, from, to, p)
 }
 
-// recheck compares all of a disk that others may have written to with the point that it shows. It reports whether the disk differs, and is to be
-// resynced by its policy.
+// recheck compares the whole disk with the point that it should hold, after a possible write by another program. It
+// reports whether the disk differs and its policy calls for a resync.
 func (d *Disk) recheck(ctx context.Context, v Volume) (differs bool, err error) {
 	d.board.doubted()
 	d.watch.fresh()
 	_, _, p, err := d.compareAll(ctx, v)
 	if errors.Is(err, ErrGone) {
 		d.doubt, d.left = false, ident.UUID{}
-		return false, nil // what is done then is decided where it is brought on
+		return false, nil // apply handles the missing point
 	}
 	if err != nil {
 		return false, err
@@ -298,7 +299,7 @@ func (d *Disk) recheck(ctx context.Context, v Volume) (differs bool, err error) 
 	return true, nil
 }
 
-// compared notes that all of the disk was found to have its point.
+// compared records that the whole disk was found to match its point.
 func (d *Disk) compared() error {
 	if d.watch.touched() {
 		return d.written()
@@ -315,16 +316,16 @@ func (d *Disk) compared() error {
 	return nil
 }
 
-// written has all of the disk compared, since somebody wrote to it just now.
+// written schedules a full comparison because another program has just written to the disk. It returns ErrBusy.
 func (d *Disk) written() error {
 	if d.doubt = !d.side.From.Point.IsZero(); !d.doubt {
-		d.side = nil // it has not shown a point yet: whatever it has now is looked at as if it was new
+		d.side = nil // the disk has not held a point yet, so it is adopted again
 	}
 	d.board.set(func(s *Status) { s.Doubted = s.Doubted || d.doubt })
 	return fmt.Errorf("%w: it was written to while it was being compared", ErrBusy)
 }
 
-// clean says that the disk shows what its sidecar says. It does not take back a doubt that Look has had meanwhile.
+// clean reports the disk as holding the point in its sidecar, unless Look has detected a change in the meantime.
 func (d *Disk) clean() {
 	d.watch.look(func(changed bool) {
 		d.board.set(func(s *Status) {
@@ -338,7 +339,7 @@ func (d *Disk) clean() {
 	})
 }
 
-// conflict records that blocks of the disk are not what they should be, and returns the error that says so.
+// conflict records that blocks of the disk have unexpected content, and returns the matching ErrConflict.
 func (d *Disk) conflict(shows mark, blocks runs, how string) error {
 	size, err := d.backing.Size()
 	if err != nil {

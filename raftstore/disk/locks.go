@@ -9,8 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Bytes that QEMU locks in the file of a disk (its source, block/file-posix.c, "Posix file locking bytes"): 100 + n by who uses
-// permission n of the disk, 200 + n by who lets nobody else have it. Locks are shared; whoever wants to know tries an exclusive one.
+// Offsets of the bytes that QEMU locks in a disk image (see "Posix file locking bytes" in QEMU's block/file-posix.c). A
+// process that uses permission n locks byte 100+n, and one that denies it to others locks byte 200+n. The locks are
+// shared, so they are detected by testing for an exclusive lock.
 const (
 	qemuUsed   = 100
 	qemuDenied = 200
@@ -19,8 +20,8 @@ const (
 	qemuResize = 3
 )
 
-// lockMachines keeps QEMU from starting a machine on the file, and refuses one that a machine runs on. Who only reads is let in. The
-// lock ends when the file is closed. On file systems without locks nothing is known, and nothing kept.
+// lockMachines fails if a VM is running on the file, and otherwise prevents QEMU from starting one. Readers are
+// allowed. The lock is released when the file is closed. On file systems without locks it detects and prevents nothing.
 func (b *file) lockMachines() error {
 	for _, at := range []int64{qemuUsed + qemuWrite, qemuUsed + qemuResize, qemuDenied + qemuWrite, qemuDenied + qemuResize} {
 		l := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart, Start: at, Len: 1}
@@ -37,8 +38,8 @@ func (b *file) lockMachines() error {
 	return nil
 }
 
-// openElsewhere implements openElsewhere, by asking for a lease, which the kernel grants only on a file that nobody else has open (fcntl(2),
-// F_SETLEASE). Where it can not be asked for, somebody may.
+// openElsewhere implements the openElsewhere interface by requesting a write lease, which the kernel grants only if
+// nobody else has the file open (fcntl(2), F_SETLEASE). If leases are unavailable, it returns true.
 func (b *file) openElsewhere() bool {
 	if b.block {
 		return true
@@ -46,6 +47,6 @@ func (b *file) openElsewhere() bool {
 	if _, err := unix.FcntlInt(b.f.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
 		return true
 	}
-	_, _ = unix.FcntlInt(b.f.Fd(), unix.F_SETLEASE, unix.F_UNLCK) // it was a question only
+	_, _ = unix.FcntlInt(b.f.Fd(), unix.F_SETLEASE, unix.F_UNLCK) // the lease was only a probe
 	return false
 }

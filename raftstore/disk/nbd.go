@@ -11,24 +11,24 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// Limits of one request, and what proto.md, section "Transmission flags", calls NBD_FLAG_SEND_WRITE_ZEROES.
+// Limits of one NBD request, and NBD_FLAG_SEND_WRITE_ZEROES from proto.md, section "Transmission flags".
 const (
-	nbdRequestMax      = 1 << 20  // of payload, bytes
-	nbdZeroMax         = 32 << 20 // of one WRITE_ZEROES, bytes
+	nbdRequestMax      = 1 << 20  // payload bytes
+	nbdZeroMax         = 32 << 20 // bytes per WRITE_ZEROES
 	nbdFlagWriteZeroes = 1 << 6
 )
 
-// export is an export of an NBD server. The server grants no exclusive use: whoever else writes to it is noticed by
-// leaves. Once its connection has ended every call fails; the disk is opened again then.
+// export is a Backing on an NBD server. NBD offers no exclusive access, so other writers are detected only by comparing
+// leaves. After the connection ends every call fails, and the Disk reopens the export.
 type export struct{ c *client.Client }
 
-// openNBD connects to an export by its URI, of any scheme that there is.
+// openNBD connects to an export by its URI. All NBD URI schemes are accepted.
 func openNBD(ctx context.Context, uri string) (Backing, bool, error) {
 	place, err := client.ParseURI(uri)
 	if err != nil {
 		return nil, false, fmt.Errorf("%w: %w", ErrSpec, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerMax) // nothing was asked of the disk yet: another try does no harm
+	ctx, cancel := context.WithTimeout(ctx, answerMax) // no I/O has been sent yet, so a retry is safe
 	defer cancel()
 	c, err := client.Open(ctx, place)
 	if err != nil {
@@ -104,7 +104,7 @@ func (e *export) Sync() error {
 	return nil
 }
 
-// Close says goodbye. A server that has ended the connection first has done nothing wrong.
+// Close disconnects from the server. It is not an error if the server has already closed the connection.
 func (e *export) Close() error {
 	if err := e.c.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
 		return fmt.Errorf("close disk: %w", err)
@@ -121,8 +121,9 @@ func (e *export) Grow(size int64) error {
 	return nil
 }
 
-// Data goes by the server's block status. Only NBD_STATE_ZERO says what a range reads as: a hole without it may show a backing file
-// (proto.md, "base:allocation metadata context"). What a server can not tell is data; if it has failed, reading finds out.
+// Data uses the server's block status. Only NBD_STATE_ZERO guarantees zeroes: a hole without that flag may expose a
+// backing file (proto.md, "base:allocation metadata context"). If the query fails, the range is reported as data. A
+// failed server is then detected by the read that follows.
 func (e *export) Data(r target.Range, f func(target.Range) error) error {
 	for off, end := r.Off, min(r.Off+r.Len, e.size()); off < end; {
 		list, err := e.c.BlockStatus(off, end-off)

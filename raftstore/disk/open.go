@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Open takes the disk for this process and reads its sidecar. Follow does it too.
+// Open locks the disk for this process and reads its sidecar. Follow opens the disk if necessary.
 func (d *Disk) Open(ctx context.Context) error {
 	ctx, end := d.begin(ctx)
 	defer end()
@@ -20,7 +20,7 @@ func (d *Disk) open(ctx context.Context) error {
 		return errkind.Unavailable.Errorf("disk was let go")
 	}
 	defer func() {
-		if d.doubt && (d.side == nil || d.side.Phase != phaseApplying) { // a change that failed has touched the disk itself
+		if d.doubt && (d.side == nil || d.side.Phase != phaseApplying) { // after a failed change, the write was our own
 			d.board.suspect()
 		}
 	}()
@@ -63,7 +63,8 @@ func (d *Disk) open(ctx context.Context) error {
 	return nil
 }
 
-// recognise takes what the sidecar says of the disk that was opened.
+// recognise loads the state from the sidecar of a newly opened disk, and decides whether the disk needs a full
+// comparison.
 func (d *Disk) recognise() {
 	if d.side.Disk != d.spec.ID {
 		d.left, d.doubt = d.side.Disk, true
@@ -76,7 +77,8 @@ func (d *Disk) recognise() {
 	d.board.set(func(s *Status) { s.Point, s.Number = d.side.From.Point, d.side.From.Number })
 }
 
-// openBacking opens the disk. One that has shown a point is not made anew where it is missing: its file system may not be mounted.
+// openBacking opens the disk's backing. A missing file is not created if the disk has held a point before, because its
+// file system may just not be mounted.
 func (d *Disk) openBacking(ctx context.Context, side *sidecar) (Backing, bool, error) {
 	shown, err := d.records.shownBefore()
 	if err != nil {
@@ -94,8 +96,8 @@ func (d *Disk) openBacking(ctx context.Context, side *sidecar) (Backing, bool, e
 	return b, created, nil
 }
 
-// ofBacking returns side unless the backing is smaller than what it tells of. That is another file then, most likely a new one
-// in the place of one that was removed, and nothing is known of it.
+// ofBacking returns side, or nil if the backing is smaller than side records. In that case it is a different file with
+// unknown content, most likely a replacement for one that was removed.
 func (d *Disk) ofBacking(side *sidecar, b Backing) (*sidecar, error) {
 	size, err := b.Size()
 	if err != nil || size >= side.From.Size {

@@ -13,20 +13,20 @@ import (
 
 const (
 	sectorBytes = 512
-	headBytes   = 64 << 10 // of a file, that tell what it is
+	headBytes   = 64 << 10 // bytes read to determine a file's type
 )
 
-// otherMagics begin programs, databases and archives.
+// otherMagics are the magic numbers of programs, databases and archives.
 var otherMagics = []string{"\x7fELF", "SQLite format 3\x00", "PK\x03\x04", "%PDF-", "\x1f\x8b\x08", "\xfd7zXZ\x00", "\x28\xb5\x2f\xfd"}
 
-// spareOtherFiles returns ErrPlace when the policy of a disk would replace a file that is no disk image.
+// spareOtherFiles returns ErrPlace if the disk's policy would overwrite a file that is not a disk image.
 func spareOtherFiles(s Spec) error {
 	if s.Kind != Raw || s.Policy != Resync && s.Policy != Overwrite {
 		return nil
 	}
 	info, err := os.Stat(s.Place)
 	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 || followed(s.Place) {
-		return nil // opening it tells what is wrong, if anything is
+		return nil // opening the file reports any problem
 	}
 	f, err := os.Open(s.Place)
 	if err != nil {
@@ -43,15 +43,15 @@ func spareOtherFiles(s Spec) error {
 	return nil
 }
 
-// followed reports whether a point was ever written to a file. A sidecar alone does not say so: policy refuse leaves one
-// beside whatever it has refused.
+// followed reports whether a point was ever written to a file. The mere presence of a sidecar does not prove that,
+// because policy Refuse also leaves one next to a file that it rejects.
 func followed(path string) bool {
 	side, err := loadSidecar(vfs.Default, path+".weir")
 	return err == nil && side != nil && (side.Phase != phaseConflict || side.From.Known)
 }
 
-// mayBeImage judges a file by its size and first bytes. It asks for no partition table or file system, which an encrypted disk
-// does not show.
+// mayBeImage guesses from a file's size and first bytes whether it is a disk image. It does not require a partition
+// table or file system, because an encrypted disk has no visible one.
 func mayBeImage(head []byte, size int64) bool {
 	switch {
 	case len(bytes.Trim(head, "\x00")) == 0:

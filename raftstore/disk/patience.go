@@ -8,19 +8,19 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// answerMax is how long a disk may take to answer before it is said to have failed. Nothing is given up by that: what was sent to
-// it may still be written, so that nothing else may be sent meanwhile.
+// answerMax is how long an I/O call may take before the disk is reported as failed. The call is not abandoned: its data
+// may still be written, so nothing else may be sent in the meantime.
 const answerMax = 30 * time.Second
 
-// patient is the Backing of a disk, and knows since when it has not answered.
+// patient wraps a Backing and records the start time of the pending call, so that a hung disk can be detected.
 type patient struct {
 	b     Backing
-	since *atomic.Int64 // nanoseconds since 1970; 0: nothing is asked
+	since *atomic.Int64 // Unix nanoseconds; 0 if no call is pending
 }
 
 var _ Backing = (*patient)(nil)
 
-// asking notes that an answer is waited for until done is called.
+// asking marks a call as pending until done is called.
 func asking(since *atomic.Int64) (done func()) {
 	since.Store(time.Now().UnixNano())
 	return func() { since.Store(0) }
@@ -56,7 +56,7 @@ func (p *patient) Size() (int64, error) {
 	return p.b.Size()
 }
 
-// Data counts each part as an answer.
+// Data restarts the timer for each range that the backing reports.
 func (p *patient) Data(r target.Range, f func(target.Range) error) error {
 	defer asking(p.since)()
 	return p.b.Data(r, func(part target.Range) error {
@@ -74,7 +74,7 @@ func (p *patient) blank(off, n int64) bool {
 	return ok && b.blank(off, n)
 }
 
-// prefetch announces a ReadAt to a Backing that can make use of it.
+// prefetch announces an upcoming ReadAt if the Backing supports prefetching.
 func (p *patient) prefetch(off, n int64) {
 	if b, ok := p.b.(vfs.Prefetcher); ok {
 		defer asking(p.since)()

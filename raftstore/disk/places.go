@@ -13,18 +13,19 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// ErrPlace says that a node keeps no disk at a place.
+// ErrPlace means that a node does not allow a disk at the given path or URI.
 var ErrPlace = errors.New("not a place for disks")
 
-// nowhere is the one entry of a node that keeps no disks.
+// nowhere, as the only entry of the list, means that the node allows no disks.
 const nowhere = "off"
 
-// Places says where a node keeps disks. Gateways name places, and must not reach the rest of the machine that way. The zero
-// Places is that of a node that has not said. Safe for concurrent use.
+// Places is the allowlist of paths and NBD servers where a node may keep disks. Gateways choose the locations of disks,
+// and must not be able to reach the rest of the machine that way. The zero Places means that no list is configured.
+// Places is safe for concurrent use.
 type Places struct {
 	listed  []string
-	paths   []string       // folders, files and devices
-	servers []client.Place // without Export: all exports of the server
+	paths   []string       // directories, files and devices
+	servers []client.Place // an empty Export allows all exports of the server
 }
 
 // ParsePlaces reads a list of absolute paths and NBD URIs, or the one word "off".
@@ -48,7 +49,8 @@ func ParsePlaces(list []string) (Places, error) {
 	return p, nil
 }
 
-// CheckName returns ErrPlace for a new place that would not stay one line in lists and in the environment of hooks.
+// CheckName returns ErrPlace if a new place contains control characters, which would break line-based listings and the
+// environment of hooks.
 func CheckName(place string) error {
 	if strings.ContainsFunc(place, unicode.IsControl) {
 		return fmt.Errorf("%w: %q contains a line end or another control character", ErrPlace, place)
@@ -56,8 +58,8 @@ func CheckName(place string) error {
 	return nil
 }
 
-// Allow returns ErrPlace unless the node may open a disk now. Without a list that is any disk but a file that would be
-// overwritten and is no disk image.
+// Allow returns ErrPlace unless the node may currently open the disk. Without a list, it rejects only a file that would
+// be overwritten and is not a disk image.
 func (p Places) Allow(s Spec) error {
 	switch {
 	case len(p.listed) == 0:
@@ -80,7 +82,7 @@ func (p Places) Allow(s Spec) error {
 	return p.refuse(s.Place)
 }
 
-// AllowPath returns ErrPlace when there is a list, and a file or device is not on it.
+// AllowPath returns ErrPlace if a list is configured and does not cover the file or device.
 func (p Places) AllowPath(path string) error {
 	if len(p.listed) == 0 || filepath.IsAbs(path) && filepath.Clean(path) == path && p.contain(path) {
 		return nil
@@ -93,7 +95,7 @@ func (p Places) refuse(place string) error {
 		ErrPlace, place, strings.Join(p.listed, ", "))
 }
 
-// contain looks at both the name, beside which sidecars are written, and at what it links to.
+// contain reports whether the list covers both path, next to which sidecars are written, and its symlink target.
 func (p Places) contain(path string) bool {
 	name := inRealFolder(path)
 	if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
@@ -101,7 +103,7 @@ func (p Places) contain(path string) bool {
 	}
 	real, err := filepath.EvalSymlinks(name)
 	if err != nil {
-		return false // such as a link to a file that would be made elsewhere
+		return false // for example, a dangling link that would create a file elsewhere
 	}
 	if info, err := os.Stat(real); err == nil && info.Mode().Type() == fs.ModeDevice {
 		return p.cover(real) || below("/dev", name) && p.cover(name) // /dev/vg/web is udev's link to /dev/dm-3
@@ -109,7 +111,8 @@ func (p Places) contain(path string) bool {
 	return p.cover(name) && p.cover(real)
 }
 
-// cover resolves the entries anew each time: file systems and devices come and go while the node runs.
+// cover reports whether path is under a listed entry. It resolves the entries on every call, because file systems and
+// devices come and go while the node runs.
 func (p Places) cover(path string) bool {
 	return slices.ContainsFunc(p.paths, func(entry string) bool {
 		real, err := filepath.EvalSymlinks(entry)
@@ -117,7 +120,7 @@ func (p Places) cover(path string) bool {
 	})
 }
 
-// inRealFolder follows the symbolic links in the folders of an absolute path, as far as they exist.
+// inRealFolder resolves the symbolic links in the directories of an absolute path, as far as those directories exist.
 func inRealFolder(path string) string {
 	dir := filepath.Dir(path)
 	real, err := filepath.EvalSymlinks(dir)

@@ -10,16 +10,16 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// bridgeBlocksMax is how many blocks that stay as they are may be written together with those before and after them: writing 16 KiB
-// more costs a disk less than another write does.
+// bridgeBlocksMax is the maximum length of a bridge: a run of unchanged blocks that is rewritten to join the writes on
+// either side of it. Writing 16 KiB more is cheaper than a separate write.
 const bridgeBlocksMax = 4
 
-// plan is what has to be written to bring a disk to a point.
+// plan lists the blocks that must be written to bring a disk to a point.
 type plan struct {
-	blocks    runs // all that change
-	important runs // of them, those that have metadata of a file system
-	bridges   runs // blocks between them that do not change and are written too; the disk has what the point has there
-	foreign   runs // blocks that are not what the disk should show
+	blocks    runs // all blocks that change
+	important runs // the changed blocks that hold file system metadata
+	bridges   runs // unchanged blocks that are rewritten to join writes; the disk already matches the point there
+	foreign   runs // blocks with unexpected content on the disk
 }
 
 func (p *plan) add(block uint64, c classify.Class) {
@@ -29,7 +29,7 @@ func (p *plan) add(block uint64, c classify.Class) {
 	}
 }
 
-// written is the blocks that are written.
+// written returns all blocks to write, including bridges.
 func (p *plan) written() runs {
 	if len(p.bridges) == 0 {
 		return p.blocks
@@ -37,7 +37,7 @@ func (p *plan) written() runs {
 	return p.blocks.union(p.bridges)
 }
 
-// difference finds the blocks in which two points differ and checks that the disk has there what from has.
+// difference finds the blocks in which two points differ, and checks that the disk matches from in those blocks.
 func (k *copier) difference(ctx context.Context, v Volume, from, to Content) (*plan, error) {
 	c := &comparison{k: k, from: from, to: to, plan: &plan{}}
 	k.job.become(urgencyOf(0))
@@ -58,14 +58,14 @@ type comparison struct {
 	k        *copier
 	from, to Content // from is nil for zeroes
 	plan     *plan
-	found    uint64   // blocks of plan
+	found    uint64   // number of blocks in plan
 	window   leaf.Run // not compared yet
 	was, is  [stepBlocks]BlockInfo
-	waiting  []differing // found, and not compared with the disk yet
-	dense    bool        // the disk has shown zeroes that are no hole: it is not asked for holes again
+	waiting  []differing // found, but not yet compared with the disk
+	dense    bool        // the disk has allocated zeroes, so asking for holes is pointless
 }
 
-// add has blocks compared; they come in ascending order.
+// add queues blocks for comparison. Calls must be in ascending order.
 func (c *comparison) add(ctx context.Context, first, count uint64) error {
 	w := &c.window
 	if w.Count > 0 && first <= w.First+w.Count+bridgeBlocksMax && first+count-w.First <= stepBlocks {
@@ -112,13 +112,14 @@ func (c *comparison) flush(ctx context.Context) error {
 	return nil
 }
 
-// differing is blocks that are written together, with what the two points have there.
+// differing is a run of blocks that is written as one, with the blocks' descriptions at both points.
 type differing struct {
 	first   uint64
 	was, is []BlockInfo
 }
 
-// announce has d compared. A short one waits for its turn while the disk reads it.
+// announce queues d for comparison with the disk. A short run is prefetched, and waits in the queue while the disk
+// reads it.
 func (c *comparison) announce(d differing) error {
 	n := int64(len(d.is)) * leaf.BlockSize
 	if n >= holeBytesMin {
@@ -130,7 +131,7 @@ func (c *comparison) announce(d differing) error {
 	return c.catchUp(vfs.PrefetchCount)
 }
 
-// catchUp compares the oldest that wait, until so many are left.
+// catchUp compares the oldest queued runs until at most left remain.
 func (c *comparison) catchUp(left int) error {
 	for ; len(c.waiting) > left; c.waiting = c.waiting[1:] {
 		d := c.waiting[0]
@@ -141,8 +142,8 @@ func (c *comparison) catchUp(left int) error {
 	return nil
 }
 
-// stretchOf returns how many blocks are written together, the first of which differs: up to the last one that differs and is not more
-// than bridgeBlocksMax blocks after another. Zeroes are no bridge: they may be a hole.
+// stretchOf returns how many blocks to write as one run, given that the first block differs. The run extends over gaps
+// of up to bridgeBlocksMax equal blocks. Zero blocks are never bridged, because they may be a hole.
 func stretchOf(was, is []BlockInfo) int {
 	n := 1
 	for i := 1; i < len(is) && i <= n+bridgeBlocksMax; i++ {
@@ -155,7 +156,7 @@ func stretchOf(was, is []BlockInfo) int {
 	return n
 }
 
-// compare adds blocks to the plan, with what the disk has there.
+// compare reads blocks from the disk and adds them to the plan, marking those with unexpected content as foreign.
 func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 	b, done := withBuffer(int64(len(is)) * leaf.BlockSize)
 	defer done()
@@ -184,10 +185,11 @@ func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 	return nil
 }
 
-// holeBytesMin is from what length on it costs less to ask whether a range is a hole than to read it.
+// holeBytesMin is the length from which checking for a hole is cheaper than reading the range.
 const holeBytesMin = 64 << 10
 
-// read fills b from the disk. Where that should be blank a hole is not read, which would fill the page cache with zeroes.
+// read fills b from the disk. If the range should be zero and is a hole, it is not read, to avoid filling the page
+// cache with zeroes.
 func (c *comparison) read(b []byte, off int64, was []BlockInfo) error {
 	if !c.dense && len(b) >= holeBytesMin && !slices.ContainsFunc(was, func(k BlockInfo) bool { return k.Leaf != 0 }) {
 		data := int64(0)
@@ -204,8 +206,8 @@ func (c *comparison) read(b []byte, off int64, was []BlockInfo) error {
 	return c.k.backing.ReadAt(b, off)
 }
 
-// gather fills b with the blocks from first on: the bridges with what the disk has there, where that is still what the point has, all
-// else from the store. Bridges may begin before the blocks, or end after them.
+// gather fills b with the blocks starting at first. Bridges are read from the disk if they still match the point, and
+// everything else from the store. Bridges may extend beyond either end of b.
 func (k *copier) gather(to Content, first uint64, b []byte, bridges runs) error {
 	if len(bridges) == 0 {
 		return to.ReadAt(b, int64(first)*leaf.BlockSize)
@@ -241,7 +243,7 @@ func (k *copier) gather(to Content, first uint64, b []byte, bridges runs) error 
 	return read(end)
 }
 
-// matches reports whether b is the blocks that is describes.
+// matches reports whether the blocks in b have the leaves listed in is.
 func matches(b []byte, is []BlockInfo) bool {
 	if len(b) != len(is)*leaf.BlockSize {
 		return false

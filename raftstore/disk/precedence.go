@@ -6,24 +6,25 @@ import (
 	"time"
 )
 
-// urgency orders the disks that are being changed.
+// urgency is the I/O priority of the work on a disk.
 type urgency uint8
 
 const (
-	bulk    urgency = iota // a large change, and whatever only reads
-	small                  // metadata of a file system, and changes of at most smallBlocks
-	awaited                // somebody waits for the disk: weir wait, a cutover
+	bulk    urgency = iota // large changes and read-only work
+	small                  // file system metadata, and changes of at most smallBlocks
+	awaited                // a caller is waiting for the disk: weir wait, or a cutover
 )
 
 const (
-	smallBlocks = 4096 // of a change that goes before larger ones of other disks: 16 MiB
+	smallBlocks = 4096 // the largest change that gets priority over bigger ones on other disks: 16 MiB
 
-	// A disk gives way for giveWayMax at a time, and then works for workMin whatever others do: a fifth of the time is its own.
+	// A disk yields for at most giveWayMax at a time and then works for workMin regardless of other disks, so it gets
+	// at least a fifth of the time.
 	giveWayMax = time.Second
 	workMin    = giveWayMax / 4
 )
 
-// urgencyOf returns how urgent a change of so many blocks is.
+// urgencyOf returns the urgency of a change of the given number of blocks.
 func urgencyOf(blocks uint64) urgency {
 	if blocks > smallBlocks {
 		return bulk
@@ -31,25 +32,25 @@ func urgencyOf(blocks uint64) urgency {
 	return small
 }
 
-// Precedence has the disks that share it give way, between two steps of their work, while more urgent changes of others
-// are made. What a disk shows, and the order in which its own blocks are written, do not depend on it. The zero value is
-// ready for use, by several goroutines.
+// Precedence schedules the disks that share it: between two steps of its work, a disk yields while others have more
+// urgent changes. This affects neither a disk's content nor the order in which its own blocks are written. The zero
+// value is ready for use and is safe for concurrent use.
 type Precedence struct {
 	mu   sync.Mutex
 	jobs map[*job]bool
-	news chan struct{} // closed when who gives way to whom may have changed; nil: nobody waits for that
+	news chan struct{} // closed when priorities may have changed; nil if nobody is waiting
 }
 
-// job is the work at one disk. All but free is guarded by the lock of its Precedence.
+// job is an operation on one disk. All fields except free are guarded by the mutex of its Precedence.
 type job struct {
 	of      *Precedence
-	free    time.Time // until then it does not give way; belongs to the goroutine that works
-	usual   urgency   // while nobody waits for the disk
-	waiting *int      // who waits for it
-	moved   time.Time // when its latest step began: one that stands still delays nobody
+	free    time.Time // the job does not yield before this time; owned by the working goroutine
+	usual   urgency   // urgency while nobody waits for the disk
+	waiting *int      // number of callers waiting for the disk
+	moved   time.Time // start of the latest step; a stalled job delays no other
 }
 
-// begin enters work at a disk for which *waiting wait. It ends with end.
+// begin registers a job, which lasts until its end method is called. *waiting counts the callers waiting for the disk.
 func (p *Precedence) begin(waiting *int) *job {
 	j := &job{of: p, waiting: waiting, moved: time.Now()}
 	p.change(func() {
@@ -63,10 +64,10 @@ func (p *Precedence) begin(waiting *int) *job {
 
 func (j *job) end() { j.of.change(func() { delete(j.of.jobs, j) }) }
 
-// become says how urgent the work is while nobody waits for the disk.
+// become sets the urgency that the job has while nobody waits for the disk.
 func (j *job) become(u urgency) { j.of.change(func() { j.usual = u }) }
 
-// change makes a change and has those that give way look again.
+// change runs f under the mutex and wakes the yielding jobs, so that they check again.
 func (p *Precedence) change(f func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -77,7 +78,8 @@ func (p *Precedence) change(f func()) {
 	}
 }
 
-// step is called before each step. It waits while more urgent work is done, for giveWayMax at most. Errors: of ctx.
+// step must be called before each step. It waits for at most giveWayMax while more urgent work is running. It fails
+// only with ctx's error.
 func (j *job) step(ctx context.Context) error {
 	if news := j.outranked(); news != nil {
 		if err := j.giveWay(ctx, news); err != nil {
@@ -104,7 +106,7 @@ func (j *job) giveWay(ctx context.Context, news <-chan struct{}) error {
 	return nil
 }
 
-// outranked returns nil when j may make a step, else what is closed when it is to look again.
+// outranked returns nil if j may take a step. Otherwise it returns a channel that is closed when j should check again.
 func (j *job) outranked() <-chan struct{} {
 	now, p := time.Now(), j.of
 	p.mu.Lock()
@@ -130,7 +132,7 @@ func (j *job) urgencyLocked() urgency {
 	return j.usual
 }
 
-// Hurry has other disks of the same Precedence give way to this one until release is called.
+// Hurry gives this disk priority over the other disks of its Precedence until release is called.
 func (d *Disk) Hurry() (release func()) {
 	d.opt.Precedence.change(func() { d.waiting++ })
 	return func() { d.opt.Precedence.change(func() { d.waiting-- }) }

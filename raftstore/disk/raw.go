@@ -32,12 +32,12 @@ func OpenBacking(ctx context.Context, s Spec, isNew bool) (Backing, bool, error)
 
 // file is a raw file or a block device.
 type file struct {
-	waiting int64 // bytes written since the disk was last asked to begin with them
+	waiting int64 // bytes written since writeback was last started
 	direct  direct
 
 	f     *os.File
 	path  string
-	block bool // a device: its size is given, and holes can not be asked for
+	block bool // a device: it has a fixed size and cannot report holes
 }
 
 func newFile(f *os.File, path string, block bool) *file {
@@ -60,7 +60,7 @@ func openRaw(path string, isNew bool) (Backing, bool, error) {
 		flags |= os.O_CREATE
 	}
 	f, err := os.OpenFile(path, flags, 0o600)
-	if created && errors.Is(err, fs.ErrNotExist) { // it is not made here: it may belong on a file system that is not mounted
+	if created && errors.Is(err, fs.ErrNotExist) { // do not create the directory: its file system may be unmounted
 		return nil, false, fmt.Errorf("open disk: %w; make the folder %s, or mount its file system", err, filepath.Dir(path))
 	}
 	if err != nil {
@@ -79,7 +79,7 @@ func openRaw(path string, isNew bool) (Backing, bool, error) {
 }
 
 func openBlock(path string) (Backing, bool, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|unix.O_EXCL, 0) // O_EXCL: not while it is mounted
+	f, err := os.OpenFile(path, os.O_RDWR|unix.O_EXCL, 0) // O_EXCL fails if the device is mounted
 	if errors.Is(err, unix.EBUSY) {
 		return nil, false, fmt.Errorf("%w: %w", ErrBusy, err)
 	}
@@ -94,7 +94,7 @@ func openBlock(path string) (Backing, bool, error) {
 	return b, false, nil
 }
 
-// lock takes the file for this process and checks that it is of the right type.
+// lock locks the file for this process and checks its type.
 func (b *file) lock(path string, fits func(fs.FileMode) bool) error {
 	if err := unix.Flock(int(b.f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		if errors.Is(err, unix.EWOULDBLOCK) {
@@ -138,7 +138,7 @@ func (b *file) ReadAt(p []byte, off int64) error {
 // Prefetch implements vfs.Prefetcher.
 func (b *file) Prefetch(off, n int64) {
 	b.direct.wait()
-	_ = unix.Fadvise(int(b.f.Fd()), off, n, unix.FADV_WILLNEED) // advice
+	_ = unix.Fadvise(int(b.f.Fd()), off, n, unix.FADV_WILLNEED) // only a hint
 }
 
 func (b *file) WriteAt(p []byte, off int64) error {
@@ -153,22 +153,23 @@ func (b *file) WriteAt(p []byte, off int64) error {
 	}
 	if b.waiting += int64(len(p)); b.waiting >= writebackBytes {
 		b.waiting = 0
-		// The disk begins to write while more is prepared. It is a hint, and Sync is what counts.
+		// Start writeback while more data is prepared. This is only a hint: durability comes from Sync.
 		_ = unix.SyncFileRange(int(b.f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE)
 	}
 	return nil
 }
 
-// writebackBytes is how much is written before the disk is asked to begin with it.
+// writebackBytes is how many bytes are written before writeback is started.
 const writebackBytes = 8 << 20
 
-// blank implements blanker. A device does it only if it promises zeroes, which a discard does not (fallocate(2)).
+// blank implements blanker. On a device it succeeds only if the device guarantees zeroes, unlike a discard
+// (fallocate(2)).
 func (b *file) blank(off, n int64) bool {
 	b.direct.wait()
 	return unix.Fallocate(int(b.f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, off, n) == nil
 }
 
-// Zero makes a hole where the file system or device can, and writes zeroes where it can not.
+// Zero punches a hole if the file system or device supports it, and writes zeroes otherwise.
 func (b *file) Zero(off, n int64) error {
 	if n == 0 || b.blank(off, n) ||
 		b.block && unix.Fallocate(int(b.f.Fd()), unix.FALLOC_FL_ZERO_RANGE|unix.FALLOC_FL_KEEP_SIZE, off, n) == nil {
@@ -231,8 +232,8 @@ func (b *file) Data(r target.Range, f func(target.Range) error) error {
 	return err
 }
 
-// nextData returns the first data from off to end; end, end if there is none. Linux does not tell which ranges of a device are
-// mapped, nor do all file systems have holes: all of it may be data then.
+// nextData returns the first range of data between off and end, or end, end if there is none. Linux cannot report the
+// mapped ranges of a device, and some file systems have no holes. In those cases the whole range counts as data.
 func (b *file) nextData(off, end int64) (from, to int64) {
 	if b.block {
 		return off, end

@@ -11,20 +11,21 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/durable"
 )
 
-// records are the small files that tell of a disk: its sidecar, that it has shown a point, which device it is, and what was
-// overwritten on it. They belong to a Disk, which uses them with its work locked; they never write to the disk itself.
+// records manages the state files of a disk: the sidecar, the marker that the disk has held a point, the device
+// identity, and copies of overwritten blocks. Its Disk uses it with the work mutex held. It never writes to the disk
+// itself.
 type records struct {
 	spec  Spec
 	fs    vfs.FS
-	dir   string // of the node
+	dir   string // the node's directory for state files
 	log   *slog.Logger
-	noted bool // that it has shown a point, by noteShown
+	noted bool // the marker at shownPath is known to exist
 }
 
-// store makes a sidecar the disk's, durably.
+// store durably replaces the disk's sidecar.
 func (r *records) store(side *sidecar) error { return side.store(r.fs, r.sidecarPath()) }
 
-// sidecarPath is where the disk's sidecar is: beside a raw file, in the node's folder for everything else.
+// sidecarPath returns the path of the sidecar: next to a raw file, or in the node's directory for other kinds of disk.
 func (r *records) sidecarPath() string {
 	if r.spec.Kind == Raw {
 		return r.spec.Place + ".weir"
@@ -32,7 +33,7 @@ func (r *records) sidecarPath() string {
 	return r.fs.PathJoin(r.dir, r.spec.ID.String()+".weir")
 }
 
-// load reads what is known of the disk; nil: nothing.
+// load reads and checks the disk's sidecar. It returns nil if there is none.
 func (r *records) load() (*sidecar, error) {
 	side, err := loadSidecar(r.fs, r.sidecarPath())
 	switch {
@@ -46,14 +47,14 @@ func (r *records) load() (*sidecar, error) {
 	return side, nil
 }
 
-// ErrNoFile says that the file of a disk that has shown a point is not there.
+// ErrNoFile means that the file of a disk that has held a point is missing.
 var ErrNoFile = errors.New("the disk's file is gone")
 
-// shownPath is a file in the node's folder that says that a raw disk has shown a point. Its sidecar lies beside it, and is gone with it
-// when their file system is not mounted.
+// shownPath returns the path of a marker in the node's directory which records that a raw disk has held a point. The
+// sidecar cannot serve that purpose: it disappears together with the disk when their file system is not mounted.
 func (r *records) shownPath() string { return r.fs.PathJoin(r.dir, r.spec.ID.String()+".shown") }
 
-// shownBefore reports whether the disk has shown a point.
+// shownBefore reports whether a raw disk has ever held a point.
 func (r *records) shownBefore() (bool, error) {
 	if r.spec.Kind != Raw {
 		return false, nil
@@ -69,7 +70,7 @@ func (r *records) shownBefore() (bool, error) {
 	return true, nil
 }
 
-// noteShown remembers, before the disk is called clean, that it shows a point.
+// noteShown writes the marker at shownPath. It must be called before the disk is marked clean.
 func (r *records) noteShown() error {
 	if r.spec.Kind != Raw || r.noted {
 		return nil

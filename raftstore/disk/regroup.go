@@ -9,8 +9,9 @@ import (
 // regrouped reports whether the disk's volume has moved to another group since the sidecar was written.
 func (d *Disk) regrouped() bool { return d.side != nil && d.side.Group != d.spec.Group }
 
-// regroup brings such a disk to a point of the new group. This node may not have the old group any more, so the state hash in the sidecar
-// tells whether somebody else has written to the disk. Where there is none, what is replaced is saved.
+// regroup brings a regrouped disk to a point of its new group. The node may no longer store the old group, so foreign
+// writes are detected with the state hash in the sidecar. If the sidecar has no state hash, the overwritten blocks are
+// saved, except under policy Resync.
 func (d *Disk) regroup(ctx context.Context, v Volume, to Content) error {
 	d.board.set(func(s *Status) { s.State, s.Target = Checking, to.Point() })
 	was, p := d.side.From, &plan{}

@@ -8,20 +8,20 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// ErrNoPoint says that there is no point that a disk could be compared with.
+// ErrNoPoint means that there is no point with which the disk could be compared.
 var ErrNoPoint = errkind.Invalid.Errorf("the disk shows no point")
 
-// Repair is what Repair has done.
+// Repair is the result of Disk.Repair.
 type Repair struct {
-	Found Report // what differed, before
-	After Report // the same afterwards; the zero Report if nothing differed
-	Saved string // file with what was replaced, format-store.md, 4.1; empty if nothing was
+	Found Report // the comparison before the repair
+	After Report // the comparison afterwards; zero if nothing differed
+	Saved string // file with the overwritten blocks (format-store.md, 4.1); empty if there were none
 }
 
-// Repair compares the whole disk with the point that it shows, and writes the blocks that differ, after saving what they
-// have. A crash in the middle is made good by the next Follow, as for a change to another point. It reads the disk again
-// before it returns. A disk in conflict is clean then, whatever its policy, and follows on. Errors: ErrNoPoint, ErrGone,
-// or the disk's.
+// Repair compares the whole disk with the point that it should hold, saves the blocks that differ, rewrites them, and
+// reads the disk again to verify it. After a crash, the next Follow completes the repair like any other change. A disk
+// in conflict becomes clean and is updated again, whatever its policy. Repair fails with ErrNoPoint, ErrGone or an I/O
+// error.
 func (d *Disk) Repair(ctx context.Context, v Volume) (Repair, error) {
 	ctx, end := d.begin(ctx)
 	defer end()

@@ -7,10 +7,10 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// runs is a set of blocks as ascending runs that do not touch.
+// runs is a set of blocks, stored as ascending, non-adjacent runs.
 type runs []leaf.Run
 
-// add adds a block; blocks come in ascending order.
+// add adds a block. Blocks must be added in ascending order.
 func (r *runs) add(block uint64) {
 	if n := len(*r); n > 0 && (*r)[n-1].First+(*r)[n-1].Count == block {
 		(*r)[n-1].Count++
@@ -48,7 +48,7 @@ func (r runs) union(o runs) runs {
 	return out
 }
 
-// before returns the runs that begin before a block, and those that end after it; one that does both is in both.
+// before splits r into the runs that start before block and those that extend to block or beyond. A run may be in both.
 func (r runs) before(block uint64) (before, after runs) {
 	n := 0
 	for n < len(r) && r[n].First < block {
@@ -73,7 +73,7 @@ func (r runs) extents(size int64) []target.Extent {
 	return out
 }
 
-// pieces calls f with parts of the set of at most n blocks, ascending, each in one run.
+// pieces calls f, in ascending order, with contiguous pieces of the set of at most n blocks each.
 func (r runs) pieces(n uint64, f func(first, count uint64) error) error {
 	for _, x := range r {
 		for x.Count > 0 {
@@ -87,7 +87,7 @@ func (r runs) pieces(n uint64, f func(first, count uint64) error) error {
 	return nil
 }
 
-// Ranges of a status or report.
+// appendRange adds a range to the list of a Status or Report, merging adjacent ranges and keeping at most ConflictsMax.
 func appendRange(list []target.Extent, off, n int64) []target.Extent {
 	if k := len(list) - 1; k >= 0 && list[k].Off+list[k].Len == off {
 		list[k].Len += n

@@ -14,12 +14,12 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// savedPath names the file for what an overwrite replaces now.
+// savedPath returns a timestamped path for a copy of blocks that are about to be overwritten.
 func (r *records) savedPath() string {
 	return fmt.Sprintf("%s-saved-%s", r.sidecarPath(), time.Now().UTC().Format("20060102T150405.000000000"))
 }
 
-// Sizes and marks of a file of saved blocks, docs/format-store.md.
+// Constants of the file format for saved blocks. See docs/format-store.md.
 const (
 	savedVersion   = 1
 	savedHeadBytes = 8 + 8
@@ -28,7 +28,7 @@ const (
 
 var savedMagic = [8]byte{'W', 'E', 'I', 'R', 'S', 'A', 'V', 'E'}
 
-// save keeps a copy of blocks of the disk, durable on return, and returns its file; "" for no blocks.
+// save durably copies blocks of the disk to a new file and returns its path, or "" if blocks is empty.
 func (r *records) save(ctx context.Context, from Backing, blocks runs) (path string, err error) {
 	if len(blocks) == 0 {
 		return "", nil

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// Sizes and marks of the sidecar, docs/format-store.md.
+// Constants of the sidecar format. See docs/format-store.md.
 const (
 	sidecarVersion  = 1
 	sidecarBytesMax = 256 << 20
@@ -24,32 +24,32 @@ const (
 
 var sidecarMagic = [8]byte{'W', 'E', 'I', 'R', 'D', 'I', 'S', 'K'}
 
-// phase is what a sidecar says of its disk.
+// phase is the state of a disk as recorded in its sidecar.
 type phase uint8
 
 const (
-	phaseClean    phase = 1 // shows From
-	phaseApplying phase = 2 // between From and To; only the blocks of the list differ from From
-	phaseConflict phase = 3 // shows From but for the blocks of the list
+	phaseClean    phase = 1 // the disk holds From
+	phaseApplying phase = 2 // between From and To; only the listed blocks differ from From
+	phaseConflict phase = 3 // the disk holds From, except in the listed blocks
 )
 
-// mark is a point, and the size that the volume has there.
+// mark identifies a point and the volume's size at that point.
 type mark struct {
-	Known  bool // false: whatever was on the disk when it was adopted
+	Known  bool // if false, the disk has unknown content from before it was adopted
 	Number uint64
-	Point  ident.Point // zero with Known: nothing but zeroes
+	Point  ident.Point // if zero and Known is set, the disk is all zeroes
 	Size   int64       // bytes
-	State  leaf.State  // of the volume there; stored for a clean disk alone, and not by earlier versions
+	State  leaf.State  // the volume's state hash; stored only for a clean disk, and absent in older sidecars
 }
 
 // sidecar is the identity and state of a disk.
 type sidecar struct {
 	Phase    phase
-	LetGo    bool // the disk follows no more: whoever hears that it does has heard of the past
+	LetGo    bool // the disk was detached; any list of disks that still contains it is outdated
 	Disk     ident.UUID
 	Group    ident.GroupID
 	Volume   ident.VolumeID
-	From, To mark // To of a clean disk: its stamp
+	From, To mark // for a clean disk, To holds its stamp
 	Blocks   runs
 }
 
@@ -191,7 +191,7 @@ func loadSidecar(fsys vfs.FS, path string) (*sidecar, error) {
 	return s, nil
 }
 
-// store makes the sidecar durable in place of the one before.
+// store durably replaces the sidecar at path.
 func (s *sidecar) store(fsys vfs.FS, path string) error {
 	b := s.encode()
 	if len(b) > sidecarBytesMax {

@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// addSteps adds the steps that blocks lie in, up to block total; calls ascend.
+// addSteps adds a run of blocks, rounded out to whole steps and clipped at block total. Calls must be in ascending
+// order.
 func (r *runs) addSteps(first, count, total uint64) {
 	from, to := first/stepBlocks*stepBlocks, min(total, (first+count+stepBlocks-1)/stepBlocks*stepBlocks)
 	switch n := len(*r); {
@@ -24,7 +25,7 @@ func (r *runs) addSteps(first, count, total uint64) {
 
 func blockCount(size int64) uint64 { return uint64((size + leaf.BlockSize - 1) / leaf.BlockSize) }
 
-// ofPoint returns the blocks, in whole steps, where a point may have anything but zeroes.
+// ofPoint returns the blocks in which a point may have nonzero data, rounded out to whole steps.
 func ofPoint(ctx context.Context, v Volume, c Content) (all runs, err error) {
 	err = v.Changed(nil, c, func(first, count uint64) error {
 		all.addSteps(first, count, blockCount(c.Size()))
@@ -43,7 +44,8 @@ func (k *copier) ofDisk(ctx context.Context, size int64) (all runs, err error) {
 	return all, err
 }
 
-// occupied returns what is to be compared of a point and the disk: all but the holes of both.
+// occupied returns the blocks that a comparison of point c with the disk must read: all except those that are holes in
+// both.
 func (k *copier) occupied(ctx context.Context, v Volume, c Content) (runs, error) {
 	point, err := ofPoint(ctx, v, c)
 	if err != nil {
@@ -53,7 +55,8 @@ func (k *copier) occupied(ctx context.Context, v Volume, c Content) (runs, error
 	return point.union(disk), err
 }
 
-// content returns the blocks of a disk of size bytes that are not zero; without all, only the first ones.
+// content returns the nonzero blocks of a disk of size bytes. Unless all is set, it stops after the first step that has
+// any.
 func (k *copier) content(ctx context.Context, size int64, all bool) (out runs, err error) {
 	blocks, err := k.ofDisk(ctx, size)
 	if err != nil {
@@ -85,17 +88,18 @@ func (k *copier) content(ctx context.Context, size int64, all bool) (out runs, e
 	return out, err
 }
 
-// blanker is a Backing that may be able to make a range read as zeroes without being sent them; blank reports whether it has.
+// blanker is a Backing that may be able to zero a range without transferring the zeroes. blank reports whether it
+// succeeded.
 type blanker interface{ blank(off, n int64) bool }
 
-// A call to blank can not be ended, and some devices write the zeroes themselves. So calls begin with blankBytesMin, and are twice as
-// long as the one before while that has taken less than blankTime.
+// A call to blank cannot be interrupted, and some devices write out the zeroes internally. The first call therefore
+// covers only blankBytesMin, and the length doubles as long as a call takes less than blankTime.
 const (
 	blankBytesMin = 256 << 20
 	blankTime     = time.Second
 )
 
-// blankAround makes the first size bytes of the disk zero, but for the blocks of keep. It reports whether the disk could.
+// blankAround zeroes the first size bytes of the disk, except for the blocks in keep. It reports whether it succeeded.
 func (k *copier) blankAround(ctx context.Context, keep runs, size int64) bool {
 	off, step := int64(0), int64(blankBytesMin)
 	for _, r := range append(slices.Clip(keep), leaf.Run{First: blockCount(size)}) {

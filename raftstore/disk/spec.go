@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// What can keep a disk from following.
+// Errors that prevent a disk from being updated.
 var (
 	ErrConflict = errors.New("disk was changed by somebody else")
 	ErrBusy     = errors.New("disk is in use by another process")
@@ -18,7 +18,7 @@ var (
 	ErrSpec     = errors.New("disk description is not valid")
 )
 
-// Kind is what a disk is kept in.
+// Kind is the type of storage behind a disk.
 type Kind string
 
 const (
@@ -27,13 +27,13 @@ const (
 	NBD   Kind = "nbd"   // an export of an NBD server, by URI
 )
 
-// Policy says what to do with a disk that does not have what it should.
+// Policy selects what happens to a disk with unexpected content.
 type Policy string
 
 const (
-	Refuse    Policy = "refuse"    // leave it alone and say so: the default
-	Resync    Policy = "resync"    // compare all of it with the newest point and rewrite what differs
-	Overwrite Policy = "overwrite" // as resync, after saving what is replaced until it is released
+	Refuse    Policy = "refuse"    // leave the disk untouched and report a conflict; the default
+	Resync    Policy = "resync"    // compare the whole disk with the newest point and rewrite the differences
+	Overwrite Policy = "overwrite" // like Resync, but first save the overwritten blocks, which are kept until released
 )
 
 // Spec describes one disk of this node.
@@ -43,10 +43,10 @@ type Spec struct {
 	Volume ident.VolumeID `json:"volume"`
 	Kind   Kind           `json:"kind"`
 	Place  string         `json:"place"`  // path or URI
-	Policy Policy         `json:"policy"` // "" is Refuse
+	Policy Policy         `json:"policy"` // "" means Refuse
 }
 
-// Valid returns ErrSpec, with the reason, unless s can be followed.
+// Valid returns an error that wraps ErrSpec if s is invalid.
 func (s Spec) Valid() error {
 	switch {
 	case s.ID.IsZero() || s.Group.IsZero() || s.Volume.IsZero():
@@ -61,46 +61,46 @@ func (s Spec) Valid() error {
 	return nil
 }
 
-// State is what a disk is doing.
+// State is the current activity or condition of a disk.
 type State string
 
 const (
 	Fresh    State = "new"      // no point of its volume has reached it yet
 	Checking State = "checking" // its content is being compared with a point
-	Applying State = "applying" // between two points; not to be read by others
-	Clean    State = "clean"    // shows its point
-	Conflict State = "conflict" // see Policy; untouched
-	Failed   State = "failed"   // can not be read or written; tried again
-	Detached State = "detached" // follows no more, and was left between two points
+	Applying State = "applying" // between two points; other programs must not read it
+	Clean    State = "clean"    // holds exactly its point
+	Conflict State = "conflict" // has unexpected content and is left untouched; see Policy
+	Failed   State = "failed"   // cannot be read or written; will be retried
+	Detached State = "detached" // no longer updated, and was left between two points
 )
 
 // Status is the condition of one disk.
 type Status struct {
 	Spec         Spec
 	State        State
-	Point        ident.Point     // what the disk shows; zero: nothing of the volume yet
+	Point        ident.Point     // the point that the disk holds; zero if none yet
 	Number       uint64          // number of Point
-	Target       ident.Point     // what it is being brought to, while Applying
-	Err          error           // why, when Conflict or Failed
-	Compared     time.Time       // when all of it was last read and found equal; zero: not since the process began
-	Opened       bool            // it was reached since the process began
-	Doubted      bool            // others may have changed what it shows; until all of it was compared
-	Conflicts    []target.Extent // ranges that do not have what they should, in address order; at most ConflictsMax
+	Target       ident.Point     // the point being applied, while Applying
+	Err          error           // the cause of Conflict or Failed
+	Compared     time.Time       // time of the last successful full comparison; zero if none since the process started
+	Opened       bool            // the disk has been opened since the process started
+	Doubted      bool            // another program may have changed the disk; cleared by a full comparison
+	Conflicts    []target.Extent // ranges with unexpected content, in address order; at most ConflictsMax
 	AppliedBytes int64           // bytes written to the disk since the process began
-	ChangeBytes  int64           // to be written to bring it to Target; 0 while that is not known, or nothing is
-	ChangedBytes int64           // of them, those that are written
-	LastChange   time.Duration   // what bringing it to the latest point took, checks included; 0: it was not done yet
+	ChangeBytes  int64           // bytes to write to reach Target; 0 if unknown or none
+	ChangedBytes int64           // the part of ChangeBytes already written
+	LastChange   time.Duration   // duration of the latest change, including checks; 0 if there was none yet
 }
 
-// ConflictsMax is the number of ranges that a Status or Report lists; further ones are counted only.
+// ConflictsMax is the maximum number of ranges that a Status or Report lists. Further ranges are only counted.
 const ConflictsMax = 1024
 
 // Report is the outcome of comparing a whole disk with its point.
 type Report struct {
 	Point       ident.Point
 	Blocks      uint64          // blocks of 4 KiB compared
-	Differing   uint64          // of them, blocks that differ
-	Differences []target.Extent // where, in address order; at most ConflictsMax
+	Differing   uint64          // number of blocks that differ
+	Differences []target.Extent // the differing ranges, in address order; at most ConflictsMax
 	StateWant   leaf.State      // state hash in the commit of Point
 	StateGot    leaf.State      // state hash of the disk's bytes
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// Verify reads the whole disk and compares it with the point that it shows: every block by its leaf, and all of it by
-// the state hash in the point's commit. It waits for a change that is under way.
+// Verify reads the whole disk and compares it with the point that it should hold: each block by its leaf, and the whole
+// by the state hash in the point's commit. It waits for a change in progress to finish.
 func (d *Disk) Verify(ctx context.Context, v Volume) (Report, error) {
 	ctx, end := d.begin(ctx)
 	defer end()
@@ -22,8 +22,8 @@ func (d *Disk) Verify(ctx context.Context, v Volume) (Report, error) {
 	return r, nil
 }
 
-// VerifyUnlessKnown is Verify for a disk that may have been written to by others since all of it was last compared. known says that it
-// was not, and nothing was read.
+// VerifyUnlessKnown is like Verify, but reads nothing and returns known = true if no other program can have written to
+// the disk since its last full comparison.
 func (d *Disk) VerifyUnlessKnown(ctx context.Context, v Volume) (r Report, known bool, err error) {
 	ctx, end := d.begin(ctx)
 	defer end()
@@ -40,9 +40,10 @@ func (d *Disk) VerifyUnlessKnown(ctx context.Context, v Volume) (r Report, known
 	return r, false, err
 }
 
-// verify compares the whole disk with the point that it shows. One that differs is not called clean any more.
+// verify compares the whole disk with the point that it should hold. A disk that differs is no longer reported as
+// clean.
 func (d *Disk) verify(ctx context.Context, v Volume) (Report, error) {
-	if d.doubt || d.watch.seen == (stamp{}) { // else the one that it has shows whether anybody writes meanwhile, also to who starts anew
+	if d.doubt || d.watch.seen == (stamp{}) { // otherwise the existing stamp detects concurrent writes, even across a restart
 		d.watch.fresh()
 	}
 	_, r, p, err := d.compareAll(ctx, v)
@@ -57,7 +58,8 @@ func (d *Disk) verify(ctx context.Context, v Volume) (Report, error) {
 	return r, d.compared()
 }
 
-// compareAll compares the whole disk with the point that it shows, and plans what would make it equal.
+// compareAll compares the whole disk with the point that it should hold, and returns a plan that would fix the
+// differences.
 func (d *Disk) compareAll(ctx context.Context, v Volume) (Content, Report, *plan, error) {
 	if d.side == nil || d.side.Phase == phaseApplying || d.side.From.Point.IsZero() {
 		return nil, Report{}, nil, fmt.Errorf("%w: policy resync or overwrite brings it to the newest point", ErrNoPoint)

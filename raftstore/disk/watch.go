@@ -10,36 +10,37 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// watch notices, without reading a disk, that somebody else may have written to it. It belongs to a Disk, which uses it with its work
-// locked; only look needs no such lock.
+// watch detects, without reading a disk, that another program may have written to it. Its Disk uses it with the work
+// mutex held. Only look may be called without that mutex.
 type watch struct {
-	whole bool // nobody else can have written to the disk since all of it was known to have its point
+	whole bool // no other program can have written since the whole disk was known to match its point
 
-	mu      sync.Mutex // locked to change what follows, and by look
+	mu      sync.Mutex // held to change the fields below, and by look
 	backing Backing    // nil while the disk is not open
-	seen    stamp      // that the disk keeps while nobody else writes to it
+	seen    stamp      // the disk's stamp, as long as no other program writes to it
 }
 
-// stamp is what a file system tells of a file that changes whenever somebody writes to it. The zero stamp is not known.
+// stamp is the file metadata that changes whenever the file is written. The zero stamp means unknown.
 type stamp struct {
 	File    uint64 // inode
 	Size    int64  // bytes
-	Changed int64  // when the content last changed, nanoseconds since 1970
+	Changed int64  // modification time, in Unix nanoseconds
 }
 
-// stamped is a Backing that tells its stamp. With fresh it gets a new one, which no write of the same moment has too.
+// stamped is a Backing that can report its stamp. If fresh is set, the file first gets a new stamp that differs from
+// that of any write in the same clock tick.
 type stamped interface{ stamp(fresh bool) stamp }
 
 // openElsewhere is a Backing that can tell whether somebody else has it open.
 type openElsewhere interface{ openElsewhere() bool }
 
 func (b *file) stamp(fresh bool) stamp {
-	if b.block { // a device has the times of its name, which others change
+	if b.block { // the times belong to the device node, and change for other reasons
 		return stamp{}
 	}
 	if fresh {
-		now := unix.NsecToTimespec(time.Now().UnixNano()) // the clock of file systems stands still for milliseconds
-		// Who may write to a file that is not his own may not do this; the stamp then tells what it can.
+		now := unix.NsecToTimespec(time.Now().UnixNano()) // finer than the file system's clock, which ticks in milliseconds
+		// This fails if the process does not own the file. The stamp is then merely less precise.
 		_ = unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", b.f.Fd()), []unix.Timespec{now, now}, 0)
 	}
 	var st unix.Stat_t
@@ -49,7 +50,8 @@ func (b *file) stamp(fresh bool) stamp {
 	return stamp{File: st.Ino, Size: st.Size, Changed: st.Mtim.Nano()}
 }
 
-// inSidecar puts the stamp where a clean disk has no point to go to; whole says that all of the disk is known to have its point.
+// inSidecar encodes the stamp as the To mark of a sidecar, which a clean disk does not otherwise use. whole means that
+// the whole disk is known to match its point.
 func (s stamp) inSidecar(g ident.GroupID, whole bool) mark {
 	if s == (stamp{}) {
 		return mark{}
@@ -61,7 +63,7 @@ func (s stamp) inSidecar(g ident.GroupID, whole bool) mark {
 	return m
 }
 
-// seen is the stamp that the disk had when it became what the sidecar says.
+// seen returns the stamp that the disk had when it reached the clean state recorded in the sidecar.
 func (s *sidecar) seen() (st stamp, whole bool) {
 	if s.Phase != phaseClean {
 		return stamp{}, false
@@ -69,14 +71,15 @@ func (s *sidecar) seen() (st stamp, whole bool) {
 	return stamp{File: s.To.Number, Size: s.To.Size, Changed: int64(s.To.Point.End)}, s.To.Point.Digest[0] == 1
 }
 
-// set has the watch go by a stamp that b had earlier. With the zero stamp it notices no writes, and with no backing nothing.
+// set makes the watch compare b with an earlier stamp. With the zero stamp it detects no writes, and with a nil backing
+// it detects nothing.
 func (w *watch) set(b Backing, seen stamp, whole bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.backing, w.seen, w.whole = b, seen, whole
 }
 
-// look tells f whether the disk was written to, taken away or replaced. It gets no new stamp until f returns.
+// look calls f with whether the disk was written to, removed or replaced. The watch takes no new stamp until f returns.
 func (w *watch) look(f func(changed bool)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -84,7 +87,7 @@ func (w *watch) look(f func(changed bool)) {
 	f(ok && m.moved() || w.touched())
 }
 
-// fresh gives the disk a new stamp, which it keeps as long as nobody else writes to it.
+// fresh gives the disk a new stamp, which stays the same until the disk is written again.
 func (w *watch) fresh() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -94,14 +97,14 @@ func (w *watch) fresh() {
 	}
 }
 
-// touched reports whether somebody has written to the disk since it got its stamp.
+// touched reports whether the disk has been written to since it was stamped.
 func (w *watch) touched() bool {
 	b, ok := w.backing.(stamped)
 	return ok && w.seen != (stamp{}) && b.stamp(false) != w.seen
 }
 
-// checkAlone says that the disk can only be called whole while nobody else has it open: what he writes beside a change that is under way
-// leaves no trace of its own.
+// checkAlone clears whole if another process may have the disk open, because a foreign write during one of our own
+// changes would leave no trace in the stamp.
 func (w *watch) checkAlone() {
 	if b, ok := w.backing.(openElsewhere); !ok || b.openElsewhere() {
 		w.whole = false
