@@ -17,27 +17,28 @@ import (
 	"github.com/weirstor/weir/raftstore/room"
 )
 
-// Book is what the catalogues of objects say, sorted by slot, so that a node which takes a group in can find the blocks that are in
-// the bucket already. It lies in a folder of its own, in bounded memory, and does not outlive its use. Not safe for concurrent use.
+// Book is a temporary index of the catalogues of objects, sorted by slot. A node that is copying a group uses it to
+// find the blocks that are already in the bucket. It has its own directory, uses bounded memory, and is removed by
+// Close. It is not safe for concurrent use.
 type Book struct {
 	fs      vfs.FS
-	room    *room.FS // what the database sees of fs: where the disk is full, nothing is written any more
+	room    *room.FS // wraps fs for the database; stops all writes once the disk is full
 	dir     string
 	reserve int64
 	db      *pebble.DB
 	batch   *pebble.Batch
 	volumes map[ident.VolumeID]uint32
-	it      *pebble.Iterator // nil while something is being added
+	it      *pebble.Iterator // nil while entries are being added
 }
 
-// bookKeyBytes: volume (4), slot (8), complement of the object's number (4), offset of the frame (4).
+// bookKeyBytes is the size of a key: volume (4), slot (8), complement of the object's number (4), frame offset (4).
 const bookKeyBytes = 20
 
-// bookBatchBytes is how much is added at a time.
+// bookBatchBytes is the size at which a batch is committed.
 const bookBatchBytes = 1 << 20
 
-// OpenBook opens an empty book in dir, of which it removes whatever is there. It leaves reserve bytes of the disk free. storepack.ErrFull: the
-// disk has no room.
+// OpenBook creates an empty Book in dir, removing anything that is already there. The Book leaves reserve bytes of the
+// disk free. OpenBook returns storepack.ErrFull if the disk is full.
 func OpenBook(fs vfs.FS, dir string, reserve int64, log *slog.Logger) (*Book, error) {
 	if err := fs.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("book of objects: %w", err)
@@ -59,7 +60,7 @@ func OpenBook(fs vfs.FS, dir string, reserve int64, log *slog.Logger) (*Book, er
 	return b, nil
 }
 
-// Lost reports whether the disk was full when the book was to be written: all that is left to do is Close.
+// Lost reports whether a write failed because the disk was full. After that, only Close may be called.
 func (b *Book) Lost() bool { return b.room.Frozen() }
 
 func (b *Book) lost() error {
@@ -69,7 +70,8 @@ func (b *Book) lost() error {
 	return nil
 }
 
-// space returns storepack.ErrFull when the disk has less than the reserve left. A file system that can not tell says so when it is full.
+// space returns storepack.ErrFull if less than the reserve is free. If the file system cannot report its usage, a full
+// disk is detected only when a write fails.
 func (b *Book) space() error {
 	u, err := b.fs.GetDiskUsage(b.fs.PathDir(b.dir))
 	if err != nil || u.TotalBytes == 0 || int64(min(u.AvailBytes, 1<<62)) >= b.reserve {
@@ -78,7 +80,7 @@ func (b *Book) space() error {
 	return fmt.Errorf("book of objects: %w: %d bytes are free, %d are to be left", storepack.ErrFull, u.AvailBytes, b.reserve)
 }
 
-// Add adds the blocks with content that the catalogue of an object names. storepack.ErrFull: the disk has no room.
+// Add adds the nonzero blocks listed in the catalogue of object no. It returns storepack.ErrFull if the disk is full.
 func (b *Book) Add(no uint32, c *storepack.Catalogue) error {
 	if err := b.closeIter(); err != nil {
 		return err
@@ -120,8 +122,8 @@ func bookKey(volume uint32, slot uint64, no, at uint32) []byte {
 	return binary.BigEndian.AppendUint32(k, at)
 }
 
-// bookValue is the length of the frame (4), the blocks that it has (2), the position of the first of them in the frame (1), and for each
-// its class (1) and leaf (8).
+// bookValue encodes the frame's length (4), the mask of the slot's blocks in the frame (2), the position of the first
+// of them (1), and the class (1) and leaf (8) of each.
 func bookValue(f *storepack.FrameAt, s storepack.SlotChange, first int) []byte {
 	v := binary.LittleEndian.AppendUint32(nil, f.Len)
 	v = binary.LittleEndian.AppendUint16(v, s.Data)
@@ -142,8 +144,9 @@ func (b *Book) flush() error {
 	return b.space()
 }
 
-// Find looks for the blocks of a slot that have the leaves in want; a leaf of 0 is not looked for. Of several objects with a block
-// the one agreed on last counts, as far as usable says so of its number. What was not found is zero. storepack.ErrFull: the book is lost.
+// Find looks up the blocks of a slot that have the leaves in want, skipping leaves that are 0. If several usable
+// objects have a block, the one with the highest number wins. Blocks that are not found are zero in the result. Find
+// returns storepack.ErrFull if the Book is Lost.
 func (b *Book) Find(v ident.VolumeID, slot uint64, want *[SlotBlocks]leaf.Leaf, usable func(no uint32) bool) (Slot, error) {
 	out, err := b.find(v, slot, want, usable)
 	return out, errors.Join(err, b.lost())
@@ -182,7 +185,7 @@ func (b *Book) find(v ident.VolumeID, slot uint64, want *[SlotBlocks]leaf.Leaf, 
 	return out, nil
 }
 
-// offered fills in what one frame has of a slot.
+// offered fills in the wanted blocks of out that one frame provides.
 func offered(k, value []byte, want *[SlotBlocks]leaf.Leaf, usable func(no uint32) bool, out *Slot) error {
 	if len(value) < 7 {
 		return fmt.Errorf("%w: book of objects: %d bytes for a slot", ErrDamaged, len(value))
@@ -213,11 +216,11 @@ func (b *Book) closeIter() error {
 	return err
 }
 
-// Close ends the use of the book, and removes it.
+// Close closes the Book and removes its directory.
 func (b *Book) Close() error {
 	err := errors.Join(b.closeIter(), b.batch.Close(), b.db.Close())
 	if b.Lost() {
-		err = nil // of what is not there any more
+		err = nil // the errors concern data that is discarded anyway
 	}
 	return errors.Join(err, b.fs.RemoveAll(b.dir))
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// changedPartMax is the number of slots in one part of the list of changed slots.
+// changedPartMax is the maximum number of slots in one part of a list of changed slots.
 const changedPartMax = 1 << 16
 
-// appendChanged appends the encoding of a part, ascending slots without repeats, to b.
+// appendChanged appends the encoding of one part to b. slots must be strictly ascending.
 func appendChanged(b []byte, slots []uint64) []byte {
 	b = binary.AppendUvarint(b, uint64(len(slots)))
 	last := uint64(0)
@@ -40,7 +40,7 @@ func decodeChanged(b []byte, f func(slot uint64)) error {
 	return d.err
 }
 
-// putChanged writes a list of slots, which it sorts, as parts from number part on, and returns the next part number.
+// putChanged sorts slots, writes them as parts numbered from part on, and returns the next part number.
 func putChanged(b *pebble.Batch, volume uint32, number uint64, part uint32, slots []uint64) (uint32, error) {
 	slices.Sort(slots)
 	slots = slices.Compact(slots)
@@ -55,8 +55,8 @@ func putChanged(b *pebble.Batch, volume uint32, number uint64, part uint32, slot
 	return part, nil
 }
 
-// Changed returns the slots of the volume that points with numbers above from, up to and including to, have written.
-// The point from must be kept, since lists older than the oldest kept point are dropped.
+// Changed returns the slots of the volume that were written by points with numbers in (from, to]. Point from must still
+// be kept, because lists older than the oldest kept point are dropped.
 func (d *DB) Changed(volume uint32, from, to uint64) (*roaring64.Bitmap, error) {
 	it, err := d.newLists()
 	if err != nil {
@@ -66,8 +66,8 @@ func (d *DB) Changed(volume uint32, from, to uint64) (*roaring64.Bitmap, error) 
 	return set, errors.Join(err, it.Close())
 }
 
-// newLists returns an iterator for lists of changed slots. Its bounds are to be set first: without them it would pass the remains of
-// all lists that were removed.
+// newLists returns an iterator over the lists of changed slots. The caller must narrow its bounds first, or it would
+// scan the tombstones of all removed lists.
 func (d *DB) newLists() (*pebble.Iterator, error) {
 	it, err := d.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyChanged}, UpperBound: []byte{keyChanged + 1}})
 	if err != nil {
@@ -76,7 +76,7 @@ func (d *DB) newLists() (*pebble.Iterator, error) {
 	return it, nil
 }
 
-// changed is Changed, with an iterator of newLists.
+// changed implements Changed with an iterator from newLists.
 func changed(it *pebble.Iterator, volume uint32, from, to uint64) (*roaring64.Bitmap, error) {
 	set := roaring64.New()
 	it.SetBounds(changedKey(volume, from+1, 0), changedKey(volume, to+1, 0))

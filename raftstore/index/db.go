@@ -16,11 +16,11 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/durable"
 )
 
-// FormatVersion is the newest version that this build reads. An index has version 1 until a frame of storepack.TypeLoose is to be
-// written: builds that could not read one refuse it from then on.
+// FormatVersion is the newest format version that this build reads. An index stays at version 1 until the first frame
+// of storepack.TypeLoose is written. From then on, builds that cannot read such frames reject it.
 const FormatVersion = 2
 
-// ErrNoPoint is what a lookup says of a point that is not there.
+// ErrNoPoint means that a point is not in the index.
 var ErrNoPoint = errors.New("point is not in the snapshot index")
 
 // Options configure a DB. The zero value is usable.
@@ -28,12 +28,12 @@ type Options struct {
 	FS            vfs.FS // default: the operating system's
 	CacheBytes    int64  // default 32 MiB
 	MemTableBytes int64  // default 16 MiB
-	SpareBytes    int64  // kept back in the file DIR.spare, for a disk that runs full
+	SpareBytes    int64  // space reserved in the file DIR.spare, released when the disk fills up
 	Logger        *slog.Logger
 }
 
-// DB is the snapshot index of one node. It reads and writes the entries of slots itself, and owns a part for each other kind of key.
-// Safe for concurrent use; at most one Intake, Mover or Forget may work on a group at a time.
+// DB is the snapshot index of one node. It handles slot entries itself, and has a component for each other kind of key.
+// It is safe for concurrent use, but at most one Intake, Mover or Forget may work on a group at a time.
 type DB struct {
 	Points  *Points
 	Volumes *Volumes
@@ -46,7 +46,8 @@ type DB struct {
 	logger *slog.Logger
 }
 
-// Open opens the index in dir, which it creates if absent. storepack.ErrFull: the disk has no room for what opening writes.
+// Open opens the index in dir, creating it if necessary. It returns storepack.ErrFull if the disk is too full to open
+// it.
 func Open(dir string, opt Options) (*DB, error) {
 	if opt.CacheBytes <= 0 {
 		opt.CacheBytes = 32 << 20
@@ -88,14 +89,15 @@ func Open(dir string, opt Options) (*DB, error) {
 	return d, nil
 }
 
-// inPlace reports whether the database goes on writing to a file: to its logs and manifests. Tables are synced before a manifest names
-// them, and there are many.
+// inPlace reports whether Pebble keeps appending to a file, as it does to logs and manifests. Tables are excluded:
+// there are many, and each is synced before a manifest refers to it.
 func inPlace(name string) bool {
 	return strings.HasSuffix(name, ".log") || strings.HasPrefix(name, "MANIFEST-")
 }
 
-// takeOver has what the log of the database has written to tables, in small pieces. Builds before December 2026 deleted a range for
-// each forgotten point: read into one memtable of the full size, those take minutes and GiB of memory.
+// takeOver flushes Pebble's write-ahead log to tables, using small memtables. A log written by a build from before
+// December 2026 has a range deletion for each forgotten point. Replaying those into one full-size memtable takes
+// minutes and gigabytes of memory.
 func (d *DB) takeOver(dir string, opt Options) error {
 	o := d.options(opt)
 	o.MemTableSize = takeOverBytes
@@ -109,7 +111,7 @@ func (d *DB) takeOver(dir string, opt Options) error {
 // takeOverBytes is the size of the memtables in takeOver.
 const takeOverBytes = 64 << 10
 
-// memTableBytes is how much the database collects in memory before it writes a table.
+// memTableBytes is the default size of a memtable.
 const memTableBytes = 16 << 20
 
 func (d *DB) options(opt Options) *pebble.Options {
@@ -130,14 +132,14 @@ func (d *DB) options(opt Options) *pebble.Options {
 	return o
 }
 
-// damaged is told of files of the database that are missing or do not check. Whoever wanted to read them gets an error.
+// damaged logs a missing or corrupt database file. The read that hit it returns an error.
 func (d *DB) damaged(info pebble.DataCorruptionInfo) {
 	if !d.fs.Frozen() {
 		d.logger.Error("snapshot index: damage", "file", info.Path, "err", info.Details)
 	}
 }
 
-// quietLogger passes on what the database finds wrong; what it does is not of interest.
+// quietLogger forwards Pebble's errors and drops its informational messages.
 type quietLogger struct{ l *slog.Logger }
 
 func (quietLogger) Infof(string, ...any) {}
@@ -145,8 +147,8 @@ func (q quietLogger) Errorf(f string, args ...any) {
 	q.l.Error("snapshot index: " + fmt.Sprintf(f, args...))
 }
 func (q quietLogger) Fatalf(f string, args ...any) {
-	// The database can not write its log and does not know what it has: the node stops here and recovers when it is
-	// started again. A disk that is full does not come to this.
+	// Pebble cannot write its log, so its state is unknown. The node stops here and recovers on restart. A full disk
+	// does not lead here.
 	q.l.Error("snapshot index: " + fmt.Sprintf(f, args...))
 	panic("snapshot index: " + fmt.Sprintf(f, args...))
 }
@@ -159,7 +161,7 @@ func (d *DB) Sync() error {
 	return d.lost()
 }
 
-// Close closes the database. Readers must be closed before.
+// Close closes the database. All Readers must be closed first.
 func (d *DB) Close() error {
 	d.Leave()
 	err := d.db.Close()

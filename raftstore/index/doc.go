@@ -1,14 +1,16 @@
-// Package index is the snapshot index of one node: from volume, block and point to the frame that has the block, at a
-// cost that does not depend on the number of points. docs/format-store.md specifies keys and values.
+// Package index is a node's snapshot index. It maps a volume, a block and a recovery point to the frame of a store pack
+// that holds the block, at a cost that is independent of the number of points. docs/format-store.md specifies the keys
+// and values.
 //
-// For every 64 KiB slot of a volume and every point that changed it there is one entry: the leaf, class and location of
-// each of its 16 blocks as they are at that point, changed by it or not. Entries of a slot lie side by side, newest
-// first, so a lookup is one seek. A point that is not kept any more is forgotten by removing the entries that no kept
-// point sees; the frames that die with them are counted off their packs.
+// A volume is divided into slots of 64 KiB. The index has one entry for each slot and each point that changed it. The
+// entry holds the hash (leaf), class and location of all 16 blocks at that point, including the unchanged ones. The
+// entries of a slot are adjacent, newest first, so a lookup is a single seek. Deleting ("forgetting") a point removes
+// the entries that are visible at no remaining point, and lowers the live block counts of the affected packs.
 //
-// A DB owns five parts, none of which calls another: Points (their records), Volumes (their numbers), Packs (live blocks of each
-// store pack), Sizes (what a group stores) and Objects (notes on the bucket). Entries are read by a Reader, and written by an Intake
-// (a new point), an entryRemover (a point that goes) or a Mover (blocks that go to another pack), which then tell the parts.
+// A DB has five independent components: Points (point records), Volumes (volume numbers), Packs (live blocks per store
+// pack), Sizes (storage used per group) and Objects (state of the bucket's objects). A Reader reads entries. They are
+// written by an Intake (adds a point), an entryRemover (removes a point) or a Mover (relocates blocks to another pack),
+// each of which then updates the components.
 //
-// Everything here can be made again from the store packs and the group's list of points.
+// The whole index can be rebuilt from the store packs and the group's list of points.
 package index

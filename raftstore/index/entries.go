@@ -7,15 +7,15 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Written is what one point wrote to one slot.
+// Written identifies the entry that one point wrote for one slot.
 type Written struct {
 	Volume       uint32
 	Slot, Number uint64
-	Newer        uint64 // number of the next point that wrote the slot; 0: none has
+	Newer        uint64 // number of the next point that wrote the slot; 0 if there is none
 }
 
-// Entries calls f with every entry, those of a slot one after the other, newest first, and with the slot at that point,
-// valid during the call. It reads the whole index as it was when it was called.
+// Entries calls f for every entry in the index, slot by slot and newest first within a slot. s is valid only during the
+// call. Entries reads a consistent snapshot taken when it is called.
 func (d *DB) Entries(f func(e Written, s *Slot) error) error {
 	r, err := d.NewReader()
 	if err != nil {
@@ -44,8 +44,8 @@ func (d *DB) Entries(f func(e Written, s *Slot) error) error {
 	return errors.Join(err, r.Close())
 }
 
-// Each calls f with the entries of a volume's slots from slot from on, newest first within a slot, until f returns false.
-// s is valid during the call only.
+// Each calls f for the entries of a volume, starting at slot from and newest first within a slot, until f returns
+// false. s is valid only during the call.
 func (d *DB) Each(volume uint32, from uint64, f func(slot, number uint64, s *Slot) bool) error {
 	it, err := d.db.NewIter(&pebble.IterOptions{
 		LowerBound: appendSlotKey(nil, volume, from, ^uint64(0)), UpperBound: after(appendSlotKey(nil, volume, 0, 0)[:5])})

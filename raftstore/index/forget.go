@@ -12,13 +12,14 @@ import (
 // forgetBatch is the number of entries removed with one batch.
 const forgetBatch = 4096
 
-// entryRemover removes entries and counts off the blocks that die with them. The batch says so key by key: a deletion of a range for every
-// point would overlap with those before it, and each reader would pay for all pairs of them.
+// entryRemover removes entries and subtracts the blocks that become unreferenced from the usage counts. It deletes key
+// by key: range deletions for successive points would overlap, and every reader would pay a cost quadratic in their
+// number.
 type entryRemover struct {
 	d     *DB
 	group ident.GroupID
 	r     *Reader
-	lists *pebble.Iterator // of newLists, as they were in the beginning
+	lists *pebble.Iterator // from newLists; sees the lists as they were when the removal started
 	batch *pebble.Batch
 	usage usageDelta
 	count int
@@ -38,7 +39,7 @@ func (d *DB) newEntryRemover(g ident.GroupID) (*entryRemover, error) {
 	return e, nil
 }
 
-// renew begins a batch, with a Reader that sees what is left.
+// renew starts a new batch, and a new Reader that sees the removals so far.
 func (e *entryRemover) renew() (err error) {
 	if e.r, err = e.d.NewReader(); err == nil {
 		e.batch = e.d.db.NewBatch()
@@ -46,9 +47,9 @@ func (e *entryRemover) renew() (err error) {
 	return err
 }
 
-// lookAround finds the entry of the slot that is visible at the point with the number, and its neighbours if it was written above
-// floor. A point sees each entry, so the one before is what the point before that entry sees: to step there would be to pass the
-// remains of all that were forgotten in between.
+// lookAround loads the slot's entry that is visible at point number and, if that entry was written above floor, its
+// neighbours. Every entry is visible at some point, so the older neighbour is found by a lookup at the preceding point.
+// Stepping the iterator instead would scan the tombstones of all forgotten entries in between.
 func (e *entryRemover) lookAround(volume uint32, slot, number, floor uint64) (err error) {
 	a := &e.a
 	*a = around{}
@@ -65,9 +66,8 @@ func (e *entryRemover) lookAround(volume uint32, slot, number, floor uint64) (er
 	return err
 }
 
-// forgetEntry removes the entry of the slot that is visible at the point with the number if it was written above floor.
-// A block dies with the entry unless the entry before or the one after has it at the same location too: a block keeps its
-// location as long as it is not changed.
+// forgetEntry removes the slot's entry that is visible at point number, if it was written above floor. A block keeps
+// its location until it changes, so it becomes unreferenced unless the older or newer entry has the same location.
 func (e *entryRemover) forgetEntry(volume uint32, slot, number, floor uint64) error {
 	if err := e.lookAround(volume, slot, number, floor); err != nil {
 		return err
@@ -81,7 +81,7 @@ func (e *entryRemover) forgetEntry(volume uint32, slot, number, floor uint64) er
 			e.usage.dead(at.Pack)
 			e.size.dead++
 		}
-		if older != (Loc{}) && older == newer && at != older { // it had come back: two stretches become one
+		if older != (Loc{}) && older == newer && at != older { // the block had returned: its two spans merge
 			e.usage.dead(older.Pack)
 			e.size.dead++
 		}
@@ -89,7 +89,7 @@ func (e *entryRemover) forgetEntry(volume uint32, slot, number, floor uint64) er
 	return e.remove(appendSlotKey(nil, volume, slot, e.a.number))
 }
 
-// remove has the batch delete a key.
+// remove adds the deletion of key to the batch, and commits the batch when it is full.
 func (e *entryRemover) remove(key []byte) error {
 	if err := e.batch.Delete(key, nil); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
@@ -103,8 +103,7 @@ func (e *entryRemover) remove(key []byte) error {
 	return e.renew()
 }
 
-// forgetWritten forgets what is visible at the point with the number of the slots that points above from, up to and including to, have
-// written.
+// forgetWritten calls forgetEntry for each slot that was written by points with numbers in (from, to].
 func (e *entryRemover) forgetWritten(volume uint32, from, to, number, floor uint64) error {
 	slots, err := changed(e.lists, volume, from, to)
 	if err != nil {
@@ -130,7 +129,7 @@ func (e *entryRemover) forgetLists(volume uint32, first, last uint64) error {
 	return nil
 }
 
-// commit applies what was forgotten so far.
+// commit applies the removals so far.
 func (e *entryRemover) commit() error {
 	err := e.usage.write(e.batch)
 	if err == nil {
@@ -146,10 +145,10 @@ func (e *entryRemover) commit() error {
 	return nil
 }
 
-// finish applies the rest and ends the use of e.
+// finish commits the remaining removals and closes e.
 func (e *entryRemover) finish() error { return errors.Join(e.commit(), e.close()) }
 
-// close ends the use of e, without what was forgotten since the last commit.
+// close closes e and discards the uncommitted removals.
 func (e *entryRemover) close() error { return errors.Join(e.closeBatch(), e.lists.Close()) }
 
 func (e *entryRemover) closeBatch() error {
@@ -164,21 +163,22 @@ func (e *entryRemover) closeBatch() error {
 	return err
 }
 
-// Forget removes the point and every entry that no other point of the group sees. The newest point of a group is only
-// forgotten by ForgetLast. The point can not be looked up from the beginning of the call on; a Forget that a crash cut off is
-// completed by calling it again, and Numbers tells of it. Nothing of it is durable before Sync. TakeDead tells which
-// store packs are not needed any more. hidden, if not nil, is called when lookups do not find the point any more and
-// before anything that it sees is removed.
+// Forget removes a point and every entry that is visible at no other point of the group. It refuses the newest point;
+// see ForgetLast. Lookups of the point fail from the start of the call. If hidden is not nil, it is called once they
+// do, and before any entry is removed.
+//
+// The removal is not durable until Sync. If a crash interrupts it, Numbers reports the point as being forgotten, and
+// calling Forget again completes it. Afterwards, TakeDead returns the store packs that are no longer needed.
 func (d *DB) Forget(g ident.GroupID, number uint64, hidden func()) error {
 	return d.forget(g, number, false, hidden)
 }
 
-// ForgetLast is Forget for the newest point of a group that the node does not store any more, too.
+// ForgetLast is like Forget, but also accepts the newest point. It is for groups that the node no longer stores.
 func (d *DB) ForgetLast(g ident.GroupID, number uint64, hidden func()) error {
 	return d.forget(g, number, true, hidden)
 }
 
-// finishForgetLast removes the points above the newest kept one that ForgetLast has left half.
+// finishForgetLast completes interrupted ForgetLast calls, whose points lie above the newest kept point.
 func (d *DB) finishForgetLast(g ident.GroupID) error {
 	for {
 		p, err := d.Points.Newest(g)
@@ -219,7 +219,7 @@ func (d *DB) forget(g ident.GroupID, number uint64, last bool, hidden func()) er
 	return nil
 }
 
-// forgetVolumes removes the entries that only the point sees, and its record with the last of them.
+// forgetVolumes removes the entries that are visible only at p. The last batch also removes p's record.
 func (d *DB) forgetVolumes(p, before, next *Point) error {
 	e, err := d.newEntryRemover(p.Group)
 	if err != nil {
@@ -240,9 +240,9 @@ func (d *DB) forgetVolumes(p, before, next *Point) error {
 	return nil
 }
 
-// forgetVolume removes the entries of a volume that only the point with the number sees. Of a slot that was written again up to the
-// next point those are the ones above the point before; of a volume that the next point lacks, all of those. The lists of changed slots
-// go with the volume's oldest point: what that one has is not compared with anything older.
+// forgetVolume removes a volume's entries that are visible only at point number. These are the entries written after
+// the previous point, in slots that the next point has overwritten, or in all slots if the next point lacks the volume.
+// The lists of changed slots are removed with the volume's oldest point, because nothing older remains to compare with.
 func (e *entryRemover) forgetVolume(v *Volume, number uint64, before, next *Point) error {
 	floor, end := uint64(0), number
 	if before != nil {

@@ -7,10 +7,10 @@ import (
 	"github.com/weirstor/weir/raftstore/room"
 )
 
-// openBytes is what opening the index may need.
+// openBytes is the free space that opening the index may need.
 const openBytes = 4 << 20
 
-// openRoom makes the file system of the database, whose operations wait for space.
+// openRoom sets up the database's file system, whose operations wait for free space when the disk is full.
 func (d *DB) openRoom(dir string, opt Options) error {
 	fs := opt.FS
 	parent := fs.PathDir(dir)
@@ -24,12 +24,12 @@ func (d *DB) openRoom(dir string, opt Options) error {
 	}
 	u, err := fs.GetDiskUsage(parent)
 	if err != nil || u.TotalBytes == 0 || u.AvailBytes >= openBytes {
-		return nil // a file system that can not tell says so later
+		return nil // if usage is unknown, a later write detects a full disk
 	}
 	return fmt.Errorf("snapshot index: %w: %d bytes are free in %s, %d are needed", storepack.ErrFull, u.AvailBytes, parent, int64(openBytes))
 }
 
-// told is told of a disk that runs full, and of its recovery.
+// told logs that the disk has become full or has free space again.
 func (d *DB) told(full bool) {
 	if full {
 		d.logger.Error("snapshot index: the disk is full; no points are taken in until it has room, those that are here can be read")
@@ -38,8 +38,8 @@ func (d *DB) told(full bool) {
 	d.logger.Info("snapshot index: the disk has room again")
 }
 
-// Full returns storepack.ErrFull while the disk has no room for new points. What is there can be read, and forgotten. It looks for
-// room itself: an index that was full goes on by being asked.
+// Full returns storepack.ErrFull while the disk has no space for new points. Existing points can still be read and
+// forgotten. Full also probes for free space, so calling it lets a stalled index resume.
 func (d *DB) Full() error {
 	if err := d.fs.Check(); err != nil {
 		return fmt.Errorf("snapshot index: %w: %w", storepack.ErrFull, err)
@@ -47,8 +47,9 @@ func (d *DB) Full() error {
 	return nil
 }
 
-// Waiting returns how many operations of the database wait for room on its disk.
+// Waiting returns the number of database operations that are waiting for free space.
 func (d *DB) Waiting() int { return d.fs.Waiting() }
 
-// Leave has calls that wait for room on a full disk return with storepack.ErrFull, now and from now on. Only Close may follow.
+// Leave makes current and future calls that wait for free space return storepack.ErrFull. Only Close may be called
+// afterwards.
 func (d *DB) Leave() { d.fs.Leave() }

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Intake writes the entries of one new point. They count, all of them, from Commit on; before it, lookups at older
-// points do not see them. Not safe for concurrent use.
+// Intake writes the entries of one new point. They take effect together at Commit. Lookups at older points never see
+// them. An Intake is not safe for concurrent use.
 type Intake struct {
 	d      *DB
 	group  ident.GroupID
@@ -28,8 +28,9 @@ type Intake struct {
 	flushed bool
 }
 
-// Begin begins the point with the number, which must be higher than that of every point of the group. What an earlier,
-// unfinished Intake of the group left is removed, and what a ForgetLast that was cut off did. storepack.ErrFull: the disk has no room for new points.
+// Begin starts an Intake for a point whose number must be higher than all others in the group. It first cleans up after
+// an unfinished Intake or an interrupted ForgetLast of the group. It returns storepack.ErrFull if the disk has no space
+// for new points.
 func (d *DB) Begin(g ident.GroupID, number uint64) (*Intake, error) {
 	if err := d.Full(); err != nil {
 		return nil, err
@@ -44,8 +45,8 @@ func (d *DB) Begin(g ident.GroupID, number uint64) (*Intake, error) {
 		changed: map[uint32][]uint64{}, parts: map[uint32]uint32{}}, nil
 }
 
-// PutSlot writes the slot as it is at the new point. older is the slot as it is at the point before, and own what this
-// Intake wrote for it and flushed, nil if nothing. Call it once for a slot between two Flushes.
+// PutSlot writes s as the slot's state at the new point. older is the slot at the previous point. own is the state that
+// this Intake has already flushed for the slot, or nil. PutSlot may be called only once per slot between two Flushes.
 func (k *Intake) PutSlot(volume uint32, slot uint64, older, own, s *Slot) error {
 	for i := range s {
 		now, before := s[i].Loc, older[i].Loc
@@ -71,16 +72,17 @@ func (k *Intake) PutSlot(volume uint32, slot uint64, older, own, s *Slot) error 
 	return nil
 }
 
-// Wrote says that of the blocks put, so many were written to store packs for this point, with so many bytes.
+// Wrote records how many of the blocks passed to PutSlot were newly written to store packs, and their size in bytes.
 func (k *Intake) Wrote(blocks, bytes int64) {
 	k.size.fresh += blocks
 	k.size.bytes += bytes
 }
 
-// Len is the size of what was put since the last Flush, in bytes.
+// Len returns the size in bytes of the entries added since the last Flush.
 func (k *Intake) Len() int { return k.batch.Len() }
 
-// Flush commits what was put so far, so that a new Reader sees it at the new point. Not durable.
+// Flush commits the entries added so far, so that a new Reader sees them at the new point. It does not make them
+// durable.
 func (k *Intake) Flush() error {
 	if err := k.putLists(); err != nil {
 		return err
@@ -130,8 +132,8 @@ func (k *Intake) commit(o *pebble.WriteOptions) error {
 	return nil
 }
 
-// Commit makes the point, which must have the group and number of the Intake, and everything put durable and visible.
-// The frames that the entries refer to must be durable before. It ends the Intake.
+// Commit makes the point and all of its entries durable and visible, and ends the Intake. p must have the Intake's
+// group and number. The frames that the entries refer to must already be durable.
 func (k *Intake) Commit(p *Point) error {
 	if p.Group != k.group || p.Number != k.number {
 		return fmt.Errorf("snapshot index: point %d of group %s does not end the intake of %d of %s", p.Number, p.Group,
@@ -168,7 +170,7 @@ func (k *Intake) Abort() error {
 	return k.d.ForgetUnfinished(k.group)
 }
 
-// encodeIntake returns the value of the record of an unfinished point: the volumes that it has written.
+// encodeIntake encodes the record of an unfinished point, which lists the volumes that the point has written.
 func encodeIntake(number uint64, volumes []uint32) []byte {
 	b := binary.AppendUvarint(nil, number)
 	b = binary.AppendUvarint(b, uint64(len(volumes)))
@@ -187,8 +189,8 @@ func decodeIntake(b []byte) (number uint64, volumes []uint32, err error) {
 	return number, volumes, d.err
 }
 
-// ForgetUnfinished removes the entries of an unfinished point of the group, if there is one. No Intake of the group may be open. It can
-// be repeated; nothing of it is durable before Sync.
+// ForgetUnfinished removes the entries of the group's unfinished point, if there is one. No Intake of the group may be
+// open. It is idempotent, and is not durable until Sync.
 func (d *DB) ForgetUnfinished(g ident.GroupID) error {
 	v, err := d.get(intakeKey(g))
 	if errors.Is(err, pebble.ErrNotFound) {

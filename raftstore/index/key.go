@@ -10,9 +10,9 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// The first byte of a key says what it is; docs/format-store.md has the table. Numbers in keys are big-endian.
+// The first byte of a key is its type. docs/format-store.md has the full table. Numbers in keys are big-endian.
 const (
-	keyFormat     = 'f' // format version and numbers given out
+	keyFormat     = 'f' // format version and allocated volume numbers
 	keyPoint      = 'p' // group, number: a point
 	keyIdentity   = 'i' // group, timeline, end, digest: number of the point
 	keyIntake     = 'w' // group: a point that is being written
@@ -20,18 +20,18 @@ const (
 	keyChanged    = 'c' // volume, number, part: slots that a point changed
 	keyPack       = 's' // pack: live and total blocks
 	keyLoose      = 'l' // pack that is to be compressed again
-	keyObjectUsed = 'o' // pack in the bucket whose blocks entries refer to
-	keyVolume     = 'n' // number of a volume: its group and ID, also when no point knows it by the number any more
-	keyPast       = 't' // group: packs in the bucket that its past names, as the bucket tells it
+	keyObjectUsed = 'o' // object in the bucket whose blocks are indexed
+	keyVolume     = 'n' // volume number: its group and ID; kept after the last point that uses the number
+	keyPast       = 't' // group: the objects that its history in the bucket refers to
 )
 
 const (
-	slotPrefixBytes = 13 // of a keySlot without the number
+	slotPrefixBytes = 13 // length of a keySlot key without the point number
 	slotKeyBytes    = slotPrefixBytes + 8
 )
 
-// comparer orders keys by their bytes. What identifies a slot is the prefix by which filters are asked, so that a
-// lookup in a slot never written reads no table.
+// comparer orders keys bytewise. It splits off the volume and slot as the bloom filter prefix, so that a lookup in a
+// slot that was never written reads no table.
 var comparer = func() *pebble.Comparer {
 	c := *pebble.DefaultComparer
 	c.Name = "weir.index.1"

@@ -10,7 +10,8 @@ import (
 	"github.com/weirstor/weir/raftstore/room"
 )
 
-// kv is the database under all parts of the index, on a file system whose writes wait for room. It knows no keys.
+// kv is the Pebble database that all components of the index share, on a file system whose writes wait for free space.
+// It knows nothing about the key layout.
 type kv struct {
 	db *pebble.DB
 	fs *room.FS
@@ -25,7 +26,7 @@ func (d *kv) get(key []byte) ([]byte, error) {
 	return v, closer.Close()
 }
 
-// scan calls f with all keys that begin with prefix, in order, and their values, valid during the call.
+// scan calls f, in order, with each key that starts with prefix and its value. Both are valid only during the call.
 func (d *kv) scan(prefix []byte, f func(k, v []byte) error) error {
 	it, err := d.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: after(prefix)})
 	if err != nil {
@@ -46,7 +47,8 @@ func (d *kv) scan(prefix []byte, f func(k, v []byte) error) error {
 	return nil
 }
 
-// lost returns storepack.ErrFull when what was written may not be on the disk: the index was left while that was full.
+// lost returns storepack.ErrFull if writes may not have reached the disk because Leave was called while the disk was
+// full.
 func (d *kv) lost() error {
 	if d.fs.Frozen() {
 		return fmt.Errorf("snapshot index: %w: it was closed before that was written", storepack.ErrFull)

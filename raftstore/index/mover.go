@@ -7,14 +7,14 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Entry is a slot as it is at the point with the number, and at newer ones up to the next Entry.
+// Entry is the state of a slot from point Number until the next Entry.
 type Entry struct {
 	Number uint64
 	Slot   Slot
 }
 
-// Mover changes where entries say that blocks are, so that a store pack can be emptied. Nobody else may write entries of
-// the same volumes meanwhile: between Entries and Commit they must stay as they are. Not safe for concurrent use.
+// Mover updates the block locations in entries, so that a store pack can be emptied. Nothing else may write entries of
+// the same volumes between Entries and Commit. A Mover is not safe for concurrent use.
 type Mover struct {
 	d       *DB
 	r       *Reader
@@ -32,8 +32,8 @@ func (d *DB) NewMover() (*Mover, error) {
 	return &Mover{d: d, r: r, batch: d.db.NewBatch(), usage: usageDelta{}}, nil
 }
 
-// Entries returns the whole history of the slot, newest first, as it was when the Mover was made. Valid until the next
-// call of a method.
+// Entries returns the slot's whole history, newest first, as of the Mover's creation or last Commit. The result is
+// valid until the next method call.
 func (m *Mover) Entries(volume uint32, slot uint64) ([]Entry, error) {
 	m.entries = m.entries[:0]
 	m.r.key = appendSlotKey(m.r.key[:0], volume, slot, 1<<64-1)
@@ -48,14 +48,14 @@ func (m *Mover) Entries(volume uint32, slot uint64) ([]Entry, error) {
 	return m.entries, m.r.failed()
 }
 
-// Move has the entries of the slot say that blocks are where to maps their locations. The new locations are durable already.
-// Call it once for a slot.
+// Move rewrites the block locations in all entries of a slot according to the map to. The new locations must already be
+// durable. Move may be called only once per slot.
 func (m *Mover) Move(volume uint32, slot uint64, to map[Loc]Loc) error {
 	entries, err := m.Entries(volume, slot)
 	if err != nil {
 		return err
 	}
-	var newer, newerNow Slot // the entry after, as it was and as it is now
+	var newer, newerNow Slot // the next newer entry, before and after the move
 	for k := range entries {
 		e := &entries[k]
 		was, changed := e.Slot, false
@@ -76,8 +76,8 @@ func (m *Mover) Move(volume uint32, slot uint64, to map[Loc]Loc) error {
 	return nil
 }
 
-// recount counts a block of an entry that was at one location and is at another now. Only the newest entry of a stretch that has it at the
-// same location counts: two stretches become one when both are moved to the same location.
+// recount updates the usage counts for a block of an entry that has moved from was to now. In a span of entries with
+// the same location, only the newest counts. Two spans merge when both move to the same location.
 func (m *Mover) recount(was, newerWas, now, newerNow Loc) {
 	before, after := was != (Loc{}) && was != newerWas, now != (Loc{}) && now != newerNow
 	if before && after && was == now {
@@ -91,7 +91,7 @@ func (m *Mover) recount(was, newerWas, now, newerNow Loc) {
 	}
 }
 
-// Commit applies what was moved. It is visible on return, and durable after Sync. Entries then sees what is there now.
+// Commit applies the moves. They are visible on return, also to Entries, and durable after Sync.
 func (m *Mover) Commit() error {
 	err := m.usage.write(m.batch)
 	if err == nil {
@@ -108,7 +108,7 @@ func (m *Mover) Commit() error {
 	return err
 }
 
-// Close ends the use of m, without what was moved since the last Commit.
+// Close closes m and discards the uncommitted moves.
 func (m *Mover) Close() error {
 	var err error
 	if m.batch != nil {

@@ -13,14 +13,14 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// Objects notes what the node knows of objects in the bucket: which are indexed, and which the past of a group names. Its state is in
-// the database alone.
+// Objects records which objects in the bucket this node has indexed, and which objects each group's history in the
+// bucket (see Past) refers to. It keeps no state in memory.
 type Objects struct{ kv *kv }
 
 func objectUsedKey(no uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyObjectUsed}, no) }
 
-// Indexed lists the packs in the bucket whose blocks the entries refer to, as far as they have them, each with its nonce if that
-// is known.
+// Indexed returns the objects whose blocks the entries refer to wherever possible, each with its nonce if that is
+// known.
 func (o *Objects) Indexed() (map[uint32]storepack.Nonce, error) {
 	out := map[uint32]storepack.Nonce{}
 	err := o.kv.scan([]byte{keyObjectUsed}, func(k, v []byte) error {
@@ -35,7 +35,8 @@ func (o *Objects) Indexed() (map[uint32]storepack.Nonce, error) {
 	return out, err
 }
 
-// PutIndexed notes that Indexed has the pack, with its nonce unless that is zero. It is durable as soon as everything that was committed before it is.
+// PutIndexed marks an object as indexed, and stores its nonce unless that is zero. The mark does not become durable
+// before the commits that precede it.
 func (o *Objects) PutIndexed(no uint32, nonce storepack.Nonce) error {
 	var value []byte
 	if nonce != (storepack.Nonce{}) {
@@ -47,7 +48,7 @@ func (o *Objects) PutIndexed(no uint32, nonce storepack.Nonce) error {
 	return nil
 }
 
-// ForgetObject removes what is known of a pack in the bucket that is deleted.
+// ForgetObject removes the records of an object that was deleted from the bucket.
 func (d *DB) ForgetObject(no uint32) error {
 	if err := d.db.Delete(objectUsedKey(no), pebble.NoSync); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
@@ -55,7 +56,7 @@ func (d *DB) ForgetObject(no uint32) error {
 	return d.Packs.Forget(no)
 }
 
-// PutPast notes which objects the past names that the bucket tells of a group, instead of those noted before. It is durable on return.
+// PutPast durably replaces the set of objects that a group's history in the bucket refers to.
 func (o *Objects) PutPast(g ident.GroupID, objects *roaring64.Bitmap) error {
 	b, err := objects.ToBytes()
 	if err == nil {
@@ -67,7 +68,7 @@ func (o *Objects) PutPast(g ident.GroupID, objects *roaring64.Bitmap) error {
 	return o.kv.lost()
 }
 
-// ForgetPast forgets what PutPast has noted of a group.
+// ForgetPast removes the set that PutPast stored for a group.
 func (o *Objects) ForgetPast(g ident.GroupID) error {
 	if err := o.kv.db.Delete(pastKey(g), pebble.NoSync); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
@@ -75,7 +76,7 @@ func (o *Objects) ForgetPast(g ident.GroupID) error {
 	return nil
 }
 
-// Pasts returns what PutPast has noted.
+// Pasts returns the sets that PutPast stored, by group.
 func (o *Objects) Pasts() (map[ident.GroupID]*roaring64.Bitmap, error) {
 	out := map[ident.GroupID]*roaring64.Bitmap{}
 	err := o.kv.scan([]byte{keyPast}, func(k, v []byte) error {

@@ -12,8 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Packs counts the live blocks of each store pack and object. Whoever commits entries tells it what that changed. It guards the counts
-// in memory, and calls nothing but the database.
+// Packs counts the live blocks of each store pack and object. Code that commits entries reports the resulting changes
+// to it. It guards the in-memory counts, and depends only on the database.
 type Packs struct {
 	kv *kv
 
@@ -28,7 +28,7 @@ type Usage struct {
 	Total int64 // blocks ever referred to
 }
 
-// usageMerger adds up the changes of a pack's counts, so that points of different groups can be written at once.
+// usageMerger sums the changes to a pack's counts, so that points of different groups can be written concurrently.
 var usageMerger = &pebble.Merger{
 	Name: "weir.index.usage.1",
 	Merge: func(_, value []byte) (pebble.ValueMerger, error) {
@@ -109,8 +109,8 @@ func (p *Packs) apply(delta usageDelta) {
 	}
 }
 
-// TakeDead returns the packs that have had no live block since they were last taken, in order. Whoever can not delete one now
-// gives it back with PutDead.
+// TakeDead returns, in ascending order, the packs that have lost their last live block since the previous call. A
+// caller that cannot delete one yet returns it with PutDead.
 func (p *Packs) TakeDead() []uint32 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -125,7 +125,7 @@ func (p *Packs) TakeDead() []uint32 {
 	return packs
 }
 
-// PutDead has TakeDead return the pack again.
+// PutDead makes the next TakeDead return the pack again.
 func (p *Packs) PutDead(no uint32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -182,7 +182,8 @@ func (p *Packs) load() error {
 
 func looseKey(no uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyLoose}, no) }
 
-// PutLoose notes, until Forget, that a pack was written in a hurry. It is durable with whatever is committed next.
+// PutLoose marks a pack as written with fast compression, so that it is recompressed later. The mark lasts until
+// Forget, and becomes durable with the next durable commit.
 func (p *Packs) PutLoose(no uint32) error {
 	if err := p.kv.db.Set(looseKey(no), nil, pebble.NoSync); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
@@ -190,7 +191,7 @@ func (p *Packs) PutLoose(no uint32) error {
 	return nil
 }
 
-// Loose returns the packs of PutLoose, ascending.
+// Loose returns the packs marked by PutLoose in ascending order.
 func (p *Packs) Loose() (packs []uint32, err error) {
 	err = p.kv.scan([]byte{keyLoose}, func(k, _ []byte) error {
 		if len(k) != 5 {
@@ -202,8 +203,8 @@ func (p *Packs) Loose() (packs []uint32, err error) {
 	return packs, err
 }
 
-// Know gives a pack counts if it has none: it was written on purpose, though perhaps without content. It is durable with whatever is
-// committed next.
+// Know creates zero counts for a pack that has none, to record that the pack is intended even if it holds no blocks.
+// The counts become durable with the next durable commit.
 func (p *Packs) Know(no uint32) error {
 	p.mu.Lock()
 	u, known := p.usage[no]

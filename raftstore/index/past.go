@@ -17,13 +17,15 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// ErrLocal says that a point needs a block that is in a store pack of the node and not in the bucket yet.
+// ErrLocal means that a point needs a block that is only in a local store pack, and not yet in the bucket.
 var ErrLocal = errors.New("a block of the point is not in the bucket yet")
 
-// WritePast writes what the index says of the points of a group up to the one with the number, for a bucket that has their blocks:
-// records, and where each block is; leaves and classes are in the catalogues of the objects. It returns the numbers of the
-// objects that it names, with storepack.Shared set. The points must not be forgotten meanwhile, as far as they are to come out whole.
-// ErrLocal, with some of it written: a block is elsewhere.
+// WritePast writes a group's "past": the history of its points up to number upTo, for a bucket that holds their blocks.
+// The output has the point records and each block's location. Leaves and classes are in the objects' catalogues
+// instead. WritePast returns the numbers of the referenced objects, with storepack.Shared set.
+//
+// A point that is forgotten during the call may be incomplete in the output. If a block is not in the bucket, WritePast
+// returns ErrLocal, possibly after writing partial output.
 func (d *DB) WritePast(w io.Writer, g ident.GroupID, upTo uint64) (*roaring64.Bitmap, error) {
 	p := &pastWriter{w: bufio.NewWriterSize(w, 64<<10), objects: roaring64.New(), upTo: upTo}
 	volumes := map[uint32]bool{}
@@ -54,8 +56,8 @@ func (d *DB) WritePast(w io.Writer, g ident.GroupID, upTo uint64) (*roaring64.Bi
 	return p.objects, nil
 }
 
-// pastWriter writes, after the records, for each volume its number and its entries, by slot and newest first; each number is a
-// distance from the one before where that makes it small.
+// pastWriter encodes a past. The point records come first, then each volume's number and its entries, by slot and
+// newest first. Numbers are delta-encoded where that makes them smaller.
 type pastWriter struct {
 	w       *bufio.Writer // keeps its first error until Flush
 	objects *roaring64.Bitmap
@@ -72,7 +74,7 @@ func (p *pastWriter) bytes(b []byte) error {
 }
 
 func (p *pastWriter) uvarint(v uint64) {
-	_ = p.bytes(binary.AppendUvarint(p.buf[:0], v)) // Flush tells
+	_ = p.bytes(binary.AppendUvarint(p.buf[:0], v)) // Flush reports the error
 }
 
 func (p *pastWriter) volume(d *DB, no uint32) (err error) {
@@ -88,8 +90,9 @@ func (p *pastWriter) volume(d *DB, no uint32) (err error) {
 	return errors.Join(err, each)
 }
 
-// entry writes the distance of the slot and one, that of the number, a bit for each block that is not zero, and runs of these blocks
-// that follow each other in a frame: how many less one, the position of the first in the frame, object, and offset of the frame.
+// entry writes the slot's delta plus one, the point number's delta, a mask of the nonzero blocks, and then the runs of
+// those blocks that are consecutive in a frame. A run consists of its length minus one, the position of its first block
+// in the frame, the object, and the frame's offset.
 func (p *pastWriter) entry(slot, number uint64, s *Slot) error {
 	b := binary.AppendUvarint(p.buf[:0], slot-p.slot+1)
 	b = binary.AppendVarint(b, int64(number-p.number))
@@ -119,10 +122,10 @@ func (p *pastWriter) entry(slot, number uint64, s *Slot) error {
 	return p.bytes(b)
 }
 
-// pastRun is blocks of a slot that follow each other in a frame, of which the length is not known.
+// pastRun is a run of a slot's blocks that are consecutive in a frame. The frame's length is unknown.
 type pastRun struct {
-	blocks uint16 // a bit for each
-	at     Loc    // of the first
+	blocks uint16 // mask of the blocks in the slot
+	at     Loc    // location of the first block
 }
 
 // pastReader reads what WritePast wrote.
@@ -135,7 +138,7 @@ type pastReader struct {
 	runs []pastRun
 }
 
-// points calls f with the records. After it volumes can be read.
+// points calls f with each point record. It must be called before entries.
 func (p *pastReader) points(f func(*Point) error) error {
 	for {
 		n, err := binary.ReadUvarint(p.in)
@@ -145,7 +148,7 @@ func (p *pastReader) points(f func(*Point) error) error {
 		if n == 0 {
 			return nil
 		}
-		var b bytes.Buffer // grows as bytes arrive, whatever the length says
+		var b bytes.Buffer // grows as bytes arrive, so that a corrupt length cannot exhaust memory
 		if _, err := io.CopyN(&b, p.in, int64(n)); err != nil {
 			return fmt.Errorf("%w: record in a past: %w", ErrDamaged, err)
 		}

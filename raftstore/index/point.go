@@ -19,7 +19,7 @@ const (
 type Point struct {
 	ident.Point
 	Number     uint64
-	Base       uint64 // number of the point that it was built on; 0: none
+	Base       uint64 // number of the point that this one builds on; 0 if none
 	Forgetting bool   // its entries are being removed; it must not be read
 	Volumes    []Volume
 	Commit     []byte // canonical encoding of the commit
@@ -28,11 +28,11 @@ type Point struct {
 // Volume is a volume at a point.
 type Volume struct {
 	ID     ident.VolumeID
-	Number uint32 // by which the index knows it; given anew when a volume reappears
+	Number uint32 // the volume's number in the index; a volume that reappears gets a new one
 	Size   int64  // bytes
 }
 
-// Find returns the volume, nil if it is not part of the point.
+// Find returns the volume with the given ID, or nil if it is not part of the point.
 func (p *Point) Find(id ident.VolumeID) *Volume {
 	for i := range p.Volumes {
 		if p.Volumes[i].ID == id {
@@ -42,7 +42,7 @@ func (p *Point) Find(id ident.VolumeID) *Volume {
 	return nil
 }
 
-// has reports whether the volume goes on at p, under the same number. A nil Point has no volumes.
+// has reports whether p contains the volume under the same number. A nil Point has no volumes.
 func (p *Point) has(v *Volume) bool {
 	if p == nil {
 		return false
@@ -51,7 +51,7 @@ func (p *Point) has(v *Volume) bool {
 	return goesOn != nil && goesOn.Number == v.Number
 }
 
-// EncodePoint returns the value of a point record: also the payload of a storepack.TypePoint frame.
+// EncodePoint encodes a point record. The result is also the payload of a storepack.TypePoint frame.
 func EncodePoint(p *Point) []byte {
 	b := make([]byte, 0, 128+len(p.Volumes)*32+len(p.Commit))
 	b = append(b, pointVersion, 0)
@@ -74,7 +74,7 @@ func EncodePoint(p *Point) []byte {
 	return append(b, p.Commit...)
 }
 
-// pointFixed is the length of the fields of fixed length.
+// pointFixed is the total size of a point record's fixed-size fields.
 const pointFixed = 2 + 16 + 16 + 8 + 32
 
 // DecodePoint reads what EncodePoint wrote. The result does not alias b.
@@ -110,7 +110,7 @@ func DecodePoint(b []byte) (*Point, error) {
 	return p, nil
 }
 
-// fields takes fields off b; after the first error it yields zero values.
+// fields decodes successive fields from b. After the first error it yields zero values.
 type fields struct {
 	b   []byte
 	err error

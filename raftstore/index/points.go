@@ -11,8 +11,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Points finds the records of points. An Intake adds one, Forget removes one. It guards the numbers that each group has, and calls
-// nothing but the database.
+// Points looks up point records, which Intake adds and Forget removes. It guards a cache of each group's point numbers,
+// and depends only on the database.
 type Points struct {
 	kv *kv
 
@@ -20,7 +20,7 @@ type Points struct {
 	records map[ident.GroupID]*records
 }
 
-// Lookup returns the record of a point, ErrNoPoint if it is not stored or being forgotten.
+// Lookup returns the record of a point, or ErrNoPoint if the point is not stored or is being forgotten.
 func (t *Points) Lookup(p ident.Point) (*Point, error) {
 	v, err := t.kv.get(identityKey(p))
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -35,7 +35,7 @@ func (t *Points) Lookup(p ident.Point) (*Point, error) {
 	return t.Point(p.Group, binary.BigEndian.Uint64(v))
 }
 
-// Point returns the record of the group's point with the number, ErrNoPoint if it is not stored or being forgotten.
+// Point is like Lookup, but identifies the point by group and number.
 func (t *Points) Point(g ident.GroupID, number uint64) (*Point, error) {
 	p, err := t.anyPoint(g, number)
 	if err == nil && p.Forgetting {
@@ -44,7 +44,7 @@ func (t *Points) Point(g ident.GroupID, number uint64) (*Point, error) {
 	return p, err
 }
 
-// anyPoint is Point, for one that is being forgotten too.
+// anyPoint is like Point, but also returns a point that is being forgotten.
 func (t *Points) anyPoint(g ident.GroupID, number uint64) (*Point, error) {
 	v, err := t.kv.get(pointKey(g, number))
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -56,7 +56,7 @@ func (t *Points) anyPoint(g ident.GroupID, number uint64) (*Point, error) {
 	return DecodePoint(v)
 }
 
-// Newest returns the point of the group with the highest number, ErrNoPoint if there is none.
+// Newest returns the group's point with the highest number, or ErrNoPoint if there is none.
 func (t *Points) Newest(g ident.GroupID) (*Point, error) {
 	it, err := t.kv.db.NewIter(&pebble.IterOptions{LowerBound: pointKey(g, 0), UpperBound: after(pointKey(g, 0)[:17])})
 	if err != nil {
@@ -76,7 +76,7 @@ func (t *Points) Newest(g ident.GroupID) (*Point, error) {
 	return DecodePoint(v)
 }
 
-// Before returns the kept point of the group with the highest number below the one given, ErrNoPoint if there is none.
+// Before returns the group's newest kept point below number, or ErrNoPoint if there is none.
 func (t *Points) Before(g ident.GroupID, number uint64) (*Point, error) {
 	for below := number; ; {
 		var err error
@@ -139,7 +139,7 @@ func (t *Points) groupsOf(kind byte, seen map[ident.GroupID]bool) error {
 	return nil
 }
 
-// beginForget hides the point.
+// beginForget marks the point as being forgotten, which hides it from lookups.
 func (t *Points) beginForget(p *Point) error {
 	p.Forgetting = true
 	b := t.kv.db.NewBatch()
@@ -151,8 +151,8 @@ func (t *Points) beginForget(p *Point) error {
 	return nil
 }
 
-// neighbours returns the points before and after the one with the number, nil where there is none. One that a crash has left half
-// forgotten counts: what it may still see goes when it is forgotten itself.
+// neighbours returns the points before and after point number, or nil where there is none. Half-forgotten points left
+// by a crash are included: the entries visible at them are removed when their own Forget completes.
 func (t *Points) neighbours(g ident.GroupID, number uint64) (before, next *Point, err error) {
 	below, err := t.below(g, number)
 	if err == nil && below != 0 {

@@ -6,8 +6,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Reader looks up slots in the index as it was when the Reader was made. Not safe for concurrent use; close it soon,
-// since it keeps what it may read from being dropped.
+// Reader looks up slots in a snapshot of the index taken when the Reader was created. It is not safe for concurrent
+// use. Close it promptly, because it prevents Pebble from reclaiming the data that it can see.
 type Reader struct {
 	it  *pebble.Iterator
 	key []byte
@@ -22,7 +22,7 @@ func (d *DB) NewReader() (*Reader, error) {
 	return &Reader{it: it, key: make([]byte, 0, slotKeyBytes)}, nil
 }
 
-// Close ends the use of r.
+// Close releases the Reader.
 func (r *Reader) Close() error {
 	if err := r.it.Close(); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
@@ -30,8 +30,8 @@ func (r *Reader) Close() error {
 	return nil
 }
 
-// Lookup sets s to the slot as it is at the point with the number, and returns the number of the point that wrote it;
-// 0 if none did, and then s is all zero.
+// Lookup sets s to the slot's state at point number, and returns the number of the point that wrote that state. If no
+// point did, it zeroes s and returns 0.
 func (r *Reader) Lookup(volume uint32, slot, number uint64, s *Slot) (uint64, error) {
 	r.key = appendSlotKey(r.key[:0], volume, slot, number)
 	if !r.it.SeekPrefixGE(r.key) {
@@ -64,8 +64,8 @@ func (r *Reader) entry(s *Slot) (uint64, error) {
 	return number, nil
 }
 
-// Next finds the first slot from slot from on that has an entry at the point with the number, sets s to it and returns
-// it; ok is false when there is none. A slot that was written and is all zero now is found too.
+// Next finds the first slot at or after from that has an entry visible at point number, sets s to that entry, and
+// returns the slot. ok is false if there is none. Slots that were written and are now all zero are included.
 func (r *Reader) Next(volume uint32, from, number uint64, s *Slot) (slot uint64, ok bool, err error) {
 	for {
 		r.key = appendSlotKey(r.key[:0], volume, from, number)
@@ -87,11 +87,10 @@ func (r *Reader) Next(volume uint32, from, number uint64, s *Slot) (slot uint64,
 // around is an entry with its neighbours in the history of its slot.
 type around struct {
 	entry, older, newer Slot
-	number              uint64 // of entry; 0: there is none
+	number              uint64 // the point that wrote entry; 0 if there is none
 }
 
-// find sets s to the entry of the slot that is visible at the point with the number, and returns the number of the point that wrote it;
-// 0 if there is none.
+// find is like Lookup, but returns 0 and leaves s unchanged if number is 0.
 func (r *Reader) find(volume uint32, slot, number uint64, s *Slot) (uint64, error) {
 	if number == 0 {
 		return 0, nil
@@ -99,7 +98,7 @@ func (r *Reader) find(volume uint32, slot, number uint64, s *Slot) (uint64, erro
 	return r.Lookup(volume, slot, number, s)
 }
 
-// next sets s to the entry of the slot that follows the one with the number.
+// next sets s to the slot's first entry that is newer than point number, if there is one.
 func (r *Reader) next(volume uint32, slot, number uint64, s *Slot) error {
 	r.key = appendSlotKey(r.key[:0], volume, slot, number)
 	if !r.it.SeekLT(r.key) || !r.at(volume, slot) {

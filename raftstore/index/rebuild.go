@@ -16,26 +16,26 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// Left is a point of which a record was found, and that was not made again.
+// Left is a point whose record was found but which could not be rebuilt.
 type Left struct {
 	Point  ident.Point
 	Number uint64
 	Err    error
 }
 
-// Rebuilt says what Rebuild has found.
+// Rebuilt is the result of Rebuild.
 type Rebuilt struct {
 	Packs   int     // store packs that were read
 	Bytes   int64   // their size
-	Points  int     // made again, each with the state hash of its commit
-	Left    []Left  // most of them are points that were deleted, and whose packs are not all gone yet
-	Damaged []error // frames that do not check
-	Kept    bool    // the packs as they were are kept aside, for what was left out
+	Points  int     // points rebuilt, each matching the state hashes in its commit
+	Left    []Left  // mostly deleted points, some of whose packs still exist
+	Damaged []error // frames that failed verification
+	Kept    bool    // the original packs were set aside because points were left out
 }
 
-// Rebuild makes a new index in dir, which must not exist, from the store packs and from pasts, at most one of a group. states returns
-// what the commit of a point says that its volumes are; a point whose volumes come out otherwise is left out. report is called with
-// the bytes of packs read so far and of all. The index is durable on return.
+// Rebuild creates a new index in dir, which must not exist, from the store packs and from pasts (at most one per
+// group). states returns the state hashes that a point's commit specifies for its volumes. A point that does not match
+// them is left out. report is called with the pack bytes read so far and their total. The index is durable on return.
 func Rebuild(ctx context.Context, dir string, store *storepack.Store, pasts []Past, opt Options,
 	states func(*Point) (map[ident.VolumeID]leaf.State, error), report func(done, of int64)) (Rebuilt, error) {
 	d, err := Open(dir, opt)
@@ -60,7 +60,8 @@ func Rebuild(ctx context.Context, dir string, store *storepack.Store, pasts []Pa
 	return r.out, err
 }
 
-// rebuild is a Rebuild under way. What frames say is sorted by the database itself, under keys of keyFrame that are removed in the end.
+// rebuild is the state of a running Rebuild. It sorts the contents of frames by writing them to the database under
+// temporary keyFrame keys, which it removes at the end.
 type rebuild struct {
 	ctx    context.Context
 	d      *DB
@@ -68,22 +69,24 @@ type rebuild struct {
 	out    Rebuilt
 	batch  *pebble.Batch
 
-	records map[ident.GroupID]map[uint64]*Point // by number; of forgotten points too
-	good    map[ident.GroupID]map[uint64]bool   // numbers of points whose content is whole
-	blocks  map[uint32]int64                    // blocks with content in a pack
-	loose   uint32                              // the last pack that was noted as loose
-	highest uint32                              // volume number
-	told    map[ident.GroupID]uint64            // number of the newest point that a past tells of; what packs say up to it does not count
+	records map[ident.GroupID]map[uint64]*Point // by number; includes forgotten points
+	good    map[ident.GroupID]map[uint64]bool   // numbers of the points that are intact
+	blocks  map[uint32]int64                    // nonzero blocks per pack
+	loose   uint32                              // the last pack that was marked as loose
+	highest uint32                              // highest volume number
+	told    map[ident.GroupID]uint64            // newest point in each group's past; local packs are ignored up to that point
 	wanted  map[ident.GroupID]map[uint64]map[ident.VolumeID]leaf.State
 }
 
-// keyFrame keys: volume, slot, number of the point, pack, offset of the frame, index in it of the first block. The value is the length of
-// the frame, masks, index of the first block, classes and leaves.
+// keyFrame is the type of the temporary keys for frames. The key holds the volume, slot, point number, pack, frame
+// offset, and the index of the first block in the frame. The value holds the frame's length, the masks, the index of
+// the first block, and the classes and leaves.
 const keyFrame = 'x'
 
 const frameKeyBytes = slotKeyBytes + 9
 
-// note puts aside what a frame, or a past, says of a slot; heads are classes and leaves of the blocks.
+// note stores a change to a slot, from a frame or a past, under a keyFrame key. heads holds the blocks' classes and
+// leaves.
 func (r *rebuild) note(volume uint32, slot, number uint64, at Loc, data, zero uint16, heads []storepack.BlockHead) error {
 	key := appendSlotKey(nil, volume, slot, ^number)
 	key[0] = keyFrame
@@ -124,7 +127,7 @@ func (r *rebuild) flush(o *pebble.WriteOptions) error {
 	return errors.Join(r.d.lost(), r.ctx.Err())
 }
 
-// read goes through all packs.
+// read scans all store packs.
 func (r *rebuild) read(store *storepack.Store, report func(done, of int64)) error {
 	packs := store.Packs()
 	of := int64(0)
@@ -154,7 +157,7 @@ func (r *rebuild) frame(ref storepack.Ref, typ uint8, payload []byte) error {
 		if r.records[p.Group] == nil {
 			r.records[p.Group] = map[uint64]*Point{}
 		}
-		r.records[p.Group][p.Number] = p // of several the last one was committed
+		r.records[p.Group][p.Number] = p // if there are duplicates, the last one was committed
 		for _, v := range p.Volumes {
 			r.highest = max(r.highest, v.Number)
 		}
@@ -183,7 +186,7 @@ func (r *rebuild) frame(ref storepack.Ref, typ uint8, payload []byte) error {
 	return nil
 }
 
-// judge finds out which points are whole: those whose volumes have the state hashes of their commits.
+// judge determines which points are intact: those whose volumes match the state hashes in their commits.
 func (r *rebuild) judge() error {
 	r.good, r.wanted = map[ident.GroupID]map[uint64]bool{}, map[ident.GroupID]map[uint64]map[ident.VolumeID]leaf.State{}
 	for g, points := range r.records {
@@ -211,10 +214,10 @@ func (r *rebuild) leave(p *Point, err error) {
 	r.out.Left = append(r.out.Left, Left{Point: p.Point, Number: p.Number, Err: err})
 }
 
-// history is a volume of a group: under which numbers it went, and its points.
+// history is one volume of a group with its points. The volume's number may differ between the points.
 type history struct {
 	id     ident.VolumeID
-	points []*Point // that have the volume, ascending
+	points []*Point // the points that contain the volume, ascending
 }
 
 func volumesOf(points map[uint64]*Point) []*history {
@@ -232,7 +235,7 @@ func volumesOf(points map[uint64]*Point) []*history {
 
 // judgeVolume computes the volume's state hash at all its points.
 func (r *rebuild) judgeVolume(g ident.GroupID, v *history) error {
-	change := make([]leaf.State, len(v.points)) // from the point before
+	change := make([]leaf.State, len(v.points)) // difference from the previous point
 	err := r.slots(g, v, func(slot uint64, s *slotHistory) error {
 		var before Slot
 		for i, p := range v.points {
@@ -258,7 +261,7 @@ func (r *rebuild) judgeVolume(g ident.GroupID, v *history) error {
 	return err
 }
 
-// write writes the index of the points that are whole.
+// write writes the index for the intact points.
 func (r *rebuild) write() error {
 	usage := map[uint32]Usage{}
 	for no, n := range r.blocks {
@@ -303,9 +306,9 @@ func (r *rebuild) write() error {
 	return r.d.Volumes.putFormat(r.highest)
 }
 
-// writeVolume writes the entries that a point sees, and the lists of what the points wrote.
+// writeVolume writes the volume's entries that are visible at some point, and its lists of changed slots.
 func (r *rebuild) writeVolume(g ident.GroupID, v *history, usage map[uint32]Usage) error {
-	lists := map[uint32]map[uint64]*roaring64.Bitmap{} // by number of the volume, then of the point
+	lists := map[uint32]map[uint64]*roaring64.Bitmap{} // by volume number, then by point number
 	err := r.slots(g, v, func(slot uint64, s *slotHistory) error {
 		for number, entries := range s.entries {
 			var before Slot
@@ -357,7 +360,7 @@ func note(lists map[uint32]map[uint64]*roaring64.Bitmap, volume uint32, point, s
 	lists[volume][point].Add(slot)
 }
 
-// sees reports whether one of the points, which knows the volume by number, has a number from from on and below end.
+// sees reports whether any point with a number in [from, end) has the volume under the given volume number.
 func (v *history) sees(number uint32, from, end uint64) bool {
 	i, _ := slices.BinarySearchFunc(v.points, from, func(p *Point, n uint64) int {
 		if p.Number < n {

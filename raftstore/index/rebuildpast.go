@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// Past is what a bucket tells of the points of a group.
+// Past is the history of a group's points as stored in the bucket.
 type Past struct {
 	Group ident.GroupID
 	// In is what WritePast wrote.
@@ -24,19 +24,20 @@ type Past struct {
 		io.Reader
 		io.ByteReader
 	}
-	// Catalogues calls f, never twice at a time, with number and catalogue of the objects that the past names. One that can not be had is
-	// left out: points that need it are.
+	// Catalogues calls f serially with the number and catalogue of each object that the past refers to. It skips
+	// unavailable objects, and Rebuild then leaves out the points that need them.
 	Catalogues func(f func(no uint32, c *storepack.Catalogue) error) error
 }
 
-// keyHeads keys: object, offset of a frame. The value is the length of the frame, and classes and leaves of its blocks.
+// keyHeads is the type of the temporary keys for catalogue entries. The key holds the object and the frame's offset.
+// The value holds the frame's length and the classes and leaves of its blocks.
 const keyHeads = 'y'
 
 func headsKey(at storepack.Ref) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32([]byte{keyHeads}, at.Pack), at.At)
 }
 
-// past takes the place of what packs say of the points up to the newest one that it tells of.
+// past loads p. For all points up to p's newest, it supersedes the information from local packs.
 func (r *rebuild) past(p *Past) error {
 	in := &pastReader{in: p.In}
 	var points []*Point
@@ -71,7 +72,7 @@ func (r *rebuild) past(p *Past) error {
 	return r.d.Objects.PutPast(p.Group, objects)
 }
 
-// heads puts aside what the catalogues say of frames, and returns the numbers of the objects.
+// heads stores the catalogues' frame descriptions under keyHeads keys, and returns the numbers of the objects.
 func (r *rebuild) heads(p *Past) (*roaring64.Bitmap, error) {
 	objects := roaring64.New()
 	err := p.Catalogues(func(no uint32, c *storepack.Catalogue) error {
@@ -92,8 +93,9 @@ func (r *rebuild) heads(p *Past) (*roaring64.Bitmap, error) {
 	return objects, r.flush(pebble.NoSync)
 }
 
-// renumber gives the volumes of a past numbers that nothing else has, but to those that go on in packs of the node the ones that they
-// have there: whoever wrote the past has numbers of its own. The records of points that it tells of take the place of others.
+// renumber maps the volume numbers of a past, which are those of the node that wrote it, to local numbers. A volume
+// that continues in local packs gets the number that it has there. The others get unused numbers. The past's point
+// records replace those from local packs.
 func (r *rebuild) renumber(g ident.GroupID, points []*Point) map[uint32]uint32 {
 	var next, last *Point
 	for number, p := range r.records[g] {
@@ -131,7 +133,8 @@ func (r *rebuild) renumber(g ident.GroupID, points []*Point) map[uint32]uint32 {
 	return numbers
 }
 
-// entry notes a slot as it is at a point. Blocks of which no catalogue tells become zero, so that the point does not come out right.
+// entry records the state of a slot at a point. Blocks that no catalogue describes become zero, so that the point fails
+// its state hash check.
 func (r *rebuild) entry(volume uint32, slot, number uint64, runs []pastRun) error {
 	zero := ^uint16(0)
 	for _, run := range runs {
@@ -153,7 +156,8 @@ func (r *rebuild) entry(volume uint32, slot, number uint64, runs []pastRun) erro
 	return r.note(volume, slot, number, Loc{Ref: storepack.Ref{Pack: math.MaxUint32}}, 0, zero, nil)
 }
 
-// headsOf finds what the catalogue of an object says of a run; nil if it says nothing.
+// headsOf returns the location and block heads of a run from its object's catalogue. The heads are nil if the catalogue
+// does not describe the run.
 func (r *rebuild) headsOf(run pastRun) (Loc, []storepack.BlockHead, error) {
 	v, err := r.d.get(headsKey(run.at.Ref))
 	if errors.Is(err, pebble.ErrNotFound) {

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// slotHistory is all that is known of a slot of a volume: its entries, by the volume's number, ascending.
+// slotHistory holds all entries of one slot of a volume, keyed by volume number and in ascending order of points.
 type slotHistory struct {
 	entries map[uint32][]Entry
 }
@@ -43,7 +43,7 @@ func (s *slotHistory) at(volume uint32, number uint64) *Slot {
 	return &entries[i-1].Slot
 }
 
-// set makes now the slot at the point with the number, which is not below that of any entry.
+// set makes now the slot's state at point number, which must not be lower than that of any existing entry.
 func (s *slotHistory) set(volume uint32, number uint64, now *Slot) {
 	entries := s.entries[volume]
 	if n := len(entries); n > 0 && entries[n-1].Number == number {
@@ -53,13 +53,13 @@ func (s *slotHistory) set(volume uint32, number uint64, now *Slot) {
 	s.entries[volume] = append(entries, Entry{Number: number, Slot: *now})
 }
 
-// branch is a point that does not simply go on where the one before it stood: a history was left for an older point, or the
-// volume goes on under another number.
+// branch is a point that does not simply continue from its predecessor: either it builds on an older point, or the
+// volume has a different number in it.
 type branch struct {
-	number uint64 // of the point
-	volume uint32 // what the point calls the volume
-	base   uint64 // number of the point that it was built on
-	from   uint32 // what that called the volume; 0: it had none
+	number uint64 // the point's number
+	volume uint32 // the volume's number at the point
+	base   uint64 // number of the point that it builds on
+	from   uint32 // the volume's number at base; 0 if base lacks the volume
 }
 
 // branches returns the branches of a volume, ascending.
@@ -84,7 +84,7 @@ func (r *rebuild) branches(g ident.GroupID, v *history) []branch {
 	return out
 }
 
-// change is what a frame says of a slot.
+// change is one frame's change to a slot.
 type change struct {
 	volume uint32
 	slot   uint64
@@ -124,7 +124,7 @@ func (c *change) apply(s *Slot) {
 	}
 }
 
-// slots calls f with the history of every slot of a volume that a frame speaks of.
+// slots calls f with the history of each slot of a volume that appears in any frame.
 func (r *rebuild) slots(g ident.GroupID, v *history, f func(slot uint64, s *slotHistory) error) (err error) {
 	numbers := map[uint32]bool{}
 	for _, p := range v.points {
@@ -178,7 +178,7 @@ func (r *rebuild) slots(g ident.GroupID, v *history, f func(slot uint64, s *slot
 	}
 }
 
-// replay makes the history of a slot from what frames brought and from where histories branched.
+// replay builds the history of a slot from its changes and the volume's branches.
 func replay(changes []change, branches []branch) *slotHistory {
 	s := &slotHistory{entries: map[uint32][]Entry{}}
 	for len(changes) > 0 || len(branches) > 0 {
@@ -203,7 +203,7 @@ func replay(changes []change, branches []branch) *slotHistory {
 	return s
 }
 
-// frames goes through what frames say of a volume.
+// frames iterates over the keyFrame entries of one volume.
 type frames struct {
 	it      *pebble.Iterator
 	started bool

@@ -12,15 +12,15 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// records are the numbers of a group's point records, ascending, those being forgotten included. To ask the database for the record
-// before a number would be to pass the remains of every point that was forgotten since it last compacted.
+// records caches the numbers of a group's point records in ascending order, including points being forgotten. Asking
+// the database for the preceding record would scan the tombstones of all points forgotten since the last compaction.
 type records struct {
 	mu      sync.Mutex
 	known   bool
 	numbers []uint64
 }
 
-// record is what Numbers tells of a point.
+// record is the information that Numbers reports about a point.
 type record struct {
 	number     uint64
 	forgetting bool
@@ -37,7 +37,7 @@ func (t *Points) recordsOf(g ident.GroupID) *records {
 	return r
 }
 
-// readRecords reads which records a group has. Below and above need not read them again.
+// readRecords reads a group's records from the database, and caches their numbers for below and above.
 func (t *Points) readRecords(g ident.GroupID) ([]record, error) {
 	r := t.recordsOf(g)
 	r.mu.Lock()
@@ -46,7 +46,7 @@ func (t *Points) readRecords(g ident.GroupID) ([]record, error) {
 }
 
 func (r *records) readLocked(d *kv, g ident.GroupID) ([]record, error) {
-	it, err := d.db.NewIter(nil) // one for both kinds of keys, so that it sees them at one moment
+	it, err := d.db.NewIter(nil) // one iterator for both key types gives a consistent view
 	if err != nil {
 		return nil, fmt.Errorf("snapshot index: %w", err)
 	}
@@ -61,8 +61,9 @@ func (r *records) readLocked(d *kv, g ident.GroupID) ([]record, error) {
 	return all, nil
 }
 
-// listRecords goes by the identities, since a record has all volumes of its point and can be a hundred times as large. Records are read
-// only between the numbers found so: a point loses its identity when it begins to be forgotten.
+// listRecords lists a group's points by their identity keys, because a point record includes all volumes and can be a
+// hundred times larger. A point loses its identity key when Forget starts, so records are read only in the gaps between
+// the numbers found that way.
 func listRecords(it *pebble.Iterator, g ident.GroupID) (all []record, err error) {
 	numbers, err := identified(it, g)
 	if err != nil {
@@ -80,7 +81,7 @@ func listRecords(it *pebble.Iterator, g ident.GroupID) (all []record, err error)
 	return appendRecords(all, it, pointKey(g, from), after(pointKey(g, 0)[:17]))
 }
 
-// identified returns the numbers that the identities of a group lead to, ascending.
+// identified returns the point numbers in a group's identity keys, in ascending order.
 func identified(it *pebble.Iterator, g ident.GroupID) (numbers []uint64, err error) {
 	prefix := identityKey(ident.Point{Group: g})[:17]
 	it.SetBounds(prefix, after(prefix))
@@ -98,7 +99,7 @@ func identified(it *pebble.Iterator, g ident.GroupID) (numbers []uint64, err err
 	return slices.Compact(numbers), it.Error()
 }
 
-// appendRecords appends the records from one key up to another.
+// appendRecords appends the records whose keys are in [from, to).
 func appendRecords(all []record, it *pebble.Iterator, from, to []byte) ([]record, error) {
 	it.SetBounds(from, to)
 	for ok := it.First(); ok; ok = it.Next() {
@@ -114,7 +115,8 @@ func appendRecords(all []record, it *pebble.Iterator, from, to []byte) ([]record
 	return all, it.Error()
 }
 
-// look calls f with the numbers of the group's records, and the position among them that number has or would have.
+// look calls f with the numbers of the group's records, the index at which number is or would be, and whether it is
+// present.
 func (t *Points) look(g ident.GroupID, number uint64, f func(numbers []uint64, i int, there bool)) error {
 	r := t.recordsOf(g)
 	r.mu.Lock()
@@ -129,7 +131,7 @@ func (t *Points) look(g ident.GroupID, number uint64, f func(numbers []uint64, i
 	return nil
 }
 
-// below returns the highest number below the one given that a record of the group has, 0 if there is none.
+// below returns the group's highest record number below number, or 0 if there is none.
 func (t *Points) below(g ident.GroupID, number uint64) (below uint64, err error) {
 	err = t.look(g, number, func(numbers []uint64, i int, _ bool) {
 		if i > 0 {
@@ -139,7 +141,7 @@ func (t *Points) below(g ident.GroupID, number uint64) (below uint64, err error)
 	return below, err
 }
 
-// above returns the lowest number above the one given that a record of the group has, 0 if there is none.
+// above returns the group's lowest record number above number, or 0 if there is none.
 func (t *Points) above(g ident.GroupID, number uint64) (above uint64, err error) {
 	err = t.look(g, number, func(numbers []uint64, i int, there bool) {
 		if there {
@@ -152,14 +154,14 @@ func (t *Points) above(g ident.GroupID, number uint64) (above uint64, err error)
 	return above, err
 }
 
-// recorded takes note that the record with the number was committed, or that its removal was.
+// recorded updates the cache after a record's addition (there is true) or removal has been committed.
 func (t *Points) recorded(g ident.GroupID, number uint64, there bool) {
 	r := t.recordsOf(g)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	i, found := slices.BinarySearch(r.numbers, number)
 	switch {
-	case !r.known || found == there: // whoever reads the records later finds it so
+	case !r.known || found == there: // the cache is not loaded yet, or is already correct
 	case there:
 		r.numbers = slices.Insert(r.numbers, i, number)
 	default:

@@ -11,14 +11,15 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Size is what the points of a group have in store packs: blocks of content that an entry refers to, and about how many bytes
-// of packs they take. A block that is written is counted with its share of its frame. One that is forgotten takes the mean of
-// the group's blocks with it, since nothing tells how well that one was compressed.
+// Size is the storage that a group's points use: the nonzero blocks that entries refer to, and an estimate of their
+// size in store packs. A new block adds its share of its frame. A forgotten block subtracts the group's mean block
+// size, because its own compressed size is unknown.
 type Size struct {
 	Blocks, Bytes int64
 }
 
-// born counts blocks, fresh of which were written with so many bytes; what a history takes up again counts as the mean.
+// born adds blocks, of which fresh were newly written and take bytes. The rest are reused from older points, and count
+// with the mean size.
 func (h *Size) born(blocks, fresh, bytes int64) {
 	h.Bytes = max(0, h.Bytes+bytes+h.meanBytes(blocks-fresh))
 	h.Blocks += blocks
@@ -32,7 +33,7 @@ func (h *Size) dead(blocks int64) {
 	}
 }
 
-// meanBytes is what so many blocks of the mean take.
+// meanBytes returns the size of the given number of average blocks.
 func (h *Size) meanBytes(blocks int64) int64 {
 	if h.Blocks <= 0 {
 		return 0
@@ -40,7 +41,7 @@ func (h *Size) meanBytes(blocks int64) int64 {
 	return int64(float64(h.Bytes) * float64(blocks) / float64(h.Blocks))
 }
 
-// sizeDelta collects changes of what a group stores, for one batch.
+// sizeDelta accumulates the changes to a group's Size for one batch.
 type sizeDelta struct{ born, fresh, bytes, dead int64 }
 
 // apply adds the changes of a committed batch.
@@ -49,21 +50,21 @@ func (d *sizeDelta) apply(h *Size) {
 	h.dead(d.dead)
 }
 
-// Sizes knows what each group stores, once a Count has found it out; whoever commits entries tells it what that changed. It is in
-// memory alone and calls nothing.
+// Sizes tracks the Size of each group once a Count has measured it. Code that commits entries reports the resulting
+// changes to it. It is kept only in memory and has no dependencies.
 type Sizes struct {
 	mu     sync.Mutex
 	groups map[ident.GroupID]*counted
 }
 
-// begin collects the changes of a group until its Count ends.
+// begin starts buffering a group's changes until its Count ends.
 func (s *Sizes) begin(g ident.GroupID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.groups[g] = &counted{}
 }
 
-// end takes what a Count has found; without ok the group is not known.
+// end stores the result of a Count. If ok is false, the group's size stays unknown.
 func (s *Sizes) end(g ident.GroupID, found Size, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,14 +78,14 @@ func (s *Sizes) end(g ident.GroupID, found Size, ok bool) {
 	s.groups[g] = &counted{Size: found, done: true}
 }
 
-// counted is a group whose blocks are counted, or were.
+// counted is the state of a group whose Count is running or has finished.
 type counted struct {
 	Size
 	done  bool
-	since []sizeDelta // committed since the Count began, while it is not done
+	since []sizeDelta // changes committed while the Count is running
 }
 
-// Of returns what a group stores; ok is false while it has not been counted since Open.
+// Of returns a group's Size. ok is false if the group has not been counted since Open.
 func (s *Sizes) Of(g ident.GroupID) (size Size, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -95,7 +96,7 @@ func (s *Sizes) Of(g ident.GroupID) (size Size, ok bool) {
 	return c.Size, true
 }
 
-// apply adds changes that were committed to what the group stores, if that is known or being counted.
+// apply adds committed changes to a group's Size, if that is known or being counted.
 func (s *Sizes) apply(g ident.GroupID, delta sizeDelta) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -108,7 +109,7 @@ func (s *Sizes) apply(g ident.GroupID, delta sizeDelta) {
 	}
 }
 
-// Count finds out what a group stores. Not safe for concurrent use.
+// Count measures a group's Size. It is not safe for concurrent use.
 type Count struct {
 	sizes   *Sizes
 	group   ident.GroupID
@@ -116,13 +117,13 @@ type Count struct {
 	r       *Reader
 }
 
-// BeginCount begins to count what a group stores. Nobody may write entries of the group during the call; during Run they may.
+// BeginCount starts a Count. The group's entries must not be written during this call, but may be written during Run.
 func (d *DB) BeginCount(g ident.GroupID) (*Count, error) {
 	c := &Count{sizes: d.Sizes, group: g, volumes: map[uint32]bool{}}
 	if err := d.Volumes.OfGroup(g, func(v Volume) { c.volumes[v.Number] = true }); err != nil {
 		return nil, err
 	}
-	v, err := d.get(intakeKey(g)) // what an intake that failed has left goes by the next one
+	v, err := d.get(intakeKey(g)) // count the entries of a failed Intake too; the next Intake removes them
 	if err == nil {
 		var left []uint32
 		_, left, err = decodeIntake(v)
@@ -140,8 +141,8 @@ func (d *DB) BeginCount(g ident.GroupID) (*Count, error) {
 	return c, nil
 }
 
-// Run reads all entries of the group; blockBytes returns how many bytes a block of a pack takes. Sizes knows the group from then on. It
-// ends the Count; when it fails, the group is not known.
+// Run reads all entries of the group, stores the result in Sizes, and ends the Count. blockBytes returns the size of
+// one block of a pack. If Run fails, the group's size stays unknown.
 func (c *Count) Run(ctx context.Context, blockBytes func(pack uint32) float64) error {
 	blocks, bytes := int64(0), 0.0
 	var err error
@@ -161,11 +162,11 @@ func (c *Count) Run(ctx context.Context, blockBytes func(pack uint32) float64) e
 	return nil
 }
 
-// stepsPerLook is how many entries are read between two looks at whether to go on.
+// stepsPerLook is the number of entries read between checks for cancellation.
 const stepsPerLook = 1 << 12
 
-// volume calls f with the pack of each block of a volume: a block counts once for each stretch of points that has it at one
-// place, as it does in Usage.
+// volume calls f with the pack of each block of a volume. As in Usage, a block counts once for each span of points that
+// have it at the same location.
 func (c *Count) volume(ctx context.Context, volume uint32, f func(pack uint32)) error {
 	var newer, s Slot
 	last, n := ^uint64(0), 0
@@ -194,5 +195,5 @@ func (c *Count) volume(ctx context.Context, volume uint32, f func(pack uint32)) 
 	return c.r.failed()
 }
 
-// Shrunk takes note that blocks of a group take so many bytes less, since they were compressed again.
+// Shrunk records that recompression has reduced a group's size by the given number of bytes.
 func (s *Sizes) Shrunk(g ident.GroupID, bytes int64) { s.apply(g, sizeDelta{bytes: -bytes}) }

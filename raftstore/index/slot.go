@@ -11,10 +11,10 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// ErrDamaged says that the index has what it can not have been given.
+// ErrDamaged means that the index contains corrupt data.
 var ErrDamaged = errors.New("snapshot index is damaged")
 
-// Sizes of the unit of the index.
+// The size of a slot, which is the unit of the index.
 const (
 	SlotBlocks = storepack.SlotBlocks
 	SlotBytes  = storepack.SlotBytes
@@ -22,7 +22,7 @@ const (
 
 const slotVersion = 1
 
-// Loc finds a block: block Block of the frame at Ref. The zero Loc is that of a block of zeroes.
+// Loc is the location of a block: block number Block in the frame at Ref. A block of zeroes has the zero Loc.
 type Loc struct {
 	storepack.Ref
 	Block uint8
@@ -32,7 +32,7 @@ type Loc struct {
 type Block struct {
 	Leaf  leaf.Leaf
 	Loc   Loc
-	Class classify.Class // of the change that brought it
+	Class classify.Class // class of the change that wrote the block
 }
 
 // IsZero reports whether the block is all zero.
@@ -117,7 +117,7 @@ func decodeSlot(b []byte, s *Slot) error {
 	return nil
 }
 
-// decodeRun reads one run of locations for the lowest blocks of mask m, and returns what is left of both.
+// decodeRun decodes one run of locations for the lowest blocks in mask m, and returns the rest of b and of m.
 func decodeRun(b []byte, m uint16, s *Slot) ([]byte, uint16, error) {
 	if len(b) < 2 {
 		return nil, 0, fmt.Errorf("%w: run of a slot is cut off", ErrDamaged)

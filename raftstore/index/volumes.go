@@ -12,24 +12,25 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Volumes gives out the numbers by which entries know volumes, and remembers whose each is. It calls nothing but the database.
+// Volumes allocates the numbers by which entries refer to volumes, and records which volume each number belongs to. It
+// depends only on the database.
 //
-// A volume that reappears gets another number, and its entries refer to frames that know it by the one before: whoever moves their blocks
-// must find the volume, also when no point with that number is left.
+// A volume that reappears gets a new number, but its entries refer to frames that carry the old one. Code that moves
+// those blocks must be able to identify the volume even when no point with the old number remains.
 type Volumes struct {
 	kv *kv
 
 	mu         sync.Mutex
-	version    uint32          // of the format, which shares its record with leased
-	last       uint32          // the last number given out
-	leased     uint32          // numbers up to here are durably taken
-	named      map[uint32]bool // numbers that nameVolumes has noted
+	version    uint32          // format version; stored in the same record as leased
+	last       uint32          // the last number allocated
+	leased     uint32          // numbers up to this one are durably reserved
+	named      map[uint32]bool // numbers that have a keyVolume record
 	shortLists map[uint32]bool // volumes whose lists of changed slots begin with their oldest point
 }
 
 func volumeKey(number uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyVolume}, number) }
 
-// nameVolumes notes in the batch to which volumes the numbers at a point belong, as far as that is not stored yet.
+// nameVolumes adds a keyVolume record to the batch for each of p's volume numbers that does not have one yet.
 func (t *Volumes) nameVolumes(b *pebble.Batch, p *Point) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -44,7 +45,7 @@ func (t *Volumes) nameVolumes(b *pebble.Batch, p *Point) error {
 	return nil
 }
 
-// namedVolumes takes note that a batch of nameVolumes was committed.
+// namedVolumes records that the batch passed to nameVolumes was committed.
 func (t *Volumes) namedVolumes(p *Point) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -57,7 +58,7 @@ func (t *Volumes) loadNames() error {
 	return t.Names(func(_ ident.GroupID, v Volume) { t.named[v.Number] = true })
 }
 
-// Names calls f with every volume that a point was ever committed with, by each of its numbers, without its size.
+// Names calls f for each volume number that any committed point has ever used. v.Size is not set.
 func (t *Volumes) Names(f func(g ident.GroupID, v Volume)) error {
 	return t.kv.scan([]byte{keyVolume}, func(k, v []byte) error {
 		if len(k) != 5 || len(v) != 32 {
@@ -68,7 +69,7 @@ func (t *Volumes) Names(f func(g ident.GroupID, v Volume)) error {
 	})
 }
 
-// checkFormat reads, or writes into a new database, the format version and the volume numbers that are taken.
+// checkFormat reads the format version and the reserved volume numbers, or initializes them in a new database.
 func (t *Volumes) checkFormat() error {
 	v, err := t.kv.get([]byte{keyFormat})
 	switch {
@@ -115,10 +116,10 @@ func (t *Volumes) raiseFormat() error {
 	return err
 }
 
-// volumeLease is how many volume numbers are taken with one durable write.
+// volumeLease is how many volume numbers one durable write reserves.
 const volumeLease = 64
 
-// NewNumber gives out a volume number that was never given out before. It is durably taken on return.
+// NewNumber allocates a volume number that has never been used. The number is durably reserved on return.
 func (t *Volumes) NewNumber() (uint32, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -132,15 +133,15 @@ func (t *Volumes) NewNumber() (uint32, error) {
 	return t.last, nil
 }
 
-// Fresh reports whether no volume number was ever given out: no point was taken in.
+// Fresh reports whether no volume number has ever been allocated, which means that no point was ever ingested.
 func (t *Volumes) Fresh() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.leased == 0
 }
 
-// All calls f once with each number that a volume has had, and whether it has entries, which go with its last point. The records of
-// points are read only while there are entries that Names does not explain.
+// All calls f once for each number that a volume has had, and reports whether the number still has entries. Entries are
+// removed with the volume's last point. All reads point records only if Names does not account for all entries.
 func (t *Volumes) All(f func(g ident.GroupID, v Volume, entries bool)) error {
 	left, err := t.withEntries()
 	if err != nil {
@@ -167,7 +168,7 @@ func (t *Volumes) All(f func(g ident.GroupID, v Volume, entries bool)) error {
 	})
 }
 
-// withEntries finds the numbers that entries have, one seek for each.
+// withEntries returns the volume numbers that have entries, using one seek for each.
 func (t *Volumes) withEntries() (map[uint32]bool, error) {
 	it, err := t.kv.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keySlot}, UpperBound: []byte{keySlot + 1}})
 	if err != nil {
@@ -196,15 +197,15 @@ func (t *Volumes) OfGroup(g ident.GroupID, f func(v Volume)) error {
 	})
 }
 
-// hasShortLists reports whether the volume has no lists of changed slots below its oldest point. Where that is not known, as after
-// a start, one look passes what has become of them.
+// hasShortLists reports whether the volume is known to have no lists of changed slots below its oldest point. If that
+// is unknown, as after a restart, the next Forget scans their tombstones once.
 func (t *Volumes) hasShortLists(volume uint32) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.shortLists[volume]
 }
 
-// forgot takes note that the lists of changed slots went with p, of the volumes whose oldest point it was.
+// forgot records, for each volume whose oldest point was p, that its lists of changed slots were removed with p.
 func (t *Volumes) forgot(p, before *Point) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
