@@ -1,13 +1,13 @@
-// Package packs keeps packs, named by their content, in a local directory. It has the wire packs of a node from the
-// moment they are received until every replica has taken them in, and knows nothing of what they mean. The sub-package
-// storepack keeps the node's own frames of volume content.
+// Package packs stores content-addressed packs in a local directory. It holds a node's wire packs from their arrival
+// until the replicas have ingested them, and does not interpret their content. The subpackage storepack holds the
+// node's own long-term copy of volume content.
 //
 //	DIR/tmp/          files being written; emptied at Open
-//	DIR/ab/01abcd…    a large pack: the folder is the first byte of its digest, the name its ID
+//	DIR/ab/01abcd…    a large pack: the directory is the first byte of its digest, the file name is its ID
 //	DIR/landing/      small packs: segments of the landing log
 //
-// A file is renamed into its folder only after its content is on stable storage, so whatever has a pack's name is a
-// whole pack, or damage. Small packs that are put at the same time, whatever their groups, share one write and one
-// fdatasync of the landing log; a segment of it is used again when the last of its packs was deleted.
-// docs/format-store.md, section 1, specifies the bytes.
+// A file is renamed into place only after its content is on stable storage, so a file with a pack's name is either the
+// complete pack or damaged. Small packs that are stored concurrently, even for different groups, share one write and
+// one fdatasync of the landing log. A log segment is recycled when its last pack has been deleted.
+// docs/format-store.md, section 1, specifies the format.
 package packs

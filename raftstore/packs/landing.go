@@ -15,15 +15,16 @@ import (
 )
 
 const (
-	landBatchBytes  = 4 << 20   // packs that share a write and an fdatasync, at most
-	zeroStep        = 256 << 10 // a new segment grows by this, so that few fdatasyncs have to write metadata
-	sparesMax       = 2         // segments kept for use again
-	tombsMax        = 1024      // deletions that wait for a write of packs to go with
-	tombsWaitingMax = 8192      // deletions that wait for a write that is under way to end, at most
+	landBatchBytes  = 4 << 20   // maximum bytes of packs that share one write and fdatasync
+	zeroStep        = 256 << 10 // a new segment grows in these steps, so that few fdatasyncs have to write metadata
+	sparesMax       = 2         // number of segment files kept for reuse
+	tombsMax        = 1024      // queued deletions that trigger a write of their own
+	tombsWaitingMax = 8192      // maximum number of deletions queued behind a write in progress
 )
 
-// landing is the log of small packs. Packs that are put at the same time share one write and one fdatasync, which one of
-// the callers does for all. A segment whose last pack was deleted is used again. Safe for concurrent use.
+// landing is the landing log, which stores small packs. It uses group commit: one caller, the leader, writes and syncs
+// the packs of all concurrent callers. A segment is recycled when its last pack has been deleted. landing is safe for
+// concurrent use.
 type landing struct {
 	dir          string
 	fs           vfs.FS
@@ -34,16 +35,16 @@ type landing struct {
 	mu       sync.Mutex
 	waiting  []*landRequest
 	tombs    []pack.ID // deletions not written yet
-	running  bool      // somebody has the turn: active, buf and the offsets are theirs
+	running  bool      // there is a leader, which owns active, buf and the offsets
 	closed   bool
 	segments map[uint32]*segment
-	spares   []string // files to be used again
-	renamed  bool     // since the folder was last synced
+	spares   []string // files available for reuse
+	renamed  bool     // a spare was renamed since the directory was last synced
 
-	active *segment // nil: the next write begins one
+	active *segment // if nil, the next write starts a new segment
 	head   segmentHead
-	end    int64 // of what is written to active
-	synced int64 // of that, on stable storage
+	end    int64 // end of the data written to active
+	synced int64 // end of the part that is on stable storage
 	zeroed int64 // size of active's file
 	next   uint32
 	buf    []byte
@@ -53,20 +54,20 @@ type landing struct {
 type segment struct {
 	no       uint32
 	f        vfs.File
-	live     int   // packs that are here and not deleted or replaced
-	bytes    int64 // of those
+	live     int   // number of packs here that are not deleted or replaced
+	bytes    int64 // total size of the live packs
 	readers  int
-	finished bool // not written to any more
+	finished bool // no longer written to
 }
 
-// location is where a pack is in the log; the zero location is no location in it.
+// location is the position of a pack in the log. The zero value means that the pack is not in the log.
 type location struct{ no, at uint32 }
 
 type landRequest struct {
 	id       pack.ID
 	kind     byte // recordPack or recordEncrypted
 	b        []byte
-	turn     chan bool // true: write for all who wait; false: done
+	turn     chan bool // receives true to make the caller the leader, or false when the request is done
 	location location
 	err      error
 }
@@ -76,8 +77,8 @@ func newLanding(fsys vfs.FS, dir string, log *slog.Logger) *landing {
 		segments: map[uint32]*segment{}, next: 1}
 }
 
-// append stores a pack of at most landedBytesMax bytes, or what it is encrypted, as kind says; on return without error it is
-// on stable storage and counted in its segment as live.
+// append stores a pack of at most landedBytesMax bytes, or its encrypted form, as kind indicates. On success the pack
+// is on stable storage and counts as live in its segment.
 func (l *landing) append(id pack.ID, kind byte, b []byte) (location, error) {
 	r := &landRequest{id: id, kind: kind, b: b, turn: make(chan bool, 1)}
 	l.mu.Lock()
@@ -95,7 +96,7 @@ func (l *landing) append(id pack.ID, kind byte, b []byte) (location, error) {
 	return r.location, r.err
 }
 
-// lead writes what waits, as much as goes into one batch, and gives the turn away. The caller has it.
+// lead writes one batch of waiting requests and then hands over to the next leader. The caller must be the leader.
 func (l *landing) lead() {
 	l.mu.Lock()
 	batch, need := l.takeLocked()
@@ -118,7 +119,8 @@ func (l *landing) lead() {
 	l.retire(dead)
 }
 
-// passTurnLocked gives the turn to the first who waits. It returns segments that failed before they held a pack.
+// passTurnLocked makes the first waiting caller the leader. It returns the segments that have become unused, such as
+// those that failed before they held a pack.
 func (l *landing) passTurnLocked() []*segment {
 	l.running = len(l.waiting) > 0
 	if l.running {
@@ -148,7 +150,8 @@ func (l *landing) takeLocked() (batch []*landRequest, need int) {
 	return batch, need
 }
 
-// write appends deletions and packs, need bytes together, to the active segment. With packs it is an fdatasync too.
+// write appends deletions and packs, need bytes in total, to the active segment. It syncs the segment if there are any
+// packs.
 func (l *landing) write(batch []*landRequest, tombs []pack.ID, need int) (*segment, error) {
 	if l.active == nil || l.end+int64(need) > l.segmentBytes {
 		if err := l.begin(); err != nil {
@@ -187,7 +190,7 @@ func (l *landing) write(batch []*landRequest, tombs []pack.ID, need int) (*segme
 	return seg, nil
 }
 
-// finish ends the active segment. What a failed write or fdatasync left in it is never relied on, nor written again.
+// finish ends the active segment. Data left in it by a failed write or fdatasync is never trusted or overwritten.
 func (l *landing) finish() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -197,7 +200,7 @@ func (l *landing) finish() {
 	}
 }
 
-// begin makes a new active segment, durably, out of a spare file if there is one.
+// begin durably creates a new active segment, reusing a spare file if there is one.
 func (l *landing) begin() error {
 	h := segmentHead{no: l.next, encrypts: l.encrypts}
 	if l.active != nil {
@@ -229,8 +232,8 @@ func (l *landing) begin() error {
 	return nil
 }
 
-// takeSpare returns the name of a file that may be overwritten. One that had another name before has it no more, even
-// after power loss.
+// takeSpare returns the name of a file that may be overwritten. If the file used to be a segment, its rename is made
+// durable first, so that the old name cannot reappear after power loss.
 func (l *landing) takeSpare(no uint32) (string, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -248,7 +251,7 @@ func (l *landing) takeSpare(no uint32) (string, error) {
 	return name, nil
 }
 
-// beginFile writes the head and gives the file its name. It returns the size of the file.
+// beginFile writes the segment header and renames the file into place. It returns the size of the file.
 func (l *landing) beginFile(f vfs.File, temp string, h segmentHead) (int64, error) {
 	if _, err := f.WriteAt(h.append(nil), 0); err != nil {
 		return 0, err
@@ -269,7 +272,7 @@ func (l *landing) beginFile(f vfs.File, temp string, h segmentHead) (int64, erro
 	return info.Size(), nil
 }
 
-// close writes the deletions that wait and closes the files. No append may be under way.
+// close writes the queued deletions and closes the files. No append may be in progress.
 func (l *landing) close() error {
 	l.mu.Lock()
 	if l.closed {

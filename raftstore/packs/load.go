@@ -13,8 +13,9 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// load finds the packs that are there, on stable storage: Put takes what is here for durable. A pack with a file of its own was
-// synced before the file got its name, so that only names are to be made durable, however many there are.
+// load finds the existing packs and makes sure that they are on stable storage, because Put treats an existing pack as
+// durable. A pack in its own file was synced before it was renamed into place, so only the directories need a sync,
+// however many packs there are.
 func (s *Store) load() error {
 	if err := durable.SyncDir(s.opt.FS, s.dir); err != nil {
 		return err
@@ -57,14 +58,14 @@ func (s *Store) loadFile(folder, name string) error {
 	e := entry{size: uint32(min(info.Size(), pack.MaxBytes+keys.Overhead+1)), encrypted: encrypted}
 	e.damaged = e.plain() > pack.MaxBytes || e.plain() < pack.ShortHeadBytes
 	if old, had := s.have[id]; had && (e.damaged || !old.damaged && old.encrypted) {
-		return nil // a crash has left both; the encrypted one is newer
+		return nil // a crash left both forms; the encrypted one is newer
 	}
 	s.bytes += int64(e.size) - int64(s.have[id].size)
 	s.have[id] = e
 	return nil
 }
 
-// loadLanding reads the landing log. Its segments are not written to any more.
+// loadLanding reads the landing log. Existing segments are never appended to.
 func (s *Store) loadLanding() error {
 	l := s.landing
 	err := durable.Reread(l.fs, l.dir, func(name string) bool {
@@ -107,7 +108,7 @@ func (s *Store) loadLanding() error {
 	return nil
 }
 
-// loaded is a segment with what was found in it.
+// loaded is a segment together with the result of scanning it.
 type loaded struct {
 	*segment
 	head    segmentHead
@@ -124,8 +125,7 @@ func (l *landing) keepSpare(name string) error {
 	return durable.Remove(l.fs, name)
 }
 
-// read reads a segment. Its head was durable before it got its name, so a bad one is
-// damage.
+// read reads a segment. The header was durable before the file got its name, so an invalid header means damage.
 func (l *landing) read(no uint32) (*loaded, error) {
 	f, err := l.fs.OpenReadWrite(l.path(no, segmentSuffix), durable.Category)
 	if err != nil {
@@ -152,7 +152,8 @@ func readSegment(f io.ReaderAt, no uint32) (*loaded, error) {
 	return g, nil
 }
 
-// replay enters the packs of the log, in the order in which they were written, and uses segments without any again.
+// replay registers the packs in the log in the order in which they were written, and recycles segments without live
+// packs.
 func (s *Store) replay(found []*loaded) {
 	ends := map[uint32]uint32{}
 	for _, g := range found {
@@ -168,7 +169,7 @@ func (s *Store) replay(found []*loaded) {
 	var dead []*segment
 	s.landing.mu.Lock()
 	for _, g := range found {
-		g.finished = true // only now, so that none is retired before all was counted
+		g.finished = true // set only now, so that no segment is retired before all records are counted
 		if s.landing.deadLocked(g.segment) {
 			dead = append(dead, g.segment)
 		}
@@ -187,14 +188,14 @@ func (s *Store) replayRecord(g *loaded, r record) {
 	}
 	damaged := !r.whole
 	if damaged && (r.at >= g.synced || had && !old.damaged) {
-		return // never acknowledged, or there is a copy before it
+		return // never acknowledged, or an earlier copy is intact
 	}
 	g.live++
 	g.bytes += int64(r.size)
 	s.enter(r.id, entry{size: r.size, location: location{g.no, r.at}, encrypted: r.kind == recordEncrypted, damaged: damaged})
 }
 
-// tellDamage names what can not be read of the part of a segment that was on stable storage.
+// tellDamage logs the unreadable ranges in the part of a segment that was on stable storage.
 func (s *Store) tellDamage(g *loaded) {
 	end := uint32(segmentHeadBytes)
 	for _, r := range g.records {

@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Get returns the whole pack, checked against its ID; the caller owns the bytes. Errors: ErrNotFound, or ErrDamaged
-// with what is wrong, after which Has denies the pack and Put replaces it.
+// Get returns the whole pack, verified against its ID. The caller owns the bytes. Get fails with ErrNotFound or
+// ErrDamaged. After ErrDamaged, Has returns false for the pack and Put replaces it.
 func (s *Store) Get(id pack.ID) ([]byte, error) {
 	b, e, err := s.stored(nil, id, false)
 	if err != nil {
@@ -26,8 +26,9 @@ func (s *Store) Get(id pack.ID) ([]byte, error) {
 	return s.content(id, b, e)
 }
 
-// Read is Get for the node's own use, into buf if that is large enough. A pack that Put has checked against its ID since Open is
-// compared with the checksum that it had then, which finds the same damage at a tenth of the cost.
+// Read is a cheaper Get for the node's own use, and reads into buf if that is large enough. A pack that Put has
+// verified since Open is checked against the checksum computed then, which detects the same damage at a tenth of the
+// cost.
 func (s *Store) Read(buf []byte, id pack.ID) ([]byte, error) {
 	b, e, err := s.stored(buf, id, true)
 	if err != nil {
@@ -39,8 +40,8 @@ func (s *Store) Read(buf []byte, id pack.ID) ([]byte, error) {
 	return s.content(id, b, e)
 }
 
-// stored returns the bytes that are stored for the pack, unchecked, in buf if that is large enough. With last, it is seldom read
-// again, and a pack that has a file of its own leaves the page cache.
+// stored returns the pack's stored bytes without verifying them, in buf if that is large enough. last means that the
+// pack is unlikely to be read again, so its file, if it has one, is evicted from the page cache.
 func (s *Store) stored(buf []byte, id pack.ID, last bool) ([]byte, entry, error) {
 	o, err := s.open(id)
 	if err != nil {
@@ -57,7 +58,8 @@ func (s *Store) stored(buf []byte, id pack.ID, last bool) ([]byte, entry, error)
 	return b, o.entry, nil
 }
 
-// content opens what is stored for the pack, and checks that it is the pack. A key that can not be had is no damage.
+// content decrypts the stored bytes if necessary and verifies them against id. An unavailable key does not count as
+// damage.
 func (s *Store) content(id pack.ID, b []byte, e entry) ([]byte, error) {
 	var err error
 	if e.encrypted {
@@ -74,8 +76,9 @@ func (s *Store) content(id pack.ID, b []byte, e entry) ([]byte, error) {
 	return b, nil
 }
 
-// ReadFrame returns the one frame at offset at of the pack, its checksum checked; the caller owns the payload. Errors
-// as for Get. Of a pack that is not encrypted only the frame is read, so damage elsewhere in it goes unnoticed.
+// ReadFrame returns the frame at offset at of the pack, after verifying the frame's checksum. The caller owns the
+// payload. The errors are those of Get. If the pack is not encrypted, only that frame is read, so damage elsewhere is
+// not detected.
 func (s *Store) ReadFrame(id pack.ID, at uint32) (pack.Frame, error) {
 	o, err := s.open(id)
 	if err != nil {
@@ -100,8 +103,8 @@ func (s *Store) ReadFrame(id pack.ID, at uint32) (pack.Frame, error) {
 	return fr, nil
 }
 
-// MissingKey returns an error with keys.ErrKey, group and key when a pack here is encrypted with a key that the ring does not
-// have, and how many are. Damage is passed over: it is told of where packs are read.
+// MissingKey counts the packs that are encrypted with a key that the key ring lacks. If there are any, err wraps
+// keys.ErrKey and names a group and key. Damaged packs are skipped: they are reported when they are read.
 func (s *Store) MissingKey() (missing int, err error) {
 	s.mu.Lock()
 	var encrypted []pack.ID
@@ -159,7 +162,7 @@ func (s *Store) open(id pack.ID) (opened, error) {
 	return opened{f, e, func() { _ = f.Close() }}, nil // read only
 }
 
-// lost tells a pack that was deleted just now from one whose file is gone.
+// lost returns the error for a pack without a file: ErrNotFound if the pack was just deleted, otherwise ErrDamaged.
 func (s *Store) lost(id pack.ID, e entry) error {
 	s.mu.Lock()
 	_, ok := s.have[id]
@@ -170,7 +173,7 @@ func (s *Store) lost(id pack.ID, e entry) error {
 	return s.damaged(id, e, errors.New("its file is gone"))
 }
 
-// damaged marks the pack, which was read as e, so that a good copy can replace it.
+// damaged marks the pack as damaged if its entry is still e, so that a good copy can replace it.
 func (s *Store) damaged(id pack.ID, e entry, cause error) error {
 	s.mu.Lock()
 	if s.have[id] == e {

@@ -14,10 +14,11 @@ import (
 
 const (
 	segmentSuffix = ".land"
-	newSuffix     = ".new" // a file without content that matters
+	newSuffix     = ".new" // a spare file, whose content is irrelevant
 )
 
-// From finishedMin finished segments on, the emptiest one is emptied when less than one part in finishedDivisor of all is live.
+// The emptiest segment is compacted when there are at least finishedMin finished segments and less than
+// 1/finishedDivisor of their space is live.
 const (
 	finishedMin     = 8
 	finishedDivisor = 4
@@ -33,7 +34,7 @@ func parseSegmentName(name, suffix string) (uint32, bool) {
 	return uint32(no), ok && err == nil && len(digits) == 8 && no > 0
 }
 
-// pin keeps the segment of a pack from being used again until unpin.
+// pin prevents the segment at p from being recycled until unpin.
 func (l *landing) pin(p location) *segment {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -52,7 +53,7 @@ func (l *landing) unpin(s *segment) {
 	}
 }
 
-// free says that the pack of size bytes at p is not needed there any more.
+// free releases the pack of size bytes at p, and retires its segment if that is now unused.
 func (l *landing) free(p location, size uint32) {
 	l.mu.Lock()
 	s := l.segments[p.no]
@@ -65,7 +66,7 @@ func (l *landing) free(p location, size uint32) {
 	}
 }
 
-// deadLocked reports whether nobody needs the segment any more, and takes it out of the log then.
+// deadLocked reports whether the segment is unused and, if so, removes it from l.segments.
 func (l *landing) deadLocked(s *segment) bool {
 	if !s.finished || s.live > 0 || s.readers > 0 || l.closed || l.segments[s.no] != s {
 		return false
@@ -74,8 +75,8 @@ func (l *landing) deadLocked(s *segment) bool {
 	return true
 }
 
-// retire gives the files of dead segments a name by which they are used again, or removes them. If that fails, or a
-// crash undoes it, the segment is back at the next start with packs that are whole.
+// retire renames the files of unused segments to spares, or removes them. If that fails or a crash undoes it, the
+// segment reappears at the next start, and its packs are still intact.
 func (l *landing) retire(dead []*segment) {
 	for _, s := range dead {
 		name, spare := l.path(s.no, segmentSuffix), l.path(s.no, newSuffix)
@@ -97,8 +98,9 @@ func (l *landing) retire(dead []*segment) {
 	}
 }
 
-// deleted has a deletion written down with the next packs, unless very many wait for a slow write: they must fit into a
-// segment with the packs. A pack whose deletion is not written may be back at the next start, whole.
+// deleted queues a deletion record for the next write. If too many are already queued behind a slow write, the record
+// is dropped, because the queue must fit into a segment together with the packs. A pack whose deletion was not written
+// may reappear, intact, at the next start.
 func (l *landing) deleted(id pack.ID) {
 	l.mu.Lock()
 	if l.closed || len(l.tombs) == tombsWaitingMax {
@@ -116,7 +118,7 @@ func (l *landing) deleted(id pack.ID) {
 	}
 }
 
-// LandingBytes returns the size of the files of the landing log, at most.
+// LandingBytes returns an upper bound on the total size of the landing log's files.
 func (s *Store) LandingBytes() int64 {
 	l := s.landing
 	l.mu.Lock()
@@ -124,7 +126,7 @@ func (s *Store) LandingBytes() int64 {
 	return int64(len(l.segments)+len(l.spares)) * l.segmentBytes
 }
 
-// victim returns the finished segment that should be emptied; ok is false when the log is dense enough.
+// victim returns the finished segment that should be compacted. ok is false if the log is dense enough.
 func (l *landing) victim() (no uint32, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -142,7 +144,7 @@ func (l *landing) victim() (no uint32, ok bool) {
 	return slices.MinFunc(finished, func(a, b *segment) int { return cmp.Compare(a.bytes, b.bytes) }).no, true
 }
 
-// condense moves the packs of a segment that is mostly dead, so that the segment can be used again.
+// condense moves the live packs out of a mostly dead segment, so that the segment can be recycled.
 func (s *Store) condense() {
 	no, ok := s.landing.victim()
 	if !ok {
@@ -172,7 +174,7 @@ func (s *Store) condense() {
 	s.condensing = false
 }
 
-// move writes a pack of segment no to the end of the log. A damaged one is forgotten, as if it had not been put.
+// move rewrites a pack of segment no at the end of the log. A damaged pack is dropped, as if it had never been stored.
 func (s *Store) move(id pack.ID, no uint32) error {
 	defer s.take(id)()
 	s.mu.Lock()

@@ -11,9 +11,9 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Sizes and marks of a segment of the landing log, docs/format-store.md, section 1.1.
+// Constants of the landing log's segment format. See docs/format-store.md, section 1.1.
 const (
-	segmentVersion   = 2 // 1, without encrypted packs, is still what a store writes that does not encrypt
+	segmentVersion   = 2 // a store without encryption still writes version 1
 	segmentHeadBytes = 64
 	recordHeadBytes  = 64
 	recordAlign      = 64
@@ -30,16 +30,16 @@ const (
 	recordMagic  = 0x444e4c57 // "WLND"
 )
 
-// errSegment says that the head of a segment is not one.
+// errSegment means that a segment's header is invalid.
 var errSegment = errors.New("segment of the landing log is damaged")
 
-// segmentHead is the first thing in a segment.
+// segmentHead is the header of a segment.
 type segmentHead struct {
 	no          uint32
-	incarnation uint64 // random; seeds the checksums of records, so that those of an earlier use never check
-	before      uint32 // number of the segment that was written before this one; 0: none in the same run
-	beforeEnd   uint32 // up to where that one was synced
-	encrypts    bool   // there may be encrypted packs in it
+	incarnation uint64 // random; seeds the record checksums, so that records from an earlier use of the file are invalid
+	before      uint32 // number of the previous segment; 0 if this is the first since Open
+	beforeEnd   uint32 // offset up to which the previous segment was synced
+	encrypts    bool   // the segment may contain encrypted packs
 }
 
 func (h segmentHead) version() uint32 {
@@ -85,26 +85,26 @@ func parseSegmentHead(b []byte, no uint32) (segmentHead, error) {
 	return h, nil
 }
 
-// seed is the checksum that those of a segment's records go on from.
+// seed returns the initial value for the checksums of the segment's records.
 func (h segmentHead) seed() uint32 {
 	return crc32c.Sum(binary.LittleEndian.AppendUint64(nil, h.incarnation))
 }
 
-// record is a pack in a segment, or the note that one was deleted.
+// record is an entry in a segment: a pack, or the deletion of one.
 type record struct {
 	kind   uint8
 	id     pack.ID
-	size   uint32 // of the pack; 0 for a deletion
+	size   uint32 // size of the pack; 0 for a deletion
 	sum    uint32 // checksum of the pack's bytes
 	synced uint32 // offset up to which the segment was on stable storage when this was written
 	at     uint32 // offset of the record in its segment
-	whole  bool   // the pack's bytes check
+	whole  bool   // the pack's bytes match sum
 }
 
-// space is what a record of a pack of size bytes takes.
+// space returns the size of the record for a pack of size bytes.
 func space(size int) int { return recordHeadBytes + (size+recordAlign-1)/recordAlign*recordAlign }
 
-// appendRecord appends the record of the pack with the bytes data, nil for a deletion, filled up to the alignment.
+// appendRecord appends a record, padded to recordAlign. data is the pack, or nil for a deletion.
 func appendRecord(b []byte, seed uint32, r record, data []byte) []byte {
 	at := len(b)
 	b = binary.LittleEndian.AppendUint32(b, recordMagic)
@@ -119,7 +119,7 @@ func appendRecord(b []byte, seed uint32, r record, data []byte) []byte {
 	return append(b, make([]byte, space(len(data))-(len(b)-at))...)
 }
 
-// parseRecord reads the head of the record that b begins with; ok is false when there is none.
+// parseRecord parses the record header at the start of b. ok is false if there is no valid header.
 func parseRecord(b []byte, seed uint32) (r record, ok bool) {
 	if len(b) < recordHeadBytes || binary.LittleEndian.Uint32(b) != recordMagic {
 		return r, false
@@ -143,14 +143,15 @@ func parseRecord(b []byte, seed uint32) (r record, ok bool) {
 	return r, ok
 }
 
-// gap is a stretch of a segment in which no record was found.
+// gap is a range of a segment in which no record was found.
 type gap struct{ from, to uint32 }
 
-// scan finds the records of a segment, b being all of it. What does not check is passed over: it was never synced, or
-// it is damage, which a synced above it tells. Bytes after the last record are no gap.
+// scan finds the records in b, which is a whole segment. It skips invalid bytes. These are damage if they lie below the
+// returned synced offset, and otherwise a write that was never synced. Bytes after the last record do not count as a
+// gap.
 func scan(b []byte, h segmentHead) (records []record, gaps []gap, synced uint32) {
 	seed := h.seed()
-	end := segmentHeadBytes // of the last record
+	end := segmentHeadBytes // end of the last record
 	for at := segmentHeadBytes; at+recordHeadBytes <= len(b); {
 		r, ok := parseRecord(b[at:], seed)
 		if !ok {

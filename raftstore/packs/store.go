@@ -19,7 +19,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// What can go wrong with a pack of the store.
+// Errors returned by a Store.
 var (
 	ErrNotFound = errkind.NotFound.Errorf("pack is not in the store")
 	ErrDamaged  = errkind.Damaged.Errorf("stored pack is damaged")
@@ -29,12 +29,12 @@ var (
 // Options configure a Store. The zero value is usable.
 type Options struct {
 	FS           vfs.FS       // default: the operating system's
-	BytesMax     int64        // total size of all packs; 0: no limit
+	BytesMax     int64        // limit on the total size of all packs; 0 means no limit
 	ReserveBytes int64        // space of the file system that Put leaves free
-	Keys         *keys.Ring   // encrypts packs, and opens those that are; nil: all are in the clear
+	Keys         *keys.Ring   // encrypts and decrypts packs; nil disables encryption
 	Logger       *slog.Logger // default: discard
 
-	segmentBytes int64 // of the landing log; tests make it small
+	segmentBytes int64 // segment size of the landing log; tests make it small
 }
 
 // Store is a directory of packs. Safe for concurrent use. Only one Store may be open on a directory.
@@ -46,25 +46,25 @@ type Store struct {
 	mu         sync.Mutex
 	have       map[pack.ID]entry
 	bytes      int64
-	writes     uint64                    // names temporary files
+	writes     uint64                    // counter for the names of temporary files
 	busy       map[pack.ID]chan struct{} // packs being written or deleted; closed when done
-	condensing bool                      // somebody moves packs within the landing log
+	condensing bool                      // a condense call is running
 
-	made sync.Map // has the folders that are durable
+	made sync.Map // the set of directories known to be durable
 }
 
 type entry struct {
-	size      uint32   // as stored
-	location  location // in the landing log; zero: the pack has a file of its own
-	encrypted bool     // stored as package keys has encrypted it
-	damaged   bool     // found wrong when read; the next Put replaces it
-	sum       uint64   // XXH3 of the pack, when Put has checked it against its ID since Open; 0: not known
+	size      uint32   // stored size, including encryption overhead
+	location  location // position in the landing log; zero if the pack has its own file
+	encrypted bool     // stored in the encrypted form of package keys
+	damaged   bool     // a read found it corrupt; the next Put replaces it
+	sum       uint64   // XXH3 of the pack if Put has verified it since Open, otherwise 0
 }
 
-// encryptedSuffix ends the name of a file that has an encrypted pack.
+// encryptedSuffix is the file name suffix of an encrypted pack.
 const encryptedSuffix = ".sealed"
 
-// plain returns the size of the pack itself.
+// plain returns the size of the pack without encryption overhead.
 func (e entry) plain() uint32 {
 	if e.encrypted {
 		return max(e.size, keys.Overhead) - keys.Overhead
@@ -79,10 +79,10 @@ func (e entry) kind() byte {
 	return recordPack
 }
 
-// encryptedWith is what is bound to an encrypted pack.
+// encryptedWith returns the associated data that is authenticated with an encrypted pack.
 func encryptedWith(id pack.ID) []byte { return append([]byte("wire pack "), id[:]...) }
 
-// Open opens the store in dir, which it creates durably if absent. What a crash left half-written is removed.
+// Open opens the store in dir, creating the directory durably if necessary. It removes partial files left by a crash.
 func Open(dir string, opt Options) (*Store, error) {
 	if opt.FS == nil {
 		opt.FS = vfs.Default
@@ -110,7 +110,7 @@ func Open(dir string, opt Options) (*Store, error) {
 	return s, nil
 }
 
-// Close closes the files. Nothing may be under way. What Put has returned for is on stable storage without it.
+// Close closes the files. No other call may be in progress. Packs are durable when Put returns, even without Close.
 func (s *Store) Close() error {
 	if err := s.landing.close(); err != nil {
 		return fmt.Errorf("close pack store: %w", err)
@@ -154,7 +154,7 @@ func (s *Store) Has(id pack.ID) bool {
 	return ok && !e.damaged
 }
 
-// List returns all packs that Has reports, in no order.
+// List returns all packs for which Has is true, in no particular order.
 func (s *Store) List() []pack.Ref {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -174,8 +174,7 @@ func (s *Store) Usage() (count int, bytes int64) {
 	return len(s.have), s.bytes
 }
 
-// take waits until nobody else writes or deletes the pack and keeps others from it until the returned function is
-// called.
+// take locks a pack against other writes and deletions until release is called.
 func (s *Store) take(id pack.ID) (release func()) {
 	s.mu.Lock()
 	for s.busy[id] != nil {
@@ -195,12 +194,11 @@ func (s *Store) take(id pack.ID) (release func()) {
 	}
 }
 
-// Put stores the pack id whose bytes are b, after checking that they are; it is encrypted for the group if the store encrypts.
-// On return without error it is on stable storage, and so is its directory entry. A pack that is there already is not
-// written again. b is not kept. Errors: pack.ErrCorrupt when b is not the pack, ErrFull, keys.ErrKey, or the file
-// system's.
+// Put verifies that b is the pack id and stores it, encrypted for the group if encryption is enabled. On success the
+// pack and its directory entry are on stable storage. An existing pack is not written again. Put does not retain b. It
+// fails with pack.ErrCorrupt if b does not match id, ErrFull, keys.ErrKey, or a file system error.
 func (s *Store) Put(group ident.GroupID, id pack.ID, b []byte) error {
-	late := len(b) > landedBytesMax && len(b) <= pack.MaxBytes && !s.opt.Keys.Encrypting() // checked while it is written
+	late := len(b) > landedBytesMax && len(b) <= pack.MaxBytes && !s.opt.Keys.Encrypting() // verify while writing
 	if !late {
 		if _, err := pack.Open(b, id); err != nil {
 			return fmt.Errorf("put pack: %w", err)
@@ -236,7 +234,7 @@ func (s *Store) Put(group ident.GroupID, id pack.ID, b []byte) error {
 	return nil
 }
 
-// enter makes e what is known of the pack, and frees what was there before it.
+// enter sets the pack's entry to e and frees the storage of the previous entry.
 func (s *Store) enter(id pack.ID, e entry) {
 	s.mu.Lock()
 	old, had := s.have[id]
@@ -257,7 +255,8 @@ func (s *Store) removeFile(id pack.ID, encrypted bool) {
 	}
 }
 
-// smallPack is how large a pack may be, bytes, to take from the reserve: it may bring what hosts have discarded, and make room.
+// smallPack is the size in bytes up to which a pack may use half of the reserve. Such a pack may carry discards from
+// hosts, which free space.
 const smallPack = 64 << 10
 
 func (s *Store) room(n int64) error {
@@ -269,7 +268,7 @@ func (s *Store) room(n int64) error {
 	}
 	usage, err := s.opt.FS.GetDiskUsage(s.dir)
 	if err != nil {
-		return nil // a file system that can not tell answers ENOSPC when it is full
+		return nil // if usage is unknown, rely on ENOSPC
 	}
 	keep := s.opt.ReserveBytes
 	if n <= smallPack {
@@ -281,8 +280,9 @@ func (s *Store) room(n int64) error {
 	return nil
 }
 
-// inFolder makes a folder of packs and calls write; after that the folder is durable. That it is there does not say so: another Put may
-// have made it just now. Its name is synced last, when the sync of the pack has left the file system little to do.
+// inFolder creates a pack directory, calls write, and makes the directory durable. An existing directory is not
+// necessarily durable, because a concurrent Put may have just created it. The parent is synced last, when the sync of
+// the pack has left the file system little to do.
 func (s *Store) inFolder(dir string, write func() error) error {
 	if _, made := s.made.Load(dir); made {
 		return write()
@@ -325,7 +325,7 @@ func (s *Store) write(id pack.ID, b []byte, encrypter *keys.Encrypter) (entry, e
 	})
 }
 
-// forget takes a pack whose write failed out of the store: it is not known to be durable.
+// forget removes a pack whose write failed, because the pack is not known to be durable.
 func (s *Store) forget(id pack.ID, e entry) {
 	s.removeFile(id, e.encrypted)
 	s.drop(id)
@@ -342,8 +342,8 @@ func (s *Store) drop(id pack.ID) {
 	}
 }
 
-// Delete removes the pack. A pack that is not there is not an error. Not durable on return: after power loss the pack
-// may be back, whole.
+// Delete removes the pack. A missing pack is not an error. The deletion is not durable on return: after power loss the
+// pack may reappear, intact.
 func (s *Store) Delete(id pack.ID) error {
 	if err := s.remove(id); err != nil {
 		return fmt.Errorf("delete pack %s: %w", id, err)
