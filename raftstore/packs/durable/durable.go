@@ -54,9 +54,9 @@ func MkdirAll(fsys vfs.FS, dir string) error {
 	return nil
 }
 
-// WriteFile stores b as the file name by way of the file temp: after a crash name holds either what it held before or
-// all of b. On return without error b is on stable storage. name and temp lie in the same file system; the directory
-// of name is synced. b is not changed or kept.
+// WriteFile atomically replaces the file name with b, by writing and renaming the file temp. After a crash, name has
+// either its old content or all of b. On success, b is on stable storage and the directory of name is synced. name and
+// temp must be on the same file system. WriteFile does not modify or retain b.
 func WriteFile(fsys vfs.FS, name, temp string, b []byte) error {
 	return WriteChecked(fsys, name, temp, b, func([]byte) error { return nil })
 }
@@ -64,8 +64,9 @@ func WriteFile(fsys vfs.FS, name, temp string, b []byte) error {
 // checkStep is how much WriteChecked writes between two calls of check.
 const checkStep = 1 << 20
 
-// WriteChecked is WriteFile for content that is not checked yet. check is called with the pieces of b in order, each while the
-// disk writes those before, and then with nil: whether b is what it should be. With an error of check name stays as it is.
+// WriteChecked is like WriteFile, but verifies b while writing it. It calls check with the pieces of b in order, each
+// while the disk is writing the earlier ones, and finally with nil for the overall result. If check returns an error,
+// name is left unchanged.
 func WriteChecked(fsys vfs.FS, name, temp string, b []byte, check func(piece []byte) error) error {
 	f, err := durable.Put(files{fsys}, name, temp, func(f file) error { return writePieces(f, b, check) })
 	if err != nil {
@@ -74,7 +75,7 @@ func WriteChecked(fsys vfs.FS, name, temp string, b []byte, check func(piece []b
 	return f.Close()
 }
 
-// writePieces writes b and has all but its last piece on the way to the disk on return, not on stable storage.
+// writePieces writes b and starts writeback of all but the last piece. It does not make the data durable.
 func writePieces(f vfs.File, b []byte, check func([]byte) error) error {
 	for at := 0; at < len(b); at += checkStep {
 		end := min(at+checkStep, len(b))
@@ -93,7 +94,7 @@ func writePieces(f vfs.File, b []byte, check func([]byte) error) error {
 	return check(nil)
 }
 
-// Remove removes the file name; one that is not there is not an error. Not durable on return.
+// Remove removes the file name. A missing file is not an error. The removal is not durable on return.
 func Remove(fsys vfs.FS, name string) error {
 	if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove %s: %w", name, err)

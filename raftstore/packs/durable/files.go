@@ -6,15 +6,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Reread has what is read of dir come from its disk; see the module's package durable.
+// Reread makes later reads of the selected files in dir come from the disk instead of the page cache. See Reread in
+// Weir's general durable package, which this package wraps.
 func Reread(fsys vfs.FS, dir string, which func(name string) bool) error {
 	return durable.Reread(files{fsys}, dir, which)
 }
 
-// Drop forgets the cached pages of f that are on the disk.
+// Drop evicts the clean pages of f from the page cache.
 func Drop(f vfs.File) { file{f}.Drop(0, 0) }
 
-// files is a file system of the store as the module's functions for durable files use it.
+// files adapts a vfs.FS to the interfaces of Weir's general durable package.
 type files struct{ vfs.FS }
 
 var (
@@ -22,7 +23,7 @@ var (
 	_ durable.Folder[file] = files{}
 )
 
-// Create makes a file that is not there, and opens one that is.
+// Create opens a file, creating it if it does not exist.
 func (f files) Create(name string) (file, error) {
 	made, err := f.FS.OpenReadWrite(name, Category)
 	return file{made}, err
@@ -39,10 +40,11 @@ type file struct{ vfs.File }
 // Datasync makes content and length durable.
 func (f file) Datasync() error { return f.SyncData() }
 
-// Drop forgets the file's cached pages. A file without a descriptor is one of a test, which may have some too.
+// Drop evicts the file's clean pages from the page cache. A file without a descriptor is a test double, which may
+// simulate a cache.
 func (f file) Drop(off, n int64) {
 	if fd := f.Fd(); fd != vfs.InvalidFd {
-		_ = unix.Fadvise(int(fd), off, n, unix.FADV_DONTNEED) // advice
+		_ = unix.Fadvise(int(fd), off, n, unix.FADV_DONTNEED) // only a hint
 	} else if c, ok := f.File.(interface{ Drop(off, n int64) }); ok {
 		c.Drop(off, n)
 	}
