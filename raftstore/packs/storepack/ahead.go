@@ -7,31 +7,31 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Bounds of reading ahead. What is read ahead is at most aheadStreams times two fetches.
+// Limits of read-ahead. About two fetches are buffered for each of at most aheadStreams streams.
 const (
-	aheadMin     = 256 << 10 // bytes of the first fetch of a stream; each further one is twice as long
+	aheadMin     = 256 << 10 // size of a stream's first fetch; each further fetch is twice as large
 	aheadMax     = 2 << 20
-	aheadGap     = 128 << 10 // that may be left out between two frames of a stream: what is dead in between
-	aheadAfter   = 2         // frames in a row make a stream
+	aheadGap     = 128 << 10 // largest gap between two frames of a stream, to skip dead data
+	aheadAfter   = 2         // read-ahead starts after this many sequential frames
 	aheadStreams = 4
 )
 
-// ahead notices that frames of objects are read one after the other, and then fetches longer ranges, the next while one is used. What it
-// has is kept apart from the caches, which a long read would empty.
+// ahead implements read-ahead for objects in the bucket. When it detects sequential reads of frames, it fetches longer
+// ranges, the next one while the current one is in use. The data bypasses the caches, which a long read would flush.
 type ahead struct {
 	remote Remote
 
 	mu      sync.Mutex
-	streams []*stream // the one used last in front
+	streams []*stream // most recently used first
 	wg      sync.WaitGroup
 }
 
-// stream is a location in an object that somebody reads on from.
+// stream tracks one sequential reader of an object.
 type stream struct {
 	no   uint32
-	next uint32 // where the last frame that was read has ended
-	run  int    // frames in a row, so far
-	size uint32 // of the next fetch
+	next uint32 // end of the last frame read
+	run  int    // number of sequential frames so far
+	size uint32 // size of the next fetch
 	have []*span
 }
 
@@ -39,10 +39,11 @@ type stream struct {
 type span struct {
 	off, end uint32
 	done     chan struct{}
-	b        []byte // once done; nil: it could not be fetched
+	b        []byte // valid once done is closed; nil if the fetch failed
 }
 
-// get returns the bytes of a frame if they were read ahead, or now are; nil: the frame is to be fetched by itself.
+// get returns the bytes of a frame from read-ahead, waiting for the fetch if necessary. If it returns nil, the caller
+// must fetch the frame itself.
 func (a *ahead) get(ref Ref) []byte {
 	a.mu.Lock()
 	s := a.streamLocked(ref)
@@ -72,13 +73,13 @@ func (a *ahead) get(ref Ref) []byte {
 	return out
 }
 
-// streamLocked notes that a frame is read, and returns its stream; nil while it is the first, or one of few in a row.
+// streamLocked records a read of ref and returns its stream, or nil if there have been too few sequential reads.
 func (a *ahead) streamLocked(ref Ref) *stream {
 	i := slices.IndexFunc(a.streams, func(s *stream) bool { return s.no == ref.Pack && s.fits(ref) })
 	if i < 0 {
 		s := &stream{no: ref.Pack, next: ref.At + ref.Len, run: 1, size: aheadMin}
 		if ref.At == pack.HeaderBytes && slices.ContainsFunc(a.streams, func(o *stream) bool { return o.run > aheadAfter }) {
-			s.run, s.size = aheadAfter+1, aheadMax // whoever reads on comes from another object
+			s.run, s.size = aheadAfter+1, aheadMax // a sequential reader continues from another object
 		}
 		a.streams = append([]*stream{s}, a.streams[:min(len(a.streams), aheadStreams-1)]...)
 		if s.run > aheadAfter {
@@ -96,7 +97,7 @@ func (a *ahead) streamLocked(ref Ref) *stream {
 	return s
 }
 
-// fits reports whether a frame is one that the stream has, or goes on with.
+// fits reports whether a frame is within the stream's buffered data or continues the stream.
 func (s *stream) fits(ref Ref) bool {
 	if len(s.have) > 0 && ref.At >= s.have[0].off && ref.At < s.have[len(s.have)-1].end {
 		return true
@@ -104,7 +105,7 @@ func (s *stream) fits(ref Ref) bool {
 	return ref.At >= s.next && ref.At-s.next <= aheadGap
 }
 
-// extendLocked forgets what lies after the frame, and has fetched what is ahead of it.
+// extendLocked drops old spans that end before ref, and starts fetching the data ahead of it.
 func (a *ahead) extendLocked(s *stream, ref Ref) {
 	for len(s.have) > 2 && s.have[0].end <= ref.At {
 		s.have = s.have[1:]
@@ -135,19 +136,19 @@ func (a *ahead) fetchLocked(no, off, end uint32) *span {
 	return p
 }
 
-// drop forgets a stream that could not be fetched: whoever reads gets the error of the frame itself.
+// drop removes a stream whose fetch failed. The reader then fetches the frame itself and gets the error from that.
 func (a *ahead) drop(s *stream) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.streams = slices.DeleteFunc(a.streams, func(o *stream) bool { return o == s })
 }
 
-// forget drops what was read ahead of an object that is gone, or damaged.
+// forget drops the read-ahead data of a deleted or damaged object.
 func (a *ahead) forget(no uint32) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.streams = slices.DeleteFunc(a.streams, func(s *stream) bool { return s.no == no })
 }
 
-// close waits for what is being fetched.
+// close waits for the fetches in progress.
 func (a *ahead) close() { a.wg.Wait() }

@@ -18,16 +18,17 @@ type active struct {
 	no uint32
 	f  vfs.File
 
-	// syncName makes the name durable; nil once it is. The first sync calls it: an append would wait for all that the disk has to write.
+	// syncName makes the directory entry durable, and is nil once it has run. The first sync calls it, because in an
+	// append it would have to wait for all of the disk's pending writes.
 	syncName func() error
 
 	mu      sync.Mutex
 	wake    sync.Cond
-	refs    int // the store's, and one for each append under way
-	asked   int // syncs asked for
-	done    int // syncs asked for that are covered by a finished fdatasync
+	refs    int // one for the store, plus one for each append in progress
+	asked   int // number of syncs requested
+	done    int // number of requested syncs that a completed fdatasync covers
 	running bool
-	err     error // the first failed fdatasync; nothing of the pack can be trusted to become durable after it
+	err     error // the first fdatasync error; after it, no write to the pack can be trusted to become durable
 }
 
 func newActive(no uint32, f vfs.File, syncName func() error) *active {
@@ -80,20 +81,20 @@ func (a *active) sync() error {
 	return a.err
 }
 
-// Batch is a set of frames that were appended and wait to be made durable and referred to.
+// Batch is a set of appended frames that still have to be made durable and added to the index.
 type Batch struct {
 	s *Store
 	a *active
 
-	// Loose says that the frames were built in a hurry, of content that would take clearly less if they were built again.
+	// Loose means that the frames were built with fast or no compression, and that recompressing them would save
+	// significant space.
 	Loose bool
 }
 
 // Pack is the number of the pack that has the batch.
 func (t Batch) Pack() uint32 { return t.a.no }
 
-// Sync returns when the batch is on stable storage, with its directory entry. After an error nothing of it may be
-// referred to.
+// Sync makes the batch and its pack's directory entry durable. If it fails, nothing may refer to the batch's frames.
 func (t Batch) Sync() error {
 	err := t.a.sync()
 	if err != nil {
@@ -102,8 +103,8 @@ func (t Batch) Sync() error {
 	return err
 }
 
-// Release ends the batch, exactly once: what refers to it is in the index now, or nothing ever will. Until then the pack
-// is not deleted.
+// Release must be called exactly once, when the references to the batch are in the index or have been abandoned. The
+// pack cannot be deleted until then.
 func (t Batch) Release() {
 	t.s.mu.Lock()
 	t.s.packs[t.a.no].pending--
@@ -113,8 +114,8 @@ func (t Batch) Release() {
 	}
 }
 
-// Append writes all frames of b to one pack, and returns where they are; refs[i] is frame i. Not durable before Sync.
-// b is left empty. The frames must fit into a pack. Errors: ErrFull, and b keeps what it has.
+// Append writes all frames of b to one pack and returns their locations: refs[i] is frame i. The frames must fit into a
+// pack, and are not durable until Sync. On success b is left empty. On an error such as ErrFull, b keeps its frames.
 func (s *Store) Append(b *Builder) ([]Ref, Batch, error) {
 	b.cut()
 	if len(b.out) > s.opt.BytesMax-pack.HeaderBytes {
@@ -134,7 +135,7 @@ func (s *Store) Append(b *Builder) ([]Ref, Batch, error) {
 		return nil, Batch{}, fmt.Errorf("append %d bytes to store pack %d at %d: %w", len(b.out), a.no, at, full(err))
 	}
 	if fd := a.f.Fd(); b.Bulk && fd != vfs.InvalidFd {
-		// A hint. It does not wait, and so leaves the errors of the disk to Sync.
+		// Start writeback. This does not wait, so Sync still reports any disk errors.
 		_ = unix.SyncFileRange(int(fd), at, int64(len(b.out)), unix.SYNC_FILE_RANGE_WRITE)
 	}
 	if b.Bulk {
@@ -151,7 +152,7 @@ func (s *Store) Append(b *Builder) ([]Ref, Batch, error) {
 	return refs, batch, nil
 }
 
-// room refuses what would take the last of the file system's space.
+// room returns ErrFull if writing n bytes would use up the reserve.
 func (s *Store) room(n int64, frees bool) error {
 	keep := s.opt.ReserveBytes
 	if frees {
@@ -162,7 +163,7 @@ func (s *Store) room(n int64, frees bool) error {
 	}
 	usage, err := s.opt.FS.GetDiskUsage(s.dir)
 	if err != nil {
-		return nil // a file system that can not tell answers ENOSPC when it is full
+		return nil // if usage is unknown, rely on ENOSPC
 	}
 	if avail := int64(min(usage.AvailBytes, 1<<62)); avail-n < keep {
 		return fmt.Errorf("%w: %d bytes free, %d are kept in reserve", ErrFull, avail, keep)
@@ -170,7 +171,7 @@ func (s *Store) room(n int64, frees bool) error {
 	return nil
 }
 
-// reserve finds room for n bytes and keeps the pack from being closed or deleted.
+// reserve allocates n bytes in the active pack, and prevents the pack from being closed or deleted.
 func (s *Store) reserve(n int) (*active, int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -211,7 +212,7 @@ func (s *Store) beginLocked() error {
 	return nil
 }
 
-// abandon closes a pack that could not be written or synced; what was durable in it stays readable.
+// abandon finishes a pack after a failed write or sync. Data that was already durable stays readable.
 func (s *Store) abandon(a *active) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -223,7 +224,8 @@ func (s *Store) abandon(a *active) {
 	}
 }
 
-// syncsAtOnce is how many packs SyncAll waits for at a time: a file system serves them with one commit of its journal.
+// syncsAtOnce is how many packs SyncAll syncs concurrently, so that the file system can serve them with one journal
+// commit.
 const syncsAtOnce = 16
 
 // SyncAll makes all batches durable, with one fdatasync for each pack.

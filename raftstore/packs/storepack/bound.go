@@ -9,26 +9,29 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// TypeBound is a frame of an object, encrypted and bound to its location: it can be opened at its offset in its object and nowhere else.
+// TypeBound is the type of an encrypted frame of an object. The frame is bound to its location: it can be decrypted
+// only at its own offset in its own object.
 const TypeBound = 6
 
 // FrameTypeBytes is how much of a frame IsBound looks at.
 const FrameTypeBytes = 5
 
-// IsBound reports whether what begins with head is a frame of type TypeBound.
+// IsBound reports whether head is the start of a frame of type TypeBound.
 func IsBound(head []byte) bool {
 	return len(head) >= FrameTypeBytes && head[FrameTypeBytes-1] == TypeBound
 }
 
-// Nonce tells objects apart: frames of an object that is encrypted are bound to it. All zero: none is known.
+// Nonce is a random value that identifies an object. The encrypted frames of the object are bound to it. The zero Nonce
+// means unknown.
 type Nonce [16]byte
 
-// Opener opens what package keys has encrypted. Errors are those of keys.Ring.
+// Opener decrypts data that package keys has encrypted. The errors are those of keys.Ring.
 type Opener interface {
 	Open(encrypted, with []byte) ([]byte, error)
 }
 
-// boundWith is what is bound to an encrypted frame of an object. A catalogue, which brings the nonce, is bound to none.
+// boundWith returns the associated data of an encrypted frame of an object. The catalogue contains the nonce, so it
+// cannot be bound to it.
 func boundWith(typ uint8, nonce Nonce, at uint32) []byte {
 	if typ == TypeCatalogue {
 		nonce = Nonce{}
@@ -38,14 +41,16 @@ func boundWith(typ uint8, nonce Nonce, at uint32) []byte {
 	return binary.LittleEndian.AppendUint32(b, at)
 }
 
-// encryptBound appends a frame of an object to b, of which from is where the object begins; below 0: as much before it.
+// encryptBound appends an encrypted frame of an object to b. from is the offset in b at which the object starts, and is
+// negative if the object starts before b.
 func encryptBound(s *keys.Encrypter, b []byte, from int, typ uint8, nonce Nonce, payload, scratch []byte) []byte {
 	at := uint32(len(b) - from)
 	encrypted := s.Encrypt(append(scratch[:0], typ), payload, boundWith(typ, nonce, at))
 	return pack.AppendFrame(b, TypeBound, encrypted)
 }
 
-// openBound returns type and payload of a frame of an object, opened if it is encrypted. nonce is asked for only if it is.
+// openBound returns the type and payload of a frame of an object, decrypting it if necessary. It calls nonce only for
+// an encrypted frame.
 func openBound(o Opener, fr pack.Frame, at uint32, nonce func() (Nonce, error)) (uint8, []byte, error) {
 	if fr.Type != TypeBound {
 		return fr.Type, fr.Payload, nil
@@ -68,7 +73,8 @@ func openBound(o Opener, fr pack.Frame, at uint32, nonce func() (Nonce, error)) 
 	return typ, plain, err
 }
 
-// opened tells what keeps a frame of an object from being opened, which is no damage, from damage. what names the frame.
+// opened classifies an error from opening a frame of an object. An unavailable key or object is returned as such, and
+// anything else as ErrDamaged. what names the frame in the message.
 func opened(what string, err error) error {
 	switch {
 	case err == nil:
@@ -79,7 +85,8 @@ func opened(what string, err error) error {
 	return fmt.Errorf("%w: %s: %w", ErrDamaged, what, err)
 }
 
-// CheckObject reads an object that was built with a nonce back, each frame decoded and compared with its leaves.
+// CheckObject verifies an object that was built with a nonce, by decoding each frame and comparing its blocks with
+// their leaves.
 func CheckObject(content []byte, catalogue uint32, o Opener) error {
 	c, err := ParseCatalogue(content[catalogue:], catalogue, o)
 	if err != nil {

@@ -10,20 +10,21 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Ref finds a frame: Len bytes at offset At of store pack Pack.
+// Ref is the location of a frame: Len bytes at offset At of store pack Pack.
 type Ref struct {
 	Pack, At, Len uint32
 }
 
 // Block is one changed block of a slot.
 type Block struct {
-	Index uint8 // in its slot
+	Index uint8 // position in the slot
 	Class classify.Class
 	Leaf  leaf.Leaf
-	Data  []byte // at most leaf.BlockSize bytes; fewer are filled up with zeroes. Nil: the block became zero
+	Data  []byte // at most leaf.BlockSize bytes, padded with zeroes if shorter; nil if the block became zero
 }
 
-// Position says where the data blocks of a slot went: to frame number Frame of the batch, from block First on, in order.
+// Position is the location of a slot's data blocks: in frame number Frame of the batch, in order, starting at block
+// First.
 type Position struct {
 	Frame int
 	First uint8
@@ -32,17 +33,19 @@ type Position struct {
 // Builder encodes the changed blocks of one volume at one point as frames, for Store.Append. The blocks of a slot stay
 // together, and as many neighbouring slots share a frame as fit. Not safe for concurrent use.
 type Builder struct {
-	// Encrypter encrypts the frames that are completed while it is set; nil leaves them in the clear.
+	// Encrypter encrypts the frames that are completed while it is set. If it is nil, frames are not encrypted.
 	Encrypter *keys.Encrypter
-	// Bound is the nonce of the object that the frames are for, to which those that are encrypted are bound; nil for packs of a node.
+	// Bound is the nonce of the object being built, to which encrypted frames are bound. It is nil for local packs.
 	Bound *Nonce
-	// Frees says that the frames take the place of others, so that a pack can be deleted.
+	// Frees means that the frames replace others so that a pack can be deleted. They may use part of the reserve.
 	Frees bool
-	// Bulk says that the frames are some of very many: they stay out of the cache, and the disk begins to write them at once.
+	// Bulk means that the frames are part of a large transfer. They bypass the cache, and their writeback starts at
+	// once.
 	Bulk bool
-	// Hurry has frames compressed loosely.
+	// Hurry selects fast, weaker compression (TypeLoose).
 	Hurry bool
-	// Bare, in a hurry, has no frame compressed after the first that gains by it: that one tells a rebuild that the pack is to be compacted.
+	// Bare, together with Hurry, turns off compression after the first frame that benefits from it. That one frame is
+	// enough to show an index rebuild that the pack needs compacting.
 	Bare bool
 
 	head      Head
@@ -51,12 +54,13 @@ type Builder struct {
 	encrypted []byte   // the same, encrypted
 	out       []byte   // encoded frames
 	frames    []*Frame // decoded frames, for the cache
-	refs      []Ref    // where in out they are; Pack is unset
-	saved     int      // bytes that loose compression has found in them
-	spared    bool     // with Bare: a frame has gained, so the next ones are not compressed
+	refs      []Ref    // positions of the frames in out; Pack is unset
+	saved     int      // bytes saved by fast compression
+	spared    bool     // with Bare: a frame has compressed well, so later ones are left uncompressed
 }
 
-// Start begins a volume at a point. What was built before must have been taken by Reset or appended.
+// Start begins the frames for a volume at a point. Earlier content must have been appended to a store or discarded with
+// Reset.
 func (b *Builder) Start(volume uint32, point uint64) {
 	b.cut()
 	b.head.Volume, b.head.Point = volume, point
@@ -95,7 +99,7 @@ func (b *Builder) Record(payload []byte) {
 	b.frames = append(b.frames, nil)
 }
 
-// Len is the size of the frames that are complete, in bytes. One more frame has at most FrameBytesMax.
+// Len returns the size in bytes of the completed frames. The frame being filled adds at most FrameBytesMax.
 func (b *Builder) Len() int { return len(b.out) }
 
 // Empty reports whether nothing was added since Reset.
@@ -151,7 +155,7 @@ func (b *Builder) append(typ uint8, payload []byte) {
 	b.refs = append(b.refs, Ref{At: uint32(at), Len: uint32(len(b.out) - at)})
 }
 
-// Reset forgets everything that was added.
+// Reset discards everything that was added.
 func (b *Builder) Reset() {
 	clear(b.frames)
 	b.out, b.frames, b.refs = b.out[:0], b.frames[:0], b.refs[:0]

@@ -8,13 +8,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// cache keeps the decoded frames that were used last.
+// cache is an LRU cache of decoded frames.
 type cache struct {
 	bytesMax int64
 
 	mu     sync.Mutex
 	bytes  int64
-	order  list.List // of *cached, the one used last in front
+	order  list.List // of *cached, most recently used first
 	frames map[Ref]*list.Element
 }
 
@@ -27,7 +27,7 @@ func newCache(bytesMax int64) *cache {
 	return &cache{bytesMax: bytesMax, frames: map[Ref]*list.Element{}}
 }
 
-// cost is what a frame is counted as; a frame without blocks costs its bookkeeping.
+// cost returns the memory charged for a cached frame, including its bookkeeping.
 func cost(f *Frame) int64 { return int64(cap(f.Data)) + 512 + int64(len(f.Slots))*16 }
 
 func (c *cache) get(ref Ref) *Frame {
@@ -66,7 +66,7 @@ func (c *cache) removeLocked(e *list.Element) {
 	c.bytes -= cost(k.frame)
 }
 
-// drop forgets the frames of a pack.
+// drop evicts the frames of a pack.
 func (c *cache) drop(no uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -77,13 +77,14 @@ func (c *cache) drop(no uint32) {
 	}
 }
 
-// files keeps packs open for reading, at most a number of them beside those in use.
+// files is an LRU cache of packs that are open for reading. It holds at most countMax, not counting evicted ones that
+// are still in use.
 type files struct {
 	openFile func(no uint32) (vfs.File, error)
 	countMax int
 
 	mu     sync.Mutex
-	order  list.List // of *handle, the one used last in front
+	order  list.List // of *handle, most recently used first
 	byNo   map[uint32]*list.Element
 	closed bool
 }
@@ -139,7 +140,7 @@ func (h *handle) releaseLocked() error {
 	return nil
 }
 
-// release ends the use of h. Closing a file that was only read can not lose anything, so its error is dropped.
+// release drops a reference to h. It ignores errors from Close, because closing a read-only file cannot lose data.
 func (h *handle) release() {
 	h.t.mu.Lock()
 	defer h.t.mu.Unlock()

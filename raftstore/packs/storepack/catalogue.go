@@ -18,7 +18,7 @@ const (
 	catalogueFixed   = 33 // version, group, nonce
 )
 
-// Bounds of one object, so that building one takes a known amount of memory.
+// Limits on one object, which bound the memory needed to build it.
 const (
 	ObjectFramesMax  = 512     // frames of blocks
 	objectFramesFull = 6 << 20 // bytes of frames at which an object is closed
@@ -30,20 +30,20 @@ type Object struct {
 	ID        pack.ID
 	Size      uint32 // bytes
 	Catalogue uint32 // offset of the frame with the Catalogue
-	Newest    uint64 // number of the newest point whose changes it has
+	Newest    uint64 // number of the newest point whose changes the object contains
 }
 
-// Shared is set in the number of a pack that is an object in the bucket, and not in that of a pack of the node.
+// Shared is the bit in a pack number that distinguishes an object in the bucket from a local pack.
 const Shared = 1 << 31
 
 // IsShared reports whether no is the number of an object in the bucket.
 func IsShared(no uint32) bool { return no&Shared != 0 }
 
-// Catalogue says what is in an object, so that nodes can find its blocks without reading them. Frames of an object have
-// instead of a volume's number in some node's index its position in Volumes.
+// Catalogue lists the contents of an object, so that nodes can find its blocks without reading them. The frames of an
+// object identify a volume by its position in Volumes, not by its number in a node's index.
 type Catalogue struct {
 	Group   ident.GroupID
-	Nonce   Nonce // random: objects with the same content have different names
+	Nonce   Nonce // random, so that objects with the same content have different IDs
 	Volumes []ident.VolumeID
 	Frames  []FrameAt // in order of At
 }
@@ -54,14 +54,14 @@ type FrameAt struct {
 	Head
 }
 
-// Full reports whether what was added should become an object before more is added.
+// Full reports whether the Builder has enough frames for an object, and should be emptied before more are added.
 func (b *Builder) Full() bool {
 	return len(b.out) >= objectFramesFull || len(b.refs) >= ObjectFramesMax-1
 }
 
-// Object returns what was added as an object, with the offset of its catalogue, and forgets it. The volumes that Start
-// named are positions in c.Volumes; c.Frames is filled in. With an Encrypter the catalogue is encrypted as the frames are; Bound must have
-// been c.Nonce since the first frame then.
+// Object returns the added frames as an object, with the offset of its catalogue, and resets b. The volumes passed to
+// Start must be positions in c.Volumes. Object fills in c.Frames. If Encrypter is set, the catalogue is encrypted too,
+// and Bound must have been c.Nonce since the first frame.
 func (b *Builder) Object(c *Catalogue) (content []byte, catalogue uint32, err error) {
 	b.cut()
 	content = append(pack.AppendHeader(nil, pack.Store), b.out...)
@@ -101,8 +101,9 @@ func (c *Catalogue) append(b []byte) []byte {
 	return b
 }
 
-// ParseCatalogue reads the catalogue of an object from the bytes from its offset at to the object's end. o, which may be nil, opens
-// one that is encrypted. Errors: ErrDamaged, or those of o when the key can not be had.
+// ParseCatalogue decodes an object's catalogue. b holds the bytes from the catalogue's offset at to the end of the
+// object. o decrypts an encrypted catalogue and may be nil. ParseCatalogue returns ErrDamaged, or o's error if the key
+// is unavailable.
 func ParseCatalogue(b []byte, at uint32, o Opener) (*Catalogue, error) {
 	fr, err := pack.ParseFrame(b, at)
 	if err != nil {
@@ -163,7 +164,7 @@ func decodeCatalogue(b []byte, end uint32) (*Catalogue, error) {
 	return c, nil
 }
 
-// parse reads one frame's location and head off b; it must lie between at and end.
+// parse decodes one frame's location and head from b and returns the rest. The frame must lie between at and end.
 func (p *FrameAt) parse(b []byte, at, end uint32) ([]byte, error) {
 	gap, k := binary.Uvarint(b)
 	if k <= 0 {

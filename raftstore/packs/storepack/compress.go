@@ -12,7 +12,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// The coders are shared by all stores of the process; their EncodeAll and DecodeAll are safe for concurrent use.
+// coders returns the zstd encoder and decoder that all stores in the process share. Their EncodeAll and DecodeAll
+// methods are safe for concurrent use.
 var coders = sync.OnceValue(func() (c struct {
 	enc *zstd.Encoder
 	dec *zstd.Decoder
@@ -25,7 +26,7 @@ var coders = sync.OnceValue(func() (c struct {
 			zstd.WithDecoderConcurrency(0), zstd.WithDecoderLowmem(true))
 	}
 	if err != nil {
-		panic(fmt.Sprintf("storepack: the options of the compressor are not valid: %v", err)) // constants above
+		panic(fmt.Sprintf("storepack: the options of the compressor are not valid: %v", err)) // the options are constant
 	}
 	return c
 })
@@ -37,14 +38,15 @@ func compress(b, data []byte) ([]byte, bool) {
 	return b, len(b)-at <= len(data)-len(data)/8
 }
 
-// compressLoosely is compress at a third of the cost, for a quarter more bytes.
+// compressLoosely is like compress, but takes a third of the CPU time and produces a quarter more bytes.
 func compressLoosely(b, data []byte) ([]byte, bool) {
 	b = slices.Grow(b, s2.MaxEncodedLen(len(data)))
 	n := len(s2.Encode(b[len(b):cap(b)], data))
 	return b[:len(b)+n], n <= len(data)-len(data)/8
 }
 
-// expand fills p, at most SlotBytes, with the blocks in the body of a frame of the type, which must be as many.
+// expand decodes the body of a frame of type typ into p. p must have exactly the size of the frame's blocks, which is
+// at most SlotBytes.
 func expand(p []byte, typ uint8, body []byte) (err error) {
 	p = slices.Clip(p)
 	switch typ {
@@ -65,6 +67,6 @@ func expand(p []byte, typ uint8, body []byte) (err error) {
 	if len(body) != len(p) {
 		return fmt.Errorf("%w: %d bytes of content for %d blocks", ErrFrame, len(body), len(p)/leaf.BlockSize)
 	}
-	copy(p, body) // nothing to do where the coder has used p
+	copy(p, body) // a no-op if the decoder wrote into p
 	return nil
 }

@@ -7,13 +7,14 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// directBlocksMin is from how many blocks on the length of a frame alone tells that it has them as they are: compressed,
-// FrameBlocksMax blocks take at most seven eighths of their size and the frame's head.
+// directBlocksMin is the number of blocks from which a frame's length alone proves that it is uncompressed. Compressed,
+// even FrameBlocksMax blocks take at most seven eighths of their size, plus the frame's head.
 const directBlocksMin = FrameBlocksMax - 1
 
-// ReadBlocks fills p with len(leaves) whole blocks, from block first on, of a frame that has them as they are: nothing but
-// these blocks is read, straight into p, and each is compared with its leaf. It reports whether p is filled. If not, p may have
-// anything, and Read is what tells why: the frame may be in memory, compressed, encrypted, in the bucket, damaged or gone.
+// ReadBlocks is a fast path for uncompressed frames. It reads only the len(leaves) whole blocks starting at block
+// first, directly into p, and verifies each against its leaf. It reports whether it succeeded. If not, p's content is
+// undefined and the caller should use Read: the frame may be cached, compressed, encrypted, in the bucket, damaged or
+// gone.
 func (s *Store) ReadBlocks(ref Ref, first int, leaves []leaf.Leaf, p []byte) bool {
 	at, plain := s.plainAt(ref, first, len(leaves))
 	if !plain || IsShared(ref.Pack) || s.cache.has(ref) {
@@ -37,13 +38,14 @@ func (s *Store) ReadBlocks(ref Ref, first int, leaves []leaf.Leaf, p []byte) boo
 	return true
 }
 
-// plainAt returns where block first lies in its pack, if the frame has it and the n-1 after it as they are.
+// plainAt returns the offset of block first in its pack. ok is true if the frame stores the n blocks from there on
+// uncompressed and unencrypted.
 func (s *Store) plainAt(ref Ref, first, n int) (at int64, ok bool) {
 	count := min(int(ref.Len/leaf.BlockSize), FrameBlocksMax)
 	return int64(ref.At) + int64(ref.Len) - int64(count-first)*leaf.BlockSize, count >= directBlocksMin && first+n <= count && s.opt.Keys == nil
 }
 
-// Prefetch announces that a block of a frame will be read. It is advice: what goes wrong is told by the read.
+// Prefetch hints that a block of a frame will be read. It ignores errors, which the read will report.
 func (s *Store) Prefetch(ref Ref, block int) {
 	if IsShared(ref.Pack) || s.cache.has(ref) {
 		return
@@ -62,8 +64,8 @@ func (s *Store) Prefetch(ref Ref, block int) {
 
 var frameBuffers = sync.Pool{New: func() any { return new([FrameBytesMax]byte) }}
 
-// ReadWhole is ReadBlocks for all blocks of a frame, however it is stored. It is decoded straight into p and not cached: who reads
-// whole frames reads very many, once.
+// ReadWhole is like ReadBlocks for all blocks of a frame, and also handles compressed and encrypted frames. It decodes
+// directly into p and does not cache the frame, because callers that read whole frames read very many, once each.
 func (s *Store) ReadWhole(ref Ref, leaves []leaf.Leaf, p []byte) bool {
 	if IsShared(ref.Pack) || s.cache.has(ref) {
 		return false

@@ -1,10 +1,11 @@
-// Package storepack keeps a node's own copy of volume content: frames of up to 16 neighbouring changed blocks of one
-// volume at one point, appended to store packs. docs/format-store.md specifies the bytes.
+// Package storepack stores a node's own copy of volume content in append-only files called store packs. A pack consists
+// of frames, each with up to 16 neighbouring changed blocks of one volume at one recovery point. docs/format-store.md
+// specifies the format.
 //
-// A frame can be read alone, whatever the history: it has whole blocks, compressed together if that pays, and says
-// itself which blocks of which volume at which point they are, with leaf and classification. So the snapshot index,
-// which finds blocks in frames, can be made again from the packs.
+// A frame is self-contained. It holds whole blocks, compressed together if that saves space, and records their volume,
+// point, addresses, hashes (leaves) and classes. The snapshot index, which locates blocks in frames, can therefore be
+// rebuilt from the packs.
 //
-// Store packs are the node's own. They are numbered, grow to pack.MaxBytes while they are the active one, and are never
-// written again after that. Points of many groups share a pack and an fdatasync.
+// Store packs are local to the node and are identified by number. The active pack grows up to pack.MaxBytes and is
+// never written again after that. Points of many groups share a pack and an fdatasync.
 package storepack

@@ -12,38 +12,39 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Sizes and marks of the format, docs/format-store.md.
+// Constants of the frame format. See docs/format-store.md.
 const (
-	SlotBlocks     = 16                          // blocks of a slot
+	SlotBlocks     = 16                          // blocks per slot
 	SlotBytes      = SlotBlocks * leaf.BlockSize // 64 KiB of a volume, aligned
-	FrameBlocksMax = 16                          // data blocks of a frame
-	FrameSlotsMax  = 4096                        // slots that a frame mentions
+	FrameBlocksMax = 16                          // maximum data blocks per frame
+	FrameSlotsMax  = 4096                        // maximum slots per frame
 	frameVersion   = 1
 	frameFixed     = 13 // version, volume, point
 	blockHead      = 9  // class, leaf
-	encryptedHead  = 1  // type of what is encrypted
+	encryptedHead  = 1  // type of the encrypted frame
 )
 
 // Types of frames.
 const (
-	TypeRaw       = 1 // blocks as they are
+	TypeRaw       = 1 // uncompressed blocks
 	TypeZstd      = 2 // blocks compressed together
 	TypePoint     = 3 // record of a point whose blocks are all durable; index.Point
 	TypeEncrypted = 4 // one of the others, encrypted by package keys
-	TypeLoose     = 7 // blocks compressed together in a hurry; never in an object
+	TypeLoose     = 7 // blocks compressed together with the fast codec; never in an object
 )
 
-// ErrFrame is what the decoder says of damage; of a newer format it says errkind.Version.
+// ErrFrame means that a frame is damaged. For a newer format the decoder returns errkind.Version instead.
 var ErrFrame = errors.New("store frame is damaged")
 
 func unsupported(format string, args ...any) error {
 	return errkind.Version.Errorf("store frame is of an unsupported version: %s", fmt.Sprintf(format, args...))
 }
 
-// encryptedWith is what is bound to an encrypted frame.
+// encryptedWith returns the associated data that is authenticated with an encrypted frame.
 func encryptedWith(typ uint8) []byte { return append([]byte("store frame "), typ) }
 
-// decrypt returns type and payload of a frame, opened if it is encrypted. A key that can not be had is keys.ErrKey.
+// decrypt returns the type and payload of a frame, decrypting it if necessary. It returns keys.ErrKey if the key is
+// unavailable.
 func decrypt(ring *keys.Ring, typ uint8, payload []byte) (uint8, []byte, error) {
 	if typ != TypeEncrypted {
 		return typ, payload, nil
@@ -56,14 +57,14 @@ func decrypt(ring *keys.Ring, typ uint8, payload []byte) (uint8, []byte, error) 
 	return typ, plain, err
 }
 
-// SlotChange says which blocks of a slot a frame brings. Bit i stands for block i of the slot.
+// SlotChange lists the blocks of a slot that a frame changes. Bit i stands for block i of the slot.
 type SlotChange struct {
 	Slot uint64
 	Data uint16 // blocks whose content is in the frame, in order
 	Zero uint16 // blocks that became zero
 }
 
-// Head is what a frame says of itself.
+// Head is the header of a frame, which describes its blocks.
 type Head struct {
 	Volume uint32 // number of the volume in this node's index
 	Point  uint64 // number of the point in its group
@@ -96,7 +97,7 @@ func (h *Head) append(b []byte) []byte {
 	return b
 }
 
-// parse reads a head off b and returns what follows it. Slots and Blocks are reused.
+// parse decodes a Head from b and returns the rest of b. It reuses the memory of Slots and Blocks.
 func (h *Head) parse(b []byte) ([]byte, error) {
 	if len(b) < frameFixed {
 		return nil, fmt.Errorf("%w: head of %d bytes, want %d", ErrFrame, len(b), frameFixed)
@@ -164,14 +165,14 @@ func (h *Head) parseBlocks(b []byte) ([]byte, error) {
 // Frame is a decoded frame. It is immutable once decoded and may be shared.
 type Frame struct {
 	Head
-	Data []byte // leaf.BlockSize bytes for each of Blocks; a short last block of a volume is filled up with zeroes
+	Data []byte // leaf.BlockSize bytes for each of Blocks; a volume's short last block is padded with zeroes
 }
 
 // Block returns block i of the frame, leaf.BlockSize bytes, not to be changed.
 func (f *Frame) Block(i int) []byte { return f.Data[i*leaf.BlockSize : (i+1)*leaf.BlockSize] }
 
-// DecodeFrame decodes the payload of a frame of the type. The result does not alias it. At most 64 KiB of content are
-// allocated, whatever the payload says.
+// DecodeFrame decodes the payload of a frame of type typ. The result does not alias payload. It allocates at most 64
+// KiB for content, even if the payload is corrupt.
 func DecodeFrame(typ uint8, payload []byte) (*Frame, error) {
 	f := &Frame{}
 	body, err := f.parse(payload)
@@ -185,7 +186,7 @@ func DecodeFrame(typ uint8, payload []byte) (*Frame, error) {
 	return f, nil
 }
 
-// ParseHead returns what a frame with blocks says of itself, without its content.
+// ParseHead decodes only the Head of a frame that holds blocks.
 func ParseHead(payload []byte) (Head, error) {
 	var h Head
 	_, err := h.parse(payload)

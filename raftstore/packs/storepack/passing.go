@@ -7,17 +7,18 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/durable"
 )
 
-// passingPacks is how many packs stay in the page cache, for standby disks to read: several epochs of a burst.
+// passingPacks is how many bulk-written packs stay in the page cache for standby disks to read. It covers several
+// epochs of a write burst.
 const passingPacks = 48
 
-// passing takes packs that were written in bulk out of the page cache. Else a first sync would push all else out of it, and new pages cost
-// several times the processor time of used ones. Safe for concurrent use.
+// passing evicts bulk-written packs from the page cache. Otherwise a first sync would push out everything else, and
+// allocating new pages costs several times as much CPU time as reusing pages. It is safe for concurrent use.
 type passing struct {
 	drop func(no uint32)
 
 	mu      sync.Mutex
-	cached  []passage       // the oldest first
-	dropped map[uint32]bool // once, and not read since
+	cached  []passage       // oldest first
+	dropped map[uint32]bool // packs that were evicted once and have not been read since
 }
 
 type passage struct {
@@ -25,17 +26,19 @@ type passage struct {
 	again bool
 }
 
-// wrote notes that pack no has got frames in bulk.
+// wrote records a bulk write to pack no.
 func (p *passing) wrote(no uint32) {
 	p.pass(passage{no: no}, func() bool { return !slices.Contains(p.cached, passage{no: no}) })
 }
 
-// read notes that whole frames of pack no are read. A disk that has fallen behind reads what was dropped, which then passes again.
+// read records a bulk read of pack no. A lagging standby disk reads packs that were already evicted, so they are queued
+// for eviction again.
 func (p *passing) read(no uint32) {
 	p.pass(passage{no, true}, func() bool { return p.dropped[no] })
 }
 
-// pass makes n the newest if it is due, which is asked with the lock, and drops the oldest.
+// pass queues n if due returns true, and evicts the oldest pack if the queue is full. due is called with the mutex
+// held.
 func (p *passing) pass(n passage, due func() bool) {
 	var old passage
 	p.mu.Lock()
@@ -54,7 +57,7 @@ func (p *passing) pass(n passage, due func() bool) {
 	}
 }
 
-// forget is for a pack that is deleted.
+// forget stops tracking a deleted pack.
 func (p *passing) forget(no uint32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -62,9 +65,9 @@ func (p *passing) forget(no uint32) {
 	p.cached = slices.DeleteFunc(p.cached, func(n passage) bool { return n.no == no })
 }
 
-// uncache is passing.drop.
+// uncache evicts a pack from the page cache. It is the drop function of s.passing.
 func (s *Store) uncache(no uint32) {
-	if f, err := s.open(no); err == nil { // else it only stays cached
+	if f, err := s.open(no); err == nil { // on failure the pack just stays cached
 		durable.Drop(f)
 		_ = f.Close() // read only
 	}

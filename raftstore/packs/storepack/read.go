@@ -12,9 +12,9 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Read returns the frame at ref, checked. It may be shared with others and must not be changed. Errors: ErrNotFound
-// when the pack is gone, ErrDamaged with what is wrong, keys.ErrKey when it is encrypted and its key can not be had,
-// ErrUnreachable when it is in the bucket and that does not answer.
+// Read returns the verified frame at ref. The frame may be shared and must not be modified. Read returns ErrNotFound if
+// the pack is gone, ErrDamaged if the frame is corrupt, keys.ErrKey if its encryption key is unavailable, and
+// ErrUnreachable if it is in a bucket that cannot be reached.
 func (s *Store) Read(ref Ref) (*Frame, error) {
 	if f := s.cache.get(ref); f != nil {
 		return f, nil
@@ -34,8 +34,8 @@ func (s *Store) read(ref Ref) (*Frame, error) {
 	return s.ReadAnew(ref)
 }
 
-// ReadRaw returns type and payload of the frame at ref, its checksum checked, opened if it is encrypted. The caller owns the
-// payload. Errors as for Read.
+// ReadRaw returns the type and payload of the frame at ref, after verifying its checksum and decrypting it if
+// necessary. The caller owns the payload. The errors are those of Read.
 func (s *Store) ReadRaw(ref Ref) (uint8, []byte, error) { return s.readRaw(nil, ref) }
 
 // readRaw is ReadRaw, into buf if that is large enough.
@@ -66,7 +66,8 @@ func (s *Store) readRaw(buf []byte, ref Ref) (uint8, []byte, error) {
 	return typ, payload, nil
 }
 
-// locked tells a frame whose key can not be had, which is no damage, from one that is damaged.
+// locked classifies a decryption error. An unavailable key or unsupported version is returned as such, and anything
+// else as ErrDamaged.
 func (s *Store) locked(ref Ref, err error) error {
 	if errors.Is(err, keys.ErrKey) || errors.Is(err, keys.ErrVersion) {
 		return fmt.Errorf("store pack %d at %d: %w", ref.Pack, ref.At, err)
@@ -85,9 +86,9 @@ func (s *Store) open(no uint32) (vfs.File, error) {
 	return f, nil
 }
 
-// Scan calls f with every frame of pack no in order. Damage ends it with ErrDamaged; a torn end, which a crash leaves
-// in a pack, is damage too, so the caller judges by what the index refers to. A frame whose key can not be had ends it
-// with keys.ErrKey.
+// Scan calls f for each frame of pack no, in order. It stops with ErrDamaged at a corrupt frame. That includes a torn
+// tail left by a crash, so the caller must use the index to decide whether any data was lost. Scan stops with
+// keys.ErrKey at a frame whose key is unavailable.
 func (s *Store) Scan(no uint32, f func(ref Ref, typ uint8, payload []byte) error) error {
 	s.mu.Lock()
 	i := s.packs[no]

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Records calls f with the payload of every frame of type TypePoint of pack no, in order, and reads no other frame. What
-// does not check ends it with ErrDamaged.
+// Records calls f with the payload of each TypePoint frame of pack no, in order, without reading the other frames. It
+// stops with ErrDamaged if it finds corruption.
 func (s *Store) Records(no uint32, f func(payload []byte) error) error {
 	return s.walk(no, func(ref Ref, typ uint8) error {
 		if typ != TypePoint {
@@ -23,9 +23,9 @@ func (s *Store) Records(no uint32, f func(payload []byte) error) error {
 	})
 }
 
-// Survey calls f with what every frame of pack no says of itself, in order, or with the payload of a frame of type
-// TypePoint. A frame that does not check is told to damaged, and the next one is looked for where its length says. One whose
-// length can not be is told with a Ref of the length 0: nothing after it can be found.
+// Survey is like Scan, but continues after damage. It passes a corrupt frame to damaged and uses the frame's length to
+// find the next one. A frame with an impossible length is passed with a Ref of length 0, and nothing after it can be
+// found.
 func (s *Store) Survey(no uint32, f func(ref Ref, typ uint8, payload []byte) error, damaged func(ref Ref, err error)) error {
 	err := s.walk(no, func(ref Ref, _ uint8) error {
 		typ, payload, err := s.ReadRaw(ref)
@@ -46,9 +46,9 @@ func (s *Store) Survey(no uint32, f func(ref Ref, typ uint8, payload []byte) err
 	return err
 }
 
-// endError says that the rest of a pack can not be walked through.
+// endError means that the rest of a pack cannot be parsed.
 type endError struct {
-	ref          Ref // where; its length is 0
+	ref          Ref // the position of the error; Len is 0
 	length, left int64
 }
 
@@ -59,8 +59,9 @@ func (e *endError) Error() string {
 
 func (e *endError) Unwrap() error { return ErrDamaged }
 
-// walk goes from the head of a frame to the next. Types are those of what is encrypted. At a head that can not be it ends with
-// an endError: whether that is the torn end that a crash leaves, or damage, is not known here.
+// walk calls f for each frame of a pack, reading only the frame headers. For an encrypted frame it passes the inner
+// type. It returns an endError at an invalid header, and cannot tell whether that is damage or a torn tail left by a
+// crash.
 func (s *Store) walk(no uint32, f func(ref Ref, typ uint8) error) error {
 	h, err := s.files.get(no)
 	if err != nil {

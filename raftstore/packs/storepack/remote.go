@@ -9,23 +9,24 @@ import (
 
 // Remote reads objects of the bucket, by their numbers with Shared set. Safe for concurrent use.
 type Remote interface {
-	// Cached returns n bytes at off if a cache has them; nil: none has.
+	// Cached returns n bytes at off from the cache, or nil on a miss.
 	Cached(no uint32, off, n uint32) []byte
-	// Fetch reads n bytes at off from the bucket. Errors: ErrNotFound when the object is not there, ErrDamaged when it is
-	// too short, ErrUnreachable.
+	// Fetch reads n bytes at off from the bucket. It fails with ErrNotFound if the object is missing, ErrDamaged if it
+	// is too short, or ErrUnreachable.
 	Fetch(no uint32, off, n uint32) ([]byte, error)
-	// Keep gives the cache a range that was checked; with nil the cache drops the one that it has.
+	// Keep adds a verified range to the cache. If content is nil, it evicts the range at off.
 	Keep(no uint32, off uint32, content []byte)
-	// End returns where the frames of an object end; 0: it is not known.
+	// End returns the offset at which an object's frames end, or 0 if that is unknown.
 	End(no uint32) uint32
-	// Nonce returns to what encrypted frames of the object are bound. Errors as for Fetch.
+	// Nonce returns the nonce to which the object's encrypted frames are bound. The errors are those of Fetch.
 	Nonce(no uint32) (Nonce, error)
-	// Open opens what is encrypted, with keys that other nodes have made too. Errors are those of keys.Ring.
+	// Open decrypts data, including data encrypted with keys that other nodes created. The errors are those of
+	// keys.Ring.
 	Open(encrypted, with []byte) ([]byte, error)
 }
 
-// readShared returns the frame at ref of an object, decoded, its content compared with its leaves. What a cache has and
-// does not check is dropped and read from the bucket; with anew no cache is looked at or changed.
+// readShared reads and decodes the frame at ref of an object, and verifies its blocks against their leaves. A corrupt
+// cached copy is evicted and fetched again from the bucket. If anew is set, the caches are neither read nor updated.
 func (s *Store) readShared(ref Ref, anew bool) (*Frame, error) {
 	remote := s.opt.Remote
 	if remote == nil {
@@ -80,7 +81,8 @@ func decodeShared(b []byte, ref Ref, o Opener, nonce func() (Nonce, error)) (*Fr
 	return f, nil
 }
 
-// ReadAnew returns the frame at ref as it is on disk, or in the bucket, past all caches. Errors as for Read.
+// ReadAnew reads the frame at ref from the disk or the bucket, bypassing the store's caches. The errors are those of
+// Read.
 func (s *Store) ReadAnew(ref Ref) (*Frame, error) {
 	if IsShared(ref.Pack) {
 		return s.readShared(ref, true)

@@ -19,7 +19,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// What can go wrong with the store. ErrDamaged is wrapped around what was found.
+// Errors returned by a Store. ErrDamaged is wrapped together with the details.
 var (
 	ErrNotFound = errors.New("store pack is not there")
 	ErrDamaged  = errors.New("store pack is damaged")
@@ -37,12 +37,12 @@ type Options struct {
 	BytesMax   int        // size at which a pack is closed; default and maximum pack.MaxBytes
 	CacheBytes int64      // decoded frames kept in memory; default 32 MiB
 	FilesMax   int        // packs kept open for reading; default 256
-	Keys       *keys.Ring // opens frames that are encrypted
-	Remote     Remote     // the bucket; nil: there is none
+	Keys       *keys.Ring // decrypts encrypted frames
+	Remote     Remote     // the bucket; nil if there is none
 	Logger     *slog.Logger
 
-	// ReserveBytes is space of the file system that Append leaves free, so that what the node needs to go on, and to free
-	// space, can still be written. A Builder that Frees may use half of it.
+	// ReserveBytes is the file system space that Append leaves free, so that the node can keep running and can reclaim
+	// space. A Builder with Frees set may use half of it.
 	ReserveBytes int64
 }
 
@@ -69,21 +69,21 @@ type Store struct {
 	dir   string
 	opt   Options
 	cache *cache
-	ahead *ahead // nil: there is no bucket
+	ahead *ahead // nil if there is no bucket
 	files *files
 
 	passing passing
 
 	mu     sync.Mutex
 	packs  map[uint32]*info
-	active *active // nil: the next Append begins a pack
+	active *active // if nil, the next Append starts a new pack
 	next   uint32
 	closed bool
 }
 
-// info is what is known of one pack.
+// info is the in-memory state of one pack.
 type info struct {
-	bytes    int64 // size, as far as written
+	bytes    int64 // size so far
 	pending  int   // appends whose index entries are not written yet
 	finished bool
 }
@@ -120,7 +120,7 @@ func Open(dir string, opt Options) (*Store, error) {
 	return s, nil
 }
 
-// SyncFound makes all packs durable as they are: a process that was killed may have left some that are not.
+// SyncFound syncs all existing packs, because a killed process may have left some that are not durable.
 func (s *Store) SyncFound() error {
 	for no := range s.Packs() {
 		f, err := s.opt.FS.Open(s.path(no))
@@ -148,7 +148,7 @@ func parseName(name string) (uint32, error) {
 
 func (s *Store) path(no uint32) string { return s.opt.FS.PathJoin(s.dir, FileName(no)) }
 
-// Skip keeps numbers up to no from being given to a new pack: the index still speaks of them.
+// Skip prevents new packs from getting numbers up to no, which the index may still refer to.
 func (s *Store) Skip(no uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -166,7 +166,7 @@ func (s *Store) Packs() map[uint32]int64 {
 	return m
 }
 
-// Size returns the size of a pack in bytes, as far as it is written; 0 if it is not there.
+// Size returns the current size of a pack in bytes, or 0 if it does not exist.
 func (s *Store) Size(no uint32) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -194,8 +194,8 @@ func (s *Store) Closed(no uint32) bool {
 	return i != nil && i.finished && i.pending == 0
 }
 
-// Delete removes a pack if it is closed and no Append to it awaits Release; it reports whether the pack is gone. Nothing
-// may refer to the pack any more. Durable on return: a pack that came back would be one that the index has lost.
+// Delete removes a pack if it is Closed, and reports whether the pack is gone. Nothing may refer to the pack any more.
+// The deletion is durable on return, because a pack that reappeared would look like one that the index has lost.
 func (s *Store) Delete(no uint32) (bool, error) {
 	s.mu.Lock()
 	i := s.packs[no]
@@ -217,7 +217,7 @@ func (s *Store) Delete(no uint32) (bool, error) {
 	}
 	if err != nil {
 		s.mu.Lock()
-		s.packs[no] = i // to be deleted by another call
+		s.packs[no] = i // a later call retries the deletion
 		s.mu.Unlock()
 		return false, fmt.Errorf("delete store pack %d: %w", no, err)
 	}
