@@ -1,13 +1,14 @@
 package clone
 
-// AwaitedBase is a Base that may be out of reach for a while, and that hosts had better wait for than get an error.
+// AwaitedBase is a Base that may be temporarily unreachable. Hosts should wait for it instead of getting an error.
 type AwaitedBase interface {
 	Base
-	// AwaitAt is ReadAt that waits. It asks closing now and then, and ends with target.ErrClosed when that says so.
+	// AwaitAt is like ReadAt, but waits until the base is reachable. It polls closing, and returns target.ErrClosed if
+	// that returns true.
 	AwaitAt(p []byte, off int64, closing func() bool) error
 }
 
-// await reads a base for a host.
+// await reads from b on behalf of a host, waiting if b is an AwaitedBase.
 func await(b Base, p []byte, off int64, closing func() bool) error {
 	if a, ok := b.(AwaitedBase); ok {
 		return a.AwaitAt(p, off, closing)

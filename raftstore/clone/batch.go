@@ -8,7 +8,7 @@ import (
 
 var _ target.BatchWriter = (*Device)(nil)
 
-// WriteBatch implements target.BatchWriter: one flush serves all ops, where they are to be on stable storage.
+// WriteBatch implements target.BatchWriter. If the writes must be durable, they share one flush.
 func (d *Device) WriteBatch(ops []target.WriteOp) {
 	stored, durable := 0, !d.cached
 	for i := range ops {
@@ -30,7 +30,7 @@ func (d *Device) WriteBatch(ops []target.WriteOp) {
 	}
 }
 
-// store runs do, which changes [off, off+n). The change survives the death of the process.
+// store runs do, which modifies [off, off+n). The change survives a process crash, but is not flushed.
 func (d *Device) store(off, n int64, do func(*overlay) error) error {
 	leave, err := d.enter(off, n, true)
 	if err != nil {

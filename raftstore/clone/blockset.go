@@ -9,20 +9,20 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// longRun is from how many blocks on a run is kept as one: 1 MiB.
+// longRun is the minimum number of blocks that are stored as a single run: 1 MiB.
 const longRun = 256
 
-// blockSet is a set of blocks in which a long run costs the same whatever its length, and scattered blocks two bytes each at most.
-// The zero value is empty. Several may read it at a time.
+// blockSet is a set of blocks. A long run takes constant space, and scattered blocks take at most two bytes each. The
+// zero value is empty. Concurrent reads are safe.
 type blockSet struct {
-	long   btree.Map[uint64, uint64] // first block by end; runs that do not touch
-	inLong uint64                    // blocks
-	short  roaring64.Bitmap          // all others
+	long   btree.Map[uint64, uint64] // maps the end of each long run to its first block; runs are not adjacent
+	inLong uint64                    // number of blocks in long
+	short  roaring64.Bitmap          // all other blocks
 }
 
 func (s *blockSet) count() uint64 { return s.inLong + s.short.GetCardinality() }
 
-// longFrom returns the first long run that ends at b or later; one at the end of all blocks if there is none.
+// longFrom returns the first long run that ends at or after b. If there is none, both results are math.MaxUint64.
 func (s *blockSet) longFrom(b uint64) (first, end uint64) {
 	first, end = math.MaxUint64, math.MaxUint64
 	s.long.Ascend(b, func(e, f uint64) bool {
@@ -49,7 +49,8 @@ func (s *blockSet) add(first, count uint64) {
 	s.inLong += end - first
 }
 
-// run reports whether block first is in the set, and of how many blocks from it on, 1 to limit, the same is known.
+// run reports whether block first is in the set. The same is true of the n blocks starting at first, where 1 <= n <=
+// limit.
 func (s *blockSet) run(first, limit uint64) (in bool, n uint64) {
 	f, e := s.longFrom(first + 1)
 	if f <= first {

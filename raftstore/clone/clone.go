@@ -10,23 +10,24 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// Clone is one clone. Safe for concurrent use; nothing of it changes but the content of its devices.
+// Clone is a clone of one recovery point. It is safe for concurrent use, and is immutable except for the content of its
+// devices.
 type Clone struct {
 	spec    *Spec
-	devices []*Device // as Spec.Volumes; nil when Err is not
+	devices []*Device // parallel to Spec.Volumes; nil if err is set
 	err     error
 }
 
 // Spec describes the clone. It must not be changed.
 func (c *Clone) Spec() *Spec { return c.spec }
 
-// Err is why the clone can not be served, nil when it is.
+// Err returns the reason why the clone cannot be served, or nil.
 func (c *Clone) Err() error { return c.err }
 
-// Devices returns the volumes, nil when Err is not.
+// Devices returns the clone's volumes, or nil if Err is not nil.
 func (c *Clone) Devices() []*Device { return c.devices }
 
-// Device returns a volume by its name at the point, nil if the clone does not serve it.
+// Device returns the volume that has the given name at the point, or nil if the clone does not serve it.
 func (c *Clone) Device(volume string) *Device {
 	for _, d := range c.devices {
 		if d.spec.Name == volume {
@@ -36,7 +37,7 @@ func (c *Clone) Device(volume string) *Device {
 	return nil
 }
 
-// OwnBytes is how much of its volumes the clone has itself.
+// OwnBytes returns the total number of bytes in the clone's overlays.
 func (c *Clone) OwnBytes() int64 {
 	var n int64
 	for _, d := range c.devices {
@@ -45,7 +46,7 @@ func (c *Clone) OwnBytes() int64 {
 	return n
 }
 
-// Filled reports whether the clone needs its point no more.
+// Filled reports whether the overlays hold all data, so that the clone no longer needs its point.
 func (c *Clone) Filled() bool {
 	for _, d := range c.devices {
 		if !d.Filled() {
@@ -63,7 +64,7 @@ func (c *Clone) close() error {
 	return errors.Join(errs...)
 }
 
-// files are the names of the files of a clone.
+// files names and manages the files of a clone.
 type files struct {
 	fs  vfs.FS
 	dir string
@@ -89,7 +90,7 @@ func (f files) maps(v *Volume) string {
 	return f.dir + "/" + f.id.String() + "." + v.ID.String() + mapSuffix
 }
 
-// create makes the overlay of a volume. Its names are durable after the folder is synced.
+// create creates the overlay of a volume. Its directory entries become durable when the caller syncs the directory.
 func (f files) create(v *Volume, base Base) (*overlay, error) {
 	data, err := f.createContent(v)
 	if err != nil {
@@ -106,7 +107,8 @@ func (f files) header(v *Volume) header {
 	return header{clone: f.id, volume: v.ID, size: v.Size}
 }
 
-// createContent opens what takes the content: a new file of the volume's size, or a device that is large enough.
+// createContent creates or opens the data file of a volume: a new or empty file of the volume's size, or a device that
+// is large enough.
 func (f files) createContent(v *Volume) (vfs.File, error) {
 	name := f.content(v)
 	data, err := f.fs.Create(name)
@@ -114,7 +116,7 @@ func (f files) createContent(v *Volume) (vfs.File, error) {
 		return f.sized(data, v.Size, err)
 	}
 	if err == nil {
-		if err := errors.Join(data.Close(), f.fs.SyncDir(filepath.Dir(name))); err != nil { // the folder is not the clones'
+		if err := errors.Join(data.Close(), f.fs.SyncDir(filepath.Dir(name))); err != nil { // callers sync only the clones' directory
 			return nil, fmt.Errorf("content of a clone: %w", err)
 		}
 	}
@@ -138,8 +140,8 @@ func (f files) createContent(v *Volume) (vfs.File, error) {
 	return data, nil
 }
 
-// openContent opens what takes the content. A place is claimed: it may have become the volume of a gateway, a disk that
-// follows or the disk of a guest while it was not served.
+// openContent opens the data file of a volume. A Place is opened exclusively, because it may have become a gateway's
+// volume, a standby disk or a guest's disk while the clone was not being served.
 func (f files) openContent(v *Volume) (data vfs.File, err error) {
 	if v.Place == "" {
 		data, err = f.fs.Open(f.content(v))
@@ -187,7 +189,7 @@ func (f files) open(v *Volume, base Base) (*overlay, error) {
 	return o, nil
 }
 
-// remove removes the files of a volume; what was given as Place stays.
+// remove removes the files of a volume, except a data file that was given as Place.
 func (f files) remove(v *Volume) error {
 	err := errors.Join(removeFile(f.fs, f.maps(v)), removeFile(f.fs, f.maps(v)+newMapSuffix))
 	if v.Place == "" {

@@ -10,36 +10,36 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Device is one volume of a clone for a frontend. Safe for concurrent use.
+// Device is one volume of a clone, as served by an NBD or iSCSI frontend. It is safe for concurrent use.
 type Device struct {
 	name  string // VOLUME@CLONE
 	clone ident.UUID
 	group ident.GroupID
 	spec  Volume
 	base  Base
-	over  *overlay // nil: read-only
+	over  *overlay // nil if the clone is read-only
 
 	cached bool // see Options.Cached
 }
 
 var _ target.Device = (*Device)(nil)
 
-// Name is what the device is served as.
+// Name returns the name under which the device is served.
 func (d *Device) Name() string { return d.name }
 
-// ID names the device for ever.
+// ID returns a stable, unique identifier of the device.
 func (d *Device) ID() [16]byte {
 	h := sha256.Sum256(append(append([]byte("weir clone"), d.clone[:]...), d.spec.ID.UUID[:]...))
 	return [16]byte(h[:16])
 }
 
-// Group is the group whose point it is a clone of.
+// Group returns the group of the cloned point.
 func (d *Device) Group() ident.GroupID { return d.group }
 
 // Spec describes the volume.
 func (d *Device) Spec() Volume { return d.spec }
 
-// enter checks a call and keeps the overlay open until the returned function is called.
+// enter validates a request and keeps the overlay open until leave is called.
 func (d *Device) enter(off, n int64, change bool) (leave func(), err error) {
 	if err := target.CheckRange(off, n, d.spec.Size); err != nil {
 		return nil, fmt.Errorf("%s: %w", d.name, err)
@@ -66,7 +66,7 @@ func (d *Device) ReadAt(p []byte, off int64) error {
 	}
 	defer leave()
 	if d.over == nil {
-		return await(d.base, p, off, func() bool { return false }) // close does not wait for it
+		return await(d.base, p, off, func() bool { return false }) // close does not wait for this read
 	}
 	return d.over.read(p, off)
 }
@@ -88,7 +88,7 @@ func (d *Device) Trim(off, n int64, fua bool) error {
 	return d.change(off, n, fua, func(o *overlay) error { return o.zero(off, n, false) })
 }
 
-// change makes a change that is on stable storage on return where a host may take it for that.
+// change runs do and then flushes, unless the device is cached and fua is false.
 func (d *Device) change(off, n int64, fua bool, do func(*overlay) error) error {
 	if err := d.store(off, n, do); err != nil || !fua && d.cached {
 		return err
@@ -126,7 +126,7 @@ func (d *Device) Extents(off, n int64) ([]target.Extent, error) {
 	return d.over.extents(off, n)
 }
 
-// OwnBytes is how much of the volume was written, or filled, since the clone was made.
+// OwnBytes returns how many bytes of the volume have been written or filled since the clone was created.
 func (d *Device) OwnBytes() int64 {
 	if d.over == nil {
 		return 0

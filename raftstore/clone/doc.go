@@ -1,15 +1,17 @@
-// Package clone serves recovery points for writing: a Clone shows one or more volumes of a point, at once and without a
-// copy, and keeps what is written to it in an overlay on this machine. The point stays as it is and is pinned in the
-// cluster while the clone is there.
+// Package clone provides writable clones of recovery points. A Clone serves one or more volumes of a point immediately,
+// without copying them, and stores writes in a copy-on-write overlay on this machine. The point itself is unchanged,
+// and is pinned in the cluster while the clone needs it.
 //
-// The overlay of a volume is two files. The data file, or a disk given for it, has blocks of 4 KiB at their own
-// address; the map says which blocks it has. docs/format-clone.md specifies the map. So a clone whose every block is
-// in the overlay (Fill) is a plain disk, and needs the point no more.
+// The overlay of a volume consists of two files. The data file, or a disk provided for the purpose, stores 4 KiB blocks
+// at their addresses in the volume. The map is a journal that records which blocks the data file holds (see
+// docs/format-clone.md). Once every block is in the overlay (see Fill), the data file is a plain disk and the point is
+// no longer needed.
 //
 // # Durability
 //
-// A write that was acknowledged survives power loss, for a host that goes on meanwhile takes it for written. With
-// Options.Cached it survives the death of the process, and power loss once it was flushed or if it has FUA. A block that was written and not flushed reads after power loss as it was at the last flush or as it was
-// written, sector by sector, and never as anything else: a block is taken for written only if a commit record of the
-// map covers it, or if its content has the checksum that the map has for it.
+// An acknowledged write survives power loss, because a host that keeps running assumes that it did. With
+// Options.Cached, a write survives a process crash, but survives power loss only if it was flushed or had FUA set.
+// After power loss, each sector of an unflushed block reads as either its content at the last flush or the written
+// data, never anything else. This holds because a block counts as written only if a commit record in the map covers it,
+// or if its content matches the checksum that the map has for it.
 package clone

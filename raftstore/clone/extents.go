@@ -27,7 +27,8 @@ func (o *overlay) extents(off, n int64) ([]target.Extent, error) {
 	return out, nil
 }
 
-// part describes a range of blocks of one class: the base's, or the data file's by what it has allocated.
+// part returns the extents of a range whose blocks all have class c. They come from the base for absent blocks, and
+// otherwise from the data file's allocation.
 func (o *overlay) part(c class, off, end int64) ([]target.Extent, error) {
 	if c == absent {
 		list, err := o.base.Extents(off, end-off)
@@ -49,7 +50,7 @@ func (o *overlay) part(c class, off, end int64) ([]target.Extent, error) {
 	return []target.Extent{{Off: off, Len: end - off, Kind: target.Data}}, nil
 }
 
-// appendExtent appends e, unless it is empty, to neighbours of which it may be the continuation.
+// appendExtent appends e unless it is empty, merging it with the last extent if that is of the same kind.
 func appendExtent(list []target.Extent, e target.Extent) []target.Extent {
 	if e.Len == 0 {
 		return list

@@ -7,18 +7,18 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// Steps in which a clone is filled.
+// Step sizes for filling a clone, in bytes.
 const (
-	fillRange = 1 << 30   // of the base described at a time, bytes
-	fillHole  = 1 << 40   // the same at most, after ranges without data
+	fillRange = 1 << 30   // range of the base whose extents are requested at a time
+	fillHole  = 1 << 40   // limit to which that range grows after ranges without data
 	fillBytes = 1 << 20   // content read at a time
-	fillFlush = 256 << 20 // content between two flushes, so that a fill that was cut off goes on near where it was
+	fillFlush = 256 << 20 // content copied between flushes, so that an interrupted fill loses little progress
 )
 
-// Fill copies from the point what the overlay does not have, while the volume is in use: what was written to the clone
-// is never overwritten. On return without error everything is on stable storage in the volume's own disk or data file,
-// which is a plain disk from then on, and the point is not read any more. A Fill that was ended by ctx or by a crash goes
-// on where it was. done, if not nil, is told how many of the volume's bytes the overlay has.
+// Fill copies all blocks that the overlay lacks from the point, while the volume stays in use. It never overwrites data
+// written to the clone. On success the whole volume is on stable storage in its data file or device, which is then a
+// plain disk, and the point is no longer read. After cancellation or a crash, another Fill resumes where this one
+// stopped. If done is not nil, it is called with the number of bytes in the overlay and the volume's size.
 func (d *Device) Fill(ctx context.Context, done func(bytes, size int64)) error {
 	leave, err := d.enter(0, 0, true)
 	if err != nil {
@@ -44,7 +44,7 @@ type filler struct {
 	d     *Device
 	o     *overlay
 	done  func(bytes, size int64)
-	bytes int64 // since the last flush
+	bytes int64 // bytes copied since the last flush
 	busy  bool  // the range had data
 }
 
@@ -71,7 +71,7 @@ func (f *filler) report() {
 	}
 }
 
-// absent copies [off, end), all of which was absent a moment ago.
+// absent copies [off, end), whose blocks were all absent when the caller checked.
 func (f *filler) absent(ctx context.Context, off, end int64) error {
 	list, err := f.o.base.Extents(off, end-off)
 	if err != nil {
@@ -92,8 +92,8 @@ func (f *filler) absent(ctx context.Context, off, end int64) error {
 	return nil
 }
 
-// next returns the length of the step from at on within e, and whether the base has to be read for it. It has for a block that e
-// covers in part.
+// next returns the length of the next step within e, starting at offset at, and whether the step must read the base. A
+// block that e covers only partly must be read.
 func (f *filler) next(at int64, e target.Extent) (n int64, data bool) {
 	n = e.Off + e.Len - at
 	switch {
@@ -105,7 +105,8 @@ func (f *filler) next(at int64, e target.Extent) (n int64, data bool) {
 	return f.o.zeroable(at, n-n%BlockBytes), false
 }
 
-// step copies whole blocks: of a base that describes parts of blocks, the block is copied with its first part.
+// step copies whole blocks. If an extent of the base covers only part of a block, the whole block is copied with its
+// first part.
 func (f *filler) step(off, n int64, data bool) error {
 	leave, err := f.d.enter(off, n, true)
 	if err != nil {
@@ -114,7 +115,7 @@ func (f *filler) step(off, n int64, data bool) error {
 	defer leave()
 	first := uint64(off / BlockBytes)
 	count := blockCount(off+n) - first
-	if data || n <= zeroStep { // a longer step is a hole on both sides, which costs nothing to do again
+	if data || n <= zeroStep { // a longer step is a hole in both base and data file, and is free to redo
 		f.bytes += n
 	}
 	f.busy = f.busy || data
@@ -131,7 +132,7 @@ func (f *filler) step(off, n int64, data bool) error {
 	return f.o.flush()
 }
 
-// fillData copies the blocks that are absent still. The base is read before any lock is taken.
+// fillData copies those of the given blocks that are still absent. It reads the base before taking any lock.
 func (o *overlay) fillData(first, count uint64) error {
 	off := int64(first) * BlockBytes
 	p := make([]byte, min(int64(count)*BlockBytes, o.size-off))
@@ -148,7 +149,7 @@ func (o *overlay) fillZero(first, count uint64) error {
 	return o.eachAbsent(first, count, func(b, n uint64) error { return o.zeroRun(absent, b, n, false) })
 }
 
-// eachAbsent calls f with the runs of absent blocks while nobody else changes them.
+// eachAbsent calls f with each run of absent blocks, while holding the locks that exclude other writers.
 func (o *overlay) eachAbsent(first, count uint64, f func(b, n uint64) error) error {
 	last := first + count - 1
 	defer o.rows.lock(first, last)()

@@ -9,15 +9,15 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// folderName is the file that gives a folder of clones its identity. The IDs of its clones, and so of their pins, begin
-// as it does. So a pin whose clone is in another folder, on a disk that is not mounted now, is told from one whose
-// clone is gone.
+// folderName is the file that holds the identity of a directory of clones. The IDs of the directory's clones, and thus
+// of their pins, start with a prefix of that identity. This distinguishes the pin of a deleted clone from the pin of a
+// clone in another directory, whose disk may currently be unmounted.
 const folderName = "folder.id"
 
-// idPrefixBytes is how much of the folder's identity an ID begins with.
+// idPrefixBytes is the length of the prefix that a clone's ID shares with the directory's identity.
 const idPrefixBytes = 8
 
-// loadFolder reads the folder's identity, or gives it one, durably.
+// loadFolder reads the directory's identity, or durably creates one.
 func (s *Set) loadFolder() error {
 	name := s.opt.Dir + "/" + folderName
 	f, err := s.opt.FS.Open(name)
@@ -38,15 +38,16 @@ func (s *Set) loadFolder() error {
 	return nil
 }
 
-// newID returns an ID for a clone of this folder.
+// newID returns a new ID for a clone in this directory.
 func (s *Set) newID() ident.UUID {
 	id := ident.NewUUID()
 	copy(id[:idPrefixBytes], s.folder[:])
 	return id
 }
 
-// owns reports whether a pin is of a clone that was made in this folder, or ended by this process. Pins of clones from
-// before folders had identities are only known by the latter.
+// owns reports whether a pin belongs to a clone that was created in this directory, or whose need for the pin ended in
+// this process. Only the latter identifies clones whose IDs lack the directory's prefix because an older build created
+// them.
 func (s *Set) owns(id ident.UUID) bool {
 	if [idPrefixBytes]byte(id[:idPrefixBytes]) == [idPrefixBytes]byte(s.folder[:idPrefixBytes]) {
 		return true
@@ -56,14 +57,15 @@ func (s *Set) owns(id ident.UUID) bool {
 	return s.ended[id]
 }
 
-// end remembers that the clone does not need its pin any more.
+// end records that a clone no longer needs its pin.
 func (s *Set) end(id ident.UUID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ended[id] = true
 }
 
-// tellStrangers names, once, pins of this machine that belong to no clone of the folder and are kept.
+// tellStrangers logs a single warning about pins of this machine that are kept although they belong to no clone in this
+// directory.
 func (s *Set) tellStrangers(ids []ident.UUID) {
 	if len(ids) == 0 || s.told {
 		return

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// ErrDamaged says that the files of a clone have what they can not have been given.
+// ErrDamaged means that the files of a clone are corrupt.
 var ErrDamaged = errors.New("clone is damaged")
 
 // Layout of a map; docs/format-clone.md has the tables.
@@ -20,22 +20,22 @@ const (
 	recordAlign  = 8
 	bodyBytesMax = 16 << 20
 
-	recordRuns    = 1 // blocks that are in the data file for good
+	recordRuns    = 1 // checkpoint: blocks that are durably in the data file
 	recordData    = 2 // blocks that were written, with their checksums
 	recordZero    = 3 // blocks that were made zero
-	recordCommit  = 4 // what the records before an offset tell of is in the data file, durably
+	recordCommit  = 4 // the changes recorded before an offset are durable in the data file
 	recordDurable = 5 // the map is on stable storage up to an offset
 )
 
-// header begins a map.
+// header is the header of a map file.
 type header struct {
 	clone       ident.UUID
 	volume      ident.VolumeID
-	incarnation ident.UUID // of this file: records of another one never check
-	size        int64      // bytes of the volume
+	incarnation ident.UUID // unique per file, so that records of another file are invalid
+	size        int64      // size of the volume in bytes
 }
 
-// seed is what checksums of the file's records begin with.
+// seed returns the initial value for the checksums of the file's records.
 func (h *header) seed() uint32 { return crc32c.Sum(h.incarnation[:]) }
 
 func (h *header) encode() []byte {
@@ -72,11 +72,11 @@ func decodeHeader(b []byte) (*header, error) {
 // record is one entry of a map.
 type record struct {
 	kind  byte
-	first uint64 // block, or offset
+	first uint64 // a block number or a file offset, depending on kind
 	body  []byte
 }
 
-// appendRecord appends the encoding of r, which will stand at offset at of a file with the seed.
+// appendRecord appends the encoding of r, for storage at offset at of a file with the given checksum seed.
 func appendRecord(b []byte, seed uint32, at int64, r record) []byte {
 	start := len(b)
 	b = append(b, 0, 0, 0, 0, r.kind, 0, 0, 0)
@@ -97,7 +97,7 @@ func recordSum(b []byte, seed uint32, at int64) uint32 {
 	return crc32c.Update(crc32c.Update(seed, where[:]), b)
 }
 
-// parseRecord reads the record at the start of b and returns its length. ok is false where none checks.
+// parseRecord parses the record at the start of b and returns its length. ok is false if there is no valid record.
 func parseRecord(b []byte, seed uint32, at int64) (r record, n int, ok bool) {
 	if len(b) < recordBytes {
 		return r, 0, false
@@ -110,7 +110,8 @@ func parseRecord(b []byte, seed uint32, at int64) (r record, n int, ok bool) {
 	return record{kind: b[4], first: binary.LittleEndian.Uint64(b[8:]), body: b[recordBytes : recordBytes+body]}, n, true
 }
 
-// dataRecord tells of the blocks of p, of which the last may be short, from block first on.
+// dataRecord returns a record with the checksums of the blocks in p, starting at block first. The last block may be
+// short.
 func dataRecord(first uint64, p []byte) record {
 	body := make([]byte, 0, 4*((len(p)+BlockBytes-1)/BlockBytes))
 	for len(p) > 0 {
@@ -125,13 +126,14 @@ func zeroRecord(first, count uint64) record {
 	return record{kind: recordZero, first: first, body: binary.LittleEndian.AppendUint64(nil, count)}
 }
 
-// runsBytes is about how long the body of one record of runs gets.
+// runsBytes is the approximate maximum size of the body of a recordRuns record.
 const runsBytes = 256 << 10
 
-// appendCheckpoint appends records that tell of all blocks of set, and that they are durable. b is the file so far.
+// appendCheckpoint appends records that list all blocks of set and mark them as durable. b must be the file's content
+// so far.
 func appendCheckpoint(b []byte, seed uint32, set *blockSet) []byte {
 	var body []byte
-	first, last := uint64(0), uint64(0) // of the body; end of its last run
+	first, last := uint64(0), uint64(0) // start of the body's first run, and end of its last
 	put := func() {
 		if len(body) > 0 {
 			b = appendRecord(b, seed, int64(len(b)), record{kind: recordRuns, first: first, body: body})

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
-// The map is written anew when its records have grown past longBytes and longFactor times what a new one would have.
+// The map is compacted when it exceeds longBytes plus longFactor times its size after the last compaction.
 const (
 	longBytes    = 4 << 20
 	longFactor   = 4
@@ -31,11 +31,11 @@ type mapFile struct {
 	mu        sync.Mutex
 	f         vfs.File
 	at        int64 // where the next record goes
-	committed int64 // every record before is covered by a durable commit
-	short     int64 // length of the file when it was written anew
+	committed int64 // a durable commit covers all records before this offset
+	short     int64 // length of the file after the last rewrite
 }
 
-// createMap writes a map of the blocks of set in place of the file name, if there is one. It is durable on return.
+// createMap durably writes a map of the blocks in set, replacing the file name if it exists.
 func createMap(fsys vfs.FS, name string, head header, set *blockSet) (*mapFile, error) {
 	m := &mapFile{fs: fsys, name: name, head: head, longBytes: longBytes}
 	if err := m.rewrite(set); err != nil {
@@ -44,7 +44,7 @@ func createMap(fsys vfs.FS, name string, head header, set *blockSet) (*mapFile, 
 	return m, nil
 }
 
-// readMap returns the header and what the records on the disk say.
+// readMap reads a map from the disk, bypassing the page cache, and returns its header and replayed records.
 func readMap(fsys vfs.FS, name string) (*header, *replayed, error) {
 	f, err := fsys.Open(name)
 	if err != nil {
@@ -90,7 +90,7 @@ func (m *mapFile) end() int64 {
 	return m.at
 }
 
-// append writes a record, which survives the process on return.
+// append writes a record. On return it survives a process crash, but not necessarily power loss.
 func (m *mapFile) append(r record) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -106,7 +106,7 @@ func (m *mapFile) appendLocked(r record) error {
 	return nil
 }
 
-// commit makes all records before cut durable, and that they are complete. One call at a time.
+// commit durably records that the changes in all records before cut are complete. Calls must not overlap.
 func (m *mapFile) commit(cut int64) error {
 	m.mu.Lock()
 	if cut == m.committed {
@@ -135,14 +135,14 @@ func (m *mapFile) commit(cut int64) error {
 	return nil
 }
 
-// long reports whether the file is worth writing anew.
+// long reports whether the file has grown enough to be worth rewriting.
 func (m *mapFile) long() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.at > m.longBytes+longFactor*m.short
 }
 
-// rewrite replaces the file by one that tells of the blocks of set, durably. Nothing is appended meanwhile.
+// rewrite durably replaces the file with a checkpoint of set. It blocks appends meanwhile.
 func (m *mapFile) rewrite(set *blockSet) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -161,7 +161,7 @@ func (m *mapFile) rewrite(set *blockSet) error {
 	return err
 }
 
-// replace makes b the content of the file name, durably, and leaves it open.
+// replace durably replaces the content of the file name with b, and returns the open file.
 func replace(fsys vfs.FS, name string, b []byte) (vfs.File, error) {
 	return durable.Put(fsys, name, name+newMapSuffix, func(f vfs.File) error {
 		_, err := f.WriteAt(b, 0)

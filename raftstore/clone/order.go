@@ -7,10 +7,11 @@ import (
 	"github.com/weirstor/weir/classify"
 )
 
-// headBytes is the start of a volume, which says what is on it.
+// headBytes is the size of the start of a volume, which identifies its partitions or file system.
 const headBytes = 1 << 20
 
-// FillMetadata is Fill for what a guest needs first: the start of the volume and the metadata of its file systems.
+// FillMetadata is like Fill, but copies only the data that a guest needs first: the start of the volume and the
+// metadata of its file systems.
 func (d *Device) FillMetadata(ctx context.Context, done func(bytes, size int64)) error {
 	leave, err := d.enter(0, 0, true)
 	if err != nil {
@@ -39,7 +40,7 @@ func (d *Device) FillMetadata(ctx context.Context, done func(bytes, size int64))
 	return d.Flush()
 }
 
-// padded reads as zeroes after the end of a device.
+// padded wraps a Device so that bytes beyond its end read as zeroes.
 type padded struct{ d *Device }
 
 func (p padded) ReadAt(b []byte, off int64) error {

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// BlockBytes is the unit in which an overlay has content; the last block of a volume may be shorter.
+// BlockBytes is the block size of an overlay. The last block of a volume may be shorter.
 const BlockBytes = 4096
 
 const sizeMax = 1 << 60
@@ -26,7 +26,7 @@ type Base interface {
 	Extents(off, n int64) ([]target.Extent, error)
 }
 
-// overlay is a volume over a base. Safe for concurrent use.
+// overlay is a writable copy-on-write layer over a Base. It is safe for concurrent use.
 //
 // Each block is absent (read from the base), open (in the data file, with a record that no commit covers) or committed (in
 // the data file, covered by a commit). A block never becomes absent again.
@@ -37,19 +37,19 @@ type overlay struct {
 	maps *mapFile
 
 	life sync.RWMutex // read-locked by every call, locked by close
-	gate sync.RWMutex // read-locked while a change is under way, locked while a flush makes its cut
-	rows rows         // per region: one change at a time
+	gate sync.RWMutex // read-locked during each change, locked by cut and rewrite
+	rows rows         // serializes changes within a region
 
 	mu       sync.RWMutex
 	present  *blockSet // open or committed
-	open     *blockSet // written since the last flush made its cut
-	flushing *blockSet // open before that cut, not committed yet
+	open     *blockSet // became open since the last cut
+	flushing *blockSet // open before that cut, and not yet committed
 
 	flushMu  sync.Mutex
-	arrivals atomic.Uint64 // flushes asked for
-	flushed  uint64        // arrivals that the last flush served; guarded by flushMu
+	arrivals atomic.Uint64 // number of flushes requested
+	flushed  uint64        // value of arrivals that the last flush covered; guarded by flushMu
 	failed   atomic.Pointer[error]
-	closing  atomic.Bool // calls that wait for the base give up
+	closing  atomic.Bool // tells calls that are waiting for the base to give up
 	closed   bool        // guarded by life
 }
 
@@ -67,7 +67,8 @@ const (
 	committed
 )
 
-// classify returns the state of block first and a number of blocks from it on, up to last, that have it too.
+// classify returns the state of block first, and the length of a run with that state that starts at first and ends at
+// or before last.
 func (o *overlay) classify(first, last uint64) (class, uint64) {
 	o.mu.RLock()
 	defer o.mu.RUnlock()
@@ -111,7 +112,7 @@ func (o *overlay) read(p []byte, off int64) error {
 	return nil
 }
 
-// ioError gives an error the meaning that a frontend knows.
+// ioError wraps err in the target error that a frontend can translate for the host.
 func ioError(what string, off int64, n int, err error) error {
 	switch {
 	case vfs.IsNoSpace(err):
@@ -122,13 +123,13 @@ func ioError(what string, off int64, n int, err error) error {
 	return fmt.Errorf("%w: %s %d+%d: %w", target.ErrIO, what, off, n, err)
 }
 
-// fail latches the first error after which what is durable is not known any more.
+// fail latches the first error that leaves the durability of earlier writes unknown.
 func (o *overlay) fail(err error) error {
 	o.failed.CompareAndSwap(nil, &err)
 	return o.latched()
 }
 
-// latched returns the error that ended all changes, nil while there is none.
+// latched returns the error that has disabled writes, or nil.
 func (o *overlay) latched() error {
 	if p := o.failed.Load(); p != nil {
 		return fmt.Errorf("%w: the clone takes no writes since: %w", target.ErrIO, *p)
@@ -136,7 +137,7 @@ func (o *overlay) latched() error {
 	return nil
 }
 
-// presentBytes is how much of the volume the overlay has.
+// presentBytes returns how many bytes of the volume are in the overlay.
 func (o *overlay) presentBytes() int64 {
 	o.mu.RLock()
 	defer o.mu.RUnlock()
@@ -150,8 +151,8 @@ func (o *overlay) complete() bool {
 	return o.present.count() == blockCount(o.size) && o.open.count() == 0 && o.flushing.count() == 0
 }
 
-// flush returns when everything acknowledged before the call is on stable storage. Flushes that wait for one another
-// share the next.
+// flush returns when all writes acknowledged before the call are on stable storage. Flushes that queue up together
+// share one commit.
 func (o *overlay) flush() error {
 	ticket := o.arrivals.Add(1)
 	o.flushMu.Lock()
@@ -167,7 +168,8 @@ func (o *overlay) flush() error {
 	return nil
 }
 
-// commit makes everything durable that was acknowledged before, and commits it. The caller has locked flushMu.
+// commit makes all previously acknowledged writes durable and marks their blocks as committed. The caller must hold
+// flushMu.
 func (o *overlay) commit() error {
 	if err := o.latched(); err != nil {
 		return err
@@ -195,7 +197,8 @@ func (o *overlay) commit() error {
 	return nil
 }
 
-// cut returns the end of the map's records, of which every change is complete.
+// cut waits for the changes in progress, moves the open blocks to flushing, and returns the end of the map. All records
+// before that offset describe completed changes.
 func (o *overlay) cut() int64 {
 	o.gate.Lock()
 	defer o.gate.Unlock()
@@ -205,7 +208,7 @@ func (o *overlay) cut() int64 {
 	return o.maps.end()
 }
 
-// rewrite replaces the map by a short one while nothing changes.
+// rewrite compacts the map, blocking all changes meanwhile.
 func (o *overlay) rewrite() error {
 	o.gate.Lock()
 	defer o.gate.Unlock()
@@ -215,10 +218,10 @@ func (o *overlay) rewrite() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if err := o.maps.rewrite(o.present); err != nil {
-		// With ErrUnsynced the old map has lost its name, and that of the new one may not be durable: a record that is
-		// appended to either could be gone after power loss.
+		// After ErrUnsynced, the old map has been replaced but the new map's directory entry may not be durable. A
+		// record appended to either file could vanish on power loss.
 		if vfs.IsNoSpace(err) && !errors.Is(err, durable.ErrUnsynced) {
-			return nil // the long one is as good; the next flush tries again
+			return nil // the old map is still valid; the next flush retries
 		}
 		return o.fail(err)
 	}

@@ -11,13 +11,13 @@ import (
 
 const notePrefix = "clone "
 
-// note says for people what a pin is for.
+// note returns the human-readable description for a clone's pin.
 func note(s *Spec) string { return notePrefix + s.Name }
 
-// IsNote reports whether a pin with the note is one of a clone.
+// IsNote reports whether note is the description of a clone's pin.
 func IsNote(note string) bool { return strings.HasPrefix(note, notePrefix) }
 
-// nudge has the pins brought in order soon.
+// nudge asks the background loop to reconcile the pins. It does not block.
 func (s *Set) nudge() {
 	select {
 	case s.wake <- struct{}{}:
@@ -25,7 +25,7 @@ func (s *Set) nudge() {
 	}
 }
 
-// keepPins brings the pins in order when something may have left them after, until ctx ends.
+// keepPins reconciles the pins after each nudge, and retries after a failure, until ctx is canceled.
 func (s *Set) keepPins(ctx context.Context) {
 	defer close(s.joined)
 	var again <-chan time.Time
@@ -44,9 +44,9 @@ func (s *Set) keepPins(ctx context.Context) {
 	}
 }
 
-// orderPins releases pins without a clone that needs them: one that was deleted or filled, or whose making a crash cut
-// off. A clone that needs its point and lost its pin gets it again. Pins of clones that this folder never stored are left
-// alone: the folder of these clones may not be mounted.
+// orderPins reconciles the pins with the clones. It releases the pins of clones that were deleted or filled, or whose
+// creation a crash interrupted. It restores the missing pin of a clone that still needs its point. It keeps the pins of
+// clones that were never in this directory, because their directory may just be unmounted.
 func (s *Set) orderPins(ctx context.Context) error {
 	s.changes.Lock()
 	defer s.changes.Unlock()
@@ -88,7 +88,7 @@ func (s *Set) orderPins(ctx context.Context) error {
 	return nil
 }
 
-// Needs reports whether the pin is that of a clone which is here and not filled.
+// Needs reports whether the pin belongs to a clone in this Set that is not yet filled.
 func (s *Set) Needs(id ident.UUID) bool {
 	for _, c := range s.List() {
 		if c.spec.ID == id && !c.Filled() {

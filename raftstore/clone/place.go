@@ -12,8 +12,8 @@ func isDevice(name string) bool {
 	return err == nil && st.Mode()&os.ModeDevice != 0 && st.Mode()&os.ModeCharDevice == 0
 }
 
-// Usable returns why Place of a volume could not take its content if a clone were made now; a Size of 0 is not known yet. Nothing
-// stays of the attempt.
+// Usable returns the reason why v.Place could not hold the volume if a clone were created now, or nil. A Size of 0
+// means that the size is not known yet. The check leaves nothing behind.
 func (s *Set) Usable(v Volume) error {
 	made, err := s.opt.FS.Create(v.Place)
 	if err == nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// openOverlay opens the overlay whose data file is open already: it decides which blocks that no commit covers were
-// written, and writes a new map of all that were.
+// openOverlay recovers an overlay whose data file is already open. It determines which uncommitted blocks reached the
+// data file, and writes a new map of all present blocks.
 func openOverlay(fsys vfs.FS, name string, want header, base Base, data vfs.File) (*overlay, error) {
 	h, r, err := readMap(fsys, name)
 	if err != nil {
@@ -37,7 +37,7 @@ func openOverlay(fsys vfs.FS, name string, want header, base Base, data vfs.File
 	return newOverlay(base, h.size, data, m, r.committed), nil
 }
 
-// recovery adds to the committed blocks of a map those that were written without a commit.
+// recovery finds the uncommitted blocks that reached the data file, and adds them to the committed set.
 type recovery struct {
 	data vfs.File
 	size int64
@@ -75,7 +75,7 @@ func (k *recovery) block(b uint64) ([]byte, error) {
 	return p, nil
 }
 
-// zeroRun adds the blocks of a run that are zero.
+// zeroRun adds to found those blocks of z that are zero in the data file.
 func (k *recovery) zeroRun(z leaf.Run, found *blockSet) error {
 	for b := z.First; b < z.First+z.Count; {
 		next, err := k.data.NextData(int64(b) * BlockBytes)

@@ -7,15 +7,15 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
-// replayed is what a map says.
+// replayed is the result of replaying a map.
 type replayed struct {
-	committed *blockSet           // blocks that are in the data file for certain
-	sums      map[uint64][]uint32 // others that were written: checksums of which one must be that of the content
-	zeroes    []leaf.Run          // others that were made zero
+	committed *blockSet           // blocks that are certainly in the data file
+	sums      map[uint64][]uint32 // uncommitted writes; a block is present if it matches one of its checksums
+	zeroes    []leaf.Run          // uncommitted runs of zeroes
 }
 
-// replay reads the records of a map file b whose header is h. What stands after the last commit may be cut off
-// anywhere; damage before it is ErrDamaged.
+// replay reads the records of the map file b, whose header is h. The part after the last commit may be truncated
+// anywhere. Corruption before it is ErrDamaged.
 func replay(b []byte, h *header) (*replayed, error) {
 	type entry struct {
 		at int64
@@ -51,9 +51,9 @@ func replay(b []byte, h *header) (*replayed, error) {
 	return s, nil
 }
 
-// confirmed reports whether a record after offset at says that what stands at that offset had been on stable storage: then
-// the record there is damaged, and not the end of what was written. A commit alone does not say so: power may have been
-// lost while it was made durable, and it have got there first.
+// confirmed reports whether a later recordDurable proves that offset at had reached stable storage. If so, an invalid
+// record there is damage, not the end of the log. A commit record is no such proof: it may have reached the disk before
+// earlier records when power was lost during the sync.
 func confirmed(b []byte, seed uint32, at int64) bool {
 	for from := at; at+recordBytes <= int64(len(b)); at += recordAlign {
 		if b[at+4] != recordDurable {
@@ -66,7 +66,7 @@ func confirmed(b []byte, seed uint32, at int64) bool {
 	return false
 }
 
-// take carries one record over. committed says that a commit covers it.
+// take applies one record. committed is true if a commit covers the record.
 func (s *replayed) take(r record, committed bool, blocks uint64) error {
 	switch r.kind {
 	case recordRuns:

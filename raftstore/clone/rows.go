@@ -8,10 +8,11 @@ import (
 // rowBlocks is how many neighbouring blocks share a lock: 1 MiB.
 const rowBlocks = 256
 
-// rows are locks for regions of a volume.
+// rows is a set of striped locks for the regions of a volume.
 type rows [64]sync.Mutex
 
-// lock locks the regions of blocks first to last, in an order that all callers share, and returns what unlocks them.
+// lock locks the regions of blocks first to last and returns a function that unlocks them. All callers lock in the same
+// order, which prevents deadlocks.
 func (r *rows) lock(first, last uint64) (unlock func()) {
 	set := ^uint64(0)
 	if from, to := first/rowBlocks, last/rowBlocks; to-from < uint64(len(r)) {

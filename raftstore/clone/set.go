@@ -16,31 +16,31 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Pins keep points in the cluster. Each is known by the ID of its clone.
+// Pins protects points in the cluster from deletion. A pin has the ID of its clone.
 type Pins interface {
-	// Pin keeps the point until Unpin, whatever retention says. A pin that is there already is left as it is. It is
-	// agreed on by the cluster when the call returns.
+	// Pin protects the point from retention until Unpin. It is idempotent. The cluster has committed the pin when Pin
+	// returns.
 	Pin(ctx context.Context, id ident.UUID, p ident.Point, note string) error
-	// Unpin ends a pin; one that is not there is success.
+	// Unpin releases a pin. A missing pin is not an error.
 	Unpin(ctx context.Context, id ident.UUID) error
 	// Pinned lists this machine's pins.
 	Pinned(ctx context.Context) ([]ident.UUID, error)
 }
 
-// Options configure a Set. Dir, Pins and Base are needed.
+// Options configure a Set. Dir, Pins and Base are required.
 type Options struct {
-	Dir  string // folder of the descriptions, maps and contents
+	Dir  string // directory for the clones' descriptions, maps and data files
 	Pins Pins
-	Base func(p ident.Point, v Volume) Base // reads a volume at a point; it does not wait for anything
+	Base func(p ident.Point, v Volume) Base // returns a reader of a volume at a point; must not block
 
-	// Cached answers plain writes before they are on stable storage. Then a host that goes on while this machine loses its
-	// power misses what it has not flushed, and does not notice.
+	// Cached acknowledges writes without FUA before they are on stable storage. If this machine then loses power while
+	// a host keeps running, the host silently loses its unflushed writes.
 	Cached bool
 
 	FS     vfs.FS       // default: the operating system's
 	Logger *slog.Logger // default: discard
 	Now    func() time.Time
-	Retry  time.Duration // between two tries to bring the pins in order; default 5 s
+	Retry  time.Duration // interval between attempts to reconcile the pins; default 5 s
 }
 
 func (o *Options) fill() {
@@ -58,26 +58,26 @@ func (o *Options) fill() {
 	}
 }
 
-// Set is all clones of one machine. Safe for concurrent use.
+// Set manages all clones of one machine. It is safe for concurrent use.
 type Set struct {
 	opt    Options
 	cancel context.CancelFunc
 	joined chan struct{}
-	wake   chan struct{} // buffers one: pins may be out of order
+	wake   chan struct{} // capacity 1; signals that the pins need reconciling
 
-	changes sync.Mutex // one Create or Delete, or look at the pins, at a time
+	changes sync.Mutex // serializes Create, Delete and orderPins
 
-	folder ident.UUID // identity of the folder
-	told   bool       // of pins that belong elsewhere; of keepPins
+	folder ident.UUID // identity of the directory
+	told   bool       // tellStrangers has logged its warning; owned by keepPins
 
 	mu     sync.Mutex
-	clones []*Clone // by name
+	clones []*Clone // sorted by name
 	ended  map[ident.UUID]bool
 	closed bool
 }
 
-// Open opens the clones in opt.Dir, which it creates if absent. A clone that can not be served is listed with its error;
-// what a crash left of one that was not made or not deleted completely is removed. It asks the cluster nothing.
+// Open opens the clones in opt.Dir, creating the directory if necessary. A clone that cannot be served is listed with
+// its error. Files left by an interrupted creation or deletion are removed. Open does not wait for the cluster.
 func Open(opt Options) (*Set, error) {
 	opt.fill()
 	if opt.Dir == "" || opt.Pins == nil || opt.Base == nil {
@@ -131,7 +131,7 @@ func (s *Set) load() error {
 	return s.opt.FS.SyncDir(s.opt.Dir)
 }
 
-// loadOne opens one clone; one that is damaged is kept with its error, and so is its pin.
+// loadOne opens one clone. A damaged clone is returned with its error, and keeps its pin.
 func (s *Set) loadOne(id ident.UUID) *Clone {
 	spec, err := loadSpec(s.files(id))
 	if err != nil {
@@ -179,7 +179,7 @@ func readSpec(f files) ([]byte, error) {
 	return b, errors.Join(err, file.Close())
 }
 
-// assemble makes the devices of a clone, each over what overlayOf returns.
+// assemble creates the devices of a clone. It calls overlayOf for the overlay of each writable volume.
 func (s *Set) assemble(spec *Spec, overlayOf func(*Volume, Base) (*overlay, error)) (*Clone, error) {
 	c := &Clone{spec: spec}
 	for i := range spec.Volumes {
@@ -201,8 +201,8 @@ func (s *Set) insertLocked(c *Clone) {
 	slices.SortFunc(s.clones, func(a, b *Clone) int { return strings.Compare(a.spec.Name, b.spec.Name) })
 }
 
-// Create makes a clone and serves it: no content is copied. ID, Version and Created of the spec are set here. The point
-// is pinned before; the clone is on stable storage on return. An empty name is filled in.
+// Create creates a clone without copying any data. It sets the spec's ID, Version and Created, and chooses a name if
+// Name is empty. The point is pinned first, and the clone is on stable storage on return.
 func (s *Set) Create(ctx context.Context, spec Spec) (*Clone, error) {
 	s.changes.Lock()
 	defer s.changes.Unlock()
@@ -215,12 +215,12 @@ func (s *Set) Create(ctx context.Context, spec Spec) (*Clone, error) {
 		return nil, err
 	}
 	if err := s.opt.Pins.Pin(ctx, spec.ID, spec.Point, note(&spec)); err != nil {
-		s.nudge() // it may have been done all the same
+		s.nudge() // the pin may have been created despite the error
 		return nil, fmt.Errorf("pin the point of clone %s: %w", spec.Name, err)
 	}
 	c, err := s.make(&spec)
 	if err != nil {
-		s.nudge() // the pin goes
+		s.nudge() // release the pin
 		return nil, fmt.Errorf("make clone %s: %w", spec.Name, err)
 	}
 	s.mu.Lock()
@@ -262,7 +262,8 @@ func (s *Set) freeName() string {
 	}
 }
 
-// make makes the files of a clone. The description comes last: without it there is no clone.
+// make creates the files of a clone. It writes the description last, because the clone exists only once the description
+// does.
 func (s *Set) make(spec *Spec) (*Clone, error) {
 	f := s.files(spec.ID)
 	c, err := s.assemble(spec, f.create)
@@ -279,10 +280,9 @@ func (s *Set) make(spec *Spec) (*Clone, error) {
 	return c, nil
 }
 
-// writeFile writes a file that a crash leaves whole or not at all. It is durable on return, and so are the names of all
-// files in its folder.
+// writeFile writes a file atomically. On return the file is durable, as are all other entries of its directory.
 func writeFile(fsys vfs.FS, name string, b []byte) error {
-	if err := fsys.SyncDir(filepath.Dir(name)); err != nil { // the other names come first
+	if err := fsys.SyncDir(filepath.Dir(name)); err != nil { // the other entries must be durable first
 		return err
 	}
 	f, err := replace(fsys, name, b)
@@ -308,8 +308,8 @@ func (s *Set) remove(spec *Spec) error {
 	return errors.Join(err, s.opt.FS.SyncDir(s.opt.Dir))
 }
 
-// Fill copies the point into every volume of a clone, the metadata of all first (Device.FillMetadata, Device.Fill), and
-// gives up the pin of the point.
+// Fill copies the point into every volume of a clone, and then releases the point's pin. It copies the metadata of all
+// volumes first. See Device.FillMetadata and Device.Fill.
 func (s *Set) Fill(ctx context.Context, name string, done func(volume string, bytes, size int64)) error {
 	c := s.Find(name)
 	if c == nil {
@@ -335,8 +335,8 @@ func (s *Set) Fill(ctx context.Context, name string, done func(volume string, by
 	return nil
 }
 
-// Delete removes a clone with all that was written to it; its devices answer target.ErrClosed. What was given as Place
-// stays. The pin of the point is released soon after, also when the cluster can not be reached now.
+// Delete removes a clone and all data written to it, except in files or devices given as Place. Its devices then return
+// target.ErrClosed. The pin is released in the background, with retries if the cluster is unreachable.
 func (s *Set) Delete(name string) error {
 	s.changes.Lock()
 	defer s.changes.Unlock()
@@ -358,7 +358,7 @@ func (s *Set) Delete(name string) error {
 	return nil
 }
 
-// Find returns a clone by name, nil if there is none.
+// Find returns the clone with the given name, or nil.
 func (s *Set) Find(name string) *Clone {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -370,7 +370,7 @@ func (s *Set) Find(name string) *Clone {
 	return nil
 }
 
-// List returns all clones by name.
+// List returns all clones sorted by name.
 func (s *Set) List() []*Clone {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// What a caller may have to tell apart.
+// Errors that callers may need to distinguish.
 var (
 	ErrSpec     = errkind.Invalid.Errorf("clone can not be made so")
 	ErrExists   = errkind.Conflict.Errorf("clone exists already")
@@ -43,17 +43,19 @@ type Volume struct {
 	Name      string         `json:"name"`
 	Size      int64          `json:"size"`       // bytes
 	BlockSize int            `json:"block_size"` // 512 or 4096
-	// Place is the raw file or block device that takes the content; empty: a file beside the map. A file at Place must
-	// not exist or have no data; a device is overwritten from its start on. It stays when the clone is deleted.
+	// Place is the raw file or block device that holds the volume's data. If it is empty, a file next to the map is
+	// used. A file at Place must not exist or must contain no data. A device is overwritten from its start. Deleting
+	// the clone does not remove Place.
 	Place string `json:"place,omitempty"`
 }
 
-// NamePattern is what names of clones look like: a name can be told from an end sequence and has no @.
+// NamePattern is the syntax of clone names. It ensures that a name cannot be mistaken for a point's end, which is a
+// number, and contains no @.
 const NamePattern = `^[a-z][a-z0-9._-]{0,63}$`
 
 var namePattern = regexp.MustCompile(NamePattern)
 
-// valid returns ErrSpec for what can not be.
+// valid returns ErrSpec if s is invalid.
 func (s *Spec) valid() error {
 	switch {
 	case s.Version != specVersion:

@@ -7,17 +7,18 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// edges are the base's content of the first and the last block of a write that covers them in part; nil where the write
-// covers the block, or the block is not absent.
+// edges holds the base's content of the first and last blocks of an unaligned write. A field is nil if the write covers
+// the whole block or the block is not absent.
 type edges struct{ head, tail []byte }
 
-// blockRange returns where block b lies.
+// blockRange returns the offset and length of block b.
 func (o *overlay) blockRange(b uint64) (off int64, n int) {
 	off = int64(b) * BlockBytes
 	return off, int(min(BlockBytes, o.size-off))
 }
 
-// readEdges reads what a write of n bytes at off must keep of absent blocks. The base never changes, so no lock is taken.
+// readEdges reads the absent blocks that a write of n bytes at off covers only partly. It needs no lock, because the
+// base never changes.
 func (o *overlay) readEdges(off int64, n int) (e edges, err error) {
 	end := off + int64(n)
 	if off%BlockBytes != 0 {
@@ -31,7 +32,7 @@ func (o *overlay) readEdges(off int64, n int) (e edges, err error) {
 	return e, err
 }
 
-// baseBlock returns the base's content of a block; nil when the block is not absent.
+// baseBlock returns the base's content of a block, or nil if the block is not absent.
 func (o *overlay) baseBlock(b uint64) ([]byte, error) {
 	if c, _ := o.classify(b, b); c != absent {
 		return nil, nil
@@ -90,7 +91,7 @@ func (o *overlay) writeRun(c class, b, n uint64, p []byte, off int64, e edges) e
 	return o.install(c, b, part)
 }
 
-// fillEdges fills what a write to [from, to) keeps of the blocks in whole, which begins at start.
+// fillEdges fills in the parts of whole that a write to [from, to) leaves unchanged. whole starts at offset start.
 func (o *overlay) fillEdges(c class, whole []byte, start, from, to int64, e edges) error {
 	if c == absent {
 		if from != start {
@@ -110,9 +111,9 @@ func (o *overlay) fillEdges(c class, whole []byte, start, from, to int64, e edge
 	return nil
 }
 
-// install stores whole blocks that are not committed. The content of an absent block stands in the data file before its
-// record does, so that a record never tells of a block that was never written; the record of an open block goes first,
-// so that its content always has the checksum of some record.
+// install writes whole blocks that are not committed. For absent blocks, the data is written before the record, so that
+// a record never refers to a block that was not written. For open blocks, the record is written first, so that the
+// content always matches the checksum of some record.
 func (o *overlay) install(c class, b uint64, p []byte) error {
 	off := int64(b) * BlockBytes
 	if c == absent {
@@ -149,11 +150,11 @@ func (o *overlay) note(r record) error {
 	return err
 }
 
-// zeroStep is how much is made zero at a time.
+// zeroStep is how many bytes are zeroed at a time.
 const zeroStep = 1 << 30
 
-// zeroable returns how many of the n bytes at off are made zero in one step, which hosts wait for: all that are a hole in the data file
-// already, else zeroStep.
+// zeroable returns how many of the n bytes at off to zero in one step, during which hosts must wait. That is zeroStep,
+// or more if the data file already has a longer hole there.
 func (o *overlay) zeroable(off, n int64) int64 {
 	if n <= zeroStep {
 		return n
@@ -170,7 +171,7 @@ func (o *overlay) zeroable(off, n int64) int64 {
 
 var zeroes [1 << 20]byte
 
-// zero makes [off, off+n) read as zeroes; allocated says that the space must stay.
+// zero makes [off, off+n) read as zeroes. If allocated is set, it writes zeroes instead of punching a hole.
 func (o *overlay) zero(off, n int64, allocated bool) error {
 	end := off + n
 	for off < end {
@@ -216,7 +217,7 @@ func (o *overlay) zeroBlocks(first, count uint64, allocated bool) error {
 	return nil
 }
 
-// zeroRun makes blocks of one class zero, in the order of install.
+// zeroRun zeroes blocks of one class. It orders the data and the record as install does.
 func (o *overlay) zeroRun(c class, b, n uint64, allocated bool) error {
 	if c == open {
 		if err := o.note(zeroRecord(b, n)); err != nil {
