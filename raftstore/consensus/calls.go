@@ -6,16 +6,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// calls are those who wait for an answer of Raft. It is shut down only when there are none, and none can come: hashicorp/raft v1.7.3
-// never answers what lies in its queues then, or is put there later.
+// calls tracks the callers that are waiting for Raft. Raft may be shut down only when there are none and no more can
+// arrive, because hashicorp/raft v1.7.3 never answers requests that are queued at or after shutdown.
 type calls struct {
 	mu      sync.Mutex
 	closed  bool
 	waiting sync.WaitGroup
-	ended   <-chan struct{} // Raft was ended while a term waited for room
+	ended   <-chan struct{} // closed if Raft was stopped while a write of its term was waiting for disk space
 }
 
-// begin reports whether Raft may be called; end has to follow then.
+// begin reports whether Raft may be called. If it returns true, the caller must call end.
 func (c *calls) begin() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -36,8 +36,8 @@ func (c *calls) await(call func() raft.Future) error {
 	return c.outcome(func() error { return call().Error() })
 }
 
-// outcome returns what wait does, or raft.ErrRaftShutdown when Raft was ended: it is unknown then whether the call took effect. A future
-// can not be cancelled, so its goroutine stays behind in that case.
+// outcome returns the result of wait, or raft.ErrRaftShutdown if Raft is stopped first. In that case it is unknown
+// whether the call took effect, and the waiting goroutine is leaked because a future cannot be canceled.
 func (c *calls) outcome(wait func() error) error {
 	answer := make(chan error, 1)
 	go func() { answer <- wait() }()
@@ -49,7 +49,8 @@ func (c *calls) outcome(wait func() error) error {
 	}
 }
 
-// close returns when the last call is answered. A leader that can not commit answers them when its lease ends: see Withdraw.
+// close rejects new calls and waits for the pending ones. A leader that cannot commit fails them when its lease
+// expires. See Withdraw.
 func (c *calls) close() {
 	c.mu.Lock()
 	c.closed = true

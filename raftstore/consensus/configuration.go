@@ -40,7 +40,7 @@ func (s *Server) Node(name string) (meta.Node, error) {
 	return node, nil
 }
 
-// Addresses lists where the members answer, this one first.
+// Addresses returns the current addresses of the members, starting with this node's.
 func (s *Server) Addresses() []string {
 	l := []string{s.Address()}
 	for _, node := range s.Nodes() {
@@ -51,7 +51,8 @@ func (s *Server) Addresses() []string {
 	return l
 }
 
-// ElectSelf skips the wait for a leader that can not be: this node is the only voter.
+// ElectSelf starts an election without waiting for the timeout. It is for a node that is the only voter, and so cannot
+// have another leader.
 func (s *Server) ElectSelf() {
 	header := raft.RPCHeader{
 		ProtocolVersion: raft.ProtocolVersionMax,
@@ -61,18 +62,19 @@ func (s *Server) ElectSelf() {
 	self := raft.ServerAddress(s.port.Raft.Addr().String())
 	err := s.transport.TimeoutNow("", self, &raft.TimeoutNowRequest{RPCHeader: header}, &raft.TimeoutNowResponse{})
 	if err != nil {
-		s.log.Debug("electing the only voter", "err", err) // Raft does so by itself, only later
+		s.log.Debug("electing the only voter", "err", err) // Raft holds the election anyway after the timeout
 	}
 }
 
-// calmTime is how long Raft's goroutines get to calm down before and after an address changes.
+// calmTime is how long Raft's goroutines are given to settle before and after an address change.
 const calmTime = 50 * time.Millisecond
 
-// Quiet lets Raft send nothing to a member whose address is about to change, until resume has seen the change:
-// hashicorp/raft v1.7.3 reads the member without its lock when an answer of it comes in.
+// Quiet blocks Raft's traffic to a member whose address is about to change. resume waits for the change and then
+// unblocks the traffic. This avoids a data race in hashicorp/raft v1.7.3, which reads the member without locking when a
+// response from it arrives.
 func (s *Server) Quiet(node meta.Node) (resume func()) {
 	release := s.stream.Block(node.Name)
-	_ = backoff.Sleep(s.ctx, calmTime) // a node that closes changes no address
+	_ = backoff.Sleep(s.ctx, calmTime) // if the node is closing, no address will change
 	return func() {
 		defer release()
 		for deadline := time.Now().Add(ProposeTimeout); time.Now().Before(deadline); {
@@ -85,21 +87,22 @@ func (s *Server) Quiet(node meta.Node) (resume func()) {
 	}
 }
 
-// Adrift reports whether the node has reason to doubt its own list of members.
+// Adrift reports whether the node's list of members may be outdated, because it is empty or no leader has been in
+// contact for AdriftAfter.
 func (s *Server) Adrift() bool {
 	return len(s.Members()) == 0 || !s.Elected() && min(time.Since(s.began), time.Since(s.core.LastContact())) > AdriftAfter
 }
 
-// AdriftAfter is how long a node hears no leader before it doubts its own list of members.
+// AdriftAfter is how long a node may be without a leader before it stops trusting its list of members.
 const AdriftAfter = 5 * time.Second
 
-// HeardAt lists addresses at which nodes are said to answer, beside those of the configuration.
+// HeardAt returns the addresses that other nodes have reported, which may be missing from the Raft configuration.
 func (s *Server) HeardAt() []string { return s.where.heard() }
 
-// Core returns Raft itself, for package members, which changes its configuration.
+// Core returns the underlying Raft instance, so that package members can change its configuration.
 func (s *Server) Core() *raft.Raft { return s.core }
 
-// Nodes lists the members that the State has.
+// Nodes returns the members recorded in the State.
 func (s *Server) Nodes() []meta.Node {
 	return View(s, func(st *meta.State) []meta.Node { return st.Members.All() })
 }

@@ -1,13 +1,13 @@
-// Package consensus runs Raft for one node, and guards the meta.State that it agrees on. It knows nothing of packs or disks: what it
-// needs of the node is in Hooks.
+// Package consensus runs Raft for one node and guards the replicated meta.State. It knows nothing about packs or disks,
+// and calls the rest of the node only through Hooks. Its main types are:
 //
-//	Folder       the data folder: its lock, whose it is, Raft's files and what is done when they are lost
-//	Server       Raft itself; everybody else reads the State and proposes through it. It owns:
+//	Folder       the data directory: its lock, its identity, Raft's files, and recovery when they are lost
+//	Server       the Raft server, through which other packages read the State and propose commands. It owns:
 //	fsm            the State, its lock, and the Observer
 //	leadership     follower -elected-> taking office -all applied-> leading -> follower
-//	present        hearing the past -has applied what a leader named-> caught up -absent-> hearing the past
-//	doubt          a folder that is a copy does not vote until it has caught up, or heard all voters
-//	hearing        looks at each request of a peer before Raft does
-//	whereabouts    where other nodes answer, while the configuration says otherwise
-//	Reunion        asks them for that
+//	present        replaying the log -leader's commit index applied-> caught up -out of contact-> replaying the log
+//	doubt          stops a copied directory from voting until it has caught up or all voters have answered
+//	hearing        inspects each request from a peer before Raft handles it
+//	whereabouts    the current addresses of nodes whose address in the Raft configuration is outdated
+//	Reunion        asks the other nodes for those addresses
 package consensus

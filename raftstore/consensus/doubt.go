@@ -13,11 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OriginFile says when it was made itself. A copy was made at another time, which nobody can set: so a folder that was copied, or put back from a
-// backup, is known as such. Without the file, or on a file system that does not know the time, nothing is noticed.
+// OriginFile is a file that contains its own birth time. A copy has a different birth time, which cannot be set, so the
+// file reveals a data directory that was copied or restored from a backup. Nothing is detected if the file is missing
+// or the file system does not record birth times.
 const OriginFile = "raft/place"
 
-// bornAt returns when a file was made; "": the file system does not say.
+// bornAt returns a file's birth time, or "" if the file system does not record it.
 func bornAt(path string) (string, error) {
 	var st unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME, &st); err != nil {
@@ -29,7 +30,7 @@ func bornAt(path string) (string, error) {
 	return fmt.Sprintf("%d.%09d", st.Btime.Sec, st.Btime.Nsec), nil
 }
 
-// copied reports whether the folder is a copy of the one in which the node last ran.
+// copied reports whether the data directory is a copy of the one in which the node last ran.
 func copied(path string) (bool, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -43,7 +44,8 @@ func copied(path string) (bool, error) {
 	return born != "" && said != "" && said != born, err
 }
 
-// markOriginal makes this the folder in which the node runs. Cut off, it leaves a file that says nothing.
+// markOriginal recreates the OriginFile at path, marking this directory as the original. If it is interrupted, it
+// leaves no file or an empty one, and neither indicates a copy.
 func markOriginal(path string) error {
 	if err := removeIfThere(path); err != nil {
 		return err
@@ -59,16 +61,17 @@ func markOriginal(path string) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// doubt keeps a node from voting as long as its folder may be an earlier state of it: it may have voted, and stored entries, that it does not
-// know of. It ends when the node has what a leader names as committed, whom others have elected. Where there is no leader, all other voters are
-// asked, and whoever has the newest log of all may be voted for.
+// doubt stops a node from voting while its data directory may be an old copy. Such a node may have cast votes and
+// stored entries that it no longer knows about. The doubt ends when the node has applied the commit index of a leader
+// that the others elected. If there is no leader, the node asks all other voters, and may then vote for the candidate
+// with the newest log of all.
 type doubt struct {
 	mu   sync.Mutex
 	on   bool
 	said map[raft.ServerID]logEnd
 }
 
-// logEnd is the last entry of a log.
+// logEnd identifies the last entry of a log.
 type logEnd struct{ term, index uint64 }
 
 func (e logEnd) before(o logEnd) bool {
@@ -78,7 +81,7 @@ func (e logEnd) before(o logEnd) bool {
 var errDoubt = errors.New("this node's folder was copied or put back, and may be older than what the node has promised: " +
 	"it votes again when it has heard from a leader, or from all other voters")
 
-// begin reports whether there is reason for doubt.
+// begin checks the OriginFile at path and reports whether the data directory is a copy.
 func (d *doubt) begin(path string) (bool, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -98,7 +101,7 @@ func (d *doubt) is() bool {
 	return d.on
 }
 
-// heard takes note of where another voter's log ends.
+// heard records where another voter's log ends.
 func (d *doubt) heard(id raft.ServerID, end logEnd) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -111,7 +114,7 @@ func (d *doubt) heard(id raft.ServerID, end logEnd) {
 	d.said[id] = end
 }
 
-// allows returns nil when a log that ends so may win by this node's vote.
+// allows returns nil if this node may vote for a candidate whose log ends at end.
 func (d *doubt) allows(end logEnd, others []raft.Server) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -130,7 +133,7 @@ func (d *doubt) allows(end logEnd, others []raft.Server) error {
 	return nil
 }
 
-// end says that the node is at the present.
+// end clears the doubt once the node has caught up.
 func (d *doubt) end(path string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -142,7 +145,8 @@ func (d *doubt) end(path string) error {
 	return err
 }
 
-// mayElect returns why this node can not have a part in the election of one whose log ends so.
+// mayElect returns an error if this node must not help elect a candidate, including itself, whose log ends at term and
+// index.
 func (s *Server) mayElect(term, index uint64) error {
 	if !s.doubt.is() {
 		return nil
@@ -172,7 +176,7 @@ func (s *Server) logEnd() logEnd {
 	}
 	stats := r.Stats()
 	number := func(key string) uint64 {
-		v, _ := strconv.ParseUint(stats[key], 10, 64) // Raft's own numbers
+		v, _ := strconv.ParseUint(stats[key], 10, 64) // Raft formats these numbers itself
 		return v
 	}
 	log, snapshot := logEnd{number("last_log_term"), number("last_log_index")}, logEnd{number("last_snapshot_term"), number("last_snapshot_index")}
@@ -182,7 +186,8 @@ func (s *Server) logEnd() logEnd {
 	return log
 }
 
-// Abstains reports whether the node does not vote for doubt of its folder, and how many others have told it where their logs end.
+// Abstains reports whether the node refuses to vote because its data directory is a copy, and how many other nodes have
+// reported where their logs end.
 func (s *Server) Abstains() (abstains bool, heard int) {
 	s.doubt.mu.Lock()
 	defer s.doubt.mu.Unlock()

@@ -16,23 +16,25 @@ import (
 	"github.com/weirstor/weir/raftstore/port"
 )
 
-// IdentityFile is where a data folder says who it is.
+// IdentityFile is the file in a data directory that holds the node's identity.
 const IdentityFile = "node.json"
 
 var errIdentityDamaged = errors.New("the file that says who the node is is damaged")
 
-// Folder is the data folder of a node, locked against other processes. It knows whose it is, and where Raft keeps its files.
+// Folder is the data directory of a node, locked against other processes. It holds the node's identity and Raft's
+// files.
 type Folder struct {
-	Identity FolderIdentity // gets another ID, before Raft runs, when the votes are lost
+	Identity FolderIdentity // gets a new ID before Raft starts if the votes were lost
 
 	dir   string
-	fresh bool // this start has made the identity
+	fresh bool // the identity was created during this start
 	lock  *os.File
 	log   *slog.Logger
 }
 
-// OpenFolder locks a folder for the node with a certificate, and makes it that node's if it is nobody's. ErrNameless, unless
-// aside says that Raft's files are to be put aside then.
+// OpenFolder locks a data directory for the node self, and creates the identity if the directory has none. It returns
+// ErrNameless if the directory has Raft state but has lost its identity. If aside is set, it moves Raft's files aside
+// and starts with a new identity instead.
 func OpenFolder(dir string, self port.Identity, aside bool, log *slog.Logger) (*Folder, error) {
 	cluster, err := ident.ParseUUID(self.Cluster)
 	if err != nil {
@@ -57,23 +59,24 @@ func OpenFolder(dir string, self port.Identity, aside bool, log *slog.Logger) (*
 	return d, nil
 }
 
-// Path returns where a file of the folder lies.
+// Path returns the path of a file in the directory.
 func (d *Folder) Path(name string) string { return filepath.Join(d.dir, name) }
 
-// Close lets another process have the folder.
+// Close unlocks the directory.
 func (d *Folder) Close() error { return d.lock.Close() }
 
-// FolderIdentity is the identity of a data folder.
+// FolderIdentity is the identity of a data directory.
 type FolderIdentity struct {
 	ID      ident.UUID      `json:"id"`
 	Name    string          `json:"name"`
 	Cluster ident.ClusterID `json:"cluster"`
 }
 
-// Server is the Raft ID of the node in this folder.
+// Server returns the node's Raft server ID.
 func (f FolderIdentity) Server() string { return f.Name + "/" + f.ID.String() }
 
-// ReadIdentity reads the folder's identity. Errors: fs.ErrNotExist, errIdentityDamaged.
+// ReadIdentity reads the identity of a data directory. It returns fs.ErrNotExist if the file is missing and
+// errIdentityDamaged if it is corrupt.
 func ReadIdentity(dir string) (f FolderIdentity, err error) {
 	path := filepath.Join(dir, IdentityFile)
 	b, err := os.ReadFile(path)
@@ -89,8 +92,9 @@ func ReadIdentity(dir string) (f FolderIdentity, err error) {
 	return f, nil
 }
 
-// openIdentity reads the folder's identity, or gives it one, durably; fresh: it had none. Where the file is lost or damaged, what Raft keeps
-// beside its votes says who the folder is; ErrNameless when that does not either.
+// openIdentity reads the directory's identity, or durably creates one and returns fresh = true. If the file is missing
+// or damaged, the identity is restored from the copy that is stored with Raft's votes. If that fails too, openIdentity
+// returns ErrNameless.
 func openIdentity(dir, name string, cluster ident.ClusterID, log *slog.Logger) (f FolderIdentity, fresh bool, err error) {
 	path := filepath.Join(dir, IdentityFile)
 	f, lost := ReadIdentity(dir)
@@ -114,7 +118,7 @@ func openIdentity(dir, name string, cluster ident.ClusterID, log *slog.Logger) (
 	return f, fresh, WriteIdentity(dir, f)
 }
 
-// WriteIdentity makes f the folder's identity, durably.
+// WriteIdentity durably stores f as the directory's identity.
 func WriteIdentity(dir string, f FolderIdentity) error {
 	b, err := json.Marshal(f)
 	if err != nil {
@@ -123,7 +127,7 @@ func WriteIdentity(dir string, f FolderIdentity) error {
 	return durable.Replace(filepath.Join(dir, IdentityFile), append(b, '\n'))
 }
 
-// LockFolder keeps a second process out of the folder until the file is closed.
+// LockFolder locks a directory against other processes until the returned file is closed.
 func LockFolder(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err

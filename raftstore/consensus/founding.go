@@ -9,13 +9,15 @@ import (
 // termKey is where Raft keeps the current term.
 var termKey = []byte("CurrentTerm")
 
-// ErrLostRaft says that a folder has lost what the cluster had agreed on. A new cluster would delete its points.
+// ErrLostRaft means that a data directory has lost its Raft state. Starting a new cluster in it would delete its
+// points.
 var ErrLostRaft = errors.New("the folder has lost what its cluster had agreed on, or a part of that: weir provider recover makes a cluster of its points again " +
 	"(with --force where something is left of Raft's folder); if other nodes of the cluster run, start this one with --join HOST:PORT of one of them instead of --bootstrap")
 
-// found founds a cluster with this node as its only member, unless the folder has a part of a cluster's log already.
-// Raft stores the first term before the entry that names the members. A power loss between the two leaves a term without
-// members, which Raft takes for a cluster that was founded and waits for in vain: here it is founded then.
+// found bootstraps a cluster with this node as its only member, unless the directory already has log entries or a
+// snapshot. Raft stores the first term before the entry that lists the members. Power loss between the two leaves a
+// term without members, which Raft mistakes for an existing cluster and waits on forever. found therefore resets the
+// term first.
 func (s *Server) found(conf *raft.Config, snaps raft.SnapshotStore) error {
 	if there, err := agreed(s.wal, snaps); err != nil || there {
 		return err
@@ -30,7 +32,7 @@ func (s *Server) found(conf *raft.Config, snaps raft.SnapshotStore) error {
 	return raft.BootstrapCluster(conf, s.wal, s.wal, snaps, s.transport, first)
 }
 
-// agreed reports whether a log or a snapshot has anything that a cluster has agreed on.
+// agreed reports whether there are any log entries or snapshots.
 func agreed(log raft.LogStore, snaps raft.SnapshotStore) (bool, error) {
 	last, err := log.LastIndex()
 	if err != nil {

@@ -13,36 +13,38 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
-// Observer is told of what was agreed. Its methods are called one at a time, with the State locked.
+// Observer is notified of applied commands and restored snapshots. Its methods are called one at a time, with the State
+// locked.
 type Observer interface {
 	Agreed(s *meta.State, index uint64, r meta.Result)
 	Restored(s *meta.State)
 
-	// Take returns what acts on all that, and is called without the lock. present is false while the node hears its past.
+	// Take returns a function that acts on the notifications so far, and that is called without the lock. present is
+	// false while the node is still replaying the Raft log.
 	Take(present bool) (tell func())
 }
 
-// fsm lets Raft drive a meta.State and others read it.
+// fsm is the Raft state machine. It applies commands to a meta.State and guards it for readers.
 type fsm struct {
 	observer Observer
 	present  *present
 	log      interface{ Agree(index uint64) }
 
-	delivering sync.Mutex    // locked while the copies are told
+	delivering sync.Mutex    // held while the Observer notifies the node's replicas
 	installing atomic.Uint64 // last entry in the snapshot that Raft restores next
 
-	roster atomic.Pointer[meta.Roster] // of the State, for Raft's heartbeats, which must not wait for mu
+	roster atomic.Pointer[meta.Roster] // copy of the State's Roster for Raft's heartbeats, which must not wait for mu
 
 	mu      sync.RWMutex
 	state   *meta.State
-	index   uint64        // of the last command applied
-	err     error         // set when a command can not be understood; nothing is applied after it
+	index   uint64        // index of the last command applied
+	err     error         // set if a command cannot be decoded; nothing is applied afterwards
 	changed chan struct{} // closed at the next change
 }
 
 var _ raft.BatchingFSM = (*fsm)(nil)
 
-// changedLocked tells those who wait, or look without the lock.
+// changedLocked wakes the waiters and publishes the Roster for lock-free readers.
 func (f *fsm) changedLocked() {
 	roster := f.state.Roster()
 	f.roster.Store(&roster)
@@ -71,12 +73,12 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	return out
 }
 
-// deliver hands over to the node's copies what they may know.
+// deliver lets the Observer pass its pending notifications on to the node's replicas.
 func (f *fsm) deliver() {
 	f.delivering.Lock()
 	defer f.delivering.Unlock()
 	f.mu.RLock()
-	tell := f.observer.Take(f.present.is()) // Raft's goroutine adds to it with the lock taken
+	tell := f.observer.Take(f.present.is()) // Raft's goroutine adds notifications under this lock
 	f.mu.RUnlock()
 	tell()
 }
@@ -132,42 +134,42 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 // Release implements raft.FSMSnapshot.
 func (snapshot) Release() {}
 
-// Read calls look with the State, which must not be kept.
+// Read calls look with the State locked. look must not retain the State.
 func (s *Server) Read(look func(*meta.State)) {
 	s.fsm.mu.RLock()
 	defer s.fsm.mu.RUnlock()
 	look(s.fsm.state)
 }
 
-// View returns what look finds in the State.
+// View is like Server.Read, but returns the result of look.
 func View[T any](s *Server, look func(*meta.State) T) T {
 	s.fsm.mu.RLock()
 	defer s.fsm.mu.RUnlock()
 	return look(s.fsm.state)
 }
 
-// Try returns the two things that look finds in the State: a value and whether there is one, or an error.
+// Try is like View for a function with two results, such as a value and an error.
 func Try[A, B any](s *Server, look func(*meta.State) (A, B)) (A, B) {
 	s.fsm.mu.RLock()
 	defer s.fsm.mu.RUnlock()
 	return look(s.fsm.state)
 }
 
-// Applied returns the index of the last command that was applied, and why no other will be.
+// Applied returns the index of the last applied command and, if the state machine has stopped, the reason.
 func (s *Server) Applied() (uint64, error) {
 	s.fsm.mu.RLock()
 	defer s.fsm.mu.RUnlock()
 	return s.fsm.index, s.fsm.err
 }
 
-// has reports whether a command was applied.
+// has reports whether the command at index has been applied.
 func (f *fsm) has(index uint64) bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.index >= index
 }
 
-// fail has nothing applied any more.
+// fail stops the state machine with err. No further commands are applied.
 func (f *fsm) fail(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -175,7 +177,8 @@ func (f *fsm) fail(err error) {
 	f.changedLocked()
 }
 
-// Wait returns when done says so of the State, or with its error, or when ctx ends.
+// Wait calls done now and after each change of the State, until done returns true or an error, the state machine stops,
+// or ctx is canceled.
 func (s *Server) Wait(ctx context.Context, done func(*meta.State) (bool, error)) error {
 	f := s.fsm
 	for {

@@ -16,15 +16,15 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// GroupNotes is the file, in a node's folder, with what people have said of the groups: a snapshot of meta.State.Described. It lies outside of
-// Raft's folder, for Recover, when that is lost.
+// GroupNotes is the file in a node's data directory that holds the groups' metadata, as a snapshot of
+// meta.State.Described. It is outside Raft's directory, so that Recover can use it if that directory is lost.
 const GroupNotes = "groups"
 
-// notesInterval is the least time between two writes of the notes.
+// notesInterval is the minimum time between two writes of GroupNotes.
 const notesInterval = time.Second
 
-// keepNotes writes the notes whenever what they say has changed, also between the last write and a stop. While the node hears its own log
-// again, it would write what was long ago.
+// keepNotes rewrites GroupNotes whenever its content changes, and one last time at shutdown. It first waits until the
+// node has replayed its own log, because it would otherwise write outdated metadata.
 func (s *Server) keepNotes() {
 	for last := s.core.LastIndex(); s.core.AppliedIndex() < last; {
 		if backoff.Sleep(s.ctx, 100*time.Millisecond) != nil {
@@ -51,16 +51,17 @@ func (s *Server) keepNotes() {
 		}
 		if err != nil {
 			s.log.Warn("the names and rules of groups could not be noted beside Raft's folder; weir provider recover would not know them", "err", err)
-			count-- // again
+			count-- // retry
 		}
 		if stopping {
 			return
 		}
-		stopping = backoff.Sleep(s.ctx, notesInterval) != nil // Wait looks once more
+		stopping = backoff.Sleep(s.ctx, notesInterval) != nil // on shutdown, Wait checks once more
 	}
 }
 
-// Notes returns what the folder still says of the groups: the notes, and what Raft has. Neither is needed to go on.
+// Notes returns the group metadata that survives in the directory: GroupNotes and Raft's last state. Either may be
+// missing, and recovery can proceed without them.
 func (d *Folder) Notes() (out []*meta.State) {
 	b, err := os.ReadFile(d.Path(GroupNotes))
 	var s *meta.State
@@ -81,8 +82,9 @@ func (d *Folder) Notes() (out []*meta.State) {
 	return out
 }
 
-// lastAgreed returns the State of Raft's newest snapshot and the log after it, as far as that can be read; nil where there is none. The last entries may never have
-// been agreed on: they say what somebody wanted.
+// lastAgreed rebuilds the State from Raft's newest snapshot and as much of the following log as is readable. It returns
+// nil if there is no Raft state. The last entries may never have been committed, but they still reflect what a user
+// requested.
 func (d *Folder) lastAgreed() (s *meta.State, err error) {
 	if _, err := os.Stat(d.Path("raft")); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -140,7 +142,7 @@ func applyLog(s *meta.State, log raft.LogStore, index uint64) error {
 	return nil
 }
 
-// NotedRoster returns whose certificates counted when the notes were last written; the zero Roster if they can not be read.
+// NotedRoster returns the Roster stored in GroupNotes, or the zero Roster if the file cannot be read.
 func (d *Folder) NotedRoster() meta.Roster {
 	if b, err := os.ReadFile(d.Path(GroupNotes)); err == nil {
 		if s, err := meta.Restore(bytes.NewReader(b)); err == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/raftstore/raftdisk"
 )
 
-// hearing is Raft's transport; what others send passes here before Raft acts on it.
+// hearing wraps Raft's transport, so that the Server can inspect incoming requests before Raft handles them.
 type hearing struct {
 	*raft.NetworkTransport
 	server  *Server
@@ -20,12 +20,12 @@ type hearing struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	stopped sync.WaitGroup
-	beating sync.RWMutex // locked for reading by heartbeats
+	beating sync.RWMutex // read-locked while a heartbeat is handled
 }
 
 var _ raft.WithPreVote = (*hearing)(nil)
 
-// hear begins to take what comes in over t, until stop.
+// hear starts consuming requests from t, until stop is called.
 func hear(s *Server, t *raft.NetworkTransport) *hearing {
 	h := &hearing{NetworkTransport: t, server: s, rpcs: make(chan raft.RPC)}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
@@ -52,8 +52,8 @@ func (h *hearing) RequestPreVote(id raft.ServerID, at raft.ServerAddress, m *raf
 	return h.NetworkTransport.RequestPreVote(id, at, m, r)
 }
 
-// SetHeartbeatHandler implements raft.Transport. Raft handles heartbeats in goroutines of the transport, which it does not wait for when it is
-// shut down; its log may be closed then.
+// SetHeartbeatHandler implements raft.Transport. Raft handles heartbeats on the transport's goroutines and does not
+// wait for them at shutdown, when its log may be closed. The wrapper lets stop wait for them.
 func (h *hearing) SetHeartbeatHandler(handle func(raft.RPC)) {
 	h.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		h.beating.RLock()
@@ -66,7 +66,7 @@ func (h *hearing) SetHeartbeatHandler(handle func(raft.RPC)) {
 	})
 }
 
-// stop returns when nothing that was sent is being handled any more.
+// stop stops consuming requests and waits for heartbeats in progress.
 func (h *hearing) stop() {
 	h.cancel()
 	h.stopped.Wait()
@@ -93,7 +93,7 @@ func (h *hearing) run() {
 	}
 }
 
-// heed learns from a request before Raft carries it out; an error refuses it.
+// heed inspects a request before Raft handles it. Returning an error rejects the request.
 func (s *Server) heed(command any) error {
 	switch m := command.(type) {
 	case *raft.AppendEntriesRequest:
@@ -114,7 +114,8 @@ func (s *Server) heed(command any) error {
 	return nil
 }
 
-// termAt returns the term of an entry that a request brings, or refers to, or that is in the log; 0: not known.
+// termAt returns the term of the entry at index, taken from the request or else from the local log. It returns 0 if the
+// term is unknown.
 func termAt(index uint64, m *raft.AppendEntriesRequest, log *raftdisk.Store) uint64 {
 	if index == m.PrevLogEntry {
 		return m.PrevLogTerm
@@ -136,14 +137,14 @@ func storedTerm(index uint64, log *raftdisk.Store) uint64 {
 	return l.Term
 }
 
-// ErrParted says that the other nodes have lost what this one knows to be committed. With Raft that can not be, unless a node
-// was put back to an earlier state and voted as if nothing had happened.
+// ErrParted means that the logs have diverged: the other nodes have lost entries that this node knows to be committed.
+// Raft rules this out, unless a node was restored to an earlier state and then voted.
 var ErrParted = errors.New("the cluster has lost what it had agreed on with this node: another node was put back to an earlier state. Nothing is changed here. " +
 	"To go on with what this node has: stop the others, weir provider recover --force here, empty the others and let them join. " +
 	"To go on with what the others have: weir cluster remove this node, empty its folder, let it join again")
 
-// parted returns ErrParted when a leader's log differs from this node's where that is committed; then, and afterwards. Raft would take the
-// committed entries off.
+// parted returns ErrParted if the leader's log conflicts with committed entries of this node, which Raft would
+// otherwise truncate. Once it has done so, it returns ErrParted for all later requests.
 func (s *Server) parted(m *raft.AppendEntriesRequest) error {
 	if _, err := s.Applied(); errors.Is(err, ErrParted) {
 		return err

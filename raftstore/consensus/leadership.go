@@ -14,13 +14,13 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// leadership does what falls to the leader, while this node is it.
+// leadership runs the leader's duties while this node is the leader.
 type leadership struct {
 	server *Server
 	wg     sync.WaitGroup
 
 	mu      sync.Mutex
-	led     bool          // all that earlier leaders agreed on is applied here
+	led     bool          // this leader has applied all entries of earlier leaders
 	changed chan struct{} // closed when led changes
 	end     chan struct{}
 }
@@ -60,7 +60,7 @@ func (l *leadership) run() {
 	}
 }
 
-// lead takes office, then keeps house until ctx ends.
+// lead retries takeOffice until it succeeds, and then runs the Lead hook until ctx is canceled.
 func (l *leadership) lead(ctx context.Context) {
 	for {
 		err := l.server.takeOffice()
@@ -97,7 +97,7 @@ func (l *leadership) ready() bool {
 	return led && l.server.Elected()
 }
 
-// takeOffice applies everything that was agreed before, and has the node do what a new leader does first.
+// takeOffice applies all entries committed by earlier leaders and then runs the TakeOffice hook.
 func (s *Server) takeOffice() error {
 	if err := s.Barrier(); err != nil {
 		return fmt.Errorf("catching up: %w", err)
@@ -108,7 +108,8 @@ func (s *Server) takeOffice() error {
 	return s.hooks.TakeOffice()
 }
 
-// RequireLeader returns nil on the leader, once it may answer, and NotLeader elsewhere.
+// RequireLeader returns a NotLeader error unless this node is the leader. On a new leader it waits until the node is
+// ready to serve requests.
 func (s *Server) RequireLeader(ctx context.Context) error {
 	for {
 		s.lead.mu.Lock()
@@ -122,16 +123,16 @@ func (s *Server) RequireLeader(ctx context.Context) error {
 		}
 		select {
 		case <-changed:
-		case <-time.After(leaderRetryDelay): // look again whether Raft still says so
+		case <-time.After(leaderRetryDelay): // check again that Raft still has this node as leader
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// Refusal returns err, which the State here gave as the reason for a refusal, if this node leads still. One that stood still
-// while others went on would refuse by what has long changed; and a gateway that is told that it was replaced, or that its
-// history is another one, takes no writes until an operator decides.
+// Refusal returns err, a rejection based on the local State, after verifying that this node is still the leader.
+// Otherwise it returns NotLeader. A paused former leader could reject a request based on stale state, and a gateway
+// that is told that it was replaced or has diverged stops accepting writes until an operator intervenes.
 func (s *Server) Refusal(err error) error {
 	if err != nil && s.verifyLeader() != nil {
 		return s.NotLeader()
@@ -139,7 +140,7 @@ func (s *Server) Refusal(err error) error {
 	return err
 }
 
-// NotLeader is the error that sends a caller to the leader.
+// NotLeader returns the error that redirects a caller to the leader.
 func (s *Server) NotLeader() error {
 	addr := s.LeaderAddress()
 	if addr == s.Address() {
@@ -148,8 +149,8 @@ func (s *Server) NotLeader() error {
 	return &rpc.NotLeader{Address: addr}
 }
 
-// Propose has cmd agreed on and returns what the State made of it. After NotLeader it is unknown whether cmd took
-// effect; commands may be proposed again.
+// Propose commits cmd through Raft and returns the result of applying it. After a NotLeader error it is unknown whether
+// cmd took effect. Commands may be proposed again.
 func (s *Server) Propose(cmd meta.Command) (meta.Result, error) {
 	if !s.calls.begin() {
 		return meta.Result{}, s.NotLeader()
@@ -173,7 +174,8 @@ func (s *Server) Propose(cmd meta.Command) (meta.Result, error) {
 	return r, r.Err
 }
 
-// Consistent returns nil when what this node has applied is all that was agreed on, and it may say so.
+// Consistent returns nil if this node is the verified leader and has applied all committed entries, so that reads of
+// its State are up to date.
 func (s *Server) Consistent(ctx context.Context) error {
 	if err := s.RequireLeader(ctx); err != nil {
 		return err
@@ -184,10 +186,10 @@ func (s *Server) Consistent(ctx context.Context) error {
 	return nil
 }
 
-// Leading reports whether this node leads the cluster and is ready to.
+// Leading reports whether this node is the leader and is ready to serve requests.
 func (s *Server) Leading() bool { return s.lead.ready() }
 
-// LeaderAddress returns where the leader answers, "" while none is known.
+// LeaderAddress returns the leader's address, or "" if no leader is known.
 func (s *Server) LeaderAddress() string {
 	if !s.Running() {
 		return ""
@@ -199,7 +201,7 @@ func (s *Server) LeaderAddress() string {
 // Elected reports whether Raft has this node as the leader, ready or not.
 func (s *Server) Elected() bool { return s.Running() && s.core.State() == raft.Leader }
 
-// Barrier returns when all that was proposed before is applied.
+// Barrier waits until all earlier proposals have been applied.
 func (s *Server) Barrier() error {
 	return s.calls.await(func() raft.Future { return s.core.Barrier(ProposeTimeout) })
 }
@@ -207,10 +209,10 @@ func (s *Server) Barrier() error {
 // CurrentTerm returns Raft's term.
 func (s *Server) CurrentTerm() uint64 { return s.core.CurrentTerm() }
 
-// TransferLead makes one attempt to pass the lead to a member.
+// TransferLead makes one attempt to transfer leadership to a member.
 func (s *Server) TransferLead(to raft.Server) error {
 	return s.calls.await(func() raft.Future { return s.core.LeadershipTransferToServer(to.ID, to.Address) })
 }
 
-// verifyLeader returns nil if a majority still takes this node for its leader.
+// verifyLeader returns nil if a majority still recognizes this node as the leader.
 func (s *Server) verifyLeader() error { return s.calls.await(s.core.VerifyLeader) }

@@ -12,9 +12,9 @@ import (
 	"github.com/weirstor/weir/raftstore/raftdisk"
 )
 
-// openLog opens Raft's log and votes. A server's ID stands for them: where they are gone the folder is not that server any more. As it, a node
-// would vote a second time, and have a leader elected that lacks what it had said it stored. So it becomes a new server and joins with what its
-// packs have, or refuses to start where nobody is known to join. ErrLostRaft.
+// openLog opens Raft's log and votes. A server ID is valid only together with them. A node that lost them but kept its
+// ID could vote twice, or help elect a leader that lacks entries which the node had acknowledged. Such a node therefore
+// gets a new ID and rejoins with its existing packs. If it knows no node to join, openLog returns ErrLostRaft.
 func (s *Server) openLog() error {
 	if _, err := os.Stat(s.folder.Path(votesFile)); errors.Is(err, fs.ErrNotExist) && !s.folder.fresh {
 		if err := s.renew(); err != nil {
@@ -33,10 +33,10 @@ func (s *Server) openLog() error {
 	return keepIdentity(s.wal, s.folder.Identity)
 }
 
-// votesFile is where Raft's log keeps its table of segments, and votes.
+// votesFile is the file in which the Raft log stores its segment table and votes.
 const votesFile = "raft/log/wal-meta.db"
 
-// openRaftDisk opens Raft's log and reports whether a part of it, or of the snapshots, is gone.
+// openRaftDisk opens Raft's log and reports whether part of the log or of the snapshots is missing.
 func (s *Server) openRaftDisk() (lost bool, err error) {
 	log := raftLogger(s.log)
 	s.wal, err = raftdisk.Open(raftdisk.Options{Dir: s.folder.Path("raft/log"), SegmentBytes: s.opt.SegmentBytes,
@@ -51,8 +51,8 @@ func (s *Server) openRaftDisk() (lost bool, err error) {
 	return partLost(s.wal, snaps)
 }
 
-// partLost reports whether Raft's store does not know whose it is (builds that did not note that left entries), or begins after what the
-// newest snapshot tells.
+// partLost reports whether Raft's store is incomplete: it has neither an identity nor entries (older builds stored only
+// entries), or there is a gap between the newest snapshot and the start of the log.
 func partLost(wal *raftdisk.Store, snaps raft.SnapshotStore) (bool, error) {
 	id, err := wal.Get(identityKey)
 	if err != nil {
@@ -65,7 +65,7 @@ func partLost(wal *raftdisk.Store, snaps raft.SnapshotStore) (bool, error) {
 	if first == 0 {
 		return len(id) == 0, nil
 	}
-	kept, err := snaps.List() // the newest first
+	kept, err := snaps.List() // newest first
 	told := uint64(0)
 	if len(kept) > 0 {
 		told = kept[0].Index
@@ -73,7 +73,8 @@ func partLost(wal *raftdisk.Store, snaps raft.SnapshotStore) (bool, error) {
 	return first > told+1, err
 }
 
-// renew makes a new server of a folder that has lost its votes. ErrLostRaft: the node knows nobody to join, and has something.
+// renew gives a new server ID to a directory that has lost its votes. It returns ErrLostRaft if the node has data but
+// knows no node to join.
 func (s *Server) renew() error {
 	if wal := s.wal; wal != nil {
 		s.wal = nil
@@ -91,7 +92,7 @@ func (s *Server) renew() error {
 	return s.folder.becomeNew()
 }
 
-// becomeNew gives the folder another identity, and no log.
+// becomeNew moves Raft's files aside and gives the directory a new identity.
 func (d *Folder) becomeNew() error {
 	if err := d.moveRaftAside(); err != nil {
 		return err

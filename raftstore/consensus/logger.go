@@ -19,9 +19,9 @@ func raftLogger(log *slog.Logger) hclog.Logger {
 
 type slogSink struct{ log *slog.Logger }
 
-// Accept implements hclog.SinkAdapter. Raft speaks of every election and every peer out of reach; that is debug detail
-// here, errors are warnings: what must be known of them reaches callers as errors. That a connection ends which this node
-// has closed is no error.
+// Accept implements hclog.SinkAdapter. Raft logs every election and every unreachable peer, so its messages are demoted
+// to debug level and its errors to warnings. Failures that matter reach callers as errors anyway. Errors from
+// connections that this node closed are logged at debug level.
 func (s slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	to := slog.LevelDebug
 	if level >= hclog.Error && !closedByUs(args) {
@@ -30,7 +30,7 @@ func (s slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	s.log.Log(context.Background(), to, "raft: "+msg, args...)
 }
 
-// closedByUs reports whether what is logged comes from the end of a connection of our own making.
+// closedByUs reports whether a log message is about a connection that this node closed.
 func closedByUs(args []any) bool {
 	for _, a := range args {
 		if err, ok := a.(error); ok && errors.Is(err, net.ErrClosed) {

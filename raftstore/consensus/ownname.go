@@ -15,15 +15,15 @@ import (
 	"github.com/weirstor/weir/raftstore/raftdisk"
 )
 
-// identityKey is where Raft's stable store has the folder's identity, beside the votes that were given under it: node.json can be made
-// again of it, and nobody votes a second time under another name.
+// identityKey is the key under which Raft's stable store keeps the directory's identity, next to the votes cast under
+// that identity. It allows node.json to be restored, and prevents a node from voting again under another ID.
 var identityKey = []byte("WeirIdentity")
 
-// ErrNameless says that a folder has a cluster's log and does not know which of its members it is. As a new node it would wait for a
-// leader for ever, or vote twice.
+// ErrNameless means that a data directory has a cluster's log but does not know which member it is. If it started as a
+// new node, it would wait for a leader forever, or vote twice.
 var ErrNameless = errors.New("the folder does not say any more which node it is; " + raftdisk.Advice)
 
-// keepIdentity has Raft's stable store remember who the folder is.
+// keepIdentity stores f in Raft's stable store, or checks that f matches the identity already there.
 func keepIdentity(stable raft.StableStore, f FolderIdentity) error {
 	b, err := stable.Get(identityKey)
 	if err != nil {
@@ -46,7 +46,8 @@ func keepIdentity(stable raft.StableStore, f FolderIdentity) error {
 	return nil
 }
 
-// folderOfRaft returns who a folder is whose file does not say so, for the reason lost. The zero folder: a new one.
+// folderOfRaft recovers a directory's identity from Raft's stable store. lost is the error from reading the identity
+// file. The result is zero if the directory is new.
 func folderOfRaft(dir string, lost error, log *slog.Logger) (f FolderIdentity, err error) {
 	if !errors.Is(lost, fs.ErrNotExist) && !errors.Is(lost, errIdentityDamaged) {
 		return f, lost
@@ -78,8 +79,8 @@ func folderOfRaft(dir string, lost error, log *slog.Logger) (f FolderIdentity, e
 	return f, err
 }
 
-// knownToItself returns ErrNameless where the log is of a cluster with one member, which has this node's name and is another folder:
-// an earlier build gave this one a new identity when its file was lost.
+// knownToItself returns ErrNameless if the log belongs to a single-node cluster whose member has this node's name but
+// another ID. This happens if an older build gave the directory a new identity after the identity file was lost.
 func (s *Server) knownToItself() error {
 	if all := s.Members(); len(all) == 1 && port.NodeName(all[0]) == s.Name() && all[0].ID != raft.ServerID(s.ID()) && s.opt.Bootstrap {
 		return fmt.Errorf("%w: its cluster knows %s alone, %s says %s", ErrNameless, all[0].ID, s.folder.Path(IdentityFile), s.ID())

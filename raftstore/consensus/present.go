@@ -10,32 +10,33 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// present tells whether a node has applied what its cluster had agreed on when a leader last named that. A node that has just started, or
-// was away, hears history again: by the past, disks follow that were let go since, whose hosts run.
+// present tracks whether the node has caught up, that is, has applied the commit index that a leader reported. A node
+// that has just started or was offline replays old entries, and must not act on them: it could write to a standby disk
+// that has since been detached and is in use by a host.
 type present struct {
 	mu      sync.Mutex
 	reached bool
-	target  uint64        // index that a leader has named as committed; 0: none since the node last lagged
-	named   chan struct{} // has one: there is a target
+	target  uint64        // the leader's commit index; 0 if none was received since the node fell behind
+	named   chan struct{} // signaled when target is set
 
-	heard time.Time // the last request of a leader
-	fresh time.Time // from when on requests are not of before an absence
+	heard time.Time // time of the last request from a leader
+	fresh time.Time // requests before this time may have been queued during an absence
 }
 
 const (
-	absentAfter = 5 * time.Second // without a request: leaders send some each second
-	staleTime   = time.Second     // for requests that waited for a node that stood still
+	absentAfter = 5 * time.Second // time without requests that counts as an absence; leaders send every second
+	staleTime   = time.Second     // time to drain the requests that queued up while the node was paused
 )
 
 func newPresent() *present { return &present{named: make(chan struct{}, 1)} }
 
-// hear takes in a leader's request. A leader knows what is committed once an entry of its own term is; and one that sends less than it names
-// as committed has more for this node.
+// hear updates p from a leader's request. A leader's commit index is reliable only once it points to an entry of the
+// leader's own term. If the commit index is beyond the entries sent, this node is behind.
 func (p *present) hear(m *raft.AppendEntriesRequest, log *raftdisk.Store) {
 	commit, now := m.LeaderCommitIndex, time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.heard.IsZero() && max(now.Sub(p.heard), now.Round(0).Sub(p.heard.Round(0))) > absentAfter { // a machine may stand still with its clock
+	if !p.heard.IsZero() && max(now.Sub(p.heard), now.Round(0).Sub(p.heard.Round(0))) > absentAfter { // the monotonic clock may stop while a machine is paused
 		p.reached, p.target, p.fresh = false, 0, now.Add(staleTime)
 	}
 	p.heard = now
@@ -51,7 +52,7 @@ func (p *present) hear(m *raft.AppendEntriesRequest, log *raftdisk.Store) {
 	}
 }
 
-// wants returns the index that is to be reached; 0: none is known, or it was reached.
+// wants returns the index that the node must apply to catch up, or 0 if that is unknown or already applied.
 func (p *present) wants() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -61,14 +62,14 @@ func (p *present) wants() uint64 {
 	return p.target
 }
 
-// reach says that what was agreed on up to index is applied.
+// reach records that all entries up to index have been applied.
 func (p *present) reach(index uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.reached = p.reached || p.target > 0 && index >= p.target
 }
 
-// lead says that this node leads, and has applied all that was agreed on before.
+// lead marks the node as caught up because it is the leader and has applied all earlier entries.
 func (p *present) lead() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -82,11 +83,11 @@ func (p *present) is() bool {
 }
 
 const (
-	presentInterval = 20 * time.Millisecond // how often a node that lags looks whether it still does
-	agreedInterval  = 2 * time.Second       // how often it is made durable what the cluster has agreed on
+	presentInterval = 20 * time.Millisecond // how often a lagging node checks whether it has caught up
+	agreedInterval  = 2 * time.Second       // how often the commit index is persisted
 )
 
-// keepPresent tells the node's copies of what was agreed on whenever the node has come to the present.
+// keepPresent notifies the node's replicas each time the node catches up, and periodically persists the commit index.
 func (s *Server) keepPresent() {
 	save := time.NewTicker(agreedInterval)
 	defer save.Stop()
@@ -104,7 +105,7 @@ func (s *Server) keepPresent() {
 	}
 }
 
-// catchUp waits until the node has applied what a leader has named.
+// catchUp waits until the node has applied the leader's commit index, and then delivers the pending notifications.
 func (s *Server) catchUp() {
 	for to := s.present.wants(); to > 0; to = s.present.wants() {
 		if s.core.AppliedIndex() >= to && s.fsm.has(s.lastCommand(to)) {
@@ -117,14 +118,15 @@ func (s *Server) catchUp() {
 	}
 }
 
-// trustFolder ends the doubt whether the node's folder is its newest state.
+// trustFolder lets the node vote again if its data directory was a copy. See doubt.
 func (s *Server) trustFolder() {
 	if err := s.doubt.end(s.folder.Path(OriginFile)); err != nil {
 		s.log.Warn("this node does not vote yet", "err", err)
 	}
 }
 
-// lastCommand returns the index of the last command up to an entry, as far as the log has them; the State is told of commands alone.
+// lastCommand returns the index of the last command at or before index, or 0 if the log has none. The state machine
+// tracks only commands, not other kinds of entries.
 func (s *Server) lastCommand(index uint64) uint64 {
 	var l raft.Log
 	for ; index > 0 && s.wal.GetLog(index, &l) == nil; index-- {
@@ -135,5 +137,5 @@ func (s *Server) lastCommand(index uint64) uint64 {
 	return 0
 }
 
-// CaughtUp reports whether the node has applied what a leader last named as agreed.
+// CaughtUp reports whether the node has applied the commit index that a leader reported.
 func (s *Server) CaughtUp() bool { return s.present.is() }

@@ -14,10 +14,11 @@ import (
 	"github.com/weirstor/weir/raftstore/raftdisk"
 )
 
-// RaftBefore is the folder, in a node's, to which Recover moves what is left of Raft's; with a number after it if that is taken.
+// RaftBefore is the subdirectory to which Recover moves the remains of Raft's directory. A number is appended if the
+// name is taken.
 const RaftBefore = "raft.before"
 
-// RaftThere reports whether the node's folder has something that the cluster has agreed on, or what can not be read.
+// RaftThere reports whether the directory has Raft log entries or snapshots. An unreadable log counts as present.
 func (d *Folder) RaftThere() (bool, error) {
 	if _, err := os.Stat(d.Path("raft")); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -35,8 +36,8 @@ func (d *Folder) RaftThere() (bool, error) {
 	return there, errors.Join(err, wal.Close())
 }
 
-// FoundFrom founds a cluster with this node as its only member that has agreed on s: by a snapshot of Raft, which is there whole or not
-// at all. What was there of Raft is put aside.
+// FoundFrom creates a cluster with this node as its only member and s as its state. It does so atomically, by writing a
+// Raft snapshot. Existing Raft files are moved aside.
 func (d *Folder) FoundFrom(s *meta.State, address string) error {
 	if err := d.putRaftAside(); err != nil {
 		return fmt.Errorf("put Raft's folder aside: %w", err)
@@ -59,7 +60,7 @@ func (d *Folder) FoundFrom(s *meta.State, address string) error {
 	return errors.Join(snapshot{s}.Persist(sink), durable.SyncFolder(d.dir))
 }
 
-// keepOwnName begins a log that knows whose it is.
+// keepOwnName creates a Raft log that records the directory's identity.
 func (d *Folder) keepOwnName(log hclog.Logger) error {
 	wal, err := raftdisk.Open(raftdisk.Options{Dir: d.Path("raft/log"), Logger: log})
 	if err != nil {
@@ -68,7 +69,7 @@ func (d *Folder) keepOwnName(log hclog.Logger) error {
 	return errors.Join(keepIdentity(wal, d.Identity), wal.Close())
 }
 
-// aside is a name that nothing has yet.
+// aside returns an unused path based on RaftBefore.
 func (d *Folder) aside() string {
 	name := d.Path(RaftBefore)
 	for i := 2; ; i++ {
@@ -79,16 +80,17 @@ func (d *Folder) aside() string {
 	}
 }
 
-// putRaftAside prepares for another cluster's log.
+// putRaftAside prepares the directory for the log of a new cluster.
 func (d *Folder) putRaftAside() error {
 	if err := d.moveRaftAside(); err != nil {
 		return err
 	}
-	// How far deletions had come in a log that is not there any more.
+	// This file holds the progress of pack deletions as an index into the old log.
 	return removeIfThere(d.Path("freed"))
 }
 
-// moveRaftAside leaves no folder of Raft's. One that has something is kept under another name.
+// moveRaftAside clears the path of Raft's directory. It renames the directory if that has any state, and otherwise
+// removes it.
 func (d *Folder) moveRaftAside() error {
 	there, err := d.RaftThere()
 	if err != nil {

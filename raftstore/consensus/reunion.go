@@ -21,12 +21,12 @@ import (
 const (
 	reunionInterval = time.Second
 	hereTimeout     = 3 * time.Second
-	// lostAfter is how long a node finds no leader before its log says what can be done.
+	// lostAfter is how long a node may be without a leader before it logs advice for the operator.
 	lostAfter = 30 * time.Second
 )
 
-// Reunion finds the other nodes while no leader speaks to this one: after a move to other addresses, or to learn that it was removed.
-// Its Server owns it.
+// Reunion contacts the other nodes while this node has no leader, to find them after their addresses have changed, or
+// to learn that this node was removed. It is owned by a Server.
 type Reunion struct {
 	raft    *Server
 	removed atomic.Bool // see checkMembership
@@ -48,8 +48,8 @@ func (re *Reunion) Here(ctx context.Context, r *peer.HereRequest) (*peer.HereRep
 	return &peer.HereReply{Id: re.raft.ID(), Address: re.raft.Address(), Addresses: re.raft.Addresses(), LastTerm: end.term, LastIndex: end.index}, nil
 }
 
-// reunite tells the other nodes where this one is, and asks where they are, whenever it has no leader or the
-// configuration has it elsewhere. It runs as long as the node.
+// reunite exchanges addresses with the other nodes whenever this node has no leader or its address in the configuration
+// is outdated. It runs until the node closes.
 func (re *Reunion) reunite() {
 	lost, said := time.Now(), false
 	for {
@@ -74,13 +74,14 @@ func (re *Reunion) reunite() {
 	}
 }
 
-// connected reports whether the cluster works and has this node where it is; also of one that is no member.
+// connected reports whether there is a leader and the configuration has this node's current address. It also returns
+// true if this node is not a member.
 func (re *Reunion) connected() bool {
 	m, ok := re.raft.where.member(raft.ServerID(re.raft.ID()))
 	return !ok || m.Address == raft.ServerAddress(re.raft.Address()) && re.raft.LeaderAddress() != ""
 }
 
-// candidates lists where other nodes may answer.
+// candidates returns the addresses at which other nodes might be reachable.
 func (re *Reunion) candidates() []string {
 	l := slices.Concat(re.raft.opt.Join, re.raft.where.heard())
 	for _, m := range re.raft.Members() {
@@ -90,7 +91,7 @@ func (re *Reunion) candidates() []string {
 	return slices.DeleteFunc(slices.Compact(l), func(a string) bool { return a == re.raft.Address() })
 }
 
-// tellWhere asks all addresses where other nodes may be.
+// tellWhere exchanges addresses with all candidates in parallel.
 func (re *Reunion) tellWhere() {
 	ctx, cancel := context.WithTimeout(re.raft.ctx, hereTimeout)
 	defer cancel()
@@ -110,7 +111,7 @@ func (re *Reunion) tell(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = cc.Close() }() // nothing is left to do on it
+	defer func() { _ = cc.Close() }() // the call has finished
 	r, err := peer.NewPeerClient(cc).Here(ctx, &peer.HereRequest{Id: re.raft.ID(), Address: re.raft.Address()})
 	if err != nil {
 		return err
@@ -121,11 +122,11 @@ func (re *Reunion) tell(ctx context.Context, addr string) error {
 	return nil
 }
 
-// Removed reports whether the cluster has said that this node is no member any more.
+// Removed reports whether the cluster has reported that this node is no longer a member.
 func (re *Reunion) Removed() bool { return re.removed.Load() && re.raft.LeaderAddress() == "" }
 
-// checkMembership asks the others, while no leader speaks to this node, whether it is still one of them: Raft tells nothing to a
-// server that was removed in its absence.
+// checkMembership asks the other nodes whether this node is still a member, if it has no leader. Raft does not notify a
+// server that was removed while it was offline.
 func (re *Reunion) checkMembership() {
 	if re.raft.LeaderAddress() != "" {
 		re.removed.Store(false)
@@ -144,28 +145,28 @@ func (re *Reunion) checkMembership() {
 	wg.Wait()
 }
 
-// NoteRemoved takes the word of the node at addr that this one is no member.
+// NoteRemoved records that the node at addr has reported this node as removed.
 func (re *Reunion) NoteRemoved(addr string) {
 	if !re.removed.Swap(true) {
 		re.raft.log.Warn("this node was removed from its cluster; weir status says what to do", "told_by", addr)
 	}
 }
 
-// disownedAt reports whether the node at addr refuses this one's certificate, or leads a cluster without it. A node that has never
-// been a member is only waiting to become one.
+// disownedAt reports whether the node at addr rejects this node's certificate, or leads a cluster that does not include
+// this node. The latter does not count for a node that has never been a member and is waiting to join.
 func (re *Reunion) disownedAt(ctx context.Context, addr string) bool {
 	cc, err := rpc.DialNode(addr, re.raft.opt.TLS, nil)
 	if err != nil {
 		return false
 	}
-	defer func() { _ = cc.Close() }() // nothing is left to do on it
+	defer func() { _ = cc.Close() }() // the calls have finished
 	wasMember := len(re.raft.Members()) > 0
 	lead, err := rpc.NewClusterClient(cc).Lead(ctx, &rpc.LeadRequest{})
 	if !lead.GetLeading() || !wasMember {
 		return errors.Is(rpc.FromStatus(err), rpc.ErrRevoked)
 	}
 	st, err := rpc.NewProviderClient(cc).Status(ctx, &rpc.StatusRequest{})
-	if err != nil { // a removed node may still ask who leads, in order to join again
+	if err != nil { // a removed node may still call Lead, so that it can rejoin, but not Status
 		return errors.Is(rpc.FromStatus(err), rpc.ErrRevoked)
 	}
 	return !slices.ContainsFunc(st.GetNodes(), func(m *rpc.NodeStatus) bool { return m.GetId() == re.raft.ID() })

@@ -18,8 +18,8 @@ import (
 	"github.com/weirstor/weir/raftstore/raftdisk"
 )
 
-// How Raft keeps time. A node that hears nothing for a second stands for election; that is long enough for a machine
-// that is busy compressing.
+// Raft's timing and snapshot settings. A node starts an election after a second without contact, which is long enough
+// for a machine that is busy compressing.
 const (
 	heartbeatTimeout = time.Second
 	ElectionTimeout  = time.Second
@@ -36,30 +36,30 @@ const (
 
 // Options configure a Server.
 type Options struct {
-	Identity     port.Identity // in the node's certificate
+	Identity     port.Identity // from the node's certificate
 	Address      string        // HOST:PORT at which others reach it
 	TLS          *tls.Config
-	Bootstrap    bool          // found a cluster if the folder has none
+	Bootstrap    bool          // create a new cluster if the directory has none
 	Join         []string      // HOST:PORT of members
-	SegmentBytes int           // of the log
-	Spare        bool          // keep room back for the log
-	Stall        time.Duration // how long a peer may be silent in the middle of a request
-	Fault        func() error  // of raftdisk, for tests
+	SegmentBytes int           // segment size of the log
+	Spare        bool          // reserve disk space for the log
+	Stall        time.Duration // how long a peer may stall in the middle of a request
+	Fault        func() error  // fault injection in raftdisk, for tests
 	Logger       *slog.Logger
 }
 
-// Hooks are all that a Server calls of the rest of the node. None is nil.
+// Hooks are the only calls that a Server makes into the rest of the node. None may be nil.
 type Hooks struct {
 	Observer   Observer
-	Admit      func(*port.Conn) error // whether a peer may speak Raft
+	Admit      func(*port.Conn) error // checks that a peer may use the Raft protocol
 	Empty      func() bool            // whether the node stores no point
-	TakeOffice func() error           // before a new leader answers; tried until it succeeds
+	TakeOffice func() error           // runs before a new leader serves requests; retried until it succeeds
 	Lead       func(context.Context)  // runs as long as the node leads
-	Proposed   func(meta.Kind) error  // when Raft has a command; an error is what Propose returns
+	Proposed   func(meta.Kind) error  // runs once Raft has received a command; Propose returns its error
 }
 
-// Server is this node as a server of Raft. It guards the State: read it by View, Try, Read and Wait, change it by Propose.
-// Its owner calls New, Start and Close. Until Start the State is empty and no leader is known.
+// Server is this node's Raft server. It guards the State, which is read with View, Try, Read and Wait, and changed with
+// Propose. Its owner calls New, Start and Close. Until Start, the State is empty and no leader is known.
 type Server struct {
 	Reunion *Reunion
 
@@ -85,7 +85,7 @@ type Server struct {
 	wg        sync.WaitGroup
 }
 
-// New returns a Server that does not speak yet. What it does in the background ends with ctx.
+// New returns a Server that has not been started. Its background work ends when ctx is canceled.
 func New(ctx context.Context, f *Folder, p *port.Port, opt Options) *Server {
 	s := &Server{ctx: ctx, opt: opt, log: opt.Logger, folder: f, port: p, began: time.Now(), present: newPresent()}
 	s.fsm = &fsm{present: s.present, state: meta.New(), changed: make(chan struct{})}
@@ -95,7 +95,7 @@ func New(ctx context.Context, f *Folder, p *port.Port, opt Options) *Server {
 	return s
 }
 
-// Start opens log and snapshots, and takes part in Raft.
+// Start opens the log and snapshots, and starts Raft.
 func (s *Server) Start(h Hooks) error {
 	s.hooks = h
 	if err := s.openRaft(); err != nil {
@@ -108,8 +108,9 @@ func (s *Server) Start(h Hooks) error {
 	return nil
 }
 
-// Withdraw cuts Raft's connections after ProposeTimeout, unless cancel is called first. A node that closes waits for its proposals, and a
-// leader whose followers answer but store nothing would keep them for ever; cut off, it steps down and refuses them.
+// Withdraw closes Raft's connections after ProposeTimeout, unless cancel is called first. A closing node waits for its
+// proposals, which would hang forever on a leader whose followers respond but store nothing. Once disconnected, the
+// leader steps down and fails them.
 func (s *Server) Withdraw() (cancel func() bool) {
 	if !s.Running() {
 		return func() bool { return false }
@@ -117,14 +118,14 @@ func (s *Server) Withdraw() (cancel func() bool) {
 	return time.AfterFunc(ProposeTimeout, s.stream.Shut).Stop
 }
 
-// Close returns when nothing is applied any more. The context must have ended.
+// Close stops Raft and returns when no more commands are applied. The context passed to New must already be canceled.
 func (s *Server) Close() (err error) {
 	s.wg.Wait()
 	s.lead.stop()
 	if s.core != nil {
 		s.calls.close()
 		stopped := s.core.Shutdown()
-		s.stream.Shut() // Raft waits for its goroutines, and those for peers that may never answer
+		s.stream.Shut() // Raft waits for its goroutines, which may be blocked on unresponsive peers
 		err = stopped.Error()
 	}
 	if s.transport != nil {
@@ -141,10 +142,10 @@ func (s *Server) Close() (err error) {
 // Running reports whether Start has succeeded.
 func (s *Server) Running() bool { return s.started.Load() }
 
-// Identity returns what the node's certificate says.
+// Identity returns the identity in the node's certificate.
 func (s *Server) Identity() port.Identity { return s.opt.Identity }
 
-// FolderID returns the UUID of the data folder.
+// FolderID returns the UUID of the data directory.
 func (s *Server) FolderID() ident.UUID { return s.folder.Identity.ID }
 
 func (s *Server) raftConfig() *raft.Config {
@@ -156,7 +157,7 @@ func (s *Server) raftConfig() *raft.Config {
 	c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = snapshotThreshold, snapshotInterval, trailingLogs
 	c.MaxAppendEntries = AppendEntriesMax
 	c.BatchApplyCh = true
-	c.ShutdownOnRemove = false // only Close does that, when no call waits
+	c.ShutdownOnRemove = false // only Close shuts Raft down, once no call is pending
 	c.NoLegacyTelemetry = true
 	return c
 }
@@ -180,7 +181,7 @@ func (s *Server) openRaft() error {
 	s.where = openWhereabouts(s.folder.Path("whereabouts.json"), conf.LocalID, raft.ServerAddress(s.Address()), s.log)
 	s.transport = hear(s, port.NewRaftTransport(s.stream, s.where, conf.Logger))
 	s.fsm.observer, s.fsm.log = s.hooks.Observer, s.wal
-	if kept, err := snaps.List(); err == nil && len(kept) > 0 { // the newest first
+	if kept, err := snaps.List(); err == nil && len(kept) > 0 { // newest first
 		s.fsm.installing.Store(kept[0].Index)
 	}
 	if s.opt.Bootstrap {
@@ -195,7 +196,7 @@ func (s *Server) openRaft() error {
 		return err
 	}
 	s.calls.ended = s.wal.Ended()
-	context.AfterFunc(s.ctx, s.wal.Leave) // not in Close: before that the node waits for callers, and they for a term that waits for room
+	context.AfterFunc(s.ctx, s.wal.Leave) // not in Close, which runs after waiting for callers that may be blocked on a full disk
 	s.wal.Begin()
 	s.where.raft.Store(s.core)
 	s.started.Store(true)
@@ -205,16 +206,16 @@ func (s *Server) openRaft() error {
 // Name returns the node's name.
 func (s *Server) Name() string { return s.opt.Identity.Name }
 
-// ID returns the node's server ID, which has the UUID of its data folder.
+// ID returns the node's Raft server ID, which contains the UUID of its data directory.
 func (s *Server) ID() string { return s.folder.Identity.Server() }
 
-// Address is where the node answers Raft and RPC, HOST:PORT as others reach it.
+// Address returns the HOST:PORT at which other machines reach the node for Raft and RPC.
 func (s *Server) Address() string { return s.opt.Address }
 
 // Cluster returns the cluster that the node's certificate belongs to.
 func (s *Server) Cluster() ident.ClusterID { return s.folder.Identity.Cluster }
 
-// WaitReady returns when the cluster is founded, this node is a member of it and knows its leader.
+// WaitReady waits until the cluster is initialized, this node is a member, and the leader is known.
 func (s *Server) WaitReady(ctx context.Context) error {
 	err := s.Wait(ctx, func(st *meta.State) (bool, error) {
 		self, ok := st.Members.Named(s.Name())

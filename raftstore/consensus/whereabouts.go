@@ -16,9 +16,9 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// whereabouts is where the other nodes answer. Raft's configuration says so, but to change it takes a quorum that finds
-// one another: when most nodes have moved, each says itself where it is, and is believed until the configuration changes.
-// Safe for concurrent use.
+// whereabouts tracks the current addresses of the other nodes. They are normally in Raft's configuration, but changing
+// that needs a quorum of nodes that can reach each other. If most nodes have moved, each reports its own address, which
+// overrides the configuration until that changes. whereabouts is safe for concurrent use.
 type whereabouts struct {
 	path string
 	self raft.ServerID
@@ -27,21 +27,21 @@ type whereabouts struct {
 	raft atomic.Pointer[raft.Raft] // nil while Raft is being opened
 
 	mu    sync.Mutex
-	said  map[raft.ServerID]said // as in the file at path
-	hints map[string]bool        // addresses where some node may answer, by what others have said
+	said  map[raft.ServerID]said // persisted in the file at path
+	hints map[string]bool        // addresses of unidentified nodes, as reported by others
 }
 
-// said is where a node has said that it is.
+// said is the address that a node has reported for itself.
 type said struct {
 	Address raft.ServerAddress `json:"address"`
-	Instead raft.ServerAddress `json:"instead"` // what the configuration said then; nothing is believed beside another one
+	Instead raft.ServerAddress `json:"instead"` // the configured address at the time; the override applies only to it
 }
 
 const hintsMax = 64
 
 var _ raft.ServerAddressProvider = (*whereabouts)(nil)
 
-// openWhereabouts reads what was said before. A file that can not be read is no loss: nodes say it again.
+// openWhereabouts loads the saved addresses. An unreadable file is harmless, because the nodes report them again.
 func openWhereabouts(path string, self raft.ServerID, own raft.ServerAddress, log *slog.Logger) *whereabouts {
 	w := &whereabouts{path: path, self: self, own: own, log: log, said: map[raft.ServerID]said{}, hints: map[string]bool{}}
 	b, err := os.ReadFile(path)
@@ -55,7 +55,8 @@ func openWhereabouts(path string, self raft.ServerID, own raft.ServerAddress, lo
 	return w
 }
 
-// ServerAddr implements raft.ServerAddressProvider. The address names who must answer there: see meeting.
+// ServerAddr implements raft.ServerAddressProvider. For a peer it returns ID@HOST:PORT, so that the transport can check
+// that the intended server answers.
 func (w *whereabouts) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	if id == w.self {
 		return w.own, nil
@@ -84,7 +85,7 @@ func (w *whereabouts) member(id raft.ServerID) (raft.Server, bool) {
 	return servers[i], true
 }
 
-// of returns where a node is that the configuration knows at an address.
+// of returns the current address of a node, given its address in the configuration.
 func (w *whereabouts) of(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -94,7 +95,7 @@ func (w *whereabouts) of(id raft.ServerID, configured raft.ServerAddress) raft.S
 	return configured
 }
 
-// record takes what a node has said of itself, and keeps it over restarts.
+// record stores the address that a node has reported for itself, and persists it across restarts.
 func (w *whereabouts) record(id raft.ServerID, address raft.ServerAddress) {
 	m, ok := w.member(id)
 	if !ok || id == w.self || address == "" {
@@ -126,7 +127,7 @@ func (w *whereabouts) saveLocked() error {
 	return durable.Replace(w.path, append(b, '\n'))
 }
 
-// hint adds addresses where nodes may answer.
+// hint adds addresses at which nodes might be reachable.
 func (w *whereabouts) hint(addresses []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -137,7 +138,7 @@ func (w *whereabouts) hint(addresses []string) {
 	}
 }
 
-// heard lists the addresses that nodes have said and hinted at, in no order.
+// heard returns all reported and hinted addresses, in no particular order.
 func (w *whereabouts) heard() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
