@@ -15,7 +15,8 @@ import (
 	"github.com/weirstor/weir/raftstore/rights"
 )
 
-// Admission tells whose certificate counts at this node, for every protocol of the port. Safe for concurrent use.
+// Admission decides whether this node accepts a peer's certificate, for every protocol on the port. It is safe for
+// concurrent use.
 type Admission struct {
 	raft      *consensus.Server
 	registrar *registrar
@@ -23,12 +24,12 @@ type Admission struct {
 	seen      seenKeys
 
 	mu      sync.Mutex
-	noted   meta.Roster                // as the node knew it when it stopped; zero once it has caught up
-	excused map[meta.KeyHash]time.Time // nodes that were let in while this one was adrift, and when last
+	noted   meta.Roster                // the roster saved before the node last stopped; zero once it has caught up
+	excused map[meta.KeyHash]time.Time // unknown nodes admitted while this one was adrift, with the latest time
 }
 
-// roster is the newest that the node knows. After a start its State is that of the last snapshot until there is a leader, and a
-// revoked key must not count again for that time.
+// roster returns the newest roster that the node knows. After a restart, the State stays at the last snapshot until
+// there is a leader. The saved roster prevents a revoked key from being accepted again during that time.
 func (a *Admission) roster() meta.Roster {
 	caughtUp := a.raft.CaughtUp()
 	r := a.raft.AgreedRoster()
@@ -43,8 +44,8 @@ func (a *Admission) roster() meta.Roster {
 	return r
 }
 
-// known reports whether a name is a member's, or that of a gateway that has owned a group. Members are those of Raft's
-// configuration, which a node has from its start on.
+// known reports whether b is a member, or a gateway that has owned a group. Members are taken from Raft's
+// configuration, which is available as soon as the node starts.
 func (a *Admission) known(b meta.Bearer) bool {
 	switch b.Role {
 	case rights.Node:
@@ -55,10 +56,11 @@ func (a *Admission) known(b meta.Bearer) bool {
 	return false
 }
 
-// current reports whether the node has a leader, and has applied what that one has agreed on.
+// current reports whether the node has a leader and has caught up with it.
 func (a *Admission) current() bool { return a.raft.CaughtUp() && a.raft.LeaderAddress() != "" }
 
-// judge asks rights.Admit by what this node knows, and remembers a key that it accepts.
+// judge calls rights.Admit with this node's local knowledge, and remembers an accepted key that the roster does not
+// list.
 func (a *Admission) judge(who port.Identity, joining bool) error {
 	if who.Key.Hash == a.raft.Identity().Key.Hash {
 		return nil
@@ -71,7 +73,8 @@ func (a *Admission) judge(who port.Identity, joining bool) error {
 	return err
 }
 
-// Call admits the caller of a method. A refusal that may come of lagging is left to the leader.
+// Call checks the certificate of an RPC caller. If a rejection might be due to this node lagging, the caller is
+// redirected to the leader, which decides.
 func (a *Admission) Call(ctx context.Context, who port.Identity, joining bool) error {
 	err := a.judge(who, joining)
 	switch {
@@ -93,8 +96,9 @@ func (a *Admission) Call(ctx context.Context, who port.Identity, joining bool) e
 	return a.judge(who, joining)
 }
 
-// Peer admits a node to Raft, and to saying where it is. A node that is new, or was away while the members changed, does not know
-// the leader that would tell it. So while it hears none, it lets in every node that it does not know as revoked.
+// Peer checks the certificate of a node that sends Raft traffic or reports its address. A node that is new, or was
+// offline during a membership change, may not know the very leader that would update it. While it has no leader, it
+// therefore admits every node that it does not know to be revoked.
 func (a *Admission) Peer(who port.Identity) error {
 	if !a.raft.Running() {
 		return errors.New("the node is starting")
@@ -114,7 +118,7 @@ func (a *Admission) Peer(who port.Identity) error {
 	return err
 }
 
-// Stream is peer for a connection that speaks Raft.
+// Stream is Peer for a Raft connection. It records revoked and removed peers in the audit log.
 func (a *Admission) Stream(conn *port.Conn) error {
 	err := a.Peer(conn.Peer)
 	if errors.Is(err, rights.ErrRevoked) || errors.Is(err, rights.ErrRemoved) {
@@ -123,7 +127,7 @@ func (a *Admission) Stream(conn *port.Conn) error {
 	return err
 }
 
-// stillExcused reports whether a node that was let in unknown leads, or may be about to.
+// stillExcused reports whether an unknown node that Peer admitted is now the leader, or may be about to become it.
 func (a *Admission) stillExcused(who port.Identity) bool {
 	_, id := a.raft.Core().LeaderWithID()
 	a.mu.Lock()
@@ -138,8 +142,8 @@ func (a *Admission) stillExcused(who port.Identity) bool {
 
 const seenKeysMax = 4096
 
-// seenKeys are the keys that this node has accepted while the roster did not list them, for the leader to list. Safe for
-// concurrent use.
+// seenKeys collects the unlisted keys that this node has accepted, so that the leader can add them to the roster. It is
+// safe for concurrent use.
 type seenKeys struct {
 	mu   sync.Mutex
 	keys []meta.Key

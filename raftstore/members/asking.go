@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Collect asks all members for their reports, and notes who is silent.
+// Collect requests a report from every member, and records which members are unreachable.
 func (h *Reports) Collect(ctx context.Context) {
 	nodes := h.raft.Nodes()
 	var mu sync.Mutex
@@ -43,7 +43,7 @@ func (h *Reports) Collect(ctx context.Context) {
 	h.peers.Keep(addrs)
 }
 
-// meet asks the members that have not reported to this leader yet; those that do not answer now are not known.
+// meet calls Collect if any member has not yet reported to this leader. Members that do not respond remain unknown.
 func (h *Reports) meet(ctx context.Context) {
 	unknown := slices.ContainsFunc(h.raft.Nodes(), func(node meta.Node) bool {
 		_, known := h.LevelOf(node.ID)
@@ -54,7 +54,8 @@ func (h *Reports) meet(ctx context.Context) {
 	}
 }
 
-// reportOf asks a node, this one too, for its report. The two tell each other which gateways they have heard.
+// reportOf returns the report of a node, which may be this one. The two nodes also exchange their latest contacts with
+// gateways.
 func (h *Reports) reportOf(ctx context.Context, node meta.Node) (*peer.ReportReply, error) {
 	if node.ID == h.raft.ID() {
 		return h.report(), nil
@@ -68,7 +69,7 @@ func (h *Reports) reportOf(ctx context.Context, node meta.Node) (*peer.ReportRep
 	})
 }
 
-// NodeStatus describes the members, and returns the report of each, nil of those that do not answer.
+// NodeStatus returns the status and the report of each member. The report is nil for an unreachable member.
 func (h *Reports) NodeStatus(ctx context.Context, leader string) ([]*rpc.NodeStatus, []*peer.ReportReply) {
 	voters := make(map[string]bool)
 	for _, v := range h.raft.Voters() {
@@ -136,7 +137,7 @@ func readObjects(r *peer.ReportReply) ObjectReport {
 	return ObjectReport{sorted(r.GetDeadObjects()), sorted(r.GetConfirmedObjects()), sorted(r.GetNeededObjects())}
 }
 
-// MostStored returns what each group has on the node that has most of it.
+// MostStored returns the size of each group on the node that stores the most of it.
 func MostStored(reports []*peer.ReportReply) map[ident.GroupID]uint64 {
 	stored := make(map[ident.GroupID]uint64)
 	for _, r := range reports {

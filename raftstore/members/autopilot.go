@@ -9,9 +9,10 @@ import (
 	"github.com/weirstor/weir/raftstore/port"
 )
 
-// nextCleanup returns the member that is to be removed because it is gone, "" if none: the one that has not answered for
-// longest, at least for the grace time, and can be spared, as long as enough members that answer are left. silent tells how
-// long a member has not answered, -1: it answers; spare, whether the others have what it has.
+// nextCleanup returns the name of the member that the autopilot should remove, or "" if there is none. It picks the
+// member that has been unreachable the longest, among those past the grace period for which spare is true, provided
+// that at least a.Keep members are reachable. silent returns how long a member has been unreachable, or -1 if it is
+// reachable. spare reports whether other members have all of its data.
 func nextCleanup(a meta.Autopilot, nodes []meta.Node, silent func(id string) time.Duration, spare func(name string) bool) string {
 	if !a.Cleanup {
 		return ""
@@ -33,7 +34,7 @@ func nextCleanup(a meta.Autopilot, nodes []meta.Node, silent func(id string) tim
 	return gone
 }
 
-// CleanUp removes one member that is gone, if the operator wants that. What it had moves to the others.
+// CleanUp removes at most one unreachable member, if the autopilot is enabled. Its groups move to the other members.
 func (ms *Membership) CleanUp() error {
 	settings, nodes := consensus.Try(ms.raft, func(s *meta.State) (meta.Autopilot, []meta.Node) { return s.Members.Autopilot(), s.Members.All() })
 	now := ms.reports.clock()
@@ -49,8 +50,9 @@ func (ms *Membership) CleanUp() error {
 	return nil
 }
 
-// spare reports whether some other replica that answers has verified the newest point of every group that a member has, and no older one is on it alone.
-// What a quorum has stored may be on that member alone otherwise, once the rest of the quorum is gone, and it may come back.
+// spare reports whether a member can be removed without losing data. For each of its groups, another reachable replica
+// must have verified the newest point, and no older point may exist only on this member. Otherwise it might hold the
+// last copy of data whose other quorum members are gone, and it might still come back.
 func (ms *Membership) spare(name string) bool {
 	ok := true
 	ms.raft.Read(func(s *meta.State) {

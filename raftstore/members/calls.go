@@ -31,7 +31,7 @@ func (ms *Membership) Join(ctx context.Context, r *rpc.JoinRequest) (*rpc.JoinRe
 	if err := ms.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
-	if need := consensus.View(ms.raft, (*meta.State).Level); r.GetLevel() < need { // it would count for the majority, and apply nothing
+	if need := consensus.View(ms.raft, (*meta.State).Level); r.GetLevel() < need { // it would count toward the majority but could not apply the log
 		return nil, fmt.Errorf("%w: node %s asks to join, and does not apply level %d of the metadata", rpc.ErrTooOld, node.Name, need)
 	}
 	if err := ms.registrar.Replacing(ctx, node, port.Caller(ctx).Key); err != nil {
@@ -79,7 +79,7 @@ func (ms *Membership) Replace(ctx context.Context, r *rpc.ReplaceRequest) (*rpc.
 	if !ok {
 		return nil, fmt.Errorf("%w: node %q", rpc.ErrUnknown, r.GetName())
 	}
-	ms.reports.meet(ctx) // a leader that has just begun knows nobody who answers
+	ms.reports.meet(ctx) // a new leader does not yet know which members are reachable
 	if !r.GetForce() && (node.ID == ms.raft.ID() || ms.reports.Answers(node.ID)) {
 		return nil, fmt.Errorf("%w: node %s answers; stop it first, or remove it with weir cluster remove", rpc.ErrInUse, node.Name)
 	}
@@ -88,7 +88,7 @@ func (ms *Membership) Replace(ctx context.Context, r *rpc.ReplaceRequest) (*rpc.
 			return nil, err
 		}
 	}
-	// Counted before: a small group may be in place again when Expel returns.
+	// Count first, because a small group may have finished moving by the time Expel returns.
 	moving := consensus.View(ms.raft, func(st *meta.State) uint64 { return takenOver(st, node.Name) })
 	if err := ms.Expel(node.Name); err != nil {
 		return nil, err
@@ -97,10 +97,10 @@ func (ms *Membership) Replace(ctx context.Context, r *rpc.ReplaceRequest) (*rpc.
 	return &rpc.ReplaceReply{Moving: moving}, nil
 }
 
-// takenOver counts the groups that other nodes take in when the member called name leaves.
+// takenOver counts the groups that other nodes must copy if the member called name leaves.
 func takenOver(s *meta.State, name string) (groups uint64) {
 	if len(s.Members.All()) <= int(s.Members.Replicas()) {
-		return 0 // the others have all groups
+		return 0 // the other nodes already have all groups
 	}
 	for _, g := range s.Groups() {
 		if g.Points > 0 && slices.Contains(s.Members.Ideal(g.ID), name) {
@@ -110,7 +110,7 @@ func takenOver(s *meta.State, name string) (groups uint64) {
 	return groups
 }
 
-// Moving lists the groups that are not yet on the nodes on which they should be.
+// Moving returns the groups that have not yet reached their intended placement.
 func (ms *Membership) Moving() []meta.Group {
 	return consensus.View(ms.raft, func(s *meta.State) []meta.Group {
 		return slices.DeleteFunc(s.Groups(), func(g meta.Group) bool {
@@ -153,8 +153,8 @@ func (ms *Membership) Autopilot(ctx context.Context, r *rpc.AutopilotRequest) (*
 	return &rpc.AutopilotReply{Settings: &rpc.AutopilotSettings{Cleanup: a.Cleanup, Grace: int64(a.Grace), Keep: a.Keep}}, nil
 }
 
-// ApplyReplicationFactor makes Options.ReplicationFactor that of a cluster which this node leads alone, so that one that was founded
-// with a single copy can grow. It is agreed on return.
+// ApplyReplicationFactor sets the cluster's replication factor to Options.ReplicationFactor. It is meant for a
+// single-node cluster, so that one that was created with a single replica can grow. The change is committed on return.
 func (ms *Membership) ApplyReplicationFactor(ctx context.Context) error {
 	if err := ms.raft.RequireLeader(ctx); err != nil {
 		return err

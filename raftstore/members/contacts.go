@@ -9,14 +9,15 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Contact asks all members when they last heard a gateway. It takes two seconds if one of them is frozen.
+// Contact asks all members for their latest contact with a gateway. It takes two seconds if a member hangs.
 func (h *Reports) Contact(ctx context.Context, gateway string) contact.Contact {
 	_, reports := h.NodeStatus(ctx, "")
 	return h.contacts.Of(gateway, Listened(reports))
 }
 
-// Listened is for how long the cluster would have heard a gateway, by one report for each member, nil of those that do not answer.
-// It is 0 when the gateway may be talking to nodes that do not tell: to a majority out of reach, or to one of an older version.
+// Listened returns how long the cluster has been able to notice calls from a gateway. reports has one entry per member,
+// which is nil for an unreachable one. The result is 0 if the gateway could be calling nodes that do not report it: an
+// unreachable majority, or a node of an older version.
 func Listened(reports []*peer.ReportReply) time.Duration {
 	var longest int64
 	answered := 0
@@ -35,7 +36,7 @@ func Listened(reports []*peer.ReportReply) time.Duration {
 	return time.Duration(longest) * time.Millisecond
 }
 
-// What the messages that carry a contact.Report have in common.
+// Interfaces shared by the protobuf messages that carry a contact.Report.
 type (
 	groupReport interface {
 		GetGroup() []byte
@@ -50,11 +51,11 @@ type (
 )
 
 func toGroupReport(m groupReport) contact.GroupReport {
-	group, _ := rpc.ToUUID(m.GetGroup()) // zero: it has none open
+	group, _ := rpc.ToUUID(m.GetGroup()) // zero if the gateway has no open group
 	return contact.GroupReport{Group: group, Lag: max(time.Duration(m.GetLagMs())*time.Millisecond, 0), Moved: m.GetMoved()}
 }
 
-// ToGatewayReport reads what a gateway has said of itself.
+// ToGatewayReport converts a gateway's status report from its protobuf form.
 func ToGatewayReport[G groupReport](m gatewayReport, more []G) *contact.Report {
 	first := toGroupReport(m)
 	r := &contact.Report{Group: first.Group, Lag: first.Lag, Moved: first.Moved, Leaving: m.GetLeaving(), Complete: m.GetComplete()}
@@ -64,7 +65,7 @@ func ToGatewayReport[G groupReport](m gatewayReport, more []G) *contact.Report {
 	return r
 }
 
-// FromCalls writes calls for another node.
+// FromCalls converts calls to their protobuf form, for sending to another node.
 func FromCalls(calls []contact.Call) []*peer.GatewayCall {
 	out := make([]*peer.GatewayCall, len(calls))
 	for i, c := range calls {

@@ -1,10 +1,11 @@
-// Package members is the membership of the cluster: which nodes belong to it, how they are doing, and whose certificates count. It
-// calls packages consensus and port, and knows of content only what the nodes report.
+// Package members manages cluster membership: which nodes belong to the cluster, how healthy they are, and whose
+// certificates are accepted. It builds on packages consensus and port. It knows about stored data only through the
+// nodes' reports. Its components are:
 //
-//	Membership   joining, removing and replacing nodes, votes, the lead, the autopilot
-//	Reports      the last report of each member, and who is silent
-//	Levels       what all members can apply, in a rolling upgrade
-//	Admission    whether a certificate counts at this node
-//	Registrar    changes the roster of keys, at the leader
-//	Enrolment    tokens, and certificates for newcomers
+//	Membership   adds, removes and replaces nodes, chooses voters, transfers leadership, runs the autopilot
+//	Reports      holds the latest report of each member, and tracks which members are unreachable
+//	Levels       finds the feature level that all members support during a rolling upgrade
+//	Admission    decides whether this node accepts a certificate
+//	Registrar    changes the roster of keys, on the leader
+//	Enrolment    issues join tokens, and certificates for new machines
 package members

@@ -22,9 +22,10 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Enrolment gives out tokens, certificates for tokens, and later ends for certificates. What it has to remember is in the State.
+// Enrolment issues join tokens, exchanges tokens for certificates, and renews certificates. All of its persistent data
+// is in the State.
 type Enrolment struct {
-	ctx       context.Context // ends with the node
+	ctx       context.Context // canceled when the node closes
 	opt       *Options
 	raft      *consensus.Server
 	port      *port.Port
@@ -35,22 +36,22 @@ type Enrolment struct {
 	levels    *Levels
 	log       *slog.Logger
 
-	wg sync.WaitGroup // of newcomers that are being answered
+	wg sync.WaitGroup // goroutines that serve new machines and renewals
 }
 
-// Authority signs certificates of the cluster. Its methods are safe for concurrent use.
+// Authority is the cluster's certificate authority. Its methods are safe for concurrent use.
 type Authority interface {
-	// Sign issues a certificate for the public key in a PKCS #10 request; nothing else in that counts. DER.
+	// Sign issues a DER certificate for the public key in a PKCS #10 request. It ignores the rest of the request.
 	Sign(csr []byte, role, name string) ([]byte, error)
-	// Key returns the authority's private key, PKCS #8: nodes that are admitted by token get it, so that tokens are of
-	// use as long as one of them lives.
+	// Key returns the authority's private key in PKCS #8 form. Nodes that join by token receive it, so that tokens work
+	// as long as one of those nodes survives.
 	Key() ([]byte, error)
 }
 
-// signTimeout bounds the question to one node that may have the authority's key.
+// signTimeout limits a signing request to one node that may have the authority's key.
 const signTimeout = 5 * time.Second
 
-// errNoAuthority says that tokens can not be used in a cluster.
+// errNoAuthority means that tokens cannot be used, because no reachable node can sign certificates.
 var errNoAuthority = fmt.Errorf("%w: no node that answers has the key of the authority; "+
 	"issue certificates where it is kept, with weir cert issue, or copy ca.key into the certificates of a node and start it anew", rpc.ErrToken)
 
@@ -92,8 +93,8 @@ func (e *Enrolment) Enroll(ctx context.Context, r *peer.EnrollRequest) (*peer.En
 	return &peer.EnrollReply{Certificate: signed.GetCertificate(), Key: signed.GetKey(), Addresses: e.raft.Addresses()}, nil
 }
 
-// mayEnroll keeps a newcomer from taking the place of another machine, and a key that was ended from coming back by the token
-// that it once used. Nothing is told to who has no token.
+// mayEnroll prevents a new machine from taking over another machine's name, and a removed or revoked key from returning
+// by reusing its token. It reveals nothing to a caller without a known token.
 func (e *Enrolment) mayEnroll(ctx context.Context, hash meta.TokenHash, k meta.Key) error {
 	token, ok := consensus.Try(e.raft, func(st *meta.State) (meta.Token, bool) { return st.Tokens.Get(hash) })
 	have, listed := e.registrar.Roster().Find(k)
@@ -110,7 +111,8 @@ func (e *Enrolment) mayEnroll(ctx context.Context, hash meta.TokenHash, k meta.K
 	return nil
 }
 
-// freeForNode refuses the name of a member that answers, and without a token for that name of one that may only be starting.
+// freeForNode rejects the name of a reachable member. It also rejects the name of an unreachable member, which may just
+// be restarting, unless the token was issued for a specific name.
 func (e *Enrolment) freeForNode(ctx context.Context, name string, token meta.Token) error {
 	known, err := e.raft.Node(name)
 	if err != nil {
@@ -127,7 +129,8 @@ func (e *Enrolment) freeForNode(ctx context.Context, name string, token meta.Tok
 	return nil
 }
 
-// freeForGateway refuses a name that opens a group which is in use: groups belong to names.
+// freeForGateway rejects a name that would give access to a group whose gateway is online. Access to groups is by
+// gateway name.
 func (e *Enrolment) freeForGateway(ctx context.Context, name string) error {
 	for _, g := range consensus.View(e.raft, func(s *meta.State) []meta.Group { return s.OwnedBy(name) }) {
 		if e.reports.Contact(ctx, g.GatewayName).State == contact.Heard {
@@ -138,7 +141,8 @@ func (e *Enrolment) freeForGateway(ctx context.Context, name string) error {
 	return nil
 }
 
-// signSomewhere has the certificate of an admitted machine issued, here or at another node.
+// signSomewhere gets the certificate of an admitted machine signed by this node or, if it lacks the authority's key, by
+// another.
 func (e *Enrolment) signSomewhere(ctx context.Context, hash meta.TokenHash, csr []byte) (*peer.SignReply, error) {
 	req := &peer.SignRequest{Hash: hash[:], Csr: csr}
 	if e.opt.Authority != nil {
@@ -162,7 +166,8 @@ func (e *Enrolment) signSomewhere(ctx context.Context, hash meta.TokenHash, csr 
 	return nil, err
 }
 
-// Sign implements peer.PeerServer. What is signed stands in the State: a token that was used with this very key.
+// Sign implements peer.PeerServer. It signs only if the State has a token that was used with the same public key, and
+// takes the role and name from that token.
 func (e *Enrolment) Sign(ctx context.Context, r *peer.SignRequest) (*peer.SignReply, error) {
 	if e.opt.Authority == nil {
 		return nil, errNoAuthority
@@ -197,7 +202,8 @@ func (e *Enrolment) Sign(ctx context.Context, r *peer.SignRequest) (*peer.SignRe
 	return reply, err
 }
 
-// keyOf returns the SHA-256 of the public key in a request whose signature proves that the private one is there.
+// keyOf returns the SHA-256 of the public key in a certificate request, after checking that the request's signature
+// proves possession of the private key.
 func keyOf(csr []byte) ([sha256.Size]byte, error) {
 	r, err := x509.ParseCertificateRequest(csr)
 	if err == nil {

@@ -11,29 +11,30 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Levels of the metadata: which commands a node applies. A node that meets a command that it does not know stops, so the
-// leader proposes those of a level only when all members that answer have reached it.
+// Feature levels of the metadata. A level determines which commands a node can apply. A node stops at an unknown
+// command, so the leader proposes the commands of a level only when all reachable members support it.
 const (
 	levelTokens    = 1 // tokens and the autopilot
-	LevelObjects   = 2 // objects of a bucket
+	LevelObjects   = 2 // objects in a bucket
 	LevelQuotas    = 3 // quotas of groups
-	LevelEncrypted = 4 // objects that are encrypted
-	LevelLocks     = 5 // locks, minutes of rules, times of points, rights of certificates; in force by meta.Upgrade
+	LevelEncrypted = 4 // encrypted objects
+	LevelLocks     = 5 // locks, per-minute retention, time shifts, certificate rights; enabled by meta.Upgrade
 
-	Level = meta.LevelDeltas // of this build; in force by meta.Upgrade too
+	Level = meta.LevelDeltas // the level of this build; also enabled by meta.Upgrade
 )
 
-// OldKeepLast is the default rule of clusters below LevelLocks.
+// OldKeepLast is the number of points that the default rule keeps in clusters below LevelLocks.
 const OldKeepLast = 24
 
-// Levels tells the leader which commands and formats all members know, and puts a new level in force. It has no state beside theirs.
+// Levels tells the leader which commands and formats all members support, and enables new feature levels. It has no
+// state of its own.
 type Levels struct {
 	raft        *consensus.Server
 	reports     *Reports
 	keepLastSet bool
 }
 
-// RequireLevel refuses what a member that answers could not apply.
+// RequireLevel returns rpc.ErrTooOld if a member has reported a level below want.
 func (l *Levels) RequireLevel(ctx context.Context, want uint32) error {
 	l.reports.meet(ctx)
 	for _, node := range l.raft.Nodes() {
@@ -44,8 +45,8 @@ func (l *Levels) RequireLevel(ctx context.Context, want uint32) error {
 	return nil
 }
 
-// GroupFormat returns the highest version of wire formats that a gateway may send: that all members decode, of those that
-// have answered. All count, since a group may move to any of them while the session lasts.
+// GroupFormat returns the highest wire format version that a gateway may send: the highest that every member that has
+// reported can decode. All members count, because a group may move to any of them during the session.
 func (l *Levels) GroupFormat(ctx context.Context) uint32 {
 	l.reports.meet(ctx)
 	format := uint32(FormatMax)
@@ -57,14 +58,16 @@ func (l *Levels) GroupFormat(ctx context.Context) uint32 {
 	return format
 }
 
-// FormatMax is the highest version of wire formats that this build decodes.
+// FormatMax is the highest wire format version that this build decodes.
 const FormatMax = codec.FrameType
 
-// DefaultRule reaches back a week. That takes nine days: today is one, and of the oldest only its last point is kept.
+// DefaultRule is the default retention rule, which reaches back a full week. That takes nine daily points, because
+// today counts as one day and only the last point of the oldest day is kept.
 var DefaultRule = meta.Rule{Last: 120, Minutely: 60, Hourly: 24, Daily: 9}
 
-// upgrade puts the highest level in force that all members are known to apply, and names by rpc.ErrTooOld one that keeps it below want.
-// One that does not answer counts as old: it would stop when it comes back. For the leader.
+// upgrade enables the highest level that all members are known to support. If a member holds the level below want, it
+// returns rpc.ErrTooOld with that member's name. An unreachable member counts as old, because an old build would stop
+// when it came back. Only the leader may call upgrade.
 func (l *Levels) upgrade(want uint32) (err error) {
 	have, rule := consensus.Try(l.raft, func(s *meta.State) (uint32, meta.Rule) { return s.Level(), s.DefaultRule() })
 	if have >= want {
@@ -94,7 +97,8 @@ func (l *Levels) upgrade(want uint32) (err error) {
 	return cmp.Or(failed, err)
 }
 
-// RequireInForce refuses what takes a level, LevelLocks or a later one, while that can not be put in force. For the leader.
+// RequireInForce enables level want, which must be at least LevelLocks, or returns an error if that is not possible
+// yet. Only the leader may call it.
 func (l *Levels) RequireInForce(ctx context.Context, want uint32) error {
 	if consensus.View(l.raft, (*meta.State).Level) < want {
 		l.reports.Collect(ctx)

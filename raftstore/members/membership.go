@@ -17,17 +17,18 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// votersMax is how many members vote; further ones only follow.
+// votersMax is the maximum number of voters. Further members are non-voters.
 const votersMax = 5
 
-// joinTimeout bounds one attempt to join; where to ask may be known better at the next.
+// joinTimeout limits one attempt to join. The next attempt may know better addresses.
 const joinTimeout = 10 * time.Second
 
-// Membership makes nodes members and ends that, and passes votes and the lead on. It alone changes Raft's configuration. A node goes
+// Membership adds and removes members, chooses the voters, and transfers leadership. It is the only code that changes
+// Raft's configuration. A node moves through these states:
 //
-//	stranger -admit-> follower <-passVotes-> voter -expel-> removed
+//	non-member -Admit-> non-voter <-passVotes-> voter -Expel-> removed
 type Membership struct {
-	ctx       context.Context // ends with the node
+	ctx       context.Context // canceled when the node closes
 	opt       *Options
 	raft      *consensus.Server
 	reports   *Reports
@@ -35,11 +36,11 @@ type Membership struct {
 	registrar *registrar
 	log       *slog.Logger
 
-	transfers transfers // of the lead
+	transfers transfers // leadership transfers
 }
 
-// Enter brings a node that has just started into the cluster. A sole voter elects itself at once; a new node asks to
-// join; a node whose address has changed says so.
+// Enter brings a node that has just started into the cluster. A sole voter elects itself at once, a new node asks to
+// join, and a node whose address has changed reports the new one.
 func (ms *Membership) Enter() {
 	members := ms.raft.Members()
 	self := slices.IndexFunc(members, func(s raft.Server) bool { return s.ID == raft.ServerID(ms.raft.ID()) })
@@ -62,14 +63,14 @@ func (ms *Membership) Enter() {
 	ms.join(targets)
 }
 
-// join asks the members at targets for membership until it is granted.
+// join asks the members at targets to admit this node, and retries until they do.
 func (ms *Membership) join(targets []string) {
 	c, err := rpc.Dial(rpc.ClientOptions{Addresses: targets, TLS: ms.opt.TLS})
 	if err != nil {
 		ms.log.Error("joining", "err", err)
 		return
 	}
-	defer func() { _ = c.Close() }() // nothing is left to do on it
+	defer func() { _ = c.Close() }() // the calls have finished
 	for ms.ctx.Err() == nil {
 		for _, a := range ms.raft.HeardAt() {
 			c.Learn(a)
@@ -88,8 +89,8 @@ func (ms *Membership) join(targets []string) {
 	}
 }
 
-// Admit makes a node a member at its address, in Raft and in the State. A node of the same name with another ID is put
-// out first: its disk is gone. Nothing changes when the State would refuse the node.
+// Admit adds a node, or updates its address, in both Raft and the State. A member with the same name but another ID has
+// lost its disk and is removed first. If the State would reject the node, nothing changes.
 func (ms *Membership) Admit(node meta.Node) error {
 	if err := consensus.View(ms.raft, func(s *meta.State) error { return s.MayBe(node) }); err != nil {
 		return err
@@ -142,14 +143,15 @@ func (ms *Membership) admitToRaft(node meta.Node, members []raft.Server, voters 
 	return nil
 }
 
-// Expel ends a node's membership, and its certificate. Called again after a failure it finishes what is left.
+// Expel removes a node from the cluster and invalidates its certificate. After a failure, calling it again completes
+// the removal.
 func (ms *Membership) Expel(name string) error {
 	if name == ms.raft.Name() {
 		if len(ms.raft.Voters()) == 1 {
 			return fmt.Errorf("%w: node %s is the only one of its cluster that votes; let another join before it is removed", rpc.ErrInUse, name)
 		}
 		ms.HandOver()
-		return ms.raft.NotLeader() // the caller asks the next leader
+		return ms.raft.NotLeader() // the caller retries at the next leader
 	}
 	found := false
 	if _, ok := consensus.Try(ms.raft, func(s *meta.State) (meta.Node, bool) { return s.Members.Named(name) }); ok {
@@ -176,7 +178,8 @@ func (ms *Membership) Expel(name string) error {
 	return nil
 }
 
-// Establish founds the cluster if nobody has, and makes this node known at its present address. For a node that has just been elected.
+// Establish initializes the cluster if necessary, and registers this node at its current address. A newly elected
+// leader calls it.
 func (ms *Membership) Establish() error {
 	founded := consensus.View(ms.raft, func(s *meta.State) bool { return !s.Cluster().IsZero() })
 	if !founded {
@@ -196,7 +199,8 @@ func (ms *Membership) Establish() error {
 	return ms.levels.upgrade(Level)
 }
 
-// Tend is the members' part of a round of housekeeping: their reports, votes, keys, those that are gone, and their level.
+// Tend runs one round of the leader's membership housekeeping: it collects reports, adjusts the voters, updates the
+// roster, removes dead members and raises the feature level.
 func (ms *Membership) Tend(ctx context.Context) {
 	ms.reports.Collect(ctx)
 	if err := errors.Join(ms.passVotes(), ms.registrar.keep(ctx), ms.CleanUp()); err != nil {

@@ -17,20 +17,20 @@ import (
 const (
 	newcomersAtOnce = 8
 	requestTimeout  = 5 * time.Second  // for the request to arrive
-	newcomerTimeout = 25 * time.Second // less than a newcomer waits
+	newcomerTimeout = 25 * time.Second // shorter than the client's timeout
 )
 
-// Serve answers newcomers and renewals until the context ends.
+// Serve handles join and renewal requests until the node's context is canceled.
 func (e *Enrolment) Serve() {
 	e.wg.Go(e.serveNewcomers)
 	e.wg.Go(e.serveRenewals)
 	<-e.ctx.Done()
-	_ = e.port.Join.Close() // nothing is lost: they ask again
+	_ = e.port.Join.Close() // harmless: clients retry
 	_ = e.port.Renew.Close()
 	e.wg.Wait()
 }
 
-// serveNewcomers answers those who come with a token.
+// serveNewcomers handles connections from new machines that present a token.
 func (e *Enrolment) serveNewcomers() {
 	running := make(chan struct{}, newcomersAtOnce)
 	for {
@@ -48,7 +48,7 @@ func (e *Enrolment) serveNewcomers() {
 		go func() {
 			defer e.wg.Done()
 			defer func() { <-running }()
-			defer func() { _ = conn.Close() }() // what was to be said was said
+			defer func() { _ = conn.Close() }() // the reply has been sent
 			if err := e.greetNewcomer(conn); err != nil {
 				e.log.Info("a newcomer was not served", "peer", conn.RemoteAddr(), "err", err)
 			}
@@ -85,7 +85,7 @@ func (e *Enrolment) greetNewcomer(conn net.Conn) error {
 	})
 }
 
-// admitNewcomer asks the leader, wherever that is.
+// admitNewcomer handles the request on the leader, forwarding it there if necessary.
 func (e *Enrolment) admitNewcomer(ctx context.Context, r *peer.EnrollRequest) (*peer.EnrollReply, error) {
 	if e.raft.Leading() {
 		reply, err := e.Enroll(ctx, r)
@@ -104,11 +104,11 @@ func (e *Enrolment) admitNewcomer(ctx context.Context, r *peer.EnrollRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = c.Close() }() // nothing is left to do on it
+	defer func() { _ = c.Close() }() // the call has finished
 	return peer.NewPeerClient(c).Enroll(ctx, r)
 }
 
-// serveRenewals answers those who ask for a later end of their certificate, one after the other: nothing is read from them.
+// serveRenewals handles certificate renewals. It can do so serially, because it reads nothing from the clients.
 func (e *Enrolment) serveRenewals() {
 	for {
 		conn, err := e.port.Renew.Accept()

@@ -15,30 +15,31 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Options say how a node takes part. raftstore.Options describes those that it has too.
+// Options configure the components of this package. Fields that also exist in raftstore.Options are documented there.
 type Options struct {
 	TLS               *tls.Config
 	Join              []string
 	ReplicationFactor int
 	KeepLast          int
-	KeepLastSet       bool // KeepLast was given
+	KeepLastSet       bool // KeepLast was set explicitly
 	VoterGoneAfter    time.Duration
 
 	AuthorityCertificate []byte
 	Authority            Authority
 	Renew                func(*x509.Certificate) ([]byte, error)
 	Issued               func() []*x509.Certificate
-	Noted                meta.Roster // as the node knew it when it stopped
+	Noted                meta.Roster // the roster saved before the node last stopped
 
-	Report   func() *peer.ReportReply // of this node
+	Report   func() *peer.ReportReply // returns this node's report
 	Contacts *contact.Book
 	Audit    port.Audit
 	Now      func() time.Time // the wall clock
-	Clock    func() time.Time // a monotonic one
+	Clock    func() time.Time // a monotonic clock
 	Logger   *slog.Logger
 }
 
-// Parts are those of this package, wired to each other. The node owns them, and hands each on to who needs it.
+// Parts holds the components of this package, wired together. The node owns them and passes each to the code that needs
+// it.
 type Parts struct {
 	Reports    *Reports
 	Levels     *Levels
@@ -49,7 +50,7 @@ type Parts struct {
 	Rights     rpc.RightsServer
 }
 
-// New starts nothing. What the parts do ends with ctx.
+// New creates the components without starting anything. Their work ends when ctx is canceled.
 func New(ctx context.Context, s *consensus.Server, at *port.Port, others *port.Peers, opt Options) *Parts {
 	log := opt.Logger
 	p := &Parts{}

@@ -18,15 +18,16 @@ import (
 )
 
 const (
-	// RejoinTime is how long a node that was removed may join again with the same key, as one does that is emptied.
+	// RejoinTime is how long a removed node may rejoin with the same key, for example after its data directory was
+	// emptied.
 	RejoinTime = time.Hour
-	// lookForEvery is how often callers with unknown keys can have the members asked.
+	// lookForEvery limits how often callers with unknown keys can trigger a query of all members.
 	lookForEvery = time.Second
 )
 
-// registrar changes the cluster's roster, at the leader. Safe for concurrent use.
+// registrar changes the cluster's roster of keys. It runs on the leader and is safe for concurrent use.
 type registrar struct {
-	ctx       context.Context // ends with the node
+	ctx       context.Context // canceled when the node closes
 	opt       *Options
 	raft      *consensus.Server
 	peers     *port.Peers
@@ -34,17 +35,17 @@ type registrar struct {
 	levels    *Levels
 	log       *slog.Logger
 
-	mu     sync.Mutex // from the look at the roster until its change is agreed on
+	mu     sync.Mutex // held from reading the roster until the change is committed
 	looked time.Time
 }
 
 // census is every key that the cluster knows of.
 type census struct {
 	keys      []meta.Key
-	authority bool // cluster nodes have the authority's key
+	authority bool // some cluster node has the authority's key
 }
 
-// own is this node's part of a census.
+// own returns this node's part of a census.
 func (r *registrar) own() census {
 	c := census{keys: append(r.admission.seen.list(), r.raft.Identity().Key), authority: r.opt.Authority != nil}
 	if r.opt.Issued != nil {
@@ -57,7 +58,7 @@ func (r *registrar) own() census {
 	return c
 }
 
-// count puts the roster together with what the members that answer have seen and issued.
+// count merges the roster with the keys that the reachable members have seen or issued.
 func (r *registrar) count(ctx context.Context) census {
 	ctx, cancel := context.WithTimeout(ctx, port.PeerStatusTimeout)
 	defer cancel()
@@ -68,7 +69,7 @@ func (r *registrar) count(ctx context.Context) census {
 		if node.ID == r.raft.ID() {
 			continue
 		}
-		wg.Go(func() { // one that does not answer is asked again when a key that it knows calls
+		wg.Go(func() { // an unreachable node is asked again when an unlisted key is presented
 			replies[i], _ = port.Call(ctx, r.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.KeysReply, error) {
 				return rpc.NewRightsClient(cc).Keys(ctx, &rpc.KeysRequest{})
 			})
@@ -86,7 +87,7 @@ func (r *registrar) count(ctx context.Context) census {
 
 func (r *registrar) Roster() meta.Roster { return consensus.View(r.raft, (*meta.State).Roster) }
 
-// unlisted returns the keys that a roster lacks, with the standing that it gives them.
+// unlisted returns those of keys that the roster does not list, with the standing that the roster implies for them.
 func unlisted(roster meta.Roster, keys []meta.Key) (out []meta.Key) {
 	for _, k := range keys {
 		if k, listed := roster.Find(k); !listed {
@@ -96,7 +97,7 @@ func unlisted(roster meta.Roster, keys []meta.Key) (out []meta.Key) {
 	return out
 }
 
-// setLocked has agreed on what cmd changes. rpc.ErrTooOld while a member is of an earlier build.
+// setLocked commits the effective changes in cmd. It returns rpc.ErrTooOld while a member runs a build that is too old.
 func (r *registrar) setLocked(ctx context.Context, cmd *meta.SetKeys) error {
 	roster := r.Roster()
 	cmd.Keys = slices.DeleteFunc(cmd.Keys, func(k meta.Key) bool {
@@ -113,7 +114,8 @@ func (r *registrar) setLocked(ctx context.Context, cmd *meta.SetKeys) error {
 	return err
 }
 
-// LookFor lists the keys that members have seen or issued: one of them may be that of a caller.
+// LookFor adds the keys that members have seen or issued to the roster, because one of them may belong to a current
+// caller.
 func (r *registrar) LookFor(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -124,18 +126,19 @@ func (r *registrar) LookFor(ctx context.Context) error {
 	return r.setLocked(ctx, &meta.SetKeys{Keys: r.count(ctx).keys})
 }
 
-// Enrolled takes in the key of a machine that has shown a token.
+// Enrolled adds the key of a machine that has presented a token to the roster.
 func (r *registrar) Enrolled(ctx context.Context, k meta.Key) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.Upgraded() {
-		return nil // nothing is closed, and the key is listed when it calls
+		return nil // the roster is still open, and the key is listed after its first use
 	}
 	return r.setLocked(ctx, &meta.SetKeys{Keys: []meta.Key{k}})
 }
 
-// End gives all keys of a bearer a standing. When that is a node, and nodes have the authority's key, it can sign itself
-// others: so the roster is closed, with all keys that are known by now.
+// End lowers the standing of all keys of a bearer to the given one. If the bearer is a node and nodes hold the
+// authority's key, it could sign new certificates for itself. End then closes the roster, after listing all keys known
+// so far.
 func (r *registrar) End(ctx context.Context, b meta.Bearer, to meta.Standing) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -155,7 +158,7 @@ func (r *registrar) End(ctx context.Context, b meta.Bearer, to meta.Standing) er
 	return r.setLocked(ctx, cmd)
 }
 
-// leaked is the authority whose key a node that leaves may take along; zero where that is kept offline.
+// leaked returns the authority whose key a departing node may have, or zero if that key is kept offline.
 func (r *registrar) leaked(c census) meta.KeyHash {
 	if !c.authority {
 		return meta.KeyHash{}
@@ -163,13 +166,14 @@ func (r *registrar) leaked(c census) meta.KeyHash {
 	return r.raft.Identity().Issuer
 }
 
-// removed ends the keys of a node that is being removed.
+// removed marks the keys of a node that is being removed as meta.Removed.
 func (r *registrar) removed(name string) error {
 	return r.unlessTooOld(name, r.End(r.ctx, meta.Bearer{Role: rights.Node, Name: name}, meta.Removed))
 }
 
-// Replacing marks the other keys of a member as removed before node, with the key k, takes its place. They count while the name is a
-// member's, so an admission that fails locks nobody out; and joining finds the mark at any later attempt, under any leader.
+// Replacing marks a member's other keys as removed before node, with key k, replaces that member. Those keys stay valid
+// as long as the name belongs to a member, so a failed admission locks nobody out. Because the mark is replicated,
+// joining finds it on any later attempt and under any leader.
 func (r *registrar) Replacing(ctx context.Context, node meta.Node, k meta.Key) error {
 	if before, _ := r.raft.Node(node.Name); before.ID == "" || before.ID == node.ID {
 		return nil
@@ -188,7 +192,7 @@ func (r *registrar) Replacing(ctx context.Context, node meta.Node, k meta.Key) e
 	return r.unlessTooOld(k.Name, r.setLocked(ctx, cmd))
 }
 
-// joining makes k the only key of its node, if that takes the place of another machine or comes back after its removal.
+// joining makes k the only valid key of its node, if the node replaces another machine or rejoins after its removal.
 func (r *registrar) joining(ctx context.Context, k meta.Key) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -208,7 +212,7 @@ func (r *registrar) joining(ctx context.Context, k meta.Key) error {
 	return r.unlessTooOld(k.Name, r.setLocked(ctx, cmd))
 }
 
-// unlessTooOld lets members change in a cluster that is being updated.
+// unlessTooOld turns rpc.ErrTooOld into a warning, so that membership can change during a rolling upgrade.
 func (r *registrar) unlessTooOld(name string, err error) error {
 	if errors.Is(err, rpc.ErrTooOld) {
 		r.log.Warn("the certificate of a machine that has left was not ended; run weir cluster revoke when all nodes are updated", "name", name, "err", err)
@@ -217,8 +221,8 @@ func (r *registrar) unlessTooOld(name string, err error) error {
 	return err
 }
 
-// keep is the registrar's part of housekeeping: it revokes the keys of removed nodes whose time is over, lists those that have
-// called, and has agreed on who has owned groups.
+// keep is the registrar's housekeeping. It revokes the keys of removed nodes after RejoinTime, lists newly seen keys,
+// and commits the groups' ownership histories.
 func (r *registrar) keep(ctx context.Context) error {
 	if !r.Upgraded() || !r.mu.TryLock() {
 		return nil

@@ -15,30 +15,30 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// What one report names at most; the rest comes with later ones.
+// Limits on the size of one report. Any remainder is sent in later reports.
 const (
 	StraysPerReport  = 4096
 	ObjectsPerReport = 4096
 )
 
-// Reports asks the members for their reports, and guards the last one of each: all that a leader knows of other nodes beside the State.
-// Safe for concurrent use.
+// Reports collects the members' reports and holds the latest one of each. Apart from the State, this is all that a
+// leader knows about the other nodes. It is safe for concurrent use.
 type Reports struct {
 	raft     *consensus.Server
 	peers    *port.Peers
 	contacts *contact.Book
 	reunion  *consensus.Reunion
-	report   func() *peer.ReportReply // of this node
+	report   func() *peer.ReportReply // returns this node's report
 	clock    func() time.Time
 	log      *slog.Logger
 
 	mu   sync.Mutex
-	last map[string]Report // by server ID; of a node that does not answer, its last one
+	last map[string]Report // by server ID; kept while a node is unreachable
 
-	silentSince map[string]time.Time // by server ID, nodes that do not answer
+	silentSince map[string]time.Time // by server ID; only unreachable nodes
 }
 
-// Report is what a node has said of itself.
+// Report is the status that a node has reported.
 type Report struct {
 	verified map[ident.GroupID]uint64
 	shown    map[ident.GroupID][]uint64
@@ -53,14 +53,14 @@ type Report struct {
 	keepLastSet                     bool
 }
 
-// Last returns what a node has reported last; the zero value if it never has.
+// Last returns a node's latest report, or the zero Report if there is none.
 func (h *Reports) Last(id string) Report {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.last[id]
 }
 
-// Stored returns the bytes that a group has where it has most; 0: not known.
+// Stored returns a group's size in bytes on the node that stores the most of it, or 0 if that is unknown.
 func (h *Reports) Stored(group ident.GroupID) (most uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -70,7 +70,8 @@ func (h *Reports) Stored(group ident.GroupID) (most uint64) {
 	return most
 }
 
-// Shown reports whether a disk shows a point, or a node needs it to catch up, as far as is known.
+// Shown reports whether, according to the latest reports, a standby disk holds the point or a node needs it to catch
+// up.
 func (h *Reports) Shown(group ident.GroupID, number uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -82,7 +83,7 @@ func (h *Reports) Shown(group ident.GroupID, number uint64) bool {
 	return false
 }
 
-// Verified returns the number of the newest point of a group that a node has verified, as far as is known.
+// Verified returns the number of the newest point of a group that a node has reported as verified.
 func (h *Reports) Verified(node string, group ident.GroupID) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -102,8 +103,8 @@ func (h *Reports) QuorumVerified(group ident.GroupID, names []string, nodes map[
 	return got[len(got)-meta.Quorum(len(got))]
 }
 
-// TakeStrays returns the command that deletes the packs that nodes have reported, and forgets them: reports name again
-// what is still there.
+// TakeStrays returns a command that deletes the stray packs that nodes have reported, and clears the lists. Packs that
+// still exist appear again in later reports.
 func (h *Reports) TakeStrays() *meta.DropPacks {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -122,7 +123,7 @@ func (h *Reports) TakeStrays() *meta.DropPacks {
 	return cmd
 }
 
-// Replace replaces what is known, and forgets nodes that are not members.
+// Replace stores new reports, keeps the previous report of members without a new one, and drops those of non-members.
 func (h *Reports) Replace(reports map[string]Report, members []meta.Node) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -155,7 +156,7 @@ func (h *Reports) heard(members []meta.Node, answered func(id string) bool, now 
 	h.silentSince = next
 }
 
-// silence returns how long a node has not answered, -1 if it does.
+// silence returns how long a node has been unreachable, or -1 if it is not known to be unreachable.
 func (h *Reports) silence(id string, now time.Time) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -166,7 +167,7 @@ func (h *Reports) silence(id string, now time.Time) time.Duration {
 	return now.Sub(since)
 }
 
-// Silent reports whether a node is known not to answer. A leader that has just been elected has asked nobody yet.
+// Silent reports whether a node is known to be unreachable. It returns false on a new leader that has not asked yet.
 func (h *Reports) Silent(id string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -174,7 +175,7 @@ func (h *Reports) Silent(id string) bool {
 	return silent
 }
 
-// Answers reports whether a node has answered the leader's last question.
+// Answers reports whether a node responded to the leader's latest request for a report.
 func (h *Reports) Answers(id string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -199,7 +200,8 @@ func (h *Reports) formatOf(id string) (uint32, bool) {
 	return r.format, ok
 }
 
-// ObjectsSaid returns what some node that answers has said of objects, and what a node has, by server ID.
+// ObjectsSaid applies pick to the ObjectReport of each reachable node. It returns the sorted union of the results, and
+// the individual results by server ID.
 func (h *Reports) ObjectsSaid(pick func(ObjectReport) []uint32) (any []uint32, by map[string][]uint32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -215,7 +217,7 @@ func (h *Reports) ObjectsSaid(pick func(ObjectReport) []uint32) (any []uint32, b
 	return slices.Compact(any), by
 }
 
-// ObjectReport is what a node has said of objects. The slices ascend.
+// ObjectReport is the part of a node's report about objects in the bucket. The slices are in ascending order.
 type ObjectReport struct{ Dead, Confirmed, Needed []uint32 }
 
 // NodeIDs maps the names of the members to their server IDs.

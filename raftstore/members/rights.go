@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// bearerBytesMax is the longest name in a certificate.
+// bearerBytesMax is the maximum length of a name in a certificate.
 const bearerBytesMax = 63
 
 // rightsServer answers the calls about certificates and grants.
@@ -67,7 +67,8 @@ func (x rightsServer) Revoke(ctx context.Context, r *rpc.RevokeRequest) (*rpc.Ke
 	return x.reply(census{keys: slices.DeleteFunc(x.registrar.Roster().Keys(), func(k meta.Key) bool { return k.Bearer != b })}), nil
 }
 
-// bearer finds whom a request means. A name that the cluster has never heard wants its role: it may be a slip.
+// bearer resolves the target of a revocation. A name that the cluster has never seen needs an explicit role, because it
+// may be a typo.
 func (x rightsServer) bearer(ctx context.Context, r *rpc.RevokeRequest) (meta.Bearer, error) {
 	b, roles := meta.Bearer{Role: r.GetRole(), Name: r.GetName()}, []string{rights.Node, rights.Gateway, rights.Operator}
 	if slices.Contains(roles, b.Role) {
@@ -106,7 +107,7 @@ func (x rightsServer) Grant(ctx context.Context, r *rpc.GrantRequest) (*rpc.Gran
 	if err := x.levels.RequireInForce(ctx, LevelLocks); err != nil {
 		return nil, err
 	}
-	x.registrar.mu.Lock() // its housekeeping would agree on what was before
+	x.registrar.mu.Lock() // otherwise housekeeping could commit an outdated list of owners
 	defer x.registrar.mu.Unlock()
 	cmd, err := consensus.Try(x.raft, func(s *meta.State) (*meta.SetOwners, error) { return s.Grant(group, r.GetGateway(), r.GetWithdraw()) })
 	if err != nil {
@@ -132,7 +133,7 @@ func (x rightsServer) reply(c census) *rpc.KeysReply {
 	return r
 }
 
-// toKeys reads the keys that a member has accepted.
+// toKeys converts the keys that a member has reported, skipping malformed ones.
 func toKeys(keys []*rpc.Key) (out []meta.Key) {
 	for _, k := range keys {
 		if len(k.GetHash()) == len(meta.KeyHash{}) && max(len(k.GetRole()), len(k.GetName())) <= bearerBytesMax {

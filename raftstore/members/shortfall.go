@@ -11,10 +11,10 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// shortfallsMax is how many groups are named for one node.
+// shortfallsMax is the maximum number of groups listed as shortfalls of one node.
 const shortfallsMax = 4
 
-// gaps are the stretches of a group's kept points that a node has gone past without storing them.
+// gaps are the ranges of a group's kept points that a node has skipped without storing them.
 type gaps []*peer.Gap
 
 func (l gaps) has(number uint64) bool {
@@ -26,10 +26,10 @@ func shared(nodes []gaps, number uint64) bool {
 	return !slices.ContainsFunc(nodes, func(l gaps) bool { return !l.has(number) })
 }
 
-// Stranded returns how many kept points of a group, in gaps of the replicas that stay, would be on none that answers if only those were left. Points
-// that no replica has are not among them.
+// Stranded counts the kept points of a group that no reachable replica would have if only the replicas in stay
+// remained. It considers only points in those replicas' gaps, and excludes points that no replica has at all.
 func (h *Reports) Stranded(s *meta.State, g meta.Group, stay []string) (points int) {
-	var all gaps // of those that stay
+	var all gaps // the gaps of all replicas that stay
 	var staying, leaving []gaps
 	nodes := NodeIDs(s)
 	for _, name := range g.Replicas {
@@ -37,7 +37,7 @@ func (h *Reports) Stranded(s *meta.State, g meta.Group, stay []string) (points i
 		case !slices.Contains(stay, name):
 			leaving = append(leaving, r.gaps[g.ID])
 		case h.Answers(nodes[name]):
-			ahead := &peer.Gap{First: r.verified[g.ID] + 1, Last: g.Number} // it may be copying from the one that leaves
+			ahead := &peer.Gap{First: r.verified[g.ID] + 1, Last: g.Number} // it may still be copying from the leaving replica
 			all, staying = append(all, r.gaps[g.ID]...), append(staying, append(gaps{ahead}, r.gaps[g.ID]...))
 		}
 	}
@@ -52,12 +52,12 @@ func (h *Reports) Stranded(s *meta.State, g meta.Group, stay []string) (points i
 	return points
 }
 
-// without returns the names but one.
+// without returns a copy of names with name removed.
 func without(names []string, name string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == name })
 }
 
-// addShortfalls notes in the status of each node what it lacks, by its report.
+// addShortfalls adds to each node's status the points that the node reports as missing.
 func addShortfalls(s *meta.State, nodes []*rpc.NodeStatus, reports []*peer.ReportReply) {
 	lacking := map[ident.GroupID]map[string]*peer.GroupReport{}
 	for i, r := range reports {
@@ -78,7 +78,7 @@ func addShortfalls(s *meta.State, nodes []*rpc.NodeStatus, reports []*peer.Repor
 	for _, g := range s.Groups() {
 		for _, n := range nodes {
 			m := lacking[g.ID][n.GetName()]
-			// One that joins is expected to lack points, but not to fail.
+			// A joining node is expected to lack points, so it is listed only if it reports an error.
 			if m == nil || len(n.Shortfalls) == shortfallsMax || !slices.Contains(g.Replicas, n.GetName()) && m.GetError() == "" {
 				continue
 			}
@@ -89,7 +89,8 @@ func addShortfalls(s *meta.State, nodes []*rpc.NodeStatus, reports []*peer.Repor
 	}
 }
 
-// shortfallOf describes the report of one node, given those of all that lack something.
+// shortfallOf summarizes one node's report on a group. all holds the reports of every node that lacks points of the
+// group.
 func shortfallOf(s *meta.State, g meta.Group, own *peer.GroupReport, all map[string]*peer.GroupReport) *rpc.Shortfall {
 	f := &rpc.Shortfall{Group: g.ID.UUID[:], GroupName: g.Name, Behind: own.GetBehind(), Error: own.GetError()}
 	if len(own.GetGaps()) == 0 {

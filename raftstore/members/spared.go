@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	// sparedTimeout is how long the others get to take in what was committed before a member is asked to leave.
+	// sparedTimeout is how long the other replicas get to ingest the committed points before a removal is refused.
 	sparedTimeout = 8 * time.Second
 	sparedDelay   = 100 * time.Millisecond
 )
 
-// spared returns nil once a quorum of each group's replicas, or all that are left, have verified what is committed now
-// without the member called name, and the reason for which its removal would let the loss of another node lose points
-// otherwise (G4).
+// spared waits until the member called name can be removed safely: for each of its groups, enough other replicas (a
+// quorum, or all that remain) must have verified the current head. Otherwise it returns an error, because after the
+// removal the loss of one more node could lose committed points (G4).
 func (ms *Membership) spared(ctx context.Context, name string) error {
 	newest := ms.newestOf(name)
 	for until := time.Now().Add(sparedTimeout); ; {
-		ms.reports.Collect(ms.ctx) // a look that the caller's end cuts off would have nobody answer
+		ms.reports.Collect(ms.ctx) // not ctx: canceling it would make all members look unreachable
 		err := ms.lacking(name, newest)
 		if err == nil || time.Now().After(until) || backoff.Sleep(ctx, sparedDelay) != nil {
 			return err
@@ -34,7 +34,7 @@ func (ms *Membership) spared(ctx context.Context, name string) error {
 	}
 }
 
-// newestOf returns the newest point of each group that a member has.
+// newestOf returns the head's number for each group of which the member is a replica.
 func (ms *Membership) newestOf(name string) map[ident.GroupID]uint64 {
 	newest := map[ident.GroupID]uint64{}
 	ms.raft.Read(func(s *meta.State) {
@@ -47,7 +47,7 @@ func (ms *Membership) newestOf(name string) map[ident.GroupID]uint64 {
 	return newest
 }
 
-// lacking names the first group of which too few replicas but the member called name have a point.
+// lacking returns an error for the first group that has a point on too few replicas other than the member called name.
 func (ms *Membership) lacking(name string, newest map[ident.GroupID]uint64) (err error) {
 	ms.raft.Read(func(s *meta.State) {
 		nodes := NodeIDs(s)
@@ -62,7 +62,7 @@ func (ms *Membership) lacking(name string, newest map[ident.GroupID]uint64) (err
 	return err
 }
 
-// onlyAt refuses the removal of the only replica that has some older points.
+// onlyAt returns an error if the member is the only reachable replica that has some older points of the group.
 func (ms *Membership) onlyAt(s *meta.State, g meta.Group, name string) error {
 	n := ms.reports.Stranded(s, g, without(g.Replicas, name))
 	if n == 0 {

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// How long a token may be good.
+// Limits on the lifetime of a token.
 const (
 	tokenLifeMin = time.Second
 	tokenLifeMax = 30 * 24 * time.Hour

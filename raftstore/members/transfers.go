@@ -16,40 +16,43 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// errUnanswered says that a member has left an attempt to pass the lead to it unanswered, so that it gets no other one.
+// errUnanswered means that a member has not answered a leadership transfer, and so gets no further attempt in this
+// term.
 var errUnanswered = fmt.Errorf("%w: an attempt to pass the lead to it is not answered", rpc.ErrInUse)
 
-// passer is what of Raft passes the lead on.
+// passer is the part of Raft that transfers leadership.
 type passer interface {
 	CurrentTerm() uint64
 	TransferLead(raft.Server) error
 }
 
-// transfers passes the lead on so that Raft can not get stuck in it. Safe for concurrent use.
+// transfers makes leadership transfers in a way that avoids a deadlock in Raft. It is safe for concurrent use.
 //
-// In hashicorp/raft v1.7.3 (raft.go, leadershipTransfer) an attempt puts a request into a channel of the member's replication
-// that has one. While the replication waits for a member that is silent nobody takes it out, and the attempt ends by its
-// timeout. A second attempt then waits for room in the channel, without a bound. When the leader loses its office meanwhile, and
-// the replication ends before it looks into the channel, it waits for ever, and so does the flag that a transfer is under way:
-// as soon as the node leads again, it refuses all that is proposed (ErrLeadershipTransferInProgress) until it is started anew.
+// In hashicorp/raft v1.7.3 (raft.go, leadershipTransfer), an attempt sends a request on a channel of capacity 1 to the
+// member's replication goroutine. While that goroutine is waiting for an unreachable member, nothing receives the
+// request, and the attempt times out. A second attempt then blocks on the full channel without a timeout. If the leader
+// steps down meanwhile and the goroutine exits without reading the channel, the attempt blocks forever, and the
+// transfer-in-progress flag stays set. When the node is elected again, it rejects every proposal with
+// ErrLeadershipTransferInProgress until it is restarted.
 //
-// So no member gets a second attempt in a term in which it has let one run out: the channel, which is of one term and one
-// member, then has room for each attempt, and none waits without a bound. Raft is never let choose whom to ask, since it
-// may choose such a member.
+// A member whose attempt has timed out therefore gets no second one in the same term. There is one channel per term and
+// member, so no attempt can block on it. Raft is never allowed to choose the target, because it might choose such a
+// member.
 type transfers struct {
 	mu         sync.Mutex
 	term       uint64
-	unanswered map[raft.ServerID]bool // in that term: under way, or run out
+	unanswered map[raft.ServerID]bool // members whose attempt in that term is in progress or has timed out
 }
 
-// may reports whether a member may be asked now.
+// may reports whether a transfer to the member may be attempted now.
 func (t *transfers) may(r passer, id raft.ServerID) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.term != r.CurrentTerm() || !t.unanswered[id]
 }
 
-// pass makes one attempt to pass the lead to a member. It may have succeeded although an error comes back.
+// pass makes one attempt to transfer leadership to a member. The transfer may have succeeded even if pass returns an
+// error.
 func (t *transfers) pass(r passer, to raft.Server) error {
 	term := r.CurrentTerm()
 	if !t.begin(term, to.ID) {
@@ -58,7 +61,7 @@ func (t *transfers) pass(r passer, to raft.Server) error {
 	began := time.Now()
 	err := r.TransferLead(to)
 	if err == nil || time.Since(began) < consensus.ElectionTimeout {
-		t.answered(term, to.ID) // Raft gives up after its election timeout: it has heard before
+		t.answered(term, to.ID) // Raft gives up only after the election timeout, so the member responded
 	}
 	return err
 }
@@ -84,7 +87,7 @@ func (t *transfers) answered(term uint64, id raft.ServerID) {
 	}
 }
 
-// successor is a voter that may be asked to lead; one that answers, if there is any.
+// successor returns a voter to which leadership may be transferred, preferring a reachable one.
 func (ms *Membership) successor() (raft.Server, error) {
 	var found raft.Server
 	for _, v := range ms.raft.Voters() {
@@ -101,7 +104,7 @@ func (ms *Membership) successor() (raft.Server, error) {
 	return found, nil
 }
 
-// PassLead makes another voter the leader, if one can be. It tries each at most once in a term that does not answer.
+// PassLead transfers leadership to another voter, if possible. It tries each unresponsive voter at most once per term.
 func (ms *Membership) PassLead() error {
 	var errs []error
 	for ms.raft.Elected() {
@@ -114,14 +117,14 @@ func (ms *Membership) PassLead() error {
 		}
 		errs = append(errs, err)
 		if ms.transfers.may(ms.raft, to.ID) {
-			break // it has answered: the caller may try again
+			break // the voter responded, so the caller may try again
 		}
 	}
 	return errors.Join(errs...)
 }
 
 const (
-	transferTimeout = 20 * time.Second // with all attempts
+	transferTimeout = 20 * time.Second // for all attempts together
 	transferDelay   = 200 * time.Millisecond
 )
 
@@ -140,7 +143,8 @@ func (ms *Membership) Transfer(ctx context.Context, r *rpc.TransferRequest) (*rp
 	return &rpc.TransferReply{Leader: leader}, nil
 }
 
-// transfer makes the voter called name the leader, any other when name is empty, and returns who leads then.
+// transfer makes the voter called name the leader, or any other voter if name is empty. It returns the new leader's
+// name.
 func (ms *Membership) transfer(ctx context.Context, name string) (string, error) {
 	if name == ms.raft.Name() {
 		return name, nil
@@ -155,7 +159,7 @@ func (ms *Membership) transfer(ctx context.Context, name string) (string, error)
 			return leader, nil
 		}
 		if !ms.raft.Elected() {
-			return "", ms.raft.NotLeader() // somebody else leads: the caller asks there
+			return "", ms.raft.NotLeader() // another node is the leader; the caller retries there
 		}
 		ms.log.Debug("leadership transfer", "to", name, "err", err)
 		if backoff.Sleep(ctx, transferDelay) != nil {
@@ -164,7 +168,7 @@ func (ms *Membership) transfer(ctx context.Context, name string) (string, error)
 	}
 }
 
-// candidate returns the member that is to lead, any that may when the name is empty.
+// candidate returns the member called name if it can become the leader, or any suitable voter if name is empty.
 func (ms *Membership) candidate(name string) (raft.Server, error) {
 	members := ms.raft.Members()
 	voters := ms.raft.Voters()
@@ -188,7 +192,8 @@ func (ms *Membership) candidate(name string) (raft.Server, error) {
 	return members[i], nil
 }
 
-// otherLeader waits until another node leads and returns its name, "" when this one goes on.
+// otherLeader waits until another node is the leader and returns its name. It returns "" if this node is the leader or
+// ctx is canceled.
 func (ms *Membership) otherLeader(ctx context.Context) string {
 	for !ms.raft.Elected() {
 		if _, id := ms.raft.Core().LeaderWithID(); id != "" && string(id) != ms.raft.ID() {
@@ -201,7 +206,7 @@ func (ms *Membership) otherLeader(ctx context.Context) string {
 	return ""
 }
 
-// HandOver makes another voter the leader, if one can be. Raft gives each its election timeout.
+// HandOver is like PassLead, but only logs a failure. Each attempt can take up to Raft's election timeout.
 func (ms *Membership) HandOver() {
 	if err := ms.PassLead(); err != nil {
 		ms.log.Info("leadership was not handed over", "err", err)

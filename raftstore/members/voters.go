@@ -9,17 +9,18 @@ import (
 	"github.com/weirstor/weir/raftstore/consensus"
 )
 
-// VoterGoneAfter is how long a voter may be silent before a node that only follows takes its vote. Groups are not moved
-// for that: the node may come back with its content.
+// VoterGoneAfter is how long a voter may be unreachable before a non-voter is promoted in its place. Its groups are not
+// moved, because the node may come back with its data.
 const VoterGoneAfter = 5 * time.Minute
 
-// suffrage is a change of who votes.
+// suffrage is a change to the set of voters.
 type suffrage struct {
 	promote, demote raft.ServerID
 }
 
-// nextSuffrage decides who should vote. Members beyond votersMax only follow; when a voter has been silent for goneAfter
-// and a follower answers, the vote passes to that. silent tells how long a member has not answered, -1: it answers.
+// nextSuffrage decides the next change to the voters. Members beyond votersMax are non-voters. If a voter has been
+// unreachable for goneAfter and a non-voter is reachable, they swap roles. silent returns how long a member has been
+// unreachable, or -1 if it is reachable.
 func nextSuffrage(members []raft.Server, votersMax int, goneAfter time.Duration, silent func(raft.ServerID) time.Duration) suffrage {
 	voters := 0
 	var gone, ready raft.ServerID
@@ -41,11 +42,11 @@ func nextSuffrage(members []raft.Server, votersMax int, goneAfter time.Duration,
 	case voters < votersMax:
 		return suffrage{promote: ready}
 	default:
-		return suffrage{demote: gone} // its vote is given away in the next round
+		return suffrage{demote: gone} // the non-voter is promoted in the next round
 	}
 }
 
-// passVotes makes one change of who votes, if one is due.
+// passVotes makes one change to the set of voters, if one is due.
 func (ms *Membership) passVotes() error {
 	now := ms.reports.clock()
 	members := ms.raft.Members()
