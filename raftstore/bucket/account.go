@@ -10,15 +10,16 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// Account says where the keys for a bucket come from. The zero value is the environment. Nobody is asked for keys unless Role is set:
-// keys that are missing are an error, and never a reason to act as the machine.
+// Account selects the source of a bucket's credentials. The zero value uses the environment. No metadata service is
+// contacted unless Role is set: missing credentials are an error, never a reason to fall back to the machine's role.
 type Account struct {
-	File         string // as LoadCredentials reads it; read again for each call
-	Role         bool   // those of the machine's role: of an EC2 instance, an ECS task, or a web identity
-	RoleEndpoint string // URL of the only server that is asked for them; "": those that AWS's own tools ask
+	File         string // a file in the format of LoadCredentials; read again for each call
+	Role         bool   // use the role of the EC2 instance, ECS task or web identity
+	RoleEndpoint string // URL of the only server to ask for role credentials; "" uses the AWS defaults
 }
 
-// Credentials returns the keys of the account, which follow its changes. It makes no call. ErrCredentials.
+// Credentials returns the account's credentials, which refresh themselves when the file or role changes. It makes no
+// network call. Its errors wrap ErrCredentials.
 func (a Account) Credentials() (Credentials, error) {
 	if !a.Role {
 		c, err := LoadCredentials(a.File)
@@ -31,9 +32,9 @@ func (a Account) Credentials() (Credentials, error) {
 	}
 	t := &http.Transport{DisableKeepAlives: true, Proxy: func(r *http.Request) (*url.URL, error) {
 		switch {
-		case only.Host != "" && r.URL.Host != only.Host: // the environment or a redirect names another
+		case only.Host != "" && r.URL.Host != only.Host: // the environment or a redirect names another host
 			return nil, fmt.Errorf("%s is not the role_endpoint", r.URL.Host)
-		case r.URL.Scheme == "http": // a metadata service; through a proxy it would be that of another machine
+		case r.URL.Scheme == "http": // a metadata service; a proxy would reach that of another machine
 			return nil, nil
 		}
 		return http.ProxyFromEnvironment(r)
@@ -45,21 +46,21 @@ func (a Account) Credentials() (Credentials, error) {
 }
 
 const (
-	roleTimeout = 10 * time.Second // of one request for keys
-	rolePause   = time.Second      // between two of them, at least
-	roleRetry   = time.Minute      // after one that failed, while the keys of before are taken
+	roleTimeout = 10 * time.Second // for one request for credentials
+	rolePause   = time.Second      // minimum interval between requests
+	roleRetry   = time.Minute      // interval after a failed request, while the old credentials are still accepted
 )
 
-// keyring gives the S3 client the keys of now. While new ones can not be had it gives those of before, which may still be good: a
-// file is written at this moment, a metadata service is busy.
+// keyring supplies the current credentials to the S3 client. If it cannot get new ones, for example because the file is
+// being rewritten or the metadata service is busy, it supplies the previous ones, which may still be valid.
 type keyring struct {
 	from Credentials
 
 	mu      sync.Mutex
 	keys    credentials.Value
-	err     error     // why they may not be the newest
-	asked   time.Time // for those of the role
-	refused bool      // since then
+	err     error     // error of the latest refresh
+	asked   time.Time // when the role's credentials were last requested
+	refused bool      // the server has rejected the credentials since then
 }
 
 var _ credentials.Provider = (*keyring)(nil)
@@ -68,7 +69,7 @@ func (c Credentials) value() credentials.Value {
 	return credentials.Value{AccessKeyID: c.access, SecretAccessKey: c.secret, SessionToken: c.session, SignerType: credentials.SignatureV4}
 }
 
-// IsExpired has the client ask before each call, unless the keys can not change.
+// IsExpired makes the client call Retrieve before each request, unless the credentials are static.
 func (k *keyring) IsExpired() bool { return k.from.file != "" || k.from.role != nil }
 
 func (k *keyring) Retrieve() (credentials.Value, error) { return k.RetrieveWithCredContext(nil) }
@@ -96,7 +97,7 @@ func (k *keyring) RetrieveWithCredContext(cc *credentials.CredContext) (credenti
 	return k.keys, nil
 }
 
-// dueLocked reports whether the role is to be asked for keys.
+// dueLocked reports whether it is time to request the role's credentials again.
 func (k *keyring) dueLocked() bool {
 	since := time.Since(k.asked)
 	switch {
@@ -108,7 +109,7 @@ func (k *keyring) dueLocked() bool {
 	return k.from.role.IsExpired() && (k.err == nil || since > roleRetry)
 }
 
-// refuse notes that the server does not take the keys, and returns why there are no newer ones, if there is a reason.
+// refuse records that the server rejected the credentials, and returns the error of the latest refresh, if any.
 func (k *keyring) refuse() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()

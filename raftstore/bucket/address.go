@@ -8,24 +8,24 @@ import (
 	"strings"
 )
 
-// ErrAddress says that what was configured is not the address of a bucket.
+// ErrAddress means that the configured bucket address is invalid.
 var ErrAddress = errors.New("not the address of a bucket")
 
-// Address is where a bucket is.
+// Address is the location of a bucket.
 type Address struct {
 	Host   string // HOST or HOST:PORT
 	TLS    bool
 	Bucket string
-	Prefix string // of all names; "" or without a slash at its ends
+	Prefix string // prefix of all object names; may be empty, and has no leading or trailing slash
 }
 
 var bucketName = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`)
 
-// ParseAddress reads http[s]://HOST[:PORT]/BUCKET[/PREFIX]. Keys do not belong into it.
+// ParseAddress parses http[s]://HOST[:PORT]/BUCKET[/PREFIX]. It rejects an address that contains credentials.
 func ParseAddress(s string) (Address, error) {
 	u, err := url.Parse(s)
 	if err != nil {
-		return Address{}, fmt.Errorf("%w: it does not parse as a URL", ErrAddress) // the error would repeat what it has
+		return Address{}, fmt.Errorf("%w: it does not parse as a URL", ErrAddress) // err would quote the address, which may contain secrets
 	}
 	name, prefix, _ := strings.Cut(strings.Trim(u.Path, "/"), "/")
 	a := Address{Host: u.Host, TLS: u.Scheme == "https", Bucket: name, Prefix: prefix}
@@ -42,7 +42,7 @@ func ParseAddress(s string) (Address, error) {
 	return a, nil
 }
 
-// String returns what ParseAddress reads.
+// String formats the address as ParseAddress expects it.
 func (a Address) String() string {
 	scheme := "http"
 	if a.TLS {

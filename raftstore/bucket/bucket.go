@@ -16,22 +16,22 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// objectBytesMax bounds what is read as a whole.
+// objectBytesMax is the maximum size of an object that is read whole.
 const objectBytesMax = pack.MaxBytes
 
-// Options configure a Bucket. Client and Cluster are needed.
+// Options configure a Bucket. Client and Cluster are required.
 type Options struct {
 	Client  Client
 	Cluster ident.ClusterID
-	Node    string // name, for its probe
-	Name    string // of the bucket at its server
+	Node    string // the node's name, used for its probe and clock objects
+	Name    string // the bucket's name on the server
 	Prefix  string
-	Cache   *Cache // nil: nothing is kept
+	Cache   *Cache // nil disables caching
 	Logger  *slog.Logger
 
-	CallTimeout time.Duration // for which nothing may move in one try of a call; default 30 s
-	Tries       int           // of a call; default 4
-	RetryMin    time.Duration // before the second try, doubled before each further one; default 200 ms
+	CallTimeout time.Duration // how long an attempt may go without progress; default 30 s
+	Tries       int           // attempts per call; default 4
+	RetryMin    time.Duration // delay before the second attempt, doubled for each further one; default 200 ms
 }
 
 func (o *Options) fill() {
@@ -54,10 +54,10 @@ type Bucket struct {
 	opt   Options
 	stats stats
 
-	clocking, probing sync.Mutex // locked while the object of that name is in use
+	clocking, probing sync.Mutex // held while the clock or probe object is in use
 }
 
-// New returns a Bucket. It makes no call yet.
+// New returns a Bucket without contacting the server.
 func New(opt Options) (*Bucket, error) {
 	if opt.Client == nil || opt.Cluster.IsZero() {
 		return nil, errors.New("bucket: no client or no cluster given")
@@ -75,9 +75,9 @@ func (b *Bucket) object(id pack.ID) string {
 	return b.name("packs", s[2:4], s)
 }
 
-// Identity returns the name by which the cluster knows the bucket. With found a bucket that has none gets one; without, it is
-// ErrNotFound. Whoever gives it writes the same bytes, so that it does not matter whose come last, or late: not every server has
-// conditional writes.
+// Identity returns the ID by which the cluster recognizes the bucket. If the bucket has none, Identity creates it if
+// found is set, and otherwise returns ErrNotFound. Every node would create the same ID, so the order of concurrent or
+// delayed writes does not matter. This is needed because not all servers support conditional writes.
 func (b *Bucket) Identity(ctx context.Context, found bool) (ident.UUID, error) {
 	name := b.name("bucket")
 	var id ident.UUID
@@ -99,7 +99,7 @@ func (b *Bucket) Identity(ctx context.Context, found bool) (ident.UUID, error) {
 	return ident.UUID(got), nil
 }
 
-// Rename gives the bucket another identity: who knows it by the old one takes it for a foreign one from now on.
+// Rename gives the bucket a new identity. Nodes that know the old identity then treat the bucket as foreign.
 func (b *Bucket) Rename(ctx context.Context, id ident.UUID) error {
 	if err := b.overwrite(ctx, b.name("bucket"), id[:]); err != nil {
 		return fmt.Errorf("name the bucket: %w", err)
@@ -107,24 +107,24 @@ func (b *Bucket) Rename(ctx context.Context, id ident.UUID) error {
 	return nil
 }
 
-// Stat returns the size of an object in bytes. ErrNotFound when there is none.
+// Stat returns the size of an object in bytes, or ErrNotFound.
 func (b *Bucket) Stat(ctx context.Context, id pack.ID) (int64, error) {
 	i, err := try(ctx, b, "stat", 0, func(ctx context.Context) (Info, error) { return b.opt.Client.Stat(ctx, b.object(id)) })
 	return i.Size, err
 }
 
-// Put stores an object under its ID, durable on return.
+// Put durably stores an object and returns its ID, which is the digest of content.
 func (b *Bucket) Put(ctx context.Context, content []byte) (pack.ID, error) {
 	id := pack.Sum(content)
-	return id, b.overwrite(ctx, b.object(id), content) // what has this name has this content
+	return id, b.overwrite(ctx, b.object(id), content) // safe, because the name determines the content
 }
 
-// Fetch returns n bytes of an object at off, past the cache. ErrNotFound when there is no such object.
+// Fetch reads n bytes of an object at off, bypassing the cache. It returns ErrNotFound if there is no such object.
 func (b *Bucket) Fetch(ctx context.Context, id pack.ID, off, n uint32) ([]byte, error) {
 	return b.get(ctx, b.object(id), int64(off), int64(n))
 }
 
-// Cached returns the range if the cache has it; nil: it has not. The caller checks it.
+// Cached returns a range from the cache, or nil on a miss. The caller must verify the bytes.
 func (b *Bucket) Cached(id pack.ID, off, n uint32) []byte {
 	got := b.opt.Cache.get(id, off, n)
 	if got != nil {
@@ -133,7 +133,7 @@ func (b *Bucket) Cached(id pack.ID, off, n uint32) []byte {
 	return got
 }
 
-// Keep gives the cache a range that was checked. A nil content removes the range.
+// Keep adds a verified range to the cache. If content is nil, it evicts the range.
 func (b *Bucket) Keep(id pack.ID, off uint32, content []byte) {
 	if content == nil {
 		b.opt.Cache.drop(id, off)
@@ -142,7 +142,8 @@ func (b *Bucket) Keep(id pack.ID, off uint32, content []byte) {
 	b.opt.Cache.put(id, off, content)
 }
 
-// Check reads an object whole and compares it with its ID. ErrNotFound, or ErrDamaged.
+// Check reads a whole object and verifies it against its ID and size. It returns ErrNotFound or ErrDamaged if the
+// object is missing or corrupt.
 func (b *Bucket) Check(ctx context.Context, id pack.ID, size uint32) error {
 	got, err := b.get(ctx, b.object(id), 0, -1)
 	if err != nil {
@@ -154,7 +155,7 @@ func (b *Bucket) Check(ctx context.Context, id pack.ID, size uint32) error {
 	return nil
 }
 
-// Delete removes an object; one that is not there is no error.
+// Delete removes an object. A missing object is not an error.
 func (b *Bucket) Delete(ctx context.Context, id pack.ID) error {
 	return b.remove(ctx, b.object(id))
 }
@@ -173,7 +174,7 @@ type Found struct {
 	Age  time.Duration // by the server's clock
 }
 
-// List calls f with every object, until f fails. What has another name is left alone.
+// List calls f for each store pack in the bucket, until f returns an error. It skips objects with other names.
 func (b *Bucket) List(ctx context.Context, f func(Found) error) error {
 	now, err := b.clock(ctx)
 	if err != nil {
@@ -188,7 +189,7 @@ func (b *Bucket) List(ctx context.Context, f func(Found) error) error {
 	})
 }
 
-// clock returns the server's time: that of an object that was just written.
+// clock returns the server's time, by writing an object and reading its modification time.
 func (b *Bucket) clock(ctx context.Context) (time.Time, error) {
 	b.clocking.Lock()
 	defer b.clocking.Unlock()
@@ -203,7 +204,7 @@ func (b *Bucket) clock(ctx context.Context) (time.Time, error) {
 	return i.Changed, b.remove(ctx, name)
 }
 
-// Probe writes, reads and deletes an object, and says what does not work.
+// Probe tests the bucket by writing, reading and deleting an object. The error names the step that failed.
 func (b *Bucket) Probe(ctx context.Context) error {
 	b.probing.Lock()
 	defer b.probing.Unlock()

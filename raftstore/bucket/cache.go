@@ -13,15 +13,15 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 )
 
-// Cache keeps ranges of objects in files of a local folder, those used last, up to a number of bytes. What it returns is
-// not checked: files are written without a sync, and may be damaged. A nil *Cache keeps nothing. Safe for concurrent use.
+// Cache is a size-limited LRU cache of object ranges, stored as files in a local directory. The files are not synced
+// and may be corrupt, so callers must verify the data. A nil *Cache stores nothing. Cache is safe for concurrent use.
 type Cache struct {
 	dir      string
 	bytesMax int64
 
 	mu    sync.Mutex
 	bytes int64
-	order list.List // of *cachedRange, the one used last in front
+	order list.List // of *cachedRange, most recently used first
 	files map[rangeKey]*list.Element
 }
 
@@ -35,11 +35,11 @@ type cachedRange struct {
 	bytes int64
 }
 
-// fileCost is what a file is counted as beside its content.
+// fileCost is the overhead in bytes that is charged for each file.
 const fileCost = 4096
 
-// OpenCache opens the cache in dir, which it creates if absent, and takes over what is there. Files that are not ranges of
-// objects are refused, so that a wrong folder is not emptied.
+// OpenCache opens the cache in dir, creating the directory if necessary, and adopts the existing entries. It fails if
+// dir contains other files, so that a misconfigured directory is not emptied.
 func OpenCache(dir string, bytesMax int64) (*Cache, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("cache of the bucket: %w", err)
@@ -84,7 +84,7 @@ func parseKey(name string) (rangeKey, error) {
 
 func (c *Cache) path(name string) string { return filepath.Join(c.dir, name) }
 
-// addLocked enters a file, and removes those used longest ago until the bound has.
+// addLocked registers a file, and evicts the least recently used files until the cache is within its limit.
 func (c *Cache) addLocked(k rangeKey, n int64) {
 	if e := c.files[k]; e != nil {
 		c.forgetLocked(e)
@@ -94,7 +94,7 @@ func (c *Cache) addLocked(k rangeKey, n int64) {
 	for c.bytes > c.bytesMax && c.order.Len() > 0 {
 		old := c.order.Back()
 		c.forgetLocked(old)
-		_ = os.Remove(c.path(old.Value.(*cachedRange).String())) // it counts no more; a leftover is found at the next start
+		_ = os.Remove(c.path(old.Value.(*cachedRange).String())) // on failure, the next start finds the file
 	}
 }
 
@@ -104,7 +104,7 @@ func (c *Cache) forgetLocked(e *list.Element) {
 	c.bytes -= r.bytes
 }
 
-// get returns a range of n bytes, nil if it is not here whole.
+// get returns a range of n bytes, or nil if the cache does not have exactly that range.
 func (c *Cache) get(id pack.ID, off, n uint32) []byte {
 	if c == nil {
 		return nil
@@ -127,7 +127,7 @@ func (c *Cache) get(id pack.ID, off, n uint32) []byte {
 	return b
 }
 
-// put keeps a range. That it can not be kept is no error: it is read from the bucket again.
+// put stores a range. It ignores failures, because the range can be read from the bucket again.
 func (c *Cache) put(id pack.ID, off uint32, b []byte) {
 	if c == nil || int64(len(b))+fileCost > c.bytesMax {
 		return
@@ -146,7 +146,7 @@ func (c *Cache) put(id pack.ID, off uint32, b []byte) {
 			return
 		}
 	}
-	_ = os.Remove(f.Name()) // or at the next start
+	_ = os.Remove(f.Name()) // on failure, the next start removes it
 }
 
 // drop removes a range.
@@ -163,7 +163,7 @@ func (c *Cache) drop(id pack.ID, off uint32) {
 	}
 }
 
-// Bytes is what the files take, bytes.
+// Bytes returns the size of the cache in bytes, including fileCost.
 func (c *Cache) Bytes() int64 {
 	if c == nil {
 		return 0

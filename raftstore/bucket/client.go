@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// What a Client can come back with. Other errors may be gone at the next try.
+// Errors returned by a Client. Any other error may be temporary.
 var (
 	ErrNotFound = errors.New("object is not in the bucket")
 	ErrExists   = errors.New("object is in the bucket already")
-	ErrRefused  = errors.New("the S3 server refuses it")      // wrong keys, no bucket, no right to it
-	ErrAway     = errors.New("the bucket can not be reached") // after all tries
+	ErrRefused  = errors.New("the S3 server refuses it")      // wrong credentials, no such bucket, or access denied
+	ErrAway     = errors.New("the bucket can not be reached") // all attempts have failed
 	ErrDamaged  = errors.New("object is damaged")
 )
 
@@ -22,15 +22,17 @@ type Info struct {
 	Changed time.Time // by the server's clock
 }
 
-// Client makes single calls to an S3 server. Safe for concurrent use. Calls end with their contexts.
+// Client makes individual calls to an S3 server, without retries. It is safe for concurrent use. Canceling the context
+// aborts a call.
 type Client interface {
-	// Put stores an object, durable on return. With fresh an object of the name is ErrExists, where the server can tell.
+	// Put durably stores an object. If fresh is set and the object exists, Put returns ErrExists, provided that the
+	// server can detect that.
 	Put(ctx context.Context, name string, b []byte, fresh bool) error
-	// Get returns n bytes of an object at off; n < 0: all to its end. Fewer bytes than asked for are ErrDamaged.
+	// Get returns n bytes of an object at off, or everything to its end if n < 0. A short read is ErrDamaged.
 	Get(ctx context.Context, name string, off, n int64) ([]byte, error)
 	// Stat describes an object.
 	Stat(ctx context.Context, name string) (Info, error)
-	// Delete removes an object; one that is not there is no error.
+	// Delete removes an object. A missing object is not an error.
 	Delete(ctx context.Context, name string) error
 	// List calls f with every object whose name begins with prefix, until f fails.
 	List(ctx context.Context, prefix string, f func(Info) error) error

@@ -11,18 +11,18 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// ErrCredentials says that there are no usable keys.
+// ErrCredentials means that no usable credentials were found.
 var ErrCredentials = errors.New("no keys for the bucket")
 
-// Credentials are the keys of an account of an S3 server. They format as nothing, so that they reach no log.
+// Credentials are the access keys of an S3 account. Formatting them hides their values, so that they never reach a log.
 type Credentials struct {
 	access, secret, session string
 
-	file string               // that has newer ones; "": none
-	role credentials.Provider // that has them; nil: none
+	file string               // file from which to refresh the keys; "" if none
+	role credentials.Provider // role provider that supplies the keys; nil if none
 }
 
-// NewCredentials returns keys; session may be "".
+// NewCredentials returns static credentials. session may be "".
 func NewCredentials(access, secret, session string) Credentials {
 	return Credentials{access: access, secret: secret, session: session}
 }
@@ -33,15 +33,16 @@ func (Credentials) String() string { return "(keys)" }
 // GoString keeps the keys out of what is printed.
 func (Credentials) GoString() string { return "(keys)" }
 
-// Names of the environment and of the lines of a file of keys.
+// Names of the environment variables, which are also used in a credentials file.
 const (
 	envAccess  = "AWS_ACCESS_KEY_ID"
 	envSecret  = "AWS_SECRET_ACCESS_KEY"
 	envSession = "AWS_SESSION_TOKEN"
 )
 
-// LoadCredentials reads the keys from file, or from the environment when file is "". The file has lines
-// NAME=VALUE with the names of the environment (case does not matter, spaces around = neither); only its owner may read it.
+// LoadCredentials reads credentials from file, or from the environment if file is "". The file consists of NAME=VALUE
+// lines with the names of the environment variables. The case of the names and spaces around = are ignored. Only the
+// file's owner may have access to it.
 func LoadCredentials(file string) (Credentials, error) {
 	get := os.Getenv
 	where := "the environment"

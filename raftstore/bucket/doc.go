@@ -1,14 +1,15 @@
-// Package bucket keeps the store packs of a whole cluster as objects of one bucket of an S3 server.
+// Package bucket stores the store packs of a whole cluster as objects in one S3 bucket.
 //
-// The names below the configured prefix, if any:
+// The object names, below the configured prefix if there is one, are:
 //
-//	CLUSTER/bucket            16 bytes: the identity of this bucket, given by the leader of the cluster
-//	CLUSTER/packs/ab/01abcd…  an object: its folder is the first byte of its digest, its name its pack ID
-//	CLUSTER/keys/0123…        a data key, wrapped, with which objects are encrypted; its name is the ID of the key
-//	CLUSTER/probe/NODE        written, read and deleted to see whether the bucket works
-//	CLUSTER/clock/NODE        written and deleted to learn the time of the server
+//	CLUSTER/bucket            16 bytes: the identity of this bucket, assigned by the cluster's leader
+//	CLUSTER/packs/ab/01abcd…  a store pack: the directory is the first byte of its digest, the name is its pack ID
+//	CLUSTER/keys/0123…        a wrapped data key that encrypts objects, named by its key ID
+//	CLUSTER/past/GROUP/…      the history of a group's recovery points; see package past
+//	CLUSTER/probe/NODE        written, read and deleted to test the bucket
+//	CLUSTER/clock/NODE        written and deleted to read the server's clock
 //
-// An object is never changed: its name is the digest of its bytes, and the bytes have a random number, so that the same
-// name is never given twice. A Bucket ends calls in which nothing moves and tries again what may work later; it says when the
-// bucket has stopped to answer. Cache keeps ranges of objects on local disk.
+// A store pack in the bucket is immutable. Its name is the digest of its content, which includes a random nonce so that
+// no name is ever reused. A Bucket cancels stalled calls, retries temporary failures, and reports when the server is
+// unreachable. Cache stores ranges of objects on a local disk.
 package bucket

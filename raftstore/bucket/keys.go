@@ -10,7 +10,7 @@ import (
 
 func (b *Bucket) keyName(id keys.ID) string { return b.name("keys", id.String()) }
 
-// PutKey stores a wrapped data key under its ID, durable on return. fresh leaves one that is there as it is.
+// PutKey durably stores a wrapped data key under its ID. If fresh is set, an existing key is left unchanged.
 func (b *Bucket) PutKey(ctx context.Context, id keys.ID, content []byte, fresh bool) error {
 	if !fresh {
 		return b.overwrite(ctx, b.keyName(id), content)
@@ -21,12 +21,12 @@ func (b *Bucket) PutKey(ctx context.Context, id keys.ID, content []byte, fresh b
 	return nil
 }
 
-// Key returns a wrapped data key. ErrNotFound when there is none of the ID.
+// Key returns the wrapped data key with the given ID, or ErrNotFound.
 func (b *Bucket) Key(ctx context.Context, id keys.ID) ([]byte, error) {
 	return b.get(ctx, b.keyName(id), 0, -1)
 }
 
-// Keys lists the IDs of all data keys. What has another name is left alone.
+// Keys returns the IDs of all data keys. It skips objects with other names.
 func (b *Bucket) Keys(ctx context.Context) ([]keys.ID, error) {
 	var out []keys.ID
 	prefix := b.name("keys") + "/"

@@ -5,22 +5,22 @@ import (
 	"strings"
 )
 
-// PutPast stores an object with what package past tells of a group, durable on return.
+// PutPast durably stores one part of a group's history. See package past.
 func (b *Bucket) PutPast(ctx context.Context, name string, content []byte) error {
 	return b.overwrite(ctx, b.name("past", name), content)
 }
 
-// Past returns such an object. ErrNotFound when there is none of the name.
+// Past returns an object that PutPast stored, or ErrNotFound.
 func (b *Bucket) Past(ctx context.Context, name string) ([]byte, error) {
 	return b.get(ctx, b.name("past", name), 0, -1)
 }
 
-// DeletePast removes such an object; one that is not there is no error.
+// DeletePast removes an object that PutPast stored. A missing object is not an error.
 func (b *Bucket) DeletePast(ctx context.Context, name string) error {
 	return b.remove(ctx, b.name("past", name))
 }
 
-// Pasts lists the names of such objects that begin with prefix.
+// Pasts returns the names of the objects stored by PutPast that start with prefix.
 func (b *Bucket) Pasts(ctx context.Context, prefix string) ([]string, error) {
 	root := b.name("past") + "/"
 	var out []string

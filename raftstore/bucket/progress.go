@@ -9,13 +9,14 @@ import (
 	"time"
 )
 
-// errStalled says that a call was given up because nothing moved.
+// errStalled means that a call was canceled because it made no progress.
 var errStalled = errors.New("nothing was sent or received")
 
-// movedKey finds in the context of a call the function that hears of its progress.
+// movedKey is the context key for the function that is called whenever a call makes progress.
 type movedKey struct{}
 
-// whileMoving makes a call, and ends it when no byte has passed for so long. How long it takes in all is the line's matter.
+// whileMoving runs call, and cancels it if no bytes are transferred for the duration limit. The total time is not
+// limited, because it depends on the speed of the link.
 func whileMoving[T any](ctx context.Context, limit time.Duration, call func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -28,7 +29,7 @@ func whileMoving[T any](ctx context.Context, limit time.Duration, call func(cont
 	return got, err
 }
 
-// watchedTransport tells whileMoving of the bytes of requests and answers.
+// watchedTransport reports the progress of requests and responses to whileMoving.
 type watchedTransport struct{ next http.RoundTripper }
 
 func (t watchedTransport) RoundTrip(r *http.Request) (*http.Response, error) {

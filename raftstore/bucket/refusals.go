@@ -7,7 +7,7 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// ErrNoBucket is the ErrRefused of a server that has no bucket of the name.
+// ErrNoBucket means that the server has no bucket with the configured name. It wraps ErrRefused.
 var ErrNoBucket = fmt.Errorf("%w: there is no bucket", ErrRefused)
 
 // ClockRefused reports whether the server has refused a request because its clock and this machine's are too far apart.

@@ -10,17 +10,18 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// bufferedMin is the size from which an upload may seem to stand while it goes on: buffers on the way take megabytes at once, and a
-// slow line empties them unseen. Each further try of it waits twice as long.
+// bufferedMin is the size above which an upload can appear stalled although it is progressing: network buffers accept
+// megabytes at once, and a slow link then drains them invisibly. After each stall of such an upload, the timeout
+// doubles.
 const bufferedMin = 64 << 10
 
-// final reports whether an error will be the same at the next try.
+// final reports whether err is permanent, so that a retry is pointless.
 func final(err error) bool {
 	return errors.Is(err, ErrNotFound) || errors.Is(err, ErrExists) || errors.Is(err, ErrRefused) || errors.Is(err, ErrDamaged)
 }
 
-// try makes a call until it succeeds, fails for good, or the tries are used up: ErrAway then. written is what a call that
-// succeeds has written, bytes.
+// try runs call until it succeeds or fails permanently. It returns ErrAway if all attempts fail. written is the number
+// of bytes that a successful call uploads.
 func try[T any](ctx context.Context, b *Bucket, what string, written int, call func(context.Context) (T, error)) (T, error) {
 	again := backoff.Policy{First: b.opt.RetryMin, Max: time.Minute}
 	wait, limit := time.Duration(0), b.opt.CallTimeout
@@ -49,7 +50,7 @@ func try[T any](ctx context.Context, b *Bucket, what string, written int, call f
 	}
 }
 
-// list makes one try: f would hear of objects twice.
+// list makes only one attempt, because a retry would pass objects to f twice.
 func (b *Bucket) list(ctx context.Context, prefix string, f func(Info) error) error {
 	_, err := whileMoving(ctx, 2*b.opt.CallTimeout, func(ctx context.Context) (struct{}, error) {
 		return struct{}{}, b.opt.Client.List(ctx, prefix, f)

@@ -21,8 +21,8 @@ import (
 type S3Options struct {
 	Address Address
 	Keys    Credentials
-	Region  string // "": the one that the server names
-	CAFile  string // certificates that the server's leads to, PEM; "": those of the system
+	Region  string // if "", the region that the server reports
+	CAFile  string // PEM file of CAs for the server's certificate; "" uses the system's
 }
 
 // s3 is a Client of an S3 server.
@@ -42,7 +42,7 @@ type regional struct {
 
 var _ Client = (*s3)(nil)
 
-// NewS3 returns a Client. It makes no call yet, and one try for each call.
+// NewS3 returns a Client without contacting the server. The Client does not retry calls.
 func NewS3(opt S3Options) (Client, error) {
 	t, err := transport(opt)
 	if err != nil {
@@ -66,8 +66,8 @@ func (s *s3) signFor(region string) error {
 	return nil
 }
 
-// inRegion makes a call, and once more when the server refuses it and names another region. Asking for the region beforehand
-// would take a right that accounts need not have.
+// inRegion runs call, and repeats it once if the server rejects it and names another region. Querying the region in
+// advance would need a permission that the account may not have.
 func (s *s3) inRegion(call func(*minio.Client) error) error {
 	c := s.now.Load()
 	err := call(c.Client)
@@ -89,7 +89,7 @@ func transport(opt S3Options) (*http.Transport, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.ResponseHeaderTimeout = 0 // whileMoving decides
+	t.ResponseHeaderTimeout = 0 // whileMoving enforces the timeout
 	t.MaxIdleConnsPerHost = 16
 	if opt.CAFile == "" {
 		return t, nil
@@ -106,11 +106,11 @@ func transport(opt S3Options) (*http.Transport, error) {
 	return t, nil
 }
 
-// Put implements Client. The server compares the MD5 of what arrives.
+// Put implements Client. The server verifies the upload against its MD5.
 func (s *s3) Put(ctx context.Context, name string, b []byte, fresh bool) error {
 	opt := minio.PutObjectOptions{SendContentMd5: true, DisableMultipart: true, ContentType: "application/octet-stream"}
 	if fresh {
-		if _, err := s.Stat(ctx, name); err == nil { // some servers refuse the condition, others pass over it
+		if _, err := s.Stat(ctx, name); err == nil { // some servers reject conditional writes, others ignore the condition
 			return fmt.Errorf("put %s: %w", name, ErrExists)
 		}
 		opt.SetMatchETagExcept("*")
@@ -196,7 +196,7 @@ func (s *s3) List(ctx context.Context, prefix string, f func(Info) error) error 
 	return cmp.Or(ended, s.named("list", prefix, err), ctx.Err())
 }
 
-// named gives what the server answers the meaning that callers know.
+// named translates an error from the server into this package's errors, and adds the operation and object name.
 func (s *s3) named(what, name string, err error) error {
 	if err == nil {
 		return nil

@@ -10,25 +10,26 @@ import (
 // Calls are the kinds of calls that are counted.
 var Calls = []string{"put", "get", "stat", "delete"}
 
-// LatencyBounds are the upper bounds of the classes of Latency, in seconds; one more class has what takes longer.
+// LatencyBounds are the upper bounds, in seconds, of the histogram buckets in CallStats.Latency. One more bucket counts
+// slower calls.
 var LatencyBounds = []float64{0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30}
 
 // CallStats count the calls of one kind.
 type CallStats struct {
 	Count   uint64
 	Errors  uint64
-	Seconds float64  // all together
-	Latency []uint64 // calls by LatencyBounds
+	Seconds float64  // total duration
+	Latency []uint64 // histogram of the calls by LatencyBounds
 }
 
-// Stats say what has passed between a node and its bucket since the node was started.
+// Stats describes the traffic between a node and its bucket since the node started.
 type Stats struct {
 	Written, Read int64 // bytes of content
 	CacheHits     int64
 	CacheBytes    int64
 	Calls         map[string]CallStats
-	Err           error     // of the last call that failed, while none has succeeded since
-	Since         time.Time // when the first of those calls failed
+	Err           error     // error of the latest call; nil if that call succeeded
+	Since         time.Time // time of the first failure since the last success
 }
 
 type stats struct {
@@ -40,7 +41,7 @@ type stats struct {
 	since time.Time
 }
 
-// call counts one call. That an object is not there, or there already, is an answer and no error.
+// call records one call. ErrNotFound and ErrExists are normal responses and do not count as errors.
 func (s *stats) call(what string, took time.Duration, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -74,7 +75,7 @@ func failed(err error) bool {
 	return err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrExists)
 }
 
-// Stats returns what has passed so far.
+// Stats returns the current statistics.
 func (b *Bucket) Stats() Stats {
 	s := &b.stats
 	out := Stats{Written: s.written.Load(), Read: s.read.Load(), CacheHits: s.hits.Load(), CacheBytes: b.opt.Cache.Bytes(), Calls: map[string]CallStats{}}
