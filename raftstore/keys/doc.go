@@ -1,9 +1,9 @@
-// Package keys encrypts what a provider node keeps at rest. A Ring holds the data keys of the node's groups, each
-// wrapped by a key file or by a command that asks a key service; what is encrypted names its group and data key, and is
-// encrypted with AES-256-GCM. docs/format-keys.md specifies the bytes.
+// Package keys encrypts a provider node's data at rest with AES-256-GCM. A Ring holds the data keys of the node's
+// groups. Each data key is wrapped (encrypted) with a key file, or by a command that calls a key management service.
+// Every ciphertext names its group and data key. docs/format-keys.md specifies the formats.
 //
-// The ring is the node's own: another replica of a group has other data keys. A data key is durable in the ring before
-// anything is encrypted with it, and is never removed, so what is encrypted can be opened as long as the ring is there and can
-// be unwrapped. A ring that can not be unwrapped is refused at Open, as a whole and by name: a wrong key never looks
-// like damage.
+// Each node has its own ring, so the replicas of a group use different data keys. A data key is durable in the ring
+// before it encrypts anything, and is never removed. Data can therefore be decrypted as long as the ring exists and can
+// be unwrapped. If any key cannot be unwrapped, Open rejects the whole ring and names that key, so that a wrong key is
+// never mistaken for corrupt data.
 package keys

@@ -15,18 +15,18 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// Sizes of the format, docs/format-keys.md, section 1.
+// Sizes in the ciphertext format. See docs/format-keys.md, section 1.
 const (
 	KeyBytes         = 32
 	encryptedVersion = 1
 	nonceBytes       = 24
 	tagBytes         = 16
 	encryptedFixed   = 1 + 16 + 8 // version, group, key
-	// Overhead is what encryption adds to a text, in bytes.
+	// Overhead is the number of bytes that encryption adds to a plaintext.
 	Overhead = encryptedFixed + nonceBytes + tagBytes
 )
 
-// What can be wrong with something encrypted. Only ErrDamaged is damage.
+// Errors from decryption. Only ErrDamaged means that the data is corrupt.
 var (
 	ErrKey     = errors.New("data key can not be had")
 	ErrDamaged = errors.New("sealed bytes are damaged")
@@ -47,9 +47,9 @@ func ParseID(s string) (ID, error) {
 	return ID(b), nil
 }
 
-// secret is a key that encrypts with AES-256-GCM under 24-byte nonces: the first half of the nonce and the key make the
-// key of one message, the second half is the nonce of GCM (C2SP XAES-256-GCM). So nonces can be random, without state,
-// for any number of messages that a node will ever write. Safe for concurrent use.
+// secret is a key for AES-256-GCM with 24-byte nonces (C2SP XAES-256-GCM). The first half of the nonce derives a
+// per-message key, and the second half is the GCM nonce. Random nonces are therefore safe, without any state, for as
+// many messages as a node will ever write. secret is safe for concurrent use.
 type secret struct {
 	block cipher.Block
 	k1    [aes.BlockSize]byte // first subkey of CMAC, NIST SP 800-38B, 6.1
@@ -73,7 +73,7 @@ func newSecret(key []byte) (*secret, error) {
 	return s, nil
 }
 
-// aead returns the cipher of one message. nonce is the first half.
+// aead returns the cipher for one message. It uses only the first half of nonce.
 func (s *secret) aead(nonce []byte) (cipher.AEAD, error) {
 	var key [KeyBytes]byte
 	for i := range byte(2) {
@@ -109,7 +109,7 @@ func (s *secret) encryptWith(dst, nonce, plain, with []byte) []byte {
 	return a.Seal(dst, nonce[12:], plain, with)
 }
 
-// open returns what encrypt got. The result does not alias encrypted.
+// open is the inverse of encrypt. The result does not alias encrypted.
 func (s *secret) open(encrypted, with []byte) ([]byte, error) {
 	if len(encrypted) < nonceBytes+tagBytes {
 		return nil, fmt.Errorf("%w: %d bytes, at least %d", ErrDamaged, len(encrypted), nonceBytes+tagBytes)
@@ -125,7 +125,7 @@ func (s *secret) open(encrypted, with []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// checkOf tells a data key from every other one without giving it away.
+// checkOf returns a key check value, which identifies a data key without revealing it.
 func checkOf(key []byte) (c [8]byte) {
 	m := hmac.New(sha256.New, key)
 	m.Write([]byte("weir data key check"))
@@ -133,18 +133,18 @@ func checkOf(key []byte) (c [8]byte) {
 	return c
 }
 
-// Encrypter encrypts what belongs to one group, with one of its data keys. Safe for concurrent use.
+// Encrypter encrypts one group's data with one of the group's data keys. It is safe for concurrent use.
 type Encrypter struct {
 	group  ident.GroupID
 	id     ID
 	secret *secret
 }
 
-// Key returns the data key's name.
+// Key returns the data key's ID.
 func (s *Encrypter) Key() ID { return s.id }
 
-// Encrypt appends plain, encrypted, to dst. with is bound to it: Open needs the same. Neither is kept; dst must not overlap
-// plain.
+// Encrypt appends the ciphertext of plain to dst. with is associated data: Ring.Open must be given the same bytes.
+// Encrypt retains neither plain nor with. dst must not overlap plain.
 func (s *Encrypter) Encrypt(dst, plain, with []byte) []byte {
 	at := len(dst)
 	dst = append(dst, encryptedVersion)
@@ -153,12 +153,12 @@ func (s *Encrypter) Encrypt(dst, plain, with []byte) []byte {
 	return s.secret.encrypt(dst, plain, bind(dst[at:at+encryptedFixed], with))
 }
 
-// bind is what is authenticated beside the text: the head and what the caller gives.
+// bind returns the full associated data: the ciphertext's header followed by the caller's data.
 func bind(head, with []byte) []byte {
 	return append(append(make([]byte, 0, len(head)+len(with)), head...), with...)
 }
 
-// Owner returns the group and the data key of something encrypted, of which b is at least the beginning.
+// Owner returns the group and data key ID of a ciphertext. b must contain at least its first Overhead bytes.
 func Owner(b []byte) (ident.GroupID, ID, error) {
 	if len(b) < Overhead {
 		return ident.GroupID{}, ID{}, fmt.Errorf("%w: %d bytes, at least %d", ErrDamaged, len(b), Overhead)

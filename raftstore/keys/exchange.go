@@ -6,10 +6,11 @@ import (
 	"slices"
 )
 
-// exportBytesMax bounds the file of one shared key.
+// exportBytesMax is the maximum size of an exported key.
 const exportBytesMax = ringFixed + 10 + entryFixed + 10 + wrappedBytesMax + 4
 
-// Export returns one key of the ring, wrapped, as a file that other rings can Import: a ring of one key, which does not encrypt.
+// Export returns one wrapped key in a form that other rings can Import. The format is that of a ring with a single,
+// inactive key.
 func (r *Ring) Export(id ID) ([]byte, error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -22,9 +23,9 @@ func (r *Ring) Export(id ID) ([]byte, error) {
 	return nil, fmt.Errorf("%w: key %s is not in the key ring %s", ErrKey, id, r.dir)
 }
 
-// Import takes a key that Export of some ring returned into this one, durably on return; what it encrypted can be opened then. It does
-// not encrypt anything new. stale says that Wrapper can not unwrap b, so that what Export returns now should take its place.
-// It may be asked of a nil Ring, which has no keys. Errors: ErrKey when it can not be unwrapped, ErrRing, ErrVersion.
+// Import durably adds a key that another ring exported. The key is used only for decryption. stale means that the
+// current Wrapper cannot unwrap b, so the caller should replace its copy of b with a new Export. Import may be called
+// on a nil Ring, and then fails. It returns ErrKey if the key cannot be unwrapped, ErrRing or ErrVersion.
 func (r *Ring) Import(ctx context.Context, b []byte) (stale bool, err error) {
 	if len(b) > exportBytesMax {
 		return false, fmt.Errorf("%w: a shared key of %d bytes, at most %d", ErrRing, len(b), exportBytesMax)
@@ -49,7 +50,7 @@ func (r *Ring) Import(ctx context.Context, b []byte) (stale bool, err error) {
 	return r.take(ctx, e)
 }
 
-// knows reports whether the ring has the key; two keys of one name are refused.
+// knows reports whether the ring has the key. It returns an error if the ring has a different key with the same ID.
 func (r *Ring) knows(e entry) (bool, error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -65,7 +66,7 @@ func (r *Ring) knows(e entry) (bool, error) {
 	return false, nil
 }
 
-// staleCopy reports whether the wrapper of today can not unwrap a copy of a key that the ring has.
+// staleCopy reports whether the current wrapper cannot unwrap e, which is a copy of a key in the ring.
 func (r *Ring) staleCopy(ctx context.Context, e entry) bool {
 	w := r.opt.Wrapper
 	if w == nil {
@@ -75,13 +76,13 @@ func (r *Ring) staleCopy(ctx context.Context, e entry) bool {
 		return true
 	}
 	if e.kind == byFile {
-		return false // its print tells
+		return false // the matching fingerprint is proof enough
 	}
 	_, err := unwrapping(ctx, w, e)
 	return err != nil
 }
 
-// take unwraps a key and enters it. r.making is held.
+// take unwraps a key and adds it to the ring. The caller must hold r.making.
 func (r *Ring) take(ctx context.Context, e entry) (stale bool, err error) {
 	key, by, err := r.unwrapAny(ctx, e)
 	if err != nil {
@@ -103,7 +104,8 @@ func (r *Ring) take(ctx context.Context, e entry) (stale bool, err error) {
 	return stale, r.enter(e, key)
 }
 
-// unwrapAny unwraps a key by the wrapper that its entry names; of commands, which it can not tell apart, by the first that can.
+// unwrapAny unwraps a key with the wrapper that its entry names. Entries do not identify a specific command, so it
+// tries each command until one succeeds.
 func (r *Ring) unwrapAny(ctx context.Context, e entry) ([]byte, Wrapper, error) {
 	first, err := r.wrapperOf(&e)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// Marks and limits of the ring's file, docs/format-keys.md, section 2.
+// Constants of the ring's file format. See docs/format-keys.md, section 2.
 const (
 	ringMagic       = "WEIRKEYS"
 	ringVersion     = 1
@@ -30,7 +30,7 @@ const (
 type entry struct {
 	group   ident.GroupID
 	id      ID
-	created time.Time // in seconds
+	created time.Time // with a resolution of seconds
 	active  bool      // new packs are encrypted with it
 	kind    byte      // how it is wrapped
 	by      ID        // fingerprint of the key file that wraps it; zero for a command
@@ -90,7 +90,7 @@ func decodeRing(b []byte) ([]entry, error) {
 	return entries, nil
 }
 
-// parse reads one entry off b and returns what follows it.
+// parse decodes one entry from b and returns the rest of b.
 func (e *entry) parse(b []byte) ([]byte, error) {
 	if len(b) < entryFixed {
 		return nil, fmt.Errorf("%d bytes, want %d", len(b), entryFixed)

@@ -17,10 +17,11 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/durable"
 )
 
-// ErrRing says that neither file of the ring can be read.
+// ErrRing means that key data is corrupt, for example that neither file of the ring can be read.
 var ErrRing = errors.New("key ring is damaged")
 
-// Files of the ring in its folder: the same bytes twice, since without them nothing that is encrypted can be read.
+// The files in the ring's directory. Both have the same content, because losing the ring would make all encrypted data
+// unreadable.
 const (
 	ringName = "ring"
 	copyName = "ring.copy"
@@ -29,20 +30,20 @@ const (
 // Options configure a Ring.
 type Options struct {
 	FS      vfs.FS           // default: the operating system's
-	Wrapper Wrapper          // wraps new keys; nil: there must be no keys
-	Older   []Wrapper        // unwrap keys that Wrapper did not wrap; these are wrapped anew at Open
-	Rewrap  bool             // wrap every key anew at Open
-	Encrypt bool             // new packs are encrypted; otherwise keys only open what was encrypted before
-	Now     func() time.Time // default time.Now; when a key was made is only told
+	Wrapper Wrapper          // wraps new keys; if nil, the ring must be empty
+	Older   []Wrapper        // unwrap keys that Wrapper did not wrap; Open rewraps those keys
+	Rewrap  bool             // rewrap every key at Open
+	Encrypt bool             // encrypt new packs; otherwise the keys only decrypt existing data
+	Now     func() time.Time // default time.Now; a key's creation time is only informational
 	Logger  *slog.Logger     // default: discard
 }
 
-// Ring is the set of a node's data keys. Safe for concurrent use. Only one Ring may be open on a folder.
+// Ring is the set of a node's data keys. It is safe for concurrent use. Only one Ring may be open on a directory.
 type Ring struct {
 	dir string
 	opt Options
 
-	making sync.Mutex // held while a key is made: wrapping may take long
+	making sync.Mutex // held while a key is added, because wrapping can be slow
 
 	mu      sync.RWMutex
 	entries []entry
@@ -50,8 +51,9 @@ type Ring struct {
 	active  map[ident.GroupID]ID
 }
 
-// Open opens the ring in dir and unwraps all its keys. Keys that opt.Wrapper did not wrap are wrapped by it, durably on
-// return. Errors: ErrKey with group and key when one can not be unwrapped, ErrRing, ErrVersion.
+// Open opens the ring in dir and unwraps all of its keys. It durably rewraps with opt.Wrapper the keys that another
+// wrapper had wrapped. It returns ErrKey, naming the group and key, if a key cannot be unwrapped, and otherwise ErrRing
+// or ErrVersion.
 func Open(ctx context.Context, dir string, opt Options) (*Ring, error) {
 	if opt.FS == nil {
 		opt.FS = vfs.Default
@@ -77,7 +79,7 @@ func Open(ctx context.Context, dir string, opt Options) (*Ring, error) {
 	return r, nil
 }
 
-// load reads the ring, from its copy if need be, and reports whether a file of the two has to be written again.
+// load reads the ring, from the copy if necessary, and reports whether either file must be rewritten.
 func (r *Ring) load() (stale bool, err error) {
 	first, firstErr := r.read(ringName)
 	second, secondErr := r.read(copyName)
@@ -115,7 +117,7 @@ func (r *Ring) read(name string) ([]entry, error) {
 	return entries, nil
 }
 
-// save makes entries the ring's, durably.
+// save durably writes entries to both files of the ring.
 func (r *Ring) save(entries []entry) error {
 	if err := durable.MkdirAll(r.opt.FS, r.dir); err != nil {
 		return err
@@ -129,7 +131,7 @@ func (r *Ring) save(entries []entry) error {
 	return nil
 }
 
-// unwrap opens every key, and wraps those anew that the wrapper of today did not wrap.
+// unwrap unwraps every key, and rewraps those that the current wrapper did not wrap.
 func (r *Ring) unwrap(ctx context.Context) (changed bool, err error) {
 	for i := range r.entries {
 		e := &r.entries[i]
@@ -150,7 +152,7 @@ func (r *Ring) unwrap(ctx context.Context) (changed bool, err error) {
 	return changed, nil
 }
 
-// wrapperOf returns what can unwrap a key.
+// wrapperOf returns the configured wrapper that matches e.
 func (r *Ring) wrapperOf(e *entry) (Wrapper, error) {
 	if r.opt.Wrapper == nil {
 		return nil, fmt.Errorf("%w: group %s, key %s: neither a key file nor a command is configured, and packs here are encrypted: "+
@@ -169,7 +171,7 @@ func (r *Ring) wrapperOf(e *entry) (Wrapper, error) {
 		"under encryption.older if it is to be replaced", ErrKey, e.group, e.id, by, r.opt.Wrapper)
 }
 
-// enter makes a key known.
+// enter adds an unwrapped key to the in-memory maps.
 func (r *Ring) enter(e entry, key []byte) error {
 	s, err := newSecret(key)
 	if err != nil {
@@ -182,11 +184,11 @@ func (r *Ring) enter(e entry, key []byte) error {
 	return nil
 }
 
-// Encrypting reports whether new packs are to be encrypted. It may be asked of a nil Ring, which says no.
+// Encrypting reports whether new packs are encrypted. It returns false for a nil Ring.
 func (r *Ring) Encrypting() bool { return r != nil && r.opt.Encrypt && r.opt.Wrapper != nil }
 
-// Encrypter returns what encrypts new packs of a group; nil if they are to be in the clear. The group's first call makes its
-// data key, which is durable on return. Error: ErrKey, or the file system's.
+// Encrypter returns the Encrypter for a group's new packs, or nil if they are not to be encrypted. The first call for a
+// group durably creates its data key. It fails with ErrKey or a file system error.
 func (r *Ring) Encrypter(ctx context.Context, group ident.GroupID) (*Encrypter, error) {
 	if !r.Encrypting() {
 		return nil, nil
@@ -215,8 +217,8 @@ func (r *Ring) encrypter(group ident.GroupID) *Encrypter {
 	return &Encrypter{group: group, id: id, secret: r.secrets[id]}
 }
 
-// Rotate makes a new data key for a group, with which new packs are encrypted from then on. What is encrypted already stays
-// readable. Error: ErrKey, or the file system's.
+// Rotate creates a new data key for a group, which encrypts its new packs from then on. Existing data stays readable.
+// Rotate fails with ErrKey or a file system error.
 func (r *Ring) Rotate(ctx context.Context, group ident.GroupID) (ID, error) {
 	if r.opt.Wrapper == nil {
 		return ID{}, fmt.Errorf("%w: group %s: neither a key file nor a command is configured", ErrKey, group)
@@ -226,7 +228,7 @@ func (r *Ring) Rotate(ctx context.Context, group ident.GroupID) (ID, error) {
 	return r.makeKey(ctx, group)
 }
 
-// makeKey makes a data key and makes it the active one of its group. r.making is held.
+// makeKey creates a data key and makes it the group's active key. The caller must hold r.making.
 func (r *Ring) makeKey(ctx context.Context, group ident.GroupID) (ID, error) {
 	var id ID
 	for r.known(id) || id == (ID{}) {
@@ -260,8 +262,8 @@ func (r *Ring) known(id ID) bool {
 	return r.secrets[id] != nil
 }
 
-// Open returns what was encrypted; it does not alias it. Errors: ErrKey when the ring, which may be nil, does not have the
-// key, ErrDamaged when the bytes are damaged, ErrVersion.
+// Open decrypts a ciphertext, given its associated data. The result does not alias encrypted. Open returns ErrKey if
+// the ring is nil or lacks the key, ErrDamaged if the ciphertext is corrupt, or ErrVersion.
 func (r *Ring) Open(encrypted, with []byte) ([]byte, error) {
 	group, id, err := Owner(encrypted)
 	if err != nil {
@@ -278,11 +280,11 @@ func (r *Ring) Open(encrypted, with []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// HeadBytes is how much of something encrypted Has looks at.
+// HeadBytes is how many bytes of a ciphertext Has needs.
 const HeadBytes = Overhead
 
-// Has returns ErrKey when the ring, which may be nil, does not have the key of what begins with head, and nil when it has, or
-// when the bytes tell of no key.
+// Has returns ErrKey if the ring, which may be nil, lacks the key of the ciphertext that starts with head. It returns
+// nil if the ring has the key, or if head is not a valid header.
 func (r *Ring) Has(head []byte) error {
 	group, id, err := Owner(head)
 	if err != nil {
@@ -309,12 +311,12 @@ func (r *Ring) secret(group ident.GroupID, id ID) (*secret, error) {
 type Info struct {
 	Group   ident.GroupID
 	ID      ID
-	Created time.Time // in seconds, by the node's clock
+	Created time.Time // by the node's clock, with a resolution of seconds
 	Active  bool      // new packs of the group are encrypted with it
-	Wrapped string    // by what
+	Wrapped string    // describes the wrapper
 }
 
-// List returns all keys, by group, the oldest first.
+// List returns all keys, sorted by group and then oldest first.
 func (r *Ring) List() []Info {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

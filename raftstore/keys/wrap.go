@@ -16,13 +16,13 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Wrapper wraps data keys, so that the ring may lie beside the packs. Safe for concurrent use.
+// Wrapper encrypts data keys, so that the ring can safely be stored next to the packs. It is safe for concurrent use.
 type Wrapper interface {
 	// Wrap encrypts a data key of a group. The result has at most 16 KiB.
 	Wrap(ctx context.Context, group ident.GroupID, id ID, key []byte) ([]byte, error)
 	// Unwrap is the reverse.
 	Unwrap(ctx context.Context, group ident.GroupID, id ID, wrapped []byte) ([]byte, error)
-	// String says what wraps, for messages.
+	// String describes the wrapper for messages.
 	String() string
 
 	kind() byte
@@ -36,7 +36,7 @@ type File struct {
 	by     ID
 }
 
-// OpenFile reads a wrapping key: 64 hexadecimal digits, or 32 bytes. The file must not be open to everybody.
+// OpenFile reads a wrapping key, given as 64 hexadecimal digits or 32 raw bytes. The file must not be world-accessible.
 func OpenFile(path string) (*File, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -88,18 +88,19 @@ const (
 	commandPipeWait = 2 * time.Second
 )
 
-// Command wraps keys by running a program, such as one that asks a key service: it is given the word wrap or unwrap
-// behind its own arguments, the bytes on standard input, and writes the result to standard output. WEIR_GROUP and
-// WEIR_KEY in its environment name the key. It has 30 seconds.
+// Command wraps keys by running a program, such as the client of a key management service. The program gets "wrap" or
+// "unwrap" as an additional last argument, reads the input from standard input, and writes the result to standard
+// output. The environment variables WEIR_GROUP and WEIR_KEY identify the key. The timeout is 30 seconds.
 //
-// Errors name the program alone: they reach viewers and support bundles, and arguments and output may hold secrets.
+// Errors contain only the program's name. Its arguments and output may hold secrets, and errors reach users with the
+// viewer role and support bundles.
 type Command struct {
-	Logger *slog.Logger // gets the standard error of a run that fails; set before the first use
+	Logger *slog.Logger // logs the standard error of a failed run; set before the first use
 
 	args []string
 }
 
-// NewCommand returns the command with its arguments, which no shell sees.
+// NewCommand returns a Command that runs args directly, without a shell.
 func NewCommand(args []string) (*Command, error) {
 	if len(args) == 0 || args[0] == "" {
 		return nil, fmt.Errorf("%w: no command is given", ErrKey)
@@ -159,7 +160,7 @@ func (l *limited) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// wrapping wraps key under w and has it unwrapped again before it counts.
+// wrapping wraps key with w, and verifies that the result can be unwrapped again.
 func wrapping(ctx context.Context, w Wrapper, e entry, key []byte) (entry, error) {
 	var err error
 	if e.wrapped, err = w.Wrap(ctx, e.group, e.id, key); err != nil {
