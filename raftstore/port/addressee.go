@@ -8,11 +8,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// meantPrefix begins the name of a protocol that nobody speaks. Who speaks Raft to a node offers it in the TLS handshake beside the real
-// one, with the UUID of the server that is meant. Builds that do not know it pass it over.
+// meantPrefix is the prefix of a pseudo-protocol that names the intended Raft server. A Raft client offers it in the
+// TLS handshake, followed by the server's UUID, along with the real protocol. Builds that do not know it ignore it.
 const meantPrefix = "weir-raft-to/"
 
-// meaning is what is offered in a handshake with a server; nothing where its ID has no UUID.
+// meaning returns the pseudo-protocol to offer when dialing server, or nil if the server's ID has no UUID.
 func meaning(server raft.ServerID) []string {
 	if _, id, ok := strings.Cut(string(server), "/"); ok {
 		return []string{meantPrefix + id}
@@ -20,11 +20,10 @@ func meaning(server raft.ServerID) []string {
 	return nil
 }
 
-// addressee is the server that answers Raft at a port; none before Raft runs.
+// addressee holds the ID of the Raft server behind a port. It is unset until Raft starts.
 type addressee struct{ id atomic.Pointer[raft.ServerID] }
 
-// meant returns an error when a handshake offers these protocols and means another server. A peer that does not say whom it means is
-// let in.
+// meant returns an error if the offered protocols name another server. A peer that names no server is accepted.
 func (a *addressee) meant(protocols []string) error {
 	for _, p := range protocols {
 		if !strings.HasPrefix(p, meantPrefix) {
@@ -38,7 +37,7 @@ func (a *addressee) meant(protocols []string) error {
 	return nil
 }
 
-// AnswerAs names the server of Raft that answers at this port.
+// AnswerAs sets the ID of the Raft server behind this port.
 func (p *Port) AnswerAs(id raft.ServerID) { p.server.id.Store(&id) }
 
 // NodeName is the node name in a server ID.
@@ -47,7 +46,8 @@ func NodeName(m raft.Server) string {
 	return name
 }
 
-// meeting splits an address of ServerAddr: the server that must answer, "" for any, and HOST:PORT.
+// meeting splits an address of the form [ID@]HOST:PORT, as returned by a raft.ServerAddressProvider. server is "" if
+// any server may answer.
 func meeting(address raft.ServerAddress) (server raft.ServerID, hostPort string) {
 	i := strings.LastIndexByte(string(address), '@')
 	if i < 0 {

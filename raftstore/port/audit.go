@@ -6,30 +6,31 @@ import (
 
 // Audit is the audit log of a node. Its methods are safe for concurrent use.
 type Audit interface {
-	// Begin notes a change before it is made, and returns what notes its outcome. It may delay a caller that makes very many;
-	// it fails only when ctx ends meanwhile, and then the change is not made.
+	// Begin records a change before it is made, and returns a function that records the outcome. It may throttle a
+	// caller that makes very many changes. It fails only if ctx is canceled meanwhile, and the change must then not be
+	// made.
 	Begin(ctx context.Context, c Change) (end func(error), err error)
-	// Refused notes a call that its caller has no right to.
+	// Refused records a call that was denied.
 	Refused(c Change, why error)
 }
 
-// Change is what somebody asks of a node.
+// Change describes a requested change for the audit log.
 type Change struct {
 	Role, Name string         // of the caller
-	From       string         // its HOST:PORT; empty for what the node does by itself
+	From       string         // the caller's HOST:PORT; empty for the node's own actions
 	Action     string         // such as deletePoints
 	Target     string         // GATEWAY/GROUP, a name, or "cluster"
-	Request    map[string]any // without content and secrets; encodes as JSON
+	Request    map[string]any // without volume data or secrets; must be encodable as JSON
 }
 
-// NoteDone writes a change that was made already.
+// NoteDone records a change that has already been made.
 func NoteDone(ctx context.Context, a Audit, c Change) {
 	if end, err := a.Begin(ctx, c); err == nil {
 		end(nil)
 	}
 }
 
-// Change describes for the audit log what the peer asks for.
+// Change returns the audit log entry for a request from the connection's peer.
 func (c *Conn) Change(action, target string) Change {
 	return Change{Role: c.Peer.Role, Name: c.Peer.Name, From: c.RemoteAddr().String(), Action: action, Target: target}
 }

@@ -7,7 +7,8 @@ import (
 	"sync"
 )
 
-// Branch is the listener of one protocol. It knows the connections that it handed out, and closes them when it closes.
+// Branch is the net.Listener for one protocol of a Port. It tracks the connections that it has accepted, and closes
+// them in Close.
 type Branch struct {
 	addr  net.Addr
 	conns chan net.Conn
@@ -53,7 +54,7 @@ func (b *Branch) Accept() (net.Conn, error) {
 	}
 }
 
-// Close ends Accept and all connections that it returned.
+// Close unblocks Accept and closes all connections that it has returned.
 func (b *Branch) Close() error {
 	b.mu.Lock()
 	if !b.closed {
@@ -64,17 +65,17 @@ func (b *Branch) Close() error {
 	b.live = nil
 	b.mu.Unlock()
 	for c := range live {
-		_ = c.Conn.Close() // whoever uses it sees the end
+		_ = c.Conn.Close() // the connection's user gets an error
 	}
 	return nil
 }
 
 func (b *Branch) Addr() net.Addr { return b.addr }
 
-// Conn is a connection that its branch forgets when it is closed.
+// Conn is a connection accepted by a Branch. Closing it removes it from the Branch.
 type Conn struct {
 	*tls.Conn
-	Peer   Identity // zero for a newcomer
+	Peer   Identity // zero for a machine that joins by token
 	branch *Branch
 }
 

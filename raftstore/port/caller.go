@@ -16,13 +16,13 @@ import (
 
 type callerKey struct{}
 
-// Caller returns who makes the call.
+// Caller returns the identity of the RPC caller, as stored in ctx by Identify.
 func Caller(ctx context.Context) Identity {
 	id, _ := ctx.Value(callerKey{}).(Identity)
 	return id
 }
 
-// Identify returns the context of a gRPC call, in which Caller finds who makes it.
+// Identify adds the caller's identity to the context of a gRPC call, for use by Caller.
 func Identify(ctx context.Context) (context.Context, error) {
 	id, err := callerOf(ctx)
 	return context.WithValue(ctx, callerKey{}, id), err
@@ -40,7 +40,7 @@ func callerOf(ctx context.Context) (Identity, error) {
 	return peerIdentity(tls.ConnectionState(info.State))
 }
 
-// RequireNode refuses a caller that is no node.
+// RequireNode returns an error if the caller is not a cluster node.
 func RequireNode(ctx context.Context) error {
 	if id := Caller(ctx); id.Role != rights.Node {
 		return fmt.Errorf("%w: this call is for nodes, the caller is %s %s", rpc.ErrBadRequest, id.Role, id.Name)
@@ -48,7 +48,7 @@ func RequireNode(ctx context.Context) error {
 	return nil
 }
 
-// Credentials are transport credentials for connections that have made their TLS handshake.
+// Credentials are gRPC transport credentials for connections whose TLS handshake the Port has already completed.
 type Credentials struct {
 	credentials.TransportCredentials
 }

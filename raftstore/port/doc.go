@@ -1,6 +1,7 @@
-// Package port is how a node is reached, and reaches others. On its one TCP port TLS with client certificates is spoken to everybody;
-// the protocol that the handshake agrees on (ALPN) tells Raft ("weir-raft/1") from RPC ("h2"), newcomers and renewals. Who a peer is
-// stands in its certificate as a URI: weir://CLUSTER/node/NAME, /gateway/NAME or /operator/NAME.
+// Package port handles a node's network connections, both incoming and outgoing. A node has a single TCP port, which
+// uses TLS with client certificates. The protocol negotiated in the handshake (ALPN) separates Raft ("weir-raft/1"),
+// RPC ("h2"), joining by token, and certificate renewal. A peer's identity is a URI in its certificate:
+// weir://CLUSTER/node/NAME, /gateway/NAME or /operator/NAME.
 //
-// The package says who calls (Identity, Caller). Whether that one may is for packages rights and members.
+// This package only authenticates callers (see Identity and Caller). Packages rights and members authorize them.
 package port

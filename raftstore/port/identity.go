@@ -13,22 +13,22 @@ import (
 	"github.com/weirstor/weir/raftstore/rights"
 )
 
-// backdated is how long before it is issued a certificate begins, for clocks that are slow.
+// backdated is how far a certificate's NotBefore precedes its time of issue, to allow for slow clocks.
 const backdated = time.Hour
 
-// Identity is who stands at the other end of a connection.
+// Identity is the identity in a certificate.
 type Identity struct {
 	Cluster string
 	Role    string // rights.Node, rights.Gateway or rights.Operator
 	Name    string
 	Key     meta.Key
-	Issuer  meta.KeyHash // as the certificate says, so to be believed of our own only
+	Issuer  meta.KeyHash // as the certificate claims; trustworthy only in our own certificate
 }
 
-// Owner names the caller as pins do.
+// Owner formats id as the owner of a pin: ROLE/NAME.
 func Owner(id Identity) string { return id.Role + "/" + id.Name }
 
-// IdentityOf reads whom a certificate names.
+// IdentityOf returns the identity in a certificate.
 func IdentityOf(cert *x509.Certificate) (Identity, error) {
 	for _, u := range cert.URIs {
 		r, name, ok := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
@@ -47,7 +47,7 @@ func peerIdentity(state tls.ConnectionState) (Identity, error) {
 	return IdentityOf(state.PeerCertificates[0])
 }
 
-// OwnIdentity reads who we are from our certificate and checks that it is the node called name.
+// OwnIdentity returns the identity in conf's certificate, after checking that it is the node called name.
 func OwnIdentity(conf *tls.Config, name string) (Identity, error) {
 	if conf == nil || len(conf.Certificates) == 0 || conf.ClientCAs == nil || conf.RootCAs == nil || conf.ServerName == "" {
 		return Identity{}, fmt.Errorf("%w: TLS lacks a certificate, a CA or the nodes' common name", ErrOptions)
@@ -69,10 +69,10 @@ func OwnIdentity(conf *tls.Config, name string) (Identity, error) {
 	return id, nil
 }
 
-// KeyIn returns the key of a certificate that names b.
+// KeyIn returns the roster key of a certificate whose subject is b.
 func KeyIn(cert *x509.Certificate, b meta.Bearer) meta.Key {
 	return meta.Key{Hash: sha256.Sum256(cert.RawSubjectPublicKeyInfo), Bearer: b, Issued: cert.NotBefore.Add(backdated).Unix()}
 }
 
-// ErrOptions says that what a node was given to start with does not fit together.
+// ErrOptions means that a node's startup options are inconsistent.
 var ErrOptions = errors.New("node options")

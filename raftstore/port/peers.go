@@ -44,19 +44,19 @@ func (p *Peers) To(addr string) (*grpc.ClientConn, error) {
 	return cc, err
 }
 
-// Keep closes connections to all other addresses.
+// Keep closes the connections to all addresses that are not in addrs.
 func (p *Peers) Keep(addrs map[string]bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for a, cc := range p.conns {
 		if !addrs[a] {
 			delete(p.conns, a)
-			_ = cc.Close() // calls under way fail, as they should
+			_ = cc.Close() // calls in progress fail, as intended
 		}
 	}
 }
 
-// Close ends all connections, and allows no new one.
+// Close closes all connections and prevents new ones.
 func (p *Peers) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -69,20 +69,21 @@ func (p *Peers) Close() error {
 	return errors.Join(errs...)
 }
 
-// forwardedKey marks calls that a node passes on to another, which must not pass them on again.
+// forwardedKey is the metadata key that marks a call as forwarded by a node. The receiver must not forward it again.
 const forwardedKey = "weir-forwarded"
 
-// Forward marks calls as passed on by a node.
+// Forward returns a context whose outgoing calls are marked as forwarded.
 func Forward(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, forwardedKey, "1")
 }
 
-// Forwarded reports whether a node has passed the call on.
+// Forwarded reports whether the incoming call was forwarded by a node.
 func Forwarded(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, forwardedKey)) > 0
 }
 
-// Call makes one call to the node at addr and turns its error back into a sentinel.
+// Call makes one call, marked as forwarded, to the node at addr. It converts a gRPC status back into an error of
+// package rpc.
 func Call[Rep any](ctx context.Context, p *Peers, addr string, f func(context.Context, grpc.ClientConnInterface) (Rep, error)) (Rep, error) {
 	cc, err := p.To(addr)
 	if err != nil {
@@ -93,5 +94,5 @@ func Call[Rep any](ctx context.Context, p *Peers, addr string, f func(context.Co
 	return r, rpc.FromStatus(err)
 }
 
-// PeerStatusTimeout is how long a status waits for a node that does not answer.
+// PeerStatusTimeout is how long a status request waits for an unresponsive node.
 const PeerStatusTimeout = 2 * time.Second

@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// Protocols of the port, as the TLS handshake names them.
+// ALPN names of the port's protocols.
 const (
 	ProtoRaft = rights.ProtocolRaft
 	ProtoRPC  = rights.ProtocolRPC
@@ -29,16 +29,16 @@ const (
 	acceptRetryDelay = 50 * time.Millisecond
 )
 
-// Port accepts connections, finishes their TLS handshake and hands them to the protocol that was agreed on.
+// Port accepts connections, completes their TLS handshake, and passes each to the Branch of the negotiated protocol.
 type Port struct {
 	ln      net.Listener
 	conf    *tls.Config
 	log     *slog.Logger
-	cluster string // ours, as certificates name it
+	cluster string // this cluster's ID, as it appears in certificates
 	RPC     *Branch
 	Raft    *Branch
-	server  addressee // that answers Raft here
-	Join    *Branch   // of newcomers with a token; nobody gets there when the authority's certificate is not known
+	server  addressee // the Raft server behind this port
+	Join    *Branch   // for machines that join by token; unused if the authority's certificate is unknown
 	Renew   *Branch
 
 	greeting greeting
@@ -48,7 +48,8 @@ type Port struct {
 	wg     sync.WaitGroup
 }
 
-// New serves on ln. authority is the certificate of the cluster's authority, DER; without it nobody joins by token.
+// New starts accepting connections on ln. authority is the DER certificate of the cluster's certificate authority. If
+// it is nil, joining by token is disabled.
 func New(ln net.Listener, conf *tls.Config, cluster string, authority []byte, log *slog.Logger) *Port {
 	conf = conf.Clone()
 	conf.NextProtos = []string{ProtoRPC, ProtoRaft}
@@ -102,19 +103,19 @@ func (p *Port) accept() {
 	}
 }
 
-// greeting are the connections that were not handed to a protocol yet, the oldest first.
+// greeting tracks the connections that have not been passed to a Branch yet, oldest first.
 type greeting struct {
 	mu    sync.Mutex
 	conns []net.Conn
 }
 
-// begin counts conn among the handshakes until done is called. When they are too many the oldest connection ends: a peer that means it needs
-// only milliseconds, and strangers who say nothing must not keep it waiting.
+// begin tracks conn until done is called. If too many handshakes are pending, it closes the oldest connection. A real
+// peer needs only milliseconds, and must not be held up by clients that connect and send nothing.
 func (g *greeting) begin(conn net.Conn) (done func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if len(g.conns) == handshakesAtOnce {
-		_ = g.conns[0].Close() // its handshake fails by that
+		_ = g.conns[0].Close() // this makes its handshake fail
 		g.conns = slices.Delete(g.conns, 0, 1)
 	}
 	g.conns = append(g.conns, conn)
@@ -153,12 +154,13 @@ func (p *Port) greet(raw net.Conn) {
 	p.branches()[state.NegotiatedProtocol].deliver(ctx, conn, id)
 }
 
-// branches has who answers each protocol. They ask whether the certificate still counts, since a connection outlives that.
+// branches maps each protocol to its Branch. The protocol handlers check whether a certificate is still accepted,
+// because a connection can outlive a revocation.
 func (p *Port) branches() map[string]*Branch {
 	return map[string]*Branch{ProtoRPC: p.RPC, ProtoRaft: p.Raft, enroll.Protocol: p.Join, enroll.RenewProtocol: p.Renew}
 }
 
-// Close stops accepting; connections that were handed over live on.
+// Close stops accepting connections and closes all Branches, including the connections that they have handed out.
 func (p *Port) Close() error {
 	p.cancel()
 	err := p.ln.Close()
@@ -166,7 +168,7 @@ func (p *Port) Close() error {
 	return errors.Join(err, p.RPC.Close(), p.Raft.Close(), p.Join.Close(), p.Renew.Close())
 }
 
-// refused says why a peer was not let in; one that comes from another cluster is named.
+// refused logs why a handshake failed. It points out a peer from another cluster.
 func (p *Port) refused(from net.Addr, err error) {
 	var bad *tls.CertificateVerificationError
 	if !errors.As(err, &bad) || len(bad.UnverifiedCertificates) == 0 {
@@ -182,8 +184,8 @@ func (p *Port) refused(from net.Addr, err error) {
 	p.log.Warn("connection refused", "peer", from, "role", id.Role, "name", id.Name, "err", err)
 }
 
-// forNewcomers lets those in without a certificate who speak nothing but the protocol of newcomers. They are shown the
-// authority's certificate after the node's, since they know its fingerprint only.
+// forNewcomers returns a GetConfigForClient function that requires no certificate from clients that offer only the join
+// protocol. They are sent the authority's certificate after the node's, because they know only its fingerprint.
 func forNewcomers(conf *tls.Config, authority []byte) func(*tls.ClientHelloInfo) (*tls.Config, error) {
 	open := conf.Clone()
 	open.ClientAuth = tls.NoClientCert
@@ -202,12 +204,12 @@ func forNewcomers(conf *tls.Config, authority []byte) func(*tls.ClientHelloInfo)
 		if slices.Equal(h.SupportedProtos, open.NextProtos) {
 			return open, nil
 		}
-		return nil, nil // as all others
+		return nil, nil // use the default configuration
 	}
 }
 
-// forRenewals is conf for those who speak the protocol of renewals. A certificate is judged by the day on which it began: a
-// machine that was off for long, or comes from a backup, has one that has ended.
+// forRenewals returns the variant of conf for the renewal protocol. It verifies a client certificate as of its time of
+// issue, because a machine that was off for a long time or was restored from a backup has an expired one.
 func forRenewals(conf *tls.Config) *tls.Config {
 	c := conf.Clone()
 	c.ClientAuth, c.NextProtos, c.SessionTicketsDisabled = tls.RequireAnyClientCert, []string{enroll.RenewProtocol}, true
@@ -220,7 +222,7 @@ func forRenewals(conf *tls.Config) *tls.Config {
 	return c
 }
 
-// Protocols lists what the port offers or hands on.
+// Protocols returns the protocols that the port offers or has a Branch for. The list may contain duplicates.
 func (p *Port) Protocols() []string {
 	return slices.AppendSeq(slices.Clone(p.conf.NextProtos), maps.Keys(p.branches()))
 }

@@ -19,48 +19,52 @@ const (
 	raftDialTimeout = 5 * time.Second
 	raftTimeout     = 10 * time.Second // for a peer's answer
 	raftConnsPooled = 3                // to each peer
-	// RaftStallMax is how long a peer may be silent in the middle of a request. Raft reads a snapshot in the goroutine
-	// that votes: without a bound a leader that is paused while it sends one takes that voter with it.
+	// RaftStallMax is how long a peer may stall in the middle of a request. Raft reads a snapshot on the goroutine that
+	// also votes, so without a limit, a leader that is paused while sending one would disable this voter too.
 	RaftStallMax = 30 * time.Second
 )
 
-// NewRaftTransport returns the transport of Raft over s, to the addresses that where knows; nil: those of the configuration. Requests are not pipelined: hashicorp/raft v1.7.3 waits for
-// ever when a pipeline's answer is a refusal while another one is under way (pipelineReplicate sends once more after
-// pipelineDecode has gone, and nobody takes what netPipeline hands on). The follower then gets heartbeats but no entries
-// as long as that leader leads, and the leader's Shutdown does not return. Entries travel in batches either way.
+// NewRaftTransport returns a Raft transport over s. where resolves server addresses. If it is nil, the addresses in the
+// Raft configuration are used.
+//
+// Pipelining is disabled, because hashicorp/raft v1.7.3 deadlocks if a pipelined request is rejected while another is
+// in flight: pipelineReplicate sends once more after pipelineDecode has exited, and nothing consumes netPipeline's
+// output. The follower then gets heartbeats but no entries for as long as that leader is in office, and the leader's
+// Shutdown never returns. Entries are still sent in batches.
 func NewRaftTransport(s *RaftStream, where raft.ServerAddressProvider, log hclog.Logger) *raft.NetworkTransport {
 	conf := &raft.NetworkTransportConfig{Stream: s, MaxPool: raftConnsPooled, MaxRPCsInFlight: 1, Timeout: raftTimeout, Logger: log,
 		ServerAddressProvider: where}
 	return raft.NewNetworkTransportWithConfig(conf)
 }
 
-// RaftStream is how Raft reaches other nodes, and they it. It knows the connections that it made, as its branch knows
-// those that it was given.
+// RaftStream is the raft.StreamLayer for connections between nodes. It tracks the connections that it dials, as its
+// Branch tracks those that it accepts.
 type RaftStream struct {
 	*Branch
 	conf     *tls.Config
 	addr     advertised
 	stallMax time.Duration
-	admit    func(*Conn) error // whether a peer may speak; nil: all may
+	admit    func(*Conn) error // checks that a peer may send requests; nil allows all
 
-	ctx    context.Context // ends with shut
+	ctx    context.Context // canceled by Shut
 	cancel context.CancelFunc
 
 	mu      sync.Mutex
-	made    map[*madeConn]struct{} // nil after shut
-	blocked map[string]bool        // names of nodes that are not to be reached; see Block
+	made    map[*madeConn]struct{} // nil after Shut
+	blocked map[string]bool        // names of the nodes that must not be contacted; see Block
 }
 
 var _ raft.StreamLayer = (*RaftStream)(nil)
 
-// advertised is an address that others reach us at.
+// advertised is the address at which other nodes reach this one.
 type advertised string
 
 func (advertised) Network() string { return "tcp" }
 
 func (a advertised) String() string { return string(a) }
 
-// NewRaftStream takes connections from b. admit says, at each read, whether a peer may speak; nil: all may.
+// NewRaftStream returns a RaftStream that accepts connections from b. admit is called on every read to check that the
+// peer is still allowed. A nil admit allows all peers.
 func NewRaftStream(b *Branch, conf *tls.Config, advertise string, stallMax time.Duration, admit func(*Conn) error) *RaftStream {
 	conf = conf.Clone()
 	conf.NextProtos = []string{ProtoRaft}
@@ -74,7 +78,8 @@ func NewRaftStream(b *Branch, conf *tls.Config, advertise string, stallMax time.
 // Addr implements net.Listener.
 func (s *RaftStream) Addr() net.Addr { return s.addr }
 
-// Accept returns a connection of a peer that ends when the peer is silent in the middle of a request.
+// Accept returns the next connection from a peer. The connection is closed if the peer stalls in the middle of a
+// request.
 func (s *RaftStream) Accept() (net.Conn, error) {
 	conn, err := s.Branch.Accept()
 	if err != nil {
@@ -86,7 +91,7 @@ func (s *RaftStream) Accept() (net.Conn, error) {
 	return &requestConn{Conn: conn, stallMax: s.stallMax}, nil
 }
 
-// admittedConn hands on what a peer sends as long as the peer is admitted.
+// admittedConn delivers a peer's data only as long as admit accepts the peer.
 type admittedConn struct {
 	*Conn
 	admit func(*Conn) error
@@ -95,13 +100,14 @@ type admittedConn struct {
 func (c admittedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if n > 0 && c.admit(c.Conn) != nil {
-		return 0, io.EOF // any other error would be in Raft's log once a second
+		return 0, io.EOF // Raft would log any other error once a second
 	}
 	return n, err
 }
 
-// Dial connects to a node. Another one that answers at its address is refused, and so is the same one that has lost what it had promised,
-// and became another server: its votes, and what it appends, would count as those of the server that was meant.
+// Dial connects to a node. It fails if another node answers at the address, or if the node has lost its Raft state and
+// now has another server ID. Otherwise that node's votes and acknowledgements would count as those of the intended
+// server.
 func (s *RaftStream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	if timeout <= 0 {
 		timeout = raftDialTimeout
@@ -132,7 +138,7 @@ func (s *RaftStream) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 	return c, nil
 }
 
-// expect checks that the peer is the node of that name; any for "".
+// expect checks that the peer is the node called name, or any node if name is "".
 func expect(state tls.ConnectionState, name string) error {
 	id, err := peerIdentity(state)
 	if err == nil && (id.Role != rights.Node || name != "" && id.Name != name) {
@@ -141,14 +147,14 @@ func expect(state tls.ConnectionState, name string) error {
 	return err
 }
 
-// Block keeps Raft from reaching the node of that name until release is called: what is under way to it fails.
+// Block prevents Raft from contacting the node called name until release is called. Requests in flight to it fail.
 func (s *RaftStream) Block(name string) (release func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.blocked[name] = true
 	for c := range s.made {
 		if c.name == name {
-			_ = c.Conn.Close() // whoever uses it sees the end, and closes it
+			_ = c.Conn.Close() // its user gets an error and calls Close
 		}
 	}
 	return func() {
@@ -158,7 +164,7 @@ func (s *RaftStream) Block(name string) (release func()) {
 	}
 }
 
-// Shut ends all connections, those of peers too, and whatever waits for one. There are no new ones afterwards.
+// Shut closes all outgoing and incoming connections, aborts pending dials and accepts, and prevents new connections.
 func (s *RaftStream) Shut() {
 	s.cancel()
 	s.mu.Lock()
@@ -166,16 +172,16 @@ func (s *RaftStream) Shut() {
 	s.made = nil
 	s.mu.Unlock()
 	for c := range made {
-		_ = c.Conn.Close() // whoever uses it sees the end
+		_ = c.Conn.Close() // the connection's user gets an error
 	}
 	_ = s.Branch.Close()
 }
 
-// madeConn is a connection that the stream made and forgets when it is closed.
+// madeConn is a connection that a RaftStream dialed. Closing it removes it from the RaftStream.
 type madeConn struct {
 	net.Conn
 	stream *RaftStream
-	name   string // of the node; "": not known
+	name   string // the node's name; "" if unknown
 }
 
 func (c *madeConn) Close() error {
@@ -185,12 +191,12 @@ func (c *madeConn) Close() error {
 	return c.Conn.Close()
 }
 
-// requestConn carries requests of a peer, and the answer to each before the next. Reading and writing is done by one
-// goroutine. Between requests the peer may be silent as long as it likes, inside one for stallMax.
+// requestConn is an incoming connection on which requests and responses alternate. A single goroutine reads and writes
+// it. The peer may be idle indefinitely between requests, but only for stallMax within one.
 type requestConn struct {
 	net.Conn
 	stallMax time.Duration
-	inside   bool // part of a request was read, and nothing answered since
+	inside   bool // part of a request has been read, and no response written since
 }
 
 func (c *requestConn) Read(p []byte) (int, error) {
@@ -204,7 +210,7 @@ func (c *requestConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	c.inside = c.inside || n > 0
 	if err != nil {
-		_ = c.Conn.Close() // what comes later is the middle of a request
+		_ = c.Conn.Close() // any later data would start in the middle of a request
 	}
 	return n, err
 }
