@@ -5,12 +5,13 @@ import (
 	"sync/atomic"
 )
 
-// agreed remembers up to which index a cluster is known to have agreed on the entries. Raft forgets that when the process ends, and would take
-// off such entries for a leader that lacks them. The file may be behind, never ahead; without it the node notices less.
+// agreed persists the highest index known to be committed. Raft forgets that index when the process exits, and would
+// then truncate committed entries for a leader that lacks them. The file may lag but is never ahead. Losing it only
+// weakens the detection of such a leader.
 type agreed struct {
 	*mark
 	index atomic.Uint64
-	saved atomic.Uint64 // on stable storage
+	saved atomic.Uint64 // the index that is on stable storage
 }
 
 func (s *Store) openAgreed() error {
@@ -25,17 +26,17 @@ func (s *Store) openAgreed() error {
 	return s.opt.disk.SyncDir(filepath.Dir(path))
 }
 
-// Agreed returns an index up to which the cluster has agreed on what the log holds.
+// Agreed returns an index up to which the log is known to be committed.
 func (s *Store) Agreed() uint64 { return s.agreed.index.Load() }
 
-// Agree notes that the cluster has agreed on entries up to index. Only one goroutine may call it.
+// Agree records that the entries up to index are committed. Only one goroutine may call it.
 func (s *Store) Agree(index uint64) {
 	if index > s.agreed.index.Load() && s.agreed.set(index, false) == nil {
 		s.agreed.index.Store(index)
 	}
 }
 
-// SaveAgreed makes durable what Agree has noted.
+// SaveAgreed makes the index recorded by Agree durable.
 func (s *Store) SaveAgreed() error {
 	index := s.agreed.index.Load()
 	if index == s.agreed.saved.Load() {

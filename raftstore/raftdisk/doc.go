@@ -1,11 +1,11 @@
-// Package raftdisk keeps Raft's log and votes (raft-wal) on a disk that may run full.
+// Package raftdisk stores Raft's log and votes, using raft-wal, on a disk that may fill up.
 //
-// Raft-wal is of no use until the next start when it can not make its next segment, and Raft ends the process when a
-// term can not be made durable. So a spare as large as a segment is kept back (package room), and the log refuses
-// entries with room.ErrFull while it could not make the next segment: a leader steps down then, a follower says that it
-// has not got them. Entries that still fit into the segment, whose space is taken when it is made, go on. A term that
-// finds no space waits for some.
+// If raft-wal cannot create its next segment, it is unusable until a restart, and Raft exits the process if it cannot
+// persist a term. This package therefore reserves a segment's worth of space (see package room), and rejects entries
+// with room.ErrFull while the next segment could not be created. A leader then steps down, and a follower reports that
+// it has not stored the entries. Entries that fit into the current, preallocated segment are still accepted. A write of
+// the term waits for free space.
 //
-// Each entry has a checksum, which is looked at whenever it is read, and a mark beside the log says where it ended: what does not check at
-// the end is damage when it had been stored (G9; docs/decisions/cluster.md).
+// Each entry has a checksum that is verified on every read, and a mark file next to the log records the last stored
+// index. An invalid tail of the log is thus recognized as damage if it had been stored (G9; docs/decisions/cluster.md).
 package raftdisk

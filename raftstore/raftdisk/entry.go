@@ -10,17 +10,17 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// ErrDamaged says that an entry of the log is not what was stored, or not there any more. A node that applied it would disagree with the others.
+// ErrDamaged means that a log entry is corrupt or missing. A node that applied it would diverge from the others.
 var ErrDamaged = errors.New("raft log is damaged")
 
-// What can be done about a log that is lost.
+// Advice for the operator on recovering from a lost log.
 const (
 	adviceMember = "in a cluster, remove the node, empty its folder and let it join again; "
 	Advice       = adviceMember + "for a node that stands alone, weir provider recover --force makes its cluster again of the points in its packs"
 )
 
-// sumBytes is the length of the checksum that stands behind the extensions of an entry. Raft-wal has checksums too, and looks at them
-// for the end of the log alone. Entries of earlier builds have none.
+// sumBytes is the length of the checksum that is appended to an entry's Extensions. Raft-wal has its own checksums, but
+// verifies them only at the tail of the log. Entries written by older builds have no checksum.
 const sumBytes = 4
 
 func sumOf(l *raft.Log, extensions []byte) uint32 {
@@ -30,14 +30,14 @@ func sumOf(l *raft.Log, extensions []byte) uint32 {
 	return crc32c.Update(sum, extensions)
 }
 
-// summed returns l with its checksum; l stays as it is.
+// summed returns a copy of l with its checksum appended.
 func summed(l *raft.Log) *raft.Log {
 	s := *l
 	s.Extensions = binary.LittleEndian.AppendUint32(append(make([]byte, 0, len(l.Extensions)+sumBytes), l.Extensions...), sumOf(l, l.Extensions))
 	return &s
 }
 
-// GetLog implements raft.LogStore. Errors: raft.ErrLogNotFound, ErrDamaged.
+// GetLog implements raft.LogStore. It returns raft.ErrLogNotFound for a missing entry and ErrDamaged for a corrupt one.
 func (s *Store) GetLog(index uint64, l *raft.Log) error {
 	if err := s.WAL.GetLog(index, l); err != nil {
 		return err

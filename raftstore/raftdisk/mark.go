@@ -16,17 +16,19 @@ import (
 // markBytes is the length of a mark: the index, little endian, and a CRC-32C of it.
 const markBytes = 12
 
-// mark is a file that remembers up to which index entries have been stored. Raft-wal takes whatever does not check for the end of its
-// log, as a write that was cut off leaves it; a log that ends before its mark has lost entries that were acknowledged.
+// mark is a file that records the index up to which entries have been stored. Raft-wal treats any invalid data as a
+// torn write at the end of its log. If the log ends before the mark, however, it has lost acknowledged entries.
 //
-// Invariant: what the file holds, also after a power loss, is at most the index of the last entry on stable storage. So it is raised
-// after the entries are synced, and need not be synced itself; it is lowered, and synced, before entries are taken off the end.
+// Invariant: even after power loss, the index in the file is at most that of the last entry on stable storage. The mark
+// is therefore raised after the entries are synced, and needs no sync of its own. It is lowered and synced before
+// entries are truncated from the end.
 type mark struct {
 	mu sync.Mutex
 	f  vfs.File
 }
 
-// openMark opens the mark at path, or makes it, and returns the index that the disk holds. 0: none, or the file does not check.
+// openMark opens or creates the mark at path, and returns the index stored on the disk. The index is 0 if the file is
+// new or invalid.
 func openMark(fsys vfs.FS, path string) (m *mark, index uint64, err error) {
 	f, err := fsys.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -45,7 +47,7 @@ func openMark(fsys vfs.FS, path string) (m *mark, index uint64, err error) {
 	return &mark{f: f}, index, nil
 }
 
-// set writes the index; durable says that it is on stable storage on return.
+// set writes the index. If durable is set, it also syncs the file.
 func (m *mark) set(index uint64, durable bool) error {
 	b := binary.LittleEndian.AppendUint64(make([]byte, 0, markBytes), index)
 	b = binary.LittleEndian.AppendUint32(b, crc32c.Sum(b))
@@ -59,7 +61,7 @@ func (m *mark) set(index uint64, durable bool) error {
 
 func (m *mark) close() error { return errors.Join(m.f.Datasync(), m.f.Close()) }
 
-// openMark holds the log against its mark. ErrDamaged: entries are gone that had been stored.
+// openMark checks the log against its mark. It returns ErrDamaged if stored entries are missing.
 func (s *Store) openMark() error {
 	last, err := s.LastIndex()
 	if err != nil {
@@ -82,7 +84,8 @@ func (s *Store) openMark() error {
 	return errors.Join(m.set(last, true), s.opt.disk.SyncDir(filepath.Dir(path)))
 }
 
-// lowerMark prepares for the removal of entries from to to. Those taken off the end are not missed then.
+// lowerMark prepares for the deletion of the entries in [from, to], so that entries truncated from the end are not
+// later reported as lost.
 func (s *Store) lowerMark(from, to uint64) error {
 	first, err := s.FirstIndex()
 	if err != nil {

@@ -24,22 +24,22 @@ import (
 	"github.com/weirstor/weir/raftstore/room"
 )
 
-// Options configure a Store. Dir is needed.
+// Options configure a Store. Dir is required.
 type Options struct {
-	Dir          string       // of the log; made if absent
+	Dir          string       // directory of the log; created if necessary
 	SegmentBytes int          // default 16 MiB
-	Spare        bool         // keep a segment's space back, in the file Dir.spare
+	Spare        bool         // reserve a segment's worth of space in the file Dir.spare
 	Logger       hclog.Logger // default: discard
-	Fault        func() error // asked before each write of the stable store, which fails with its error; for tests
+	Fault        func() error // for tests: called before each write of the stable store, which fails with its error
 
 	// Tests replace these.
 	fs    vfs.FS          // for the spare
 	files types.VFS       // for segments
-	disk  disk.FS         // where they and the mark are
+	disk  disk.FS         // for direct access to the segments and the marks
 	meta  types.MetaStore // the table of segments, and the stable store
 }
 
-// Store is the log and the stable store of Raft. Its methods are safe for concurrent use as Raft demands it.
+// Store is Raft's log store and stable store. Its methods are safe for concurrent use to the extent that Raft requires.
 type Store struct {
 	*wal.WAL
 	opt   Options
@@ -48,9 +48,9 @@ type Store struct {
 
 	agreed agreed
 
-	written atomic.Int64 // end of what was written to the newest segment, at most
-	size    atomic.Int64 // of the newest segment; an earlier process may have made it by another SegmentBytes
-	begun   atomic.Bool  // Raft runs: a term that can not be written waits
+	written atomic.Int64 // upper bound on the write offset in the newest segment
+	size    atomic.Int64 // size of the newest segment, which may have been created with another SegmentBytes
+	begun   atomic.Bool  // Raft is running, so a write of the term waits for space
 	left    chan struct{}
 	leave   sync.Once
 	ended   chan struct{}
@@ -63,7 +63,7 @@ var (
 	_ raft.MonotonicLogStore = (*Store)(nil)
 )
 
-// What entries take beside their bytes, at most: the frame of each, and the index of a segment.
+// Upper bounds on the overhead of each entry's frame and of a segment's index.
 const (
 	entryBytes = 128
 	indexBytes = 2 << 20
@@ -72,7 +72,7 @@ const (
 // currentTerm is the key of the term, which Raft must be able to write.
 const currentTerm = "CurrentTerm"
 
-// Open opens the store. ErrDamaged: entries that had been stored are gone.
+// Open opens the store. It returns ErrDamaged if stored entries are missing.
 func Open(opt Options) (*Store, error) {
 	if opt.SegmentBytes <= 0 {
 		opt.SegmentBytes = 16 << 20
@@ -100,7 +100,7 @@ func Open(opt Options) (*Store, error) {
 	}
 	s := &Store{opt: opt, left: make(chan struct{}), ended: make(chan struct{})}
 	s.size.Store(int64(opt.SegmentBytes))
-	s.written.Store(int64(opt.SegmentBytes)) // of a segment that was not written yet nothing is known
+	s.written.Store(int64(opt.SegmentBytes)) // the offset is unknown until the first write, so assume a full segment
 	bytes := int64(0)
 	if opt.Spare {
 		bytes = int64(opt.SegmentBytes) + int64(opt.SegmentBytes)/8 // the table of segments grows too
@@ -129,23 +129,24 @@ func inPlace(name string) bool { return strings.HasSuffix(name, ".wal") || name 
 // Close closes the store.
 func (s *Store) Close() error { return errors.Join(s.WAL.Close(), s.mark.close(), s.agreed.close()) }
 
-// Begin says that Raft runs: from now on a term that finds no space waits for some.
+// Begin signals that Raft is running. From then on, a write of the term waits for free space instead of failing.
 func (s *Store) Begin() { s.begun.Store(true) }
 
-// Leave ends the goroutine of Raft that waits to write a term, and any that would: Raft is being shut down, and must do nothing in a
-// term that it may forget.
+// Leave terminates any Raft goroutine that is waiting, or later would wait, for space to write a term. It is called
+// when Raft is being shut down. Raft must not act in a term that it could forget.
 func (s *Store) Leave() { s.leave.Do(func() { close(s.left) }) }
 
-// Ended is closed when Leave has ended a goroutine of Raft: what waits in its queues may never be answered.
+// Ended returns a channel that is closed when Leave has terminated a Raft goroutine. Requests in Raft's queues may then
+// never be answered.
 func (s *Store) Ended() <-chan struct{} { return s.ended }
 
-// Full returns room.ErrFull while the log could not make its next segment.
+// Full returns room.ErrFull while there is not enough space for the log's next segment.
 func (s *Store) Full() error { return s.spare.Hold() }
 
 // StoreLog implements raft.LogStore.
 func (s *Store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs implements raft.LogStore. Errors: room.ErrFull, and nothing was written.
+// StoreLogs implements raft.LogStore. If it returns room.ErrFull, nothing was written.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
 	n, stored := int64(0), make([]*raft.Log, len(logs))
 	for i, l := range logs {
@@ -158,11 +159,11 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	if err := s.WAL.StoreLogs(stored); err != nil || len(logs) == 0 {
 		return err
 	}
-	_ = s.mark.set(logs[len(logs)-1].Index, false) // the entries are stored; a mark that stays behind notices less
+	_ = s.mark.set(logs[len(logs)-1].Index, false) // the entries are stored; a lagging mark only detects less
 	return nil
 }
 
-// admit refuses n bytes that may need a segment for which there is no space.
+// admit returns an error if writing n bytes may need a new segment and there is no space for one.
 func (s *Store) admit(n int64) error {
 	size := s.size.Load()
 	end := s.written.Load() + n
@@ -172,7 +173,7 @@ func (s *Store) admit(n int64) error {
 	if err := s.spare.Hold(); err != nil {
 		return err
 	}
-	beyond := end + indexBytes - size // of the segment, where its space was not taken
+	beyond := end + indexBytes - size // bytes beyond the segment's preallocated space
 	u, err := s.opt.fs.GetDiskUsage(filepath.Dir(s.opt.Dir))
 	if n > size/2 && err == nil && u.TotalBytes > 0 && int64(min(u.AvailBytes, 1<<62)) < beyond {
 		return fmt.Errorf("%w: %d bytes are free, %d are needed", room.ErrFull, u.AvailBytes, beyond)
@@ -180,7 +181,7 @@ func (s *Store) admit(n int64) error {
 	return nil
 }
 
-// DeleteRange implements raft.LogStore. What is taken off the end makes a segment necessary.
+// DeleteRange implements raft.LogStore. Truncating the end of the log needs space for a new segment.
 func (s *Store) DeleteRange(from, to uint64) error {
 	first, err := s.FirstIndex()
 	if err != nil {
@@ -197,8 +198,8 @@ func (s *Store) DeleteRange(from, to uint64) error {
 	return s.WAL.DeleteRange(from, to)
 }
 
-// SetUint64 implements raft.StableStore. A term that finds no space is tried again until there is some: Raft can not go on
-// without, and others elect a leader meanwhile.
+// SetUint64 implements raft.StableStore. If the disk is full, a write of the term is retried until there is space,
+// because Raft cannot continue without it. The other nodes elect a leader in the meantime.
 func (s *Store) SetUint64(key []byte, v uint64) error {
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
@@ -215,12 +216,12 @@ func (s *Store) SetUint64(key []byte, v uint64) error {
 		case <-tick.C:
 		case <-s.left:
 			s.end.Do(func() { close(s.ended) })
-			runtime.Goexit() // only Raft's own goroutine sets the term; it must not go on as if that were durable
+			runtime.Goexit() // only Raft's own goroutine sets the term, and it must not continue as if that were durable
 		}
 	}
 }
 
-// roomy carries out op, and once more with the space of the spare when there is none.
+// roomy runs op. If the disk is full, it releases the spare and runs op again.
 func (s *Store) roomy(op func() error) error {
 	err := op()
 	if room.IsFull(err) && s.spare.Release() {
@@ -230,7 +231,7 @@ func (s *Store) roomy(op func() error) error {
 	return err
 }
 
-// files are the segments of the log.
+// files wraps raft-wal's access to its segment files, to handle a full disk.
 type files struct{ s *Store }
 
 var _ types.VFS = files{}
@@ -238,12 +239,13 @@ var _ types.VFS = files{}
 // ListDir implements types.VFS.
 func (f files) ListDir(dir string) ([]string, error) { return f.s.opt.files.ListDir(dir) }
 
-// Create implements types.VFS. A file whose space can not be taken is not left behind: its name is used again.
+// Create implements types.VFS. It removes a file whose space could not be allocated, because the name will be used
+// again.
 func (f files) Create(dir, name string, size uint64) (types.WritableFile, error) {
 	var w types.WritableFile
 	err := f.s.roomy(func() (err error) {
 		if w, err = f.s.opt.files.Create(dir, name, size); err != nil && !os.IsExist(err) {
-			_ = f.s.opt.disk.Remove(filepath.Join(dir, name)) // what is there takes no space, and is made anew
+			_ = f.s.opt.disk.Remove(filepath.Join(dir, name)) // a leftover takes no space and is recreated
 		}
 		return err
 	})
@@ -285,7 +287,7 @@ func (s *Store) sizeOf(name string) (int64, error) {
 	return size, errors.Join(err, f.Close())
 }
 
-// file is a segment that tells how far it was written.
+// file is a segment file that reports its write offset to the Store.
 type file struct {
 	types.WritableFile
 	s *Store

@@ -19,16 +19,16 @@ func (t *table) Load(dir string) (types.PersistentState, error) {
 	return p, err
 }
 
-// openTail makes sure that entries can be added to the last segment. Raft-wal ends a segment in its file, and notes that in the table
-// of segments later, in the background. When the process or the power ends between the two, or while the end is being written, it
-// takes the segment up again as one to which it adds, and refuses every entry from then on. Here the entries move to a segment that
-// has no end, and room for more.
+// openTail ensures that entries can be appended to the last segment. Raft-wal seals a segment in its file first, and
+// records that in the segment table later, in the background. After a crash or power loss between the two steps, or
+// during the seal, it reopens the sealed segment for appending and then rejects every entry. openTail copies the
+// entries of such a segment to a larger, unsealed one.
 func (t *table) openTail(dir string, p *types.PersistentState) (err error) {
 	last := &p.Segments[len(p.Segments)-1]
 	filer := segment.NewFiler(dir, files{t.s})
 	old, err := filer.RecoverTail(*last)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // raft-wal makes it
+		return nil // raft-wal creates it
 	}
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func (t *table) openTail(dir string, p *types.PersistentState) (err error) {
 	return t.CommitState(*p)
 }
 
-// copySegment makes a segment of the entries of old from its first on; durable on return.
+// copySegment durably creates the segment info with the entries of old from info.BaseIndex on.
 func copySegment(filer *segment.Filer, info types.SegmentInfo, old types.SegmentWriter) error {
 	var entries []types.LogEntry
 	for i := info.BaseIndex; i <= old.LastIndex(); i++ {
@@ -58,7 +58,7 @@ func copySegment(filer *segment.Filer, info types.SegmentInfo, old types.Segment
 		entries = append(entries, types.LogEntry{Index: i, Data: bytes.Clone(b.Bs)})
 		b.Close()
 	}
-	if err := filer.Delete(info.BaseIndex, info.ID); err != nil && !errors.Is(err, os.ErrNotExist) { // of a start that was cut off
+	if err := filer.Delete(info.BaseIndex, info.ID); err != nil && !errors.Is(err, os.ErrNotExist) { // left by an interrupted start
 		return err
 	}
 	made, err := filer.Create(info)
