@@ -9,22 +9,23 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Why a certificate does not count. Each comes with rpc.ErrRevoked. A node that lags can be wrong in all but the first.
+// Reasons for rejecting a certificate. Admit wraps each together with rpc.ErrRevoked. A lagging node can be wrong about
+// all but the first.
 var (
 	ErrRevoked  = errors.New("was revoked")
 	ErrRemoved  = errors.New("was removed from the cluster")
 	ErrUnlisted = errors.New("has a key that the cluster does not know, and a machine has left with the authority's key")
 )
 
-// Peer is what is known of the other end of a connection, whose certificate the authority has signed.
+// Peer describes the other end of a connection, whose certificate was signed by the cluster's authority.
 type Peer struct {
 	Key       meta.Key
-	Authority meta.KeyHash // that this node trusts
-	Known     func() bool  // whether its name is that of a member, or of a gateway that has owned a group
-	Joining   bool         // it asks to become a member
+	Authority meta.KeyHash // the certificate authority that this node trusts
+	Known     func() bool  // reports whether the peer's name is that of a member, or of a gateway that has owned a group
+	Joining   bool         // the peer is asking to become a member
 }
 
-// Admit returns nil when a peer's certificate counts, and whether its key is listed.
+// Admit returns a nil error if the peer's certificate is accepted. listed reports whether the roster lists its key.
 func Admit(r meta.Roster, p Peer) (listed bool, err error) {
 	k, listed := r.Find(p.Key)
 	refuse := func(why error, more string) (bool, error) {
@@ -40,7 +41,7 @@ func Admit(r meta.Roster, p Peer) (listed bool, err error) {
 		return refuse(ErrRemoved, since(k))
 	case outside:
 		return refuse(errors.New("is no member of the cluster"), "")
-	case !listed && r.Closed(p.Authority) && (r.Knows(k.Bearer) || !p.Known()): // else it was away ever since nodes note keys
+	case !listed && r.Closed(p.Authority) && (r.Knows(k.Bearer) || !p.Known()): // exempts a known peer that has been offline since before keys were listed
 		return refuse(ErrUnlisted, "; enter by a token, or run weir cert issue on a cluster node")
 	}
 	return listed, nil

@@ -11,20 +11,20 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// ErrNoObject says that a call names something that the State does not have. Where the State is the newest, the call harms
-// nobody and its handler has the answer; elsewhere nobody can tell whose the object is.
+// ErrNoObject means that a call refers to something that is not in the State. If the State is up to date, the call is
+// harmless and its handler can answer it. Otherwise the object's owner cannot be determined.
 var ErrNoObject = errors.New("the object of the call is not known here")
 
-// Call is what is known of a call.
+// Call describes an RPC call to be authorized.
 type Call struct {
 	Caller  meta.Bearer
 	Request any
-	Clone   *rpc.Clone // that the request names; nil: there is none
-	Gone    string     // a gateway that is known to be stopped or silent
+	Clone   *rpc.Clone // the clone that the request names; nil if there is none
+	Gone    string     // name of a gateway that is known to be stopped or unreachable
 }
 
-// Allow returns nil when the call may go on. Errors: rpc.ErrDenied, ErrNoObject, rpc.ErrBadRequest for an object that is no ID,
-// and for OpenSession *Taken and rpc.ErrOwned.
+// Allow returns nil if the call may proceed. Otherwise it returns rpc.ErrDenied, ErrNoObject, or rpc.ErrBadRequest for
+// a malformed ID. For OpenSession it may also return *Taken or rpc.ErrOwned.
 func (m Method) Allow(s *meta.State, c Call) error {
 	if err := m.Who.Allow(c.Caller); err != nil || c.Caller.Role != Gateway {
 		return err
@@ -32,7 +32,7 @@ func (m Method) Allow(s *meta.State, c Call) error {
 	return m.whose(s, c)
 }
 
-// check asks whether the object of a gateway's call is its own.
+// check tests whether a gateway has the right to the object of its call.
 type check func(*meta.State, Call) error
 
 func noObject(*meta.State, Call) error { return nil }
@@ -45,7 +45,8 @@ func hasOwned(o object) check {
 	return each(o, func(s *meta.State, g meta.Group, gateway string) bool { return s.HasOwned(g.ID, gateway) })
 }
 
-// each wants may of all groups of a call. One that is not known excuses none of the others.
+// each returns a check that requires may to be true for every group of a call. An unknown group does not exempt the
+// others from the check.
 func each(o object, may func(s *meta.State, g meta.Group, gateway string) bool) check {
 	return func(s *meta.State, c Call) error {
 		groups, unknown := o(s, c)
@@ -75,7 +76,7 @@ func findGroup(s *meta.State, id []byte) (meta.Group, error) {
 	return g, nil
 }
 
-// Title is what people call a group: GATEWAY/NAME, or its ID while it has no owner.
+// Title returns a group's display name: GATEWAY/NAME, or its ID while it has no owner.
 func Title(g meta.Group) string {
 	if g.GatewayName == "" {
 		return g.ID.String()
@@ -94,8 +95,8 @@ func readsOnly(_ *meta.State, c Call) error {
 	return nil
 }
 
-// mayUnpin lets a gateway release its own pins, and those of other gateways in a group that it owns. A node's may carry a
-// server that runs on a clone.
+// mayUnpin lets a gateway release its own pins, and other gateways' pins in a group that it owns. It may not release a
+// node's pin, which may protect a clone that a server is running on.
 func mayUnpin(s *meta.State, c Call) error {
 	id := c.Request.(*rpc.RemovePinRequest).GetId()
 	for _, p := range s.Pins.All() {
@@ -111,7 +112,8 @@ func mayUnpin(s *meta.State, c Call) error {
 	return ErrNoObject
 }
 
-// mayAddDisk also keeps a gateway that comes back after a failover from having the disk of the running server follow again.
+// mayAddDisk lets a group's owner add a standby disk, unless the group was failed over. A gateway that returns after a
+// failover could otherwise overwrite the disk of the running server.
 func mayAddDisk(s *meta.State, c Call) error {
 	g, err := findGroup(s, c.Request.(*rpc.AddDiskRequest).GetDisk().GetGroup())
 	switch {

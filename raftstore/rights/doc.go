@@ -1,12 +1,16 @@
-// Package rights decides who may do what at the port of a provider node. It only decides: the node brings the facts, and acts.
+// Package rights is the authorization policy of a provider node's port. It only makes decisions: the node supplies the
+// facts and enforces the result.
 //
-// Five rules make the two tables in table.go:
+// The two tables in table.go follow from five rules:
 //
-//  1. A certificate counts unless its key was revoked, and a node's only while the node is a member (Admit).
-//  2. The owner of a group, the gateway whose name it has, may read and change it.
-//  3. A gateway that has owned a group may read it, pin its points, and take it back.
-//  4. A standby gateway, one that has begun no group with a point, may take a group that was left or whose owner is gone.
-//  5. What concerns the cluster is for nodes and operators. They may also do all that a owner may, with any group.
+//  1. A certificate is accepted unless its key was revoked. A node's certificate is accepted only while the node is a
+//     member (see Admit).
+//  2. A group's owner, which is the gateway whose name the group records, may read and change the group.
+//  3. A former owner of a group may read it, pin its points, and take it back.
+//  4. A standby gateway, which is one that has created no group with a point, may take over a group that was left or
+//     whose owner is gone.
+//  5. Only nodes and operators may administer the cluster. They may also do everything that an owner may, with any
+//     group.
 //
-// A method or protocol that is in no table is refused to everybody.
+// A method or protocol that is not in the tables is denied to everybody.
 package rights

@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// object finds the IDs of the groups that a call is about.
+// object returns the IDs of the groups that a call refers to.
 type object func(*meta.State, Call) ([][]byte, error)
 
 type (
@@ -51,10 +51,11 @@ func thePin(_ *meta.State, c Call) ([][]byte, error) {
 
 func theClone(_ *meta.State, c Call) ([][]byte, error) { return groupsOf(c.Clone.GetPoint()), nil }
 
-// pointAndClone are the point to be served, and the clone of the same name that it would replace.
+// pointAndClone returns the groups of the point to be served and of the existing clone of the same name, which the call
+// would replace.
 func pointAndClone(_ *meta.State, c Call) ([][]byte, error) {
 	r := c.Request.(*rpc.ServeCloneRequest)
-	if r.GetPoint() == nil && !r.GetCheck() { // the node would choose one
+	if r.GetPoint() == nil && !r.GetCheck() { // the node would choose a point itself
 		return nil, fmt.Errorf("%w: no point given", rpc.ErrBadRequest)
 	}
 	return groupsOf(r.GetPoint(), c.Clone.GetPoint()), nil
@@ -81,7 +82,7 @@ func groupsOf(points ...*rpc.Point) (groups [][]byte) {
 	return groups
 }
 
-// Target says for people what a call is about: a group, a name, or the cluster.
+// Target returns a human-readable name for the object of a call: a group, a name, or "cluster".
 func Target(s *meta.State, c Call) string {
 	var groups [][]byte
 	switch r := c.Request.(type) {

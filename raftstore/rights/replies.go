@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Narrow takes out of a reply to a gateway what belongs to groups that it has not owned. The status keeps the groups themselves,
-// without their volumes: a standby gateway finds the one to take by its name.
+// Narrow removes from a reply the information about groups that the gateway has never owned. A status reply still lists
+// those groups, without their volumes, because a standby gateway finds the group to take over by its name.
 func Narrow(s *meta.State, gateway meta.Bearer, reply any) {
 	hidden := func(of withGroup) bool {
 		g, err := findGroup(s, of.GetGroup())
@@ -34,7 +34,7 @@ func Narrow(s *meta.State, gateway meta.Bearer, reply any) {
 		r.Pins = slices.DeleteFunc(r.Pins, func(p *rpc.Pin) bool { return p.GetOwner() != gateway.String() && hidden(p.GetPoint()) })
 	case *rpc.ScrubReply:
 		for i := range r.Nodes {
-			n := proto.CloneOf(r.Nodes[i]) // the node keeps the outcome of its last scrub
+			n := proto.CloneOf(r.Nodes[i]) // copy, because the node keeps the result of its last scrub
 			n.Damages = slices.DeleteFunc(n.Damages, func(d *rpc.Damage) bool { return hidden(d) })
 			r.Nodes[i] = n
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Taken is the refusal of a standby gateway that gets the group as soon as its owner is gone.
+// Taken is the error for a standby gateway that may take over the group only once the owner is gone.
 type Taken struct {
 	Owner   string
 	refusal error
@@ -19,8 +19,8 @@ func (h *Taken) Error() string { return h.refusal.Error() }
 
 func (h *Taken) Unwrap() error { return h.refusal }
 
-// inSession is for the owner. A call with a term that is over goes on to its handler too, which answers rpc.ErrStaleTerm: by that
-// error, and no other, a gateway that has lost its group stops acknowledging writes.
+// inSession allows a call from the group's owner. It also lets a call with an outdated term through, so that the
+// handler returns rpc.ErrStaleTerm. Only that error makes a gateway that has lost its group stop acknowledging writes.
 func inSession(s *meta.State, c Call) error {
 	var id []byte
 	var term uint64
@@ -53,9 +53,9 @@ func mayOpen(s *meta.State, c Call) error {
 	case err != nil || s.HasOwned(g.ID, name):
 		return err
 	case g.Gateway.IsZero() && !r.GetReplace() && s.Standby(name):
-		return nil // recovered without its owner: it goes to the gateway that continues its history
+		return nil // recovered without an owner: the gateway that continues its history gets it
 	case !g.Gateway.IsZero() && !r.GetTakeover() && string(r.GetGateway()) != string(g.Gateway[:]):
-		return nil // the handler refuses it, and tells a gateway that lost the group from one that the cluster forgot
+		return nil // the handler rejects it, and can tell a lost group from a takeover that the cluster forgot
 	case !s.Standby(name):
 		return notTaken(r, g, "this gateway has volumes of its own in the cluster. Use one that has none")
 	case restores(r) && partial(s, g):
@@ -66,10 +66,12 @@ func mayOpen(s *meta.State, c Call) error {
 	return nil
 }
 
-// restores tells a gateway that would fill its folder from one that serves hosts with what it has.
+// restores reports whether the gateway wants to restore the group into its data directory, as opposed to serving hosts
+// from the data that it has.
 func restores(r *rpc.OpenSessionRequest) bool { return r.GetReplace() && !r.GetApart() }
 
-// notTaken chooses the error by what gateways do with it: a restore is given up, and a gateway that serves hosts goes read-only.
+// notTaken returns the error for a denied takeover. The type depends on how the gateway should react: rpc.ErrDenied
+// aborts a restore, and rpc.ErrOwned makes a gateway that serves hosts read-only.
 func notTaken(r *rpc.OpenSessionRequest, g meta.Group, why string) error {
 	kind := rpc.ErrOwned
 	if restores(r) {
@@ -79,7 +81,8 @@ func notTaken(r *rpc.OpenSessionRequest, g meta.Group, why string) error {
 		kind, r.GetGatewayName(), Title(g), why, Title(g), r.GetGatewayName())
 }
 
-// partial reports whether the owner has the only whole copy of a volume. Other gateways can not see that: Narrow hides the volumes.
+// partial reports whether the owner has the only complete copy of a volume. Other gateways cannot check that
+// themselves, because Narrow hides the volumes.
 func partial(s *meta.State, g meta.Group) bool {
 	head := s.PointsOf(g.ID).Head()
 	c, err := head.Commit()

@@ -17,7 +17,7 @@ const (
 	Operator = "operator"
 )
 
-// Roles are those who may speak a protocol or call a method.
+// Roles is the set of roles that may use a protocol or call a method.
 type Roles []string
 
 var (
@@ -26,44 +26,45 @@ var (
 	everybody = Roles{Node, Operator, Gateway}
 )
 
-// Protocols of the port, as the TLS handshake names them.
+// ALPN names of the port's protocols.
 const (
 	ProtocolRPC  = "h2"
 	ProtocolRaft = "weir-raft/1"
 )
 
-// Protocol says who may speak a protocol.
+// Protocol is the access rule for a protocol.
 type Protocol struct {
 	Who   Roles
-	Token bool // anybody may: a token stands for the certificate
+	Token bool // open to anybody: a token replaces the certificate
 }
 
-// Protocols has every protocol of the port.
+// Protocols holds the access rule for every protocol of the port.
 var Protocols = map[string]Protocol{
-	ProtocolRPC:          {Who: everybody}, // each call by Methods
+	ProtocolRPC:          {Who: everybody}, // each call is then checked against Methods
 	ProtocolRaft:         {Who: nodes},
 	enroll.RenewProtocol: {Who: everybody},
 	enroll.Protocol:      {Token: true},
 }
 
-// Audit says whether a call goes into the audit log. One that is refused for want of a right always does.
+// Audit selects when a call is written to the audit log. A denied call is always logged.
 type Audit int
 
 const (
-	Never       Audit = iota // it reads, or carries content within a session
-	AtLeader                 // the leader carries it out
-	AtAnyNode                // the node that is asked does
-	WhenChanged              // it is repeated, and its reply says whether it changed something
+	Never       Audit = iota // the call only reads, or carries data within a session
+	AtLeader                 // logged by the leader, which executes the call
+	AtAnyNode                // logged by the node that receives and executes the call
+	WhenChanged              // the call is repeated often, and is logged if its reply reports a change
 )
 
-// Method says who may call a method.
+// Method is the access rule for a gRPC method.
 type Method struct {
 	Who   Roles
-	whose check // asked of gateways
+	whose check // additional check for gateways
 	Audit Audit
 }
 
-// Methods has every gRPC method of the port, by service and name. Replies that list things of several groups also pass Narrow.
+// Methods holds the access rule for every gRPC method of the port, keyed by service and name. Replies that cover
+// several groups are also filtered by Narrow.
 var Methods = map[string]Method{
 	"Provider/OpenSession": {everybody, mayOpen, AtLeader},
 	"Provider/HavePacks":   {everybody, inSession, Never},
@@ -124,20 +125,20 @@ var Methods = map[string]Method{
 	"Rights/Grant":        {operators, nil, AtLeader},
 	"Rights/Keys":         {operators, nil, Never},
 
-	"Provider/Join":  {nodes, nil, AtLeader}, // this and Lead also for a node that is no member yet
+	"Provider/Join":  {nodes, nil, AtLeader}, // a node that is not yet a member may call this and Lead
 	"Bulk/FetchPack": {nodes, nil, Never},
 	"Peer/Has":       {nodes, nil, Never},
 	"Peer/Report":    {nodes, nil, Never},
 	"Peer/Here":      {nodes, nil, Never},
 	"Peer/Share":     {nodes, nil, Never},
-	"Peer/Enroll":    {nodes, nil, Never}, // the node that the newcomer asks writes the audit log
+	"Peer/Enroll":    {nodes, nil, Never}, // the node that the new machine contacted writes the audit log
 	"Peer/Sign":      {nodes, nil, Never},
 }
 
-// Of returns the entry of a method, given by its full gRPC name. That of an unknown one lets nobody in.
+// Of returns the rule for a method, given its full gRPC name. The rule for an unknown method denies everybody.
 func Of(fullMethod string) Method { return Methods[strings.TrimPrefix(fullMethod, "/weir.v1.")] }
 
-// Allow refuses a caller of another role, with rpc.ErrDenied.
+// Allow returns rpc.ErrDenied unless the caller has one of the roles.
 func (r Roles) Allow(who meta.Bearer) error {
 	switch {
 	case slices.Contains(r, who.Role):
@@ -150,7 +151,7 @@ func (r Roles) Allow(who meta.Bearer) error {
 	return fmt.Errorf("%w: this is for operators and nodes, the caller is %s %s; run it at a provider", rpc.ErrDenied, who.Role, who.Name)
 }
 
-// AuditOf is m.Audit, but Never for a request that only looks.
+// AuditOf returns m.Audit, or Never for a request that changes nothing, such as a dry run.
 func (m Method) AuditOf(request any) Audit {
 	if r, ok := request.(*rpc.AutopilotRequest); ok && r.GetSet() == nil {
 		return Never
