@@ -1,15 +1,15 @@
-// Package room keeps a node alive on a disk that runs full. The libraries that hold the snapshot index and Raft's log
-// end the process, or are of no use until it is started again, when they meet ENOSPC. So they do not meet it: a Spare
-// keeps some of the disk's space back and gives it up when the disk is full, and FS has an operation that still finds
-// no space wait until there is some.
+// Package room keeps a node running when its disk fills up. On ENOSPC, the libraries behind the snapshot index and the
+// Raft log exit the process or become unusable until a restart. This package hides ENOSPC from them: a Spare reserves
+// disk space and releases it when the disk is full, and FS makes an operation that still finds no space wait until
+// there is some.
 //
-// An FS that has met a full disk says so by Full until the spare is whole again; whoever is about to begin something
-// that needs space asks it first, and is refused by ErrFull. What frees space goes on with what the spare gave.
+// Once an FS has hit a full disk, Check returns ErrFull until the spare has been restored. Callers check before they
+// start work that needs space. Work that frees space continues, using the space that the spare released.
 //
-// A database that waits can be closed: Leave has an operation that finds no space freeze the FS, and from then on
-// nothing reaches the disk, which is as after the loss of the process at that moment. Frozen tells, so that nobody
-// takes for durable what is not.
+// A database that is waiting for space can still be closed. After Leave, an operation that finds no space freezes the
+// FS. From then on nothing reaches the disk, as if the process had crashed at that moment. Callers must check Frozen
+// before they treat a write as durable.
 //
-// A sync that fails is not waited for: what was written before it may be lost (docs/format-store.md, section 5), so its
-// error is passed on.
+// A failed sync is not retried, because earlier writes may have been lost (docs/format-store.md, section 5). Its error
+// is returned to the caller.
 package room

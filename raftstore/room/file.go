@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// gated is a file of an FS.
+// gated is a file opened through an FS. Its writes wait for free space.
 type gated struct {
 	fs *FS
 	f  vfs.File
@@ -16,7 +16,8 @@ type gated struct {
 
 var _ vfs.File = (*gated)(nil)
 
-// write carries out a write of all of p, as often as it takes. at tells where the rest goes once n bytes are written.
+// write writes all of p, retrying while the disk is full. at writes the remainder p after the first n bytes have been
+// written.
 func (g *gated) write(p []byte, at func(p []byte, n int) (int, error)) (int, error) {
 	n := 0
 	done, err := g.fs.do(func() error {
@@ -40,7 +41,7 @@ func (g *gated) WriteAt(p []byte, off int64) (int, error) {
 	return g.write(p, func(p []byte, n int) (int, error) { return g.f.WriteAt(p, off+int64(n)) })
 }
 
-// Preallocate implements vfs.File. That there is no space for what may never be written is no reason to wait.
+// Preallocate implements vfs.File. It ignores a full disk instead of waiting, because the space may never be used.
 func (g *gated) Preallocate(off, n int64) error {
 	_, err := g.fs.try(func() error { return g.f.Preallocate(off, n) })
 	if IsFull(err) {
@@ -70,7 +71,7 @@ func (g *gated) SyncTo(n int64) (full bool, err error) {
 	return full, err
 }
 
-// try carries out op once, unless the FS is frozen.
+// try runs op once, unless the FS is frozen. It reports whether op ran.
 func (f *FS) try(op func() error) (bool, error) {
 	f.gate.RLock()
 	defer f.gate.RUnlock()
@@ -95,10 +96,10 @@ func (g *gated) Prefetch(off, n int64) error { return g.f.Prefetch(off, n) }
 // Stat implements vfs.File.
 func (g *gated) Stat() (vfs.FileInfo, error) { return g.f.Stat() }
 
-// Fd implements vfs.File. The file is not written by its descriptor: that would go past the gate.
+// Fd implements vfs.File. Callers must not write through the descriptor, because that would bypass the gate.
 func (g *gated) Fd() uintptr { return g.f.Fd() }
 
-// nowhere is a file that was made after the FS was frozen: it is empty and stays so.
+// nowhere is a file created after the FS was frozen. It discards writes and is always empty.
 type nowhere struct{}
 
 var _ vfs.File = nowhere{}
@@ -139,7 +140,7 @@ func (nowhere) Fd() uintptr { return vfs.InvalidFd }
 // Close implements vfs.File.
 func (nowhere) Close() error { return nil }
 
-// emptiness describes a file that is nowhere.
+// emptiness is the FileInfo of a nowhere file.
 type emptiness struct{}
 
 // Name implements fs.FileInfo.

@@ -11,24 +11,25 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// How an operation that finds no space waits.
+// The first and the longest interval at which an operation polls for free space.
 const (
 	pollFirst = 10 * time.Millisecond
 	pollLast  = 500 * time.Millisecond
 )
 
-// FS is a file system whose operations wait for space rather than fail for want of it. Safe for concurrent use.
+// FS is a file system whose operations wait for free space instead of failing with ENOSPC. It is safe for concurrent
+// use.
 type FS struct {
 	inner vfs.FS
 	spare *Spare
-	told  func(full bool) // called when the FS becomes full, and when it is not any more; not concurrently
+	told  func(full bool) // called serially when the FS becomes full or stops being full
 
-	// gate is held for reading while an operation changes something, and for writing while the FS is frozen.
+	// gate is read-locked by operations that modify the disk, and write-locked to freeze the FS.
 	gate sync.RWMutex
 
 	mu struct {
 		sync.Mutex
-		full    bool // a lack of space was met, and the spare has not been whole since
+		full    bool // the disk was full, and the spare has not been restored since
 		waiting int  // operations that wait for space
 		frozen  bool
 		left    chan struct{} // closed by Leave
@@ -38,8 +39,9 @@ type FS struct {
 
 var _ vfs.FS = (*FS)(nil)
 
-// NewFS returns an FS on inner that has the space of spare to fall back on. told, if not nil, is called when it becomes full
-// and when it is not any more; it must not use the FS. The FS is left until Stay.
+// NewFS returns an FS that wraps inner and releases spare when the disk is full. If told is not nil, it is called when
+// the FS becomes full or stops being full, and must not use the FS. The FS starts as if Leave had been called. Call
+// Stay to make operations wait.
 func NewFS(inner vfs.FS, spare *Spare, told func(full bool)) *FS {
 	f := &FS{inner: inner, spare: spare, told: told}
 	if told == nil {
@@ -54,7 +56,8 @@ func NewFS(inner vfs.FS, spare *Spare, told func(full bool)) *FS {
 	return f
 }
 
-// Check returns ErrFull while the FS is full. It is not any more once the spare could be made whole again, which Check tries.
+// Check returns ErrFull while the FS is full. It tries to restore the spare, and the FS stops being full if that
+// succeeds.
 func (f *FS) Check() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -79,7 +82,7 @@ func (f *FS) Waiting() int {
 	return f.mu.waiting
 }
 
-// Leave has an operation that finds no space, or waits for some, freeze the FS rather than wait.
+// Leave makes current and future operations that find no space freeze the FS instead of waiting.
 func (f *FS) Leave() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -89,7 +92,7 @@ func (f *FS) Leave() {
 	}
 }
 
-// Stay ends Leave: operations wait again. It does nothing to an FS that is frozen.
+// Stay undoes Leave, so that operations wait for space again. It has no effect on a frozen FS.
 func (f *FS) Stay() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -98,15 +101,16 @@ func (f *FS) Stay() {
 	}
 }
 
-// Frozen reports whether operations do not reach the disk any more: what was written or synced may not be there.
+// Frozen reports whether operations no longer reach the disk. If so, data may be missing even though it was written and
+// synced without an error.
 func (f *FS) Frozen() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.mu.frozen
 }
 
-// do carries out op, which changes something. It is called again when it has found no space and there may be some. false
-// says that the FS is frozen and op was not carried out.
+// do runs op, which modifies the disk, and retries it while the disk is full. It returns false if the FS is frozen and
+// op was not completed.
 func (f *FS) do(op func() error) (bool, error) {
 	poll := backoff.Policy{First: pollFirst, Max: pollLast}
 	for wait := time.Duration(0); ; wait = poll.Next(wait) {
@@ -124,7 +128,7 @@ func (f *FS) do(op func() error) (bool, error) {
 	}
 }
 
-// makeRoom gives up the spare, or waits, or freezes the FS when it is being left.
+// makeRoom releases the spare if it is held. Otherwise it sleeps for wait or, after Leave, freezes the FS.
 func (f *FS) makeRoom(wait time.Duration) {
 	f.mu.Lock()
 	if !f.mu.full {
@@ -154,7 +158,7 @@ func (f *FS) makeRoom(wait time.Duration) {
 	f.mu.Unlock()
 }
 
-// freeze ends all changes: no operation is under way on return, and none begins.
+// freeze waits for the operations in progress and prevents all further changes to the disk.
 func (f *FS) freeze() {
 	f.gate.Lock()
 	defer f.gate.Unlock()
@@ -169,7 +173,7 @@ func (f *FS) change(op func() error) error {
 	return err
 }
 
-// open is do for operations that open a file to write it. Of a frozen FS it is a file that keeps nothing.
+// open is do for operations that open a file for writing. If the FS is frozen, it returns a file that discards writes.
 func (f *FS) open(op func() (vfs.File, error)) (vfs.File, error) {
 	var file vfs.File
 	done, err := f.do(func() (err error) {

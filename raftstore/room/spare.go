@@ -12,10 +12,10 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// ErrFull says that the disk has no space for what was to be written; nothing was changed.
+// ErrFull means that the disk has no space for a write. Nothing was changed.
 var ErrFull = errkind.Full.Errorf("disk of the provider is full")
 
-// IsFull reports whether err says that the disk, or the share of it that the process may use, is full.
+// IsFull reports whether err means that the disk is full or the process's disk quota is exceeded.
 func IsFull(err error) bool {
 	return errors.Is(err, ErrFull) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
@@ -23,7 +23,7 @@ func IsFull(err error) bool {
 // spareStep is how much of a spare is written at a time.
 const spareStep = 1 << 20
 
-// Spare is space of a file system that is kept back as a file of zeroes. Safe for concurrent use.
+// Spare reserves space on a file system in the form of a file of zeroes. It is safe for concurrent use.
 type Spare struct {
 	fs    vfs.FS
 	path  string
@@ -33,8 +33,8 @@ type Spare struct {
 	held bool
 }
 
-// NewSpare keeps back bytes of the file system in the file path. What an earlier process kept there counts. It does not
-// fail where there is no space: Held tells.
+// NewSpare reserves the given number of bytes in the file path, reusing a file left by an earlier process. A lack of
+// space is not an error: Held reports whether the reservation succeeded.
 func NewSpare(fs vfs.FS, path string, bytes int64) (*Spare, error) {
 	s := &Spare{fs: fs, path: path, bytes: bytes}
 	if bytes <= 0 {
@@ -46,14 +46,14 @@ func NewSpare(fs vfs.FS, path string, bytes int64) (*Spare, error) {
 	return s, nil
 }
 
-// Held reports whether the space is kept back. A spare of no bytes is always held.
+// Held reports whether the space is reserved. A spare of zero bytes is always held.
 func (s *Spare) Held() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.held || s.bytes <= 0
 }
 
-// Release gives the space up and reports whether there was any.
+// Release frees the reserved space and reports whether there was any.
 func (s *Spare) Release() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -64,8 +64,8 @@ func (s *Spare) Release() bool {
 	return s.fs.Remove(s.path) == nil
 }
 
-// Hold keeps the space back, unless it is already. ErrFull says that the file system does not have it, and as much again for
-// what goes on beside it.
+// Hold reserves the space if it is not reserved yet. It returns ErrFull unless twice that much is free, so that other
+// writes can continue.
 func (s *Spare) Hold() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -90,7 +90,7 @@ func (s *Spare) Hold() error {
 	return nil
 }
 
-// writeLocked writes the file. Zeroes, and no hole: a hole takes no space.
+// writeLocked writes the file. It writes actual zeroes, because a hole would not occupy any space.
 func (s *Spare) writeLocked() error {
 	f, err := s.fs.Create(s.path, durable.Category)
 	if err != nil {
