@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Delete removes all that the bucket tells of a group.
+// Delete removes all pasts of a group from the bucket.
 func Delete(ctx context.Context, b Bucket, g ident.GroupID) error {
 	names, err := b.Pasts(ctx, g.String()+"/")
 	for _, name := range names {

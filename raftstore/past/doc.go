@@ -1,6 +1,7 @@
-// Package past keeps in the bucket of a cluster what its groups' points were: what is needed to have them again when the nodes that
-// know it are lost. docs/format-store.md, section 2.2, has the format.
+// Package past stores the history of each group's recovery points, its "past", in the cluster's bucket. The points can
+// be recovered from it if the nodes that know them are lost. docs/format-store.md, section 2.2, specifies the format.
 //
-// The past of a group is one stream: a description of the group, which whoever writes it understands, and what the snapshot index
-// says of the points. It lies in parts, and is complete once the last one is there; the one before is removed then.
+// A past consists of two streams: the snapshot index's data about the points, and a description of the group that is
+// opaque to this package. Each stream is stored in parts. A past is complete once its last part is stored, and the
+// previous past is then removed.
 package past

@@ -9,24 +9,25 @@ import (
 	"github.com/weirstor/weir/target/crc32c"
 )
 
-// ErrDamaged says that a part is not what was stored.
+// ErrDamaged means that a part is corrupt.
 var ErrDamaged = errors.New("the past that the bucket tells is damaged")
 
-// A part is a head and a piece of the stream.
+// A part consists of a header and a piece of a stream.
 const (
 	partMagic     = "WEIRPAST"
 	partVersion   = 1
 	partHeadBytes = 16
-	partBytesMax  = 4 << 20 // of the stream
+	partBytesMax  = 4 << 20 // maximum size of the piece
 
 	flagLast      = 1
 	flagEncrypted = 2
 )
 
-// boundTo is what is bound to an encrypted part: it can be opened under its name and no other.
+// boundTo returns the associated data of an encrypted part, which ensures that the part can be decrypted only under its
+// own name.
 func boundTo(name string) []byte { return []byte("past " + name) }
 
-// encodePart returns the part that has the name. encrypter may be nil.
+// encodePart encodes the part with the given name. encrypter may be nil.
 func encodePart(name string, piece []byte, last bool, encrypter *keys.Encrypter) []byte {
 	b := append(make([]byte, 0, partHeadBytes+keys.Overhead+len(piece)), partMagic...)
 	b = append(b, partVersion, 0, 0, 0, 0, 0, 0, 0)
@@ -43,12 +44,13 @@ func encodePart(name string, piece []byte, last bool, encrypter *keys.Encrypter)
 	return b
 }
 
-// partSum covers everything but itself.
+// partSum returns the checksum of a part, which covers all bytes except the checksum field.
 func partSum(b []byte) uint32 {
 	return crc32c.Update(crc32c.Sum(b[:12]), b[partHeadBytes:])
 }
 
-// decodePart returns the piece of the stream that a part has. ring opens one that is encrypted; its errors come through.
+// decodePart returns the piece of the stream that a part contains. It decrypts an encrypted part with ring, and passes
+// on ring's errors.
 func decodePart(name string, b []byte, ring *keys.Ring) (piece []byte, last bool, err error) {
 	switch {
 	case len(b) < partHeadBytes || string(b[:8]) != partMagic:

@@ -16,10 +16,10 @@ import (
 	"github.com/weirstor/weir/raftstore/keys"
 )
 
-// ErrNone says that a bucket tells no whole past of a group.
+// ErrNone means that the bucket has no complete past of a group.
 var ErrNone = errors.New("the bucket tells no past of the group")
 
-// Groups lists the groups whose past a bucket tells, or has begun to tell.
+// Groups returns the groups that have a past in the bucket, complete or not.
 func Groups(ctx context.Context, b Bucket) ([]ident.GroupID, error) {
 	all, err := versions(ctx, b, "")
 	var out []ident.GroupID
@@ -46,13 +46,13 @@ func versions(ctx context.Context, b Bucket, prefix string) ([]version, error) {
 	return slices.Compact(all), nil
 }
 
-// Made is a past that the bucket has, whole or not.
+// Made identifies a past in the bucket, which may be incomplete.
 type Made struct {
 	Name string
-	By   ident.UUID // folder of the node that has written it; zero: not known
+	By   ident.UUID // ID of the data directory of the node that wrote it; zero if unknown
 }
 
-// All lists the pasts of a group, the newest first. Older ones go when a newer one is whole.
+// All returns the pasts of a group, newest first. Older ones are removed when a newer one is complete.
 func All(ctx context.Context, b Bucket, g ident.GroupID) ([]Made, error) {
 	all, err := versions(ctx, b, g.String()+"/")
 	out := make([]Made, len(all))
@@ -62,15 +62,16 @@ func All(ctx context.Context, b Bucket, g ident.GroupID) ([]Made, error) {
 	return out, err
 }
 
-// Reader reads what a Writer was given. Not safe for concurrent use.
+// Reader reads a past that a Writer wrote. It is not safe for concurrent use.
 type Reader struct {
 	About []byte
 	*bufio.Reader
 	z *zstd.Decoder
 }
 
-// Open opens the newest past of a group that is whole: all of it is read and checked first. ring, which may be nil, opens what is
-// encrypted. Errors: ErrNone, with what is wrong with those that are there, which may be an error of package keys or of the bucket.
+// Open opens the newest complete past of a group, after reading and verifying all of it. ring decrypts encrypted parts
+// and may be nil. If no past is usable, Open returns ErrNone joined with the error of each past, which may come from
+// package keys or from the bucket.
 func Open(ctx context.Context, b Bucket, g ident.GroupID, ring *keys.Ring) (*Reader, error) {
 	all, err := versions(ctx, b, g.String()+"/")
 	if err != nil {
@@ -108,10 +109,10 @@ func open(parts func(kind string) io.Reader) (*Reader, error) {
 	return r, nil
 }
 
-// Close ends the use of r.
+// Close releases the Reader.
 func (r *Reader) Close() { r.z.Close() }
 
-// parts is the stream that parts have together.
+// parts reads a sequence of parts as one stream.
 type parts struct {
 	ctx    context.Context
 	bucket Bucket

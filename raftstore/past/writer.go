@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/raftstore/keys"
 )
 
-// Bucket is where the past is kept: objects by name. Errors are those of package bucket.
+// Bucket stores the parts of pasts as named objects. The errors are those of package bucket.
 type Bucket interface {
 	PutPast(ctx context.Context, name string, content []byte) error
 	Past(ctx context.Context, name string) ([]byte, error)
@@ -22,13 +22,13 @@ type Bucket interface {
 	Pasts(ctx context.Context, prefix string) ([]string, error)
 }
 
-// The two streams of a past: names of their parts begin with these.
+// The name prefixes of the parts of a past's two streams.
 const (
 	pointsStream = "points-"
 	aboutStream  = "about-" // stored last
 )
 
-// Writer writes the past of a group. What it was before stays until Finish. Not safe for concurrent use.
+// Writer writes a new past of a group. The previous past remains until Finish. A Writer is not safe for concurrent use.
 type Writer struct {
 	ctx       context.Context
 	bucket    Bucket
@@ -37,13 +37,13 @@ type Writer struct {
 	encrypter *keys.Encrypter
 	points    *stream
 
-	prefix string   // of the names of its parts; "": none was stored yet
-	parts  []string // stored, or begun to be
-	older  []string // parts of pasts before
+	prefix string   // prefix of the parts' names; "" until the first part is stored
+	parts  []string // parts whose upload has started
+	older  []string // parts of earlier pasts
 }
 
-// NewWriter begins a past of the group, written by the node with the folder by. encrypter may be nil. Nothing is stored before there are
-// megabytes, or Finish.
+// NewWriter starts a past of the group. by is the ID of the writing node's data directory. encrypter may be nil.
+// Nothing is uploaded until a part is full or Finish is called.
 func NewWriter(ctx context.Context, b Bucket, g ident.GroupID, by ident.UUID, encrypter *keys.Encrypter) (*Writer, error) {
 	w := &Writer{ctx: ctx, bucket: b, group: g, by: by, encrypter: encrypter}
 	var err error
@@ -51,11 +51,11 @@ func NewWriter(ctx context.Context, b Bucket, g ident.GroupID, by ident.UUID, en
 	return w, err
 }
 
-// Write takes what is told of the points.
+// Write appends to the stream of data about the points.
 func (w *Writer) Write(p []byte) (int, error) { return w.points.z.Write(p) }
 
-// Finish stores the rest, and about, which describes the group. On return that is the group's past, durably, and what it was before is
-// removed; what of that could not be is at the next time.
+// Finish stores the remaining data and about, the description of the group. On success the new past is durable. Finish
+// then removes earlier pasts, and leaves any part that it cannot remove to the next Finish.
 func (w *Writer) Finish(about []byte) error {
 	err := w.points.finish()
 	if err == nil {
@@ -64,7 +64,7 @@ func (w *Writer) Finish(about []byte) error {
 	if err != nil {
 		return fmt.Errorf("past of group %s: %w", w.group, errors.Join(err, w.Abandon()))
 	}
-	_ = w.remove(w.older) // they are listed again
+	_ = w.remove(w.older) // the next Writer lists them again
 	return nil
 }
 
@@ -79,7 +79,7 @@ func (w *Writer) describe(about []byte) error {
 	return s.finish()
 }
 
-// Abandon removes what was stored.
+// Abandon removes the parts that the Writer has stored.
 func (w *Writer) Abandon() error { return w.remove(w.parts) }
 
 func (w *Writer) remove(names []string) error {
@@ -90,7 +90,8 @@ func (w *Writer) remove(names []string) error {
 	return errors.Join(errs...)
 }
 
-// begin finds a name that is newer than those of all pasts of the group. Two nodes may write one at a time.
+// begin chooses a name that is newer than those of all existing pasts of the group. The name is unique, because two
+// nodes may be writing at the same time.
 func (w *Writer) begin() (err error) {
 	if w.older, err = w.bucket.Pasts(w.ctx, w.group.String()+"/"); err != nil {
 		return err
@@ -105,7 +106,7 @@ func (w *Writer) begin() (err error) {
 	return nil
 }
 
-// stream is compressed and cut into parts.
+// stream compresses its input and splits the result into parts.
 type stream struct {
 	w     *Writer
 	kind  string
@@ -121,7 +122,7 @@ func (w *Writer) stream(kind string) (*stream, error) {
 	return s, err
 }
 
-// pieces takes what is compressed.
+// pieces receives the compressed output of a stream and uploads each full part.
 type pieces struct{ s *stream }
 
 var _ io.Writer = pieces{}
@@ -161,9 +162,9 @@ func (s *stream) finish() error {
 // version is one past of a group.
 type version struct {
 	group ident.GroupID
-	age   uint64     // rises with each that is written
-	name  string     // what the names of its parts begin with
-	by    ident.UUID // folder of the node that has written it; zero: an earlier build, which did not say
+	age   uint64     // increases with each past that is written
+	name  string     // prefix of the parts' names
+	by    ident.UUID // ID of the writing node's data directory; zero if an older build wrote it
 }
 
 // parseName reads GROUP/AGE-ID.NODE/PART.
