@@ -1,11 +1,13 @@
-// Package enroll lets a machine that has no certificate yet enter a cluster with a token that admits it once.
+// Package enroll lets a machine without a certificate join a cluster by presenting a single-use token.
 //
-// A token carries what a newcomer needs: where members answer, the SHA-256 of the cluster's authority, and a secret of
-// 192 bits. The newcomer speaks TLS to a member under a protocol of its own (ALPN "weir-join/1") and shows no
-// certificate; it goes on only when the member's certificate is that of a node and leads to the authority with that
-// fingerprint. Then it sends the secret and the public key that it has made; the private key never leaves it. The answer
-// is its certificate. The cluster keeps the SHA-256 of the secret in Raft, and with it which name and public key have used
-// it: the same machine may ask again when an answer was lost, nobody else can.
+// A token contains the members' addresses, the SHA-256 fingerprint of the cluster's certificate authority, and a
+// 192-bit secret. The new machine connects to a member over TLS with a dedicated protocol (ALPN "weir-join/1") and no
+// client certificate. It continues only if the member has a node certificate that chains to the authority with that
+// fingerprint. It then sends the secret and its newly generated public key, and receives its certificate. The private
+// key never leaves the machine.
+//
+// The cluster stores the SHA-256 of the secret in Raft, together with the name and public key that used it. The same
+// machine may repeat the request if the response was lost, but no other machine can use the token.
 //
 // docs/format-token.md specifies the token and the two messages.
 package enroll

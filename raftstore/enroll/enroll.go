@@ -18,12 +18,12 @@ import (
 // attemptTimeout bounds the attempt at one address.
 const attemptTimeout = 30 * time.Second
 
-// ErrRefused says that the cluster does not admit the newcomer; asking again does not help.
+// ErrRefused means that the cluster rejected the request. Retrying does not help.
 var ErrRefused = errors.New("the cluster refuses")
 
-// Enroll asks the members that the token names, one after the other, to admit the machine called name with the key pair
-// key. It returns when one has answered: with a certificate for that key, or with ErrRefused, ErrAuthority or why none
-// could be reached. It may be called again with the same key.
+// Enroll asks the members listed in the token, one after another, to admit the machine called name with the key pair
+// key. It returns the first reply, which has a certificate for that key. It fails with ErrRefused, ErrAuthority, or the
+// errors that made each member unreachable. It may be called again with the same key.
 func Enroll(ctx context.Context, t Token, name string, key crypto.Signer) (*Reply, error) {
 	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: name}}, key)
 	if err != nil {
@@ -51,11 +51,11 @@ func ask(ctx context.Context, t Token, addr string, req Request) (*Reply, error)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = raw.Close() }() // all that matters was read
+	defer func() { _ = raw.Close() }() // the reply has been read
 	defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
 	conn := tls.Client(raw, &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{Protocol},
-		InsecureSkipVerify: true, // the authority is not known yet but for its fingerprint, which pinned checks
+		InsecureSkipVerify: true, // only the authority's fingerprint is known, and pinned checks that
 		VerifyConnection:   func(s tls.ConnectionState) error { return t.pinned(s.PeerCertificates, time.Now()) },
 	})
 	if err := conn.HandshakeContext(ctx); err != nil {
@@ -80,7 +80,7 @@ func ask(ctx context.Context, t Token, addr string, req Request) (*Reply, error)
 	return &reply, nil
 }
 
-// pinned checks that a chain is that of a node, and leads to the authority with the token's fingerprint.
+// pinned checks that chain starts with a node's certificate and leads to the authority with the token's fingerprint.
 func (t Token) pinned(chain []*x509.Certificate, now time.Time) error {
 	if len(chain) == 0 {
 		return fmt.Errorf("%w: no certificate", ErrAuthority)
@@ -111,7 +111,7 @@ func (t Token) pinned(chain []*x509.Certificate, now time.Time) error {
 	return fmt.Errorf("%w: it is %s", ErrAuthority, who)
 }
 
-// checkReply holds what a node has answered to what was asked.
+// checkReply checks that a reply has the expected authority and a certificate for key.
 func checkReply(t Token, r *Reply, key crypto.Signer) error {
 	if sha256.Sum256(r.Authority) != t.Fingerprint {
 		return fmt.Errorf("%w: it answers with another authority", ErrAuthority)

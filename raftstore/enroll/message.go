@@ -9,16 +9,16 @@ import (
 	"io"
 )
 
-// Protocol is the name of the conversation in the TLS handshake.
+// Protocol is the ALPN name of the join protocol.
 const Protocol = "weir-join/1"
 
-// messageMax bounds a message, in bytes: whoever connects has not proved anything yet.
+// messageMax limits the size of a message in bytes, because the sender is not yet authenticated.
 const messageMax = 64 << 10
 
-// ErrMessage says that bytes are not a message of this protocol.
+// ErrMessage means that the input is not a valid message of this protocol.
 var ErrMessage = errors.New("not a message of the join protocol")
 
-// Request is what a newcomer sends.
+// Request is the message that a joining machine sends.
 type Request struct {
 	Secret []byte `json:"secret"`
 	Role   string `json:"role"`
@@ -26,16 +26,16 @@ type Request struct {
 	CSR    []byte `json:"csr"` // PKCS #10, DER
 }
 
-// Reply is the answer.
+// Reply is a node's response to a join or renewal request.
 type Reply struct {
-	Error       string   `json:"error,omitempty"` // why not
+	Error       string   `json:"error,omitempty"` // the reason for a rejection
 	Certificate []byte   `json:"certificate,omitempty"`
-	Authority   []byte   `json:"authority,omitempty"` // its certificate, DER
-	Key         []byte   `json:"key,omitempty"`       // of the authority, PKCS #8; for nodes
+	Authority   []byte   `json:"authority,omitempty"` // the authority's certificate, DER
+	Key         []byte   `json:"key,omitempty"`       // the authority's private key, PKCS #8; only for nodes
 	Addresses   []string `json:"addresses,omitempty"` // HOST:PORT of the members
 }
 
-// WriteMessage writes m behind its length.
+// WriteMessage writes m as JSON with a length prefix.
 func WriteMessage(w io.Writer, m any) error {
 	b, err := json.Marshal(m)
 	if err != nil {

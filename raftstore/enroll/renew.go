@@ -8,15 +8,16 @@ import (
 	"time"
 )
 
-// RenewProtocol is the name, in the TLS handshake, of the conversation in which a machine gets a later end for its certificate. The
-// handshake is the whole request: the machine shows the certificate, which may have ended. The node writes one Reply.
+// RenewProtocol is the ALPN name of the protocol for renewing a certificate. The TLS handshake is the whole request:
+// the machine presents its certificate, which may have expired. The node responds with one Reply.
 const RenewProtocol = "weir-renew/1"
 
 // renewTimeout bounds the attempt at one address.
 const renewTimeout = 5 * time.Second
 
-// Renew asks the nodes at addresses, one after the other, to renew the certificate of conf, and returns the new one, DER. The error
-// has what each node said; it is ErrRefused when one has answered.
+// Renew asks the nodes at addresses, one after another, to renew the certificate in conf, and returns the new
+// certificate in DER form. If all fail, the error includes each node's error, and wraps ErrRefused if any node rejected
+// the request.
 func Renew(ctx context.Context, conf *tls.Config, addresses []string) ([]byte, error) {
 	conf = conf.Clone()
 	conf.NextProtos = []string{RenewProtocol}
@@ -38,7 +39,7 @@ func renewAt(ctx context.Context, conf *tls.Config, addr string) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = conn.Close() }() // all that matters was read
+	defer func() { _ = conn.Close() }() // the reply has been read
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	var reply Reply
 	if err := ReadMessage(conn, &reply); err != nil {

@@ -23,17 +23,17 @@ const (
 	addressMax   = 255
 )
 
-// Roles that a token can give, as certificates name them. The numbers are part of the format.
+// roles maps the role bytes of a token to the role names in certificates. The numbers are part of the format.
 var roles = map[byte]string{1: "node", 2: "gateway", 3: "operator"}
 
 var (
-	// ErrToken says that a text is not a token.
+	// ErrToken means that a string is not a valid token.
 	ErrToken = errors.New("not a join token")
-	// ErrAuthority says that who answered does not belong to the token's cluster.
+	// ErrAuthority means that the server does not belong to the token's cluster.
 	ErrAuthority = errors.New("who answers does not belong to the cluster of the token")
 )
 
-// Token is what a newcomer is given.
+// Token is a join token, which allows one machine to join a cluster.
 type Token struct {
 	Role        string
 	Fingerprint [sha256.Size]byte // of the authority's certificate, DER
@@ -51,7 +51,7 @@ func NewToken(role string, authority []byte, addresses []string) (Token, error) 
 	return t, t.valid()
 }
 
-// Hash is what the cluster knows of the secret.
+// Hash returns the digest of a secret, which is all that the cluster stores of it.
 func Hash(secret []byte) [sha256.Size]byte { return sha256.Sum256(secret) }
 
 func (t Token) valid() error {
@@ -78,7 +78,7 @@ func roleByte(role string) byte {
 	return 0
 }
 
-// String returns the token as people copy it. It holds the secret.
+// String returns the token's text form, which users copy. It contains the secret.
 func (t Token) String() string {
 	b := []byte{Version, roleByte(t.Role)}
 	b = append(b, t.Fingerprint[:]...)
@@ -92,7 +92,7 @@ func (t Token) String() string {
 	return Prefix + base64.RawURLEncoding.EncodeToString(b)
 }
 
-// Parse reads a token, with blanks around it. What is cut off or mistyped is refused with ErrToken.
+// Parse parses a token, ignoring surrounding white space. It returns ErrToken for a truncated or mistyped token.
 func Parse(s string) (Token, error) {
 	text, ok := strings.CutPrefix(strings.TrimSpace(s), Prefix)
 	if !ok {
