@@ -6,11 +6,12 @@ import (
 )
 
 const (
-	// blur is how much younger a call may seem for having been passed on between nodes.
+	// blur is how much more recent a call may appear because it was relayed between nodes.
 	blur = 5 * time.Second
-	// pauseMax is the longest gap between two ticks of a node that runs. One that was frozen for longer has not listened.
+	// pauseMax is the longest normal gap between two ticks. After a longer gap, the node was paused and may have missed
+	// calls.
 	pauseMax = 10 * time.Second
-	// gatewaysMax bounds a Book; beyond it the gateway that was not heard for longest is forgotten.
+	// gatewaysMax is the capacity of a Book. Beyond it, the gateway with the oldest contact is evicted.
 	gatewaysMax = 4096
 )
 
@@ -21,9 +22,9 @@ type Book struct {
 	mu struct {
 		sync.Mutex
 		calls  map[string]entry
-		since  time.Time // the node has listened without a pause
+		since  time.Time // start of the period in which the node has run without a pause
 		ticked time.Time
-		urgent bool // a gateway came, left or moved since the last tick
+		urgent bool // a gateway appeared, stopped or moved since the last tick
 	}
 }
 
@@ -33,7 +34,8 @@ type entry struct {
 	report *Report
 }
 
-// ended is the part of a report that has to outlive a crash of the node: without it, the gateway would be waited for.
+// ended returns the part of a report that must survive a crash of the node. Without it, the cluster would wait for a
+// gateway that has stopped or moved.
 func (e entry) ended() (end ending) {
 	if e.report == nil {
 		return end
@@ -56,25 +58,25 @@ func (e entry) call(gateway string, now time.Time) Call {
 	return Call{Gateway: gateway, Stamp: e.stamp, Age: now.Sub(e.at), Report: e.report}
 }
 
-// NewBook returns an empty Book that listens from now on. now has to be monotonic, as time.Now is.
+// NewBook returns an empty Book whose listening period starts now. now must be monotonic, as time.Now is.
 func NewBook(now func() time.Time) *Book {
 	b := &Book{now: now}
 	b.mu.calls, b.mu.since, b.mu.ticked = make(map[string]entry), now(), now()
 	return b
 }
 
-// Hear notes a call that arrives now; r is nil when the gateway says nothing of itself, and is the Book's from here on.
+// Hear records a call that has just arrived. r is nil if the call had no report. The Book takes ownership of r.
 func (b *Book) Hear(gateway string, r *Report) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now, last := b.now(), b.mu.calls[gateway]
 	if r == nil && last.report != nil && now.Sub(last.at) < blur {
-		return // a question of a command, between two reports
+		return // a call made by a command, between two periodic reports
 	}
 	b.putLocked(gateway, entry{at: now, stamp: max(last.stamp+1, now.UnixNano()), report: r})
 }
 
-// Merge takes in what another node knows, where that is newer.
+// Merge adds the calls that another node knows of, if they are newer than the Book's.
 func (b *Book) Merge(calls []Call) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -87,8 +89,9 @@ func (b *Book) Merge(calls []Call) {
 	}
 }
 
-// after orders two calls. Ages decide where they can, since stamps begin at the clocks of different nodes. A call that comes back
-// from another node keeps its age: it would grow younger with each round.
+// after reports whether e is a later call than o. It compares times if they differ by more than blur, because stamps
+// are based on the clocks of different nodes. A call that is relayed back with the same stamp is never later, since it
+// would otherwise appear more recent with each round.
 func (e entry) after(o entry) bool {
 	if d := e.at.Sub(o.at); e.stamp != o.stamp && d.Abs() > blur {
 		return d > 0
@@ -122,7 +125,8 @@ func (b *Book) Calls() []Call {
 	return calls
 }
 
-// Of judges a gateway for a cluster that has listened for so long. Its state is never Moved: that is said of groups.
+// Of returns the state of a gateway, given how long the cluster has been listening. The state is never Moved, which
+// applies only to groups.
 func (b *Book) Of(gateway string, listened time.Duration) Contact {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -133,7 +137,7 @@ func (b *Book) Of(gateway string, listened time.Duration) Contact {
 	return Contact{State: judge(c, listened), Call: c}
 }
 
-// Listened is how long this node has listened without a pause. Keep has to run.
+// Listened returns how long this node has been running without a pause. It requires Keep to be running.
 func (b *Book) Listened() time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -143,7 +147,7 @@ func (b *Book) Listened() time.Duration {
 	return 0
 }
 
-// tick notes that the node runs, and reports whether the Book should be saved at once.
+// tick records that the node is running, and reports whether the Book should be saved immediately.
 func (b *Book) tick() (urgent bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -6,40 +6,40 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// SilentAfter is how long a gateway may go unheard by a cluster that listens.
+// SilentAfter is how long a listening cluster may go without a call from a gateway before the gateway counts as Silent.
 const SilentAfter = 15 * time.Second
 
-// State is what the cluster can say of a gateway.
+// State is the cluster's view of whether a gateway is online.
 type State string
 
 const (
-	Unknown State = "unknown" // not heard of late, but the cluster may have missed it
-	Heard   State = "heard"   // within SilentAfter
-	Stopped State = "stopped" // its last call said that it shuts down
-	Silent  State = "silent"  // not heard for SilentAfter, although the cluster listened
-	Moved   State = "moved"   // its group was cut over, failed over or handed over: nobody waits for it
-	Revoked State = "revoked" // none of its certificates counts: nobody waits for it, and its group may be failed over
+	Unknown State = "unknown" // no recent call, but the cluster may have missed one
+	Heard   State = "heard"   // online: it called within SilentAfter
+	Stopped State = "stopped" // its last call announced a shutdown
+	Silent  State = "silent"  // unreachable: no call for SilentAfter, although the cluster was listening
+	Moved   State = "moved"   // its group was cut over, failed over or handed over, so no calls are expected
+	Revoked State = "revoked" // none of its certificates is accepted, so no calls are expected and its group may be failed over
 )
 
-// Report is what a gateway says of itself when it calls.
+// Report is the status that a gateway sends with a call.
 type Report struct {
-	Group   ident.UUID    `json:"group"`   // that Lag and Moved are of; zero: none is open
+	Group   ident.UUID    `json:"group"`   // the group that Lag and Moved describe; zero if none is open
 	Lag     time.Duration `json:"lag"`     // age of the oldest write that is not committed
 	Moved   bool          `json:"moved"`   // the group was cut over
 	Leaving bool          `json:"leaving"` // this is its last call before it shuts down
 
-	More     []GroupReport `json:"more,omitempty"`     // its further groups that lag or were cut over
-	Complete bool          `json:"complete,omitempty"` // its groups that are not named do neither
+	More     []GroupReport `json:"more,omitempty"`     // the gateway's other groups that lag or were cut over
+	Complete bool          `json:"complete,omitempty"` // unlisted groups have no lag and were not cut over
 }
 
-// GroupReport is what a Report says of one group.
+// GroupReport is the part of a Report that describes one group.
 type GroupReport struct {
 	Group ident.UUID    `json:"group"`
 	Lag   time.Duration `json:"lag"`
 	Moved bool          `json:"moved"`
 }
 
-// Of returns what r, which may be nil, says of a group of its gateway, and whether it says anything.
+// Of returns the status of one of the gateway's groups, and whether r covers that group. r may be nil.
 func (r *Report) Of(group ident.UUID) (GroupReport, bool) {
 	if r == nil {
 		return GroupReport{}, false
@@ -58,21 +58,21 @@ func (r *Report) Of(group ident.UUID) (GroupReport, bool) {
 // Call is the latest call of a gateway.
 type Call struct {
 	Gateway string        `json:"gateway"`
-	Stamp   int64         `json:"stamp"` // tells calls of a gateway apart, and grows with them; 0: no call is known
+	Stamp   int64         `json:"stamp"` // identifies the call and increases with each one; 0 if no call is known
 	Age     time.Duration `json:"age"`
-	Report  *Report       `json:"report,omitempty"` // immutable; nil: it said nothing
+	Report  *Report       `json:"report,omitempty"` // immutable; nil if the call had no report
 }
 
-// Contact is the state of a gateway, and the call that it rests on.
+// Contact is the state of a gateway, with the call from which it was derived.
 type Contact struct {
 	State State
 	Call
 }
 
-// Gone reports whether the gateway is known not to run, or not to reach the cluster.
+// Gone reports whether the gateway is known to be stopped or unable to reach the cluster.
 func (c Contact) Gone() bool { return c.State == Stopped || c.State == Silent }
 
-// judge says what the latest call means to a cluster that would have heard any call of the time listened.
+// judge derives a gateway's state from its latest call. listened is how long the cluster would have noticed any call.
 func judge(c Call, listened time.Duration) State {
 	switch {
 	case c.Report != nil && c.Report.Leaving:

@@ -1,9 +1,9 @@
-// Package contact knows when each gateway was last heard by the provider cluster, and what it said then.
+// Package contact tracks when each gateway last contacted the provider cluster, and what it reported.
 //
-// A gateway asks for the cluster's status every second, idle or not. The node that is asked notes the call in its Book. Nodes pass
-// their Calls on to one another, so that the knowledge outlives the node that heard. None of it goes through Raft: it changes every
-// second, and is wanted most when the cluster is in trouble.
+// A gateway requests the cluster's status every second, even when it is idle. The node that receives the call records
+// it in its Book. Nodes exchange their Calls, so that the information survives the loss of that node. It does not go
+// through Raft, because it changes every second and is needed most when the cluster is in trouble.
 //
-// Ages are measured by the monotonic clock, and travel as ages. Only the time in which a node did not run is taken from the wall
-// clock, and that time never counts as silence.
+// Times are measured with the monotonic clock and are exchanged as ages. The wall clock is used only for the time
+// during which a node was not running, and that time never counts as silence of a gateway.
 package contact

@@ -17,11 +17,11 @@ const (
 
 // file is a Book on disk.
 type file struct {
-	Saved time.Time `json:"saved"` // what the ages count from
+	Saved time.Time `json:"saved"` // the time to which the ages are relative
 	Calls []Call    `json:"calls"`
 }
 
-// Load takes in what Keep has left at path, if anything. After an error the Book works all the same.
+// Load merges the calls that Keep saved at path, if the file exists. The Book remains usable after an error.
 func (b *Book) Load(path string) error {
 	var f file
 	if err := durable.ReadJSON(path, fileBytesMax, &f); errors.Is(err, fs.ErrNotExist) {
@@ -45,7 +45,8 @@ func (b *Book) save(path string) error {
 	return durable.ReplaceJSON(path, f)
 }
 
-// Keep saves the Book at path until ctx ends: within a second when a gateway comes or leaves, else every minute, and at the end.
+// Keep saves the Book at path until ctx is canceled: within a second after a gateway appears, stops or moves, otherwise
+// every minute, and once more before it returns.
 func (b *Book) Keep(ctx context.Context, path string, log *slog.Logger) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
