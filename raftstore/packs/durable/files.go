@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Reread makes later reads of the selected files in dir come from the disk instead of the page cache. See Reread in
-// Weir's general durable package, which this package wraps.
+// Reread syncs the selected files in dir and evicts them from the page cache, so that later reads see what is really on
+// the disk. See Reread in package intercept/durable for the reason.
 func Reread(fsys vfs.FS, dir string, which func(name string) bool) error {
 	return durable.Reread(files{fsys}, dir, which)
 }
@@ -15,7 +15,7 @@ func Reread(fsys vfs.FS, dir string, which func(name string) bool) error {
 // Drop evicts the clean pages of f from the page cache.
 func Drop(f vfs.File) { file{f}.Drop(0, 0) }
 
-// files adapts a vfs.FS to the interfaces of Weir's general durable package.
+// files adapts a vfs.FS to the interfaces of package intercept/durable.
 type files struct{ vfs.FS }
 
 var (
