@@ -52,6 +52,9 @@ func (j *job) repeatCommand() string {
 	if j.tier == suite.Full {
 		command += " -full"
 	}
+	if !j.race && !j.pkg.External() {
+		command += " -race=false"
+	}
 	command += fmt.Sprintf(" -seed %d -run '^%s$' ./%s", j.seed, j.name, j.pkg.Path)
 	if len(j.flags) > 0 {
 		command += " --"

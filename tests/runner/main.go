@@ -25,6 +25,7 @@ const quickSeed = 1
 
 type options struct {
 	tier      suite.Tier
+	race      bool
 	seed      uint64
 	match     *regexp.Regexp
 	count     int
@@ -53,6 +54,7 @@ func parseFlags(args []string) options {
 	}
 	flags := flag.NewFlagSet("runner", flag.ExitOnError)
 	full := flags.Bool("full", false, "run the full tier instead of the quick one")
+	flags.BoolVar(&opt.race, "race", true, "use the race detector for the tests for which the tier asks for it")
 	flags.Uint64Var(&opt.seed, "seed", 0, "seed of all random choices (default 1, or a new one with -full)")
 	flags.Func("run", "run only the top-level tests that match this `regexp`", func(expr string) (err error) {
 		opt.match, err = regexp.Compile(expr)
@@ -150,7 +152,7 @@ func plan(packages []*suite.Package, opt options) (jobs []*job, fullOnly int) {
 			default:
 				for i := range opt.count {
 					jobs = append(jobs, &job{
-						pkg: p, name: t.Name, race: p.Race(t, opt.tier), tier: opt.tier, seed: opt.seed + uint64(i),
+						pkg: p, name: t.Name, race: opt.race && p.Race(t, opt.tier), tier: opt.tier, seed: opt.seed + uint64(i),
 						flags: opt.testFlags, hangLimit: opt.hangLimit,
 					})
 				}
