@@ -179,17 +179,16 @@ func (d dirty) compare(ctx context.Context, m *blockMap, head *pointDevice) erro
 	if bytes.Equal(head.point.GetDigest(), d.since.point.GetDigest()) {
 		return nil
 	}
-	leaves := &differ{}
-	was, err := leaves.leaves(ctx, d.since, m.first(), int64(len(m.flags)))
+	was, err := pointLeaves(d.since)(ctx, m.first(), int64(len(m.flags)))
 	if err != nil {
 		return fmt.Errorf("%w: %w", target.ErrIO, err)
 	}
-	is, err := leaves.leaves(ctx, head, m.first(), int64(len(m.flags)))
+	is, err := pointLeaves(head)(ctx, m.first(), int64(len(m.flags)))
 	if err != nil {
 		return fmt.Errorf("%w: %w", target.ErrIO, err)
 	}
 	for i := range m.flags {
-		if !bytes.Equal(was[8*i:8*i+8], is[8*i:8*i+8]) {
+		if was[i] != is[i] {
 			m.flags[i] = dirtyFlag
 		}
 	}

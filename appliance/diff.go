@@ -4,14 +4,15 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/origin"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -94,57 +95,49 @@ func (d *differ) run(ctx context.Context, volume string, limit int) (api.Snapsho
 
 // compare finds the changed ranges and their classes.
 func (d *differ) compare(ctx context.Context) error {
-	blocks := (d.new.size + leaf.BlockSize - 1) / leaf.BlockSize
 	old, new := make([]byte, diffBlocks*leaf.BlockSize), make([]byte, diffBlocks*leaf.BlockSize)
-	return withContent(blockRun(0, blocks), diffLeaves, func(r leaf.Run) error {
-		a, err := d.leaves(ctx, d.old, int64(r.First), int64(r.Count))
-		if err != nil {
-			return err
-		}
-		b, err := d.leaves(ctx, d.new, int64(r.First), int64(r.Count))
-		if err != nil {
-			return err
-		}
-		for i := int64(0); i < int64(r.Count); i += diffBlocks {
-			m := min(diffBlocks, int64(r.Count)-i)
-			if string(a[8*i:8*(i+m)]) == string(b[8*i:8*(i+m)]) {
-				continue
+	comparison := blockdiff.Comparison{Point: pointLeaves(d.old), Other: pointLeaves(d.new), BatchBlocks: diffLeaves,
+		Visit: func(first int64, a, b []leaf.Leaf) error {
+			for i := 0; i < len(a); i += diffBlocks {
+				end := min(i+diffBlocks, len(a))
+				if slices.Equal(a[i:end], b[i:end]) {
+					continue
+				}
+				off := (first + int64(i)) * leaf.BlockSize
+				if err := d.window(off, old, new[:min(int64(end-i)*leaf.BlockSize, d.new.size-off)]); err != nil {
+					return err
+				}
 			}
-			off := (int64(r.First) + i) * leaf.BlockSize
-			if err := d.window(off, old, new[:min(m*leaf.BlockSize, d.new.size-off)]); err != nil {
-				return err
-			}
-		}
-		d.report(api.Progress{What: "comparing", Done: min((int64(r.End()))*leaf.BlockSize, d.new.size), Total: d.new.size, Unit: "bytes"})
-		return nil
+			d.report(api.Progress{What: "comparing", Done: min((first+int64(len(a)))*leaf.BlockSize, d.new.size), Total: d.new.size, Unit: "bytes"})
+			return nil
+		}}
+	return blockdiff.DataRuns(leaf.Run{Count: uint64(blockdiff.Blocks(d.new.size))}, diffLeaves, func(r leaf.Run) error {
+		return comparison.Run(ctx, int64(r.First)*leaf.BlockSize, int64(r.End())*leaf.BlockSize)
 	}, d.old, d.new)
 }
 
 // diffLeaves is how many leaves one call asks for: 256 MiB of content.
 const diffLeaves = 1 << 16
 
-// leaves asks for n leaves of a point; those beyond the size that the volume had are of zeroes.
-func (d *differ) leaves(ctx context.Context, p *pointDevice, first, n int64) ([]byte, error) {
-	out := make([]byte, 8*n)
-	has := min((p.size+leaf.BlockSize-1)/leaf.BlockSize-first, n)
-	zero := leaf.Of(make([]byte, leaf.BlockSize))
-	for i := max(has, 0); i < n; i++ {
-		binary.LittleEndian.PutUint64(out[8*i:], uint64(zero))
-	}
-	if has <= 0 {
-		return out, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, pointReadTimeout)
-	defer cancel()
-	r, err := p.calls.Leaves(ctx, &rpc.LeavesRequest{Point: p.point, Volume: p.volume.UUID[:], First: uint64(first), Count: uint32(has)})
+// pointLeaves returns the source of the leaves that the provider has stored for p. Blocks beyond its end are zero.
+func pointLeaves(p *pointDevice) blockdiff.Source {
+	return blockdiff.Padded(func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
+		ctx, cancel := context.WithTimeout(ctx, pointReadTimeout)
+		defer cancel()
+		return requestLeaves(ctx, p, first, count, false)
+	}, p.size)
+}
+
+// requestLeaves asks the provider for count leaves of p. If read is set, the provider computes them from the content.
+func requestLeaves(ctx context.Context, p *pointDevice, first, count int64, read bool) ([]leaf.Leaf, error) {
+	r, err := p.calls.Leaves(ctx, &rpc.LeavesRequest{Point: p.point, Volume: p.volume.UUID[:], First: uint64(first), Count: uint32(count), Read: read})
 	if err != nil {
 		return nil, clusterError(err)
 	}
-	if int64(len(r.GetLeaves())) != 8*has {
-		return nil, fmt.Errorf("provider sent %d bytes of leaves, want %d", len(r.GetLeaves()), 8*has)
+	if int64(len(r.GetLeaves())) != 8*count {
+		return nil, fmt.Errorf("provider sent %d bytes of leaves, want %d", len(r.GetLeaves()), 8*count)
 	}
-	copy(out, r.GetLeaves())
-	return out, nil
+	return blockdiff.Decode(r.GetLeaves()), nil
 }
 
 // window compares the content of one range; new has its length.

@@ -2,7 +2,6 @@ package appliance
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"strconv"
@@ -11,6 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -130,8 +130,7 @@ type verification struct {
 // verifyVolume compares one volume with the head.
 func (g *verification) verifyVolume(ctx context.Context, v *intercept.Volume, report func(api.Progress)) (api.VerifyVolume, error) {
 	out := api.VerifyVolume{Volume: v.Name()}
-	blocks := (v.Size() + leaf.BlockSize - 1) / leaf.BlockSize
-	suspects := []leaf.Run{blockRun(0, blocks)}
+	suspects := []leaf.Run{{Count: uint64(blockdiff.Blocks(v.Size()))}}
 	for pass := range verifyPasses {
 		point, err := g.sealedPoint(ctx)
 		if err != nil {
@@ -199,16 +198,37 @@ func (g *verification) differing(ctx context.Context, v *intercept.Volume, point
 		total += int64(r.Count)
 	}
 	var out []leaf.Run
-	buf := make([]byte, verifyBlocks*leaf.BlockSize)
 	there := &pointDevice{calls: g.calls, name: v.Name(), point: rpc.FromPoint(point), volume: v.ID(), size: v.Size()}
-	for _, r := range ranges {
-		err := withContent(r, verifyBlocks, func(part leaf.Run) error {
-			bad, err := g.compareLeaves(ctx, v, point, int64(part.First), int64(part.Count), buf)
+	comparison := blockdiff.Comparison{
+		Point: func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
+			leaves, err := requestLeaves(ctx, there, first, count, true)
 			if errors.Is(err, rpc.ErrDamaged) {
 				res.Error = fmt.Sprintf("the provider's copy is damaged: %v", err)
-				bad, err = []leaf.Run{part}, nil
+				return nil, blockdiff.ErrUnreadable
 			}
-			out = append(out, bad...)
+			return leaves, err
+		},
+		Other: blockdiff.Hashed(func(p []byte, off int64) error {
+			if err := v.Inspect(p, off); err != nil {
+				return fmt.Errorf("volume %s at %d: %w", v.Name(), off, err)
+			}
+			return nil
+		}, v.Size(), make([]byte, verifyBlocks*leaf.BlockSize)),
+		BatchBlocks: verifyBlocks,
+		Visit: func(first int64, theirs, ours []leaf.Leaf) error {
+			for at, run := range blockdiff.Runs(theirs, ours) {
+				if last := len(out) - 1; at > 0 && last >= 0 && int64(out[last].End()) == first+at {
+					out[last].Count += uint64(len(run))
+				} else {
+					out = append(out, leaf.Run{First: uint64(first + at), Count: uint64(len(run))})
+				}
+			}
+			return nil
+		},
+	}
+	for _, r := range ranges {
+		err := blockdiff.DataRuns(r, verifyBlocks, func(part leaf.Run) error {
+			err := comparison.Run(ctx, int64(part.First)*leaf.BlockSize, int64(part.End())*leaf.BlockSize)
 			report(api.Progress{What: "comparing " + v.Name(), Done: (before + int64(part.End()) - int64(r.First)) * leaf.BlockSize,
 				Total: total * leaf.BlockSize, Unit: "bytes"})
 			return err
@@ -218,36 +238,6 @@ func (g *verification) differing(ctx context.Context, v *intercept.Volume, point
 		}
 		before += int64(r.Count)
 		report(api.Progress{What: "comparing " + v.Name(), Done: before * leaf.BlockSize, Total: total * leaf.BlockSize, Unit: "bytes"})
-	}
-	return out, nil
-}
-
-// compareLeaves compares count blocks from first on.
-func (g *verification) compareLeaves(ctx context.Context, v *intercept.Volume, point ident.Point, first, count int64, buf []byte) ([]leaf.Run, error) {
-	id := v.ID()
-	r, err := g.calls.Leaves(ctx, &rpc.LeavesRequest{Point: rpc.FromPoint(point), Volume: id.UUID[:], First: uint64(first), Count: uint32(count), Read: true})
-	if err != nil {
-		return nil, clusterError(err)
-	}
-	if int64(len(r.GetLeaves())) != 8*count {
-		return nil, fmt.Errorf("provider sent %d bytes of leaves, want %d", len(r.GetLeaves()), 8*count)
-	}
-	off := first * leaf.BlockSize
-	p := buf[:min(count*leaf.BlockSize, v.Size()-off)]
-	if err := v.Inspect(p, off); err != nil {
-		return nil, fmt.Errorf("volume %s at %d: %w", v.Name(), off, err)
-	}
-	var out []leaf.Run
-	for i := range count {
-		b := p[i*leaf.BlockSize : min((i+1)*leaf.BlockSize, int64(len(p)))]
-		if leaf.Of(b) == leaf.Leaf(binary.LittleEndian.Uint64(r.GetLeaves()[8*i:])) {
-			continue
-		}
-		if last := len(out) - 1; last >= 0 && int64(out[last].End()) == first+i {
-			out[last].Count++
-		} else {
-			out = append(out, blockRun(first+i, 1))
-		}
 	}
 	return out, nil
 }

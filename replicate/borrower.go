@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/stages"
@@ -134,7 +135,7 @@ func (b borrower) next(off, end int64) (blocks []int64, leaves []leaf.Leaf, err 
 		if x.Zero {
 			continue
 		}
-		stop := blocksOf(min(x.Off+x.Len, end))
+		stop := blockdiff.Blocks(min(x.Off+x.Len, end))
 		for at = max(at, x.Off/leaf.BlockSize); at < stop && len(blocks) < askBlocks; {
 			n := int(min(stop-at, hashBlocks, int64(askBlocks-len(blocks))))
 			buf = slices.Grow(buf[:0], n*leaf.BlockSize)[:n*leaf.BlockSize]
@@ -142,7 +143,7 @@ func (b borrower) next(off, end int64) (blocks []int64, leaves []leaf.Leaf, err 
 				return nil, nil, fmt.Errorf("content at %d+%d: %w", at*leaf.BlockSize, len(buf), err)
 			}
 			for i := range n {
-				blocks, leaves, at = append(blocks, at), append(leaves, leaf.Of(blockOf(buf, i))), at+1
+				blocks, leaves, at = append(blocks, at), append(leaves, leaf.Of(blockdiff.Block(buf, i))), at+1
 			}
 		}
 	}

@@ -2,13 +2,13 @@ package replicate
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -28,7 +28,7 @@ type Content interface {
 
 // Maximum sizes of one request to the provider.
 const (
-	readBytesMax = 1 << 20
+	readBytesMax = blockdiff.RunBytesMax
 	leavesAtOnce = 1 << 14
 )
 
@@ -44,11 +44,7 @@ func (r *Remote) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, fi
 	if len(b) != 8*count {
 		return nil, fmt.Errorf("%w: %d bytes for %d leaves of volume %s", rpc.ErrDamaged, len(b), count, v)
 	}
-	out := make([]leaf.Leaf, count)
-	for i := range out {
-		out[i] = leaf.Leaf(binary.LittleEndian.Uint64(b[8*i:]))
-	}
-	return out, nil
+	return blockdiff.Decode(b), nil
 }
 
 // ReadPoint implements Content.
@@ -104,58 +100,42 @@ func (v *remoteView) ReadAt(p []byte, off int64) error {
 	return nil
 }
 
-// blocksOf is the number of leaves of a volume of size bytes.
-func blocksOf(size int64) int64 { return (size + leaf.BlockSize - 1) / leaf.BlockSize }
+// leaves is the blockdiff.Source of the view.
+func (v *remoteView) leaves() blockdiff.Source {
+	return blockdiff.Padded(func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
+		return v.content.Leaves(ctx, v.point, v.volume, uint64(first), int(count))
+	}, v.size)
+}
 
 // differences compares the leaves of v with those of the same volume at point p, where it has size bytes, and returns the
 // ranges that differ. Apart from the result, its memory use does not depend on the size of the volume.
 func differences(ctx context.Context, c Content, p ident.Point, v *intercept.EpochVolume, size int64) ([]intercept.Extent, error) {
 	var out []intercept.Extent
-	buf := make([]byte, readBytesMax)
-	for first, blocks := int64(0), blocksOf(v.Size); first < blocks; first += leavesAtOnce {
-		n := min(leavesAtOnce, blocks-first)
-		theirs := make([]leaf.Leaf, n)
-		if there := min(n, blocksOf(size)-first); there > 0 {
-			l, err := c.Leaves(ctx, p, v.ID, uint64(first), int(there))
-			if err != nil {
-				return nil, err
+	remote := &remoteView{ctx, c, p, v.ID, size}
+	comparison := blockdiff.Comparison{
+		Point:       remote.leaves(),
+		Other:       blockdiff.Hashed(v.New.ReadAt, v.Size, make([]byte, readBytesMax)),
+		BatchBlocks: leavesAtOnce,
+		Visit: func(first int64, theirs, ours []leaf.Leaf) error {
+			for at, run := range blockdiff.Runs(ours, theirs) {
+				off := (first + at) * leaf.BlockSize
+				x := intercept.Extent{Off: off, Len: min(int64(len(run))*leaf.BlockSize, v.Size-off), Zero: run[0] == 0, Tag: unknownTag}
+				if n := len(out); n > 0 && out[n-1].Off+out[n-1].Len == x.Off && out[n-1].Zero == x.Zero {
+					out[n-1].Len += x.Len
+				} else {
+					out = append(out, x)
+				}
 			}
-			copy(theirs, l)
-		}
-		for at := first * leaf.BlockSize; at < min(v.Size, (first+n)*leaf.BlockSize); at += int64(len(buf)) {
-			if err := ctx.Err(); err != nil {
-				return nil, err
-			}
-			part := buf[:min(int64(len(buf)), v.Size-at, (first+n)*leaf.BlockSize-at)]
-			if err := v.New.ReadAt(part, at); err != nil {
-				return nil, err
-			}
-			out = differ(out, part, at, theirs[at/leaf.BlockSize-first:])
-		}
-		if mine, ok := v.New.(interface{ DataFrom(off, end int64) int64 }); ok && allZero(theirs) {
-			next := (first + n) * leaf.BlockSize
-			first += (&remoteView{ctx, c, p, v.ID, size}).holeBlocks(next, mine.DataFrom(next, v.Size))
-		}
+			return nil
+		},
+	}
+	if local, ok := v.New.(interface{ DataFrom(off, end int64) int64 }); ok {
+		comparison.Skip = func(off, end int64) int64 { return remote.holeBlocks(off, local.DataFrom(off, end)) }
+	}
+	if err := comparison.Run(ctx, 0, v.Size); err != nil {
+		return nil, err
 	}
 	return out, nil
-}
-
-// differ appends to out the blocks of b whose leaves differ from theirs. b starts at volume offset off.
-func differ(out []intercept.Extent, b []byte, off int64, theirs []leaf.Leaf) []intercept.Extent {
-	for i := 0; i*leaf.BlockSize < len(b); i++ {
-		block := b[i*leaf.BlockSize : min((i+1)*leaf.BlockSize, len(b))]
-		l := leaf.Of(block)
-		if l == theirs[i] {
-			continue
-		}
-		x := intercept.Extent{Off: off + int64(i*leaf.BlockSize), Len: int64(len(block)), Zero: l == 0, Tag: unknownTag}
-		if n := len(out); n > 0 && out[n-1].Off+out[n-1].Len == x.Off && out[n-1].Zero == x.Zero {
-			out[n-1].Len += x.Len
-			continue
-		}
-		out = append(out, x)
-	}
-	return out
 }
 
 // unknownTag is the neutral tag for a difference found by comparison, where the original write is unknown.

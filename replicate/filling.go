@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/target"
 )
 
@@ -185,69 +186,39 @@ func (s *Filling) compare(ctx context.Context, o intercept.Origin, ranges [][]ta
 	return nil
 }
 
-func (s *Filling) volume(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, ranges []target.Range) error {
+func (s *Filling) volume(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, ranges []target.Range) (err error) {
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(readsInFlight)
-	err := func() error {
-		for _, r := range ranges {
-			end := blocksOf(min(r.Off+r.Len, v.Size))
-			for first := r.Off / leaf.BlockSize; first < end; first += leavesAtOnce {
-				n := min(leavesAtOnce, end-first)
-				want, err := s.opt.Content.Leaves(ctx, p, v.ID, uint64(first), int(n))
-				if err != nil {
-					return err
-				}
-				have, err := s.leaves(i, first, int(n))
-				if err != nil {
-					return err
-				}
-				for at, run := range pieces(want, have) {
-					off := (first + int64(at)) * leaf.BlockSize
-					reads.Go(func() error { return s.piece(ctx, p, i, v, off, run) })
-				}
-				s.report(min(n*leaf.BlockSize, v.Size-first*leaf.BlockSize))
-				if next := (first + n) * leaf.BlockSize; first+n < end && allZero(want) {
-					hole := (&remoteView{ctx, s.opt.Content, p, v.ID, v.Size}).holeBlocks(next, s.dataFrom(i, next, min(r.Off+r.Len, v.Size)))
-					s.report(hole * leaf.BlockSize)
-					first += hole
-				}
+	remote := &remoteView{ctx, s.opt.Content, p, v.ID, v.Size}
+	comparison := blockdiff.Comparison{
+		Point: remote.leaves(),
+		Other: func(_ context.Context, first, count int64) ([]leaf.Leaf, error) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			return s.into.Leaves(i, first, int(count))
+		},
+		BatchBlocks: leavesAtOnce,
+		Visit: func(first int64, want, have []leaf.Leaf) error {
+			for at, run := range blockdiff.Runs(want, have) {
+				reads.Go(func() error { return s.piece(ctx, p, i, v, (first+at)*leaf.BlockSize, run) })
 			}
+			return nil
+		},
+		Skip:     func(off, end int64) int64 { return remote.holeBlocks(off, s.dataFrom(i, off, end)) },
+		Progress: s.report,
+	}
+	for _, r := range ranges {
+		if err = comparison.Run(ctx, r.Off, min(r.Off+r.Len, v.Size)); err != nil {
+			break
 		}
-		return nil
-	}()
+	}
 	return errors.Join(reads.Wait(), err)
-}
-
-func (s *Filling) leaves(i int, first int64, n int) ([]leaf.Leaf, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.into.Leaves(i, first, n)
 }
 
 func (s *Filling) dataFrom(i int, off, end int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.into.DataFrom(i, off, end)
-}
-
-// pieces yields the runs of want that differ from have, each with its starting index. A run covers at most readBytesMax
-// bytes, and its blocks are either all zero or all non-zero.
-func pieces(want, have []leaf.Leaf) func(yield func(at int, run []leaf.Leaf) bool) {
-	return func(yield func(int, []leaf.Leaf) bool) {
-		for at := 0; at < len(want); {
-			end := at
-			for end < len(want) && want[end] != have[end] && (want[end] == 0) == (want[at] == 0) && end-at < readBytesMax/leaf.BlockSize {
-				end++
-			}
-			if end > at && !yield(at, want[at:end]) {
-				return
-			}
-			if end == at {
-				end++
-			}
-			at = end
-		}
-	}
 }
 
 // piece writes one run of blocks, whose leaves must equal want. It takes blocks from opt.Near where possible and
@@ -273,7 +244,7 @@ func (s *Filling) find(ctx context.Context, p ident.Point, v intercept.OriginVol
 	right := make([]bool, len(want))
 	if s.opt.Near != nil && s.opt.Near(v.ID, b, off) {
 		for j, l := range want {
-			right[j] = leaf.Of(blockOf(b, j)) == l
+			right[j] = leaf.Of(blockdiff.Block(b, j)) == l
 		}
 	}
 	for j := 0; j < len(want); {
@@ -293,21 +264,14 @@ func (s *Filling) find(ctx context.Context, p ident.Point, v intercept.OriginVol
 	return fetched, nil
 }
 
-// blockOf returns block number j of b.
-func blockOf(b []byte, j int) []byte {
-	return b[j*leaf.BlockSize : min((j+1)*leaf.BlockSize, len(b))]
-}
-
 // fetch reads the content at off from the provider into b, after verifying it against want.
 func (s *Filling) fetch(ctx context.Context, p ident.Point, v intercept.OriginVolume, off int64, b []byte, want []leaf.Leaf) error {
 	got, err := s.opt.Content.ReadPoint(ctx, p, v.ID, off, len(b))
 	if err != nil {
 		return err
 	}
-	for j, l := range want {
-		if have := leaf.Of(blockOf(got, j)); have != l {
-			return fmt.Errorf("%w: block at %d came with leaf %x, the point has %x", intercept.ErrRestored, off+int64(j)*leaf.BlockSize, have, l)
-		}
+	if err := blockdiff.Check(got, off, want); err != nil {
+		return fmt.Errorf("%w: %w", intercept.ErrRestored, err)
 	}
 	copy(b, got)
 	return nil

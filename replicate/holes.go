@@ -2,7 +2,6 @@ package replicate
 
 import (
 	"context"
-	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -51,10 +50,4 @@ func (v *remoteView) holeBlocks(off, local int64) int64 {
 		}
 	}
 	return max(0, local-off) / leaf.BlockSize
-}
-
-// allZero reports whether all leaves belong to zero blocks. Only then is it worth asking the provider where the hole
-// ends.
-func allZero(leaves []leaf.Leaf) bool {
-	return !slices.ContainsFunc(leaves, func(l leaf.Leaf) bool { return l != 0 })
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
@@ -106,68 +107,69 @@ func (r *Rewind) compare(ctx context.Context, ranges []target.Range, seen func(b
 	}
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(rewindReads)
-	buf := make([]byte, readBytesMax)
-	for _, x := range ranges {
-		for off, end := x.Off, x.Off+x.Len; off < end; off += readBytesMax {
-			part, first := buf[:min(readBytesMax, end-off)], off/leaf.BlockSize
-			want, err := r.wanted(ctx, first, blocksOf(int64(len(part))), blocksOf(end))
-			if err != nil {
-				return cmp.Or(reads.Wait(), err)
-			}
-			have, err := r.present(part, off, want)
-			if err != nil {
-				return cmp.Or(reads.Wait(), err)
-			}
+	remote := &remoteView{ctx, r.Content, r.Point, r.Was.Volume, r.Was.Size}
+	var end int64 // of the current range, in bytes
+	comparison := blockdiff.Comparison{
+		Point: func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
+			return r.wanted(ctx, remote, first, count, blockdiff.Blocks(end))
+		},
+		Other:       r.present(),
+		BatchBlocks: readBytesMax / leaf.BlockSize,
+		Visit: func(first int64, want, have []leaf.Leaf) error {
 			for i := range want {
 				seen(uint64(first)+uint64(i), have[i], want[i])
 			}
-			for at, run := range pieces(want, have) {
-				reads.Go(func() error { return r.fetch(ctx, off+int64(at)*leaf.BlockSize, run) })
+			for at, run := range blockdiff.Runs(want, have) {
+				reads.Go(func() error { return r.fetch(ctx, (first+at)*leaf.BlockSize, run) })
 			}
-			done += int64(len(part))
-			if next := off + readBytesMax; next < end && next/leaf.BlockSize >= r.first+int64(len(r.leaves)) && allZero(r.leaves) {
-				hole := leaf.BlockSize * (&remoteView{ctx, r.Content, r.Point, r.Was.Volume, r.Was.Size}).holeBlocks(next, r.Volume.DataFrom(next, end))
-				off, done = off+hole, done+hole
+			return nil
+		},
+		Skip: func(off, end int64) int64 {
+			if off/leaf.BlockSize < r.first+int64(len(r.leaves)) || !blockdiff.AllZero(r.leaves) {
+				return 0 // ask only when the prefetched leaves are used up and were all zero
 			}
+			return remote.holeBlocks(off, r.Volume.DataFrom(off, end))
+		},
+		Progress: func(n int64) {
+			done += n
 			r.Report(done, total)
+		},
+	}
+	for _, x := range ranges {
+		end = x.Off + x.Len
+		if err := comparison.Run(ctx, x.Off, end); err != nil {
+			return cmp.Or(reads.Wait(), err)
 		}
 	}
 	return reads.Wait()
 }
 
 // wanted returns n leaves of the point, starting at block first. It prefetches leaves towards block end.
-func (r *Rewind) wanted(ctx context.Context, first, n, end int64) ([]leaf.Leaf, error) {
+func (r *Rewind) wanted(ctx context.Context, remote *remoteView, first, n, end int64) ([]leaf.Leaf, error) {
 	if first < r.first || first+n > r.first+int64(len(r.leaves)) {
-		leaves := make([]leaf.Leaf, min(max(end-first, leavesAhead), leavesAtOnce))
-		if there := min(int64(len(leaves)), blocksOf(r.Was.Size)-first); there > 0 {
-			got, err := r.Content.Leaves(ctx, r.Point, r.Was.Volume, uint64(first), int(there))
-			if err != nil {
-				return nil, err
-			}
-			copy(leaves, got)
+		leaves, err := remote.leaves()(ctx, first, min(max(end-first, leavesAhead), leavesAtOnce))
+		if err != nil {
+			return nil, err
 		}
 		r.first, r.leaves = first, leaves
 	}
 	return r.leaves[first-r.first:][:n], ctx.Err()
 }
 
-// present reads the volume at off into buf and returns the leaves. If the range is damaged, it returns leaves that differ
-// from want, so that the range is rewritten.
-func (r *Rewind) present(buf []byte, off int64, want []leaf.Leaf) ([]leaf.Leaf, error) {
-	have := make([]leaf.Leaf, len(want))
-	if end := off + int64(len(buf)); r.Volume.DataFrom(off, end) == end {
-		return have, nil
-	}
-	err := r.Volume.Inspect(buf, off)
-	if err != nil && !damaged(err) {
-		return nil, err
-	}
-	for i := range have {
-		if have[i] = leaf.Of(blockOf(buf, i)); err != nil {
-			have[i] = ^want[i]
+// present returns the source of the live volume's leaves. A damaged range counts as different, so that it is rewritten.
+func (r *Rewind) present() blockdiff.Source {
+	size := r.Volume.Size()
+	hashed := blockdiff.Hashed(r.Volume.Inspect, size, make([]byte, readBytesMax))
+	return func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
+		if end := min((first+count)*leaf.BlockSize, size); r.Volume.DataFrom(first*leaf.BlockSize, end) == end {
+			return make([]leaf.Leaf, count), nil
 		}
+		leaves, err := hashed(ctx, first, count)
+		if err != nil && damaged(err) {
+			return nil, blockdiff.ErrUnreadable
+		}
+		return leaves, err
 	}
-	return have, nil
 }
 
 // fetch reads one run of blocks from the point, verifies them against want and passes them to Write.
@@ -180,10 +182,8 @@ func (r *Rewind) fetch(ctx context.Context, off int64, want []leaf.Leaf) error {
 			return err
 		}
 		data = slices.Concat(got, leaf.ZeroPage[:int(n)-len(got)]) // the volume may have grown within its last block
-		for i, l := range want {
-			if have := leaf.Of(blockOf(data, i)); have != l {
-				return fmt.Errorf("%w: block at %d came with leaf %x, the point has %x", rpc.ErrDamaged, off+int64(i)*leaf.BlockSize, have, l)
-			}
+		if err := blockdiff.Check(data, off, want); err != nil {
+			return fmt.Errorf("%w: %w", rpc.ErrDamaged, err)
 		}
 	}
 	r.writing.Lock()

@@ -1,20 +1,17 @@
-package appliance
+package blockdiff
 
 import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target"
 )
 
-func blockRun(first, count int64) leaf.Run {
-	return leaf.Run{First: uint64(first), Count: uint64(count)}
-}
-
-// smallHole is how many blocks without content between two ranges are compared with them: a question more costs more than they do.
+// smallHole is the length, in blocks, of the longest hole that DataRuns includes in a run. Comparing it costs less than
+// another request.
 const smallHole = 64
 
-// withContent calls f with the parts of r, at most most blocks each, in which one of the devices may hold something. What is a hole on all
-// sides is passed over, whatever its size.
-func withContent(r leaf.Run, most int64, f func(leaf.Run) error, devices ...target.Sparse) error {
+// DataRuns calls f with the parts of r in which at least one of the devices may hold data. Each part has at most most
+// blocks. A hole in all devices is skipped, whatever its size.
+func DataRuns(r leaf.Run, most int64, f func(leaf.Run) error, devices ...target.Sparse) error {
 	var run leaf.Run
 	flush := func() error {
 		was := run
@@ -35,7 +32,7 @@ func withContent(r leaf.Run, most int64, f func(leaf.Run) error, devices ...targ
 			return err
 		}
 		if first = max(first, runEnd); first < end { // two ranges may share a block
-			run = blockRun(first, end-first)
+			run = leaf.Run{First: uint64(first), Count: uint64(end - first)}
 		}
 		return nil
 	}, devices...)

@@ -1,0 +1,157 @@
+package blockdiff
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/weirstor/weir/intercept/leaf"
+)
+
+// Source returns the leaves of count blocks, starting at block first. It must not change a slice that it has returned.
+type Source func(ctx context.Context, first, count int64) ([]leaf.Leaf, error)
+
+// ErrUnreadable is returned by a Source to make all the requested blocks count as different, instead of ending the
+// comparison.
+var ErrUnreadable = errors.New("the blocks cannot be read")
+
+// Comparison compares a volume at a recovery point with another version of the volume.
+type Comparison struct {
+	Point, Other Source
+	BatchBlocks  int64 // the most leaves that are requested at once
+
+	// Visit is called for each batch, in address order, with the leaves from block first on. It may keep the slices.
+	Visit func(first int64, point, other []leaf.Leaf) error
+
+	// Skip is optional. It returns the number of blocks at the start of the byte range [off, end) that are a hole on both
+	// sides. Since this may take a request to the provider, it is called only after a batch in which Point is all zero.
+	Skip func(off, end int64) int64
+
+	// Progress is optional. It is called after each batch with the number of bytes that were compared or skipped.
+	Progress func(n int64)
+}
+
+// Run compares the blocks that overlap the byte range [off, end).
+func (c *Comparison) Run(ctx context.Context, off, end int64) error {
+	for first, stop := off/leaf.BlockSize, Blocks(end); first < stop; {
+		point, other, err := c.batch(ctx, first, min(c.BatchBlocks, stop-first))
+		if err != nil {
+			return err
+		}
+		if err := c.Visit(first, point, other); err != nil {
+			return err
+		}
+		next := first + int64(len(point))
+		if c.Skip != nil && next < stop && AllZero(point) {
+			next += c.Skip(next*leaf.BlockSize, end)
+		}
+		if c.Progress != nil {
+			c.Progress(min(next*leaf.BlockSize, end) - first*leaf.BlockSize)
+		}
+		first = next
+	}
+	return nil
+}
+
+func (c *Comparison) batch(ctx context.Context, first, count int64) (point, other []leaf.Leaf, err error) {
+	if point, err = c.Point(ctx, first, count); err == nil {
+		other, err = c.Other(ctx, first, count)
+	}
+	if !errors.Is(err, ErrUnreadable) {
+		return point, other, err
+	}
+	if point == nil {
+		point = make([]leaf.Leaf, count)
+	}
+	other = make([]leaf.Leaf, count)
+	for i, l := range point {
+		other[i] = ^l
+	}
+	return point, other, nil
+}
+
+// RunBytesMax is the length of the longest run that Runs yields.
+const RunBytesMax = 1 << 20
+
+// Runs yields the runs of want that differ from have, each with the index of its first leaf. The blocks of a run are
+// either all zero or all non-zero in want.
+func Runs(want, have []leaf.Leaf) iter.Seq2[int64, []leaf.Leaf] {
+	return func(yield func(int64, []leaf.Leaf) bool) {
+		for at := 0; at < len(want); {
+			end := at
+			for end < len(want) && want[end] != have[end] && (want[end] == 0) == (want[at] == 0) && end-at < RunBytesMax/leaf.BlockSize {
+				end++
+			}
+			if end > at && !yield(int64(at), want[at:end]) {
+				return
+			}
+			at = max(end, at+1)
+		}
+	}
+}
+
+// Hashed returns a Source that reads a volume of size bytes through buf and hashes its blocks. The length of buf must be
+// a multiple of the block size.
+func Hashed(read func(p []byte, off int64) error, size int64, buf []byte) Source {
+	return func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
+		out := make([]leaf.Leaf, 0, count)
+		for off, end := first*leaf.BlockSize, min((first+count)*leaf.BlockSize, size); off < end; off += int64(len(buf)) {
+			if err := ctx.Err(); err != nil {
+				return nil, err
+			}
+			part := buf[:min(int64(len(buf)), end-off)]
+			if err := read(part, off); err != nil {
+				return nil, err
+			}
+			for block := range slices.Chunk(part, leaf.BlockSize) {
+				out = append(out, leaf.Of(block))
+			}
+		}
+		return out[:count], nil
+	}
+}
+
+// Padded extends s, the Source of a volume of size bytes, with zero blocks.
+func Padded(s Source, size int64) Source {
+	return func(ctx context.Context, first, count int64) (out []leaf.Leaf, err error) {
+		if n := min(count, Blocks(size)-first); n > 0 {
+			if out, err = s(ctx, first, n); err != nil {
+				return nil, err
+			}
+		}
+		return append(slices.Clip(out), make([]leaf.Leaf, count-int64(len(out)))...), nil
+	}
+}
+
+// Decode returns the leaves in b, which holds eight little-endian bytes for each, as in the provider's replies.
+func Decode(b []byte) []leaf.Leaf {
+	out := make([]leaf.Leaf, len(b)/8)
+	for i := range out {
+		out[i] = leaf.Leaf(binary.LittleEndian.Uint64(b[8*i:]))
+	}
+	return out
+}
+
+// Check returns an error unless the blocks of data, which was read from a point at byte off, have the leaves want.
+func Check(data []byte, off int64, want []leaf.Leaf) error {
+	for i, l := range want {
+		if have := leaf.Of(Block(data, i)); have != l {
+			return fmt.Errorf("block at %d came with leaf %x, the point has %x", off+int64(i)*leaf.BlockSize, have, l)
+		}
+	}
+	return nil
+}
+
+// Blocks returns the number of blocks in size bytes, counting a partial one.
+func Blocks(size int64) int64 { return (size + leaf.BlockSize - 1) / leaf.BlockSize }
+
+// Block returns block number i of b. The last block may be short.
+func Block(b []byte, i int) []byte { return b[i*leaf.BlockSize : min((i+1)*leaf.BlockSize, len(b))] }
+
+// AllZero reports whether all leaves belong to zero blocks.
+func AllZero(leaves []leaf.Leaf) bool {
+	return !slices.ContainsFunc(leaves, func(l leaf.Leaf) bool { return l != 0 })
+}
