@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/weirstor/weir/classify/fs"
@@ -16,17 +17,17 @@ type Copied interface {
 	Discard(target.Range) error
 }
 
-// Trimmed is what Trim did to one file system.
+// Trimmed is the result of Trim for one file system or other recognized content.
 type Trimmed struct {
 	Kind, Place string // "ext4", "partition 2"; "" is the whole disk
-	Bytes       int64  // that are zeroes now
-	Doubt       string // why it was left as it is, for people
+	Bytes       int64  // discarded
+	Doubt       string // why nothing was discarded
 }
 
-// Trim discards the free space of the file systems on c, as fstrim would. It works on the copy and not on the source, which may be a stream,
-// or change between two reads.
+// Trim discards the free space of the file systems on c, as fstrim would, and reports why it leaves anything else unchanged. It works on
+// the copy because the source may be a stream, or may change between two reads.
 func Trim(ctx context.Context, c Copied) ([]Trimmed, error) {
-	found, err := layout.Find(c, c.Size(), false, nil)
+	found, err := layout.Survey(c, c.Size())
 	if err != nil {
 		return nil, err
 	}
@@ -47,6 +48,9 @@ func Trim(ctx context.Context, c Copied) ([]Trimmed, error) {
 			t.Bytes += r.Len
 		}
 		all = append(all, t)
+	}
+	for _, u := range found.Unread {
+		all = append(all, Trimmed{Kind: u.Kind, Place: u.Label, Doubt: cmp.Or(u.Why, "only ext4, XFS and NTFS can be trimmed")})
 	}
 	return all, nil
 }

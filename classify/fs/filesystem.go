@@ -16,6 +16,9 @@ type FileSystem interface {
 	Kind() string
 	// Size is the number of bytes that it covers, from the start of its View.
 	Size() int64
+	// BackupInPlace reports whether the last copy of the superblock or boot sector is where the file system's geometry says. If it is not,
+	// the View may hold only some pieces of the file system. It returns true for a file system that keeps no copy.
+	BackupInPlace() (bool, error)
 	// Regions reports where structures lie. A later report lies over an earlier one. fuel bounds the reads by which
 	// directories and trees are found; what is beyond it is taken for data.
 	Regions(fuel *Fuel, add func(off, n int64, kind Region)) error

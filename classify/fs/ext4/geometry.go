@@ -99,6 +99,22 @@ func (f *FileSystem) Identity() (uuid, name string) {
 // Size implements fs.FileSystem.
 func (f *FileSystem) Size() int64 { return min(f.size, int64(f.blocks)*f.block) }
 
+// BackupInPlace implements fs.FileSystem. It compares only the magic number and the UUID, because the copies are rarely updated.
+func (f *FileSystem) BackupInPlace() (bool, error) {
+	g := f.groups - 1
+	for !f.hasSuper(g) {
+		g--
+	}
+	if g == 0 {
+		return true, nil
+	}
+	var backup [1024]byte
+	if err := f.r.ReadAt(backup[:], int64(f.groupStart(g))*f.block); err != nil {
+		return false, fmt.Errorf("ext4 backup superblock in group %d: %w", g, err)
+	}
+	return le16(backup[:], 0x38) == 0xef53 && bytes.Equal(backup[0x68:0x78], f.sb[0x68:0x78]), nil
+}
+
 // Root implements fs.FileSystem.
 func (f *FileSystem) Root() uint64 { return rootInode }
 

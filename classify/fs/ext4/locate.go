@@ -100,11 +100,14 @@ func (f *FileSystem) Free(in fs.Ranges) (fs.Ranges, error) {
 	return fs.Union(out), err
 }
 
-// FreeMatters implements fs.Locator, from s_state. One that is frozen, as for a snapshot, says the same as one that is unmounted.
+// FreeMatters implements fs.Locator. A frozen file system, as in a snapshot, has the same s_state as an unmounted one.
 func (f *FileSystem) FreeMatters() (string, error) {
 	const unmounted = 1 // and without errors
 	if f.recover || le16(f.sb[:], 0x3a) != unmounted {
 		return fs.NotUnmounted, nil
+	}
+	if f.clustered() {
+		return "it uses bigalloc, whose free space Weir does not read", nil
 	}
 	return "", nil
 }

@@ -24,9 +24,10 @@ func (w *walk) file(iblock []byte, flags uint32) error {
 	return w.blockMap(iblock)
 }
 
-// run notes n blocks of content.
+// run records n blocks of content. Blocks outside the file system mark the inode as partial, because they must not read as a hole.
 func (w *walk) run(file, block, n uint64) {
 	s := w.f.span(block, n)
+	w.ino.Partial = w.ino.Partial || s.Len != int64(n)*w.f.block
 	if s.Len == 0 || w.skipLeaves {
 		return
 	}

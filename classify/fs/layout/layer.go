@@ -15,14 +15,16 @@ type segment struct{ in, n, out int64 }
 type layer struct {
 	r    fs.View // the volume
 	segs []segment
+	// doubt explains why the partition table does not confirm this device's layout. Inner layers inherit it.
+	doubt string
 }
 
 // whole is the layer of n bytes at off of the volume.
 func whole(r fs.View, off, n int64) *layer { return &layer{r: r, segs: []segment{{0, n, off}}} }
 
-// within is a layer of segments of l, of the first maxSegments pieces.
+// within returns the device that consists of the given segments of l. It keeps at most maxSegments pieces.
 func (l *layer) within(segs []segment) *layer {
-	in := &layer{r: l.r}
+	in := &layer{r: l.r, doubt: l.doubt}
 	slices.SortFunc(segs, func(a, b segment) int { return cmp.Compare(a.in, b.in) })
 	end := int64(0)
 	for _, s := range segs {

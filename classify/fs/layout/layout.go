@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -20,13 +21,14 @@ const (
 
 // Layout is what was found on a volume.
 type Layout struct {
-	Systems []Found
-	Unread  []Unread // only with replay, which is for people: classifying writes has no use for them
-	names   []string
-	add     func(off, n int64, kind fs.Region)
-	replay  bool
-	layers  int   // looked at so far
-	text    int64 // bytes of LVM's metadata that were read
+	Systems    []Found
+	Unread     []Unread // filled by Survey, and by Find with replay
+	names      []string
+	add        func(off, n int64, kind fs.Region)
+	replay     bool
+	listUnread bool
+	layers     int   // looked at so far
+	text       int64 // bytes of LVM's metadata that were read
 }
 
 // Found is a file system and where it lies.
@@ -54,14 +56,25 @@ func (s Found) Regions(fuel *fs.Fuel, add func(off, n int64, kind fs.Region)) er
 	})
 }
 
-// Find looks at a volume of size bytes. add, which may be nil, learns where partition tables and the metadata of volume
-// managers lie. With replay, file systems are opened as a mount would show them, where that is known (ext4, XFS). Structures
-// that make no sense only lower what is found; an error is that of a read of r.
+// Find locates the file systems on a volume of size bytes. add, which may be nil, is called for partition tables and the metadata of volume
+// managers. Invalid structures only reduce what is found; an error always comes from reading r.
+//
+// With replay, the result is fit for reading files: the journals of ext4 and XFS are applied, and only file systems with a confirmed layout
+// are opened. Without it, the result is a cheap guess for classifying writes.
 func Find(r fs.View, size int64, replay bool, add func(off, n int64, kind fs.Region)) (*Layout, error) {
-	if add == nil {
-		add = func(int64, int64, fs.Region) {}
+	return (&Layout{add: add, replay: replay, listUnread: replay}).find(r, size)
+}
+
+// Survey is Find without replay, but it lists in Unread everything that is recognized and cannot be opened. Systems also has the file
+// systems whose layout is not confirmed, and their Unused method gives the reason.
+func Survey(r fs.View, size int64) (*Layout, error) {
+	return (&Layout{listUnread: true}).find(r, size)
+}
+
+func (l *Layout) find(r fs.View, size int64) (*Layout, error) {
+	if l.add == nil {
+		l.add = func(int64, int64, fs.Region) {}
 	}
-	l := &Layout{add: add, replay: replay}
 	if err := l.look(whole(r, 0, size), "", 0); err != nil {
 		return nil, err
 	}
@@ -89,19 +102,27 @@ func (l *Layout) look(on *layer, label string, depth int) error {
 	return l.unread(on, label)
 }
 
-// system opens the file system that fills a device.
+// system opens the file system at the start of a device, and reports whether there is one.
 func (l *Layout) system(on *layer, label string) (bool, error) {
 	size := on.size()
 	for _, open := range []func(fs.View, int64) (fs.FileSystem, fs.View, fs.Replay, error){l.openExt4, l.openXFS, openNTFS} {
 		f, view, replayed, err := open(on, size)
-		if err != nil {
-			return false, fmt.Errorf("file system of %s: %w", or(label, "the whole volume"), err)
+		if f == nil && err == nil {
+			continue
 		}
-		if f != nil {
-			l.Systems = append(l.Systems, Found{FileSystem: f, Label: label, Replayed: replayed, View: view, on: on})
-			l.names = append(l.names, f.Kind())
-			return true, nil
+		s, why := Found{FileSystem: f, Label: label, Replayed: replayed, View: view, on: on}, ""
+		if err == nil && l.replay {
+			why, err = s.unconfirmed()
 		}
+		switch {
+		case err != nil:
+			return false, wrap(err, "file system", label)
+		case why != "":
+			l.addUnread(Unread{f.Kind(), label, why})
+		default:
+			l.Systems, l.names = append(l.Systems, s), append(l.names, f.Kind())
+		}
+		return true, nil
 	}
 	return false, nil
 }
@@ -152,7 +173,7 @@ func orNil[T any, P interface {
 	return f
 }
 
-// partitions looks into each partition of a table.
+// partitions searches each partition of the device, and reports whether there is a partition table.
 func (l *Layout) partitions(on *layer, label string, depth int) (bool, error) {
 	table, parts, err := readPartitions(on, on.size(), func(off, n int64, kind fs.Region) { l.report(on, off, n, kind) })
 	if err != nil || table == "" {
@@ -160,8 +181,13 @@ func (l *Layout) partitions(on *layer, label string, depth int) (bool, error) {
 	}
 	before := len(l.names)
 	for _, p := range parts {
-		if err := l.look(on.within([]segment{{0, p.len, p.off}}), join(label, fmt.Sprintf("partition %d", p.number)), depth+1); err != nil {
+		in, name, known := on.within([]segment{{0, p.len, p.off}}), join(label, fmt.Sprintf("partition %d", p.number)), len(l.names)
+		in.doubt = cmp.Or(in.doubt, p.doubt(parts))
+		if err := l.look(in, name, depth+1); err != nil {
 			return true, err
+		}
+		if known == len(l.names) && containerTypes[p.kind] != "" {
+			l.addUnread(Unread{"container", name, in.doubt})
 		}
 	}
 	l.prefix(table, before)

@@ -56,3 +56,27 @@ func parseMD(sb []byte, at, size int64) (off, n int64, ok bool) {
 	}
 	return int64(dataOff) * 512, int64(dataLen) * 512, true
 }
+
+// trailingMD looks for an MD superblock of version 1.0 or 0.90 behind the first used bytes of a device. These versions leave the data at
+// the start of the member, where it looks like a whole file system even if it is striped. mirror reports that the member has all the data.
+func trailingMD(on *layer, used int64) (member, mirror bool, err error) {
+	le, size := binary.LittleEndian, on.size()
+	for version, at := range []int64{size&^(64<<10-1) - 64<<10, (size/512 - 16) &^ 7 * 512} {
+		if at < used {
+			continue
+		}
+		var sb [256]byte
+		if err := on.ReadAt(sb[:], at); err != nil {
+			return false, false, err
+		}
+		switch {
+		case le.Uint32(sb[:]) != mdMagic || le.Uint32(sb[4:]) != uint32(version):
+		case version == 0:
+			return true, le.Uint32(sb[28:]) == 1, nil // the level in struct mdp_superblock_s
+		default:
+			off, _, ok := parseMD(sb[:], at, size)
+			return true, ok && off == 0, nil
+		}
+	}
+	return false, false, nil
+}

@@ -17,12 +17,15 @@ const (
 
 // partition is a byte range of the device that the table is on.
 type partition struct {
-	off, len int64
-	number   int // as the kernel counts them
+	off, len    int64
+	number      int    // as the kernel counts them
+	kind        string // the partition type, from mbrType or gptType
+	badChecksum bool   // the GPT's entries do not match their CRC
 }
 
-// readPartitions finds GPT (UEFI specification 2.10, section 5.3) and MBR (section 5.2) partitions, and names the
-// table; with neither it returns "".
+// readPartitions reads a GPT (UEFI specification 2.10, section 5.3) or an MBR (section 5.2) and returns the name of the table, or "" if
+// there is neither. Like Linux, it ignores a GPT without a protective MBR, which is left over from an earlier layout, and an MBR with
+// invalid boot flags, which is the boot sector of a file system.
 func readPartitions(r fs.View, size int64, add func(off, n int64, kind fs.Region)) (string, []partition, error) {
 	var mbr [512]byte
 	if err := r.ReadAt(mbr[:], 0); err != nil {
@@ -31,11 +34,19 @@ func readPartitions(r fs.View, size int64, add func(off, n int64, kind fs.Region
 	if mbr[510] != 0x55 || mbr[511] != 0xaa {
 		return "", nil, nil
 	}
-	for _, sector := range []int64{512, 4096} {
+	protective, valid := false, true
+	for i := range 4 {
+		kind, _, _ := mbrEntry(mbr[:], i)
+		protective, valid = protective || kind == 0xee, valid && mbr[446+16*i]&0x7f == 0
+	}
+	for sector := int64(512); protective && sector <= 4096; sector *= 8 {
 		parts, err := readGPT(r, size, sector, add)
 		if err != nil || parts != nil {
 			return "gpt", parts, err
 		}
+	}
+	if !valid {
+		return "", nil, nil
 	}
 	parts, err := readMBR(r, size, mbr[:], add)
 	if err != nil || parts == nil {
@@ -44,7 +55,7 @@ func readPartitions(r fs.View, size int64, add func(off, n int64, kind fs.Region
 	return "mbr", parts, nil
 }
 
-// readGPT reads the primary table of a volume with the given sector size, or nothing if it is not sound.
+// readGPT reads the primary table for the given sector size. It returns nil if the header is not valid.
 func readGPT(r fs.View, size, sector int64, add func(off, n int64, kind fs.Region)) ([]partition, error) {
 	var h [gptHeaderBytes]byte
 	if err := r.ReadAt(h[:], sector); err != nil {
@@ -69,11 +80,11 @@ func readGPT(r fs.View, size, sector int64, add func(off, n int64, kind fs.Regio
 	add(0, 2*sector, fs.PartitionTable)
 	add(int64(at)*sector, n*each, fs.PartitionTable)
 	add((size/sector-1)*sector, sector, fs.PartitionTable)
-	parts := []partition{}
+	parts, badChecksum := []partition{}, crc32.ChecksumIEEE(entries) != le32(h[:], 88)
 	for number := 1; len(entries) > 0; entries, number = entries[each:], number+1 {
 		first, last := le64(entries, 32), le64(entries, 40)
 		if [16]byte(entries[:16]) != ([16]byte{}) && first > 0 && first <= last {
-			parts = appendPartition(parts, number, first, last-first+1, sector, size)
+			parts = appendPartition(parts, partition{number: number, kind: gptType(entries), badChecksum: badChecksum}, first, last-first+1, sector, size)
 		}
 	}
 	return parts, nil
@@ -88,7 +99,7 @@ func readMBR(r fs.View, size int64, mbr []byte, add func(off, n int64, kind fs.R
 			continue
 		}
 		if !isExtended(kind) {
-			parts = appendPartition(parts, i+1, first, n, 512, size)
+			parts = appendPartition(parts, partition{number: i + 1, kind: mbrType(kind)}, first, n, 512, size)
 			continue
 		}
 		var err error
@@ -114,7 +125,7 @@ func readLogical(r fs.View, size int64, base uint64, parts []partition, add func
 		}
 		add(int64(at)*512, 512, fs.PartitionTable)
 		if kind, first, n := mbrEntry(ebr[:], 0); kind != 0 && n != 0 {
-			parts = appendPartition(parts, 5+i, at+first, n, 512, size)
+			parts = appendPartition(parts, partition{number: 5 + i, kind: mbrType(kind)}, at+first, n, 512, size)
 		}
 		kind, next, _ := mbrEntry(ebr[:], 1)
 		if !isExtended(kind) || next == 0 || base+next <= at {
@@ -132,13 +143,14 @@ func mbrEntry(mbr []byte, i int) (kind byte, first, n uint64) {
 
 func isExtended(kind byte) bool { return kind == 0x05 || kind == 0x0f || kind == 0x85 }
 
-// appendPartition adds n sectors from first, cut to the volume.
-func appendPartition(parts []partition, number int, first, n uint64, sector, size int64) []partition {
+// appendPartition adds p with n sectors starting at first, truncated to the size of the device.
+func appendPartition(parts []partition, p partition, first, n uint64, sector, size int64) []partition {
 	sectors := uint64(size / sector)
 	if len(parts) >= maxPartitions || first >= sectors {
 		return parts
 	}
-	return append(parts, partition{int64(first) * sector, int64(min(n, sectors-first)) * sector, number})
+	p.off, p.len = int64(first)*sector, int64(min(n, sectors-first))*sector
+	return append(parts, p)
 }
 
 func le32(b []byte, at int) uint32 { return binary.LittleEndian.Uint32(b[at:]) }

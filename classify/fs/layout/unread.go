@@ -1,5 +1,7 @@
 package layout
 
+import "cmp"
+
 // Unread is what was recognised on a volume, and whose files are not read.
 type Unread struct {
 	Kind  string // "fat", "btrfs", "swap", "luks", …
@@ -46,11 +48,12 @@ var signatures = []signature{
 	{3, "NTFS    ", "ntfs", notUnderstood},
 	{1024 + 0x38, "\x53\xef\x01\x00", "ext4", notUnderstood}, // with its usual state: two bytes alone are often chance
 	{4096, "\xfc\x4e\x2b\xa9", "md", "it is not a whole member of a mirror"},
+	{0, "\xfc\x4e\x2b\xa9", "md", "it is not a whole member of a mirror"},
 }
 
-// unread names what fills a device.
+// unread identifies, by its signature, the content of a device that cannot be opened.
 func (l *Layout) unread(on *layer, label string) error {
-	if !l.replay {
+	if !l.listUnread {
 		return nil
 	}
 	for _, s := range signatures {
@@ -59,6 +62,9 @@ func (l *Layout) unread(on *layer, label string) error {
 			return wrap(err, "signature", label)
 		}
 		if is {
+			if s.why != "" { // A kind that is never read needs no other reason.
+				s.why = cmp.Or(on.doubt, s.why)
+			}
 			l.addUnread(Unread{s.kind, label, s.why})
 			break
 		}
@@ -67,7 +73,7 @@ func (l *Layout) unread(on *layer, label string) error {
 }
 
 func (l *Layout) addUnread(u Unread) {
-	if l.replay && len(l.Unread) < maxLayers {
+	if l.listUnread && len(l.Unread) < maxLayers {
 		l.Unread, l.names = append(l.Unread, u), append(l.names, u.Kind+" (not read)")
 	}
 }

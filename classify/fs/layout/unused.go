@@ -12,10 +12,10 @@ const (
 	askedBytes = 16 << 30 // whose free space is asked for at once
 )
 
-// Unused returns, in offsets of the volume, what of a file system can become zeroes without loss: up to fs.MaxRuns ranges that its lists
-// call free. A mistake here destroys files, so the lists alone are not believed: they must pass an audit, all places of every file must avoid them,
-// and on any doubt there are no ranges, and doubt says why, for people. The volume must not change meanwhile.
-// Errors are those of reading it, and of ctx.
+// Unused returns up to fs.MaxRuns ranges of the volume that the file system lists as free and that can be zeroed without loss.
+// A mistake here destroys files, so the layout must be confirmed, the free lists must pass an audit, and no file may use the ranges.
+// If a check fails, there are no ranges and doubt gives the reason. The volume must not change during the call.
+// Errors come from reading the volume or from ctx.
 func (s Found) Unused(ctx context.Context) (unused fs.Ranges, doubt string, err error) {
 	if doubt, err = s.doubt(); doubt != "" || err != nil {
 		return nil, doubt, err
@@ -37,28 +37,18 @@ func (s Found) Unused(ctx context.Context) (unused fs.Ranges, doubt string, err 
 	return fs.Union(out), "", nil
 }
 
+// doubt explains why the file system must not be trimmed. It returns "" if nothing speaks against it.
 func (s Found) doubt() (string, error) {
-	if s.beside { // a snapshot reads from its origin all that was not written since
+	if s.beside { // A snapshot reads all unchanged blocks from its origin.
 		return "its volume group has logical volumes that are not linear, and one may be a snapshot of it", nil
 	}
-	if other, err := s.overlaid(); other != "" || err != nil {
-		return "its place also has the signature of " + other, err
-	}
-	return s.FreeMatters()
-}
-
-// overlaid names what else claims the file system's place. Not all programs wipe the superblock of what was there before them.
-func (s Found) overlaid() (string, error) {
-	for _, sig := range signatures {
-		if is, err := sig.on(s.on); is && sig.kind != s.Kind() || err != nil {
-			return sig.kind, err
+	for _, check := range []func() (string, error){s.contested, s.FreeMatters, s.misplaced} {
+		if why, err := check(); why != "" || err != nil {
+			return why, err
 		}
 	}
-	other := &Layout{add: func(int64, int64, fs.Region) {}}
-	for _, into := range []func(*layer, string, int) (bool, error){other.array, other.physical, other.partitions} {
-		if found, err := into(s.on, "", maxDepth); found || err != nil {
-			return other.Name(), err
-		}
+	if member, _, err := trailingMD(s.on, s.Size()); member || err != nil {
+		return "its device also has the signature of md", err
 	}
 	return "", nil
 }

@@ -48,6 +48,7 @@ type stream struct {
 	flags   uint16
 	runs    []fs.Run
 	inline  []byte
+	broken  bool // a run list is invalid, so a gap in runs need not be a hole
 }
 
 // Flags of an attribute.
@@ -83,7 +84,7 @@ func reparsed(tag uint32) string {
 	return fmt.Sprintf("kept elsewhere by Windows (reparse tag %08x)", tag)
 }
 
-// describe says of an inode what a stream that lies outside its record says of its content.
+// describe sets the fields of ino that say whether and how a non-resident stream can be read.
 func (s stream) describe(ino *fs.Inode) {
 	switch {
 	case s.inline != nil:
@@ -99,7 +100,7 @@ func (s stream) describe(ino *fs.Inode) {
 	for _, r := range s.runs {
 		covered += r.Len
 	}
-	ino.Partial = ino.Partial || s.flags&(flagSparse|flagCompressed) == 0 && covered < min(s.size, s.written)
+	ino.Partial = ino.Partial || s.broken || s.flags&(flagSparse|flagCompressed) == 0 && covered < min(s.size, s.written)
 	ino.Unwritten = max(s.size-s.written, 0)
 }
 
@@ -201,23 +202,27 @@ func (f *FileSystem) content(a []byte, s *stream) {
 	}
 }
 
-// runs decodes a run list: per run a byte with the widths of length and offset, then both; the offset counts from the run
-// before it, and a run without one is sparse. Runs beyond what a file can have are left out.
+// runs decodes a run list. Each run has a byte with the widths of its length and offset, followed by both values. The offset is relative
+// to the previous run, and a run without an offset is a hole. Invalid runs are left out and mark the stream as broken.
 func (f *FileSystem) runs(b []byte, vcn uint64, s *stream) {
 	lcn, limit := int64(0), uint64(maxFileBytes/f.cluster)
-	for len(b) > 0 && b[0] != 0 && len(s.runs) < fs.MaxRuns {
+	for len(b) > 0 && b[0] != 0 {
 		wide, offset := int(b[0]&15), int(b[0]>>4)
-		if wide == 0 || wide > 8 || offset > 8 || 1+wide+offset > len(b) {
+		if wide == 0 || wide > 8 || offset > 8 || 1+wide+offset > len(b) || len(s.runs) >= fs.MaxRuns {
+			s.broken = true
 			return
 		}
 		n := number(b[1:1+wide], false)
 		if n <= 0 || uint64(n) > limit || vcn > limit {
+			s.broken = true
 			return
 		}
 		if offset > 0 {
 			lcn += number(b[1+wide:1+wide+offset], true)
 			if span := f.span(uint64(lcn), uint64(n)); span.Len > 0 {
 				s.runs = append(s.runs, fs.Run{File: int64(vcn) * f.cluster, Off: span.Off, Len: span.Len})
+			} else {
+				s.broken = true
 			}
 		}
 		vcn += uint64(n)
@@ -254,12 +259,13 @@ func (f *FileSystem) readAll(s stream) []byte {
 	return b
 }
 
-// extensions reads the records that the attribute list of file n names besides its base record.
+// extensions reads the extension records in the attribute list of file n. If it cannot read them all, it marks the inode as partial.
 func (w *file) extensions(n uint64) error {
 	list, seen := w.list, map[uint64]bool{n: true}
-	for len(list) >= 24 && len(seen) < maxExtensions {
+	for len(list) >= 24 {
 		size := int(le16(list, 4))
 		if size < 24 || size > len(list) {
+			w.ino.Partial = true
 			return nil
 		}
 		other := le64(list, 16) & (1<<48 - 1)
@@ -267,7 +273,7 @@ func (w *file) extensions(n uint64) error {
 		if seen[other] {
 			continue
 		}
-		if !w.fuel.Use(1) {
+		if len(seen) >= maxExtensions || !w.fuel.Use(1) {
 			w.ino.Partial = true
 			return nil
 		}

@@ -1,6 +1,7 @@
 package ntfs
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math/bits"
@@ -64,6 +65,22 @@ func (f *FileSystem) Kind() string { return "ntfs" }
 
 // Size implements fs.FileSystem.
 func (f *FileSystem) Size() int64 { return f.total }
+
+// BackupInPlace implements fs.FileSystem. The backup boot sector follows the last sector of the file system. Resizing rounds the size down
+// to whole clusters, so the backup can lie up to one cluster further.
+func (f *FileSystem) BackupInPlace() (bool, error) {
+	boot, behind := make([]byte, 512), make([]byte, min(f.cluster+512, f.size-f.total))
+	if err := cmp.Or(f.r.ReadAt(boot, 0), f.r.ReadAt(behind, f.total)); err != nil {
+		return false, fmt.Errorf("ntfs backup boot sector: %w", err)
+	}
+	for ; len(behind) >= 512; behind = behind[512:] {
+		sameSize, sameSerial := le64(behind, 0x28) == le64(boot, 0x28), le64(behind, 0x48) == le64(boot, 0x48)
+		if string(behind[3:11]) == "NTFS    " && sameSize && sameSerial {
+			return true, nil
+		}
+	}
+	return false, nil
+}
 
 // Root implements fs.FileSystem.
 func (f *FileSystem) Root() uint64 { return recordRoot }

@@ -61,9 +61,11 @@ func (w *bmap) header() int {
 	return 24
 }
 
+// node walks one block of the tree. An invalid block marks the inode as partial, because its extents must not read as a hole.
 func (w *bmap) node(block uint64, level int) error {
 	span := w.f.fsSpan(block, 1)
 	if span.Len == 0 || level < 0 || level >= maxDepth {
+		w.ino.Partial = true
 		return nil
 	}
 	if !w.fuel.Use(1) {

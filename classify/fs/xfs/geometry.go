@@ -96,6 +96,12 @@ func (f *FileSystem) Identity() (uuid, name string) { return fs.UUID(f.logUUID[:
 // Size implements fs.FileSystem.
 func (f *FileSystem) Size() int64 { return int64(f.blocks) * f.block }
 
+// BackupInPlace implements fs.FileSystem. Every allocation group begins with a copy of the superblock.
+func (f *FileSystem) BackupInPlace() (bool, error) {
+	backup, err := f.read(f.agSpan(f.ags-1, 0, 1))
+	return err == nil && string(backup[:4]) == "XFSB" && [16]byte(backup[32:]) == f.logUUID, err
+}
+
 // Root implements fs.FileSystem.
 func (f *FileSystem) Root() uint64 { return f.root }
 
