@@ -43,13 +43,18 @@ func Split(place string) (file, member string) {
 type choice struct {
 	archive, member string
 	found           []string
+	sums            *checksums
 }
 
-// takes reports whether a file may be the disk, by its name: its content is looked at when there is but one.
+// memberName normalizes the name of a file in an archive.
+func memberName(name string) string { return path.Clean("/" + name)[1:] }
+
+// takes reports, by the name alone, whether a file may be the disk.
 func (c *choice) takes(name string, info fs.FileInfo) bool {
-	name = path.Clean("/" + name)[1:]
+	name = memberName(name)
 	ext := strings.ToLower(path.Ext(name))
-	beside := slices.Contains(besideDisks, ext) || strings.HasPrefix(path.Base(name), ".") || ext == "" && info.Size() < noteBytesMax
+	beside := slices.Contains(besideDisks, ext) || strings.HasPrefix(path.Base(name), ".") || ext == "" && info.Size() < noteBytesMax ||
+		checksumFile.MatchString(name) && info.Size() <= checksumFileMax
 	if !info.Mode().IsRegular() || c.member == "" && beside || c.member != "" && c.member != name {
 		return false
 	}
@@ -73,10 +78,22 @@ func (c *choice) err() error {
 		ErrSource, c.archive, strings.Join(c.found, ", "), c.archive+"/"+c.found[0])
 }
 
-// openArchive opens the disk that an archive holds. One that lies there as it is, is read in its place; else it is unpacked on the way.
+// openArchive opens the disk in an archive, and verifies it against the checksums that the archive lists for it.
 func (o Options) openArchive(ctx context.Context, at section, found *diskimage.Format, member string) (Source, error) {
+	c := choice{archive: at.path, member: member, sums: &checksums{}}
+	open := func() (io.ReadCloser, error) { return unpack(ctx, at, found, c) }
+	// A disk that is read in place, or that comes before its checksum, needs a pass of its own.
+	verify := func() error {
+		if !c.sums.pending() {
+			return nil
+		}
+		if err := drain(ctx, at.path, open); err != nil || !c.sums.pending() {
+			return err
+		}
+		return fmt.Errorf("%w: the checksums in %s cannot be verified; unpack it first", ErrSource, at.path)
+	}
 	if found.Name == diskimage.Tar {
-		inside, plain, err := inTar(at, member)
+		inside, plain, err := inTar(at, c)
 		if err != nil {
 			return nil, err
 		}
@@ -85,31 +102,69 @@ func (o Options) openArchive(ctx context.Context, at section, found *diskimage.F
 			return nil, err
 		}
 		if plain && (format == nil || format.Kind == diskimage.Image) {
+			if err := verify(); err != nil {
+				return nil, err
+			}
 			return o.openFormat(ctx, inside, format)
 		}
 	}
-	return o.openPacked(ctx, at.path, found, func() (io.ReadCloser, error) { return unpack(ctx, at, found, member) })
+	src, err := o.openPacked(ctx, at.path, found, open)
+	if err != nil {
+		return nil, err
+	}
+	if err := verify(); err != nil {
+		return nil, errors.Join(err, src.Close())
+	}
+	return src, nil
 }
 
-// inTar finds the disk in a tar archive, an OVA for example. It is plain unless tar has left out its holes.
-func inTar(at section, member string) (disk section, plain bool, err error) {
+// drain reads an archive to its end, which verifies its checksums.
+func drain(ctx context.Context, path string, open func() (io.ReadCloser, error)) error {
+	r, err := open()
+	if err != nil {
+		return unpackError(ctx, path, err)
+	}
+	defer r.Close()
+	for err == nil && ctx.Err() == nil {
+		_, err = io.CopyN(io.Discard, r, 1<<20)
+	}
+	if err == io.EOF {
+		return nil
+	}
+	return unpackError(ctx, path, err)
+}
+
+// nextInTar advances to the next file of a tar archive and reports whether it may be the disk. It collects checksums on the way.
+func (c *choice) nextInTar(t *tar.Reader) (*tar.Header, bool, error) {
+	h, err := t.Next()
+	if err != nil {
+		return nil, false, err
+	}
+	if c.takes(h.Name, h.FileInfo()) {
+		return h, true, nil
+	}
+	return h, false, c.sums.collect(h.Name, h.FileInfo(), func() (io.ReadCloser, error) { return io.NopCloser(t), nil })
+}
+
+// inTar finds the disk in a tar archive, such as an OVA. plain reports that it can be read in place, which a sparse file cannot.
+func inTar(at section, c choice) (disk section, plain bool, err error) {
 	f, err := at.open()
 	if err != nil {
 		return disk, false, err
 	}
 	defer f.Close()
-	c := choice{archive: at.path, member: member}
 	for t := tar.NewReader(f); ; {
-		h, err := t.Next()
+		h, taken, err := c.nextInTar(t)
 		if errors.Is(err, io.EOF) {
 			return disk, plain, c.err()
 		}
 		if err != nil {
 			return disk, false, fmt.Errorf("%w: %s: %w", ErrSource, at.path, err)
 		}
-		if !c.takes(h.Name, h.FileInfo()) {
+		if !taken {
 			continue
 		}
+		c.sums.use(h.Name)
 		disk, plain = section{path: at.path, len: h.Size}, h.Typeflag == tar.TypeReg
 		if disk.off, err = f.Seek(0, io.SeekCurrent); err != nil {
 			return disk, false, err
@@ -128,26 +183,30 @@ type tarDisk struct {
 	choice
 	from io.Reader
 	t    *tar.Reader
+	disk io.Reader // nil before and after the disk
 }
 
-// Read tells the end of the disk only when no other one follows, and what the archive came out of has ended well: its checksum is last.
+// Read returns io.EOF only when no second disk follows and the enclosing stream has ended without error, because its checksum comes last.
 func (d *tarDisk) Read(p []byte) (int, error) {
-	for inDisk := len(d.found) == 1; ; {
-		if inDisk {
-			if n, err := d.t.Read(p); err != io.EOF {
+	for {
+		if d.disk != nil {
+			if n, err := d.disk.Read(p); err != io.EOF {
 				return n, err
 			} else if n > 0 {
 				return n, nil
 			}
+			d.disk = nil
 		}
-		h, err := d.t.Next()
+		h, taken, err := d.nextInTar(d.t)
 		if err == io.EOF {
 			_, err = io.Copy(io.Discard, d.from)
 			return 0, cmp.Or(err, d.err(), io.EOF)
 		} else if err != nil {
 			return 0, err
 		}
-		inDisk = d.takes(h.Name, h.FileInfo()) && len(d.found) == 1
+		if taken && len(d.found) == 1 {
+			d.disk = d.sums.verifying(h.Name, d.t)
+		}
 	}
 }
 
@@ -173,5 +232,11 @@ func inZip(f opened, c choice) (io.Reader, error) {
 	if disk.Flags&^zipFlagsKnown != 0 || disk.Method != zip.Store && disk.Method != zip.Deflate {
 		return nil, fmt.Errorf("%s is encrypted, or packed in a way that is not known; unpack the archive first, with unzip or 7z x", disk.Name)
 	}
-	return disk.Open()
+	for _, f := range z.File {
+		if err := c.sums.collect(f.Name, f.FileInfo(), f.Open); err != nil {
+			return nil, err
+		}
+	}
+	r, err := disk.Open()
+	return c.sums.verifying(disk.Name, r), err
 }

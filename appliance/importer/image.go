@@ -31,8 +31,8 @@ type imageSource struct {
 	ended chan error
 }
 
-// openImage lets qemu-nbd read an image. It ends with the last connection, so also when this process dies. It has to see the
-// size that the image states, if that is not 0.
+// openImage starts qemu-nbd to read an image. The program exits with its last connection, so it does not outlive this process. If stated
+// is not 0, qemu-nbd must report that size.
 func openImage(ctx context.Context, at section, format string, stated int64) (Source, error) {
 	file, err := at.forQEMU(format)
 	if err != nil {
@@ -62,7 +62,8 @@ func openImage(ctx context.Context, at section, format string, stated int64) (So
 		return nil, errors.Join(fmt.Errorf("%s image %s: %w", format, at.path, err), os.RemoveAll(dir))
 	}
 	if stated != 0 && wholeSectors(stated) != s.Size() {
-		err := fmt.Errorf("%w: %s: the disk has %d bytes, %s reads %d; a newer version of it may help", ErrSource, at.path, stated, imageTool, s.Size())
+		err := fmt.Errorf("%w: %s states a size of %d bytes, but %s reads %d; the image is inconsistent, or has parts that this version of QEMU skips",
+			ErrSource, at.path, stated, imageTool, s.Size())
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil

@@ -17,12 +17,13 @@ type packedSource struct {
 	open func() (io.ReadCloser, error)
 	size int64
 	runs []target.Range // that are not all zero
+	head []byte         // the first sector
 
 	r  io.ReadCloser // nil: it begins with the next read
 	at int64
 }
 
-// openPacked looks at what comes out of an archive. The plain content of a disk is taken as it comes; an image is spooled.
+// openPacked opens the content of an archive. A raw disk is streamed, and an image is spooled.
 func (o Options) openPacked(ctx context.Context, path string, found *diskimage.Format, open func() (io.ReadCloser, error)) (Source, error) {
 	s := &packedSource{open: open}
 	format, err := s.survey(ctx)
@@ -36,6 +37,8 @@ func (o Options) openPacked(ctx context.Context, path string, found *diskimage.F
 			ErrSource, path, found.Name, format.Name, found.Command(path))
 	case s.size == 0:
 		return nil, fmt.Errorf("%w: what is in %s is empty", ErrSource, path)
+	case diskimage.IsText(s.head, s.size):
+		return nil, textError("the content of " + path)
 	}
 	return s, nil
 }
@@ -51,7 +54,7 @@ func unpackError(ctx context.Context, path string, err error) error {
 	return fmt.Errorf("%w: %s: %w", ErrSource, path, err)
 }
 
-// survey reads everything, and returns the format of what is inside, nil for a plain disk.
+// survey returns the format of the content, or nil for a raw disk. It reads a raw disk to its end to find its size and its zeroes.
 func (s *packedSource) survey(ctx context.Context) (*diskimage.Format, error) {
 	r, err := s.open()
 	if err != nil {
@@ -59,6 +62,7 @@ func (s *packedSource) survey(ctx context.Context) (*diskimage.Format, error) {
 	}
 	defer r.Close()
 	head, tail := make([]byte, diskimage.Sector), make([]byte, diskimage.Sector)
+	s.head = head
 	buf := make([]byte, gapMin)
 	for {
 		n, err := fill(r, buf)

@@ -102,12 +102,12 @@ func (o Options) Open(ctx context.Context, place string) (Source, error) {
 	return o.openFormat(ctx, at, found)
 }
 
-// openFormat opens what lies at a place and is no archive, as asked for, or as found.
+// openFormat opens a raw disk or an image, in the requested format or else in the one that was detected.
 func (o Options) openFormat(ctx context.Context, at section, found *diskimage.Format) (Source, error) {
 	format := o.Format
 	switch {
 	case format == "" && found == nil:
-		return openFile(at)
+		return openUnrecognized(at)
 	case format == "" && found.Kind != diskimage.Image:
 		return nil, fmt.Errorf("%w: %s is %s, which is not read here; make a plain disk of it first: %s", ErrSource, at.path, found.Name, found.Command(at.path))
 	case format == "":
@@ -139,6 +139,28 @@ func (o Options) openFormat(ctx context.Context, at section, found *diskimage.Fo
 		return nil, err
 	}
 	return openImage(ctx, at, format, size)
+}
+
+// packedName matches the names of archives. Brotli has no signature, and a damaged download may have lost its own.
+var packedName = regexp.MustCompile(`(?i)\.(br|gz|tgz|xz|zst|bz2|lz4|lzma|zip|7z|tar|ova)$`)
+
+// openUnrecognized opens a file without a known signature as a raw disk, unless it is evidently something else.
+func openUnrecognized(at section) (Source, error) {
+	head, _, err := at.ends()
+	switch {
+	case err != nil:
+		return nil, err
+	case diskimage.IsText(head, at.len):
+		return nil, textError(at.path)
+	case at.whole && packedName.MatchString(at.path):
+		return nil, fmt.Errorf("%w: %s is named like an archive, but is damaged or in a format that Weir does not read; "+
+			"unpack it first (Brotli: brotli -d), or give --format raw if it is a raw disk", ErrSource, at.path)
+	}
+	return openFile(at)
+}
+
+func textError(what string) error {
+	return fmt.Errorf("%w: %s is a short text, such as a descriptor or an error page, and not a disk; import the disk image itself", ErrSource, what)
 }
 
 // headerError says what to do about what an image says of itself.
@@ -219,7 +241,7 @@ func (s section) format() (*diskimage.Format, error) {
 // flatPart is what VMware calls a part of a disk whose content is plain.
 var flatPart = regexp.MustCompile(`-f\d{3}\.vmdk$`)
 
-// stated returns the size that an image states for its disk, 0 for none. It refuses one that holds a part of its disk only.
+// stated returns the size that an image states for its disk, or 0 if it states none. It refuses a file that is only one part of a disk.
 func (s section) stated(format string) (int64, error) {
 	head, tail, err := s.ends()
 	if err != nil {
@@ -236,7 +258,25 @@ func (s section) stated(format string) (int64, error) {
 		}
 	}
 	size, err := diskimage.Stated(format, head, tail)
+	if format == "vmdk" && size == 0 && err == nil {
+		return s.extentsSize()
+	}
 	return int64(size), err
+}
+
+// extentsSize adds up the extents of the VMDK descriptor at the start of s.
+func (s section) extentsSize() (int64, error) {
+	const descriptorMax = 4 << 20
+	r, err := s.open()
+	if err != nil {
+		return 0, err
+	}
+	defer r.Close()
+	text, err := io.ReadAll(io.LimitReader(r, descriptorMax))
+	if err != nil {
+		return 0, err
+	}
+	return diskimage.ExtentsSize(text)
 }
 
 func partOf(path string) error {

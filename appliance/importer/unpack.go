@@ -33,20 +33,20 @@ func (s *stream) Close() error {
 	return nil
 }
 
-// unpack returns what is inside all archives of a file, from its beginning. member names a file of the outermost one that has files.
-func unpack(ctx context.Context, at section, found *diskimage.Format, member string) (io.ReadCloser, error) {
+// unpack returns the content of a file with all layers of archives and compression removed. c.member names a file in the outermost archive
+// that has files.
+func unpack(ctx context.Context, at section, found *diskimage.Format, c choice) (io.ReadCloser, error) {
 	f, err := at.open()
 	if err != nil {
 		return nil, err
 	}
 	s := &stream{Reader: f, ends: []func(){func() { _ = f.Close() }}} // it is only read
-	c := &choice{archive: at.path, member: member}
 	if found.Name == diskimage.Zip {
-		s.Reader, err = inZip(f, *c)
+		s.Reader, err = inZip(f, c)
 		c.member = ""
 	}
 	for n, more := 0, true; err == nil && more && n < layersMax; n++ {
-		more, err = s.peel(ctx, c)
+		more, err = s.peel(ctx, &c)
 	}
 	if err == nil && c.member != "" {
 		err = c.err()
@@ -57,7 +57,7 @@ func unpack(ctx context.Context, at section, found *diskimage.Format, member str
 	return s, nil
 }
 
-// peel takes one archive off the stream, and reports whether there was one.
+// peel removes one layer of archive or compression from the stream, and reports whether there was one.
 func (s *stream) peel(ctx context.Context, c *choice) (bool, error) {
 	in := bufio.NewReaderSize(s.Reader, 1<<20)
 	s.Reader = in
@@ -76,16 +76,17 @@ func (s *stream) peel(ctx context.Context, c *choice) (bool, error) {
 		s.Reader = &tarDisk{choice: *c, from: in, t: tar.NewReader(in)}
 		c.member = ""
 	case diskimage.Gzip:
-		s.Reader, err = gzip.NewReader(in)
+		z, err := gzip.NewReader(in)
+		s.Reader = &paddedGzip{z: z, in: in}
 		return true, err
 	case diskimage.Bzip2:
-		s.Reader = bzip2.NewReader(in)
+		s.Reader = &padded{decoder: bzip2.NewReader(in), in: in}
 	case diskimage.Zstd:
 		z, err := zstd.NewReader(in, zstd.WithDecoderMaxWindow(512<<20), zstd.WithDecoderConcurrency(1))
 		if err != nil {
 			return false, err
 		}
-		s.Reader, s.ends = z, append(s.ends, z.Close)
+		s.Reader, s.ends = &padded{decoder: z, in: in}, append(s.ends, z.Close)
 	case diskimage.XZ:
 		return true, s.peelXZ(ctx)
 	default:

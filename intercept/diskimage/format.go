@@ -81,6 +81,15 @@ var formats = []struct {
 	{0, "LZIP\x01", Format{"an lzip archive", Foreign, "", "lzip -dc PATH > OUT"}},
 	{0, "PK\x07\x08", Format{"a zip archive in several files", Foreign, "", "7z x PATH"}},
 	{0, "Rar!\x1a\x07", Format{"a RAR archive", Foreign, "", "unrar x PATH"}},
+	{0, "\x02\x21\x4c\x18", Format{"an LZ4 archive", Foreign, "", "lz4 -dc PATH > OUT"}}, // the legacy format
+	{0, "\x5d\x00\x00", Format{"an LZMA archive", Foreign, "", "xz -dc --format=lzma PATH > OUT"}},
+	{0, "\x1f\x9d\x90", Format{"an archive of compress (.Z)", Foreign, "", "gzip -dc PATH > OUT"}},
+	{0, "!<arch>\n", Format{"an ar archive", Foreign, "", "ar x PATH"}},
+	{0, "xar!\x00\x1c", Format{"a xar archive", Foreign, "", "bsdtar -xf PATH"}},
+	{0, "MSCF\x00\x00\x00\x00", Format{"a cabinet archive", Foreign, "", "bsdtar -xf PATH"}},
+	{0, "Salted__", Format{"a file encrypted with OpenSSL", Foreign, "", "openssl enc -d -CIPHER -in PATH -out OUT"}},
+	{0, "age-encryption.org/", Format{"a file encrypted with age", Foreign, "", "age -d -o OUT PATH"}},
+	{0, "-----BEGIN PGP MESSAGE", Format{"a file encrypted with OpenPGP", Foreign, "", "gpg -o OUT -d PATH"}},
 
 	{0, "EVF\x09\x0d\x0a\xff\x00", Format{"an EnCase image (E01)", Foreign, "", "ewfexport -u -f raw -t OUT PATH"}},
 	{0, "EVF2\x0d\x0a\x81\x00", Format{"an EnCase image (Ex01)", Foreign, "", "ewfexport -u -f raw -t OUT PATH"}},
@@ -97,7 +106,7 @@ var formats = []struct {
 // blockOfBzip2 stands after the level; three letters alone may begin anything.
 var blockOfBzip2 = []byte("1AY&SY")
 
-// Of tells the format of a file by its first and its last sector, each filled up with zeroes; nil: it may be the plain content of a disk.
+// Of detects the format of a file from its first and last sectors, each padded with zeroes. It returns nil for what may be a raw disk.
 func Of(head, tail []byte) *Format {
 	for i := range formats {
 		f := &formats[i]
@@ -114,7 +123,7 @@ func Of(head, tail []byte) *Format {
 		}
 		return &f.Format
 	}
-	return nil
+	return byStructure(head)
 }
 
 // Command is the command that makes the plain content of a disk of the file at path, for a shell.

@@ -1,0 +1,137 @@
+package importer
+
+import (
+	"bufio"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// inputCase is a shell script that makes the file "x" from disk.img. With an empty refusal, importing x must yield the disk.
+type inputCase struct{ name, script, refusal string }
+
+func runInputCases(t *testing.T, prelude string, cases []inputCase) {
+	t.Helper()
+	tool(t, "bsdtar", "--version")
+	for _, c := range cases {
+		t.Run(c.name, func(t *testing.T) {
+			s := newSample(t)
+			s.sh(t, prelude+"\n"+c.script)
+			if c.refusal == "" {
+				s.whole(t, "x")
+			} else {
+				s.refused(t, "x", c.refusal)
+			}
+		})
+	}
+}
+
+func TestListedChecksumsAreVerified(t *testing.T) {
+	const prelude = `qemu-img convert -O qcow2 disk.img d.qcow2; echo '<Envelope/>' >vm.ovf
+		manifest() { printf '%s(%s)= %s\r\n' $1 $2 $($3 <$2 | cut -d' ' -f1) >vm.mf; }`
+	const damage = `; for f in d.qcow2 disk.img; do printf xx | dd of=$f bs=1 seek=400000 conv=notrunc; done`
+	var cases []inputCase
+	for _, c := range []struct{ name, list, pack string }{
+		{"OVA", "manifest SHA256 d.qcow2 sha256sum", "tar -cf x vm.ovf vm.mf d.qcow2"},
+		{"OVA with the manifest last", "manifest SHA1 d.qcow2 sha1sum", "tar -cf x vm.ovf ./d.qcow2 vm.mf"},
+		{"compressed OVA", "manifest SHA512 d.qcow2 sha512sum", "tar -czf x vm.ovf vm.mf d.qcow2"},
+		{"compressed OVA with the manifest last", "sha256sum --tag d.qcow2 >vm.mf", "tar -czf x vm.ovf d.qcow2 vm.mf"},
+		{"OVA with a compressed disk", "gzip -1k disk.img; manifest SHA256 disk.img.gz sha256sum", "gzip -1kf disk.img; tar -cf x vm.mf disk.img.gz"},
+		{"tar.xz in a tar", "tar -cf - disk.img | xz -0 >d.txz; sha1sum d.txz >d.sha1", "tar -cf - disk.img | xz -0 >d.txz; tar -cf x d.sha1 d.txz"},
+		{"OVA in a zip", "manifest SHA256 d.qcow2 sha256sum", "tar -cf vm.ova d.qcow2 vm.mf; zip -1 x.zip vm.ova; mv x.zip x"},
+		{"zip with SHA256SUMS", "sha256sum -b disk.img >SHA256SUMS", "mkdir d; cp disk.img SHA256SUMS d; zip -1r x.zip d; mv x.zip x"},
+		{"sparse tar with a bare digest", "md5sum <disk.img | cut -c-32 >disk.img.md5", "tar -Scf x disk.img disk.img.md5"},
+	} {
+		cases = append(cases, inputCase{c.name, c.list + "; " + c.pack, ""},
+			inputCase{c.name + ", damaged", c.list + damage + "; " + c.pack, "does not match its checksum"})
+	}
+	runInputCases(t, prelude, append(cases,
+		inputCase{"truncated digest", "echo 'SHA256(d.qcow2)= 12ab' >vm.mf; tar -cf x vm.mf d.qcow2", "does not match its checksum"}))
+}
+
+func TestPaddingAfterCompressedStreams(t *testing.T) {
+	cases := []inputCase{
+		{"gzip with one zero", "gzip -1c disk.img >x; truncate -s +1 x", ""},
+		{"zstd with a large window", "cat disk.img | zstd -1 --long=31 >x", "zstd -d --long=31"},
+	}
+	for _, z := range []string{"gzip", "bzip2", "zstd", "xz"} {
+		halves := "head -c 1M disk.img | " + z + " -1 >a; tail -c +1048577 disk.img | " + z + " -1 >b; head -c 512 /dev/zero >pad; "
+		cases = append(cases,
+			inputCase{z + " from bsdtar", "bsdtar --" + z + " -cf - disk.img | cat >x", ""},
+			inputCase{z + " in two streams", halves + "cat a b pad >x", ""},
+			inputCase{z + " with a damaged second stream", halves + "dd if=pad of=b conv=notrunc; cat a b >x", "x: "})
+	}
+	runInputCases(t, "", cases)
+}
+
+func TestVMDKDescriptors(t *testing.T) {
+	const prelude = `qemu-img convert -O vmdk -o subformat=monolithicFlat disk.img d.vmdk
+		extents() { sed "s/^RW .*/RW 2048 FLAT \"d-flat.vmdk\" 0\n$1\nRW 2048 FLAT \"d-flat.vmdk\" 6144/" d.vmdk >x; }`
+	runInputCases(t, prelude, []inputCase{
+		{"three extents", `extents 'RW 4096 FLAT "d-flat.vmdk" 2048'`, ""},
+		{"ZERO extent", "extents 'RW 4096 ZERO'", "states a size of 4194304"},
+		{"RDONLY extent", `extents 'RDONLY 4096 FLAT "d-flat.vmdk" 2048'`, "states a size of 4194304"},
+		{"invalid size", `extents 'RW 4k FLAT "d-flat.vmdk" 2048'`, "invalid size"},
+		{"sparse extent of another size", "qemu-img convert -O vmdk -o subformat=twoGbMaxExtentSparse disk.img s.vmdk; sed 's/^RW 8192/RW 9000/' s.vmdk >x", "states a size"},
+		{"byte order mark", `printf '\357\273\277' | cat - d.vmdk >x`, ""},
+		{"no first comment", "sed 1d d.vmdk >x", ""},
+		{"UTF-16", `tr -d '\0' <d.vmdk | iconv -t UTF-16 >x`, "not a disk"},
+	})
+}
+
+func TestContainersAreNotRawDisks(t *testing.T) {
+	runInputCases(t, "", []inputCase{
+		{"V7 tar", "tar --format=v7 -cf x disk.img", ""},
+		{"zstd behind a skippable frame", `printf '\136\52\115\30\0\0\0\0' >x; zstd -1c disk.img >>x`, ""},
+		{"lzma", "xz -0c --format=lzma disk.img >x", "--format=lzma"},
+		{"compress", "bsdtar -Zcf x disk.img", "gzip -dc"},
+		{"cpio", "bsdtar --format=cpio -cf x disk.img", "cpio -id"},
+		{"new cpio in gzip", "bsdtar --format=newc -czf x disk.img", "cpio"},
+		{"binary cpio", "bsdtar --format=bin -cf x disk.img", "cpio -id"},
+		{"ar", "bsdtar --format=ar -cf x disk.img", "ar x"},
+		{"xar", "bsdtar --format=xar -cf x disk.img", "bsdtar -xf"},
+		{"OVF without a declaration", "printf '<Envelope/>' >x", "not a disk"},
+		{"error page in gzip", "echo '<html>404</html>' | gzip >x", "not a disk"},
+		{"Git LFS pointer in a tar", `printf 'version https://git-lfs.github.com/spec/v1\nsize 1\n' >d.img; tar -cf x d.img`, "not a disk"},
+	})
+	s := newSample(t)
+	s.sh(t, "gzip -1k disk.img; dd if=/dev/zero of=disk.img.gz count=1 conv=notrunc")
+	s.refused(t, "disk.img.gz", "named like an archive")
+}
+
+// TestImageInUseByQEMU asks as a user who does not own the image, and therefore cannot get a lease on it.
+func TestImageInUseByQEMU(t *testing.T) {
+	if os.Getuid() != 0 {
+		t.Skip("needs root to act as another user")
+	}
+	path := filepath.Join(newSample(t).dir, "disk.img")
+	for flag, want := range map[string]error{"--cache=writeback": ErrBusy, "--read-only": nil} {
+		qemu := exec.CommandContext(t.Context(), "qemu-io", "-f", "raw", flag, path)
+		in, inErr := qemu.StdinPipe()
+		out, outErr := qemu.StdoutPipe()
+		f, openErr := os.Open(path)
+		if err := errors.Join(inErr, outErr, openErr, qemu.Start()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := bufio.NewReader(out).ReadString('>'); err != nil { // The prompt appears once the image is open.
+			t.Fatal(err)
+		}
+		result := make(chan error)
+		go func() {
+			runtime.LockOSThread() // The thread ends with the goroutine, so nothing else runs with its changed user.
+			_, _, _ = unix.RawSyscall(unix.SYS_SETRESUID, 65534, 65534, 65534)
+			result <- unwritten(f)
+		}()
+		if err := <-result; !errors.Is(err, want) {
+			t.Errorf("qemu-io %s: got %v, want %v", flag, err, want)
+		}
+		if err := errors.Join(in.Close(), qemu.Wait(), f.Close()); err != nil {
+			t.Error(err)
+		}
+	}
+}
