@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -112,7 +113,14 @@ func (s *volumes) ImportVolume(ctx context.Context, name string, in api.VolumeIm
 	}
 	g.event("info", "volume.imported", fmt.Sprintf("volume %s of %s was imported from %s; its first sync has begun", name, config.Size(v.Size()), in.Source))
 	out := g.describe(v)
-	out.Trims = trims
+	for _, t := range trims {
+		// Released clients accept only these kinds in the list of trims.
+		if slices.Contains([]string{"ext4", "xfs", "ntfs"}, t.Kind) {
+			out.Trims = append(out.Trims, t)
+		} else {
+			out.Untrimmed = append(out.Untrimmed, api.Untrimmed{Kind: t.Kind, Place: t.Place, Reason: t.Doubt})
+		}
+	}
 	return out, nil
 }
 

@@ -17,3 +17,10 @@ type Trim struct {
 	Bytes int64  `json:"bytes" doc:"free space that is zeroes now"`
 	Doubt string `json:"doubt,omitempty" doc:"why the file system was left as it is"`
 }
+
+// Untrimmed is a part of an imported disk that has no file system that can be trimmed.
+type Untrimmed struct {
+	Kind   string `json:"kind" doc:"such as fat or luks"`
+	Place  string `json:"place,omitempty" doc:"such as partition 2; absent for the whole volume"`
+	Reason string `json:"reason" doc:"why it was copied whole"`
+}

@@ -20,6 +20,7 @@ type Volume struct {
 	FirstSync *FirstSync   `json:"first_sync,omitempty" doc:"how far the first sending of an adopted image is; absent when the provider has all of it"`
 	MovingTo  string       `json:"moving_to,omitempty" doc:"the group that it is being copied to"`
 	Trims     []Trim       `json:"trims,omitempty" doc:"only in the result of an import with trim: one for each file system found"`
+	Untrimmed []Untrimmed  `json:"untrimmed,omitempty" doc:"only in the result of an import with trim: other content that was copied whole"`
 }
 
 // HostCounters is what source hosts did to a volume since the process started.

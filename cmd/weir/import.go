@@ -88,13 +88,16 @@ func (i *importing) run(c *cobra.Command, r *remote, name, source string) error 
 	return r.print(c, v, func(p *printer) {
 		showVolume(p, v)
 		if i.trim {
-			showTrims(p, v.Trims)
+			showTrims(p, v.Trims, v.Untrimmed)
 		}
 	})
 }
 
-func showTrims(p *printer, trims []api.Trim) {
-	if len(trims) == 0 {
+func showTrims(p *printer, trims []api.Trim, untrimmed []api.Untrimmed) {
+	for _, u := range untrimmed {
+		p.row("not trimmed", u.Kind+" on "+cmp.Or(u.Place, "the whole volume")+": "+u.Reason)
+	}
+	if len(trims)+len(untrimmed) == 0 {
 		p.row("not trimmed", "no ext4, XFS or NTFS was found")
 	}
 	for _, t := range trims {
