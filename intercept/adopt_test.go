@@ -17,19 +17,19 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/todo"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
 const imagePath = "/images/old.img"
 
 // putImage stores content as an image, durably.
-func putImage(t *testing.T, m *vfs.Mem, content []byte) {
+func putImage(t *testing.T, m *vfstest.Mem, content []byte) {
 	t.Helper()
 	putImageAt(t, m, imagePath, content)
 }
 
-func putImageAt(t *testing.T, m *vfs.Mem, path string, content []byte) {
+func putImageAt(t *testing.T, m *vfstest.Mem, path string, content []byte) {
 	t.Helper()
 	f, err := m.Create(path)
 	if err == nil {
@@ -46,7 +46,7 @@ func putImageAt(t *testing.T, m *vfs.Mem, path string, content []byte) {
 	}
 }
 
-func syncOptions(m *vfs.Mem) Options {
+func syncOptions(m *vfstest.Mem) Options {
 	opt := scenarioOptions(m)
 	opt.pieceMin, opt.pieceMax = 2*todo.UnitBytesMin, 2*todo.UnitBytesMin
 	return opt
@@ -112,7 +112,7 @@ func testAdopt(t *testing.T, seed uint64, crash string) {
 		}
 	}
 	image[size-1] = 77
-	m := vfs.NewMem(seed)
+	m := vfstest.NewMem(seed)
 	putImage(t, m, image)
 	g, err := Create(scenarioDir, syncOptions(m))
 	if err != nil {
@@ -228,19 +228,19 @@ func testAdoptPowerLoss(t *testing.T, create func(*Group, []byte) error) {
 	const size = 4 * todo.UnitBytesMin
 	image := bytes.Repeat([]byte{1, 2, 3, 4}, size/4)
 	for k := 1; ; k += strideOf(2) {
-		m := vfs.NewMem(seed + uint64(k))
+		m := vfstest.NewMem(seed + uint64(k))
 		putImage(t, m, image)
 		g, err := Create(scenarioDir, syncOptions(m))
 		if err != nil {
 			t.Fatal(err)
 		}
 		start, fired := m.Ops(), atomic.Bool{} // the group's own goroutines run the hook too
-		m.SetHook(func(op vfs.Op) error {
+		m.SetHook(func(op vfstest.Op) error {
 			if op.Number < start+k {
 				return nil
 			}
 			fired.Store(true)
-			return vfs.ErrPowerLost
+			return vfstest.ErrPowerLost
 		})
 		f := &follower{t: t, content: map[string][]byte{}}
 		before, created, err := adoptAndSend(g, f, func() error { return create(g, image) })
@@ -386,7 +386,7 @@ func TestAdoptRefuses(t *testing.T) {
 
 // A volume whose image does not have everything yet is not deleted; one that is deleted leaves its image complete.
 func TestDeleteAdopted(t *testing.T) {
-	m := vfs.NewMem(testenv.Seed(t))
+	m := vfstest.NewMem(testenv.Seed(t))
 	image := bytes.Repeat([]byte{9}, 64<<10)
 	putImage(t, m, image)
 	opt := syncOptions(m)
@@ -426,7 +426,7 @@ func TestGrownImage(t *testing.T) {
 
 func growImage(t *testing.T, synced bool) {
 	const size = 3*leaf.BlockSize + 1024
-	m := vfs.NewMem(testenv.Seed(t))
+	m := vfstest.NewMem(testenv.Seed(t))
 	image := fill(1, size)
 	putImage(t, m, image)
 	g, err := Create(scenarioDir, scenarioOptions(m))
@@ -462,7 +462,7 @@ func growImage(t *testing.T, synced bool) {
 
 // A write that is under way while its volume is deleted, too late for the image that stays, is not acknowledged.
 func TestWriteWhileImageIsGivenBack(t *testing.T) {
-	m := vfs.NewMem(testenv.Seed(t))
+	m := vfstest.NewMem(testenv.Seed(t))
 	putImage(t, m, fill(1, 64<<10))
 	g, err := Create(scenarioDir, scenarioOptions(m))
 	if err != nil {

@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/todo"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
 // TestAhead has two epochs on their way during a first sync, while a host writes, the log overflows beneath both, and they are given back or
 // the power goes: each begins with what the one before left, and in the end all is there.
 func TestAhead(t *testing.T) {
 	for seed := range uint64(3) {
-		rng, fs := rand.New(rand.NewPCG(seed, 1)), vfs.NewMem(seed)
+		rng, fs := rand.New(rand.NewPCG(seed, 1)), vfstest.NewMem(seed)
 		image := fill(9, 9*todo.UnitBytesMin)
 		putImage(t, fs, image)
 		opt := scenarioOptions(fs)

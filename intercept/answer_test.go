@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -92,8 +92,8 @@ func (w *hostWriter) lost(t *testing.T, v *Volume) (n int) {
 // lacked an answered write after a flush that succeeded.
 func goesOn(t *testing.T, seed uint64, cached bool) (lost int) {
 	t.Helper()
-	m, rng := vfs.NewMem(seed), rand.New(rand.NewPCG(seed, 2))
-	opt := func(m *vfs.Mem) Options {
+	m, rng := vfstest.NewMem(seed), rand.New(rand.NewPCG(seed, 2))
+	opt := func(m *vfstest.Mem) Options {
 		o := scenarioOptions(m)
 		o.Cached = func(ident.VolumeID) bool { return cached }
 		return o
@@ -112,9 +112,9 @@ func goesOn(t *testing.T, seed uint64, cached bool) (lost int) {
 	mustCreateVolume(t, g, "v", int64(len(writers))*hostBlocks*hostBlock)
 	for range hostLosses {
 		v, cut := volume(t, g, "v"), m.Ops()+1+rng.IntN(300)
-		m.SetHook(func(op vfs.Op) error {
+		m.SetHook(func(op vfstest.Op) error {
 			if op.Number >= cut {
-				return vfs.ErrPowerLost
+				return vfstest.ErrPowerLost
 			}
 			return nil
 		})
@@ -160,7 +160,7 @@ func TestHostGoesOn(t *testing.T) {
 
 // Who takes speed back has what was answered before on stable storage.
 func TestSafetyIsChosenAgain(t *testing.T) {
-	m := vfs.NewMem(testenv.Seed(t))
+	m := vfstest.NewMem(testenv.Seed(t))
 	g, err := Create(scenarioDir, scenarioOptions(m))
 	if err != nil {
 		t.Fatal(err)

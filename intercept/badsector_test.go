@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/target"
 )
 
@@ -20,7 +21,7 @@ const badAt = 2 * leaf.BlockSize
 
 // badDisk fails reads of that block, until it is written or so many have failed.
 type badDisk struct {
-	*vfs.Mem
+	*vfstest.Mem
 	mu           sync.Mutex
 	passes, left int // reads that succeed first; that fail then
 }
@@ -86,7 +87,7 @@ func TestBadSector(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				disk := &badDisk{Mem: vfs.NewMem(1)}
+				disk := &badDisk{Mem: vfstest.NewMem(1)}
 				g, err := Create(scenarioDir, Options{FS: disk, LogBudget: 8 * mib, foreground: true})
 				if err != nil {
 					t.Fatal(err)
@@ -118,7 +119,7 @@ func TestBadSector(t *testing.T) {
 				}
 				disk.fail(c.passes, c.fails)
 				failing := c.writeFails
-				disk.SetHook(func(op vfs.Op) error {
+				disk.SetHook(func(op vfstest.Op) error {
 					if failing && op.Name == "write" && kindOf(op) == rawSuffix {
 						failing = false
 						return syscall.EIO

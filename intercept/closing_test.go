@@ -5,7 +5,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
 // Close waits for the layer that is being destaged, not for all that could be: those are in the log.
@@ -17,7 +17,7 @@ func TestCloseLeavesLayers(t *testing.T) {
 		seal(t, g, "")
 	}
 	started, once := make(chan struct{}), sync.Once{}
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op vfstest.Op) error {
 		if op.Name == "write" && strings.HasSuffix(op.Path, rawSuffix) {
 			once.Do(func() { close(started) })
 			<-g.done

@@ -12,7 +12,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/todo"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -20,7 +20,7 @@ import (
 // batch, seal, commit with pieces of the first sync, destage, overflow, recycle, resize, delete, reopen.
 type scenario struct {
 	t   *testing.T
-	fs  *vfs.Mem
+	fs  *vfstest.Mem
 	rng *rand.Rand
 	h   history
 
@@ -43,13 +43,13 @@ type scenario struct {
 
 const scenarioDir = "/data/group"
 
-func scenarioOptions(m *vfs.Mem) Options {
+func scenarioOptions(m *vfstest.Mem) Options {
 	return Options{FS: m, LogBudget: 6 * 64 << 10, SegmentBytes: 64 << 10, SpaceWait: 500 * time.Millisecond,
 		retry: 10 * time.Millisecond, foreground: true, pieceMin: todo.UnitBytesMin, pieceMax: todo.UnitBytesMin,
 		Cached: func(ident.VolumeID) bool { return true }} // more is lost: TestHostGoesOn has the others
 }
 
-func (s *scenario) options(m *vfs.Mem) Options {
+func (s *scenario) options(m *vfstest.Mem) Options {
 	if s.pool != nil {
 		return crowdedOptions(m, s.pool)
 	}
@@ -342,7 +342,7 @@ func (s *scenario) noteAdopted(e *Epoch) error {
 }
 
 // verify opens the group on m and checks what it holds; least is the number of writes that must be there.
-func (s *scenario) verify(m *vfs.Mem, least int, what string) {
+func (s *scenario) verify(m *vfstest.Mem, least int, what string) {
 	t := s.t
 	t.Helper()
 	g, err := Open(scenarioDir+s.name, s.options(m))
@@ -439,13 +439,13 @@ func (s *scenario) goOn(g *Group, n int, what string) {
 }
 
 // runWith runs the course on a new file system with a hook.
-func (s *scenario) runWith(seed uint64, hook func(vfs.Op) error) error {
-	s.prepare(vfs.NewMem(seed), seed, make(chan struct{}))
+func (s *scenario) runWith(seed uint64, hook func(vfstest.Op) error) error {
+	s.prepare(vfstest.NewMem(seed), seed, make(chan struct{}))
 	s.fs.SetHook(hook)
 	return s.run()
 }
 
-func (s *scenario) prepare(m *vfs.Mem, seed uint64, stopped chan struct{}) {
+func (s *scenario) prepare(m *vfstest.Mem, seed uint64, stopped chan struct{}) {
 	s.fs, s.stopped = m, stopped
 	s.points = map[ident.Seq]int{0: 0}
 	s.adopted = make(map[ident.Seq][]byte)
@@ -456,13 +456,13 @@ func (s *scenario) prepare(m *vfs.Mem, seed uint64, stopped chan struct{}) {
 // crashAt is runWith a hook that fails operation k; fired says whether it did.
 func (s *scenario) crashAt(seed uint64, k int, fault error) (fired bool, err error) {
 	n := 0
-	err = s.runWith(seed, func(op vfs.Op) error {
+	err = s.runWith(seed, func(op vfstest.Op) error {
 		if n++; n != k {
 			return nil
 		}
 		fired = true
 		s.fault = fmt.Errorf("operation %d, %s %s: %w", op.Number, op.Name, op.Path, fault)
-		if errors.Is(fault, vfs.ErrPowerLost) {
+		if errors.Is(fault, vfstest.ErrPowerLost) {
 			close(s.stopped)
 		}
 		return s.fault
@@ -488,7 +488,7 @@ func TestPowerLossAtEveryOperation(t *testing.T) {
 	k := 0
 	for k = firstOf(5); ; k += strideOf(5) {
 		s := &scenario{t: t, local: rand.IntN(2) == 0}
-		fired, err := s.crashAt(seed, k, vfs.ErrPowerLost)
+		fired, err := s.crashAt(seed, k, vfstest.ErrPowerLost)
 		if !fired {
 			if err != nil {
 				t.Fatalf("without a fault: %s: %v", s.step, err)
@@ -504,28 +504,28 @@ func TestPowerLossAtEveryOperation(t *testing.T) {
 	for range 20 { // a run without replication ends earlier, so the last operations of the other have their own turn
 		k -= strideOf(5)
 		s := &scenario{t: t}
-		if fired, _ := s.crashAt(seed, k, vfs.ErrPowerLost); fired {
+		if fired, _ := s.crashAt(seed, k, vfstest.ErrPowerLost); fired {
 			s.verify(s.fs.AfterPowerLoss(), s.h.flushed, fmt.Sprintf("seed %d, power lost at operation %d, %s", seed, k, s.step))
 		}
 	}
 }
 
 // crashInRecovery loses power again while the group is being opened, at a random operation.
-func (s *scenario) crashInRecovery(m *vfs.Mem, what string) *vfs.Mem {
+func (s *scenario) crashInRecovery(m *vfstest.Mem, what string) *vfstest.Mem {
 	s.t.Helper()
 	at := 1 + s.rng.IntN(40) // the files are synced first
 	fired := false
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op vfstest.Op) error {
 		if op.Number < at || fired {
 			return nil
 		}
 		fired = true
-		return vfs.ErrPowerLost
+		return vfstest.ErrPowerLost
 	})
 	g, err := Open(scenarioDir+s.name, s.options(m))
 	if err == nil {
 		_ = g.Close() // it fails when the power goes then
-	} else if !errors.Is(err, vfs.ErrPowerLost) && !errors.Is(err, ErrNotGroup) {
+	} else if !errors.Is(err, vfstest.ErrPowerLost) && !errors.Is(err, ErrNotGroup) {
 		s.t.Fatalf("%s: open: %v", what, err)
 	}
 	return m.AfterPowerLoss()
@@ -537,7 +537,7 @@ func TestKillAtEveryOperation(t *testing.T) {
 	t.Logf("seed %d", seed)
 	for k := firstOf(8); ; k += strideOf(8) {
 		s := &scenario{t: t}
-		fired, _ := s.crashAt(seed, k, vfs.ErrPowerLost)
+		fired, _ := s.crashAt(seed, k, vfstest.ErrPowerLost)
 		if !fired {
 			break
 		}

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -24,7 +24,7 @@ func TestPointCommittedBeyondDurableLog(t *testing.T) {
 // commitCut cuts the power k operations after an epoch was handed out; true when its commit was noted before.
 func commitCut(t *testing.T, seed uint64, k int) (through bool) {
 	t.Helper()
-	m := vfs.NewMem(seed)
+	m := vfstest.NewMem(seed)
 	g, err := Create(scenarioDir, scenarioOptions(m))
 	if err != nil {
 		t.Fatal(err)
@@ -37,9 +37,9 @@ func commitCut(t *testing.T, seed uint64, k int) (through bool) {
 	want := take(t, e.Volumes()[0].New, v.Size())
 	p := ident.Point{Group: g.ID(), Timeline: g.Timeline(), End: e.End()}
 	start := m.Ops()
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op vfstest.Op) error {
 		if op.Number > start+k {
-			return vfs.ErrPowerLost
+			return vfstest.ErrPowerLost
 		}
 		return nil
 	})
@@ -49,7 +49,7 @@ func commitCut(t *testing.T, seed uint64, k int) (through bool) {
 			err = g.Committed(e, p, nil)
 		}
 		through = err == nil
-		if err != nil && !errors.Is(err, vfs.ErrPowerLost) {
+		if err != nil && !errors.Is(err, vfstest.ErrPowerLost) {
 			t.Fatal(err)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -16,7 +16,7 @@ import (
 // A disk that hosts have filled to the last byte: the group opens, again and again, hosts read, and what they discard makes room for what
 // they write.
 func TestStartOnFullDisk(t *testing.T) {
-	m := vfs.NewMem(testenv.Seed(t))
+	m := vfstest.NewMem(testenv.Seed(t))
 	opt := scenarioOptions(m)
 	g, err := Create(scenarioDir, opt)
 	if err != nil {
@@ -41,7 +41,7 @@ func TestStartOnFullDisk(t *testing.T) {
 	var full atomic.Bool
 	var room atomic.Int64 // that was given up
 	full.Store(true)
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op vfstest.Op) error {
 		switch {
 		case !full.Load():
 		case op.Name == "punch" && strings.HasSuffix(op.Path, rawSuffix):

@@ -7,12 +7,13 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
 // meddled is a file system in memory that calls meddle once, when a base was written to.
 type meddled struct {
-	*vfs.Mem
+	*vfstest.Mem
 	meddle atomic.Pointer[func()]
 }
 
@@ -40,7 +41,7 @@ func (f *meddledFile) WriteAt(p []byte, off int64) (int, error) {
 // A base is made longer while the destager has written to it, and the sync of that fails: what the destager wrote may be lost,
 // though its own sync finds nothing wrong any more. So the group stops, and has all when it is opened again.
 func TestFailedSyncOfGrownBase(t *testing.T) {
-	m := &meddled{Mem: vfs.NewMem(testenv.Seed(t))}
+	m := &meddled{Mem: vfstest.NewMem(testenv.Seed(t))}
 	opt := scenarioOptions(m.Mem)
 	opt.FS = m
 	g, err := Create(scenarioDir, opt)
@@ -52,7 +53,7 @@ func TestFailedSyncOfGrownBase(t *testing.T) {
 	mustWrite(t, v, 0, want)
 	grown := make(chan error, 1)
 	grow := func() {
-		m.SetHook(func(op vfs.Op) error {
+		m.SetHook(func(op vfstest.Op) error {
 			if op.Name == "sync" && strings.HasSuffix(op.Path, rawSuffix) {
 				return syscall.EIO
 			}

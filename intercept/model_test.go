@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -26,7 +26,7 @@ type stage struct {
 // modelDisk is the groups on one disk.
 type modelDisk struct {
 	t      *rapid.T
-	fs     *vfs.Mem
+	fs     *vfstest.Mem
 	pool   *Pool // nil: there is one group
 	models []*model
 }
@@ -300,9 +300,9 @@ func (m *model) crash() {
 		writes[i] = m.draw()
 	}
 	at := m.fs.Ops() + rapid.IntRange(1, 8).Draw(m.t, "at")
-	m.fs.SetHook(func(op vfs.Op) error {
+	m.fs.SetHook(func(op vfstest.Op) error {
 		if op.Number >= at {
-			return vfs.ErrPowerLost
+			return vfstest.ErrPowerLost
 		}
 		return nil
 	})
@@ -351,7 +351,7 @@ func (m *model) recover(kill bool, writes []write, acked []bool) {
 // Random operations on one group, or on two that share a pool, with crashes and restarts among them, against a model of each.
 func TestModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		s := &modelDisk{t: rt, fs: vfs.NewMem(rapid.Uint64().Draw(rt, "seed"))}
+		s := &modelDisk{t: rt, fs: vfstest.NewMem(rapid.Uint64().Draw(rt, "seed"))}
 		defer s.closeAll()
 		if rapid.Bool().Draw(rt, "neighbours") {
 			s.pool = crowdedPool()

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -124,7 +124,7 @@ func (s *site) move(h *Handle, report func()) (Moved, error) {
 
 func movingSite(t *testing.T, size int64) (*site, *Handle) {
 	opt := testOptions()
-	opt.FS, opt.LogBudget, opt.foreground = vfs.NewMem(1), 32*mib, true
+	opt.FS, opt.LogBudget, opt.foreground = vfstest.NewMem(1), 32*mib, true
 	s := openSite(t, opt, Create)
 	t.Cleanup(s.close)
 	h := mustCreateVolume(t, s.groups[0], "web", size).Handle()
@@ -206,7 +206,7 @@ func TestMoveUnderWrites(t *testing.T) {
 func TestMoveCutOffAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
-	for _, fault := range []error{vfs.ErrPowerLost, syscall.EIO} {
+	for _, fault := range []error{vfstest.ErrPowerLost, syscall.EIO} {
 		k := firstOf(3)
 		for cutMove(t, seed, k, fault) {
 			k += strideOf(3)
@@ -216,7 +216,7 @@ func TestMoveCutOffAtEveryOperation(t *testing.T) {
 }
 
 func cutMove(t *testing.T, seed uint64, k int, fault error) (fired bool) {
-	fs, rng := vfs.NewMem(seed+uint64(k)), rand.New(rand.NewPCG(seed, 0))
+	fs, rng := vfstest.NewMem(seed+uint64(k)), rand.New(rand.NewPCG(seed, 0))
 	opt := scenarioOptions(fs)
 	opt.Cached = nil
 	s := openSite(t, opt, Create)
@@ -228,7 +228,7 @@ func cutMove(t *testing.T, seed uint64, k int, fault error) (fired bool) {
 	defer cancel()
 	s.ctx = ctx
 	var ops atomic.Int64
-	fs.SetHook(func(vfs.Op) error {
+	fs.SetHook(func(vfstest.Op) error {
 		if ops.Add(1) != int64(k) {
 			return nil
 		}
@@ -250,7 +250,7 @@ func cutMove(t *testing.T, seed uint64, k int, fault error) (fired bool) {
 	}
 	host()
 	s.close()
-	if opt.FS = fs.AfterKill(); errors.Is(fault, vfs.ErrPowerLost) {
+	if opt.FS = fs.AfterKill(); errors.Is(fault, vfstest.ErrPowerLost) {
 		opt.FS = fs.AfterPowerLoss()
 	}
 	s = openSite(t, opt, Open)
@@ -365,7 +365,7 @@ func TestMoveGivenUp(t *testing.T) {
 // A host writes a counter to one group after the other. No moment has a later write without an earlier one (G22).
 func TestSealTogether(t *testing.T) {
 	opt := testOptions()
-	opt.FS, opt.foreground, opt.Cached = vfs.NewMem(1), true, func(ident.VolumeID) bool { return true }
+	opt.FS, opt.foreground, opt.Cached = vfstest.NewMem(1), true, func(ident.VolumeID) bool { return true }
 	s := openSite(t, opt, Create)
 	defer s.close()
 	volumes := []*Volume{mustCreateVolume(t, s.groups[0], "a", 4096), mustCreateVolume(t, s.groups[1], "b", 4096)}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
 // A scattered layer has so many single blocks, spread evenly over so many steps.
@@ -19,7 +19,7 @@ const scatteredRuns, scatteredSteps = 256, 64
 func scatteredAt(i int) int64 { return int64(i) * scatteredSteps * destageStep / scatteredRuns }
 
 // scatteredGroup returns a group in whose log one such layer waits, and nobody has flushed.
-func scatteredGroup(t *testing.T, m *vfs.Mem, budget int64) (*Group, *Volume) {
+func scatteredGroup(t *testing.T, m *vfstest.Mem, budget int64) (*Group, *Volume) {
 	t.Helper()
 	g, err := Create(scenarioDir, Options{FS: m, LogBudget: budget, SegmentBytes: 256 << 10, foreground: true, Cached: func(ident.VolumeID) bool { return true }})
 	if err != nil {
@@ -34,7 +34,7 @@ func scatteredGroup(t *testing.T, m *vfs.Mem, budget int64) (*Group, *Volume) {
 }
 
 // kindOf is the suffix of the file of op. A leaf table that was just made is still known by the name that it was made under.
-func kindOf(op vfs.Op) string { return filepath.Ext(strings.TrimSuffix(op.Path, newSuffix)) }
+func kindOf(op vfstest.Op) string { return filepath.Ext(strings.TrimSuffix(op.Path, newSuffix)) }
 
 // How many writes to a base, and to its leaf table, the disk is given at once.
 func TestWhatDestagingPutsBeforeAFlush(t *testing.T) {
@@ -52,7 +52,7 @@ func TestWhatDestagingPutsBeforeAFlush(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m := vfs.NewMem(1)
+				m := vfstest.NewMem(1)
 				g, v := scatteredGroup(t, m, c.budget)
 				if c.due {
 					mustWrite(t, v, 0, fill(1, leaf.BlockSize))
@@ -64,7 +64,7 @@ func TestWhatDestagingPutsBeforeAFlush(t *testing.T) {
 					}
 				}
 				waiting, most := map[string]int{}, map[string]int{}
-				m.SetHook(func(op vfs.Op) error {
+				m.SetHook(func(op vfstest.Op) error {
 					switch kind := kindOf(op); op.Name {
 					case "write":
 						waiting[kind]++
@@ -90,13 +90,13 @@ func TestFailedWritebackLosesNothing(t *testing.T) {
 	for _, kind := range []string{rawSuffix, leafSuffix} {
 		t.Run(kind, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m := vfs.NewMem(1)
+				m := vfstest.NewMem(1)
 				g, v := scatteredGroup(t, m, 64*mib)
 				if err := v.Flush(); err != nil {
 					t.Fatal(err)
 				}
 				fault := error(syscall.EIO)
-				m.SetHook(func(op vfs.Op) (err error) {
+				m.SetHook(func(op vfstest.Op) (err error) {
 					if op.Name == "writeback" && kindOf(op) == kind {
 						err, fault = fault, nil
 					}

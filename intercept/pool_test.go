@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/intercept/wal"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/tests/testenv"
@@ -51,7 +52,7 @@ func burst(t *testing.T, v *Volume, n int) {
 }
 
 // logFiles returns how many files the log in dir has, and their bytes without the holes that follow their headers.
-func logFiles(t *testing.T, m *vfs.Mem, dir string) (files int, n int64) {
+func logFiles(t *testing.T, m *vfstest.Mem, dir string) (files int, n int64) {
 	t.Helper()
 	names, _ := m.List(dir)
 	for _, name := range names {
@@ -70,7 +71,7 @@ func logFiles(t *testing.T, m *vfs.Mem, dir string) (files int, n int64) {
 func TestOutageLeavesRoomForNeighbours(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const budget = 4 * mib
-		m := vfs.NewMem(1)
+		m := vfstest.NewMem(1)
 		opt := pooled(m, NewPool(PoolOptions{LogBudget: budget}))
 		opt.EpochBytes = 128 << 10
 		down, v := join(t, "/down", opt)
@@ -98,10 +99,10 @@ func TestOutageLeavesRoomForNeighbours(t *testing.T) {
 // A group that can not destage fills its own log, and no write of another one fails.
 func TestStuckGroupFailsAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := vfs.NewMem(1)
+		m := vfstest.NewMem(1)
 		opt := pooled(m, NewPool(PoolOptions{LogBudget: 2 * mib}))
 		_, v := join(t, "/stuck", opt)
-		m.SetHook(func(op vfs.Op) error {
+		m.SetHook(func(op vfstest.Op) error {
 			if op.Name == "write" && strings.HasPrefix(op.Path, "/stuck/base") {
 				return syscall.EIO
 			}
@@ -123,7 +124,7 @@ func TestStuckGroupFailsAlone(t *testing.T) {
 // A group that was busy gives its files back, makes no point for that, and does nothing more until it is used again.
 func TestIdleGroupRests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := vfs.NewMem(1)
+		m := vfstest.NewMem(1)
 		var looks atomic.Int64
 		opt := pooled(m, NewPool(PoolOptions{LogBudget: 8 * mib}))
 		opt.EpochInterval, opt.Now = time.Second, func() time.Time { looks.Add(1); return time.Now() }
@@ -166,7 +167,7 @@ func TestFadingGroupsWakeTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		looks := make(map[int64]bool)
-		opt := pooled(vfs.NewMem(1), NewPool(PoolOptions{LogBudget: 64 * mib}))
+		opt := pooled(vfstest.NewMem(1), NewPool(PoolOptions{LogBudget: 64 * mib}))
 		opt.EpochInterval, opt.Now = time.Second, func() time.Time {
 			mu.Lock()
 			defer mu.Unlock()
@@ -202,7 +203,7 @@ func TestFadingGroupsWakeTogether(t *testing.T) {
 // Records that take little of the log and much of the maps fill it by their memory.
 func TestMemoryBoundsRecords(t *testing.T) {
 	const records = 200
-	g, v := join(t, "/g", pooled(vfs.NewMem(1), NewPool(PoolOptions{MemoryBytes: records * recordMemory})))
+	g, v := join(t, "/g", pooled(vfstest.NewMem(1), NewPool(PoolOptions{MemoryBytes: records * recordMemory})))
 	for i := range int64(5 * records) {
 		mustWrite(t, v, 2*i, []byte{1})
 		if n := uint64(g.log.Watermark()) - g.ledger.baseEnd.Load(); n > records+10 { // seals are never refused
@@ -214,7 +215,7 @@ func TestMemoryBoundsRecords(t *testing.T) {
 // Cached writes pile up only while nobody flushes, in any group of the pool.
 func TestFlushFindsLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		opt := Options{FS: vfs.NewMem(1), Pool: NewPool(PoolOptions{}), SegmentBytes: mib, Cached: func(ident.VolumeID) bool { return true }}
+		opt := Options{FS: vfstest.NewMem(1), Pool: NewPool(PoolOptions{}), SegmentBytes: mib, Cached: func(ident.VolumeID) bool { return true }}
 		g, v := join(t, "/flood", opt)
 		_, w := join(t, "/other", opt)
 		if burst(t, v, 3*mib); g.log.Watermark()-g.log.Synced() < 3*mib/burstWrite {
@@ -234,19 +235,19 @@ func TestNeighboursCrashAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	for k := firstOf(60); ; k += strideOf(60) {
-		m, pool, stopped := vfs.NewMem(seed), crowdedPool(), make(chan struct{})
+		m, pool, stopped := vfstest.NewMem(seed), crowdedPool(), make(chan struct{})
 		var groups [3]*scenario
 		for i := range groups {
-			groups[i] = &scenario{t: t, name: fmt.Sprint(i), pool: pool, local: i == 0, fault: vfs.ErrPowerLost}
+			groups[i] = &scenario{t: t, name: fmt.Sprint(i), pool: pool, local: i == 0, fault: vfstest.ErrPowerLost}
 			groups[i].prepare(m, seed+uint64(i), stopped)
 		}
 		at := m.Ops() + k
-		m.SetHook(func(op vfs.Op) error {
+		m.SetHook(func(op vfstest.Op) error {
 			if op.Number != at {
 				return nil
 			}
 			close(stopped)
-			return vfs.ErrPowerLost
+			return vfstest.ErrPowerLost
 		})
 		var all errgroup.Group
 		for _, s := range groups {
@@ -275,7 +276,7 @@ func TestNeighboursCrashAtEveryOperation(t *testing.T) {
 func crowdedPool() *Pool { return NewPool(PoolOptions{LogBudget: 320 << 10}) }
 
 // crowdedOptions are scenarioOptions in a pool, with a log that rests at once.
-func crowdedOptions(m *vfs.Mem, p *Pool) Options {
+func crowdedOptions(m *vfstest.Mem, p *Pool) Options {
 	opt := scenarioOptions(m)
 	opt.Pool, opt.shortBytes, opt.idle, opt.SpaceWait = p, wal.SegmentBytesMin, 200*time.Microsecond, time.Minute
 	return opt

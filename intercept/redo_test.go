@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/internal/spec"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/intercept/wal"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/errkind"
@@ -72,7 +72,7 @@ func TestPowerLossWhileDestaging(t *testing.T) {
 // destageCut cuts the power at operation k of a destage; false when it was through before.
 func destageCut(t *testing.T, seed uint64, k int, spoil bool) bool {
 	t.Helper()
-	m := vfs.NewMem(seed)
+	m := vfstest.NewMem(seed)
 	g, err := Create(scenarioDir, scenarioOptions(m))
 	if err != nil {
 		t.Fatal(err)
@@ -124,16 +124,16 @@ func destageCut(t *testing.T, seed uint64, k int, spoil bool) bool {
 }
 
 // destageUntil has g destage up to end, cuts the power at operation k of that, and closes g; false when it was through before.
-func destageUntil(m *vfs.Mem, g *Group, end ident.Seq, k int) bool {
+func destageUntil(m *vfstest.Mem, g *Group, end ident.Seq, k int) bool {
 	start, fired := m.Ops(), make(chan struct{})
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op vfstest.Op) error {
 		if op.Number < start+k {
 			return nil
 		}
 		if op.Number == start+k {
 			close(fired)
 		}
-		return vfs.ErrPowerLost
+		return vfstest.ErrPowerLost
 	})
 	g.SetReplication(false)
 	cut := false

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -54,7 +54,7 @@ func TestPowerLossAfterFailedSync(t *testing.T) {
 // failSync runs the course and fails the k-th sync or write-back of files whose names begin with prefix.
 func (s *scenario) failSync(seed uint64, prefix string, k int) (fired bool, err error) {
 	n := 0
-	err = s.runWith(seed, func(op vfs.Op) error {
+	err = s.runWith(seed, func(op vfstest.Op) error {
 		if op.Name != "sync" && op.Name != "writeback" || !strings.HasPrefix(filepath.Base(op.Path), prefix) {
 			return nil
 		}
@@ -81,7 +81,7 @@ func (s *scenario) restartAndLosePower(what string) {
 }
 
 // work opens the group and goes on with the course until the power goes, at a random operation.
-func (s *scenario) work(m *vfs.Mem, what string) *vfs.Mem {
+func (s *scenario) work(m *vfstest.Mem, what string) *vfstest.Mem {
 	t := s.t
 	t.Helper()
 	var err error
@@ -94,15 +94,15 @@ func (s *scenario) work(m *vfs.Mem, what string) *vfs.Mem {
 	s.takeOver(what)
 	s.fs, s.stopped = m, make(chan struct{})
 	at, lost := m.Ops()+1+s.rng.IntN(250), false
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op vfstest.Op) error {
 		if op.Number < at {
 			return nil
 		}
 		if !lost {
-			lost, s.fault = true, vfs.ErrPowerLost
+			lost, s.fault = true, vfstest.ErrPowerLost
 			close(s.stopped)
 		}
-		return vfs.ErrPowerLost
+		return vfstest.ErrPowerLost
 	})
 	err = s.rounds(4)
 	_ = s.group.Close() // it fails when the power is off

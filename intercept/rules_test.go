@@ -19,16 +19,16 @@ import (
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/errkind"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
 // memGroup is a new group on a file system in memory.
-func memGroup(t *testing.T) (*Group, *vfs.Mem) {
+func memGroup(t *testing.T) (*Group, *vfstest.Mem) {
 	t.Helper()
-	m := vfs.NewMem(testenv.Seed(t))
+	m := vfstest.NewMem(testenv.Seed(t))
 	g, err := Create(scenarioDir, patientOptions(m))
 	if err != nil {
 		t.Fatal(err)
@@ -60,7 +60,7 @@ type baseWrites struct {
 	n int
 }
 
-func (b *baseWrites) hook(op vfs.Op) error {
+func (b *baseWrites) hook(op vfstest.Op) error {
 	if op.Name == "write" && strings.HasSuffix(op.Path, rawSuffix) {
 		b.Lock()
 		b.n++
@@ -120,7 +120,7 @@ func TestViewsWhileDestaging(t *testing.T) {
 
 // A segment is not used again while a reader may still read it.
 func TestSegmentUnderReader(t *testing.T) {
-	g, err := Create(scenarioDir, scenarioOptions(vfs.NewMem(testenv.Seed(t))))
+	g, err := Create(scenarioDir, scenarioOptions(vfstest.NewMem(testenv.Seed(t))))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -314,7 +314,7 @@ func TestVolumesInEpochs(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = names
-	g, err = Open(scenarioDir, scenarioOptions(g.folder.fs.(*vfs.Mem)))
+	g, err = Open(scenarioDir, scenarioOptions(g.folder.fs.(*vfstest.Mem)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -371,7 +371,7 @@ func TestDamageIsNotReturned(t *testing.T) {
 	_ = g.Close()
 }
 
-func mustList(t *testing.T, m *vfs.Mem) []string {
+func mustList(t *testing.T, m *vfstest.Mem) []string {
 	t.Helper()
 	names, err := m.List(scenarioDir)
 	if err != nil {
@@ -380,7 +380,7 @@ func mustList(t *testing.T, m *vfs.Mem) []string {
 	return names
 }
 
-func readFile(t *testing.T, m *vfs.Mem, name string) []byte {
+func readFile(t *testing.T, m *vfstest.Mem, name string) []byte {
 	t.Helper()
 	f, err := m.Open(name)
 	if err != nil {
@@ -680,7 +680,7 @@ func (b *syncBuffer) String() string {
 
 // A full disk is survived: no further segment means back-pressure, and it goes on when there is room again.
 func TestDiskFull(t *testing.T) {
-	m := vfs.NewMem(testenv.Seed(t))
+	m := vfstest.NewMem(testenv.Seed(t))
 	var lines syncBuffer
 	opt := scenarioOptions(m)
 	opt.Logger = slog.New(slog.NewTextHandler(&lines, nil))
@@ -691,7 +691,7 @@ func TestDiskFull(t *testing.T) {
 	v := mustCreateVolume(t, g, "v", 64<<10)
 	var mu sync.Mutex
 	full := true
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op vfstest.Op) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if full && (op.Name == "allocate" || op.Name == "write" && strings.HasSuffix(op.Path, rawSuffix)) {
@@ -761,7 +761,7 @@ func TestExtents(t *testing.T) {
 }
 
 // patientOptions are for tests in which no write may fail: on a busy machine the destager may get no processor for half a second.
-func patientOptions(m *vfs.Mem) Options {
+func patientOptions(m *vfstest.Mem) Options {
 	opt := scenarioOptions(m)
 	opt.SpaceWait = time.Minute
 	return opt

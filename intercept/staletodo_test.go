@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/todo"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
 // TestStaleTodo has the disk refuse to remove the map with which a first sync began. After it is complete and the group is
@@ -15,7 +15,7 @@ import (
 func TestStaleTodo(t *testing.T) {
 	const size = 4 * todo.UnitBytesMin
 	image := bytes.Repeat([]byte{1, 2, 3, 4}, size/4)
-	m := vfs.NewMem(1)
+	m := vfstest.NewMem(1)
 	putImage(t, m, image)
 	g, err := Create(scenarioDir, syncOptions(m))
 	if err != nil {
@@ -26,7 +26,7 @@ func TestStaleTodo(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused := 0
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op vfstest.Op) error {
 		if op.Name == "remove" && strings.HasSuffix(op.Path, "-0"+todoSuffix) {
 			refused++
 			return errors.New("refused")

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
@@ -127,7 +127,7 @@ func TestFillingOnABadDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.commit()
-			mem := vfs.NewMem(seed)
+			mem := vfstest.NewMem(seed)
 			s := r.standbyOf("/x", nil)
 			s.opt.Intercept.FS = mem
 			defer s.Close()
@@ -135,7 +135,7 @@ func TestFillingOnABadDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 			failed := false
-			mem.SetHook(func(op vfs.Op) error {
+			mem.SetHook(func(op vfstest.Op) error {
 				if !failed && op.Name == "sync" && strings.Contains(op.Path, fails) {
 					failed = true
 					return errors.New("injected")

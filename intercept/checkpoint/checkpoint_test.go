@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/internal/spec"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/intercept/wal"
 	"github.com/weirstor/weir/target/errkind"
 )
@@ -75,7 +76,7 @@ func TestRoundTrip(t *testing.T) {
 // The newer of two slots counts; a damaged one leaves the other; without any the file is refused, a newer version by
 // name.
 func TestSlots(t *testing.T) {
-	fs := vfs.NewMem(1)
+	fs := vfstest.NewMem(1)
 	s := full()
 	store, err := Create(fs, "/d", &s)
 	if err != nil {
@@ -145,7 +146,7 @@ func TestDecodeRefuses(t *testing.T) {
 }
 
 func TestDump(t *testing.T) {
-	fs := vfs.NewMem(1)
+	fs := vfstest.NewMem(1)
 	s := full()
 	if _, err := Create(fs, "/d", &s); err != nil {
 		t.Fatal(err)
@@ -170,7 +171,7 @@ func TestDump(t *testing.T) {
 }
 
 func FuzzDecodeSlot(f *testing.F) {
-	fs := vfs.NewMem(1)
+	fs := vfstest.NewMem(1)
 	s := full()
 	if _, err := Create(fs, "/d", &s); err != nil {
 		f.Fatal(err)
@@ -205,7 +206,7 @@ func FuzzDecodeVolume(f *testing.F) {
 
 // A state that could not be read again does not replace the one that can.
 func TestUnreadableStateIsNotWritten(t *testing.T) {
-	fs := vfs.NewMem(1)
+	fs := vfstest.NewMem(1)
 	s := full()
 	store, err := Create(fs, "/d", &s)
 	if err != nil {
@@ -241,7 +242,7 @@ func (f badSector) ReadAt(p []byte, off int64) (int, error) {
 // TestUnreadableSlot: a slot that can not be read may be the newest one, so the other is not taken for it.
 func TestUnreadableSlot(t *testing.T) {
 	state := full()
-	st, err := Create(vfs.NewMem(1), "/g", &state)
+	st, err := Create(vfstest.NewMem(1), "/g", &state)
 	if err == nil {
 		err = st.Write(&state)
 	}

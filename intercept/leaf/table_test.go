@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/internal/spec"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
 func TestTableSpecification(t *testing.T) {
@@ -25,9 +26,9 @@ func TestTableSpecification(t *testing.T) {
 }
 
 // newTable returns a table on a file in memory.
-func newTable(t *testing.T, zeroKnown bool) (*leaf.Table, *vfs.Mem, vfs.File) {
+func newTable(t *testing.T, zeroKnown bool) (*leaf.Table, *vfstest.Mem, vfs.File) {
 	t.Helper()
-	fs := vfs.NewMem(1)
+	fs := vfstest.NewMem(1)
 	f, err := fs.Create("/t")
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +104,7 @@ func TestTableHeader(t *testing.T) {
 			t.Errorf("byte %d changed: %v", off, err)
 		}
 	}
-	f, err := vfs.NewMem(1).Create("/t")
+	f, err := vfstest.NewMem(1).Create("/t")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,13 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // cached reports whether the first page of a file is in the page cache: a read that must not wait gets it only then (preadv2(2),
 // RWF_NOWAIT).
 func cached(t *testing.T, f File) bool {

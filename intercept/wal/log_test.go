@@ -15,7 +15,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/fair"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/target/errkind"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -23,7 +23,7 @@ import (
 // fixture is a log on a file system in memory, and its durable start.
 type fixture struct {
 	t     *testing.T
-	fs    *vfs.Mem
+	fs    *vfstest.Mem
 	log   *Log
 	start Start
 	group ident.GroupID
@@ -42,7 +42,7 @@ func (f *fixture) options() Options {
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	f := &fixture{t: t, fs: vfs.NewMem(testenv.Seed(t)), group: ident.GroupID{UUID: ident.NewUUID()}}
+	f := &fixture{t: t, fs: vfstest.NewMem(testenv.Seed(t)), group: ident.GroupID{UUID: ident.NewUUID()}}
 	var err error
 	if f.log, f.start, err = Create(f.options()); err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ type recovered struct {
 }
 
 // recover opens the log on m; the fixture goes on with it.
-func (f *fixture) recover(m *vfs.Mem) ([]recovered, Recovered, error) {
+func (f *fixture) recover(m *vfstest.Mem) ([]recovered, Recovered, error) {
 	f.t.Helper()
 	f.fs = m
 	var list []recovered
@@ -80,7 +80,7 @@ func (f *fixture) recover(m *vfs.Mem) ([]recovered, Recovered, error) {
 	return list, found, nil
 }
 
-func (f *fixture) mustRecover(m *vfs.Mem) []recovered {
+func (f *fixture) mustRecover(m *vfstest.Mem) []recovered {
 	f.t.Helper()
 	list, _, err := f.recover(m)
 	if err != nil {
@@ -260,7 +260,7 @@ func TestCutOffRecordStaysAway(t *testing.T) {
 	f.mustAppend(3, 3000)
 	m := f.fs.AfterKill()
 	off := int64(uint64(lost.Records[0].Pos) % testSegment)
-	flip := func(m *vfs.Mem) {
+	flip := func(m *vfstest.Mem) {
 		if err := m.Corrupt("/log/log-000000.seg", off+2000, 0xff); err != nil {
 			t.Fatal(err)
 		}
@@ -457,7 +457,7 @@ func TestFailureLatches(t *testing.T) {
 		f.mustAppend(1, 100)
 		var fail bool
 		var mu sync.Mutex
-		f.fs.SetHook(func(o vfs.Op) error {
+		f.fs.SetHook(func(o vfstest.Op) error {
 			mu.Lock()
 			defer mu.Unlock()
 			if fail && o.Name == op { // from then on always: a segment that is prepared meanwhile may meet it first
@@ -507,7 +507,7 @@ func TestFailedSyncIsReadFromDisk(t *testing.T) {
 		f.mustAppend(1, 5000)
 		f.sync()
 		f.mustAppend(2, 9000)
-		f.fs.SetHook(func(o vfs.Op) error {
+		f.fs.SetHook(func(o vfstest.Op) error {
 			if o.Name == "sync" {
 				return syscall.EIO
 			}

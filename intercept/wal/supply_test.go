@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
 // The quicker writers fill segments, the more is made ready; new files get zeroes only for writers that are slow.
@@ -43,12 +43,12 @@ func TestAppetite(t *testing.T) {
 func TestZeroesTrickle(t *testing.T) {
 	const pieces = 8
 	for flushes, want := range map[bool]int{false: pieces, true: 1} {
-		f := fixture{fs: vfs.NewMem(1)}
+		f := fixture{fs: vfstest.NewMem(1)}
 		opt, waiting, most := f.options(), 0, 0
 		if flushes {
 			opt.Disk.Flushes()
 		}
-		f.fs.SetHook(func(op vfs.Op) error {
+		f.fs.SetHook(func(op vfstest.Op) error {
 			switch op.Name {
 			case "write":
 				waiting++
@@ -85,7 +85,7 @@ func TestNoSpaceKeepsBudget(t *testing.T) {
 	f.sync()
 	var full atomic.Bool
 	full.Store(true)
-	f.fs.SetHook(func(op vfs.Op) error {
+	f.fs.SetHook(func(op vfstest.Op) error {
 		if full.Load() && (op.Name == "allocate" || op.Name == "write" && op.Off == 0) {
 			return syscall.ENOSPC
 		}
@@ -116,7 +116,7 @@ func TestNoFilesIsNoFailure(t *testing.T) {
 	f := newFixture(t)
 	var none atomic.Bool
 	none.Store(true)
-	f.fs.SetHook(func(op vfs.Op) error {
+	f.fs.SetHook(func(op vfstest.Op) error {
 		if none.Load() && op.Name == "create" {
 			return syscall.EMFILE
 		}

@@ -10,15 +10,16 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
 // answered writes to a clone until the power is cut at operation cut, and returns what was answered, what the clone was to have
 // after each of the writes that were on their way, and the file system afterwards.
-func answered(t *testing.T, seed uint64, cut int, cached bool) (answered []byte, sent [][]byte, after *vfs.Mem) {
+func answered(t *testing.T, seed uint64, cut int, cached bool) (answered []byte, sent [][]byte, after *vfstest.Mem) {
 	t.Helper()
-	fs, rng, base := vfs.NewMem(seed), rand.New(rand.NewPCG(seed, 4)), newMemory(1, size)
+	fs, rng, base := vfstest.NewMem(seed), rand.New(rand.NewPCG(seed, 4)), newMemory(1, size)
 	s := hostSet(t, fs, base, cached)
 	defer func() { _ = s.Close() }()
 	c, err := s.Create(t.Context(), specOf("c", "v"))
@@ -26,9 +27,9 @@ func answered(t *testing.T, seed uint64, cut int, cached bool) (answered []byte,
 		t.Fatal(err)
 	}
 	d, last := c.Devices()[0], fs.Ops()+cut
-	fs.SetHook(func(op vfs.Op) error {
+	fs.SetHook(func(op vfstest.Op) error {
 		if op.Number >= last {
-			return vfs.ErrPowerLost
+			return vfstest.ErrPowerLost
 		}
 		return nil
 	})

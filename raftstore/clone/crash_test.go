@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/target"
 )
 
@@ -35,10 +36,10 @@ func (m *model) run(fs vfs.FS, base *memory, rng *rand.Rand, count int) (made bo
 func TestPowerLoss(t *testing.T) {
 	for seed := range uint64(*rounds) {
 		for k := 1; ; k++ {
-			fs := vfs.NewMem(seed<<20 + uint64(k))
-			fs.SetHook(func(op vfs.Op) error {
+			fs := vfstest.NewMem(seed<<20 + uint64(k))
+			fs.SetHook(func(op vfstest.Op) error {
 				if op.Number >= k {
-					return vfs.ErrPowerLost
+					return vfstest.ErrPowerLost
 				}
 				return nil
 			})
@@ -57,16 +58,16 @@ func TestPowerLoss(t *testing.T) {
 }
 
 // reopenTwice opens what a crash left, with another crash at a random operation of the opening.
-func reopenTwice(t *testing.T, seed uint64, k int, fs *vfs.Mem, base *memory, m *model) {
+func reopenTwice(t *testing.T, seed uint64, k int, fs *vfstest.Mem, base *memory, m *model) {
 	t.Helper()
 	cut := fs.Ops() + rand.New(rand.NewPCG(seed, uint64(k))).IntN(8)
-	fs.SetHook(func(op vfs.Op) error {
+	fs.SetHook(func(op vfstest.Op) error {
 		if op.Number > cut {
-			return vfs.ErrPowerLost
+			return vfstest.ErrPowerLost
 		}
 		return nil
 	})
-	if _, err := reopen(fs, base); err != nil && !errors.Is(err, vfs.ErrPowerLost) {
+	if _, err := reopen(fs, base); err != nil && !errors.Is(err, vfstest.ErrPowerLost) {
 		t.Fatalf("seed %d, crash at %d: %v", seed, k, err)
 	}
 	o, err := reopen(fs.AfterPowerLoss(), base)
@@ -86,7 +87,7 @@ func reopenTwice(t *testing.T, seed uint64, k int, fs *vfs.Mem, base *memory, m 
 // TestModel works on a clone with restarts and compares all of it.
 func TestModel(t *testing.T) {
 	for seed := range uint64(3) {
-		fs, rng := vfs.NewMem(seed), rand.New(rand.NewPCG(seed, 2))
+		fs, rng := vfstest.NewMem(seed), rand.New(rand.NewPCG(seed, 2))
 		base := newMemory(seed, size)
 		m := newModel(base.b)
 		o, err := makeOverlay(fs, base)
@@ -113,7 +114,7 @@ func TestModel(t *testing.T) {
 
 // TestFailedSync latches: nothing is acknowledged after a sync that failed.
 func TestFailedSync(t *testing.T) {
-	fs := vfs.NewMem(1)
+	fs := vfstest.NewMem(1)
 	o, err := makeOverlay(fs, newMemory(1, size))
 	if err != nil {
 		t.Fatal(err)
@@ -122,7 +123,7 @@ func TestFailedSync(t *testing.T) {
 		t.Fatal(err)
 	}
 	bad := errors.New("disk is gone")
-	fs.SetHook(func(op vfs.Op) error {
+	fs.SetHook(func(op vfstest.Op) error {
 		if op.Name == "sync" {
 			return bad
 		}
@@ -142,12 +143,12 @@ func TestFailedSync(t *testing.T) {
 // TestFullDiskBehindRename has the folder's sync fail for lack of space when a new map has just taken the place of the old
 // one: nothing is acknowledged any more that only the old one would tell of.
 func TestFullDiskBehindRename(t *testing.T) {
-	fs, base := vfs.NewMem(1), newMemory(1, size)
+	fs, base := vfstest.NewMem(1), newMemory(1, size)
 	o, err := makeOverlay(fs, base)
 	if err != nil {
 		t.Fatal(err)
 	}
-	fs.SetHook(func(op vfs.Op) error {
+	fs.SetHook(func(op vfstest.Op) error {
 		if op.Name == "syncdir" {
 			return syscall.ENOSPC
 		}
@@ -171,7 +172,7 @@ func TestFullDiskBehindRename(t *testing.T) {
 	if err := o.flush(); err == nil {
 		t.Error("a flush after that is acknowledged")
 	}
-	for _, after := range []*vfs.Mem{fs.AfterKill(), fs.AfterPowerLoss()} {
+	for _, after := range []*vfstest.Mem{fs.AfterKill(), fs.AfterPowerLoss()} {
 		again, err := reopen(after, base)
 		if err != nil {
 			t.Fatal(err)

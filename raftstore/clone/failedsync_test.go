@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
 // TestPowerLossAfterErrorAndRestart has every k-th operation of a history fail and the process end. The next one goes on with the clone,
@@ -13,9 +13,9 @@ import (
 func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 	for seed := range uint64(*rounds) {
 		for k := 1; ; k++ {
-			fs := vfs.NewMem(seed<<20 + uint64(k))
+			fs := vfstest.NewMem(seed<<20 + uint64(k))
 			fired := false
-			fs.SetHook(func(op vfs.Op) error {
+			fs.SetHook(func(op vfstest.Op) error {
 				if op.Number != k {
 					return nil
 				}
@@ -37,7 +37,7 @@ func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 }
 
 // afterError goes on with what a process has left that ended because of an error, until the power goes.
-func afterError(t *testing.T, seed uint64, k int, fs *vfs.Mem, base *memory, m *model) {
+func afterError(t *testing.T, seed uint64, k int, fs *vfstest.Mem, base *memory, m *model) {
 	t.Helper()
 	o, err := reopen(fs, base)
 	if err != nil {

@@ -5,12 +5,13 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
 // killable is a file system whose process dies at an operation. A write that it dies in is done up to some page of the
 // file: the kernel copies pages one after the other and looks for a deadly signal in between.
 type killable struct {
-	*vfs.Mem
+	*vfstest.Mem
 	left int // operations until death
 	rng  *rand.Rand
 }
@@ -23,7 +24,7 @@ func (k *killable) step() bool {
 
 func (k *killable) Create(name string) (vfs.File, error) {
 	if !k.step() {
-		return nil, vfs.ErrPowerLost
+		return nil, vfstest.ErrPowerLost
 	}
 	f, err := k.Mem.Create(name)
 	return &killableFile{f, k}, err
@@ -36,14 +37,14 @@ func (k *killable) Open(name string) (vfs.File, error) {
 
 func (k *killable) Rename(from, to string) error {
 	if !k.step() {
-		return vfs.ErrPowerLost
+		return vfstest.ErrPowerLost
 	}
 	return k.Mem.Rename(from, to)
 }
 
 func (k *killable) Remove(name string) error {
 	if !k.step() {
-		return vfs.ErrPowerLost
+		return vfstest.ErrPowerLost
 	}
 	return k.Mem.Remove(name)
 }
@@ -63,7 +64,7 @@ func (f *killableFile) WriteAt(p []byte, off int64) (int, error) {
 			_, _ = f.File.WriteAt(p[:n], off)
 		}
 	}
-	return 0, vfs.ErrPowerLost
+	return 0, vfstest.ErrPowerLost
 }
 
 func (f *killableFile) Punch(off, n int64) error {
@@ -73,12 +74,12 @@ func (f *killableFile) Punch(off, n int64) error {
 	if pages := n / 4096; f.k.left == -1 && pages > 0 {
 		_ = f.File.Punch(off, f.k.rng.Int64N(pages)*4096)
 	}
-	return vfs.ErrPowerLost
+	return vfstest.ErrPowerLost
 }
 
 func (f *killableFile) Datasync() error {
 	if !f.k.step() {
-		return vfs.ErrPowerLost
+		return vfstest.ErrPowerLost
 	}
 	return f.File.Datasync()
 }
@@ -88,7 +89,7 @@ func (f *killableFile) Datasync() error {
 func TestKill(t *testing.T) {
 	for seed := range uint64(*rounds) {
 		for k := 1; ; k++ {
-			fs := &killable{Mem: vfs.NewMem(seed), left: k, rng: rand.New(rand.NewPCG(seed, uint64(k)))}
+			fs := &killable{Mem: vfstest.NewMem(seed), left: k, rng: rand.New(rand.NewPCG(seed, uint64(k)))}
 			base := newMemory(seed, size)
 			m := newModel(base.b)
 			made, err := m.run(fs, base, rand.New(rand.NewPCG(seed, 1)), 60)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/target"
 )
 
@@ -89,7 +90,7 @@ type model struct {
 	before []byte           // now, before that change
 }
 
-const sector = vfs.SectorBytes
+const sector = vfstest.SectorBytes
 
 func newModel(base []byte) *model {
 	return &model{now: bytes.Clone(base), maybe: map[int][][]byte{}}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
 // TestPlaceOfAnother: a place that somebody else uses, such as a volume that adopted it or a disk that follows, is neither
@@ -59,7 +60,7 @@ func TestPlaceOfAnother(t *testing.T) {
 
 // TestPlacePowerLoss: what was flushed to a clone whose content lies in another folder is there after a power loss.
 func TestPlacePowerLoss(t *testing.T) {
-	fs, p, base := vfs.NewMem(1), newPins(), newMemory(7, size)
+	fs, p, base := vfstest.NewMem(1), newPins(), newMemory(7, size)
 	s := mustOpen(t, fs, dir, p, base)
 	spec := specOf("a", "v")
 	spec.Volumes[0].Place = "/elsewhere/disk.img"
@@ -72,7 +73,7 @@ func TestPlacePowerLoss(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := contentOf(t, d)
-	fs.SetHook(func(vfs.Op) error { return vfs.ErrPowerLost })
+	fs.SetHook(func(vfstest.Op) error { return vfstest.ErrPowerLost })
 	_ = s.Close()
 	s = mustOpen(t, fs.AfterPowerLoss(), dir, p, base)
 	defer mustClose(t, s)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/errkind"
 	"github.com/weirstor/weir/tests/testenv"
@@ -225,7 +226,7 @@ func TestRefusals(t *testing.T) {
 // TestPinWithoutAnswer: a point that was pinned for a clone that is not made, since nobody heard of the pin, is let go.
 func TestPinWithoutAnswer(t *testing.T) {
 	p := newPins()
-	s := mustOpen(t, vfs.NewMem(1), dir, p, newMemory(8, size))
+	s := mustOpen(t, vfstest.NewMem(1), dir, p, newMemory(8, size))
 	defer mustClose(t, s)
 	looked := func() bool {
 		p.mu.Lock()
@@ -249,10 +250,10 @@ func TestPinWithoutAnswer(t *testing.T) {
 // all, and pins and files are those of the clones that are there.
 func TestSetPowerLoss(t *testing.T) {
 	for k := 1; ; k++ {
-		fs, p, base := vfs.NewMem(uint64(k)), newPins(), newMemory(1, size)
-		fs.SetHook(func(op vfs.Op) error {
+		fs, p, base := vfstest.NewMem(uint64(k)), newPins(), newMemory(1, size)
+		fs.SetHook(func(op vfstest.Op) error {
 			if op.Number >= k {
-				return vfs.ErrPowerLost
+				return vfstest.ErrPowerLost
 			}
 			return nil
 		})

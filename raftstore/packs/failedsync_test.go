@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	disk "github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/tests/testenv"
@@ -12,7 +12,7 @@ import (
 
 // failedSync is what a process finds after one that ended because a sync had failed.
 type failedSync struct {
-	mem  *disk.Mem
+	mem  *vfstest.Mem
 	file string
 	kept []pack.Pack // what Put had returned for
 }
@@ -22,7 +22,7 @@ type failedSync struct {
 func TestPowerLossAfterFailedSync(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
-	d := &durabletest.Disk{Mem: disk.NewMem(seed)}
+	d := &durabletest.Disk{Mem: vfstest.NewMem(seed)}
 	var all, kept []pack.Pack
 	var ends []failedSync
 	d.Syncing = func(name string) {

@@ -19,11 +19,12 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 	"github.com/weirstor/weir/intercept/durable"
 	disk "github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
 // memFiles has segments on a simulated disk, whose page cache keeps what a failed sync did not write.
-type memFiles struct{ *disk.Mem }
+type memFiles struct{ *vfstest.Mem }
 
 // ListDir implements types.VFS.
 func (m memFiles) ListDir(dir string) ([]string, error) { return m.List(dir) }
@@ -75,7 +76,7 @@ func (s *memSegment) Sync() error {
 
 // memTable is the table of segments and the stable store, as one file.
 type memTable struct {
-	m    *disk.Mem
+	m    *vfstest.Mem
 	mu   sync.Mutex
 	path string
 	kept struct {
@@ -151,12 +152,12 @@ type course struct {
 	term  uint64
 }
 
-func (c *course) open(m *disk.Mem) (*Store, error) {
+func (c *course) open(m *vfstest.Mem) (*Store, error) {
 	return Open(Options{Dir: "/raft/log", SegmentBytes: segmentBytes, fs: vfs.NewMem(), files: memFiles{m}, disk: m, meta: &memTable{m: m}})
 }
 
 // run stores entries and takes some off at both ends until something fails. It returns the error that it met.
-func (c *course) run(m *disk.Mem, steps int) error {
+func (c *course) run(m *vfstest.Mem, steps int) error {
 	s, err := c.open(m)
 	if err != nil {
 		return err
@@ -237,8 +238,8 @@ func TestErrorAtEveryOperation(t *testing.T) {
 	t.Logf("seed %d", seed)
 	for k := 1 + rand.IntN(stride()); ; k += stride() {
 		c := &course{t: t, rng: rand.New(rand.NewPCG(seed, 1)), first: 1}
-		m, fired := disk.NewMem(seed), atomic.Bool{}
-		m.SetHook(func(op disk.Op) error {
+		m, fired := vfstest.NewMem(seed), atomic.Bool{}
+		m.SetHook(func(op vfstest.Op) error {
 			if op.Number != k {
 				return nil
 			}
@@ -256,12 +257,12 @@ func TestErrorAtEveryOperation(t *testing.T) {
 		if rand.IntN(4) > 0 {
 			m = m.AfterKill()
 			at, lost := 1+rand.IntN(60), atomic.Bool{}
-			m.SetHook(func(op disk.Op) error {
+			m.SetHook(func(op vfstest.Op) error {
 				if op.Number < at {
 					return nil
 				}
 				lost.Store(true)
-				return disk.ErrPowerLost
+				return vfstest.ErrPowerLost
 			})
 			if err := c.run(m, 30); err != nil && !lost.Load() {
 				t.Fatalf("%s, started again: %v", what, err)

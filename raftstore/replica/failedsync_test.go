@@ -5,14 +5,14 @@ import (
 	"sync"
 	"testing"
 
-	disk "github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
 // failedSync is what a node finds after a process that ended because a sync had failed.
 type failedSync struct {
-	mem   *disk.Mem
+	mem   *vfstest.Mem
 	file  string
 	there int // points that could be read
 }
@@ -25,7 +25,7 @@ func TestPowerLossAfterFailedSync(t *testing.T) {
 	src := newSource(t, seed)
 	src.addVolume(300 << 10)
 	points := src.seals(8)
-	d := &durabletest.Disk{Mem: disk.NewMem(seed)}
+	d := &durabletest.Disk{Mem: vfstest.NewMem(seed)}
 	var mu sync.Mutex
 	var ends []failedSync
 	there := 0

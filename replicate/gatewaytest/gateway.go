@@ -11,7 +11,7 @@ import (
 
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -27,7 +27,7 @@ type Gateway struct {
 	t        testing.TB
 	provider replicate.Provider
 	id       ident.UUID
-	fs       *vfs.Mem
+	fs       *vfstest.Mem
 	group    *intercept.Group
 	volume   *intercept.Volume
 	ship     *replicate.Shipper
@@ -45,7 +45,7 @@ type Gateway struct {
 // gateway ends with the test.
 func New(t testing.TB, provider replicate.Provider, size int64, seed uint64) *Gateway {
 	t.Helper()
-	g := &Gateway{t: t, provider: provider, id: ident.NewUUID(), fs: vfs.NewMem(seed)}
+	g := &Gateway{t: t, provider: provider, id: ident.NewUUID(), fs: vfstest.NewMem(seed)}
 	var err error
 	if g.group, err = intercept.Create(dir, g.options()); err != nil {
 		t.Fatal(err)

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
@@ -48,7 +48,7 @@ func (g *Gateway) at(s Step) error {
 	g.mu.Lock()
 	if g.mu.dead {
 		g.mu.Unlock()
-		return vfs.ErrPowerLost
+		return vfstest.ErrPowerLost
 	}
 	f := g.mu.arm.reached
 	if f == nil || g.mu.arm.at != s {
@@ -62,13 +62,13 @@ func (g *Gateway) at(s Step) error {
 		g.mu.Lock()
 		g.mu.dead = true
 		g.mu.Unlock()
-		return vfs.ErrPowerLost
+		return vfstest.ErrPowerLost
 	}
 	return nil
 }
 
 // operation is the file system's hook.
-func (g *Gateway) operation(op vfs.Op) error {
+func (g *Gateway) operation(op vfstest.Op) error {
 	g.mu.Lock()
 	put, answered := g.mu.arm.put, g.mu.arm.answered
 	g.mu.Unlock()

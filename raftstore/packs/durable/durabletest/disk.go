@@ -11,11 +11,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	disk "github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/vfstest"
 )
 
 // Disk is a file system of the store on a simulated disk with a page cache, which keeps what a failed sync did not write.
 type Disk struct {
-	Mem *disk.Mem
+	Mem *vfstest.Mem
 
 	// Syncing, if set, is called before each sync of a file. Mem.IfSyncFailed then says what is left if that sync fails and the
 	// process ends. The sync itself is done: a database ends its process, and so a test, when it can not write.

@@ -1,4 +1,4 @@
-package vfs
+package vfstest
 
 import (
 	"bytes"
@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/vfs"
 )
 
 // replace is durable.Put of content that takes several sectors.
 func replace(m *Mem, content byte) error {
-	f, err := durable.Put(FS(m), "/d/f", "/d/f.new", func(f File) error {
+	f, err := durable.Put(vfs.FS(m), "/d/f", "/d/f.new", func(f vfs.File) error {
 		_, err := f.WriteAt(bytes.Repeat([]byte{content}, 5*SectorBytes), 0)
 		return err
 	})

@@ -1,4 +1,4 @@
-package vfs
+package vfstest
 
 import (
 	"bytes"
@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/weirstor/weir/intercept/vfs"
 )
 
 // SectorBytes is the unit that Mem writes atomically when power is lost.
@@ -234,7 +236,7 @@ func (m *Mem) MkdirAll(string) error { return nil }
 
 func (m *Mem) Free(string) (int64, bool) { return 0, false }
 
-func (m *Mem) Create(name string) (File, error) {
+func (m *Mem) Create(name string) (vfs.File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := m.begin("create", name, 0, 0); err != nil {
@@ -248,9 +250,9 @@ func (m *Mem) Create(name string) (File, error) {
 	return &memFile{fs: m, node: f, name: name}, nil
 }
 
-func (m *Mem) Open(name string) (File, error) { return opened(m.open(name, false)) }
+func (m *Mem) Open(name string) (vfs.File, error) { return opened(m.open(name, false)) }
 
-func (m *Mem) OpenDirect(name string) (Reader, error) { return opened(m.open(name, true)) }
+func (m *Mem) OpenDirect(name string) (vfs.Reader, error) { return opened(m.open(name, true)) }
 
 func (m *Mem) open(name string, direct bool) (*memFile, error) {
 	m.mu.Lock()
@@ -336,7 +338,7 @@ func (m *Mem) Lock(name string) (io.Closer, error) {
 		return nil, ErrPowerLost
 	}
 	if m.locks[name] {
-		return nil, fmt.Errorf("%s: %w", name, ErrLocked)
+		return nil, fmt.Errorf("%s: %w", name, vfs.ErrLocked)
 	}
 	m.locks[name] = true
 	return &memLock{fs: m, name: name}, nil
@@ -367,4 +369,12 @@ func (m *Mem) Corrupt(name string, off int64, xor byte) error {
 		f.disk[off] ^= xor
 	}
 	return nil
+}
+
+// opened converts the result of open so that an error comes with a nil File rather than a typed nil pointer.
+func opened(f *memFile, err error) (vfs.File, error) {
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
 }

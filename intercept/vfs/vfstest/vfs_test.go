@@ -1,4 +1,4 @@
-package vfs
+package vfstest
 
 import (
 	"bytes"
@@ -8,11 +8,13 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/weirstor/weir/intercept/vfs"
 )
 
 // each runs test for both implementations.
-func each(t *testing.T, test func(t *testing.T, fsys FS, dir string)) {
-	t.Run("os", func(t *testing.T) { test(t, OS{}, t.TempDir()) })
+func each(t *testing.T, test func(t *testing.T, fsys vfs.FS, dir string)) {
+	t.Run("os", func(t *testing.T) { test(t, vfs.OS{}, t.TempDir()) })
 	t.Run("mem", func(t *testing.T) { test(t, NewMem(1), "/dir") })
 }
 
@@ -24,7 +26,7 @@ func must(t *testing.T, err error) {
 }
 
 func TestFileOperations(t *testing.T) {
-	each(t, func(t *testing.T, fsys FS, dir string) {
+	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		name := filepath.Join(dir, "f")
 		f, err := fsys.Create(name)
 		must(t, err)
@@ -66,7 +68,7 @@ func TestFileOperations(t *testing.T) {
 		r, err := fsys.OpenDirect(name)
 		must(t, err)
 		defer r.Close()
-		b := AlignedBuffer(DirectAlign)
+		b := vfs.AlignedBuffer(vfs.DirectAlign)
 		if _, err := r.ReadAt(b, 4096); err != nil || !bytes.Equal(b[:3], []byte("\x00de")) {
 			t.Errorf("direct read: %q, %v", b[:3], err)
 		}
@@ -75,7 +77,7 @@ func TestFileOperations(t *testing.T) {
 
 // A vector longer than one call of the kernel takes arrives whole.
 func TestLongVector(t *testing.T) {
-	each(t, func(t *testing.T, fsys FS, dir string) {
+	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		f, err := fsys.Create(filepath.Join(dir, "f"))
 		must(t, err)
 		defer f.Close()
@@ -94,7 +96,7 @@ func TestLongVector(t *testing.T) {
 }
 
 func TestNames(t *testing.T) {
-	each(t, func(t *testing.T, fsys FS, dir string) {
+	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		must(t, fsys.MkdirAll(dir))
 		f, err := fsys.Create(filepath.Join(dir, "a"))
 		must(t, err)
@@ -111,7 +113,7 @@ func TestNames(t *testing.T) {
 		}
 		l, err := fsys.Lock(filepath.Join(dir, "LOCK"))
 		must(t, err)
-		if _, err := fsys.Lock(filepath.Join(dir, "LOCK")); !errors.Is(err, ErrLocked) {
+		if _, err := fsys.Lock(filepath.Join(dir, "LOCK")); !errors.Is(err, vfs.ErrLocked) {
 			t.Errorf("locking twice: %v", err)
 		}
 		must(t, l.Close())
@@ -201,10 +203,10 @@ func TestMemFailedSync(t *testing.T) {
 // TestClosedFile: what is called after Close does not reach the file that has got the number of the descriptor since.
 func TestClosedFile(t *testing.T) {
 	dir := t.TempDir()
-	f, err := OS{}.Create(filepath.Join(dir, "old"))
+	f, err := vfs.OS{}.Create(filepath.Join(dir, "old"))
 	must(t, err)
 	must(t, f.Close())
-	other, err := OS{}.Create(filepath.Join(dir, "new"))
+	other, err := vfs.OS{}.Create(filepath.Join(dir, "new"))
 	must(t, err)
 	defer other.Close()
 	want := []byte("untouched")
@@ -212,7 +214,7 @@ func TestClosedFile(t *testing.T) {
 	_, data := f.NextData(0)
 	for name, err := range map[string]error{
 		"write": f.WritevAt([][]byte{[]byte("x")}, 0), "punch": f.Punch(0, 4), "allocate": f.Allocate(0, 1<<20),
-		"sync": f.Datasync(), "write-back": Writeback(f), "next data": data,
+		"sync": f.Datasync(), "write-back": vfs.Writeback(f), "next data": data,
 	} {
 		if err == nil {
 			t.Errorf("%s: no error", name)

@@ -1,9 +1,11 @@
-package vfs
+package vfstest
 
 import (
 	"fmt"
 	"io"
 	"io/fs"
+
+	"github.com/weirstor/weir/intercept/vfs"
 )
 
 // Link gives the file at path a second name.
@@ -37,7 +39,7 @@ func (m *Mem) LinkedTo(name string) (string, error) {
 func (m *Mem) Identity(string) (id string, device bool, err error) { return "", false, nil }
 
 // Claim implements FS. Claiming a link claims its target.
-func (m *Mem) Claim(name string) (File, error) {
+func (m *Mem) Claim(name string) (vfs.File, error) {
 	if path, err := m.LinkedTo(name); err != nil {
 		return nil, err
 	} else if path != "" {
@@ -49,7 +51,7 @@ func (m *Mem) Claim(name string) (File, error) {
 	}
 	lock, err := m.Lock("claim of " + name)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, ErrLocked)
+		return nil, fmt.Errorf("%s: %w", name, vfs.ErrLocked)
 	}
 	return &memClaimed{memFile: f, lock: lock}, nil
 }

@@ -1,9 +1,14 @@
-package vfs
+package vfstest
 
 import (
 	"bytes"
 	"io"
+
+	"github.com/weirstor/weir/intercept/vfs"
 )
+
+// zeroes is never written to.
+var zeroes [SectorBytes]byte
 
 // memFile is an open file of a Mem.
 type memFile struct {
@@ -14,8 +19,8 @@ type memFile struct {
 }
 
 var (
-	_ FS   = (*Mem)(nil)
-	_ File = (*memFile)(nil)
+	_ vfs.FS   = (*Mem)(nil)
+	_ vfs.File = (*memFile)(nil)
 )
 
 func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
