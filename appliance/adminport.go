@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/admin/auth"
 	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 const adminCloseTimeout = 5 * time.Second
@@ -153,7 +154,7 @@ func (s *adminPort) announce() (*runfile.Announcement, error) {
 	if s.web != nil {
 		d.Certificate = s.web.pem()
 	}
-	run, err := runfile.Announce(s.cfg.Data, d)
+	run, err := runfile.Announce(s.cfg.Data, d, durable.Replace)
 	s.run.Store(run)
 	return run, err
 }

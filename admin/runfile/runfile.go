@@ -11,7 +11,6 @@ import (
 	"sync"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/intercept/durable"
 )
 
 const (
@@ -37,8 +36,9 @@ func NewToken() string { return "weir_" + rand.Text() }
 
 // Announcement is what a daemon has written about itself. Safe for concurrent use.
 type Announcement struct {
-	dir string
-	mu  struct {
+	dir     string
+	replace func(path string, b []byte) error
+	mu      struct {
 		sync.Mutex
 		files     []string // that were written
 		withdrawn bool
@@ -52,7 +52,10 @@ func (a *Announcement) SetCertificate(pem []byte) error {
 
 // Announce writes addresses and token below the data folder, and the pointer to it. A cache folder that can not be
 // written is no failure: commands then need --data.
-func Announce(data string, d Daemon) (*Announcement, error) {
+//
+// replace writes one file atomically. The daemon passes durable.Replace, which this package does not import because the
+// API client would then link Pebble's file system and its dependencies.
+func Announce(data string, d Daemon, replace func(path string, b []byte) error) (*Announcement, error) {
 	dir := filepath.Join(data, runFolder)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("run folder: %w", err)
@@ -61,7 +64,7 @@ func Announce(data string, d Daemon) (*Announcement, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &Announcement{dir: dir}
+	a := &Announcement{dir: dir, replace: replace}
 	if err := a.write(filepath.Join(dir, tokenName), []byte(d.Token+"\n")); err != nil {
 		return nil, err
 	}
@@ -102,7 +105,7 @@ func (a *Announcement) write(path string, b []byte) error {
 	if a.mu.withdrawn {
 		return nil
 	}
-	if err := durable.Replace(path, b); err != nil {
+	if err := a.replace(path, b); err != nil {
 		return fmt.Errorf("run file: %w", err)
 	}
 	a.mu.files = append(a.mu.files, path)

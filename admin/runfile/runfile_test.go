@@ -8,11 +8,12 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 func announce(t *testing.T, data string, d Daemon) *Announcement {
 	t.Helper()
-	a, err := Announce(data, d)
+	a, err := Announce(data, d, durable.Replace)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,6 +5,9 @@
 // Replace, ReplaceWith and ReplaceJSON call Put on the operating system's file system. The files that they create are
 // readable only by their owner, unless the caller passes another mode.
 //
+// The provider's store uses Pebble's file system interface, vfs.FS. WriteFile calls Put on such a file system, and the
+// other functions in store.go go with it. Package durabletest simulates crashes of a vfs.FS.
+//
 // For files that are written in place, Reread ensures that a starting process reads the data on the disk and not stale
 // pages from the page cache.
 package durable

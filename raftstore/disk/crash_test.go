@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
+	"github.com/weirstor/weir/intercept/durable/durabletest"
 )
 
 // crashed is a disk and its sidecar after a power loss, with the range of points that it may show.

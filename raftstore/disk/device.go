@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 
+	"github.com/weirstor/weir/intercept/durable"
 	intercept "github.com/weirstor/weir/intercept/vfs"
-	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/target/errkind"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/weirstor/weir/raftstore/packs/durable"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 // records manages the state files of a disk: the sidecar, the marker that the disk has held a point, the device

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
+	"github.com/weirstor/weir/intercept/durable/durabletest"
 )
 
 // movedOn fills a disk, and returns the history of its volume in another group, which has none of the earlier points.

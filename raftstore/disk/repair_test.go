@@ -10,8 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/weirstor/weir/intercept/durable/durabletest"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/errkind"
 	"github.com/weirstor/weir/tests/testenv"

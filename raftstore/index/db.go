@@ -12,8 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/raftstore/packs/durable"
 )
 
 // FormatVersion is the newest format version that this build reads. An index stays at version 1 until the first frame
@@ -65,7 +65,7 @@ func Open(dir string, opt Options) (*DB, error) {
 	if opt.FS == nil {
 		opt.FS = vfs.Default
 	}
-	if err := durable.Reread(opt.FS, dir, inPlace); err != nil {
+	if err := durable.RereadStore(opt.FS, dir, inPlace); err != nil {
 		return nil, fmt.Errorf("open snapshot index: %w", err)
 	}
 	if err := d.openRoom(dir, opt); err != nil {

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/weirstor/weir/intercept/durable/durabletest"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"go.uber.org/goleak"
 
 	"github.com/weirstor/weir/tests/testenv"

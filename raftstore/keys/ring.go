@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/raftstore/packs/durable"
 )
 
 // ErrRing means that key data is corrupt, for example that neither file of the ring can be read.

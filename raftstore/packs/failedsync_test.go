@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/weirstor/weir/intercept/durable/durabletest"
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
-	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/tests/testenv"
 )

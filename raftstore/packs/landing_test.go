@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"pgregory.net/rapid"
 
-	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
+	"github.com/weirstor/weir/intercept/durable/durabletest"
 	"github.com/weirstor/weir/replicate/pack"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/raftstore/keys"
-	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/replicate/pack"
 )
 
@@ -68,7 +68,7 @@ func (s *Store) loadFile(folder, name string) error {
 // loadLanding reads the landing log. Existing segments are never appended to.
 func (s *Store) loadLanding() error {
 	l := s.landing
-	err := durable.Reread(l.fs, l.dir, func(name string) bool {
+	err := durable.RereadStore(l.fs, l.dir, func(name string) bool {
 		_, ok := parseSegmentName(name, segmentSuffix)
 		return ok
 	})

@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/zeebo/xxh3"
 
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/raftstore/keys"
-	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/replicate/pack"
 )
 

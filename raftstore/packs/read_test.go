@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
+	"github.com/weirstor/weir/intercept/durable/durabletest"
 )
 
 // A large pack leaves the page cache when the node has read it for itself, and not when it is fetched for another.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/weirstor/weir/raftstore/packs/durable"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/replicate/pack"
 )
 

@@ -14,9 +14,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"go.uber.org/goleak"
 
+	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/durable/durabletest"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/raftstore/packs/durable"
-	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/replicate/pack"
 )
 

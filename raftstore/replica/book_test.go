@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/weirstor/weir/intercept/durable/durabletest"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
-	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/weirstor/weir/intercept/durable/durabletest"
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
-	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/raftstore/index"
-	"github.com/weirstor/weir/raftstore/packs/durable"
 )
 
 // indexUsed is an empty file beside the index: points were taken in here. An index that knows of none then was lost.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/weirstor/weir/intercept/durable/durabletest"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
-	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"

@@ -8,10 +8,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
-	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/replicate/chain"
 )

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/raftstore/index"
-	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 

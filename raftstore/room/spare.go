@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/weirstor/weir/raftstore/packs/durable"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/target/errkind"
 )
 

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirstor/weir/raftstore/packs/durable"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/replicate/pack"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/weirstor/weir/raftstore/packs/durable"
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 // passingPacks is how many bulk-written packs stay in the page cache for standby disks to read. It covers several

@@ -6,8 +6,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/weirstor/weir/intercept/durable/durabletest"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 )
 
 // Of packs that were written in bulk only the last stay in the page cache, also when a disk reads all of them late. What is read again

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/weirstor/weir/intercept/durable"
+	"golang.org/x/sys/unix"
 )
 
 // Category names this module's writes in the statistics of vfs.
@@ -68,7 +68,7 @@ const checkStep = 1 << 20
 // while the disk is writing the earlier ones, and finally with nil for the overall result. If check returns an error,
 // name is left unchanged.
 func WriteChecked(fsys vfs.FS, name, temp string, b []byte, check func(piece []byte) error) error {
-	f, err := durable.Put(files{fsys}, name, temp, func(f file) error { return writePieces(f, b, check) })
+	f, err := Put(storeFS{fsys}, name, temp, func(f storeFile) error { return writePieces(f, b, check) })
 	if err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
@@ -121,4 +121,47 @@ func ReadFile(fsys vfs.FS, name string, limit int64) ([]byte, error) {
 		return nil, fmt.Errorf("read %s: %w", name, err)
 	}
 	return b, nil
+}
+
+// RereadStore is Reread for a vfs.FS.
+func RereadStore(fsys vfs.FS, dir string, which func(name string) bool) error {
+	return Reread(storeFS{fsys}, dir, which)
+}
+
+// Drop evicts the clean pages of f from the page cache.
+func Drop(f vfs.File) { storeFile{f}.Drop(0, 0) }
+
+// storeFS adapts a vfs.FS to the interfaces of Put and Reread.
+type storeFS struct{ vfs.FS }
+
+var (
+	_ FS[storeFile]     = storeFS{}
+	_ Folder[storeFile] = storeFS{}
+)
+
+// Create opens a file, creating it if it does not exist.
+func (f storeFS) Create(name string) (storeFile, error) {
+	made, err := f.FS.OpenReadWrite(name, Category)
+	return storeFile{made}, err
+}
+
+// Open opens a file for reading and writing.
+func (f storeFS) Open(name string) (storeFile, error) { return f.Create(name) }
+
+// SyncDir makes the names in dir durable.
+func (f storeFS) SyncDir(dir string) error { return SyncDir(f.FS, dir) }
+
+type storeFile struct{ vfs.File }
+
+// Datasync makes content and length durable.
+func (f storeFile) Datasync() error { return f.SyncData() }
+
+// Drop evicts the file's clean pages from the page cache. A file without a descriptor is a test double, which may
+// simulate a cache.
+func (f storeFile) Drop(off, n int64) {
+	if fd := f.Fd(); fd != vfs.InvalidFd {
+		_ = unix.Fadvise(int(fd), off, n, unix.FADV_DONTNEED) // only a hint
+	} else if c, ok := f.File.(interface{ Drop(off, n int64) }); ok {
+		c.Drop(off, n)
+	}
 }
