@@ -3,18 +3,15 @@ package importer
 import (
 	"context"
 	"fmt"
-	"sync"
 
-	"golang.org/x/sync/errgroup"
-
-	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/appliance/extentcopy"
 	"github.com/weirstor/weir/target"
 )
 
 const (
-	pieceBytes = 1 << 20 // read at once; pieces begin at multiples of it
-	workers    = 8       // pieces on their way
-	askedBytes = 1 << 30 // range whose extents are asked for at once
+	holeBytes  = 64 << 10 // the unit in which zeroes stay a hole
+	workers    = 8        // pieces on their way
+	askedBytes = 1 << 30  // range whose extents are asked for at once
 	syncBytes  = 256 << 20
 	gapMin     = 64 << 10 // zeroes between two runs that are read when there are too many
 	runsMax    = 1 << 18  // 4 MiB of them
@@ -47,14 +44,14 @@ func Copy(ctx context.Context, dst Sink, src Source, report func(done, total int
 	for _, r := range runs {
 		total += r.Len
 	}
-	c := &copying{dst: dst, src: src, report: report, total: total}
+	c := newCopier(dst, src, func(done int64) { report(done, total) })
 	report(0, total)
 	for len(runs) > 0 {
 		n, bytes := batch(runs)
 		if err := dst.Room(bytes); err != nil {
 			return err
 		}
-		if err := c.copyRuns(ctx, runs[:n]); err != nil {
+		if err := c.Copy(ctx, runs[:n]...); err != nil {
 			return err
 		}
 		if err := dst.Sync(); err != nil {
@@ -63,6 +60,27 @@ func Copy(ctx context.Context, dst Sink, src Source, report func(done, total int
 		runs = runs[n:]
 	}
 	return dst.Sync()
+}
+
+// newCopier returns a Copier from src to dst that reports the number of bytes copied so far.
+func newCopier(dst Sink, src Source, report func(done int64)) *extentcopy.Copier {
+	var done int64
+	c := &extentcopy.Copier{Read: src.ReadAt, HoleBytes: holeBytes, Workers: workers,
+		Write: func(p []byte, off int64) error {
+			if err := dst.WriteAt(p, off); err != nil {
+				return fmt.Errorf("copy: %w", err)
+			}
+			return nil
+		},
+		Done: func(piece target.Range) {
+			done += piece.Len
+			report(done)
+		},
+	}
+	if _, ok := src.(interface{ inOrder() }); ok {
+		c.Workers = 1
+	}
+	return c
 }
 
 // dataOf returns what of a source may not be zero, in pieces that lie within a multiple of syncBytes each, and how many bytes
@@ -124,81 +142,4 @@ func batch(runs []target.Range) (n int, bytes int64) {
 		n++
 	}
 	return n, bytes
-}
-
-type copying struct {
-	dst    Sink
-	src    Source
-	report func(done, total int64)
-	total  int64
-
-	mu   sync.Mutex
-	done int64
-}
-
-func (c *copying) copyRuns(ctx context.Context, runs []target.Range) error {
-	g, ctx := errgroup.WithContext(ctx)
-	pieces := make(chan target.Range)
-	g.Go(func() error {
-		defer close(pieces)
-		for _, r := range runs {
-			for r.Len > 0 {
-				p := target.Range{Off: r.Off, Len: min(r.End(), (r.Off/pieceBytes+1)*pieceBytes) - r.Off}
-				select {
-				case pieces <- p:
-				case <-ctx.Done():
-					return context.Cause(ctx)
-				}
-				r.Off, r.Len = p.End(), r.Len-p.Len
-			}
-		}
-		return nil
-	})
-	readers := workers
-	if _, ok := c.src.(interface{ inOrder() }); ok {
-		readers = 1
-	}
-	for range readers {
-		g.Go(func() error {
-			buf := make([]byte, pieceBytes)
-			for p := range pieces {
-				if err := c.copyPiece(buf[:p.Len], p.Off); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-	}
-	return g.Wait()
-}
-
-func (c *copying) copyPiece(p []byte, off int64) error {
-	if err := c.src.ReadAt(p, off); err != nil {
-		return err
-	}
-	const grain = 64 << 10 // what is zero in this unit stays a hole
-	from := -1
-	for at := 0; ; at += grain {
-		rest := p[min(at, len(p)):]
-		if zero := leaf.IsZero(rest[:min(grain, len(rest))]); len(rest) > 0 && !zero {
-			if from < 0 {
-				from = at
-			}
-			continue
-		}
-		if from >= 0 {
-			if err := c.dst.WriteAt(p[from:min(at, len(p))], off+int64(from)); err != nil {
-				return fmt.Errorf("copy: %w", err)
-			}
-			from = -1
-		}
-		if len(rest) == 0 {
-			break
-		}
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.done += int64(len(p))
-	c.report(c.done, c.total)
-	return nil
 }
