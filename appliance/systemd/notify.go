@@ -1,30 +1,49 @@
 package systemd
 
 import (
+	"context"
 	"fmt"
-	"net"
-	"os"
+	"time"
+
+	"github.com/coreos/go-systemd/v22/daemon"
 )
 
 // The states of sd_notify(3).
 const (
-	Ready    = "READY=1"
-	Stopping = "STOPPING=1"
+	Ready    = daemon.SdNotifyReady
+	Stopping = daemon.SdNotifyStopping
 )
 
-// Notify tells the service manager a state; nil when there is none that wants to know.
+// Notify reports a state to the service manager, if there is one.
 func Notify(state string) error {
-	path := os.Getenv("NOTIFY_SOCKET")
-	if path == "" {
-		return nil
-	}
-	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: path, Net: "unixgram"}) // a name that begins with @ is abstract
-	if err != nil {
-		return fmt.Errorf("service manager: %w", err)
-	}
-	defer conn.Close()
-	if _, err := conn.Write([]byte(state)); err != nil {
+	if _, err := daemon.SdNotify(false, state); err != nil {
 		return fmt.Errorf("service manager: %w", err)
 	}
 	return nil
+}
+
+// WatchdogInterval returns half the service manager's watchdog timeout, or 0 if the watchdog is off.
+func WatchdogInterval() time.Duration {
+	timeout, _ := daemon.SdWatchdogEnabled(false) // a malformed setting counts as off
+	return timeout / 2
+}
+
+// Watch sends a keep-alive to the service manager every interval until ctx ends. The service manager restarts a process
+// whose keep-alives stop. If interval is 0, Watch returns at once.
+func Watch(ctx context.Context, interval time.Duration, failed func(error)) {
+	if interval <= 0 {
+		return
+	}
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	for {
+		if err := Notify(daemon.SdNotifyWatchdog); err != nil {
+			failed(err)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
 }

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
+	"github.com/coreos/go-systemd/v22/activation"
 )
 
 const (
@@ -17,41 +17,25 @@ const (
 	socketsMax = 64
 )
 
-// Take returns the listening sockets that were handed to this process, by the names that the socket units give them
-// (FileDescriptorName=), which have to be among known. The second call returns none. On error all are closed.
+// Take returns the listening sockets that the service manager passed to this process, by their FileDescriptorName=. Each
+// name must be in known. A second call returns no sockets. After an error, all sockets are closed.
 func Take(known ...string) (map[string][]net.Listener, error) {
-	pid, fds, names := os.Getenv("LISTEN_PID"), os.Getenv("LISTEN_FDS"), os.Getenv("LISTEN_FDNAMES")
-	if pid != strconv.Itoa(os.Getpid()) || fds == "" {
+	fds := os.Getenv("LISTEN_FDS")
+	if os.Getenv("LISTEN_PID") != strconv.Itoa(os.Getpid()) || fds == "" {
 		return nil, nil
 	}
-	for _, v := range []string{"LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES"} {
-		if err := os.Unsetenv(v); err != nil {
-			return nil, err
-		}
-	}
-	n, err := strconv.Atoi(fds)
-	if err != nil || n < 0 || n > socketsMax {
+	if n, err := strconv.Atoi(fds); err != nil || n < 0 || n > socketsMax { // activation.Files would not report this
 		return nil, fmt.Errorf("socket activation: LISTEN_FDS is %q, want 0 to %d", fds, socketsMax)
 	}
-	return listeners(firstFD, n, strings.Split(names, ":"), known)
-}
-
-// listeners makes listeners of n descriptors from first on.
-func listeners(first, n int, names, known []string) (map[string][]net.Listener, error) {
 	out := make(map[string][]net.Listener)
 	var errs []error
-	for i := range n {
-		unix.CloseOnExec(first + i)
-		name := ""
-		if i < len(names) {
-			name = names[i]
-		}
-		f := os.NewFile(uintptr(first+i), name)
-		l, err := net.FileListener(f) // a copy
+	for i, f := range activation.Files(true) {
+		name := f.Name()
+		l, err := net.FileListener(f) // duplicates the descriptor
 		err = errors.Join(err, f.Close())
 		switch {
 		case err != nil:
-			errs = append(errs, fmt.Errorf("socket activation: descriptor %d (%q) is no listening socket: %w", first+i, name, err))
+			errs = append(errs, fmt.Errorf("socket activation: descriptor %d (%q) is no listening socket: %w", firstFD+i, name, err))
 		case !slices.Contains(known, name):
 			errs = append(errs, fmt.Errorf("socket activation: a socket is called %q, want one of %s: set FileDescriptorName= in its unit", name, strings.Join(known, ", ")), l.Close())
 		default:
