@@ -15,7 +15,10 @@ import (
 // refillBytes is how much of what was left is read at a time.
 const refillBytes = 1 << 20
 
-// Refill begins like Restore, with what an earlier attempt in dir has left of the same volumes as their content. All of it
+// Refill starts to fill dir, which is created if necessary, with the state at o. It returns ErrExists if dir holds a group,
+// and ErrInUse if another process has it open.
+//
+// The volumes start with the content that an earlier attempt left in dir, and otherwise with zeroes. All of that content
 // is read, so that Leaves tells what is there and not what the attempt believed; report is told of the bytes that were
 // looked at, of all volumes together, and may be nil. A file that stands for an image is not used, since the image is
 // somebody's.

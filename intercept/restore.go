@@ -31,7 +31,7 @@ type OriginVolume struct {
 }
 
 // Restoring is a group folder that is being filled from an Origin. Until Finish the folder is not a group: a crash
-// leaves files that the next Restore in it removes, and the next Refill uses. Used by one goroutine.
+// leaves files that the next RestoreOn in it removes, and the next Refill uses. Used by one goroutine.
 type Restoring struct {
 	folder  *folder
 	opt     Options
@@ -46,12 +46,6 @@ type restoringVolume struct {
 	base  *base
 	size  int64 // bytes
 	state leaf.State
-}
-
-// Restore begins to fill the folder dir, which is made if it does not exist, with the state at o. The volumes are
-// zeroes at first. ErrExists when dir holds a group, ErrInUse when another process has it open.
-func Restore(dir string, opt Options, o Origin) (*Restoring, error) {
-	return restore(dir, opt, o, &Restoring{})
 }
 
 // RestoreOn makes dir a group whose volumes are those of o, with the images at the paths given as their content, whatever

@@ -55,7 +55,7 @@ func TestRestore(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	o, want := filled(rng, 1*mib, 300<<10+512)
 	dir := filepath.Join(t.TempDir(), "group")
-	half, err := Restore(dir, testOptions(), o)
+	half, err := restoreEmpty(dir, testOptions(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestRestore(t *testing.T) {
 	if _, err := Open(dir, testOptions()); !errors.Is(err, ErrNotGroup) {
 		t.Fatalf("a folder that is half full opens with %v", err)
 	}
-	r, err := Restore(dir, testOptions(), o)
+	r, err := restoreEmpty(dir, testOptions(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func TestRestore(t *testing.T) {
 	if id, err := GroupIn(dir); err != nil || id != o.Point.Group {
 		t.Errorf("the folder holds group %s, %v", id, err)
 	}
-	if _, err := Restore(dir, testOptions(), o); !errors.Is(err, ErrExists) {
+	if _, err := restoreEmpty(dir, testOptions(), o); !errors.Is(err, ErrExists) {
 		t.Errorf("restoring over a group: %v", err)
 	}
 	g, err := Open(dir, testOptions())
@@ -114,7 +114,7 @@ func TestRestore(t *testing.T) {
 
 func TestRestoreRefusesBadRanges(t *testing.T) {
 	o, _ := filled(rand.New(rand.NewPCG(1, 1)), 10<<10)
-	r, err := Restore(filepath.Join(t.TempDir(), "group"), testOptions(), o)
+	r, err := restoreEmpty(filepath.Join(t.TempDir(), "group"), testOptions(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +168,7 @@ func TestRestoreOn(t *testing.T) {
 func TestOldContent(t *testing.T) {
 	o, want := filled(rand.New(rand.NewPCG(4, 4)), 1*mib)
 	dir := filepath.Join(t.TempDir(), "group")
-	r, err := Restore(dir, testOptions(), o)
+	r, err := restoreEmpty(dir, testOptions(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,4 +185,9 @@ func TestOldContent(t *testing.T) {
 	if old.ReadAt(o.Volumes[0].ID, p, 1*mib-4096) || old.ReadAt(ident.VolumeID{UUID: ident.NewUUID()}, p, 0) {
 		t.Error("read beyond the end, or of a volume that is not there")
 	}
+}
+
+// restoreEmpty is like Refill, but discards the content that an earlier attempt left.
+func restoreEmpty(dir string, opt Options, o Origin) (*Restoring, error) {
+	return restore(dir, opt, o, &Restoring{})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/pack/packtest"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -59,7 +60,7 @@ func (g *testGateway) mustOpen() {
 }
 
 func randomPack(size int) pack.Pack {
-	w := pack.NewWriter(pack.Wire)
+	w := packtest.NewWriter(pack.Wire)
 	b := make([]byte, size)
 	for i := range b {
 		b[i] = byte(rand.Uint32())

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/pack/packtest"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -92,7 +93,7 @@ func benchIngest(b *testing.B, nodes int) {
 		var packs []pack.Pack
 		for range ingestPacks {
 			_, _ = random.Read(payload)
-			w := pack.NewWriter(pack.Wire)
+			w := packtest.NewWriter(pack.Wire)
 			if _, err := w.Append(1, payload); err != nil {
 				b.Fatal(err)
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/replicate/gatewaytest"
 	"github.com/weirstor/weir/replicate/lend"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/pack/packtest"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -239,7 +240,7 @@ func TestGuessedContent(t *testing.T) {
 	if err != nil || places[0].IsZero() {
 		t.Fatalf("found %v, %v", places[0], err)
 	}
-	w := pack.NewWriter(pack.Wire)
+	w := packtest.NewWriter(pack.Wire)
 	if _, err := w.Append(1, secret[:leaf.BlockSize]); err != nil {
 		t.Fatal(err)
 	}

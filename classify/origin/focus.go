@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// ReadRanges is Read for those who ask about some ranges of the volume only: the Tree has the files that lie there. With first above 0
+// ReadRanges returns a Tree with only the files that lie in the given ranges of a volume of size bytes. With first above 0
 // it answers for the first so many parts of the ranges. It must not be compared.
 //
 // Where no file can lie, no inode is looked for. Owners are searched near their blocks. If one is not found there all inodes are read, but

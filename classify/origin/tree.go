@@ -70,14 +70,8 @@ type owned struct {
 	of     *File
 }
 
-// Read looks at a volume of size bytes. Errors are those of r and of ctx; structures that make no sense are left out.
-func Read(ctx context.Context, r fs.View, size int64) (*Tree, error) {
-	return read(ctx, r, size, func(t *Tree, found layout.Found, s *system) error {
-		return t.addInodes(ctx, found, s, found.Inodes, everyInode)
-	})
-}
-
-// read makes a Tree; fill gives it the files of one file system.
+// read makes a Tree of a volume of size bytes; fill adds the files of one file system. It returns only the errors of r and
+// ctx, and leaves out structures that make no sense.
 func read(ctx context.Context, r fs.View, size int64, fill func(*Tree, layout.Found, *system) error) (*Tree, error) {
 	regions, found, err := classify.ReadReplayed(r, size)
 	if err != nil {

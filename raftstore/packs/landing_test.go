@@ -16,6 +16,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/durable/durabletest"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/pack/packtest"
 )
 
 func put(tb testing.TB, s *Store, p pack.Pack) {
@@ -269,7 +270,7 @@ func TestCleanRestart(t *testing.T) {
 
 func FuzzScan(f *testing.F) {
 	h := segmentHead{no: 1, incarnation: 5, before: 3, beforeEnd: 128}
-	w := pack.NewWriter(pack.Wire)
+	w := packtest.NewWriter(pack.Wire)
 	if _, err := w.Append(1, []byte("payload")); err != nil {
 		f.Fatal(err)
 	}

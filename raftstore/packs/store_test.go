@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable/durabletest"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/pack/packtest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -27,7 +28,7 @@ var group = ident.GroupID{UUID: ident.NewUUID()}
 
 func makePack(tb testing.TB, frames ...string) pack.Pack {
 	tb.Helper()
-	w := pack.NewWriter(pack.Wire)
+	w := packtest.NewWriter(pack.Wire)
 	for _, f := range frames {
 		if _, err := w.Append(1, []byte(f)); err != nil {
 			tb.Fatal(err)

@@ -1,4 +1,4 @@
-package pack
+package pack_test
 
 import (
 	"bytes"
@@ -9,13 +9,15 @@ import (
 
 	"pgregory.net/rapid"
 
+	. "github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/pack/packtest"
 	"github.com/weirstor/weir/target/crc32c"
 )
 
 // build returns a pack of the given frame payloads; frame i has type i.
 func build(t testing.TB, kind Kind, payloads ...[]byte) Pack {
 	t.Helper()
-	w := NewWriter(kind)
+	w := packtest.NewWriter(kind)
 	for i, p := range payloads {
 		if _, err := w.Append(uint8(i), p); err != nil {
 			t.Fatalf("Append of frame %d: %v", i, err)
@@ -37,7 +39,7 @@ func TestWriterAndReaderAgree(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		kind := rapid.SampledFrom([]Kind{Wire, Store}).Draw(r, "kind")
 		payloads := rapid.SliceOfN(rapid.SliceOfN(rapid.Byte(), 0, 300), 0, 8).Draw(r, "payloads")
-		w := NewWriter(kind)
+		w := packtest.NewWriter(kind)
 		var at []uint32
 		size := HeaderBytes
 		for i, p := range payloads {
@@ -113,8 +115,7 @@ func TestHeaderErrors(t *testing.T) {
 		return b
 	}
 	head := func(change func(b []byte)) []byte {
-		b := make([]byte, HeaderBytes)
-		putHeader(b, Wire)
+		b := AppendHeader(nil, Wire)
 		change(b)
 		return b
 	}
@@ -137,7 +138,7 @@ func TestHeaderErrors(t *testing.T) {
 }
 
 func TestFullPack(t *testing.T) {
-	w := NewWriter(Wire)
+	w := packtest.NewWriter(Wire)
 	if w.Fits(MaxPayloadBytes+1) || w.Fits(-1) || !w.Fits(MaxPayloadBytes) {
 		t.Error("Fits does not know the limit")
 	}
@@ -211,7 +212,7 @@ func FuzzFrames(f *testing.F) {
 
 func BenchmarkAppend64K(b *testing.B) {
 	payload := make([]byte, 64<<10)
-	w := NewWriter(Wire)
+	w := packtest.NewWriter(Wire)
 	b.SetBytes(int64(len(payload)))
 	b.ReportAllocs()
 	for b.Loop() {

@@ -67,7 +67,8 @@ func TestArrayMembers(t *testing.T) {
 	}
 	for i, path := range members {
 		version := arrayVersions[i/2]
-		tree, err := origin.Read(context.Background(), fstest.Open(t, path), arrayBytes)
+		view := fstest.Open(t, path) // compared with an empty volume, all its files are new
+		_, tree, err := origin.ReadChanged(context.Background(), origin.Moment{View: view}, origin.Moment{View: view, Size: arrayBytes}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

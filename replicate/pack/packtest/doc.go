@@ -1,0 +1,2 @@
+// Package packtest builds packs from arbitrary frames, for tests.
+package packtest
