@@ -22,15 +22,15 @@ const (
 	Restored Act = "restored"
 )
 
-// replaced describes the provider's head that is being overwritten with the gateway's content.
-type replaced struct {
+// overwrittenHead describes the provider's head that is being overwritten with the gateway's content.
+type overwrittenHead struct {
 	head    ident.Point
 	volumes []chain.VolumeState
 }
 
-// acted durably records that the operator's Act has been carried out. It does nothing while an overwrite is pending.
-func (s *Shipper) acted() error {
-	if s.act == None || s.over != nil {
+// finishAct durably records that the operator's Act has been carried out. It does nothing while an overwrite is pending.
+func (s *Shipper) finishAct() error {
+	if s.act == None || s.overwriting != nil {
 		return nil
 	}
 	if s.opt.OnAct != nil {
@@ -52,7 +52,7 @@ func (s *Shipper) replace(ctx context.Context, session Session) error {
 			return err
 		}
 	}
-	s.over = &replaced{head: session.Head, volumes: session.Volumes}
+	s.overwriting = &overwrittenHead{head: session.Head, volumes: session.Volumes}
 	if s.current != nil { // left from an earlier session, and not committed
 		s.current.commit, s.current.inline, s.current.sent = nil, nil, false
 		return nil
@@ -68,12 +68,12 @@ func (s *Shipper) replace(ctx context.Context, session Session) error {
 	return nil
 }
 
-// packOver starts packaging the current epoch as the difference between the replaced head and the group's content.
-func (s *Shipper) packOver(ctx context.Context, term uint64) error {
+// packOverwrite starts packaging the current epoch as the difference between the replaced head and the group's content.
+func (s *Shipper) packOverwrite(ctx context.Context, term uint64) error {
 	e := s.current.epoch
 	states := make(map[ident.VolumeID]leaf.State)
 	was := make(map[ident.VolumeID]chain.VolumeState)
-	for _, v := range s.over.volumes {
+	for _, v := range s.overwriting.volumes {
 		was[v.Volume], states[v.Volume] = v, v.State
 	}
 	volumes := append([]intercept.EpochVolume(nil), e.Volumes()...)
@@ -82,23 +82,23 @@ func (s *Shipper) packOver(ctx context.Context, term uint64) error {
 			return fmt.Errorf("%w: volume %s: delete it here and add it anew, or restore", chain.ErrPartial, volumes[i].Name)
 		}
 		if err := s.compare(ctx, &volumes[i], was[volumes[i].ID]); err != nil {
-			return fmt.Errorf("volume %s: comparing with %s: %w", volumes[i].Name, s.over.head, err)
+			return fmt.Errorf("volume %s: comparing with %s: %w", volumes[i].Name, s.overwriting.head, err)
 		}
 	}
 	opt := s.opt.Codec
 	opt.IndexBytes = -1 // no index: the old content is remote, so only the blocks that differ are read
-	opt.Crew = distant{2}
+	opt.Crew = remoteCrew{2}
 	p := *s.packager
 	p.encoder = codec.NewEncoder(opt)
-	s.pack(ctx, s.current, &p, term, volumes, s.over.head, states)
+	s.pack(ctx, s.current, &p, term, volumes, s.overwriting.head, states)
 	return nil
 }
 
-// distant is the codec.Crew for an epoch whose old content is read from the provider. It mostly waits for replies, so it
+// remoteCrew is the codec.Crew for an epoch whose old content is read from the provider. It mostly waits for replies, so it
 // does not take worker slots from other groups.
-type distant struct{ codec.Goroutines }
+type remoteCrew struct{ codec.Goroutines }
 
-func (distant) Start(_ context.Context, _ int64, work func()) (func(), error) {
+func (remoteCrew) Start(_ context.Context, _ int64, work func()) (func(), error) {
 	goBackground(work)
 	return func() {}, nil
 }
@@ -110,9 +110,9 @@ func (s *Shipper) compare(ctx context.Context, v *intercept.EpochVolume, was cha
 		return fmt.Errorf("the cluster's volume has %d bytes, this one %d; a volume can only grow: resize it first", was.Size, v.Size)
 	}
 	v.Created = was.Size == 0
-	v.Old = &remoteView{ctx: ctx, content: s.opt.Content, point: s.over.head, volume: v.ID, size: was.Size}
+	v.Old = &remoteView{ctx: ctx, content: s.opt.Content, point: s.overwriting.head, volume: v.ID, size: was.Size}
 	return inBackground(func() (err error) {
-		v.Extents, err = differences(ctx, s.opt.Content, s.over.head, v, was.Size)
+		v.Extents, err = differences(ctx, s.opt.Content, s.overwriting.head, v, was.Size)
 		return err
 	})
 }

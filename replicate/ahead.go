@@ -14,7 +14,7 @@ import (
 func (s *Shipper) lookAhead(ctx context.Context, term uint64) error {
 	h := s.current
 	// After a broken session the encoder must not advance early, because the rebuilt packs must equal those already sent.
-	if s.again || s.over != nil || !s.pacer.overlaps(h.effort) || backlog(s.opt.Group, h.epoch) < s.pacer.least {
+	if s.resuming || s.overwriting != nil || !s.pacer.overlaps(h.effort) || backlog(s.opt.Group, h.epoch) < s.pacer.least {
 		return nil
 	}
 	e, err := s.opt.Group.Ahead(ctx, h.epoch)
@@ -28,16 +28,16 @@ func (s *Shipper) lookAhead(ctx context.Context, term uint64) error {
 	<-h.packing.done
 	if c := h.packing.commit; c != nil {
 		h.accept = s.packager.encoder.Advance()
-		s.learner.memory.touch()
-		s.learner.fit()
+		s.indexer.memory.touch()
+		s.indexer.enforceBudget()
 		s.ahead.effort = s.effortOf(h.epoch, e)
 		s.pack(ctx, s.ahead, s.packager, term, e.Volumes(), c.Point(), statesOf(c))
 	}
 	return nil
 }
 
-// goOn finishes the current shipment after its commit. The shipment ahead, if any, becomes the current one.
-func (s *Shipper) goOn() error {
+// advanceShipment finishes the current shipment after its commit. The shipment ahead, if any, becomes the current one.
+func (s *Shipper) advanceShipment() error {
 	if s.ahead == nil {
 		s.release()
 		return nil

@@ -20,91 +20,91 @@ import (
 
 // Parameters of the deduplication queries, which ask the provider for blocks that it already stores.
 const (
-	borrowMin    = 1 << 20  // an epoch with fewer written bytes makes no queries
-	borrowAlways = 64 << 20 // an epoch with this many bytes always does, even after queries without hits
-	askBlocks    = 8192     // written blocks covered by one query
-	askNear      = 256      // blocks on each side of a hit that the follow-up query includes
-	hookDivisor  = 8        // the first query samples one block in this many
-	vainMax      = 5        // after this many epochs without hits, only one in 2^vainMax makes queries
+	dedupMinBytes    = 1 << 20  // an epoch with fewer written bytes makes no queries
+	dedupAlwaysBytes = 64 << 20 // an epoch with this many bytes always does, even after queries without hits
+	queryBlocks      = 8192     // written blocks covered by one query
+	queryRadius      = 256      // blocks on each side of a hit that the follow-up query includes
+	sampleDivisor    = 8        // the first query samples one block in this many
+	missesMax        = 5        // after this many epochs without hits, only one in 2^missesMax makes queries
 
-	askTimeout = 20 * time.Second // after this, the rest of the epoch is sent without deduplication
+	queryTimeout = 20 * time.Second // after this, the rest of the epoch is sent without deduplication
 )
 
-// borrowing is the Shipper's deduplication state across epochs. It is used by Run's goroutine.
-type borrowing struct {
+// dedupPolicy is the Shipper's deduplication state across epochs. It is used by Run's goroutine.
+type dedupPolicy struct {
 	lender Lender
 	off    bool // the session's provider does not offer deduplication
-	vain   int  // consecutive epochs without a hit
+	misses int  // consecutive epochs without a hit
 	skip   int  // epochs to skip before the next query
 }
 
-// worth reports whether to make deduplication queries for an epoch with n written bytes.
-func (b *borrowing) worth(n int64) bool {
-	if b.lender == nil || b.off || n < borrowMin {
+// shouldQuery reports whether to make deduplication queries for an epoch with n written bytes.
+func (b *dedupPolicy) shouldQuery(n int64) bool {
+	if b.lender == nil || b.off || n < dedupMinBytes {
 		return false
 	}
-	if b.skip > 0 && n < borrowAlways {
+	if b.skip > 0 && n < dedupAlwaysBytes {
 		b.skip--
 		return false
 	}
 	return true
 }
 
-// learn updates the backoff from the results of one epoch's queries.
-func (b *borrowing) learn(l *loans) {
+// record updates the backoff from the results of one epoch's queries.
+func (b *dedupPolicy) record(l *epochDedup) {
 	switch {
 	case l == nil:
 	case l.off:
 		b.off = true
 	case l.found > 0:
-		b.vain, b.skip = 0, 0
-	case l.asked > 0:
-		b.vain = min(b.vain+1, vainMax)
-		b.skip = 1<<b.vain - 1
+		b.misses, b.skip = 0, 0
+	case l.queried > 0:
+		b.misses = min(b.misses+1, missesMax)
+		b.skip = 1<<b.misses - 1
 	}
 }
 
-// borrow returns the deduplication state for an epoch with n written bytes, or nil if the epoch makes no queries.
-func (s *Shipper) borrow(term uint64, n int64) *loans {
-	if !s.borrowing.worth(n) {
+// startDedup returns the deduplication state for an epoch with n written bytes, or nil if the epoch makes no queries.
+func (s *Shipper) startDedup(term uint64, n int64) *epochDedup {
+	if !s.dedup.shouldQuery(n) {
 		return nil
 	}
-	return &loans{lender: s.borrowing.lender, group: s.opt.Group.ID(), term: term, loan: Loan{Cluster: s.cluster()}, stages: s.stages}
+	return &epochDedup{lender: s.dedup.lender, group: s.opt.Group.ID(), term: term, loan: Loan{Cluster: s.cluster()}, stages: s.stages}
 }
 
-// loans is the deduplication state of one epoch. The epoch's pieces use it concurrently.
-type loans struct {
+// epochDedup is the deduplication state of one epoch. The epoch's pieces use it concurrently.
+type epochDedup struct {
 	lender Lender
 	group  ident.GroupID
 	term   uint64
 	stages *stages.Meter
 
-	mu           sync.Mutex // guards the fields below while the epoch is encoded
-	loan         Loan
-	off          bool // the provider does not offer deduplication
-	failed       bool
-	asked, found int // blocks
+	mu             sync.Mutex // guards the fields below while the epoch is encoded
+	loan           Loan
+	off            bool // the provider does not offer deduplication
+	failed         bool
+	queried, found int // blocks
 }
 
 // terms returns the Loan, and whether further queries are allowed.
-func (l *loans) terms() (on Loan, open bool) {
+func (l *epochDedup) terms() (on Loan, open bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.loan, !l.failed
 }
 
-// of returns the codec.Stored for one volume.
-func (l *loans) of(c *codec.VolumeChange) codec.Stored { return borrower{l, c} }
+// forVolume returns the codec.Stored for one volume.
+func (l *epochDedup) forVolume(c *codec.VolumeChange) codec.Stored { return volumeDedup{l, c} }
 
-// borrower implements codec.Stored for one volume.
-type borrower struct {
-	*loans
+// volumeDedup implements codec.Stored for one volume.
+type volumeDedup struct {
+	*epochDedup
 	change *codec.VolumeChange
 }
 
 // Stored implements codec.Stored. It queries a sample of the blocks first, and then the neighbours of each hit. If a
 // query fails, the remaining blocks count as not stored.
-func (b borrower) Stored(ctx context.Context, off, end int64) (map[int64]pack.Location, error) {
+func (b volumeDedup) Stored(ctx context.Context, off, end int64) (map[int64]pack.Location, error) {
 	stored := make(map[int64]pack.Location)
 	for _, open := b.terms(); open && off < end && ctx.Err() == nil; _, open = b.terms() {
 		blocks, leaves, err := b.next(off, end)
@@ -113,12 +113,12 @@ func (b borrower) Stored(ctx context.Context, off, end int64) (map[int64]pack.Lo
 		}
 		var hooks []int
 		for i, l := range leaves {
-			if l != 0 && l%hookDivisor == 0 {
+			if l != 0 && l%sampleDivisor == 0 {
 				hooks = append(hooks, i)
 			}
 		}
 		found := func(i int, at pack.Location) { stored[blocks[i]] = at }
-		b.find(ctx, leaves, near(b.find(ctx, leaves, hooks, found), leaves), found)
+		b.find(ctx, leaves, nearHits(b.find(ctx, leaves, hooks, found), leaves), found)
 		off = (blocks[len(blocks)-1] + 1) * leaf.BlockSize
 	}
 	return stored, ctx.Err()
@@ -127,8 +127,8 @@ func (b borrower) Stored(ctx context.Context, off, end int64) (map[int64]pack.Lo
 // hashBlocks is the number of blocks read at a time, few enough to stay in the CPU cache.
 const hashBlocks = 64
 
-// next returns the numbers and leaves of the first written blocks in [off, end), at most askBlocks of them.
-func (b borrower) next(off, end int64) (blocks []int64, leaves []leaf.Leaf, err error) {
+// next returns the numbers and leaves of the first written blocks in [off, end), at most queryBlocks of them.
+func (b volumeDedup) next(off, end int64) (blocks []int64, leaves []leaf.Leaf, err error) {
 	var buf []byte
 	at := off / leaf.BlockSize
 	for _, x := range b.change.Within(off, end) {
@@ -136,8 +136,8 @@ func (b borrower) next(off, end int64) (blocks []int64, leaves []leaf.Leaf, err 
 			continue
 		}
 		stop := blockdiff.Blocks(min(x.Off+x.Len, end))
-		for at = max(at, x.Off/leaf.BlockSize); at < stop && len(blocks) < askBlocks; {
-			n := int(min(stop-at, hashBlocks, int64(askBlocks-len(blocks))))
+		for at = max(at, x.Off/leaf.BlockSize); at < stop && len(blocks) < queryBlocks; {
+			n := int(min(stop-at, hashBlocks, int64(queryBlocks-len(blocks))))
 			buf = slices.Grow(buf[:0], n*leaf.BlockSize)[:n*leaf.BlockSize]
 			if err := b.change.New.ReadAt(buf, at*leaf.BlockSize); err != nil {
 				return nil, nil, fmt.Errorf("content at %d+%d: %w", at*leaf.BlockSize, len(buf), err)
@@ -150,11 +150,11 @@ func (b borrower) next(off, end int64) (blocks []int64, leaves []leaf.Leaf, err 
 	return blocks, leaves, nil
 }
 
-// near returns the indexes of the non-zero blocks within askNear of a hit, including the hits.
-func near(hits []int, leaves []leaf.Leaf) (out []int) {
+// nearHits returns the indexes of the non-zero blocks within queryRadius of a hit, including the hits.
+func nearHits(hits []int, leaves []leaf.Leaf) (out []int) {
 	done := 0
 	for _, h := range hits {
-		for i := max(done, h-askNear); i < min(len(leaves), h+askNear+1); i++ {
+		for i := max(done, h-queryRadius); i < min(len(leaves), h+queryRadius+1); i++ {
 			if leaves[i] != 0 {
 				out = append(out, i)
 			}
@@ -166,7 +166,7 @@ func near(hits []int, leaves []leaf.Leaf) (out []int) {
 
 // find queries the leaves at the indexes in wanted. It calls found for each one that the provider stores, and returns
 // those indexes. A failed query disables deduplication for the rest of the epoch.
-func (l *loans) find(ctx context.Context, leaves []leaf.Leaf, wanted []int, found func(int, pack.Location)) (hits []int) {
+func (l *epochDedup) find(ctx context.Context, leaves []leaf.Leaf, wanted []int, found func(int, pack.Location)) (hits []int) {
 	if len(wanted) == 0 {
 		return nil
 	}
@@ -177,14 +177,14 @@ func (l *loans) find(ctx context.Context, leaves []leaf.Leaf, wanted []int, foun
 	}
 	var loan Loan
 	err := timed(ctx, l.stages, func(ctx context.Context) (err error) {
-		limited, cancel := context.WithTimeout(ctx, askTimeout)
+		limited, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
 		loan, err = l.lender.Find(limited, l.group, l.term, q, got)
 		return err
 	})
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.asked += len(wanted)
+	l.queried += len(wanted)
 	if err != nil || loan.Challenge == nil {
 		l.failed, l.off = true, l.off || err == nil || status.Code(err) == codes.Unimplemented
 		return nil

@@ -7,16 +7,17 @@
 //
 // The main types are:
 //
-//	Shipper    runs sessions (shipper.go, session.go) and takes each epoch to its commit (shipment.go, ahead.go)
-//	packager   turns an epoch into packs and a commit; keeps the encoder and the file-system maps
-//	standIn    reads from the provider's previous point where the gateway's copy is damaged
-//	pacer      chooses the packaging effort during a burst of writes
-//	outbox     uploads the packs of one epoch
-//	borrower   deduplicates against blocks that the provider already stores
-//	learner    adds existing volume content to the encoder's index
-//	Pool       shares workers, buffers, the link (share.go) and index memory (indexbudget.go) among shippers
+//	Shipper       runs sessions (shipper.go, session.go) and takes each epoch to its commit (shipment.go, ahead.go)
+//	packager      turns an epoch into packs and a commit; keeps the encoder and the file-system maps
+//	fallbackView  reads from the provider's previous point where the gateway's copy is damaged
+//	pacer         chooses the packaging effort during a burst of writes
+//	outbox        uploads the packs of one epoch
+//	volumeDedup   deduplicates against blocks that the provider already stores
+//	indexer       adds existing volume content to the encoder's index
+//	Pool          shares workers, buffers, the link (share.go) and index memory (indexbudget.go) among shippers
 //
-// Restore, Filling and Rewind copy data in the other direction, from the provider to the gateway.
+// Restore, Filling and Rewind copy data in the other direction, from the provider to the gateway. They find the
+// blocks to copy with replicate/blockdiff.
 //
 // The head is a group's newest point. A leaf is the hash of one 4 KiB block (intercept/leaf). The ledger is the write
 // path's durable record of the last committed point and of a commit that may have been sent.

@@ -89,7 +89,7 @@ func (s *Filling) advance(ctx context.Context, o intercept.Origin) error {
 	}
 	since := s.at
 	s.at = ident.Point{}
-	if err := s.aim(ctx, o); err != nil {
+	if err := s.setTarget(ctx, o); err != nil {
 		return err
 	}
 	if s.into.Complete() == nil { // the new point has the same content
@@ -109,8 +109,8 @@ func (s *Filling) advance(ctx context.Context, o intercept.Origin) error {
 	return err
 }
 
-// aim makes o the target of the fill, keeping the data that is already in the directory.
-func (s *Filling) aim(ctx context.Context, o intercept.Origin) (err error) {
+// setTarget makes o the target of the fill, keeping the data that is already in the directory.
+func (s *Filling) setTarget(ctx context.Context, o intercept.Origin) (err error) {
 	if s.into != nil {
 		if err = s.into.Aim(o); !errors.Is(err, intercept.ErrArgument) {
 			return err
@@ -200,7 +200,7 @@ func (s *Filling) volume(ctx context.Context, p ident.Point, i int, v intercept.
 		BatchBlocks: leavesAtOnce,
 		Visit: func(first int64, want, have []leaf.Leaf) error {
 			for at, run := range blockdiff.Runs(want, have) {
-				reads.Go(func() error { return s.piece(ctx, p, i, v, (first+at)*leaf.BlockSize, run) })
+				reads.Go(func() error { return s.copyRun(ctx, p, i, v, (first+at)*leaf.BlockSize, run) })
 			}
 			return nil
 		},
@@ -221,14 +221,14 @@ func (s *Filling) dataFrom(i int, off, end int64) int64 {
 	return s.into.DataFrom(i, off, end)
 }
 
-// piece writes one run of blocks, whose leaves must equal want. It takes blocks from opt.Near where possible and
+// copyRun writes one run of blocks, whose leaves must equal want. It takes blocks from opt.Near where possible and
 // otherwise from the provider. A run of zeroes needs no read.
-func (s *Filling) piece(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, off int64, want []leaf.Leaf) error {
+func (s *Filling) copyRun(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, off int64, want []leaf.Leaf) error {
 	b := make([]byte, min(int64(len(want))*leaf.BlockSize, v.Size-off))
 	fetched, near := 0, 0
 	if want[0] != 0 {
 		var err error
-		if fetched, err = s.find(ctx, p, v, off, b, want); err != nil {
+		if fetched, err = s.readRun(ctx, p, v, off, b, want); err != nil {
 			return err
 		}
 		near = len(b) - fetched
@@ -239,8 +239,8 @@ func (s *Filling) piece(ctx context.Context, p ident.Point, i int, v intercept.O
 	return s.into.WriteAt(i, b, off)
 }
 
-// find fills b with the content at off, and returns the number of bytes that came from the provider.
-func (s *Filling) find(ctx context.Context, p ident.Point, v intercept.OriginVolume, off int64, b []byte, want []leaf.Leaf) (fetched int, err error) {
+// readRun fills b with the content at off, and returns the number of bytes that came from the provider.
+func (s *Filling) readRun(ctx context.Context, p ident.Point, v intercept.OriginVolume, off int64, b []byte, want []leaf.Leaf) (fetched int, err error) {
 	right := make([]bool, len(want))
 	if s.opt.Near != nil && s.opt.Near(v.ID, b, off) {
 		for j, l := range want {

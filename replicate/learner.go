@@ -12,51 +12,51 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// learner indexes the content that a group's volumes held before the encoder was created, for example before a restart,
+// indexer indexes the content that a group's volumes held before the encoder was created, for example before a restart,
 // so that the encoder finds copies of that content. It starts after the first commit, so a group without writes is never
 // scanned.
 //
-// Only one learner in the process reads at a time, on a low-priority thread. After each read it pauses for learnPause
+// Only one indexer in the process reads at a time, on a low-priority thread. After each read it pauses for indexPause
 // times the duration of the read, so it slows down when the disk or CPU is busy.
-type learner struct {
+type indexer struct {
 	group   *intercept.Group
 	encoder *codec.Encoder
 	memory  *indexClaim
 	log     *slog.Logger
 	epoch   chan struct{} // signalled when an epoch is committed
 
-	// using guards the encoder. The Shipper holds it from taking an epoch until the epoch is committed or returned,
+	// encoderLock guards the encoder. The Shipper holds it from taking an epoch until the epoch is committed or returned,
 	// because packs that are rebuilt after a broken session must equal those already sent.
-	using sync.Mutex
+	encoderLock sync.Mutex
 }
 
-const learnPause = 9
+const indexPause = 9
 
-// learning is the semaphore that lets one learner read at a time.
-var learning = make(chan struct{}, 1)
+// indexingSlot is the semaphore that lets one indexer read at a time.
+var indexingSlot = make(chan struct{}, 1)
 
-func newLearner(group *intercept.Group, encoder *codec.Encoder, memory *indexClaim, log *slog.Logger) *learner {
+func newIndexer(group *intercept.Group, encoder *codec.Encoder, memory *indexClaim, log *slog.Logger) *indexer {
 	limit, _ := memory.report(0)
 	encoder.LimitIndex(limit)
-	return &learner{group: group, encoder: encoder, memory: memory, log: log, epoch: make(chan struct{}, 1)}
+	return &indexer{group: group, encoder: encoder, memory: memory, log: log, epoch: make(chan struct{}, 1)}
 }
 
 // committed signals that there is a point whose content can be indexed. It does not block.
-func (l *learner) committed() {
+func (l *indexer) committed() {
 	select {
 	case l.epoch <- struct{}{}:
 	default:
 	}
 }
 
-// unlock calls fit, releases l.using and returns the result of fit.
-func (l *learner) unlock() bool {
-	defer l.using.Unlock()
-	return l.fit()
+// unlock calls enforceBudget, releases l.encoderLock and returns whether the index was dropped.
+func (l *indexer) unlock() bool {
+	defer l.encoderLock.Unlock()
+	return l.enforceBudget()
 }
 
-// fit keeps the index within its budget, and reports whether the index was dropped. The caller must hold l.using.
-func (l *learner) fit() bool {
+// enforceBudget keeps the index within its budget, and reports whether the index was dropped. The caller must hold l.encoderLock.
+func (l *indexer) enforceBudget() bool {
 	limit, drop := l.memory.report(l.encoder.IndexMemory())
 	if l.encoder.LimitIndex(limit); drop {
 		l.encoder.DropIndex()
@@ -66,34 +66,34 @@ func (l *learner) fit() bool {
 }
 
 // run indexes content until ctx ends. It occupies a thread only while it reads.
-func (l *learner) run(ctx context.Context) {
+func (l *indexer) run(ctx context.Context) {
 	defer l.memory.report(0)
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
 		case <-l.epoch:
-			l.learn(ctx)
+			l.indexAll(ctx)
 		case <-l.memory.drop:
-			l.using.Lock()
+			l.encoderLock.Lock()
 			l.unlock()
 		}
 	}
 }
 
-// learn indexes all volume content that the encoder has not seen yet. It stops early if ctx ends or the index is evicted.
-func (l *learner) learn(ctx context.Context) {
+// indexAll indexes all volume content that the encoder has not seen yet. It stops early if ctx ends or the index is evicted.
+func (l *indexer) indexAll(ctx context.Context) {
 	began, known := time.Now(), int64(0)
 	for {
-		l.using.Lock()
+		l.encoderLock.Lock()
 		s := l.encoder.Scan(l.volumes(), math.MaxInt64)
-		l.using.Unlock()
+		l.encoderLock.Unlock()
 		if s == nil {
 			break
 		}
 		if inBackground(func() error { return l.read(ctx, s) }) != nil {
 			return
 		}
-		l.using.Lock()
+		l.encoderLock.Lock()
 		if known += l.encoder.Learn(s); l.unlock() {
 			return
 		}
@@ -104,42 +104,42 @@ func (l *learner) learn(ctx context.Context) {
 }
 
 // read reads s to its end.
-func (l *learner) read(ctx context.Context, s *codec.Scan) error {
+func (l *indexer) read(ctx context.Context, s *codec.Scan) error {
 	for more := true; more; {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case learning <- struct{}{}:
+		case indexingSlot <- struct{}{}:
 		}
 		began := time.Now()
 		more = s.Read()
-		_ = backoff.Sleep(ctx, learnPause*time.Since(began)) // the loop checks ctx
-		<-learning
+		_ = backoff.Sleep(ctx, indexPause*time.Since(began)) // the loop checks ctx
+		<-indexingSlot
 	}
 	return ctx.Err()
 }
 
 // volumes returns live views of the volumes that have a committed point.
-func (l *learner) volumes() (list []codec.VolumeChange) {
+func (l *indexer) volumes() (list []codec.VolumeChange) {
 	states := l.group.Ledger().States
 	for _, v := range l.group.Volumes() {
 		if _, ok := states[v.ID()]; ok {
-			list = append(list, codec.VolumeChange{Volume: v.ID(), Size: v.Size(), Old: present{v}})
+			list = append(list, codec.VolumeChange{Volume: v.ID(), Size: v.Size(), Old: liveView{v}})
 		}
 	}
 	return list
 }
 
-// present is a view of a volume's live content. The encoder verifies index hits against the previous point, so an entry
+// liveView is a view of a volume's live content. The encoder verifies index hits against the previous point, so an entry
 // for content that differs from that point merely fails to match.
-type present struct{ volume *intercept.Volume }
+type liveView struct{ volume *intercept.Volume }
 
 // ReadAt implements codec.View.
-func (p present) ReadAt(b []byte, off int64) error {
+func (p liveView) ReadAt(b []byte, off int64) error {
 	n := max(0, min(int64(len(b)), p.volume.Size()-off))
 	clear(b[n:])
 	return p.volume.Inspect(b[:n], off)
 }
 
 // DataFrom implements codec.Sparse.
-func (p present) DataFrom(off, end int64) int64 { return p.volume.DataFrom(off, end) }
+func (p liveView) DataFrom(off, end int64) int64 { return p.volume.DataFrom(off, end) }

@@ -45,10 +45,10 @@ func TestCopiesAfterRestart(t *testing.T) {
 // learned waits until the shipper's encoder knows all content.
 func (r *rig) learned() {
 	r.t.Helper()
-	l := r.ship.learner
+	l := r.ship.indexer
 	testenv.Until(r.t, "the encoder has scanned the volumes", func() bool {
-		l.using.Lock()
-		defer l.using.Unlock()
+		l.encoderLock.Lock()
+		defer l.encoderLock.Unlock()
 		return l.encoder.Scan(l.volumes(), 1) == nil
 	})
 }

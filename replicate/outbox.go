@@ -14,25 +14,25 @@ import (
 // first pack: if no other follows, that pack is sent with the commit, which saves a round trip. An outbox is used by one
 // goroutine.
 type outbox struct {
-	ctx   context.Context
-	puts  *errgroup.Group
-	send  func(ctx context.Context, p pack.Pack, on Loan) error
-	loans *loans      // nil: no deduplication
-	kept  []pack.Pack // the pack that is held back, at most one
-	begun bool        // an upload has started
-	again bool        // an earlier session may have uploaded packs of this epoch, so check before sending each
+	ctx      context.Context
+	puts     *errgroup.Group
+	send     func(ctx context.Context, p pack.Pack, on Loan) error
+	dedup    *epochDedup // nil: no deduplication
+	held     []pack.Pack // the pack that is held back, at most one
+	begun    bool        // an upload has started
+	resuming bool        // an earlier session may have uploaded packs of this epoch, so check before sending each
 
 	share *share
 }
 
 // newOutbox returns an outbox for one epoch. The caller must always call wait.
-func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint64, loans *loans, s *share) *outbox {
-	o, m := &outbox{share: s, loans: loans}, s.stages
+func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint64, loans *epochDedup, s *share) *outbox {
+	o, m := &outbox{share: s, dedup: loans}, s.stages
 	o.puts, o.ctx = errgroup.WithContext(ctx)
 	o.puts.SetLimit(putsInFlight)
 	o.send = func(ctx context.Context, p pack.Pack, on Loan) error {
 		return timed(ctx, m, func(ctx context.Context) error {
-			if o.again {
+			if o.resuming {
 				if has, err := to.HasPack(ctx, group, term, p.Ref); err == nil && has {
 					m.Spared(int64(p.Size))
 					return nil
@@ -58,16 +58,16 @@ func (o *outbox) put(p pack.Pack) error {
 	if o.ctx.Err() != nil {
 		return context.Cause(o.ctx)
 	}
-	if !o.begun && len(o.kept) == 0 && p.Size <= inlineBytesMax && len(p.Lent) == 0 {
-		o.kept = append(o.kept, p)
+	if !o.begun && len(o.held) == 0 && p.Size <= inlineBytesMax && len(p.Lent) == 0 {
+		o.held = append(o.held, p)
 		return nil
 	}
 	before := o.share.stages.Enter(stages.Sending) // while waiting for an upload slot
 	defer o.share.stages.Enter(before)
-	for _, k := range append(o.kept, p) {
+	for _, k := range append(o.held, p) {
 		var on Loan
 		if len(k.Lent) > 0 {
-			on, _ = o.loans.terms()
+			on, _ = o.dedup.terms()
 		}
 		end, err := o.share.send(o.ctx, int64(k.Size), !o.begun)
 		if err != nil {
@@ -79,7 +79,7 @@ func (o *outbox) put(p pack.Pack) error {
 			return o.send(o.ctx, k, on)
 		})
 	}
-	o.kept = nil
+	o.held = nil
 	return nil
 }
 
@@ -88,5 +88,5 @@ func (o *outbox) wait() ([]pack.Pack, error) {
 	if err := o.puts.Wait(); err != nil {
 		return nil, err
 	}
-	return o.kept, nil
+	return o.held, nil
 }

@@ -35,9 +35,9 @@ type pacer struct {
 // effort holds the packaging settings of an epoch. They stay fixed for that epoch, so that packs rebuilt after a broken
 // session equal those already sent.
 type effort struct {
-	pace   codec.Pace
-	bytes  int64 // size of the epoch
-	beside int64 // bytes of the same burst before and after the epoch
+	pace       codec.Pace
+	bytes      int64 // size of the epoch
+	burstBytes int64 // bytes of the same burst before and after the epoch
 }
 
 // choose returns the effort for the next epoch, which has the given size. slow means that packaging has been the
@@ -46,7 +46,7 @@ func (p *pacer) choose(bytes, backlog int64, slow bool) effort {
 	e := effort{bytes: bytes}
 	switch {
 	case bytes >= p.least && (backlog >= p.least || p.burst > 0):
-		e.pace, e.beside = p.pace, p.burst+backlog
+		e.pace, e.burstBytes = p.pace, p.burst+backlog
 	case slow:
 		e.pace = codec.Hurried
 	}

@@ -17,12 +17,12 @@ import (
 // packager turns a sealed epoch into packs and the commit that lists them. It keeps the state that outlives an epoch: the
 // encoder's index of earlier content and each volume's file-system map. It is used by one goroutine.
 type packager struct {
-	encoder *codec.Encoder
-	maps    map[ident.VolumeID]*classify.Map
-	ages    map[ident.VolumeID]int              // epochs since the map was read
-	learn   func(ident.VolumeID, *classify.Map) // passes a new map to the write path's tagger
-	steer   *steering
-	loans   *loans // for the current epoch; nil: no deduplication
+	encoder  *codec.Encoder
+	maps     map[ident.VolumeID]*classify.Map
+	ages     map[ident.VolumeID]int              // epochs since the map was read
+	learn    func(ident.VolumeID, *classify.Map) // passes a new map to the write path's tagger
+	settings *liveSettings
+	dedup    *epochDedup // for the current epoch; nil: no deduplication
 
 	encodings map[ident.VolumeID]codec.EncodingCounts // statistics of the last packaged epoch
 	scrambled map[ident.VolumeID]uint64               // bytes, also for the last epoch
@@ -35,12 +35,12 @@ const mapHeadBytes = 2 << 20
 // holds the state hashes at the previous point. The commit lists every volume of the group at the epoch's end.
 func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []intercept.EpochVolume, previous ident.Point, group ident.GroupID,
 	timeline ident.Timeline, states map[ident.VolumeID]leaf.State, put func(pack.Pack) error) (*chain.Commit, error) {
-	sensitivity, traced := p.steer.now()
+	sensitivity, traced := p.settings.current()
 	changes := make([]codec.VolumeChange, len(volumes))
 	for i, v := range volumes {
 		changes[i] = p.change(v, states[v.ID])
-		if p.loans != nil {
-			changes[i].Stored = p.loans.of(&changes[i])
+		if p.dedup != nil {
+			changes[i].Stored = p.dedup.forVolume(&changes[i])
 		}
 		if s, ok := sensitivity[v.ID]; ok {
 			changes[i].Sensitivity = &s
@@ -99,7 +99,7 @@ func (p *packager) change(v intercept.EpochVolume, state leaf.State) codec.Volum
 	for i, x := range v.Extents {
 		ch.Extents[i] = codec.Extent{Off: x.Off, Len: x.Len, Zero: x.Zero, Tag: x.Tag}
 	}
-	ch.Map = p.knowledge(v)
+	ch.Map = p.fileSystemMap(v)
 	return ch
 }
 
@@ -107,9 +107,9 @@ func (p *packager) change(v intercept.EpochVolume, state leaf.State) codec.Volum
 // changes its group descriptors in every epoch, and scanning its directories takes many reads.
 const mapEpochs = 16
 
-// knowledge returns the file-system map of v. It rereads the map if the epoch may have changed the layout, subject to
+// fileSystemMap returns the file-system map of v. It rereads the map if the epoch may have changed the layout, subject to
 // mapEpochs.
-func (p *packager) knowledge(v intercept.EpochVolume) *classify.Map {
+func (p *packager) fileSystemMap(v intercept.EpochVolume) *classify.Map {
 	m, known := p.maps[v.ID]
 	p.ages[v.ID]++
 	if known && (m.FileSystem() != "" && p.ages[v.ID] < mapEpochs || !touchesLayout(m, v.Extents)) {

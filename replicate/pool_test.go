@@ -192,7 +192,7 @@ func TestIndexIsGivenBackAndLearnedAgain(t *testing.T) {
 		r.learned()
 	}
 	write(file, 0)
-	l, budget := r.ship.learner, r.ship.opt.Pool.indexes
+	l, budget := r.ship.indexer, r.ship.opt.Pool.indexes
 	budget.mu.Lock()
 	budget.now = func() time.Time { return time.Now().Add(time.Hour) }
 	budget.mu.Unlock()
@@ -200,8 +200,8 @@ func TestIndexIsGivenBackAndLearnedAgain(t *testing.T) {
 	neighbour.touch()
 	neighbour.report(budget.bytes)
 	testenv.Until(t, "the index is dropped", func() bool {
-		l.using.Lock()
-		defer l.using.Unlock()
+		l.encoderLock.Lock()
+		defer l.encoderLock.Unlock()
 		return l.encoder.IndexMemory() == 0
 	})
 	neighbour.report(0)

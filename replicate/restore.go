@@ -78,8 +78,8 @@ func Continue(ctx context.Context, opt RestoreOptions, images map[string]string)
 	return session.Head, intercept.RestoreOn(opt.Dir, opt.Intercept, origin, byID)
 }
 
-// heads is implemented by a Provider that can describe a group without taking it over.
-type heads interface {
+// headReader is implemented by a Provider that can describe a group without taking it over.
+type headReader interface {
 	Head(ctx context.Context, group ident.GroupID) (Head, error)
 }
 
@@ -87,7 +87,7 @@ type heads interface {
 // that gateway. It refuses a group whose first sync is incomplete, because that would fence the gateway that has the only
 // full copy.
 func takeForRestore(ctx context.Context, opt RestoreOptions, holder ident.UUID) (Session, intercept.Origin, error) {
-	if p, ok := opt.Provider.(heads); ok {
+	if p, ok := opt.Provider.(headReader); ok {
 		h, err := p.Head(ctx, opt.Group)
 		if err == nil {
 			_, err = originOf(opt.Group, h.Point, h.Volumes)

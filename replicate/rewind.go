@@ -81,17 +81,17 @@ type Rewind struct {
 // returns ErrStateMismatch if the result would not have the point's state hash, which means that other ranges differ too.
 func (r *Rewind) Within(ctx context.Context, ranges []target.Range, now leaf.State) error {
 	err := r.compare(ctx, ranges, func(block uint64, have, want leaf.Leaf) { now = now.Replace(r.Was.Volume, block, have, want) })
-	return cmp.Or(err, r.reaches(now))
+	return cmp.Or(err, r.checkState(now))
 }
 
 // All compares and reverts the whole volume. It needs neither a list of changes nor the current state hash.
 func (r *Rewind) All(ctx context.Context) error {
 	var sum leaf.State
 	err := r.compare(ctx, []target.Range{{Len: r.Volume.Size()}}, func(block uint64, _, want leaf.Leaf) { sum = sum.Replace(r.Was.Volume, block, 0, want) })
-	return cmp.Or(err, r.reaches(sum))
+	return cmp.Or(err, r.checkState(sum))
 }
 
-func (r *Rewind) reaches(s leaf.State) error {
+func (r *Rewind) checkState(s leaf.State) error {
 	if s != r.Was.State {
 		return fmt.Errorf("%w: volume %s would have state %s, point %s has %s", ErrStateMismatch, r.Was.Name, s, r.Point, r.Was.State)
 	}
@@ -111,9 +111,9 @@ func (r *Rewind) compare(ctx context.Context, ranges []target.Range, seen func(b
 	var end int64 // of the current range, in bytes
 	comparison := blockdiff.Comparison{
 		Point: func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
-			return r.wanted(ctx, remote, first, count, blockdiff.Blocks(end))
+			return r.pointLeaves(ctx, remote, first, count, blockdiff.Blocks(end))
 		},
-		Other:       r.present(),
+		Other:       r.liveLeaves(),
 		BatchBlocks: readBytesMax / leaf.BlockSize,
 		Visit: func(first int64, want, have []leaf.Leaf) error {
 			for i := range want {
@@ -144,8 +144,8 @@ func (r *Rewind) compare(ctx context.Context, ranges []target.Range, seen func(b
 	return reads.Wait()
 }
 
-// wanted returns n leaves of the point, starting at block first. It prefetches leaves towards block end.
-func (r *Rewind) wanted(ctx context.Context, remote *remoteView, first, n, end int64) ([]leaf.Leaf, error) {
+// pointLeaves returns n leaves of the point, starting at block first. It prefetches leaves towards block end.
+func (r *Rewind) pointLeaves(ctx context.Context, remote *remoteView, first, n, end int64) ([]leaf.Leaf, error) {
 	if first < r.first || first+n > r.first+int64(len(r.leaves)) {
 		leaves, err := remote.leaves()(ctx, first, min(max(end-first, leavesAhead), leavesAtOnce))
 		if err != nil {
@@ -156,8 +156,8 @@ func (r *Rewind) wanted(ctx context.Context, remote *remoteView, first, n, end i
 	return r.leaves[first-r.first:][:n], ctx.Err()
 }
 
-// present returns the source of the live volume's leaves. A damaged range counts as different, so that it is rewritten.
-func (r *Rewind) present() blockdiff.Source {
+// liveLeaves returns the source of the live volume's leaves. A damaged range counts as different, so that it is rewritten.
+func (r *Rewind) liveLeaves() blockdiff.Source {
 	size := r.Volume.Size()
 	hashed := blockdiff.Hashed(r.Volume.Inspect, size, make([]byte, readBytesMax))
 	return func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {

@@ -35,35 +35,35 @@ func (s *Shipper) open(ctx context.Context) (term uint64, err error) {
 	if err != nil {
 		return 0, fmt.Errorf("opening a session: %w", err)
 	}
-	s.format, s.borrowing.off = session.FormatMax, false
+	s.format, s.dedup.off = session.FormatMax, false
 	before := s.term
 	if err := s.adopt(session); err != nil {
 		return 0, err
 	}
 	if err := s.reconcile(session); err != nil {
-		back := errors.Is(err, rpc.ErrHistory) && wentBack(session, ledger.Committed, before)
+		back := errors.Is(err, rpc.ErrHistory) && rolledBack(session, ledger.Committed, before)
 		if !back && (s.act != Overwrite || !errors.Is(err, rpc.ErrHistory) && !errors.Is(err, ErrStateMismatch)) {
 			return 0, err
 		}
-		if back && s.over == nil {
-			s.clusterWentBack(session.Head, ledger.Committed)
+		if back && s.overwriting == nil {
+			s.clusterRolledBack(session.Head, ledger.Committed)
 			s.drop() // the current epoch builds on a point that the cluster has lost
 		}
 		return session.Term, s.replace(ctx, session)
 	}
-	return session.Term, s.acted()
+	return session.Term, s.finishAct()
 }
 
-// wentBack reports whether a cluster that granted the session was rolled back to an earlier state. That is the case if
+// rolledBack reports whether a cluster that granted the session was rolled back to an earlier state. That is the case if
 // its head is one of this gateway's earlier points, or if it grants a term a second time. No other gateway has written
 // then.
-func wentBack(session Session, committed ident.Point, term uint64) bool {
+func rolledBack(session Session, committed ident.Point, term uint64) bool {
 	return session.Head.Behind(committed) || session.Term <= term
 }
 
-// clusterWentBack records, logs and reports a rollback of the cluster. Hosts continue to write, and the data that the
+// clusterRolledBack records, logs and reports a rollback of the cluster. Hosts continue to write, and the data that the
 // cluster lacks is sent again.
-func (s *Shipper) clusterWentBack(head, committed ident.Point) {
+func (s *Shipper) clusterRolledBack(head, committed ident.Point) {
 	s.mu.Lock()
 	s.mu.status.WentBack = &WentBack{At: time.Now(), Head: head, Committed: committed}
 	s.mu.Unlock()
@@ -114,7 +114,7 @@ func (s *Shipper) reconcile(session Session) error {
 	case s.current != nil && s.current.sent && session.Head == s.current.point:
 		if s.current.commit == nil { // the commit was discarded after the provider reported missing packs
 			s.drop()
-			s.over = nil
+			s.overwriting = nil
 			return s.reconcile(session)
 		}
 		return s.committed(0)

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// briefBytes is the size up to which a piece does not queue behind another group's long piece, because a flush may be
+	// smallPieceBytes is the size up to which a piece does not queue behind another group's long piece, because a flush may be
 	// waiting for it.
-	briefBytes = 1 << 20
+	smallPieceBytes = 1 << 20
 
 	// stallTime is how long a group keeps its link slots while none of its bytes get through.
 	stallTime = time.Second
@@ -26,10 +26,10 @@ const (
 type share struct {
 	buffers, workers, link *fair.Share
 
-	pool    *Pool
-	limited func() bool
-	carried func() int64 // nil: not known
-	stages  *stages.Meter
+	pool      *Pool
+	limited   func() bool
+	linkBytes func() int64 // nil: not known
+	stages    *stages.Meter
 }
 
 var _ codec.Crew = (*share)(nil)
@@ -49,7 +49,7 @@ func (s *Shipper) SetWeight(weight int) {
 	for _, f := range []*fair.Share{s.share.buffers, s.share.workers, s.share.link} {
 		f.SetWeight(weight)
 	}
-	s.learner.memory.setWeight(weight)
+	s.indexer.memory.setWeight(weight)
 }
 
 // Width implements codec.Crew.
@@ -60,7 +60,7 @@ func (s *share) Start(ctx context.Context, bytes int64, work func()) (free func(
 	if s.pool.link.Crowded() { // buffers are then held up by the link, so count the wait as link time
 		defer s.stages.Await()()
 	}
-	if free, err = s.buffers.Take(ctx, min(bytes, codec.PieceMemory), bytes <= briefBytes); err != nil {
+	if free, err = s.buffers.Take(ctx, min(bytes, codec.PieceMemory), bytes <= smallPieceBytes); err != nil {
 		return nil, err
 	}
 	goBackground(func() {
@@ -74,7 +74,7 @@ func (s *share) Start(ctx context.Context, bytes int64, work func()) (free func(
 // Turn implements codec.Crew. The group is charged for the CPU time that the turn uses.
 func (s *share) Turn(ctx context.Context, bytes int64) (func(), error) {
 	rest := s.stages.Work()
-	end, err := s.workers.Take(ctx, 0, bytes <= briefBytes)
+	end, err := s.workers.Take(ctx, 0, bytes <= smallPieceBytes)
 	if err != nil {
 		rest()
 		return nil, err
@@ -96,27 +96,27 @@ func (s *share) send(ctx context.Context, bytes int64, first bool) (end func(), 
 		return func() {}, nil
 	}
 	leave, err := s.link.Take(ctx, bytes, first)
-	if err != nil || s.carried == nil {
+	if err != nil || s.linkBytes == nil {
 		return leave, err
 	}
 	answered := make(chan struct{})
 	go func() {
 		defer leave()
-		s.whileCarried(answered)
+		s.waitForLink(answered)
 	}()
 	return func() { close(answered) }, nil
 }
 
-// whileCarried blocks until the upload is answered or is no longer waiting for the link, for example because the group's
+// waitForLink blocks until the upload is answered or is no longer waiting for the link, for example because the group's
 // nodes lack a quorum.
-func (s *share) whileCarried(answered <-chan struct{}) {
-	for before := s.carried(); ; {
+func (s *share) waitForLink(answered <-chan struct{}) {
+	for before := s.linkBytes(); ; {
 		select {
 		case <-answered:
 			return
 		case <-time.After(stallTime):
 		}
-		now := s.carried()
+		now := s.linkBytes()
 		if now <= before || s.limited() {
 			return
 		}

@@ -37,7 +37,7 @@ type shipment struct {
 }
 
 // packing tracks the encoding of a shipment and the upload of its packs. Until done is closed, its goroutine owns the
-// packager and Shipper.borrowing.
+// packager and Shipper.dedup.
 type packing struct {
 	out    *outbox
 	cancel context.CancelFunc
@@ -65,8 +65,8 @@ func (h *shipment) abandon() {
 
 // begin makes e the current epoch and locks the encoder until release.
 func (s *Shipper) begin(e *intercept.Epoch) {
-	s.learner.memory.touch()
-	s.learner.using.Lock()
+	s.indexer.memory.touch()
+	s.indexer.encoderLock.Lock()
 	s.current = &shipment{epoch: e, effort: s.effortOf(e)}
 }
 
@@ -77,8 +77,8 @@ func (s *Shipper) effortOf(epochs ...*intercept.Epoch) effort {
 
 func (s *Shipper) release() {
 	s.current = nil
-	s.learner.memory.touch()
-	s.learner.unlock()
+	s.indexer.memory.touch()
+	s.indexer.unlock()
 }
 
 // drop gives the current epoch back to the write path. If its commit may have been sent, the next session finds out
@@ -101,10 +101,10 @@ func (s *Shipper) prepare(ctx context.Context, term uint64) error {
 	h := s.current
 	switch ledger := s.opt.Group.Ledger(); {
 	case h.packing != nil:
-	case s.over == nil:
+	case s.overwriting == nil:
 		s.pack(ctx, h, s.packager, term, h.epoch.Volumes(), ledger.Committed, ledger.States)
 	default:
-		if err := s.packOver(ctx, term); err != nil {
+		if err := s.packOverwrite(ctx, term); err != nil {
 			return err
 		}
 	}
@@ -126,13 +126,13 @@ func (s *Shipper) prepare(ctx context.Context, term uint64) error {
 func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint64, volumes []intercept.EpochVolume, previous ident.Point,
 	states map[ident.VolumeID]leaf.State) {
 	group := s.opt.Group
-	p.encoder.SetPace(h.effort.pace, h.effort.beside)
+	p.encoder.SetPace(h.effort.pace, h.effort.burstBytes)
 	p.encoder.WriteUpTo(s.format)
-	p.loans = s.borrow(term, dataBytes(volumes))
+	p.dedup = s.startDedup(term, dataBytes(volumes))
 	ctx, cancel := context.WithCancel(ctx)
-	k := &packing{out: newOutbox(ctx, s.opt.Provider, group.ID(), term, p.loans, s.share), cancel: cancel, done: make(chan struct{})}
-	volumes = s.withStandIns(k.out.ctx, volumes, previous)
-	k.out.again, h.packing, h.accept = s.again, k, p.encoder.Accept
+	k := &packing{out: newOutbox(ctx, s.opt.Provider, group.ID(), term, p.dedup, s.share), cancel: cancel, done: make(chan struct{})}
+	volumes = s.withFallbacks(k.out.ctx, volumes, previous)
+	k.out.resuming, h.packing, h.accept = s.resuming, k, p.encoder.Accept
 	s.stages.Enter(stages.Packaging)
 	s.stages.Begin(hostBytes(h.epoch), s.opt.Carried)
 	put := func(made pack.Pack) error {
@@ -143,7 +143,7 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 		defer close(k.done)
 		k.commit, k.err = p.pack(k.out.ctx, h.epoch, volumes, previous, group.ID(), group.Timeline(), states, put)
 		h.encodings, h.scrambled = p.encodings, p.scrambled
-		s.borrowing.learn(p.loans)
+		s.dedup.record(p.dedup)
 		s.stages.Enter(stages.Sending)
 	}()
 }
@@ -182,7 +182,7 @@ func (s *Shipper) commit(ctx context.Context, term uint64) error {
 		// The commit certainly did not happen. Rebuild the packs. They may differ, so the intent to commit is recorded
 		// again too.
 		s.dropAhead()
-		h.commit, h.inline, s.again = nil, nil, false
+		h.commit, h.inline, s.resuming = nil, nil, false
 		return s.prepare(ctx, term)
 	}
 	if err != nil {
@@ -213,14 +213,14 @@ func (s *Shipper) committed(number uint64) error {
 	}
 	s.pacer.committed(h.effort, h.commit.PackBytes(), end(hostBytes(h.epoch), h.commit.PackBytes()))
 	h.epoch.Release()
-	s.over, s.again, s.returned = nil, false, false
-	err := s.goOn()
-	s.learner.committed()
+	s.overwriting, s.resuming, s.returned = nil, false, false
+	err := s.advanceShipment()
+	s.indexer.committed()
 	s.mu.Lock()
 	s.mu.status.add(h.commit, number)
 	s.mu.status.addEncodings(h.encodings)
 	s.mu.status.addScrambled(h.scrambled)
 	s.mu.shown = nil
 	s.mu.Unlock()
-	return cmp.Or(s.acted(), err)
+	return cmp.Or(s.finishAct(), err)
 }

@@ -49,27 +49,27 @@ type Options struct {
 // failure it compares the head that the new session reports with the write path's ledger, which names the one epoch whose
 // commit may have been sent.
 type Shipper struct {
-	opt       Options
-	share     *share
-	packager  *packager
-	steering  *steering
-	stages    *stages.Meter
-	borrowing borrowing
-	pacer     pacer
-	learner   *learner
-	retry     chan struct{} // signalled by Retry to leave the Blocked state
-	began     time.Time
+	opt      Options
+	share    *share
+	packager *packager
+	settings *liveSettings
+	stages   *stages.Meter
+	dedup    dedupPolicy
+	pacer    pacer
+	indexer  *indexer
+	retry    chan struct{} // signalled by Retry to leave the Blocked state
+	began    time.Time
 
 	// current is the epoch being shipped; it outlives a broken session. Owned by Run, as are act and over.
-	// Invariant: while current is not nil, Run holds learner.using.
-	current  *shipment
-	ahead    *shipment // the shipment after current; dropped when the session ends; nil: none
-	act      Act
-	term     uint64    // term of the last session
-	format   uint32    // newest pack format that the session's provider can decode
-	over     *replaced // the head that the current epoch overwrites instead of continuing; nil: none
-	again    bool      // an earlier session may have uploaded packs of the next epoch to ship
-	returned bool      // an epoch was refused and returned, and no point has been committed since
+	// Invariant: while current is not nil, Run holds indexer.encoderLock.
+	current     *shipment
+	ahead       *shipment // the shipment after current; dropped when the session ends; nil: none
+	act         Act
+	term        uint64           // term of the last session
+	format      uint32           // newest pack format that the session's provider can decode
+	overwriting *overwrittenHead // the head that the current epoch overwrites instead of continuing; nil: none
+	resuming    bool             // an earlier session may have uploaded packs of the next epoch to ship
+	returned    bool             // an epoch was refused and returned, and no point has been committed since
 
 	mu struct {
 		sync.Mutex
@@ -93,31 +93,31 @@ func NewShipper(opt Options) *Shipper {
 		opt.Pool = NewPool(PoolOptions{})
 	}
 	if opt.Codec.WarmBytes == 0 {
-		opt.Codec.WarmBytes = -1 // the learner fills the index in the background, so packaging never waits for that
+		opt.Codec.WarmBytes = -1 // the indexer fills the index in the background, so packaging never waits for that
 	}
 	s := &Shipper{opt: opt, pacer: pacer{least: burstMin},
-		steering: &steering{}, stages: stages.NewMeter(time.Now), act: opt.Act, term: opt.Term, retry: make(chan struct{}, 1), began: time.Now(), again: true}
+		settings: &liveSettings{}, stages: stages.NewMeter(time.Now), act: opt.Act, term: opt.Term, retry: make(chan struct{}, 1), began: time.Now(), resuming: true}
 	s.share = newShare(opt, s.stages)
 	if !opt.SendAll {
-		s.borrowing.lender, _ = opt.Provider.(Lender)
+		s.dedup.lender, _ = opt.Provider.(Lender)
 	}
 	s.opt.Codec.Crew = s.share
 	s.packager = &packager{
-		encoder: codec.NewEncoder(s.opt.Codec),
-		maps:    make(map[ident.VolumeID]*classify.Map),
-		ages:    make(map[ident.VolumeID]int),
-		learn:   s.teach,
-		steer:   s.steering,
+		encoder:  codec.NewEncoder(s.opt.Codec),
+		maps:     make(map[ident.VolumeID]*classify.Map),
+		ages:     make(map[ident.VolumeID]int),
+		learn:    s.publishMap,
+		settings: s.settings,
 	}
-	s.learner = newLearner(opt.Group, s.packager.encoder, opt.Pool.indexes.claim(), opt.Logger)
+	s.indexer = newIndexer(opt.Group, s.packager.encoder, opt.Pool.indexes.claim(), opt.Logger)
 	s.SetWeight(opt.Weight)
 	s.mu.status = Status{State: Connecting, Cluster: opt.Cluster, Head: opt.Group.Ledger().Committed,
 		Volumes: make(map[ident.VolumeID]codec.ClassCounts), Encodings: make(map[ident.VolumeID]codec.EncodingCounts), Scrambled: make(map[ident.VolumeID]uint64)}
 	return s
 }
 
-// teach passes a volume's file-system map to the write path's tagger.
-func (s *Shipper) teach(id ident.VolumeID, m *classify.Map) {
+// publishMap passes a volume's file-system map to the write path's tagger.
+func (s *Shipper) publishMap(id ident.VolumeID, m *classify.Map) {
 	for _, v := range s.opt.Group.Volumes() {
 		if v.ID() == id {
 			v.Tagger().Learn(m)
@@ -167,7 +167,7 @@ func (s *Shipper) setState(state State, reason error) {
 func (s *Shipper) Run(ctx context.Context) error {
 	s.opt.Pool.running.Add(1)
 	defer s.opt.Pool.running.Add(-1)
-	defer s.learn(ctx)()
+	defer s.startIndexer(ctx)()
 	defer s.drop()
 	delay := reconnectDelayMin
 	for {
@@ -186,7 +186,7 @@ func (s *Shipper) Run(ctx context.Context) error {
 		case s.opt.Group.Err() != nil:
 			s.setState(Stopped, err)
 			return fmt.Errorf("group %s: %w", s.opt.GroupName, s.opt.Group.Err())
-		case otherHistory(err):
+		case diverged(err):
 			s.opt.Group.Fence(err)
 			s.setState(Blocked, err)
 			s.opt.Logger.Error("the group is read-only until an operator decides", "group", s.opt.GroupName, "reason", err)
@@ -200,8 +200,8 @@ func (s *Shipper) Run(ctx context.Context) error {
 			}
 			continue
 		}
-		s.again = true
-		if (errors.Is(err, rpc.ErrFull) || damaged(err)) && s.current != nil && !s.current.sent && s.over == nil {
+		s.resuming = true
+		if (errors.Is(err, rpc.ErrFull) || damaged(err)) && s.current != nil && !s.current.sent && s.overwriting == nil {
 			s.returned = true
 			s.drop() // hosts may discard or overwrite data, so merged with later writes the epoch may fit or avoid the damage
 		}
@@ -243,8 +243,8 @@ func (s *Shipper) noteDamage(err error) {
 	}
 }
 
-// otherHistory reports whether err means that the group's history has diverged from the cluster's.
-func otherHistory(err error) bool {
+// diverged reports whether err means that the group's history has diverged from the cluster's.
+func diverged(err error) bool {
 	for _, e := range []error{rpc.ErrOwned, rpc.ErrForeign, rpc.ErrHistory, rpc.ErrFork, rpc.ErrOtherGroup} {
 		if errors.Is(err, e) {
 			return true
@@ -258,13 +258,13 @@ func needsOperator(err error) bool {
 	return errors.Is(err, ErrStateMismatch) || errors.Is(err, rpc.ErrForgotten)
 }
 
-// learn starts the learner and returns a function that stops it and waits for it.
-func (s *Shipper) learn(ctx context.Context) (end func()) {
+// startIndexer starts the indexer and returns a function that stops it and waits for it.
+func (s *Shipper) startIndexer(ctx context.Context) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		s.learner.run(ctx)
+		s.indexer.run(ctx)
 	}()
 	return func() { cancel(); <-ended }
 }
@@ -317,7 +317,7 @@ func (s *Shipper) next(ctx context.Context, term uint64) (*intercept.Epoch, erro
 			return nil, fmt.Errorf("next epoch: %w", err)
 		}
 		var head ident.Point
-		if s.over == nil { // during an overwrite the cluster is known to have a different head
+		if s.overwriting == nil { // during an overwrite the cluster is known to have a different head
 			head = s.opt.Group.Ledger().Committed
 		}
 		if err := s.opt.Provider.CheckSession(ctx, s.opt.Group.ID(), term, head); err != nil {

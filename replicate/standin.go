@@ -21,20 +21,20 @@ const DamageAdvice = "look at the gateway's disk; that range is lost, and replic
 // damaged reports whether err means that the gateway's copy of some content is damaged.
 func damaged(err error) bool { return errors.As(err, new(*target.MediumError)) }
 
-// standIn is a view of an epoch's volume that falls back to the provider's previous point where the gateway's copy is
+// fallbackView is a view of an epoch's volume that falls back to the provider's previous point where the gateway's copy is
 // damaged. Packaging reads the content that a write replaces, so without it a write to a single damaged block would stop
 // replication.
-type standIn struct {
+type fallbackView struct {
 	intercept.View
 	codec.Sparse
-	previous *remoteView
-	written  []intercept.Extent // ranges written since the previous point; only the gateway has them
-	tell     func(damage error)
+	previous  *remoteView
+	written   []intercept.Extent // ranges written since the previous point; only the gateway has them
+	logDamage func(damage error)
 }
 
-// withStandIns returns volumes with their views wrapped in standIns that fall back to the point previous.
-func (s *Shipper) withStandIns(ctx context.Context, volumes []intercept.EpochVolume, previous ident.Point) []intercept.EpochVolume {
-	if s.opt.Content == nil || s.over != nil {
+// withFallbacks returns volumes with their views wrapped in standIns that fall back to the point previous.
+func (s *Shipper) withFallbacks(ctx context.Context, volumes []intercept.EpochVolume, previous ident.Point) []intercept.EpochVolume {
+	if s.opt.Content == nil || s.overwriting != nil {
 		return volumes
 	}
 	volumes = slices.Clone(volumes)
@@ -47,13 +47,13 @@ func (s *Shipper) withStandIns(ctx context.Context, volumes []intercept.EpochVol
 					"group", s.opt.GroupName, "volume", v.Name, "reason", damage)
 			})
 		}
-		v.Old = &standIn{v.Old, v.Old.(codec.Sparse), remote, nil, tell}
-		v.New = &standIn{v.New, v.New.(codec.Sparse), remote, v.Extents, tell}
+		v.Old = &fallbackView{v.Old, v.Old.(codec.Sparse), remote, nil, tell}
+		v.New = &fallbackView{v.New, v.New.(codec.Sparse), remote, v.Extents, tell}
 	}
 	return volumes
 }
 
-func (v *standIn) ReadAt(p []byte, off int64) error {
+func (v *fallbackView) ReadAt(p []byte, off int64) error {
 	damage := v.View.ReadAt(p, off)
 	if damage == nil || !damaged(damage) {
 		return damage
@@ -74,6 +74,6 @@ func (v *standIn) ReadAt(p []byte, off int64) error {
 			return err
 		}
 	}
-	v.tell(damage)
+	v.logDamage(damage)
 	return nil
 }

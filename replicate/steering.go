@@ -10,8 +10,8 @@ import (
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-// steering holds the packager settings that an operator can change at run time.
-type steering struct {
+// liveSettings holds the packager settings that an operator can change at run time.
+type liveSettings struct {
 	mu          sync.Mutex
 	sensitivity map[ident.VolumeID]codec.Sensitivity
 	trace       *trace.Writer
@@ -20,18 +20,18 @@ type steering struct {
 // SetSensitivity sets the packaging effort for the volumes in m, starting with the next epoch. Other volumes use the
 // sensitivity in Options.Codec. It is safe for concurrent use.
 func (s *Shipper) SetSensitivity(m map[ident.VolumeID]codec.Sensitivity) {
-	s.steering.mu.Lock()
-	defer s.steering.mu.Unlock()
-	s.steering.sensitivity = maps.Clone(m)
+	s.settings.mu.Lock()
+	defer s.settings.mu.Unlock()
+	s.settings.sensitivity = maps.Clone(m)
 }
 
 // Trace records the packaging decisions of the following epochs in w, or stops tracing if w is nil. Tracing tries every
 // possible answer, which multiplies the CPU time of packaging. Trace is safe for concurrent use. An epoch that is being
 // packaged when Trace returns may still use the previous Writer.
 func (s *Shipper) Trace(w *trace.Writer) {
-	s.steering.mu.Lock()
-	defer s.steering.mu.Unlock()
-	s.steering.trace = w
+	s.settings.mu.Lock()
+	defer s.settings.mu.Unlock()
+	s.settings.trace = w
 }
 
 // Decisions returns up to limit recent packaging decisions for chunks of volume v in [off, off+n), newest first. It is
@@ -49,8 +49,8 @@ func (s *Shipper) Spent(v ident.VolumeID) (list []codec.Spent, rest codec.Spent)
 // Since returns the time at which the Shipper was created and Spent began to count.
 func (s *Shipper) Since() time.Time { return s.began }
 
-// now returns the settings for one epoch.
-func (s *steering) now() (map[ident.VolumeID]codec.Sensitivity, *trace.Writer) {
+// current returns the settings for one epoch.
+func (s *liveSettings) current() (map[ident.VolumeID]codec.Sensitivity, *trace.Writer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.sensitivity, s.trace

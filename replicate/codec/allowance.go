@@ -5,25 +5,25 @@ package codec
 // skipped without lookups.
 const (
 	readCost      = 8 << 10 // cost of trying one candidate location
-	foundWorth    = 16      // credit for each matched byte
-	allowanceMost = 16 * readCost
+	matchCredit   = 16      // credit for each matched byte
+	readBudgetMax = 16 * readCost
 )
 
-// allowance limits reads of old content during index lookups. Matches earn credit for reads, and a deficit is paid off by
-// skipping new content. A long copy is still found in full, because matches are extended backwards. The allowance depends
+// readBudget limits reads of old content during index lookups. Matches earn credit for reads, and a deficit is paid off by
+// skipping new content. A long copy is still found in full, because matches are extended backwards. The budget depends
 // only on content, which keeps the packs deterministic.
-type allowance struct {
+type readBudget struct {
 	on   bool
 	left int
 }
 
-// settle accounts for a lookup that read the given number of locations and matched n bytes. It returns the number of
+// charge accounts for a lookup that read the given number of locations and matched n bytes. It returns the number of
 // bytes to skip.
-func (a *allowance) settle(reads, n int) (leap int) {
+func (a *readBudget) charge(reads, n int) (skip int) {
 	if !a.on {
 		return 0
 	}
-	a.left = min(a.left+n*foundWorth-reads*readCost, allowanceMost)
-	leap, a.left = max(0, -a.left), max(0, a.left)
-	return leap
+	a.left = min(a.left+n*matchCredit-reads*readCost, readBudgetMax)
+	skip, a.left = max(0, -a.left), max(0, a.left)
+	return skip
 }

@@ -88,11 +88,11 @@ func TestOnlyTheSearchPays(t *testing.T) {
 	j := &job{epoch: ep}
 	j.begin()
 	defer j.release()
-	j.matcher.allowance.on = true
+	j.matcher.readBudget.on = true
 	if known := j.matcher.known(&window{new: old[100:]}, 0, windowBytes/2); known == 0 {
 		t.Fatal("nothing of a copy is known")
 	}
-	if leap := j.matcher.allowance.settle(0, 0); leap > 0 {
+	if leap := j.matcher.readBudget.charge(0, 0); leap > 0 {
 		t.Errorf("%d bytes are leapt over", leap)
 	}
 }

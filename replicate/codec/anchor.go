@@ -71,43 +71,43 @@ type anchor struct {
 // content contains a whole sub-block of earlier content, at any alignment, that sub-block's peak is therefore among them.
 // Anchors are computed lazily, a part of the chunk at a time, because other matches often cover most of a chunk.
 type anchors struct {
-	list   []anchor
-	head   int                            // first unvisited entry of list
-	picks  [anchorStep]uint32             // the pick of each position in the searched range
-	groups [anchorStep / pickGroup]uint32 // the maximum of each group of pickGroup picks
-	upto   int                            // the next search begins here
-	done   int                            // anchors before this offset were visited or skipped
-	work   int                            // total bytes searched
-	vain   int                            // bytes searched since the last match
-	all    bool                           // never skip content, however long there has been no match
-	raw    bool                           // the preceding data was incompressible, so skip further
-	met    uint32
+	list      []anchor
+	head      int                            // first unvisited entry of list
+	picks     [anchorStep]uint32             // the pick of each position in the searched range
+	groups    [anchorStep / pickGroup]uint32 // the maximum of each group of pickGroup picks
+	upto      int                            // the next search begins here
+	done      int                            // anchors before this offset were visited or skipped
+	work      int                            // total bytes searched
+	unmatched int                            // bytes searched since the last match
+	all       bool                           // never skip content, however long there has been no match
+	raw       bool                           // the preceding data was incompressible, so skip further
+	sink      uint32
 }
 
 // anchorStep is the number of bytes searched at a time. After that many bytes without a match, only samples are searched,
-// with growing gaps of at most leapMax, or leapRaw in incompressible data. A copy that is longer than the gap plus three
+// with growing gaps of at most skipMax, or skipRaw in incompressible data. A copy that is longer than the gap plus three
 // sub-blocks is still found, including its beginning.
 const (
-	anchorStep = 16 << 10
-	leapMax    = 4 << 10
-	leapRaw    = 16 << 10
-	leapShare  = 8 // the gap is 1/leapShare of the bytes searched without a match
+	anchorStep  = 16 << 10
+	skipMax     = 4 << 10
+	skipRaw     = 16 << 10
+	skipDivisor = 8 // the gap is 1/skipDivisor of the bytes searched without a match
 )
 
-// start begins a chunk at offset at. vain is the number of preceding bytes that were searched without a match.
-func (x *anchors) start(at, vain int) {
-	x.list, x.head, x.upto, x.done, x.vain = x.list[:0], 0, at, at, vain
+// start begins a chunk at offset at. unmatched is the number of preceding bytes that were searched without a match.
+func (x *anchors) start(at, unmatched int) {
+	x.list, x.head, x.upto, x.done, x.unmatched = x.list[:0], 0, at, at, unmatched
 }
 
 // skip drops the anchors before at, which is the end of a match.
 func (x *anchors) skip(at int) {
 	x.done = max(x.done, at)
 	x.upto = max(x.upto, at)
-	x.vain = 0
+	x.unmatched = 0
 }
 
-// leap drops the anchors before at, without counting that as a match.
-func (x *anchors) leap(at int) { x.done, x.upto = max(x.done, at), max(x.upto, at) }
+// dropBefore drops the anchors before at, without counting that as a match.
+func (x *anchors) dropBefore(at int) { x.done, x.upto = max(x.done, at), max(x.upto, at) }
 
 // next returns the first unvisited anchor. If none is buffered, it searches content[:b] until the search has passed p. If
 // there is still none, it returns an anchor at math.MaxInt.
@@ -121,23 +121,23 @@ func (x *anchors) next(content []byte, p, b int, known *index) anchor {
 		}
 		lo := x.upto
 		hi := min(b, lo+anchorStep)
-		if x.vain >= anchorStep && !x.all {
+		if x.unmatched >= anchorStep && !x.all {
 			hi = min(b, lo+2*sub)
 		}
 		if lo > p || hi-lo < anchorBytes {
 			return anchor{at: math.MaxInt}
 		}
 		x.search(content[lo:hi], lo, sub)
-		x.met = known.meet(x.list)
+		x.sink = known.preload(x.list)
 		x.upto = hi - sub + 1
-		if x.vain >= anchorStep && !x.all {
-			leap := leapMax
+		if x.unmatched >= anchorStep && !x.all {
+			skip := skipMax
 			if x.raw {
-				leap = leapRaw
+				skip = skipRaw
 			}
-			x.upto = hi + min(leap, (x.vain-anchorStep)/leapShare)
+			x.upto = hi + min(skip, (x.unmatched-anchorStep)/skipDivisor)
 		}
-		x.vain += hi - lo
+		x.unmatched += hi - lo
 		if hi == b {
 			x.upto = hi
 		}

@@ -15,7 +15,7 @@ func (j *job) volume(ctx context.Context, in stretch) error {
 			return err
 		}
 		j.sensitivity = s
-		j.thoroughly()
+		j.applySensitivity()
 	}
 	for xs := c.Within(in.off, in.end); len(xs) > 0; {
 		lo, hi, n := joined(xs)
@@ -27,8 +27,8 @@ func (j *job) volume(ctx context.Context, in stretch) error {
 	return j.closeZeroes(i, pass)
 }
 
-// thoroughly configures whether the searches may skip content, according to the sensitivity.
-func (j *job) thoroughly() {
+// applySensitivity configures whether the searches may skip content, according to the sensitivity.
+func (j *job) applySensitivity() {
 	all := j.sensitivity == Thorough || j.enc.opt.TryAll
 	j.matcher.anchors.all, j.unpacker.matcher.anchors.all = all, all
 	j.matcher.anchors.raw = false
@@ -89,7 +89,7 @@ func (j *job) blockRun(ctx context.Context, i, pass int, at, end int64) error {
 func (j *job) window(i, pass int, off int64, n int, more bool) (int, error) {
 	c := &j.changes[i]
 	w := &window{volume: j.frame.number(c.Volume), off: off, old: j.old[:n]}
-	j.allot(w, n)
+	j.allocate(w, n)
 	if err := j.look(c, w, pass == passMeta); err != nil {
 		return 0, err
 	}
@@ -98,7 +98,7 @@ func (j *job) window(i, pass int, off int64, n int, more bool) (int, error) {
 		joinRuns(j.blocks)
 	}
 	w.blocks = j.blocks
-	j.lookLent(i, w)
+	j.markDeduplicated(i, w)
 	from := 0
 	for from < len(w.blocks) {
 		to := from + 1
@@ -118,11 +118,11 @@ func (j *job) window(i, pass int, off int64, n int, more bool) (int, error) {
 	return from * blockSize, nil
 }
 
-// allot provides w with a buffer for n bytes of new content. If the previous window consisted only of data blocks, it
+// allocate provides w with a buffer for n bytes of new content. If the previous window consisted only of data blocks, it
 // uses the memory of the results stream directly, which saves a copy.
-func (j *job) allot(w *window, n int) {
+func (j *job) allocate(w *window, n int) {
 	if !j.mixed {
-		w.new = j.made.room(n)
+		w.new = j.results.nextBuffer(n)
 	}
 	if w.inStream = w.new != nil; !w.inStream {
 		w.new = j.new[:n]
@@ -167,7 +167,7 @@ func (j *job) look(c *VolumeChange, w *window, meta bool) error {
 // sameChunk reports whether block to can continue the chunk that starts at block from.
 func (j *job) sameChunk(from, to int) bool {
 	a, b := &j.blocks[from], &j.blocks[to]
-	return a.unchanged == b.unchanged && a.class == b.class && a.lent == b.lent
+	return a.unchanged == b.unchanged && a.class == b.class && a.deduplicated == b.deduplicated
 }
 
 // tally adds blocks, the first of which is at off, to the volume's state and counts.
@@ -201,7 +201,7 @@ func (n *notice) add(off, end, blocks int64) {
 // block so that the remainder is encoded with the next window.
 func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, error) {
 	first := &j.blocks[from]
-	j.gone = j.seen + int64(to)*blockSize
+	j.doneBytes = j.seen + int64(to)*blockSize
 	switch {
 	case first.unchanged:
 		return to, nil
@@ -211,8 +211,8 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 	if err := j.closeZeroes(i, pass); err != nil {
 		return 0, err
 	}
-	if first.lent {
-		j.borrow(i, w, from, to)
+	if first.deduplicated {
+		j.deduplicate(i, w, from, to)
 		return to, j.grown(int64((to - from) * blockSize))
 	}
 	a, b := j.bounds(i, w, from, to)
@@ -248,7 +248,7 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 		matches = j.fs.extInodes(i, w, a, b, j.fs.logItems(i, w, a, b, matches))
 	}
 	j.fs.noteLog(i, w, from, to)
-	j.pastOf(j.changes[i].Volume)[pass].remember(level, b-a, matches)
+	j.hitRatesOf(j.changes[i].Volume)[pass].update(level, b-a, matches)
 	if pass == passData && j.looksDeep(&j.changes[i]) {
 		matches = j.slices(i, w, a, b, j.rows.cover(w, a, b, matches))
 	}
@@ -270,10 +270,10 @@ func (j *job) chooseSearch(i, pass int, w *window, from, to, a, b int, more bool
 			opt.Recorder.RunSample(&x, &out)
 		}
 		if opt.TryAll {
-			level = engine.Search(fewest(out[:]))
+			level = engine.Search(smallestAnswer(out[:]))
 		}
 	}
-	j.matcher.level, j.matcher.allowance.on = level, j.pace() == rushed
+	j.matcher.level, j.matcher.readBudget.on = level, j.pace() == rushed
 	j.traits, j.answer = x, level
 	return level
 }

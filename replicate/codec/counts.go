@@ -59,7 +59,7 @@ func encodingOf(n int, matches []match, raw bool) Encoding {
 		switch {
 		case m.op == opInner:
 			bytes[EncodedStream] += m.n
-		case m.op == opNear && m.from.volume == made:
+		case m.op == opNear && m.from.volume == resultsVolume:
 			bytes[EncodedRepeat] += m.n
 		case m.op == opNear:
 			bytes[EncodedCopy] += m.n

@@ -20,14 +20,14 @@ type cursor struct {
 	good int   // window offset of the end of the last match from this origin
 }
 
-// aim points the cursor at another origin and discards its buffer.
-func (c *cursor) aim(from origin, view View, base int64) {
+// setOrigin points the cursor at another origin and discards its buffer.
+func (c *cursor) setOrigin(from origin, view View, base int64) {
 	c.from, c.view, c.base, c.n = from, view, base, 0
 	c.floor, c.limit = 0, math.MaxInt64
 }
 
-// aimMade points the cursor into the results stream.
-func (c *cursor) aimMade(from origin, r *results, base int64) {
+// setResultsOrigin points the cursor into the results stream.
+func (c *cursor) setResultsOrigin(from origin, r *results, base int64) {
 	c.from, c.view, c.base, c.n = from, r, base, 0
 	c.floor, c.limit = max(0, r.total-MaxRepeat), r.total
 }

@@ -78,7 +78,7 @@ func (s *Shares) of(m *match) *int64 {
 		return &s.Zero
 	case m.op == opSelf:
 		return &s.Same
-	case m.from.volume == made:
+	case m.from.volume == resultsVolume:
 		return &s.Repeat
 	}
 	return &s.Copy
@@ -97,7 +97,7 @@ func (j *job) priceDecisions(size [numColumns]int) {
 			}
 		}
 		d.out = int64(out + 0.5)
-		j.lesson.spending = append(j.lesson.spending, spending{spentKey{d.volume, d.off, int64(d.n), d.class}, spentSum{d.changed, d.out}})
+		j.update.spending = append(j.update.spending, spending{spentKey{d.volume, d.off, int64(d.n), d.class}, spentSum{d.changed, d.out}})
 	}
 	j.priced, j.decisions = append(j.priced, j.decisions...), j.decisions[:0]
 }

@@ -102,21 +102,21 @@ type decoder struct {
 	end          int64 // end offset of the last chunk
 	gapFrom      int64 // start of the next gap: end, or 0 in a new frame
 
-	chunks   []decoded
-	old, new []byte // leaf blocks of the segment's data chunks, one after the other
-	touched  int64
-	zeroed   int64
-	leaves   []leafPair
-	base     []byte
-	after    []byte
-	sources  []sourceRange
-	made     results
-	near     sourceCache
-	known    []leaf.Leaf     // when verifying an encoder's frame: old leaves of the upcoming blocks; otherwise nil
-	proven   map[proof]int64 // when verifying: slices that the encoder has already checked, with their positions in the results stream
-	listed   []leaf.Leaf     // buffer for the result of replaced
-	scout    scout
-	inner    innerDecoder
+	chunks     []decoded
+	old, new   []byte // leaf blocks of the segment's data chunks, one after the other
+	touched    int64
+	zeroed     int64
+	leaves     []leafPair
+	base       []byte
+	after      []byte
+	sources    []sourceRange
+	results    results
+	near       sourceCache
+	known      []leaf.Leaf     // when verifying an encoder's frame: old leaves of the upcoming blocks; otherwise nil
+	proven     map[proof]int64 // when verifying: slices that the encoder has already checked, with their positions in the results stream
+	listed     []leaf.Leaf     // buffer for the result of replaced
+	prefetcher prefetcher
+	inner      innerDecoder
 }
 
 // decoded is a chunk of the current segment. Its leaf blocks start at offset at in decoder.old and decoder.new, unless
@@ -146,10 +146,10 @@ func (d *decoder) start(to Target) {
 	d.to, d.table, d.views, d.viewed = to, d.table[:0], d.views[:0], d.viewed[:0]
 	d.volumes = inOrder(to.Volumes)
 	d.pass, d.volume, d.end, d.gapFrom = 0, -1, 0, 0
-	d.frame = frameReader{room: d.frame.room}
-	d.made.reset()
+	d.frame = frameReader{buffers: d.frame.buffers}
+	d.results.reset()
 	d.near.reset()
-	d.known, d.scout = nil, scout{}
+	d.known, d.prefetcher = nil, prefetcher{}
 }
 
 // pack decodes all frames of one pack.
@@ -162,7 +162,7 @@ func (d *decoder) pack(ctx context.Context, b []byte) error {
 		return corrupt("a %v pack", kind)
 	}
 	if d.to.Parallel != nil && d.to.Parallel.Size() > 1 && !pack.IsShort(b) {
-		return d.together(ctx, b)
+		return d.decodeParallel(ctx, b)
 	}
 	return pack.Frames(b, func(f pack.Frame) error {
 		if err := readable(f); err != nil {
@@ -201,7 +201,7 @@ func (d *decoder) frameOf(ctx context.Context, frameType uint8, payload []byte) 
 // plainFrame decodes a frame that is not compressed yet.
 func (d *decoder) plainFrame(ctx context.Context, f *frameContent) error {
 	d.table = append(d.table, f.fresh...)
-	d.frame = frameReader{cols: f.cols, segments: uint64(f.segments), baseDigest: digestBytes, room: d.frame.room}
+	d.frame = frameReader{cols: f.cols, segments: uint64(f.segments), baseDigest: digestBytes, buffers: d.frame.buffers}
 	return d.content(ctx)
 }
 
@@ -215,7 +215,7 @@ func (d *decoder) shortFrame(ctx context.Context, payload []byte) (err error) {
 
 // content decodes the segments and notices of the open frame.
 func (d *decoder) content(ctx context.Context) error {
-	d.gapFrom, d.scout = 0, scout{frame: d.frame, head: -1}
+	d.gapFrom, d.prefetcher = 0, prefetcher{frame: d.frame, head: -1}
 	last := -1
 	for range d.frame.segments {
 		err := ctx.Err()

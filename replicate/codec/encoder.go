@@ -22,20 +22,20 @@ type Summary struct {
 // Encoder turns the epochs of one group into packs. It keeps an index of the group's earlier content from epoch to
 // epoch. Not safe for concurrent use.
 type Encoder struct {
-	opt       Options
-	log       *slog.Logger
-	index     *index
-	indexMax  int64 // see LimitIndex; 0: no limit but that of the options
-	past      map[ident.VolumeID]*[numPass]past
-	inodeLogs inodeLogs
-	looseEnds map[ident.VolumeID][]looseEnd
-	pending   lesson // updates from the last encoded epoch, applied by Accept
+	opt         Options
+	log         *slog.Logger
+	index       *index
+	indexMax    int64 // see LimitIndex; 0: no limit but that of the options
+	hitRates    map[ident.VolumeID]*[numPass]hitRates
+	inodeLogs   inodeLogs
+	openStreams map[ident.VolumeID][]openStream
+	pending     stateUpdate // updates from the last encoded epoch, applied by Accept
 
-	frameType uint8 // the frame type to write
-	pieceSize int64
-	pace      Pace
-	beside    int64   // see SetPace
-	packaged  float64 // see Packaged
+	frameType  uint8 // the frame type to write
+	pieceSize  int64
+	pace       Pace
+	burstBytes int64   // see SetPace
+	packaged   float64 // see Packaged
 
 	decisions decisions
 	spent     *account
@@ -46,7 +46,7 @@ type Encoder struct {
 func NewEncoder(opt Options) *Encoder {
 	opt.setDefaults()
 	return &Encoder{opt: opt, log: opt.Logger, frameType: FrameType, pieceSize: pieceSize,
-		inodeLogs: inodeLogs{of: make(map[ident.VolumeID]*inodeLog)}, past: make(map[ident.VolumeID]*[numPass]past), spent: newAccount()}
+		inodeLogs: inodeLogs{of: make(map[ident.VolumeID]*inodeLog)}, hitRates: make(map[ident.VolumeID]*[numPass]hitRates), spent: newAccount()}
 }
 
 // Encode encodes one epoch. changes must list every volume of the group once; volumes without extents serve only as
@@ -64,7 +64,7 @@ func (e *Encoder) Encode(ctx context.Context, changes []VolumeChange, put func(p
 	if err != nil {
 		return Summary{}, err
 	}
-	if e.pending.looseEnds, err = ep.trace(ctx); err != nil {
+	if e.pending.openStreams, err = ep.trace(ctx); err != nil {
 		return Summary{}, err
 	}
 	c := collector{epoch: ep, put: put}
@@ -93,15 +93,15 @@ func (e *Encoder) Accept() { e.Advance()() }
 func (e *Encoder) Advance() (committed func()) {
 	e.insertPending()
 	e.learnLog()
-	e.looseEnds = e.pending.looseEnds
-	maps.Copy(e.past, e.pending.past)
+	e.openStreams = e.pending.openStreams
+	maps.Copy(e.hitRates, e.pending.hitRates)
 	spending := e.pending.spending
 	e.Forget()
 	return func() { e.spent.add(spending) }
 }
 
 // Forget discards the pending updates from the last Encode.
-func (e *Encoder) Forget() { e.pending = lesson{} }
+func (e *Encoder) Forget() { e.pending = stateUpdate{} }
 
 func (e *Encoder) insertPending() {
 	if e.index != nil {
@@ -126,7 +126,7 @@ func (e *Encoder) LimitIndex(bytes int64) { e.indexMax = bytes }
 
 // DropIndex discards the index of earlier content and frees its memory. Scan then starts from the beginning.
 func (e *Encoder) DropIndex() {
-	e.index, e.pending.peaks, e.looseEnds = nil, nil, nil
+	e.index, e.pending.peaks, e.openStreams = nil, nil, nil
 	e.inodeLogs.keep(nil)
 }
 
@@ -154,7 +154,7 @@ func (e *Encoder) makeIndex(volumes []VolumeChange) {
 	}
 	if e.index == nil || !e.index.fits(limit, total) {
 		e.index = newIndex(limit, room)
-		e.log.Debug("index of earlier content", "volume_bytes", total, "bytes_max", bytesOf(e.index.table.most),
+		e.log.Debug("index of earlier content", "volume_bytes", total, "bytes_max", bytesOf(e.index.table.bitsMax),
 			"sub_block_bytes", e.index.sub)
 	}
 	e.index.allow(limit, room)

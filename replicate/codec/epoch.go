@@ -28,7 +28,7 @@ type epoch struct {
 }
 
 func newEpoch(e *Encoder, changes []VolumeChange) (ep *epoch, err error) {
-	ep = &epoch{enc: e, changes: changes, byID: make(map[ident.VolumeID]int, len(changes)), written: e.beside}
+	ep = &epoch{enc: e, changes: changes, byID: make(map[ident.VolumeID]int, len(changes)), written: e.burstBytes}
 	if ep.pieces, err = cut(changes, e.pieceSize); err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (c *collector) take(j *job) error {
 	for i := range j.summary.Volumes {
 		c.summary.Volumes[i].add(&j.summary.Volumes[i])
 	}
-	c.enc.pending.add(&j.lesson)
+	c.enc.pending.add(&j.update)
 	c.enc.decisions.keep(j.priced)
 	for i, p := range j.packs {
 		if !p.ID.IsZero() || len(c.small.Bytes) >= packMin {
@@ -136,7 +136,7 @@ func (c *collector) take(j *job) error {
 		c.enc.packaged = (float64(c.done) + float64(i+1)/float64(len(j.packs))) / float64(len(c.pieces))
 		if p.ID.IsZero() {
 			c.join(p, j.largest)
-		} else if err := c.hand(p); err != nil {
+		} else if err := c.emit(p); err != nil {
 			return err
 		}
 	}
@@ -148,7 +148,7 @@ func (c *collector) take(j *job) error {
 func (c *collector) join(p pack.Pack, payer share) {
 	if len(c.small.Bytes) == 0 {
 		c.small = p
-		c.pay(&c.summary, payer, pack.HeaderBytes)
+		c.addCost(&c.summary, payer, pack.HeaderBytes)
 		return
 	}
 	for _, l := range p.Lent {
@@ -164,10 +164,10 @@ func (c *collector) putSmall() error {
 		return nil
 	}
 	p.Ref = refOf(p.Bytes)
-	return c.hand(p)
+	return c.emit(p)
 }
 
-func (c *collector) hand(p pack.Pack) error {
+func (c *collector) emit(p pack.Pack) error {
 	c.summary.Packs = append(c.summary.Packs, p.Ref)
 	if err := c.put(p); err != nil {
 		return fmt.Errorf("pack %d of the epoch: %w", len(c.summary.Packs)-1, err)

@@ -41,9 +41,9 @@ func sumChange(b, before []byte) uint32 {
 	return ^crc32c.Update(^uint32(0), diff[:])
 }
 
-// turnSums converts the checksums of the inodes in b to their wire form, or back. It XORs each with its sumChange, so the
+// convertSums converts the checksums of the inodes in b to their wire form, or back. It XORs each with its sumChange, so the
 // wire form of a correct checksum equals the old checksum in before.
-func turnSums(b, before []byte) {
+func convertSums(b, before []byte) {
 	for ; len(b) >= extInodeBytes; b, before = b[extInodeBytes:], before[extInodeBytes:] {
 		putSum(b, sumOf(b)^sumChange(b, before))
 	}
@@ -73,7 +73,7 @@ func (fm *fsMatcher) extInodes(i int, w *window, a, b int, matches []match) []ma
 		if readView(c.Old, before[:], c.Volume, w.off+int64(p)+disp) != nil || sumOf(now)^sumChange(now, before[:]) != sumOf(before[:]) {
 			continue
 		}
-		if !run.goesOn(c, w, p, disp) {
+		if !run.continues(c, w, p, disp) {
 			out = run.appendTo(out, c, w)
 			run = extRun{at: p, disp: disp}
 		}
@@ -115,8 +115,8 @@ type extRun struct {
 	disp    int64
 }
 
-// goesOn reports whether the inode at p continues the run, which requires the bytes in between to be unchanged.
-func (r *extRun) goesOn(c *VolumeChange, w *window, p int, disp int64) bool {
+// continues reports whether the inode at p continues the run, which requires the bytes in between to be unchanged.
+func (r *extRun) continues(c *VolumeChange, w *window, p int, disp int64) bool {
 	if r.inodes == 0 || disp != r.disp || p-r.end > extGapMax {
 		return false
 	}
@@ -135,7 +135,7 @@ func (r *extRun) appendTo(out []match, c *VolumeChange, w *window) []match {
 	}
 	from := origin{w.volume, r.disp}
 	z := &inner{kind: innerExtInodes, from: from, content: append([]byte(nil), w.new[r.at:r.end]...)}
-	turnSums(z.content, before)
+	convertSums(z.content, before)
 	z.matches = runs(nil, z.content, before, 0, w.volume, r.disp, itemRunMin)
 	return append(out, match{at: r.at, n: r.end - r.at, op: opInner, inner: z})
 }
@@ -158,6 +158,6 @@ func (d *decoder) extInodes(out []byte, size uint64, off, stream int64) (used ui
 	if err := d.copyOld(d.volume, d.inner.content, from); err != nil {
 		return 0, err
 	}
-	turnSums(out, d.inner.content)
+	convertSums(out, d.inner.content)
 	return used, nil
 }

@@ -32,10 +32,10 @@ func TestSumsOfInodes(t *testing.T) {
 		}
 		sealExt(now, seed)
 		b := slices.Clone(now)
-		if turnSums(b, before); sumOf(b) != sumOf(before) {
+		if convertSums(b, before); sumOf(b) != sumOf(before) {
 			t.Fatalf("travels with %08x, want %08x", sumOf(b), sumOf(before))
 		}
-		if turnSums(b, before); !bytes.Equal(b, now) {
+		if convertSums(b, before); !bytes.Equal(b, now) {
 			t.Fatal("does not turn back")
 		}
 	}

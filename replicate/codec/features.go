@@ -8,17 +8,17 @@ import (
 
 // Parameters for computing the features of a run.
 const (
-	samplePieces  = 4        // maximum number of samples, evenly spaced
-	samplePiece   = 512      // bytes per entropy sample
-	sampleKnown   = 8 << 10  // a shorter run is not sampled against the index
-	sampleAnchors = 2        // anchors looked up per sample
-	sampleHeads   = 16       // leaf blocks checked for a zlib header
-	lately        = 1.0 / 16 // weight of the latest run in the moving averages
-	curiosity     = 1.0 / 64 // rate at which the average of an unused search rises, so that it is tried again
+	samplePieces    = 4        // maximum number of samples, evenly spaced
+	samplePiece     = 512      // bytes per entropy sample
+	sampleKnown     = 8 << 10  // a shorter run is not sampled against the index
+	sampleAnchors   = 2        // anchors looked up per sample
+	sampleHeads     = 16       // leaf blocks checked for a zlib header
+	averageWeight   = 1.0 / 16 // weight of the latest run in the moving averages
+	explorationRate = 1.0 / 64 // rate at which the average of an unused search rises, so that it is tried again
 )
 
-// past holds moving averages, for one volume and pass, of the fraction of bytes that each kind of search matched.
-type past struct {
+// hitRates holds moving averages, for one volume and pass, of the fraction of bytes that each kind of search matched.
+type hitRates struct {
 	indexed, near, inner float32
 }
 
@@ -36,7 +36,7 @@ func (j *job) features(i, pass int, w *window, from, to, a, b int) (x engine.Run
 		}
 	}
 	region, _ := j.changes[i].Map.RegionAt(w.off + int64(a))
-	blocks, h := float32(to-from), &j.pastOf(j.changes[i].Volume)[pass]
+	blocks, h := float32(to-from), &j.hitRatesOf(j.changes[i].Volume)[pass]
 	x[engine.RunClass] = float32(j.blocks[from].class)
 	x[engine.RunRegion] = float32(region)
 	x[engine.RunLength] = coarse(log2(b-a), 2)
@@ -51,8 +51,8 @@ func (j *job) features(i, pass int, w *window, from, to, a, b int) (x engine.Run
 	return x
 }
 
-// remember updates the moving averages with the matches that a search at the given level found in n bytes.
-func (h *past) remember(level engine.Search, n int, matches []match) {
+// update updates the moving averages with the matches that a search at the given level found in n bytes.
+func (h *hitRates) update(level engine.Search, n int, matches []match) {
 	var indexed, near, inner int
 	for i := range matches {
 		switch m := &matches[i]; {
@@ -66,9 +66,9 @@ func (h *past) remember(level engine.Search, n int, matches []match) {
 	}
 	note := func(v *float32, got int, tried bool) {
 		if tried {
-			*v += (float32(got)/float32(n) - *v) * lately
+			*v += (float32(got)/float32(n) - *v) * averageWeight
 		} else {
-			*v += (1 - *v) * curiosity
+			*v += (1 - *v) * explorationRate
 		}
 	}
 	note(&h.near, near, level >= engine.SearchNear)

@@ -26,9 +26,9 @@ const (
 	denseBits   = 7        // entropy, in bits per byte, from which a sample is dense and may be compressed data
 
 	// Budgets for unsuccessful work per epoch, in bytes. Each is increased by 1/traceShare of the epoch's size.
-	traceLooks    = 1 << 20 // bytes searched for headers, or tried as the next extent of a stream
-	tracePatience = 1 << 20 // uncompressed content that the index does not know
-	traceShare    = 128
+	traceLooks     = 1 << 20 // bytes searched for headers, or tried as the next extent of a stream
+	traceUnmatched = 1 << 20 // uncompressed content that the index does not know
+	traceShare     = 128
 
 	// Overall budgets per epoch. The gateway and every node recompress the content of trails at about the speed of gzip,
 	// which adds to the lag.
@@ -51,19 +51,19 @@ type span struct{ off, end int64 }
 type tracer struct {
 	*epoch
 	*traceSpace
-	ctx             context.Context
-	looks, patience int64 // remaining bytes of traceLooks and tracePatience
-	content, even   int64 // remaining bytes of traceContent and traceEven
-	endTurn         func()
-	turnUntil       int64 // value of content at which to yield the CPU
+	ctx              context.Context
+	looks, unmatched int64 // remaining bytes of traceLooks and traceUnmatched
+	content, even    int64 // remaining bytes of traceContent and traceEven
+	endTurn          func()
+	turnUntil        int64 // value of content at which to yield the CPU
 
-	change  *VolumeChange
-	runs    []span
-	found   []trail
-	ends    []looseEnd
-	orphans []int64        // blocks where dense data begins without a header; candidates for a stream's next extent
-	taken   map[int64]bool // offsets from which a stream has been followed
-	loaded  span           // the range held in buf
+	change     *VolumeChange
+	runs       []span
+	found      []trail
+	ends       []openStream
+	headerless []int64        // blocks where dense data begins without a header; candidates for a stream's next extent
+	taken      map[int64]bool // offsets from which a stream has been followed
+	loaded     span           // the range held in buf
 }
 
 // traceSpace holds the reusable buffers of a tracer.
@@ -76,7 +76,7 @@ type traceSpace struct {
 var traceSpaces = newKept(func() *traceSpace { return &traceSpace{matcher: newMatcher(nil)} })
 
 // trace sets ep.trails and returns the streams that may continue in a later epoch. The only errors are those of ctx.
-func (ep *epoch) trace(ctx context.Context) (map[ident.VolumeID][]looseEnd, error) {
+func (ep *epoch) trace(ctx context.Context) (map[ident.VolumeID][]openStream, error) {
 	e := ep.enc
 	if e.frameType < sliceFrameType || e.index == nil {
 		return nil, nil
@@ -86,10 +86,10 @@ func (ep *epoch) trace(ctx context.Context) (map[ident.VolumeID][]looseEnd, erro
 		bytes += p.bytes
 	}
 	if bytes < traceRunMin || !slices.ContainsFunc(ep.changes, func(c VolumeChange) bool { return ep.looksDeep(&c) }) {
-		return e.looseEnds, nil
+		return e.openStreams, nil
 	}
 	t := tracer{epoch: ep, traceSpace: traceSpaces.get(), ctx: ctx,
-		looks: traceLooks + bytes/traceShare, patience: tracePatience + bytes/traceShare, content: traceContent, even: traceEven, endTurn: func() {}}
+		looks: traceLooks + bytes/traceShare, unmatched: traceUnmatched + bytes/traceShare, content: traceContent, even: traceEven, endTurn: func() {}}
 	t.turn(bytes / traceShare)
 	t.matcher.start(e.index, &t)
 	defer func() {
@@ -97,7 +97,7 @@ func (ep *epoch) trace(ctx context.Context) (map[ident.VolumeID][]looseEnd, erro
 		t.matcher.start(nil, nil)
 		traceSpaces.put(t.traceSpace)
 	}()
-	ends := make(map[ident.VolumeID][]looseEnd)
+	ends := make(map[ident.VolumeID][]openStream)
 	ep.trails = make(map[int][]trail)
 	for i := range ep.changes {
 		if c := &ep.changes[i]; ep.looksDeep(c) {
@@ -131,10 +131,10 @@ func (t *tracer) source(v ident.VolumeID) (number int, old View, ok bool) {
 
 // volume stores the trails of c in t.found, sorted and not overlapping.
 func (t *tracer) volume(c *VolumeChange) {
-	t.change, t.runs, t.found, t.ends, t.orphans, t.loaded = c, dataRuns(c.Extents), nil, nil, nil, span{}
+	t.change, t.runs, t.found, t.ends, t.headerless, t.loaded = c, dataRuns(c.Extents), nil, nil, nil, span{}
 	t.taken = make(map[int64]bool)
-	for _, e := range t.enc.looseEnds[c.Volume] {
-		if e.age++; e.age < looseEpochs {
+	for _, e := range t.enc.openStreams[c.Volume] {
+		if e.age++; e.age < openStreamEpochs {
 			e.tried = 0
 			t.ends = append(t.ends, e)
 		}
@@ -206,7 +206,7 @@ func (t *tracer) spent() bool {
 	return t.content <= 0 || len(t.found) >= traceTrails || t.ctx.Err() != nil
 }
 
-// sweep follows the streams that begin in s, and records orphans. after means that a stream ends where s begins. sweep
+// sweep follows the streams that begin in s, and records headerless blocks. after means that a stream ends where s begins. sweep
 // takes samples and searches every byte only where dense data begins, so it reads very little of text, executables and
 // random data.
 func (t *tracer) sweep(s span, after bool) {
@@ -217,7 +217,7 @@ func (t *tracer) sweep(s span, after bool) {
 	if after || t.looks > 0 && t.dense(s.off) {
 		near += traceNear
 	}
-	for at := s.off; at < s.end && t.looks > 0 && t.patience > 0 && !t.spent(); {
+	for at := s.off; at < s.end && t.looks > 0 && t.unmatched > 0 && !t.spent(); {
 		if at >= near {
 			next := min(blockFloor(at)+traceStride, s.end-2*blockSize) // the last block of a file is not full
 			if next <= at {
@@ -234,7 +234,7 @@ func (t *tracer) sweep(s span, after bool) {
 		if n == blockSize {
 			dense := t.dense(at)
 			if dense && !wasDense {
-				t.orphans = append(t.orphans, at)
+				t.headerless = append(t.headerless, at)
 			}
 			wasDense = dense && at > s.off && !endsFile(t.read(at, n)) // the first block may be the last of a file that has grown
 		}
@@ -248,7 +248,7 @@ func (t *tracer) sweep(s span, after bool) {
 			return // the bytes after that stream were swept when it was followed
 		case m.deflated:
 			t.reader.Resume(streamStart)
-			at, wasDense = t.follow(looseEnd{at: at, from: streamStart}, s.end, true)
+			at, wasDense = t.follow(openStream{at: at, from: streamStart}, s.end, true)
 			near = max(near, at+traceNear)
 		case at+m.size < s.end:
 			at += m.size

@@ -67,18 +67,18 @@ const (
 
 // Ops select the copy that follows a token's literal. They occupy bits 0 to 3 of the control byte.
 const (
-	opNone  = 0 // no copy
-	opSelf  = 1 // old content of the same address
-	opLast  = 2 // from the most recent origin
-	opLast2 = 3 // from the second most recent origin
-	opLast3 = 4
-	opNear  = 5  // new displacement in bytes, relative to the last one
-	opPage  = 6  // new displacement in leaf blocks, relative to the last one
-	opOther = 7  // from another volume, given by number and displacement
-	opZero  = 8  // zeroes
-	opMade  = 9  // from the results stream
-	opInner = 10 // the output of the following inner tokens, deflated or otherwise transformed
-	numOps  = 11
+	opNone    = 0 // no copy
+	opSelf    = 1 // old content of the same address
+	opLast    = 2 // from the most recent origin
+	opLast2   = 3 // from the second most recent origin
+	opLast3   = 4
+	opNear    = 5  // new displacement in bytes, relative to the last one
+	opPage    = 6  // new displacement in leaf blocks, relative to the last one
+	opOther   = 7  // from another volume, given by number and displacement
+	opZero    = 8  // zeroes
+	opResults = 9  // from the results stream
+	opInner   = 10 // the output of the following inner tokens, deflated or otherwise transformed
+	numOps    = 11
 )
 
 // The rest of the control byte.
@@ -109,14 +109,14 @@ const (
 )
 
 // origin is the source of a displaced copy. The source address, in the old content of the volume, is the target address
-// plus disp. If volume is made, both addresses are positions in the results stream.
+// plus disp. If volume is resultsVolume, both addresses are positions in the results stream.
 type origin struct {
-	volume int // number in the epoch's volume table, or the constant made
+	volume int // number in the epoch's volume table, or resultsVolume
 	disp   int64
 }
 
-// made is the value of origin.volume that denotes the results stream.
-const made = -1
+// resultsVolume is the value of origin.volume that denotes the results stream.
+const resultsVolume = -1
 
 // recent holds the last three origins, newest first. It is reset for each frame.
 type recent [3]origin

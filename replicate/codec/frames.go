@@ -29,20 +29,20 @@ func (j *job) closeFrame() error {
 		j.open = pack.AppendHeader(j.open, pack.Wire)
 	}
 	var size [numColumns]int
-	at, how := len(j.open), j.squeezes()
+	at, how := len(j.open), j.chooseCompression()
 	j.open, j.scratch, size = j.frame.appendTo(pack.BeginFrame(j.open), j.scratch, j.enc.frameType, how)
 	pack.EndFrame(j.open, at, j.enc.frameType)
 	if err := j.check.readsAs(j.open[at+pack.FrameHeadBytes:], j.enc.frameType, &j.frame.frameContent); err != nil {
 		return fmt.Errorf("what was compressed does not expand to what was encoded: %w", err)
 	}
-	j.book(size, len(j.open)-at)
+	j.recordFrameCost(size, len(j.open)-at)
 	if len(j.open) > pack.MaxBytes {
 		j.closePack(j.open[:at])
 		j.open = append(j.open[:pack.HeaderBytes], j.open[at:]...)
 	}
-	j.lent.closeFrame(len(j.open) - len(j.frame.cols[colRaw])) // raw literals are the last column of a frame
+	j.dedup.closeFrame(len(j.open) - len(j.frame.cols[colRaw])) // raw literals are the last column of a frame
 	j.frame.startFrame()
-	j.touched, j.before = 0, j.made.total
+	j.touched, j.before = 0, j.results.total
 	return nil
 }
 
@@ -69,10 +69,10 @@ func (j *job) closePack(b []byte) {
 	if len(b) == 0 {
 		return
 	}
-	p := pack.Pack{Bytes: bytes.Clone(b), Lent: j.lent.closePack()}
+	p := pack.Pack{Bytes: bytes.Clone(b), Lent: j.dedup.closePack()}
 	if len(b) >= packMin {
 		p.Ref = refOf(b)
-		j.pay(&j.summary, j.largest, pack.HeaderBytes)
+		j.addCost(&j.summary, j.largest, pack.HeaderBytes)
 	}
 	j.packs = append(j.packs, p)
 }

@@ -18,14 +18,14 @@ const (
 
 // block is the result of comparing the old and new content of one leaf block.
 type block struct {
-	class       classify.Class
-	unchanged   bool
-	lent        bool // the provider already stores the block, so no literal is sent
-	first, last int  // changed bytes lie in [first, last), within the block
-	changed     int
-	rest        bool // only zeroes follow last, as at the end of a file
-	before      leaf.Leaf
-	after       leaf.Leaf
+	class        classify.Class
+	unchanged    bool
+	deduplicated bool // the provider already stores the block, so no literal is sent
+	first, last  int  // changed bytes lie in [first, last), within the block
+	changed      int
+	rest         bool // only zeroes follow last, as at the end of a file
+	before       leaf.Leaf
+	after        leaf.Leaf
 }
 
 // zero reports whether the block has become zero.

@@ -46,5 +46,5 @@ func (j *job) skip(i int, off, end int64) {
 	s.Encodings[classify.ZeroBlock][EncodedNotice].Bytes += uint64(n)
 	j.notices[i].add(off, off+n, (end-off)/blockSize)
 	j.seen += end - off
-	j.gone = j.seen
+	j.doneBytes = j.seen
 }

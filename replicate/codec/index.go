@@ -22,7 +22,7 @@ type index struct {
 	table   *table
 	reached uint64 // the table can store locations below this
 	scanned map[ident.VolumeID]int64
-	met     uint32 // unused value that keeps the compiler from removing the loads in insertAll
+	sink    uint32 // unused value that keeps the compiler from removing the loads in insertAll
 }
 
 // newIndex returns an empty index of at most limit bytes, for volumes with a total size of volumeBytes.
@@ -35,7 +35,7 @@ func newIndex(limit, volumeBytes int64) *index {
 // allow raises the size limits of the index. The arguments are those of newIndex.
 func (x *index) allow(limit, volumeBytes int64) {
 	x.table.allow(min(limit, 4*entryBytes*(volumeBytes/int64(x.sub))))
-	x.locations.allow(1 << (leastReach + x.table.most))
+	x.locations.allow(1 << (leastReach + x.table.bitsMax))
 }
 
 // fits reports whether the index's sub-block size is still large enough for volumes with a total size of volumeBytes.
@@ -75,15 +75,15 @@ const insertGroup = 64
 // insertAll inserts a batch of entries. It first touches all of their buckets, so that the cache misses overlap.
 func (x *index) insertAll(group []addition) {
 	for _, a := range group {
-		x.met ^= x.table.first(a.h)
+		x.sink ^= x.table.first(a.h)
 	}
 	for _, a := range group {
 		x.table.insert(a.h, a.loc)
 	}
 }
 
-// meet prefetches the buckets for the anchors in list, so that the cache misses overlap. The result is meaningless.
-func (x *index) meet(list []anchor) (any uint32) {
+// preload prefetches the buckets for the anchors in list, so that the cache misses overlap. The result is meaningless.
+func (x *index) preload(list []anchor) (any uint32) {
 	for _, a := range list {
 		any ^= x.table.first(a.h)
 	}

@@ -16,7 +16,7 @@ const (
 	frameLiterals = 3 << 20
 	frameControl  = 1 << 20
 	frameTouched  = 64 << 20
-	frameMade     = MaxRepeat - 2*windowBytes
+	frameResults  = MaxRepeat - 2*windowBytes
 	frameRaw      = 512 << 10 // raw literals in a frame with little else; this much stays in the CPU cache until it is packed
 	frameRawOnly  = 4 << 10   // frameRaw applies while the other columns total less than this
 )
@@ -36,7 +36,7 @@ type workspace struct {
 	blocks   []block
 	frame    frameWriter
 	open     []byte // the pack that is being filled; empty: none
-	made     results
+	results  results
 	matcher  *matcher
 	unpacker *unpacker
 	slicer   slicer
@@ -50,8 +50,8 @@ type workspace struct {
 
 var workspaces = newKept(func() *workspace {
 	s := &workspace{verify: &decoder{proven: make(map[proof]int64)}, rows: new(rowFinder), old: make([]byte, windowBytes), new: make([]byte, windowBytes)}
-	s.made.ahead = MaxRepeat
-	s.matcher, s.unpacker = newMatcher(&s.made), newUnpacker(&s.made)
+	s.results.ahead = MaxRepeat
+	s.matcher, s.unpacker = newMatcher(&s.results), newUnpacker(&s.results)
 	return s
 })
 
@@ -63,7 +63,7 @@ type job struct {
 
 	packs   []pack.Pack
 	summary Summary // for this piece only; its states are deltas to add to the state hashes
-	lesson  lesson
+	update  stateUpdate
 	priced  []pendingDecision
 	largest share // largest share of the last frame, which is charged for the pack header
 
@@ -76,18 +76,18 @@ type job struct {
 	answer    engine.Search
 	decisions []pendingDecision // of the open frame
 
-	lent     lending
-	mixed    bool  // some blocks of the previous window were not added to the results stream
-	reach    int   // size of the next window in bytes
-	touched  int64 // bytes of leaf blocks that the open frame touches
-	before   int64 // position in the results stream where the open frame begins
-	deflated int64 // bytes that went through the compressor
-	seen     int64 // host bytes of the windows that are done
-	gone     int64 // host bytes that are done, including those of the current window so far
-	fs       fsMatcher
-	zeroes   zeroRun
-	hole     hole
-	notices  []notice // by index of changes
+	dedup     dedupState
+	mixed     bool  // some blocks of the previous window were not added to the results stream
+	reach     int   // size of the next window in bytes
+	touched   int64 // bytes of leaf blocks that the open frame touches
+	before    int64 // position in the results stream where the open frame begins
+	deflated  int64 // bytes that went through the compressor
+	seen      int64 // host bytes of the windows that are done
+	doneBytes int64 // host bytes that are done, including those of the current window so far
+	fs        fsMatcher
+	zeroes    zeroRun
+	hole      hole
+	notices   []notice // by index of changes
 }
 
 // notice counts unchanged blocks of a volume.
@@ -99,7 +99,7 @@ func (j *job) begin() {
 	j.workspace = workspaces.get()
 	j.summary.Volumes = make([]VolumeSummary, len(j.changes))
 	j.notices = make([]notice, len(j.changes))
-	j.lesson.past = make(map[ident.VolumeID]*[numPass]past)
+	j.update.hitRates = make(map[ident.VolumeID]*[numPass]hitRates)
 	j.sensitivity, j.reach = e.opt.Sensitivity, windowBytes
 	j.fs = fsMatcher{changes: j.changes, frameType: e.frameType, logs: &e.inodeLogs}
 	j.frame.startEpoch()
@@ -107,13 +107,13 @@ func (j *job) begin() {
 		j.frame.number(v)
 	}
 	j.open = j.open[:0] // a failed epoch may have left data behind
-	j.made.reset()
+	j.results.reset()
 	j.matcher.start(e.index, j)
 	j.unpacker.start(e.index, j)
 	j.rows.start(j.numbered)
-	j.thoroughly()
+	j.applySensitivity()
 	j.verify.start(Target{Old: j.oldView, Volumes: j.volumes, Emit: func(Chunk) error { return nil }})
-	j.verify.made.from = &j.made
+	j.verify.results.from = &j.results
 	if j.piece.from != (position{}) { // only the first piece lists the volumes in its frame
 		j.verify.table, j.frame.fresh = append(j.verify.table, j.named...), j.frame.fresh[:0]
 	}
@@ -180,7 +180,7 @@ func (j *job) turn(ctx context.Context, n int64) (err error) {
 // run encodes the piece. It holds neither a CPU nor a workspace while it waits for the provider.
 func (j *job) run(ctx context.Context) error {
 	stretches := j.piece.stretches(j.changes)
-	if err := j.lent.ask(ctx, j.changes, stretches); err != nil {
+	if err := j.dedup.query(ctx, j.changes, stretches); err != nil {
 		return err
 	}
 	if err := j.turn(ctx, 0); err != nil {
@@ -193,7 +193,7 @@ func (j *job) run(ctx context.Context) error {
 			return fmt.Errorf("encoding volume %s: %w", j.changes[s.change].Volume, err)
 		}
 	}
-	j.lesson.logged = j.fs.logged
+	j.update.logged = j.fs.logged
 	for i, n := range j.notices {
 		if n.blocks > 0 {
 			j.frame.notice(j.changes[i].Volume, n.off, n.end-n.off, n.blocks)
@@ -221,8 +221,8 @@ func (j *job) grown(touched int64) error {
 		}
 	}
 	raw := len(c[colRaw]) >= frameRaw && len(c[colData])+control < frameRawOnly
-	if !raw && j.unlent() < frameLiterals && control < frameControl && j.touched < frameTouched &&
-		j.made.total-j.before < frameMade {
+	if !raw && j.literalBytes() < frameLiterals && control < frameControl && j.touched < frameTouched &&
+		j.results.total-j.before < frameResults {
 		return nil
 	}
 	return j.closeFrame()

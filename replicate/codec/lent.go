@@ -17,26 +17,26 @@ type Stored interface {
 	Stored(ctx context.Context, off, end int64) (map[int64]pack.Location, error)
 }
 
-// lentFrame is the maximum bytes of literals in a frame that has deduplicated blocks. The frame must still fit in a pack
+// dedupFrame is the maximum bytes of literals in a frame that has deduplicated blocks. The frame must still fit in a pack
 // after adding one last chunk and the control columns.
-const lentFrame = 5 << 20
+const dedupFrame = 5 << 20
 
-// lending tracks the blocks of the open frame and pack that the provider already stores.
-type lending struct {
+// dedupState tracks the blocks of the open frame and pack that the provider already stores.
+type dedupState struct {
 	stored map[int]map[int64]pack.Location // for the piece, by index into changes and block number
-	frame  []lentRun                       // of the open frame
+	frame  []dedupRun                      // of the open frame
 	bytes  int                             // total size of the runs in frame
 	pack   []pack.Lent                     // of the open pack
 }
 
-// lentRun is a run of deduplicated blocks in the column of raw literals.
-type lentRun struct {
+// dedupRun is a run of deduplicated blocks in the column of raw literals.
+type dedupRun struct {
 	at        int // offset in the column
 	locations []pack.Location
 }
 
-// ask queries which data blocks of a piece the provider already stores.
-func (l *lending) ask(ctx context.Context, changes []VolumeChange, stretches []stretch) (err error) {
+// query queries which data blocks of a piece the provider already stores.
+func (l *dedupState) query(ctx context.Context, changes []VolumeChange, stretches []stretch) (err error) {
 	l.stored = make(map[int]map[int64]pack.Location)
 	for _, s := range stretches {
 		if c := &changes[s.change]; c.Stored != nil && s.pass == passData {
@@ -48,18 +48,18 @@ func (l *lending) ask(ctx context.Context, changes []VolumeChange, stretches []s
 	return nil
 }
 
-// lookLent marks the blocks of w that the provider stores and that would otherwise be sent whole.
-func (j *job) lookLent(i int, w *window) {
-	stored := j.lent.stored[i]
+// markDeduplicated marks the blocks of w that the provider stores and that would otherwise be sent whole.
+func (j *job) markDeduplicated(i int, w *window) {
+	stored := j.dedup.stored[i]
 	for k := range w.blocks {
 		b := &w.blocks[k]
 		whole := w.off+int64((k+1)*blockSize) <= j.changes[i].Size
-		b.lent = whole && !stored[w.off/blockSize+int64(k)].IsZero() && b.class == classify.LargeData && !b.unchanged
+		b.deduplicated = whole && !stored[w.off/blockSize+int64(k)].IsZero() && b.class == classify.LargeData && !b.unchanged
 	}
 }
 
-// borrow writes the blocks [from, to) of w as raw literals, and records where the provider stores them.
-func (j *job) borrow(i int, w *window, from, to int) {
+// deduplicate writes the blocks [from, to) of w as raw literals, and records where the provider stores them.
+func (j *job) deduplicate(i int, w *window, from, to int) {
 	c, f := &j.changes[i], &j.frame
 	a, b := from*blockSize, to*blockSize
 	f.begin(passData, c.Volume, int64(b-a), 0)
@@ -69,15 +69,15 @@ func (j *job) borrow(i int, w *window, from, to int) {
 	j.matcher.end(w, a, b)
 	before, off := f.sizes(), w.off+int64(a)
 	f.cols.uvarint(colGaps, uint64(off-f.end))
-	run := lentRun{at: len(f.cols[colRaw])}
+	run := dedupRun{at: len(f.cols[colRaw])}
 	for k := from; k < to; k++ {
-		run.locations = append(run.locations, j.lent.stored[i][w.off/blockSize+int64(k)])
+		run.locations = append(run.locations, j.dedup.stored[i][w.off/blockSize+int64(k)])
 	}
 	f.token(opNone, uint8(classify.LargeData), w.new[a:b], true, 0)
 	f.end = off + int64(b-a)
 	f.account(classify.LargeData, EncodedLent, before)
 	f.shares[share{f.volume, classify.LargeData, EncodedLent}][colRaw] -= b - a
-	j.lent.frame, j.lent.bytes = append(j.lent.frame, run), j.lent.bytes+b-a
+	j.dedup.frame, j.dedup.bytes = append(j.dedup.frame, run), j.dedup.bytes+b-a
 	j.learn(c.Volume, off, w.new[a:b], 1)
 	s := &j.summary.Volumes[i]
 	s.Counts[classify.LargeData].Chunks++
@@ -92,18 +92,18 @@ func (j *job) borrow(i int, w *window, from, to int) {
 	j.decided(c.Volume, off, b-a, j.blocks[from:to], EncodedLent, nil, got)
 }
 
-// unlent returns the number of bytes that count against frameLiterals in the open frame. Deduplicated bytes do not count,
-// unless the frame has reached lentFrame.
-func (j *job) unlent() int {
+// literalBytes returns the number of bytes that count against frameLiterals in the open frame. Deduplicated bytes do not count,
+// unless the frame has reached dedupFrame.
+func (j *job) literalBytes() int {
 	all := len(j.frame.cols[colData]) + len(j.frame.cols[colRaw])
-	if j.lent.bytes > 0 && all >= lentFrame {
+	if j.dedup.bytes > 0 && all >= dedupFrame {
 		return frameLiterals
 	}
-	return all - j.lent.bytes
+	return all - j.dedup.bytes
 }
 
 // closeFrame moves the frame's runs to the open pack. raw is the offset of the frame's raw literals in that pack.
-func (l *lending) closeFrame(raw int) {
+func (l *dedupState) closeFrame(raw int) {
 	for _, r := range l.frame {
 		l.pack = pack.AppendLent(l.pack, raw+r.at, r.locations)
 	}
@@ -111,7 +111,7 @@ func (l *lending) closeFrame(raw int) {
 }
 
 // closePack returns and resets the deduplicated ranges of the open pack.
-func (l *lending) closePack() []pack.Lent {
+func (l *dedupState) closePack() []pack.Lent {
 	lent := l.pack
 	l.pack = nil
 	return lent

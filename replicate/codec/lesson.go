@@ -6,15 +6,15 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// lesson holds the updates to the Encoder's state from an epoch, or from one piece. They are applied when the epoch is
+// stateUpdate holds the updates to the Encoder's state from an epoch, or from one piece. They are applied when the epoch is
 // committed.
-type lesson struct {
+type stateUpdate struct {
 	peaks    []peaks
 	logged   []loggedItem
 	spending []spending
-	past     map[ident.VolumeID]*[numPass]past
+	hitRates map[ident.VolumeID]*[numPass]hitRates
 
-	looseEnds map[ident.VolumeID][]looseEnd // for the whole epoch, not per piece
+	openStreams map[ident.VolumeID][]openStream // for the whole epoch, not per piece
 }
 
 // peaks holds the fingerprints of sub-blocks of a volume, one for every step bytes starting at off. A fingerprint of 0 is
@@ -25,15 +25,15 @@ type peaks struct {
 	of        []uint64
 }
 
-// add appends the lesson of the next piece.
-func (l *lesson) add(o *lesson) {
+// add appends the updates of the next piece.
+func (l *stateUpdate) add(o *stateUpdate) {
 	l.peaks, l.spending = append(l.peaks, o.peaks...), append(l.spending, o.spending...)
 	l.logged = append(l.logged, o.logged[:min(len(o.logged), inodeLogMax-len(l.logged))]...)
-	if l.past == nil {
-		l.past = o.past
+	if l.hitRates == nil {
+		l.hitRates = o.hitRates
 		return
 	}
-	maps.Copy(l.past, o.past)
+	maps.Copy(l.hitRates, o.hitRates)
 }
 
 // Only one sub-block in this many is indexed. Incompressible content is seldom copied in parts, and Fast does not look
@@ -54,18 +54,18 @@ func (j *job) learn(v ident.VolumeID, off int64, content []byte, every int) {
 	for i := range p.of {
 		p.of[i], _ = peak(content[i*step:][:x.sub])
 	}
-	j.lesson.peaks = append(j.lesson.peaks, p)
+	j.update.peaks = append(j.update.peaks, p)
 }
 
-// pastOf returns the job's copy of a volume's recent search statistics. A new volume starts with neutral values.
-func (j *job) pastOf(v ident.VolumeID) *[numPass]past {
-	p := j.lesson.past[v]
+// hitRatesOf returns the job's copy of a volume's recent search statistics. A new volume starts with neutral values.
+func (j *job) hitRatesOf(v ident.VolumeID) *[numPass]hitRates {
+	p := j.update.hitRates[v]
 	if p == nil {
-		p = &[numPass]past{{0.5, 0.5, 0.5}, {0.5, 0.5, 0.5}}
-		if known := j.enc.past[v]; known != nil {
+		p = &[numPass]hitRates{{0.5, 0.5, 0.5}, {0.5, 0.5, 0.5}}
+		if known := j.enc.hitRates[v]; known != nil {
 			*p = *known
 		}
-		j.lesson.past[v] = p
+		j.update.hitRates[v] = p
 	}
 	return p
 }

@@ -12,10 +12,10 @@ type locations struct {
 	numbers map[ident.VolumeID]uint64 // index into volumes
 	slots   []slot                    // by number; 0 stays unused
 	first   map[slot]uint32
-	most    int // maximum number of slots
+	limit   int // maximum number of slots
 	next    int // the next slot to reuse
 
-	lately struct { // caches the last lookup; empty if slot is 0
+	cached struct { // caches the last lookup; empty if slot is 0
 		volume ident.VolumeID
 		n      int64
 		slot   uint32
@@ -37,11 +37,11 @@ func newLocations(sub int) *locations {
 }
 
 // allow permits locations below end to be assigned.
-func (p *locations) allow(end uint64) { p.most = int(end / uint64(p.per)) }
+func (p *locations) allow(end uint64) { p.limit = int(end / uint64(p.per)) }
 
 // locate returns the location of the sub-block at off of volume v.
 func (p *locations) locate(v ident.VolumeID, off int64) uint32 {
-	l := &p.lately
+	l := &p.cached
 	if n := off / slotBytes; l.slot == 0 || n != l.n || v != l.volume {
 		l.volume, l.n, l.slot = v, n, p.number(v, n)
 	}
@@ -60,7 +60,7 @@ func (p *locations) number(v ident.VolumeID, n int64) uint32 {
 	switch {
 	case ok:
 		return number
-	case len(p.slots) < p.most:
+	case len(p.slots) < p.limit:
 		number = uint32(len(p.slots))
 		p.slots = append(p.slots, k)
 	default:

@@ -11,7 +11,7 @@ func (m *matcher) lookup(w *window, x anchor, a, b int) (best match) {
 		if found := m.try(w, x, loc, a, b, best.n); found.n > best.n {
 			best = found
 		}
-		if best.n >= enough {
+		if best.n >= goodMatch {
 			break
 		}
 	}
@@ -50,7 +50,7 @@ func (m *matcher) try(w *window, x anchor, loc uint32, a, b, than int) match {
 	}
 	m.tried++
 	c := m.trial
-	c.aim(origin{number, 0}, view, w.off)
+	c.setOrigin(origin{number, 0}, view, w.off)
 	old, err := c.ahead(off)
 	if err != nil {
 		return match{}

@@ -15,7 +15,7 @@ const (
 	solidMatch  = 32       // a shorter match may be replaced by one from the index
 	lookupAfter = 16       // bytes without a solid match after which the index is queried
 	recentReach = 8 << 10  // this far after its last match, a recent origin is tried again only at the start of a chunk
-	enough      = 64 << 10 // a match of this length ends the search for a better one
+	goodMatch   = 64 << 10 // a match of this length ends the search for a better one
 )
 
 // window holds the old and new content of contiguous leaf blocks of a volume.
@@ -42,31 +42,31 @@ type matcher struct {
 	work    int64  // estimated CPU time so far, in picoseconds
 	index   *index // nil: only the same address and recent origins
 	volumes sources
-	made    *results // shared by matchers of one epoch
+	results *results // shared by matchers of one epoch
 	repeats repeats
-	stream  int64 // position in made that the window's first byte would have if the chunk started there
+	stream  int64 // position in results that the window's first byte would have if the chunk started there
 	recents [3]*cursor
 	trial   *cursor // cursor for the candidate being tried
 	spare   *cursor // cursor for the best candidate so far
 	out     []match
 	anchors anchors
-	tatters tatters
+	gaps    gapCounter
 	last    lastChunk
 
-	allowance allowance
-	tried     int // locations that the last lookup has read
+	readBudget readBudget
+	tried      int // locations that the last lookup has read
 }
 
 // lastChunk records where the previous chunk ended, and how many of its last bytes were searched without a match. A chunk
 // that starts there inherits the count.
 type lastChunk struct {
-	volume int
-	end    int64
-	vain   int
+	volume    int
+	end       int64
+	unmatched int
 }
 
 func newMatcher(made *results) *matcher {
-	m := &matcher{trial: &cursor{}, spare: &cursor{}, made: made}
+	m := &matcher{trial: &cursor{}, spare: &cursor{}, results: made}
 	for i := range m.recents {
 		m.recents[i] = &cursor{}
 	}
@@ -77,16 +77,16 @@ func newMatcher(made *results) *matcher {
 func (m *matcher) start(x *index, volumes sources) {
 	m.index, m.volumes = x, volumes
 	m.repeats.reset()
-	m.last, m.tatters.enough, m.allowance = lastChunk{}, 0, allowance{}
+	m.last, m.gaps.threshold, m.readBudget = lastChunk{}, 0, readBudget{}
 	for _, c := range m.recents {
-		c.aim(origin{}, nil, 0)
+		c.setOrigin(origin{}, nil, 0)
 	}
 }
 
 // cover returns copies for the chunk [a, b) of w, sorted and not overlapping. They are valid until the next call. The
 // caller must call end afterwards.
 func (m *matcher) cover(w *window, a, b int) []match {
-	m.begin(w, a, m.made.total-blockFloor(int64(a)))
+	m.begin(w, a, m.results.total-blockFloor(int64(a)))
 	m.search(w, a, b)
 	return m.out
 }
@@ -108,7 +108,7 @@ func (m *matcher) search(w *window, a, b int) {
 			if !near {
 				continue
 			}
-			if best := m.again(w, p, b); best.n > 0 {
+			if best := m.findRepeat(w, p, b); best.n > 0 {
 				p, solid = m.accept(best), best.at+best.n
 				m.anchors.skip(solid)
 				continue
@@ -127,8 +127,8 @@ func (m *matcher) search(w *window, a, b int) {
 					p, solid = m.accept(best), best.at+best.n
 					m.anchors.skip(solid)
 				}
-				if n := m.allowance.settle(m.tried, best.n); n > 0 {
-					m.anchors.leap(p + n)
+				if n := m.readBudget.charge(m.tried, best.n); n > 0 {
+					m.anchors.dropBefore(p + n)
 				}
 				continue
 			}
@@ -145,8 +145,8 @@ func (m *matcher) search(w *window, a, b int) {
 		if p = m.accept(best); best.n >= solidMatch {
 			solid = p
 			m.anchors.skip(solid)
-			if deep && best.op == opSelf && m.tatters.add(gap) {
-				p = m.mend(w, a, p, b)
+			if deep && best.op == opSelf && m.gaps.add(gap) {
+				p = m.matchAcrossGaps(w, a, p, b)
 				solid = max(solid, p)
 				m.anchors.skip(solid)
 			}
@@ -160,46 +160,46 @@ func (m *matcher) begin(w *window, a int, stream int64) {
 	m.out = m.out[:0]
 	vain := 0
 	if w.volume == m.last.volume && w.off+int64(a) == m.last.end {
-		vain = m.last.vain
+		vain = m.last.unmatched
 	}
 	m.anchors.start(a, vain)
-	m.tatters.start()
+	m.gaps.start()
 	m.stream = stream
 	for _, c := range m.recents {
-		if c.good, c.base = a, w.off; c.from.volume == made {
-			c.aimMade(c.from, m.made, m.stream)
+		if c.good, c.base = a, w.off; c.from.volume == resultsVolume {
+			c.setResultsOrigin(c.from, m.results, m.stream)
 		}
 	}
 }
 
 // end adds the leaf blocks of the chunk [a, b) to the results stream.
 func (m *matcher) end(w *window, a, b int) {
-	m.last = lastChunk{w.volume, w.off + int64(b), m.anchors.vain}
+	m.last = lastChunk{w.volume, w.off + int64(b), m.anchors.unmatched}
 	for k := a / blockSize; k*blockSize < b; k++ {
 		if l := w.blocks[k].after; l != 0 {
 			m.repeats.add(l, m.stream+int64(k*blockSize))
 		}
 		if !w.inStream {
-			m.made.add(w.new[k*blockSize : (k+1)*blockSize])
+			m.results.add(w.new[k*blockSize : (k+1)*blockSize])
 		} else {
-			m.made.take(blockSize)
+			m.results.take(blockSize)
 		}
 	}
 }
 
-// again returns a match that starts at p if the leaf block at p already occurs in the results stream.
-func (m *matcher) again(w *window, p, b int) match {
+// findRepeat returns a match that starts at p if the leaf block at p already occurs in the results stream.
+func (m *matcher) findRepeat(w *window, p, b int) match {
 	k := p / blockSize
 	if w.old == nil {
 		return match{}
 	}
 	at, ok := m.repeats.find(w.blocks[k].after)
-	if !ok || !m.made.has(at, blockSize) {
+	if !ok || !m.results.has(at, blockSize) {
 		return match{}
 	}
-	from := origin{made, at - m.stream - int64(k*blockSize)}
+	from := origin{resultsVolume, at - m.stream - int64(k*blockSize)}
 	c := m.spare
-	c.aimMade(from, m.made, m.stream)
+	c.setResultsOrigin(from, m.results, m.stream)
 	n, err := c.extend(w.new[p:b], c.addr(p))
 	x := match{at: p, n: n, op: opNear, from: from, fresh: true}
 	if err != nil || n < minNew || !gains(w, x) {
@@ -259,7 +259,7 @@ func (m *matcher) here(w *window, p, b int) (best match) {
 			return match{at: p, n: n, op: opZero}
 		}
 	}
-	if best.n >= enough || m.level < engine.SearchNear {
+	if best.n >= goodMatch || m.level < engine.SearchNear {
 		return best
 	}
 	for _, c := range m.recents {

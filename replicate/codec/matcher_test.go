@@ -33,7 +33,7 @@ func TestScanMissesNothing(t *testing.T) {
 			plant(w.old, 0)
 		}
 		for _, c := range m.recents {
-			c.aim(origin{disp: int64(rnd.IntN(cursorBytes) - 100)}, memView(nil), 0)
+			c.setOrigin(origin{disp: int64(rnd.IntN(cursorBytes) - 100)}, memView(nil), 0)
 			c.n, c.good = len(random(c.buf[:])), rnd.IntN(2*blockSize)-recentReach
 			plant(c.buf[:], int(c.from.disp))
 		}

@@ -44,7 +44,7 @@ func (d *decoder) replaced(p []byte, off int64, needed bool) ([]leaf.Leaf, error
 			d.listed[i] = leaf.Of(p[i*blockSize:][:blockSize])
 		}
 		if isStored && stored.Waited() {
-			d.scout.advance(d.prefetch)
+			d.prefetcher.advance(d.prefetch)
 		}
 	}
 	if err != nil {

@@ -100,7 +100,7 @@ func TestStoredContentIsReadOnlyWhereNeeded(t *testing.T) {
 	}
 }
 
-// FuzzStored decodes frames that may be anything over a StoredView, which takes the scout through them, and over a plain one: the outcome is the same.
+// FuzzStored decodes frames that may be anything over a StoredView, which takes the prefetcher through them, and over a plain one: the outcome is the same.
 func FuzzStored(f *testing.F) {
 	old, _, packs := samplePacks(f)
 	f.Add(packs[0][pack.HeaderBytes+pack.FrameHeadBytes:])

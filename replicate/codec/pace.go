@@ -20,7 +20,7 @@ const pacedMin = 64 << 10
 
 // SetPace sets the pace of the following epochs. beside is the number of bytes in the same burst outside the epoch, so
 // that each epoch gets the effort that the whole burst would get as a single epoch.
-func (e *Encoder) SetPace(p Pace, beside int64) { e.pace, e.beside = p, beside }
+func (e *Encoder) SetPace(p Pace, beside int64) { e.pace, e.burstBytes = p, beside }
 
 // pace returns the pace for the open frame.
 func (j *job) pace() Pace {

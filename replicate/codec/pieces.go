@@ -10,7 +10,7 @@ import (
 // point, and its boundaries depend only on the epoch. The packs are therefore the same regardless of which worker encodes
 // them, and packs rebuilt after a broken session need not be uploaded again.
 const (
-	pieceSize = frameMade // bytes of leaf blocks: one frame if little changed, two packs if incompressible
+	pieceSize = frameResults // bytes of leaf blocks: one frame if little changed, two packs if incompressible
 
 	// A piece holds metaTimes as much metadata as data, because half of all changed metadata blocks equal another block
 	// of the same epoch.
@@ -64,14 +64,14 @@ func (p *piece) stretches(changes []VolumeChange) (list []stretch) {
 // cutter splits an epoch into pieces.
 type cutter struct {
 	size   int64 // target size of a piece in bytes
-	room   int64 // space left in the last piece
+	free   int64 // space left in the last piece
 	pieces []piece
 }
 
 // cut splits an epoch into pieces of about size bytes. It returns at least one piece, and no empty piece if there are
 // several.
 func cut(changes []VolumeChange, size int64) ([]piece, error) {
-	k := cutter{size: size, room: size, pieces: make([]piece, 1)}
+	k := cutter{size: size, free: size, pieces: make([]piece, 1)}
 	for pass := range numPass {
 		for i := range changes {
 			if err := k.volume(&changes[i], position{pass: pass, change: i}); err != nil {
@@ -143,15 +143,15 @@ func (k *cutter) add(at position, end int64, class classify.Class) {
 		times = metaTimes
 	}
 	for at.off < end {
-		if k.room*times < blockSize {
+		if k.free*times < blockSize {
 			k.pieces[len(k.pieces)-1].to = at
-			k.pieces, k.room = append(k.pieces, piece{from: at}), k.size
+			k.pieces, k.free = append(k.pieces, piece{from: at}), k.size
 		}
-		n := min(end-at.off, blockFloor(k.room*times))
+		n := min(end-at.off, blockFloor(k.free*times))
 		p := &k.pieces[len(k.pieces)-1]
 		if p.bytes += n; class == classify.LargeData {
 			p.large += n
 		}
-		k.room, at.off = k.room-n/times, at.off+n
+		k.free, at.off = k.free-n/times, at.off+n
 	}
 }

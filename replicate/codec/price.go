@@ -1,16 +1,16 @@
 package codec
 
-// book adds the cost of the open frame to the statistics. total is the frame's size in the pack, and size[i] is the size
+// recordFrameCost adds the cost of the open frame to the statistics. total is the frame's size in the pack, and size[i] is the size
 // of column i.
-func (j *job) book(size [numColumns]int, total int) {
+func (j *job) recordFrameCost(size [numColumns]int, total int) {
 	j.priceDecisions(size)
-	size[colRaw] -= j.lent.bytes
-	j.price(j.frame.shares, size, total-j.lent.bytes)
+	size[colRaw] -= j.dedup.bytes
+	j.apportion(j.frame.shares, size, total-j.dedup.bytes)
 }
 
-// price apportions the total bytes of a frame among volumes, classes and encodings. Column i, of size[i] bytes, is
+// apportion apportions the total bytes of a frame among volumes, classes and encodings. Column i, of size[i] bytes, is
 // divided by how much each wrote to it. The remaining overhead is divided in proportion to those column costs.
-func (j *job) price(shares map[share]*[numColumns]int, size [numColumns]int, total int) {
+func (j *job) apportion(shares map[share]*[numColumns]int, size [numColumns]int, total int) {
 	var sums [numColumns]float64
 	for _, s := range shares {
 		for i, n := range s {
@@ -40,18 +40,18 @@ func (j *job) charge(paid map[share]float64, all float64, total int) {
 	for k, p := range paid {
 		n := int(p / all * float64(total))
 		left -= n
-		j.pay(&j.summary, k, uint64(n))
+		j.addCost(&j.summary, k, uint64(n))
 		if best := paid[largest]; p > best || p == best && (k.volume < largest.volume || k.volume == largest.volume &&
 			(k.class < largest.class || k.class == largest.class && k.encoding < largest.encoding)) {
 			largest = k
 		}
 	}
-	j.pay(&j.summary, largest, uint64(left))
+	j.addCost(&j.summary, largest, uint64(left))
 	j.largest = largest
 }
 
-// pay adds n wire bytes to the statistics of share k in s.
-func (ep *epoch) pay(s *Summary, k share, n uint64) {
+// addCost adds n wire bytes to the statistics of share k in s.
+func (ep *epoch) addCost(s *Summary, k share, n uint64) {
 	v := &s.Volumes[ep.byID[ep.named[k.volume]]]
 	v.Counts[k.class].WireBytes += n
 	v.Encodings[k.class][k.encoding].Wire += n

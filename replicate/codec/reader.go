@@ -12,7 +12,7 @@ type frameReader struct {
 	cols     columns
 	segments uint64
 	recent   recent
-	room     *columns // buffers for decompressed columns
+	buffers  *columns // buffers for decompressed columns
 
 	baseDigest int // length of a segment's base digest in bytes
 }
@@ -46,10 +46,10 @@ func (r *frameReader) open(payload []byte, frameType uint8, table []ident.Volume
 		return table, scratch, err
 	}
 	r.recent, r.baseDigest = recent{}, digestBytes
-	if r.room == nil {
-		r.room = new(columns)
+	if r.buffers == nil {
+		r.buffers = new(columns)
 	}
-	b, scratch, err = r.cols.parse(b, frameType, r.room, scratch)
+	b, scratch, err = r.cols.parse(b, frameType, r.buffers, scratch)
 	if err == nil && len(b) > 0 {
 		err = corrupt("%d bytes after the columns", len(b))
 	}
@@ -126,8 +126,8 @@ func (r *frameReader) source(t token, volume int) (origin, error) {
 	if err != nil {
 		return p, err
 	}
-	if t.op == opMade {
-		p = origin{made, -int64(min(u, MaxOffset))}
+	if t.op == opResults {
+		p = origin{resultsVolume, -int64(min(u, MaxOffset))}
 		r.recent.push(p)
 		return p, nil
 	}

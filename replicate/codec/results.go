@@ -44,9 +44,9 @@ func (r *results) add(b []byte) {
 	}
 }
 
-// room returns the buffer for the next n bytes of the stream, or nil if they would not be contiguous. The caller fills
+// nextBuffer returns the buffer for the next n bytes of the stream, or nil if they would not be contiguous. The caller fills
 // the buffer and then calls take to add it to the stream. The content stays valid until the ring wraps around to it.
-func (r *results) room(n int) []byte {
+func (r *results) nextBuffer(n int) []byte {
 	ring := int(r.ring())
 	at := len(r.buf)
 	if at == ring {

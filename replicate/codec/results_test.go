@@ -94,7 +94,7 @@ func TestRoom(t *testing.T) {
 		b := make([]byte, (1+rnd.IntN(300))*blockSize)
 		fill(rnd, b[:64])
 		want.add(b)
-		room := r.room(len(b))
+		room := r.nextBuffer(len(b))
 		if rnd.IntN(3) == 0 {
 			room = nil
 		}

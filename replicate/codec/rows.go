@@ -45,7 +45,7 @@ type rowFinder struct {
 	pages   [rowPages]oldPage
 	loaded  int // total pages loaded; the next page replaces the oldest
 	credit  int
-	going   bool // the last chunk ended within reach of a row
+	inRow   bool // the last chunk ended within reach of a row
 
 	found            []match
 	literals, packed []byte
@@ -56,7 +56,7 @@ func (r *rowFinder) start(view func(volume int) View) {
 	if r.loaded > 0 {
 		clear(r.table[:])
 	}
-	r.view, r.loaded, r.credit, r.going = view, 0, rowCredit, false
+	r.view, r.loaded, r.credit, r.inRow = view, 0, rowCredit, false
 }
 
 func rowHash(b []byte, at int) uint64 {
@@ -67,7 +67,7 @@ func rowHash(b []byte, at int) uint64 {
 func (r *rowFinder) cover(w *window, a, b int, matches []match) []match {
 	r.found, r.credit = r.found[:0], min(r.credit+(b-a)/rowShare, rowSaved)
 	done, credit := a, r.credit
-	if r.going {
+	if r.inRow {
 		done = r.search(w, a, a, b, matches)
 	}
 	next := done
@@ -75,7 +75,7 @@ func (r *rowFinder) cover(w *window, a, b int, matches []match) []match {
 		if r.credit <= 0 {
 			break
 		}
-		if m.at < next || m.op != opNear || m.from.volume == made || m.n < minNew || m.n >= blockSize {
+		if m.at < next || m.op != opNear || m.from.volume == resultsVolume || m.n < minNew || m.n >= blockSize {
 			continue
 		}
 		lo := max(done, m.at-rowReach)
@@ -91,15 +91,15 @@ func (r *rowFinder) cover(w *window, a, b int, matches []match) []match {
 	// The search also matches text that all rows share, as in log lines, which compresses to less than its copies cost.
 	with, middle := overlay(slices.Clone(matches), r.found), r.found[len(r.found)/2].at
 	lo, hi := max(a, middle-rowSample/2), min(b, middle+rowSample/2)
-	if r.price(w, lo, hi, with) < r.price(w, lo, hi, matches) {
+	if r.estimateCost(w, lo, hi, with) < r.estimateCost(w, lo, hi, matches) {
 		return with
 	}
-	r.credit, r.going = min(r.credit, credit-(hi-lo)), false
+	r.credit, r.inRow = min(r.credit, credit-(hi-lo)), false
 	return matches
 }
 
-// price estimates the wire size of [lo, hi) of w with these matches.
-func (r *rowFinder) price(w *window, lo, hi int, matches []match) int {
+// estimateCost estimates the wire size of [lo, hi) of w with these matches.
+func (r *rowFinder) estimateCost(w *window, lo, hi int, matches []match) int {
 	if matches = touching(matches, lo, hi); len(matches) > 0 {
 		last := matches[len(matches)-1]
 		lo, hi = min(lo, matches[0].at), max(hi, last.at+last.n)
@@ -171,7 +171,7 @@ func (r *rowFinder) search(w *window, lo, lead, b int, matches []match) int {
 			r.loadAround(w, m)
 		}
 	}
-	r.going = len(r.found) > before && lead+rowReach >= b
+	r.inRow = len(r.found) > before && lead+rowReach >= b
 	return min(p, b)
 }
 

@@ -2,9 +2,9 @@ package codec
 
 import "github.com/weirstor/weir/intercept/vfs"
 
-// scout walks the chunks of a frame ahead of the decoder, to prefetch the old content that they need. It does not report
+// prefetcher walks the chunks of a frame ahead of the decoder, to prefetch the old content that they need. It does not report
 // errors: it stops at the first invalid input, which the decoder reports when it gets there.
-type scout struct {
+type prefetcher struct {
 	frame  frameReader // a copy of the decoder's reader at the start of the frame
 	head   int64       // volume and pass of the current segment; -1 before the first
 	tokens uint64      // tokens left in the current segment
@@ -12,9 +12,9 @@ type scout struct {
 	lead   int         // number of chunks ahead of the decoder, which decrements it
 }
 
-// advance moves the scout two prefetch batches ahead of the decoder, unless it is still one batch ahead. It calls needs
+// advance moves the prefetcher two prefetch batches ahead of the decoder, unless it is still one batch ahead. It calls needs
 // for each range of old content to prefetch.
-func (s *scout) advance(needs func(volume uint64, off, n int64)) {
+func (s *prefetcher) advance(needs func(volume uint64, off, n int64)) {
 	if s.lead >= vfs.PrefetchCount {
 		return
 	}
@@ -31,7 +31,7 @@ func (s *scout) advance(needs func(volume uint64, off, n int64)) {
 }
 
 // chunk skips the next chunk, and returns its offset and whether it copies from the same address.
-func (s *scout) chunk() (off int64, self, ok bool) {
+func (s *prefetcher) chunk() (off int64, self, ok bool) {
 	for s.tokens == 0 {
 		if !s.segment() {
 			return 0, false, false
@@ -51,7 +51,7 @@ func (s *scout) chunk() (off int64, self, ok bool) {
 }
 
 // segment begins the next segment, if there is one.
-func (s *scout) segment() bool {
+func (s *prefetcher) segment() bool {
 	if s.frame.segments == 0 {
 		return false
 	}

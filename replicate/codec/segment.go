@@ -61,7 +61,7 @@ func (d *decoder) chunk(n uint64) (used uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	d.scout.lead--
+	d.prefetcher.lead--
 	gap, err := d.frame.uvarint(colGaps)
 	if err != nil {
 		return 0, err
@@ -128,7 +128,7 @@ func (d *decoder) dataChunk(c Chunk, t token, n uint64, self bool) (used uint64,
 	}
 	d.chunks = append(d.chunks, decoded{chunk: c, at: at})
 	old, out := d.old[a:b], d.new[a:b]
-	stream := d.made.total - lo
+	stream := d.results.total - lo
 	for pos := int64(0); ; {
 		if t.op == opInner {
 			n, err := d.deflated(t, out[pos:], c.Off+pos, stream)
@@ -154,7 +154,7 @@ func (d *decoder) dataChunk(c Chunk, t token, n uint64, self bool) (used uint64,
 	if used > n {
 		return 0, corrupt("chunk of %d tokens, %d are left", used, n)
 	}
-	d.made.add(d.new[at:])
+	d.results.add(d.new[at:])
 	for i := int64(0); i < hull; i += blockSize {
 		d.pair(lo+i, before[i/blockSize], leaf.Of(d.new[at+int(i):][:blockSize]))
 	}
@@ -176,7 +176,7 @@ func (d *decoder) wholeChunk(c Chunk, t token) error {
 		return err
 	}
 	d.chunks = append(d.chunks, decoded{chunk: c, whole: lit})
-	d.made.add(lit)
+	d.results.add(lit)
 	for i := int64(0); i < c.Len; i += blockSize {
 		d.pair(c.Off+i, before[i/blockSize], leaf.Of(lit[i:i+blockSize]))
 	}
@@ -214,12 +214,12 @@ func (d *decoder) apply(t token, out, old []byte, off, stream int64) error {
 	if err != nil {
 		return err
 	}
-	if p.volume == made {
+	if p.volume == resultsVolume {
 		src := off + stream + p.disp
-		if !d.made.has(src, int64(t.copy)) {
-			return corrupt("copy of %d bytes of the stream of results at %d, which has %d", t.copy, src, d.made.total)
+		if !d.results.has(src, int64(t.copy)) {
+			return corrupt("copy of %d bytes of the stream of results at %d, which has %d", t.copy, src, d.results.total)
 		}
-		return d.made.ReadAt(out, src)
+		return d.results.ReadAt(out, src)
 	}
 	src := off + p.disp
 	if p.volume >= len(d.table) || src < 0 || src > MaxOffset {

@@ -28,11 +28,11 @@ type slice struct {
 
 // slicer decodes the trails that a job encounters.
 type slicer struct {
-	reader deflate.Reader
-	trail  *trail // the trail that reader is on, or nil
-	at     int64  // volume offset that reader has reached
-	level  int    // compression level of the last slice
-	room   int    // bytes left of the chunk's sliceChunk budget
+	reader     deflate.Reader
+	trail      *trail // the trail that reader is on, or nil
+	at         int64  // volume offset that reader has reached
+	level      int    // compression level of the last slice
+	budgetLeft int    // bytes left of the chunk's sliceChunk budget
 
 	found []match
 }
@@ -45,10 +45,10 @@ func (j *job) slices(i int, w *window, a, b int, matches []match) []match {
 	if k == len(trails) || trails[k].off >= hi {
 		return matches
 	}
-	s.found, s.room = s.found[:0], sliceChunk
+	s.found, s.budgetLeft = s.found[:0], sliceChunk
 	for _, m := range matches {
 		if m.op == opInner {
-			s.room -= costOf(m.inner.matches, 0, len(m.inner.content))
+			s.budgetLeft -= costOf(m.inner.matches, 0, len(m.inner.content))
 		}
 	}
 	for ; k < len(trails) && trails[k].off < hi; k++ {
@@ -115,7 +115,7 @@ func (j *job) slice(w *window, a, b int, matches []match) {
 		j.scratch = appendZstd(j.scratch[:0], literals, engine.SqueezeLow)
 		packed = len(j.scratch)
 	}
-	room := s.room - len(literals) - sliceToken*(1+len(m.out))
+	room := s.budgetLeft - len(literals) - sliceToken*(1+len(m.out))
 	if packed >= most || room < 0 {
 		return
 	}
@@ -126,7 +126,7 @@ func (j *job) slice(w *window, a, b int, matches []match) {
 	if recipe, s.level = maker.Describe(&s.reader, w.new[a:b], s.level); recipe == nil || len(recipe) > min(most-packed, room) {
 		return
 	}
-	s.room = room - len(recipe)
+	s.budgetLeft = room - len(recipe)
 	j.verify.proven[proofOf(recipe, content, b-a)] = j.matcher.stream + int64(a)
 	z := &inner{kind: innerSlice, matches: slices.Clone(m.out), slice: &slice{recipe, len(content), literals}}
 	s.found = append(s.found, match{at: a, n: b - a, op: opInner, inner: z})
@@ -178,7 +178,7 @@ func (d *decoder) slice(out []byte, size uint64, off, stream int64) (used uint64
 	}
 	if len(d.proven) > 0 {
 		if at, ok := d.proven[proofOf(recipe, d.inner.content, len(out))]; ok {
-			return used, d.made.ReadAt(out, at)
+			return used, d.results.ReadAt(out, at)
 		}
 	}
 	maker := makers.get()

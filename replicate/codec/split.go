@@ -63,7 +63,7 @@ func appendSplit(dst, col []byte, better bool) []byte {
 	} else {
 		s.block = s2.Encode(s.block[:cap(s.block)], col)
 	}
-	s.apart()
+	s.split()
 	for _, b := range s.streams {
 		dst = binary.AppendUvarint(dst, uint64(len(b)))
 		for ; len(b) > 0; b = b[min(len(b), splitPart):] {
@@ -88,8 +88,8 @@ func (s *splitter) appendPart(dst, b []byte) []byte {
 	return append(dst, out...)
 }
 
-// apart splits s.block into s.streams. The block must be valid S2 output.
-func (s *splitter) apart() {
+// split splits s.block into s.streams. The block must be valid S2 output.
+func (s *splitter) split() {
 	_, at := binary.Uvarint(s.block)
 	end := len(s.block)
 	b := append(s.block, 0) // padding, because a second offset byte is read even for a near copy

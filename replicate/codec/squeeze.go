@@ -35,8 +35,8 @@ func sampleRatio(b, scratch []byte) (ratio float32, kept []byte) {
 	return min(1, float32(out)/float32(n)), scratch
 }
 
-// squeezes decides how the columns of the open frame are compressed.
-func (j *job) squeezes() (e [numColumns]engine.Squeeze) {
+// chooseCompression decides how the columns of the open frame are compressed.
+func (j *job) chooseCompression() (e [numColumns]engine.Squeeze) {
 	for i, col := range j.frame.cols {
 		if i == colRaw || len(col) < minDeflate {
 			continue
@@ -45,12 +45,12 @@ func (j *job) squeezes() (e [numColumns]engine.Squeeze) {
 		x, j.scratch = columnFeatures(i, col, j.expected(len(col)), j.scratch)
 		e[i] = j.enc.opt.Model.Squeeze(j.sensitivity, &x)
 		if r := j.enc.opt.Recorder; r != nil || j.enc.opt.TryAll {
-			out := j.trySqueezes(col)
+			out := j.tryCompressions(col)
 			if r != nil {
 				r.ColumnSample(&x, &out)
 			}
 			if j.enc.opt.TryAll {
-				e[i] = engine.Squeeze(fewest(out[:]))
+				e[i] = engine.Squeeze(smallestAnswer(out[:]))
 			}
 		}
 		e[i] = j.pace().squeeze(e[i], len(col))
@@ -63,11 +63,11 @@ func (j *job) squeezes() (e [numColumns]engine.Squeeze) {
 // bytes.
 func (j *job) expected(n int) int64 {
 	so := float64(j.deflated + int64(n))
-	return int64(so * max(1, float64(j.written)/float64(max(j.gone, 1))))
+	return int64(so * max(1, float64(j.written)/float64(max(j.doneBytes, 1))))
 }
 
-// trySqueezes compresses col with every method and returns the cost of each.
-func (j *job) trySqueezes(col []byte) (out [engine.NumSqueeze]engine.Outcome) {
+// tryCompressions compresses col with every method and returns the cost of each.
+func (j *job) tryCompressions(col []byte) (out [engine.NumSqueeze]engine.Outcome) {
 	n := int64(len(col))
 	for e := range out {
 		size := len(col)
@@ -88,8 +88,8 @@ func (j *job) trySqueezes(col []byte) (out [engine.NumSqueeze]engine.Outcome) {
 	return out
 }
 
-// fewest returns the answer with the fewest bytes, breaking ties by CPU time.
-func fewest(out []engine.Outcome) (answer int) {
+// smallestAnswer returns the answer with the fewest bytes, breaking ties by CPU time.
+func smallestAnswer(out []engine.Outcome) (answer int) {
 	for i, o := range out {
 		if o.Bytes < out[answer].Bytes || o.Bytes == out[answer].Bytes && o.Work < out[answer].Work {
 			answer = i

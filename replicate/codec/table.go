@@ -11,8 +11,8 @@ package codec
 //
 // Invariant: an entry in use is never 0, because location 0 is never assigned.
 type table struct {
-	parts [1 << leadBits]part
-	most  uint // upper limit of part.bits
+	parts   [1 << leadBits]part
+	bitsMax uint // upper limit of part.bits
 }
 
 // part holds the entries whose hashes share their first leadBits bits.
@@ -23,13 +23,13 @@ type part struct {
 }
 
 const (
-	bucketWays = 4
-	entryBytes = 4
-	leadBits   = 8
-	nameBits   = 28
-	leastReach = 32 - (nameBits - leadBits) // bits of a location in a part of one bucket; each doubling adds one
-	mostBits   = nameBits - leadBits - 1    // leaves a tag at least one bit; gives a table of 2 GiB
-	fillShare  = 16                         // a part doubles when one entry in this many is used, so buckets seldom overflow
+	bucketWays   = 4
+	entryBytes   = 4
+	leadBits     = 8
+	nameBits     = 28
+	leastReach   = 32 - (nameBits - leadBits) // bits of a location in a part of one bucket; each doubling adds one
+	tableBitsMax = nameBits - leadBits - 1    // leaves a tag at least one bit; gives a table of 2 GiB
+	fillShare    = 16                         // a part doubles when one entry in this many is used, so buckets seldom overflow
 )
 
 // newTable returns an empty table that does not grow yet.
@@ -43,8 +43,8 @@ func newTable() *table {
 
 // allow lets the table grow to limit bytes, but to at least 64 KiB.
 func (t *table) allow(limit int64) {
-	for t.most < mostBits && bytesOf(t.most+1) <= max(limit, minIndexBytes) {
-		t.most++
+	for t.bitsMax < tableBitsMax && bytesOf(t.bitsMax+1) <= max(limit, minIndexBytes) {
+		t.bitsMax++
 	}
 }
 
@@ -62,7 +62,7 @@ func (t *table) size() (room, used int) {
 // full reports whether the table has reached its limit and nearly every insert evicts an entry.
 func (t *table) full() bool {
 	p := &t.parts[0] // hashes are uniform, so one part is representative
-	return p.bits == t.most && p.used > len(p.entries)*15/16
+	return p.bits == t.bitsMax && p.used > len(p.entries)*15/16
 }
 
 // reach grows every part until it can store locations below 1<<(leastReach+bits).
@@ -112,7 +112,7 @@ func (t *table) bucket(h uint64) (p *part, bucket []uint32, tag, low uint32) {
 // insert adds loc as the newest entry for fingerprint h.
 func (t *table) insert(h uint64, loc uint32) {
 	p, b, tag, low := t.bucket(h)
-	if p.used*fillShare > len(p.entries) && p.bits < t.most {
+	if p.used*fillShare > len(p.entries) && p.bits < t.bitsMax {
 		p.double()
 		p, b, tag, low = t.bucket(h)
 	}

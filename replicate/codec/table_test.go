@@ -61,7 +61,7 @@ func TestLatestEntriesStay(t *testing.T) {
 		x.insert(h, loc)
 	}
 	x.insert(h, 8)
-	for range x.most + 1 {
+	for range x.bitsMax + 1 {
 		if got := x.lookup(h, nil); !slices.Equal(got, []uint32{8, 10, 9, 7}) {
 			t.Errorf("lookup gives %v", got)
 		}
@@ -84,7 +84,7 @@ func TestIndexIsBounded(t *testing.T) {
 				bound = max(own, minIndexBytes)
 			}
 			x := newIndex(o.indexBytes(size), size+size/4)
-			if got := bytesOf(x.table.most); got > bound {
+			if got := bytesOf(x.table.bitsMax); got > bound {
 				t.Errorf("volumes of %d bytes, %d asked for: an index of up to %d bytes, bound %d", size, own, got, bound)
 			}
 			if own == 0 {

@@ -5,45 +5,45 @@ package codec
 // elsewhere. Each gap is too short to justify an index lookup. The gaps are therefore summed, and the index is queried
 // near them whenever the sum reaches a threshold.
 const (
-	tattersMin   = 48  // threshold in bytes, counting tokenCost for each gap
-	tattersMax   = 384 // maximum threshold, reached by doubling after unsuccessful queries
-	tattersReach = 768 // bytes searched for anchors, half on each side
-	tattersAsked = 12  // maximum number of anchors looked up
+	gapThresholdMin = 48  // threshold in bytes, counting tokenCost for each gap
+	gapThresholdMax = 384 // maximum threshold, reached by doubling after unsuccessful queries
+	gapSearchBytes  = 768 // bytes searched for anchors, half on each side
+	gapLookupsMax   = 12  // maximum number of anchors looked up
 )
 
-// tatters sums the gaps between same-address matches in one chunk.
-type tatters struct {
-	sum     int
-	enough  int // the current threshold, kept from one chunk to the next
-	anchors anchors
+// gapCounter sums the gaps between same-address matches in one chunk.
+type gapCounter struct {
+	sum       int
+	threshold int // the current threshold, kept from one chunk to the next
+	anchors   anchors
 }
 
 // start begins a chunk.
-func (t *tatters) start() {
+func (t *gapCounter) start() {
 	t.sum = 0
-	t.enough = max(t.enough, tattersMin)
+	t.threshold = max(t.threshold, gapThresholdMin)
 }
 
 // add records a gap of the given length before a match, and reports whether to query the index.
-func (t *tatters) add(gap int) bool {
+func (t *gapCounter) add(gap int) bool {
 	t.sum += gap + tokenCost
-	return t.sum >= t.enough
+	return t.sum >= t.threshold
 }
 
-// mend looks for one copy that replaces the same-address matches around p in the chunk [a, b). p is the end of the last
+// matchAcrossGaps looks for one copy that replaces the same-address matches around p in the chunk [a, b). p is the end of the last
 // match. It returns the new end of the matched content.
-func (m *matcher) mend(w *window, a, p, b int) int {
-	t := &m.tatters
-	t.sum, t.enough = 0, min(2*t.enough, tattersMax)
-	lo, hi := max(a, p-tattersReach/2), min(b, p+tattersReach/2)
+func (m *matcher) matchAcrossGaps(w *window, a, p, b int) int {
+	t := &m.gaps
+	t.sum, t.threshold = 0, min(2*t.threshold, gapThresholdMax)
+	lo, hi := max(a, p-gapSearchBytes/2), min(b, p+gapSearchBytes/2)
 	if hi-lo < m.index.sub {
 		return p
 	}
 	t.anchors.search(w.new[lo:hi], lo, m.index.sub)
 	m.work += int64(hi-lo) * workAnchor
-	for _, x := range t.anchors.list[:min(len(t.anchors.list), tattersAsked)] {
+	for _, x := range t.anchors.list[:min(len(t.anchors.list), gapLookupsMax)] {
 		if best := m.lookup(w, x, a, b); best.at+best.n > p {
-			t.enough = tattersMin
+			t.threshold = gapThresholdMin
 			return m.accept(best)
 		}
 	}

@@ -28,26 +28,26 @@ type openedFrame struct {
 
 var openedFrames = sync.Pool{New: func() any { return new(openedFrame) }}
 
-// together decodes a pack in batches of Parallel.Size frames.
-func (d *decoder) together(ctx context.Context, b []byte) error {
-	own := d.frame.room
-	defer func() { d.frame = frameReader{room: own} }()
+// decodeParallel decodes a pack in batches of Parallel.Size frames.
+func (d *decoder) decodeParallel(ctx context.Context, b []byte) error {
+	own := d.frame.buffers
+	defer func() { d.frame = frameReader{buffers: own} }()
 	var frames []pack.Frame
 	err := pack.Frames(b, func(f pack.Frame) error {
 		err := readable(f)
 		if frames = append(frames, f); err == nil && len(frames) == d.to.Parallel.Size() {
-			err, frames = d.some(ctx, frames), frames[:0]
+			err, frames = d.decodeBatch(ctx, frames), frames[:0]
 		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return d.some(ctx, frames)
+	return d.decodeBatch(ctx, frames)
 }
 
-// some decompresses frames concurrently and then decodes them in order.
-func (d *decoder) some(ctx context.Context, frames []pack.Frame) error {
+// decodeBatch decompresses frames concurrently and then decodes them in order.
+func (d *decoder) decodeBatch(ctx context.Context, frames []pack.Frame) error {
 	opened := make([]*openedFrame, len(frames))
 	for i := range opened {
 		opened[i] = openedFrames.Get().(*openedFrame)
@@ -55,7 +55,7 @@ func (d *decoder) some(ctx context.Context, frames []pack.Frame) error {
 	}
 	d.to.Parallel.Each(len(frames), func(i int) {
 		o := opened[i]
-		o.reader = frameReader{room: o.reader.room}
+		o.reader = frameReader{buffers: o.reader.buffers}
 		o.fresh, o.scratch, o.err = o.reader.open(frames[i].Payload, frames[i].Type, o.fresh[:0], o.scratch)
 	})
 	for i, o := range opened {

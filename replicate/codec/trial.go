@@ -33,7 +33,7 @@ func (m *matcher) save() (s matcherState) {
 // restore resets the matcher to the saved state s. The cursors' buffers are discarded.
 func (m *matcher) restore(s matcherState) {
 	for i, c := range m.recents {
-		c.aim(s.from[i], s.view[i], 0)
+		c.setOrigin(s.from[i], s.view[i], 0)
 	}
 }
 

@@ -76,7 +76,7 @@ func (u *unpacker) unpack(w *window, a, b, end int, matches []match, stream int6
 				u.beyond = p + n
 				return u.out
 			}
-			if u.worth(w, p, n, z, stream) {
+			if u.worthUnpacking(w, p, n, z, stream) {
 				u.out = append(u.out, match{at: p, n: n, op: opInner, inner: z})
 			}
 			p += n - 1
@@ -90,12 +90,12 @@ func (u *unpacker) unpack(w *window, a, b, end int, matches []match, stream int6
 				m.at, m.n = at, m.n-cut
 			}
 			at = m.at + m.n
-			if p, n, z := u.hidden(w.new[:end], m); z != nil {
+			if p, n, z := u.findOverhanging(w.new[:end], m); z != nil {
 				if p+n > b {
 					u.beyond = p + n
 					return u.out
 				}
-				if u.worth(w, p, p+n-at, z, stream) {
+				if u.worthUnpacking(w, p, p+n-at, z, stream) {
 					u.out = append(appendUpTo(u.out, m, p), match{at: p, n: n, op: opInner, inner: z})
 					at = p + n
 					continue
@@ -106,10 +106,10 @@ func (u *unpacker) unpack(w *window, a, b, end int, matches []match, stream int6
 	}
 }
 
-// hidden is like find for a stream that starts at a leaf block inside m and ends after m. Many streams begin with the
+// findOverhanging is like find for a stream that starts at a leaf block inside m and ends after m. Many streams begin with the
 // same bytes, so a match could otherwise hide their start. It also returns the start of the stream. Only the last block
 // near the end of m that has a zlib header is tried.
-func (u *unpacker) hidden(b []byte, m match) (p, n int, z *inner) {
+func (u *unpacker) findOverhanging(b []byte, m match) (p, n int, z *inner) {
 	stop := m.at + m.n
 	for p = (stop - 1) / blockSize * blockSize; p >= max(m.at, stop-hiddenReach) && p+innerMin <= len(b); p -= blockSize {
 		if !isZlibHead(b, p) {
@@ -224,9 +224,9 @@ func mayBegin(b []byte) bool {
 	return all == 128
 }
 
-// worth searches for copies in the uncompressed content of the stream z at p. It reports whether sending that content is
+// worthUnpacking searches for copies in the uncompressed content of the stream z at p. It reports whether sending that content is
 // likely smaller than n, the number of the stream's bytes that no match covers.
-func (u *unpacker) worth(w *window, p, n int, z *inner, stream int64) bool {
+func (u *unpacker) worthUnpacking(w *window, p, n int, z *inner, stream int64) bool {
 	v := &window{volume: w.volume, off: w.off + int64(p), new: z.content}
 	u.matcher.begin(v, 0, stream+int64(p))
 	u.matcher.search(v, 0, len(z.content))

@@ -29,7 +29,7 @@ func expandSplit(dst, src []byte, n int) ([]byte, error) {
 	if cap(dst) < n {
 		dst = make([]byte, n)
 	}
-	return dst[:n], s.together(dst[:n])
+	return dst[:n], s.decodeStreams(dst[:n])
 }
 
 // stream reads the parts of a stream of size bytes.
@@ -81,8 +81,8 @@ func (s *splitter) huffman(to, part []byte) (err error) {
 	return nil
 }
 
-// together decodes the S2 elements in s.streams into out.
-func (s *splitter) together(out []byte) error {
+// decodeStreams decodes the S2 elements in s.streams into out.
+func (s *splitter) decodeStreams(out []byte) error {
 	tags, lits, low, high := s.streams[splitTags], s.streams[splitLits], s.streams[splitLow], s.streams[splitHigh]
 	nl, no, nh := len(lits), len(low), len(high)
 	lits, low, high = lits[:nl+elementShort], low[:no+elementShort], high[:nh+elementShort]
@@ -131,7 +131,7 @@ func (s *splitter) together(out []byte) error {
 				*(*[elementShort]byte)(out[d+k:]) = *(*[elementShort]byte)(out[d+k-offset:])
 			}
 		} else {
-			again(out, d, n, offset)
+			copyOverlapping(out, d, n, offset)
 		}
 		d += n
 	}
@@ -141,8 +141,8 @@ func (s *splitter) together(out []byte) error {
 	return nil
 }
 
-// again copies n bytes from out[d-offset:] to out[d:]. If the ranges overlap, the pattern repeats, as in LZ77.
-func again(out []byte, d, n, offset int) {
+// copyOverlapping copies n bytes from out[d-offset:] to out[d:]. If the ranges overlap, the pattern repeats, as in LZ77.
+func copyOverlapping(out []byte, d, n, offset int) {
 	for n > 0 {
 		k := copy(out[d:d+n], out[d-offset:d])
 		d, n, offset = d+k, n-k, offset+k

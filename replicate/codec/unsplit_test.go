@@ -46,7 +46,7 @@ func TestSplitIsABlock(t *testing.T) {
 		if rapid.Bool().Draw(t, "better") {
 			s.block = s2.EncodeBetter(nil, b)
 		}
-		s.apart()
+		s.split()
 		block := blockOf(n, s.streams)
 		if !bytes.Equal(block, s.block) {
 			t.Fatalf("%d bytes of streams are not the block of %d", len(block), len(s.block))
@@ -56,7 +56,7 @@ func TestSplitIsABlock(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := make([]byte, n)
-		if err := s.together(got); err != nil || !bytes.Equal(got, want) {
+		if err := s.decodeStreams(got); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("the streams make something else: %v", err)
 		}
 	})
@@ -67,7 +67,7 @@ func FuzzTogether(f *testing.F) {
 	for seed := range uint64(4) {
 		b := splitContent(rand.New(rand.NewPCG(seed, 3)), 2000)
 		s := splitter{block: s2.Encode(nil, b)}
-		s.apart()
+		s.split()
 		f.Add(s.streams[splitTags], s.streams[splitLits], s.streams[splitLow], s.streams[splitHigh], uint16(len(b)))
 	}
 	f.Fuzz(func(t *testing.T, tags, lits, low, high []byte, size uint16) {
@@ -76,7 +76,7 @@ func FuzzTogether(f *testing.F) {
 			s.streams[i] = append(make([]byte, 0, len(b)+elementShort), b...)
 		}
 		got := make([]byte, size)
-		if err := s.together(got); err != nil {
+		if err := s.decodeStreams(got); err != nil {
 			return
 		}
 		want, err := s2.Decode(nil, blockOf(int(size), s.streams))

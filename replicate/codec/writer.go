@@ -242,9 +242,9 @@ func (w *frameWriter) copy(begin uint8, lit []byte, raw bool, m *match) {
 	}
 	diff := m.from.disp - w.lastDisp()
 	switch {
-	case m.from.volume == made:
+	case m.from.volume == resultsVolume:
 		w.cols.uvarint(colSources, uint64(-m.from.disp))
-		w.token(opMade, begin, lit, raw, int64(m.n))
+		w.token(opResults, begin, lit, raw, int64(m.n))
 	case m.from.volume != w.volume:
 		w.cols.uvarint(colSources, uint64(m.from.volume))
 		w.cols.uvarint(colSources, zigzag(m.from.disp))

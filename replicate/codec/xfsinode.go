@@ -35,8 +35,8 @@ func reverse(b []byte, at, n int) {
 	}
 }
 
-// turnCore swaps the byte order of all integer fields of a core. bigTime selects the timestamp format.
-func turnCore(b []byte, bigTime bool) {
+// swapCore swaps the byte order of all integer fields of a core. bigTime selects the timestamp format.
+func swapCore(b []byte, bigTime bool) {
 	for _, f := range inodeFields {
 		reverse(b, f.at, f.n)
 	}
@@ -54,7 +54,7 @@ func turnCore(b []byte, bigTime bool) {
 // on-disk form. len(b) must be a multiple of inodeBytes.
 func inodesOf(b []byte) {
 	for ; len(b) >= inodeBytes; b = b[inodeBytes:] {
-		turnCore(b, binary.LittleEndian.Uint64(b[inodeFlags2:])&inodeBigTime != 0)
+		swapCore(b, binary.LittleEndian.Uint64(b[inodeFlags2:])&inodeBigTime != 0)
 		seal(b[:inodeBytes])
 	}
 }
@@ -77,7 +77,7 @@ func logged(dst, b []byte) bool {
 		return false
 	}
 	clear(dst[inodeCRC : inodeCRC+4])
-	turnCore(dst, binary.BigEndian.Uint64(b[inodeFlags2:])&inodeBigTime != 0)
+	swapCore(dst, binary.BigEndian.Uint64(b[inodeFlags2:])&inodeBigTime != 0)
 	return true
 }
 

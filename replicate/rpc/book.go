@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// bookKey is the request metadata key for the digest of the caller's address book, its list of node addresses.
-	bookKey = "weir-book"
+	// addressBookKey is the request metadata key for the digest of the caller's address book, its list of node addresses.
+	addressBookKey = "weir-book"
 	// nodesKey is the trailer key for the cluster's node addresses, as comma-separated HOST:PORT. The trailer is sent to
 	// callers whose address book differs.
 	nodesKey = "weir-nodes"
 
-	bookMax     = 64 // maximum addresses in one reply
-	hearsayMax  = 16 // maximum addresses that a Client keeps besides the configured ones and the latest book
-	addressSize = 255
+	addressBookMax       = 64 // maximum addresses in one reply
+	fallbackAddressesMax = 16 // maximum addresses that a Client keeps besides the configured ones and the latest book
+	addressSize          = 255
 )
 
 // digest returns a short hash of an ordered list of addresses.
@@ -32,25 +32,25 @@ func digest(addresses []string) string {
 // TellBook adds the cluster's node addresses to the reply's trailer if the caller's address book differs. The order of
 // the addresses does not matter, and the slice is not retained. Outside a handler it does nothing.
 func TellBook(ctx context.Context, addresses func() []string) {
-	known := metadata.ValueFromIncomingContext(ctx, bookKey)
+	known := metadata.ValueFromIncomingContext(ctx, addressBookKey)
 	if len(known) == 0 {
 		return
 	}
 	list := slices.Sorted(slices.Values(addresses()))
-	if len(list) > 0 && len(list) <= bookMax && known[0] != digest(list) {
+	if len(list) > 0 && len(list) <= addressBookMax && known[0] != digest(list) {
 		_ = grpc.SetTrailer(ctx, metadata.Pairs(nodesKey, strings.Join(list, ","))) // only fails outside of a handler
 	}
 }
 
-// book returns ctx with the digest of the client's address book in the outgoing metadata.
-func (c *Client) book(ctx context.Context) context.Context {
+// withAddressDigest returns ctx with the digest of the client's address book in the outgoing metadata.
+func (c *Client) withAddressDigest(ctx context.Context) context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return metadata.AppendToOutgoingContext(ctx, bookKey, c.mu.digest)
+	return metadata.AppendToOutgoingContext(ctx, addressBookKey, c.mu.digest)
 }
 
-// learnBook replaces the address book with the one in a reply's trailer, if there is one.
-func (c *Client) learnBook(trailer metadata.MD) {
+// updateAddressBook replaces the address book with the one in a reply's trailer, if there is one.
+func (c *Client) updateAddressBook(trailer metadata.MD) {
 	v := trailer.Get(nodesKey)
 	if len(v) != 1 {
 		return
@@ -68,7 +68,7 @@ func (c *Client) Book() []string {
 // LearnBook replaces the address book with a list obtained elsewhere, as if a reply had carried it. It ignores an invalid
 // list.
 func (c *Client) LearnBook(list []string) {
-	if len(list) == 0 || len(list) > bookMax || slices.ContainsFunc(list, func(a string) bool { return a == "" || len(a) > addressSize }) {
+	if len(list) == 0 || len(list) > addressBookMax || slices.ContainsFunc(list, func(a string) bool { return a == "" || len(a) > addressSize }) {
 		return
 	}
 	list = slices.Sorted(slices.Values(list))
@@ -78,18 +78,18 @@ func (c *Client) LearnBook(list []string) {
 		return
 	}
 	for _, a := range c.mu.latest {
-		c.hearLocked(a)
+		c.addFallbackLocked(a)
 	}
 	c.mu.latest, c.mu.digest = list, digest(list)
 }
 
-// hearLocked adds a fallback address, which is tried when no other node answers. It drops the oldest if there are more
-// than hearsayMax.
-func (c *Client) hearLocked(addr string) {
+// addFallbackLocked adds a fallback address, which is tried when no other node answers. It drops the oldest if there are more
+// than fallbackAddressesMax.
+func (c *Client) addFallbackLocked(addr string) {
 	if addr == "" || slices.Contains(c.mu.heard, addr) {
 		return
 	}
-	if c.mu.heard = append(c.mu.heard, addr); len(c.mu.heard) > hearsayMax {
+	if c.mu.heard = append(c.mu.heard, addr); len(c.mu.heard) > fallbackAddressesMax {
 		gone := c.mu.heard[0]
 		c.mu.heard = c.mu.heard[1:]
 		if cc := c.mu.conns[gone]; cc != nil && !slices.Contains(c.addressesLocked(), gone) {

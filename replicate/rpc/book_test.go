@@ -50,20 +50,20 @@ func TestClientLearnsWhereNodesAre(t *testing.T) {
 func TestBookRefusesNonsense(t *testing.T) {
 	_, conf := testTLS(t)
 	c := dialNodes(t, conf, nil, "127.0.0.1:1")
-	for _, v := range []string{"", ",", "a:1,", strings.Repeat("a:1,", bookMax) + "a:1", strings.Repeat("a", addressSize+1)} {
-		c.learnBook(metadata.Pairs(nodesKey, v))
+	for _, v := range []string{"", ",", "a:1,", strings.Repeat("a:1,", addressBookMax) + "a:1", strings.Repeat("a", addressSize+1)} {
+		c.updateAddressBook(metadata.Pairs(nodesKey, v))
 		if c.Book() != nil {
 			t.Errorf("%.20q was taken for %v", v, c.Book())
 		}
 	}
-	c.learnBook(metadata.Pairs(nodesKey, "a:1", nodesKey, "b:1"))
+	c.updateAddressBook(metadata.Pairs(nodesKey, "a:1", nodesKey, "b:1"))
 	if c.Book() != nil {
 		t.Error("two lists were taken")
 	}
-	for i := range 10 * hearsayMax {
+	for i := range 10 * fallbackAddressesMax {
 		c.LearnBook([]string{fmt.Sprintf("a:%d", i+1)})
 	}
-	if n := len(c.Addresses()); n != hearsayMax+2 {
+	if n := len(c.Addresses()); n != fallbackAddressesMax+2 {
 		t.Errorf("%d addresses are known", n)
 	}
 }

@@ -40,12 +40,12 @@ type Client struct {
 	opt     ClientOptions
 	trouble trouble
 
-	silence time.Duration // time without a reply after which a node is probed; silenceMax
+	probeAfter time.Duration // time without a reply after which a node is probed; probeAfter
 
 	mu struct {
 		sync.Mutex
 		conns     map[string]*grpc.ClientConn
-		watches   map[string]*watch
+		watches   map[string]*prober
 		latest    []string // the address book: node addresses that the cluster reported last
 		digest    string   // digest of latest
 		heard     []string // fallback addresses from other sources, oldest first
@@ -68,9 +68,9 @@ func Dial(opt ClientOptions) (*Client, error) {
 	if opt.TLS == nil {
 		return nil, errors.New("no TLS configuration: providers are reached over mutual TLS only")
 	}
-	c := &Client{opt: opt, silence: silenceMax}
+	c := &Client{opt: opt, probeAfter: probeAfter}
 	c.mu.conns = make(map[string]*grpc.ClientConn)
-	c.mu.watches = make(map[string]*watch)
+	c.mu.watches = make(map[string]*prober)
 	c.opt.Addresses = slices.Clone(opt.Addresses)
 	c.mu.preferred = opt.Addresses[0]
 	c.mu.digest = digest(nil)
@@ -106,7 +106,7 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 		began := time.Now()
 		var trailer metadata.MD
 		tried := append(slices.Clone(opts), grpc.Trailer(&trailer))
-		err := c.round(c.book(ctx), method, args, reply, tried, &trailer)
+		err := c.round(c.withAddressDigest(ctx), method, args, reply, tried, &trailer)
 		c.trouble.note(err, began)
 		if !retryable(err) {
 			if account != nil {
@@ -145,8 +145,8 @@ func (c *Client) round(ctx context.Context, method string, args, reply any, opts
 			return err
 		}
 		*trailer = nil
-		err = c.ask(ctx, addr, cc, method, args, reply, opts)
-		c.learnBook(*trailer)
+		err = c.callNode(ctx, addr, cc, method, args, reply, opts)
+		c.updateAddressBook(*trailer)
 		if !waitsForQuorum(last) || waitsForQuorum(err) {
 			last = err // prefer a node's actual answer over another node being unreachable
 		}
@@ -182,7 +182,7 @@ func (c *Client) Learn(addr string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !slices.Contains(c.mu.latest, addr) && !slices.Contains(c.opt.Addresses, addr) {
-		c.hearLocked(addr)
+		c.addFallbackLocked(addr)
 	}
 }
 

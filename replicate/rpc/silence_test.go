@@ -65,7 +65,7 @@ func TestSlowNodeIsWaitedFor(t *testing.T) {
 	slow, other := &knocked{held: make(chan struct{})}, &knocked{held: make(chan struct{})}
 	other.leading.Store(true)
 	c := dialNodes(t, conf, nil, slow.serve(t, credentials.NewTLS(server)), other.serve(t, credentials.NewTLS(server)))
-	c.silence = time.Millisecond
+	c.probeAfter = time.Millisecond
 	answered := make(chan error, 1)
 	var knocks uint64
 	go func() {
@@ -91,7 +91,7 @@ func TestSilentNodeIsLeft(t *testing.T) {
 	close(other.held)
 	wall := newWall(t, silent.serve(t, credentials.NewTLS(server)))
 	c := dialNodes(t, conf, nil, wall.addr(), other.serve(t, credentials.NewTLS(server)))
-	c.silence = time.Millisecond
+	c.probeAfter = time.Millisecond
 	calls := NewProviderClient(c)
 	if _, err := calls.Points(t.Context(), &PointsRequest{}); err != nil || other.knocks.Load() > 0 && silent.knocks.Load() == 0 {
 		t.Fatal(err)
@@ -110,7 +110,7 @@ func TestLooksAreShared(t *testing.T) {
 	server, conf := testTLS(t)
 	slow := &knocked{held: make(chan struct{}), takes: 5 * time.Millisecond}
 	c := dialNodes(t, conf, nil, slow.serve(t, credentials.NewTLS(server)))
-	c.silence = time.Millisecond
+	c.probeAfter = time.Millisecond
 	const calls = 64
 	var wg sync.WaitGroup
 	for range calls {

@@ -18,7 +18,7 @@ type StatusWatch struct {
 // previous reply, so the caller must not modify the groups.
 func (w *StatusWatch) Status(ctx context.Context, c ProviderClient, q *StatusRequest) (*StatusReply, error) {
 	q = proto.CloneOf(q)
-	q.Watch, q.Since = true, w.groups.edition
+	q.Watch, q.Since = true, w.groups.version
 	r, err := c.Status(ctx, q)
 	if err != nil {
 		return nil, err
@@ -29,7 +29,7 @@ func (w *StatusWatch) Status(ctx context.Context, c ProviderClient, q *StatusReq
 
 // Disks is like c.Disks for all groups. As with Status, the caller must not modify the disks.
 func (w *StatusWatch) Disks(ctx context.Context, c ProviderClient) (*DisksReply, error) {
-	r, err := c.Disks(ctx, &DisksRequest{Watch: true, Since: w.disks.edition})
+	r, err := c.Disks(ctx, &DisksRequest{Watch: true, Since: w.disks.version})
 	if err != nil {
 		return nil, err
 	}
@@ -37,9 +37,9 @@ func (w *StatusWatch) Disks(ctx context.Context, c ProviderClient) (*DisksReply,
 	return r, nil
 }
 
-// watched is a cached list, with the provider's version number (edition) for it.
+// watched is a cached list, with the provider's version number for it.
 type watched[T any] struct {
-	edition uint64
+	version uint64
 	items   []T
 }
 
@@ -57,6 +57,6 @@ func (w *watched[T]) take(items []T, edition uint64, changes bool, id func(T) []
 			}
 		}
 	}
-	w.edition, w.items = edition, slices.Clone(items)
+	w.version, w.items = edition, slices.Clone(items)
 	return items
 }

@@ -9,25 +9,25 @@ import (
 
 // Limits of the format.
 const (
-	Kinds      = 16       // number of kinds of runs
-	BytesMax   = 4 << 10  // maximum uncompressed bytes in one stream
-	learnedMax = 12 << 10 // maximum bytes of training data
-	newStream  = 0xff     // marks the start of a stream in learned
+	Kinds           = 16       // number of kinds of runs
+	BytesMax        = 4 << 10  // maximum uncompressed bytes in one stream
+	trainingDataMax = 12 << 10 // maximum bytes of training data
+	newStream       = 0xff     // marks the start of a stream in trainingData
 )
 
 // ErrCorrupt means that a stream is not valid Writer output.
 var ErrCorrupt = errors.New("tight stream is damaged")
 
-// learned is the model's training data: the runs of sample small frames, with a newStream byte before each frame. A run
+// trainingData is the model's training data: the runs of sample small frames, with a newStream byte before each frame. A run
 // consists of its kind, a two-byte little-endian length, and its content.
 //
 //go:embed learned.bin
-var learned []byte
+var trainingData []byte
 
-// taught returns the model after training on learned.
-var taught = sync.OnceValue(func() *model { return teach(learned) })
+// trainedModel returns the model after training on trainingData.
+var trainedModel = sync.OnceValue(func() *model { return train(trainingData) })
 
-func teach(runs []byte) *model {
+func train(runs []byte) *model {
 	m := &model{}
 	m.start()
 	for len(runs) >= 3 {
@@ -40,7 +40,7 @@ func teach(runs []byte) *model {
 		m.begin(kind)
 		for _, b := range runs[3 : 3+n] {
 			for i := 7; i >= 0; i-- {
-				m.foretell()
+				m.predict()
 				m.learn(int(b >> i & 1))
 			}
 		}
@@ -54,7 +54,7 @@ var models = sync.Pool{New: func() any { return new(model) }}
 
 func fresh() *model {
 	m := models.Get().(*model)
-	*m = *taught()
+	*m = *trainedModel()
 	m.stream()
 	return m
 }
@@ -79,7 +79,7 @@ func (w *Writer) Write(kind int, run []byte) {
 	for _, b := range run {
 		for i := 7; i >= 0; i-- {
 			bit := int(b >> i & 1)
-			w.lo, w.hi = narrow(w.lo, w.hi, w.m.foretell(), bit)
+			w.lo, w.hi = narrow(w.lo, w.hi, w.m.predict(), bit)
 			w.m.learn(bit)
 			for (w.lo^w.hi)>>24 == 0 {
 				w.out = append(w.out, byte(w.hi>>24))
@@ -153,7 +153,7 @@ func (r *Reader) Read(kind int, run []byte) error {
 	for k := range run {
 		for range 8 {
 			bit := 0
-			lo, hi := narrow(r.lo, r.hi, r.m.foretell(), 1)
+			lo, hi := narrow(r.lo, r.hi, r.m.predict(), 1)
 			if r.v <= hi {
 				bit = 1
 			} else {

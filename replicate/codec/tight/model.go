@@ -31,12 +31,12 @@ func (s *slot) learn(bit int) {
 // result is the same on every machine.
 type model struct {
 	slots   [orders][1 << slotBits]slot
-	matches [matchMax + 1]slot              // probability that a match predicts correctly, by match length
-	weights [Kinds][inputs]int32            // mixer weights, by kind of run
-	last    [1 << lastBits]uint16           // latest position in seen, by hash of the three bytes that end there
-	seen    [learnedMax + BytesMax + 1]byte // all bytes so far, starting at index 1
-	n       int                             // number of bytes in seen
-	after   [1 << pairBits]byte             // the byte that last followed each pair of bytes in this stream, by hash
+	matches [matchMax + 1]slot                   // probability that a match predicts correctly, by match length
+	weights [Kinds][inputs]int32                 // mixer weights, by kind of run
+	last    [1 << lastBits]uint16                // latest position in seen, by hash of the three bytes that end there
+	seen    [trainingDataMax + BytesMax + 1]byte // all bytes so far, starting at index 1
+	n       int                                  // number of bytes in seen
+	after   [1 << pairBits]byte                  // the byte that last followed each pair of bytes in this stream, by hash
 
 	kind    int
 	recent  uint64 // the last bytes of this run, the newest in the low bits
@@ -99,8 +99,8 @@ func (m *model) next() {
 	}
 }
 
-// foretell returns the probability that the next bit is set, scaled by 1<<pointBits.
-func (m *model) foretell() uint32 {
+// predict returns the probability that the next bit is set, scaled by 1<<pointBits.
+func (m *model) predict() uint32 {
 	w, sum := &m.weights[m.kind], int64(0)
 	for i := range orders {
 		k := m.hashes[i] + m.partial*0x9e3779b1

@@ -55,13 +55,13 @@ func TestRoundTrip(t *testing.T) {
 
 // TestSmall checks what the model is for: what it has learned costs next against nothing, what it has not costs hardly more than it is.
 func TestSmall(t *testing.T) {
-	for at := 0; at < len(learned); {
-		if learned[at] == newStream {
+	for at := 0; at < len(trainingData); {
+		if trainingData[at] == newStream {
 			at++
 			continue
 		}
-		n := int(learned[at+1]) | int(learned[at+2])<<8
-		known := run{int(learned[at]), learned[at+3 : at+3+n]}
+		n := int(trainingData[at+1]) | int(trainingData[at+2])<<8
+		known := run{int(trainingData[at]), trainingData[at+3 : at+3+n]}
 		if got := len(written([]run{known})); n > 60 && got > n/3 {
 			t.Errorf("%d bytes that the model has learned became %d", n, got)
 		}
