@@ -65,7 +65,8 @@ func certificateNames(c *x509.Certificate) []string {
 
 // iscsiClient describes an initiator.
 func iscsiClient(a iscsi.Attempt) access.Client {
-	return access.Client{Protocol: access.ISCSI, Addr: addressOf(a.Peer), Remote: a.Peer.String(), Initiator: a.Initiator, Machine: a.Alias, User: a.User}
+	m := a.Machine
+	return access.Client{Protocol: access.ISCSI, Addr: addressOf(m.Peer), Remote: m.Peer.String(), Initiator: a.Initiator, Machine: m.Alias, User: a.User}
 }
 
 func addressOf(a net.Addr) netip.Addr {

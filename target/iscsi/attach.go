@@ -6,26 +6,30 @@ import (
 	"net/netip"
 )
 
-// ErrBusy is what Options.Attach wraps when a volume is in use: the initiator is told to try again later.
+// ErrBusy is the error that Options.Attach wraps when a volume is in use. The initiator is asked to try again later.
 var ErrBusy = errors.New("in use")
 
-// Machine is where an initiator is.
+// Machine identifies the machine on which an initiator runs.
 type Machine struct {
-	Peer  net.Addr // of the connection
-	Alias string   // InitiatorAlias, what the machine calls itself; often empty
+	Peer  net.Addr // remote address of the connection
+	Alias string   // InitiatorAlias, usually the host name; often empty
 }
 
-// Attempt is an initiator that has proved who it is and is about to get its session.
+// Attempt describes an initiator that has authenticated and is about to get a session.
 type Attempt struct {
 	Initiator string // iSCSI name
-	User      string // CHAP name; empty: nobody was asked for
+	User      string // CHAP name; empty if the target did not ask for one
+
+	// Peer is the remote address of the connection. The server sets Peer and Machine.Peer to the same value; both are released API.
+	Peer net.Addr
 	Machine
+
 	Target TargetInfo
 
-	// Replaced is where the session was that this login has ended, as its initiator port is the same; nil if there was none.
+	// Replaced is the machine whose session this login ended because it had the same initiator port. It is nil if there was none.
 	Replaced *Machine
 
-	// Cut ends the connection. It may be called from anywhere, any number of times, and waits for nothing.
+	// Cut closes the connection. It does not block, and may be called from any goroutine and more than once.
 	Cut func()
 }
 
@@ -42,7 +46,8 @@ func (s *Server) attachment(c *conn, replaced *Machine) error {
 	if s.opt.Attach == nil {
 		return nil
 	}
-	a, err := s.opt.Attach(Attempt{Initiator: c.id.initiator, User: c.user, Machine: c.machine(), Target: c.info, Replaced: replaced, Cut: c.kill})
+	m := c.machine()
+	a, err := s.opt.Attach(Attempt{Initiator: c.id.initiator, User: c.user, Peer: m.Peer, Machine: m, Target: c.info, Replaced: replaced, Cut: c.kill})
 	if errors.Is(err, ErrBusy) {
 		return refuse(loginUnavailable, "%w", err) // open-iscsi tries again after this one, and gives up after the next
 	}
