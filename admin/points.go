@@ -46,6 +46,25 @@ type Reverter interface {
 	Revert(ctx context.Context, group string, in api.RevertRequest, report func(api.Progress)) (api.Revert, error)
 }
 
+// pageFetchesMax bounds the memory for one page of recovery points. Each fetch returns about 1 MiB at most.
+const pageFetchesMax = 8
+
+// fullPage is SnapshotsBefore, repeated until it has limit points, because some clients take a short page for the last one.
+func fullPage(ctx context.Context, b Snapshots, group string, before uint64, limit int) (page []api.Snapshot, more bool, err error) {
+	page = []api.Snapshot{}
+	for range pageFetchesMax {
+		var part []api.Snapshot
+		if part, more, err = b.SnapshotsBefore(ctx, group, before, limit-len(page)); err != nil {
+			return nil, false, err
+		}
+		if page = append(page, part...); !more || len(part) == 0 || len(page) >= limit {
+			break
+		}
+		before = part[len(part)-1].Number
+	}
+	return page, more, nil
+}
+
 func pointRoutes(b Backend) []*route {
 	return []*route{
 		answering(calls.ListSnapshots, func(ctx context.Context, in calls.ListSnapshotsIn) (api.SnapshotList, error) {
@@ -53,7 +72,7 @@ func pointRoutes(b Backend) []*route {
 			if err != nil {
 				return api.SnapshotList{}, err
 			}
-			items, more, err := b.SnapshotsBefore(ctx, in.Group, before, in.Limit)
+			items, more, err := fullPage(ctx, b, in.Group, before, in.Limit)
 			out := api.SnapshotList{Items: items}
 			if more && len(items) > 0 {
 				out.Next = strconv.FormatUint(items[len(items)-1].Number, 10)

@@ -74,7 +74,12 @@ func (p Param) parse(f reflect.Value, given []string) (want string) {
 			(*to)[key] = value
 		}
 	case *bool:
-		if *to = given[0] == "true"; !*to && given[0] != "false" {
+		switch strings.ToLower(given[0]) {
+		case "true", "1", "yes", "on":
+			*to = true
+		case "false", "0", "no", "off":
+			*to = false
+		default:
 			return "true or false"
 		}
 	case *time.Time:
