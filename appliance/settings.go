@@ -3,7 +3,6 @@ package appliance
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io/fs"
 	"net"
 	"os"
@@ -15,39 +14,19 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-// checkedFile is an empty file in a data folder that has once started without an ineffective setting. Such settings are refused
-// from then on, as they are for a new folder. A folder of a version that ignored them starts with warnings instead: an upgrade must
-// not leave hosts without their disks.
-const checkedFile = "settings.checked"
-
-// vetSettings refuses ineffective settings, or returns them as warnings.
-func vetSettings(role api.Role, cfg *config.Config) (warnings []string, err error) {
-	command := string(role)
-	if role == api.RoleAll {
+// warnAboutSettings logs each setting that does not have its intended effect. Such settings do not stop the start, so that one
+// configuration file can serve all roles and an upgrade never leaves hosts without their volumes.
+func (s *process) warnAboutSettings() {
+	command := string(s.role)
+	if s.role == api.RoleAll {
 		command = "up"
 	}
-	found := cfg.Ineffective(command)
-	if found == nil {
-		return nil, nil
+	if found := s.cfg.Ineffective(command); found != nil {
+		for warning := range strings.SplitSeq(found.Error(), "\n") {
+			s.event("warning", "settings.ineffective", warning)
+		}
 	}
-	has := func(name string) bool {
-		there, _ := exists(filepath.Join(cfg.Data, name)) // a folder that can not be read does not start anyway
-		return there
-	}
-	if has(checkedFile) || !has("gateway.json") && !has("provider") {
-		return nil, fmt.Errorf("%w: %w", api.ErrInvalid, found)
-	}
-	return strings.Split(found.Error(), "\n"), nil
-}
-
-// noteSettings tells the warnings of vetSettings, or marks the folder as one that has none.
-func (s *System) noteSettings(warnings []string) {
-	for _, w := range warnings {
-		s.event("warning", "settings.ineffective", w)
-	}
-	if len(warnings) == 0 {
-		_ = os.WriteFile(filepath.Join(s.cfg.Data, checkedFile), nil, 0o600) // a full disk must not stop the start; the next one tries again
-	}
+	s.cfg.Replicas = max(s.cfg.Replicas, 0) // the warning promises the default
 }
 
 // advertised is the address that a node tells others; "" for the one that it listens at. It is never a wildcard.

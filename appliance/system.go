@@ -55,16 +55,13 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	if err := check(role, &cfg); err != nil {
 		return nil, err
 	}
-	warnings, err := vetSettings(role, &cfg)
-	if err != nil {
-		return nil, err
-	}
 	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), runtime.NumCPU()+backgroundWorkers+replicate.Workers()))
 	clock, err := wallclock.FromEnvironment(log)
 	if err != nil {
 		return nil, err
 	}
 	p := &process{role: role, cfg: cfg, log: log, clock: clock, journal: l.journal, started: time.Now(), failed: make(chan error, 4)}
+	p.warnAboutSettings()
 	if p.memory, err = divideMemory(role, cfg, codec.MachineBytes()); err != nil {
 		return nil, err
 	}
@@ -77,7 +74,6 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	if err := s.start(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("start of the %s: %w", role.Words(), explainStart(cfg, err)), s.Close())
 	}
-	s.noteSettings(warnings)
 	return s, nil
 }
 

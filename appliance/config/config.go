@@ -248,9 +248,6 @@ func (c *Config) check() error {
 	if _, err := c.Places(); err != nil {
 		errs = append(errs, in(err, "disk_places"))
 	}
-	if c.Replicas < 0 {
-		errs = append(errs, in(fmt.Errorf("replicas is %d, want 1 or more", c.Replicas), "replicas"))
-	}
 	if c.Data == "" {
 		errs = append(errs, in(errors.New("no data folder: give --data DIR or data: in the file"), "data"))
 	}

@@ -34,6 +34,9 @@ func (c *Config) Ineffective(command string) error {
 	if command == "up" && !c.Listens() && c.Replicas > 1 {
 		errs = append(errs, in(errors.New("replicas has no effect without listen: HOST:PORT, at which other nodes join"), "replicas"))
 	}
+	if c.Replicas < 0 {
+		errs = append(errs, in(fmt.Errorf("replicas is %d, so the default is used: want 1 or more", c.Replicas), "replicas"))
+	}
 	if c.Join != "" {
 		errs = append(errs, in(checkPeer("join", c.Join), "join"))
 	}
