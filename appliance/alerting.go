@@ -77,8 +77,8 @@ func (a *alerting) look(now time.Time) {
 	a.mu.engine.SetOwnRules(a.lagRules())
 	changes := a.mu.engine.Step(now, seen)
 	told := a.mu.engine.Tell(now, changes)
-	for _, c := range told { // with mu locked, so that what is saved has each either to be told or waiting
-		a.sender.Send(alerts.MessageOf(a.shownName(), now, c))
+	for _, m := range a.mu.engine.Messages(a.shownName(), now, told) { // with mu locked, so that what is saved has each either to be told or waiting
+		a.sender.Send(m)
 	}
 	a.mu.Unlock()
 	if len(changes)+len(told) > 0 {
@@ -255,7 +255,7 @@ func (a *alerting) list() (out api.Alerts) {
 		}
 		out.Items = append(out.Items, api.Alert{Rule: x.Rule.Name, Level: x.Rule.Level, Subject: x.Subject, State: state, Since: x.Since,
 			Fired: x.Fired, Ended: x.Ended, Value: x.Value, Limit: x.Rule.Limit, Unit: x.Rule.Unit, Text: x.Text, Action: x.Action,
-			Group: a.mu.groupOf(&x), SilencedUntil: a.mu.engine.SilencedUntil(now, &x)})
+			Alias: x.Rule.Alias, Group: a.mu.groupOf(&x), SilencedUntil: a.mu.engine.SilencedUntil(now, &x)})
 	}
 	for _, x := range a.mu.engine.Silences(now) {
 		out.Silences = append(out.Silences, describeSilence(x))

@@ -11,6 +11,7 @@ import (
 // Alert is something that is wrong, or was.
 type Alert struct {
 	Rule    string    `json:"rule"`
+	Alias   string    `json:"alias,omitempty" doc:"second name of the rule, under which receivers and metrics also get the alert"`
 	Level   string    `json:"level" enum:"warning,error"`
 	Subject string    `json:"subject" doc:"volume, group, node, disk, folder or file"`
 	Group   string    `json:"group,omitempty" doc:"of the subject; absent: it belongs to none"`

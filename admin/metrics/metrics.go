@@ -98,6 +98,7 @@ var allMetrics = []*metric{
 	bucketBytesMetric, bucketErrorsMetric, bucketLatencyMetric, bucketHitsMetric, bucketCacheMetric, bucketStoredMetric, bucketObjectsMetric,
 	bucketWaitingMetric, bucketUpMetric, storedMetric, quotaMetric,
 	providerMetric, silentMetric, unheardMetric, pointAgeMetric, standingMetric, weightMetric, memberMetric,
+	groupNameMetric, volumeNameMetric,
 }
 
 // expose adds the samples of one status to e.
@@ -121,6 +122,10 @@ func expose(e *exposition, st api.Status) {
 	}
 	for _, a := range st.Alerts {
 		out.gauge(alertMetric, 1, a.Rule, a.Subject, a.Level)
+		duplicate := func(b api.Alert) bool { return b.Rule == a.Alias && b.Subject == a.Subject }
+		if a.Alias != "" && !slices.ContainsFunc(st.Alerts, duplicate) {
+			out.gauge(alertMetric, 1, a.Alias, a.Subject, a.Level)
+		}
 	}
 	out.gauge(startMetric, float64(st.Started.UnixMilli())/1000)
 	out.store(st.Store)
@@ -142,10 +147,12 @@ func (s samples) counter(m *metric, v uint64, labels ...string) { s.add(m, float
 // source adds what a gateway knows of its groups and volumes.
 func (s samples) source(groups []api.Glance, volumes []api.Volume) {
 	for _, v := range volumes {
+		s.gauge(volumeNameMetric, 1, v.Name, v.Name)
 		s.volume(v)
 		s.hosts(v)
 	}
 	for _, g := range groups {
+		s.gauge(groupNameMetric, 1, g.Name, g.Name)
 		s.group(g)
 		s.replication(g.Group)
 	}

@@ -2,6 +2,12 @@ package metrics
 
 import "github.com/weirstor/weir/admin/api"
 
+// These metrics map the labels group and volume, which a provider qualifies if they are ambiguous, to the plain names.
+var (
+	groupNameMetric  = gauge("group_name_info", "Always 1; maps the label group to the group's plain name.", "group", "name")
+	volumeNameMetric = gauge("volume_name_info", "Always 1; maps the label volume to the volume's plain name.", "volume", "name")
+)
+
 // provider adds what a provider knows of groups and volumes. Those of several gateways meet there, and Prometheus takes only one
 // sample for a set of labels: a name that is shared gives way to a longer one.
 func (s samples) provider(groups []api.Glance, volumes []api.Volume) {
@@ -12,6 +18,7 @@ func (s samples) provider(groups []api.Glance, volumes []api.Volume) {
 	}
 	labels := make(map[string]string, len(groups)) // by ID
 	for _, g := range groups {
+		name := g.Name
 		switch {
 		case names[g.Name] == 1:
 		case fullNames[g.FullName()] == 1:
@@ -20,6 +27,7 @@ func (s samples) provider(groups []api.Glance, volumes []api.Volume) {
 			g.Name = g.ID
 		}
 		labels[g.ID] = g.Name
+		s.gauge(groupNameMetric, 1, g.Name, name)
 		s.group(g)
 	}
 	clear(names)
@@ -27,9 +35,11 @@ func (s samples) provider(groups []api.Glance, volumes []api.Volume) {
 		names[v.Name]++
 	}
 	for _, v := range volumes {
+		name := v.Name
 		if v.Group = labels[v.GroupID]; names[v.Name] > 1 {
 			v.Name = v.Group + "/" + v.Name
 		}
+		s.gauge(volumeNameMetric, 1, v.Name, name)
 		s.volume(v)
 	}
 }

@@ -20,6 +20,9 @@ type Message struct {
 	Unit    string    `json:"unit,omitempty"`
 	Text    string    `json:"text"`
 	Action  string    `json:"action,omitempty"`
+
+	// AliasOf is set in the copy of a message that is sent under a rule's alias. It is the name of that rule.
+	AliasOf string `json:"alias_of,omitempty"`
 }
 
 // messageVersion rises when a field changes its meaning.
@@ -56,6 +59,9 @@ func (m *Message) body() string {
 	s := m.Text + "\n"
 	if m.Action != "" {
 		s += "\ndo: " + m.Action + "\n"
+	}
+	if m.AliasOf != "" {
+		s += fmt.Sprintf("\nThis repeats the alert %s under its older name. To stop these copies, name %[1]s under alerts.rules in the configuration.\n", m.AliasOf)
 	}
 	return s + fmt.Sprintf("\nsystem %s, rule %s (%s), since %s\n", m.System, m.Rule, m.Level, m.Since.Format(time.RFC3339))
 }

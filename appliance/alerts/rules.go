@@ -16,6 +16,9 @@ type Rule struct {
 	Unit  string
 	For   time.Duration // it has to last before it fires
 	About string
+
+	// Alias is a second name under which the rule's alerts reach receivers and metrics, and by which they can be silenced.
+	Alias string
 }
 
 // The names of the rules.
@@ -47,27 +50,27 @@ const clearFraction = 0.9
 
 // defaults are the rules without configuration. Limits of 0 are for states: any value above is wrong.
 var defaults = []Rule{
-	{RuleLag, "warning", 300, 0, "seconds", 30 * time.Second, "age of the oldest write that is not committed, against the recovery point objective (rpo) if one is set"},
-	{RuleLogBudget, "warning", 0.8, 0, "of the log", 30 * time.Second, "how full the write log is"},
-	{RuleReadOnly, "error", 0, 0, "", 0, "the group refuses writes, or its replication stands still"},
-	{RuleMismatch, "error", 0, 0, "", 0, "gateway and provider differ in the content of a point, or a replica is damaged"},
-	{RuleConflict, "error", 0, 0, "", 0, "a disk was changed by somebody else"},
-	{RuleNodeDown, "warning", 0, 0, "", 30 * time.Second, "a provider node does not answer"},
-	{RuleMajority, "error", 0, 0, "", 30 * time.Second, "too few provider nodes answer to commit points"},
-	{RuleNodeFull, "error", 0, 0, "", 30 * time.Second, "the disk of a provider node is full: new points have a copy less"},
-	{RuleBucket, "warning", 0, 0, "", time.Minute, "a provider node can not use the bucket"},
-	{RuleNodeLacks, "warning", 0, 0, "", time.Minute, "a provider node lacks points that it should store"},
-	{RuleCapacity, "warning", 0.9, 0, "of the file system", time.Minute, "how full the file system of the data folder is"},
-	{RuleQuota, "warning", 0.9, 0, "of the quota", 30 * time.Second, "how much of its quota at the provider a group's points take"},
-	{RuleLockRoom, "warning", 0.7, 0, "of the quota", 30 * time.Second, "how much of its quota a locked group takes, which deleting can not relieve"},
-	{RuleCertificate, "warning", -14, 0, "days", 0, "a certificate ends: days from its end on, so -14 is two weeks before it"},
+	{RuleLag, "warning", 300, 0, "seconds", 30 * time.Second, "age of the oldest write that is not committed, against the recovery point objective (rpo) if one is set", ""},
+	{RuleLogBudget, "warning", 0.8, 0, "of the log", 30 * time.Second, "how full the write log is", ""},
+	{RuleReadOnly, "error", 0, 0, "", 0, "the group refuses writes, or its replication stands still", ""},
+	{RuleMismatch, "error", 0, 0, "", 0, "gateway and provider differ in the content of a point, or a replica is damaged", ""},
+	{RuleConflict, "error", 0, 0, "", 0, "a disk was changed by somebody else", ""},
+	{RuleNodeDown, "warning", 0, 0, "", 30 * time.Second, "a provider node does not answer", ""},
+	{RuleMajority, "error", 0, 0, "", 30 * time.Second, "too few provider nodes answer to commit points", ""},
+	{RuleNodeFull, "error", 0, 0, "", 30 * time.Second, "the disk of a provider node is full: new points have a copy less", ""},
+	{RuleBucket, "warning", 0, 0, "", time.Minute, "a provider node can not use the bucket", ""},
+	{RuleNodeLacks, "warning", 0, 0, "", time.Minute, "a provider node lacks points that it should store", ""},
+	{RuleCapacity, "warning", 0.9, 0, "of the file system", time.Minute, "how full the file system of the data folder is", ""},
+	{RuleQuota, "warning", 0.9, 0, "of the quota", 30 * time.Second, "how much of its quota at the provider a group's points take", ""},
+	{RuleLockRoom, "warning", 0.7, 0, "of the quota", 30 * time.Second, "how much of its quota a locked group takes, which deleting can not relieve", ""},
+	{RuleCertificate, "warning", -14, 0, "days", 0, "a certificate ends: days from its end on, so -14 is two weeks before it", ""},
 	{RuleScrambled, "error", 64 << 20, 0, "bytes in 5 minutes", 0,
-		"content that could be compressed was overwritten by content that can not: what malware that encrypts does"},
-	{RuleTwins, "error", 0, 0, "", 0, "two machines with one initiator name use a volume, and the gateway takes them for one"},
-	{RuleDiskFailed, "error", 0, 0, "", 0, "a disk can not be written"},
-	{RuleProviders, "error", 0, 0, "", 20 * time.Second, "no provider node answers: new writes have no second copy"},
-	{RuleGatewaySilent, "error", 0, 0, "", 25 * time.Second, "a gateway is not heard by the cluster, or has been stopped for a day"},
-	{RuleHealth, "warning", 0, 0, "", time.Minute, "the state is not ok, and no other rule says why"},
+		"content that could be compressed was overwritten by content that can not: what malware that encrypts does", ""},
+	{RuleTwins, "error", 0, 0, "", 0, "two machines with one initiator name use a volume, and the gateway takes them for one", ""},
+	{RuleDiskFailed, "error", 0, 0, "", 0, "a disk can not be written", ""},
+	{RuleProviders, "error", 0, 0, "", 20 * time.Second, "no provider node answers: new writes have no second copy", ""},
+	{RuleGatewaySilent, "error", 0, 0, "", 25 * time.Second, "a gateway is not heard by the cluster, or has been stopped for a day", ""},
+	{RuleHealth, "warning", 0, 0, "", time.Minute, "the state is not ok, and no other rule says why", ""},
 }
 
 // Rules returns the rules as configured; rpo, if any, is the limit of the lag that no configuration names.
@@ -83,8 +86,9 @@ func Rules(c config.Alerts, rpo time.Duration) ([]Rule, error) {
 			r.Limit = rpo.Seconds()
 		}
 		set, own := c.Rules[config.RuleName(r.Name)]
-		if !own && r.Name == RuleDiskFailed { // files that name only the one mean both
-			set = c.Rules[RuleConflict]
+		if !own && r.Name == RuleDiskFailed {
+			// A configuration that does not name this rule may be written for 0.1.0, where disk_conflict covers failed disks too.
+			set, r.Alias = c.Rules[RuleConflict], RuleConflict
 		}
 		if set.Off {
 			continue

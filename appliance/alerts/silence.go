@@ -34,7 +34,7 @@ type Silence struct {
 }
 
 func (s *Silence) covers(a *Alert) bool {
-	return (s.Rule == "" || s.Rule == a.Rule.Name) && (s.Subject == "" || s.Subject == a.Subject)
+	return (s.Rule == "" || s.Rule == a.Rule.Name || s.Rule == a.Rule.Alias) && (s.Subject == "" || s.Subject == a.Subject)
 }
 
 // Silence begins a silence; the caller gives everything but the ID. ErrSilence.
