@@ -1,26 +1,60 @@
 package appliance
 
-import "runtime/debug"
+import (
+	"runtime/debug"
+	"strings"
+)
 
-// release is the version of the tree; a build from a repository adds its revision.
-const release = "0.1.0"
+// release is the version of this source tree. The first section of CHANGELOG.md and VERSION in the Makefile name the same one.
+const release = "0.3.0"
 
-// Version names this build.
-func Version() string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return release
+// archiveCommit is replaced with the commit's hash by git archive (see .gitattributes), for builds without a repository.
+const archiveCommit = "$Format:%H$"
+
+// Version returns the release, followed by the abbreviated commit if it is known, and by "+" if the tree had uncommitted changes:
+// for example "0.3.0-1a2b3c4d+".
+func Version() string { return thisBuild().version() }
+
+// Commit returns the full hash of the commit that this program was built from, or "" if it is not known.
+func Commit() string { return thisBuild().commit }
+
+// buildSource describes the source tree of a build.
+type buildSource struct {
+	commit   string
+	modified bool
+}
+
+func thisBuild() buildSource {
+	var settings []debug.BuildSetting
+	if info, ok := debug.ReadBuildInfo(); ok {
+		settings = info.Settings
 	}
-	revision, changed := "", ""
-	for _, s := range info.Settings {
+	return buildSourceOf(archiveCommit, settings)
+}
+
+// buildSourceOf prefers the commit of a source archive, because the archive may have been unpacked inside an unrelated repository.
+func buildSourceOf(archived string, settings []debug.BuildSetting) (b buildSource) {
+	if !strings.HasPrefix(archived, "$") {
+		return buildSource{commit: archived}
+	}
+	for _, s := range settings {
 		switch s.Key {
 		case "vcs.revision":
-			revision = "-" + s.Value[:min(8, len(s.Value))]
+			b.commit = s.Value
 		case "vcs.modified":
-			if s.Value == "true" {
-				changed = "+"
-			}
+			b.modified = s.Value == "true"
 		}
 	}
-	return release + revision + changed
+	return b
+}
+
+func (b buildSource) version() string {
+	v := release
+	if b.commit != "" {
+		v += "-" + b.commit[:min(8, len(b.commit))]
+	}
+	if b.modified {
+		v += "+"
+	}
+	return v
 }

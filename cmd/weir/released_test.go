@@ -1,15 +1,30 @@
 package main
 
 import (
+	"bytes"
+	"encoding/json"
 	"io"
 	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
 
-// Scripts that were written against a release go on working: each of its commands is there, with each of its flags.
+// Scripts written against any release keep working: each of its commands still exists, with each of its flags. A list has one line
+// for each command, with the flags that its help shows.
 func TestReleasedCommands(t *testing.T) {
-	released, err := os.ReadFile("testdata/commands-0.1.0.list")
+	lists, err := filepath.Glob("testdata/commands-*.list")
+	if err != nil || len(lists) == 0 {
+		t.Fatalf("no list of released commands: %v", err)
+	}
+	for _, list := range lists {
+		t.Run(filepath.Base(list), func(t *testing.T) { checkReleasedCommands(t, list) })
+	}
+}
+
+func checkReleasedCommands(t *testing.T, list string) {
+	released, err := os.ReadFile(list)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,5 +42,23 @@ func TestReleasedCommands(t *testing.T) {
 				t.Errorf("weir %s has lost %s", name, flag)
 			}
 		}
+	}
+}
+
+// Scripts parse the output of weir version, so its shape and its JSON fields are those of the releases.
+func TestReleasedVersionOutput(t *testing.T) {
+	var text, asJSON bytes.Buffer
+	if run([]string{"version"}, &text, io.Discard) != exitOK || run([]string{"version", "--json"}, &asJSON, io.Discard) != exitOK {
+		t.Fatal("weir version failed")
+	}
+	var fields map[string]string
+	if err := json.Unmarshal(asJSON.Bytes(), &fields); err != nil {
+		t.Fatal(err)
+	}
+	if !regexp.MustCompile(`^\d+\.\d+\.\d+(-[0-9a-f]{8}\+?)?$`).MatchString(fields["version"]) {
+		t.Errorf("the version is %q", fields["version"])
+	}
+	if want := "weir " + fields["version"] + " (" + fields["go"] + ", " + fields["os"] + "/" + fields["arch"] + ")\n"; text.String() != want {
+		t.Errorf("weir version prints %q, want %q", text.String(), want)
 	}
 }

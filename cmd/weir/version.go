@@ -11,14 +11,15 @@ import (
 func versionCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "version", Short: "Print the version", Args: cobra.NoArgs,
+		Use: "version", Short: "Print the version and the commit that it was built from", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			v := struct {
 				Version string `json:"version"`
+				Commit  string `json:"commit,omitempty"`
 				Go      string `json:"go"`
 				OS      string `json:"os"`
 				Arch    string `json:"arch"`
-			}{appliance.Version(), runtime.Version(), runtime.GOOS, runtime.GOARCH}
+			}{appliance.Version(), appliance.Commit(), runtime.Version(), runtime.GOOS, runtime.GOARCH}
 			return printEither(c, asJSON, v, func(p *printer) {
 				p.line("weir %s (%s, %s/%s)", v.Version, v.Go, v.OS, v.Arch)
 			})
