@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
@@ -17,15 +18,17 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 )
 
-var writeOld = flag.Bool("write-old", false, "write a folder of data by this version to testdata/old; earlier ones stay")
+var writeOld = flag.String("write-old", "", "store a data directory written by this tree as testdata/old/`NAME`.tar.zst")
 
-// The folders of earlier versions, each of a gateway with its provider. A version that changes a format adds one, and no
-// test changes what an earlier one reads as.
+// Each archive in oldFolders is the data directory of a gateway with its provider, written by an earlier version. Each release adds
+// one, and so does each change of a format. An archive is never replaced.
 const (
 	oldFolders = "testdata/old"
-	oldNow     = "2026-12" // what -write-old writes
 	oldKey     = "5555555555555555555555555555555555555555555555555555555555555555"
 )
+
+// withoutGroups are the archives from before 0.2.0, which lack what addOldGroup stores.
+var withoutGroups = []string{"2026-11.tar.zst", "2026-12.tar.zst", "0.1.0.tar.zst"}
 
 // oldContent is what a volume of such a folder holds, for points one and two: half of it does not compress.
 func oldContent(seed byte) []byte {
@@ -76,16 +79,69 @@ func makeOld(t *testing.T, data string) {
 	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
 		t.Fatal(err)
 	}
+	addOldGroup(t, s)
 	stop(t, s)
 }
 
-// TestOldData opens folders that earlier versions wrote, gateway and provider: volume, points, clone and hashes are as they
-// were, and the folder can be gone on with.
+// addOldGroup stores what 0.2.0 introduced: a second group with a lock, a volume that was moved there, a snapshot across both groups,
+// and a volume's own write mode. The volume also gets an access rule.
+func addOldGroup(t *testing.T, s *System) {
+	ctx := t.Context()
+	done := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	done(s.CreateGroup(ctx, api.GroupCreate{Name: "shop", Weight: 200}))
+	done(s.CreateVolume(ctx, api.VolumeCreate{Name: "db", Size: 1 << 20, BlockSize: 4096}))
+	put(t, s, "db", oldContent(5), 0)
+	done(s.MoveVolume(ctx, "db", api.VolumeMove{Group: "shop"}, quiet))
+	done(s.Wait(ctx, "db", quiet))
+	done(s.CreateMoment(ctx, api.MomentCreate{Name: "close", Groups: []string{api.DefaultGroup, "shop"}}))
+	done(s.SetLock(ctx, "shop", api.LockSet{Days: 3650, QuotaBytes: 1 << 30})) // locks the newest point
+	done(s.SetWrites(ctx, "db", api.Writes{Writes: api.WritesCached}))
+	done(s.SetAccess(ctx, "db", api.Access{Hosts: []api.AccessEntry{{Name: "127.0.0.0/8"}}}))
+	put(t, s, "db", oldContent(6), 0)
+	done(s.Wait(ctx, "db", quiet))
+}
+
+// checkOldGroup checks what addOldGroup stored.
+func checkOldGroup(t *testing.T, s *System) {
+	ctx := t.Context()
+	readOld(t, s, "db", 0, oldContent(6))
+	readOld(t, s, "db@close", 0, oldContent(5))
+	readOld(t, s, "v@close", 32<<10, oldContent(2))
+	if v, err := s.Verify(ctx, "db", quiet); err != nil || !v.Equal {
+		t.Errorf("verify db: %+v, %v", v, err)
+	}
+	status := s.Status()
+	if !slices.ContainsFunc(status.Groups, func(g api.Group) bool {
+		return g.Name == "shop" && g.Weight == 200 && slices.Equal(g.Volumes, []string{"db"})
+	}) {
+		t.Errorf("want group shop with weight 200 and volume db, got %+v", status.Groups)
+	}
+	if w, err := s.Writes(ctx, "db"); err != nil || w.Writes != api.WritesCached {
+		t.Errorf("write mode of db: %+v, %v", w, err)
+	}
+	if a, err := s.Access(ctx, "db"); err != nil || !slices.Equal(a.Hosts, []api.AccessEntry{{Name: "127.0.0.0/8"}}) {
+		t.Errorf("access rules of db: %+v, %v", a, err)
+	}
+	if l, err := s.Lock(ctx, "shop"); err != nil || l.Days != 3650 || l.QuotaBytes != 1<<30 {
+		t.Errorf("lock of shop: %+v, %v", l, err)
+	}
+	if p, err := s.Snapshot(ctx, "shop", "close"); err != nil || p.LockedUntil.IsZero() {
+		t.Errorf("snapshot close of shop is not locked: %+v, %v", p, err)
+	}
+}
+
+// TestOldData opens the data directories that earlier versions wrote. Their volumes, recovery points, clones and settings must be
+// unchanged, and they must accept and replicate new writes.
 func TestOldData(t *testing.T) {
-	if *writeOld {
+	if *writeOld != "" {
 		data := t.TempDir()
 		makeOld(t, data)
-		packFolder(t, data, filepath.Join(oldFolders, oldNow+".tar.zst"))
+		packFolder(t, data, filepath.Join(oldFolders, *writeOld+".tar.zst"))
 	}
 	folders, err := filepath.Glob(filepath.Join(oldFolders, "*.tar.zst"))
 	if err != nil || len(folders) == 0 {
@@ -106,6 +162,9 @@ func TestOldData(t *testing.T) {
 				readOld(t, s, export, 0, want)
 			}
 			readOld(t, s, "v@c", 1<<20, oldContent(3))
+			if !slices.Contains(withoutGroups, filepath.Base(name)) {
+				checkOldGroup(t, s)
+			}
 			if r := scrubStored(t, s); !r.Sound {
 				t.Errorf("scrub: %+v", r)
 			}

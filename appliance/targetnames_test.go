@@ -91,7 +91,7 @@ func TestNoTwoTargetsOfOneName(t *testing.T) {
 // A volume of an earlier version keeps the names that hosts have in their configuration.
 func TestOldVolumesKeepTheirNames(t *testing.T) {
 	data := t.TempDir()
-	unpackFolder(t, filepath.Join(oldFolders, oldNow+".tar.zst"), data)
+	unpackFolder(t, filepath.Join(oldFolders, "2026-12.tar.zst"), data)
 	s := start(t, api.RoleAll, oldEncrypted(t, data))
 	defer stop(t, s)
 	if list := targetsOf(t, s); len(list) == 0 || list[0] != "iqn.2026-11.io.weir:v" {

@@ -3,7 +3,6 @@ package system
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -31,43 +30,55 @@ func TestRollingRestart(t *testing.T) {
 	})
 }
 
-var earlierBinary = flag.String("earlier", "", "an earlier build of weir, from which TestRollingUpgrade starts")
-
-// TestRollingUpgrade is TestRollingRestart from an earlier build, with enough volumes for commits to be deltas. The gateway is updated
+// TestRollingUpgrade upgrades a cluster of each release to this build, one node at a time and under load. The gateway is upgraded
 // before the nodes, or not at all.
 func TestRollingUpgrade(t *testing.T) {
-	if *earlierBinary == "" {
-		t.Skip("-earlier names no build")
+	if testing.Short() {
+		t.Skip("builds each release from the git history")
 	}
-	for name, gateway := range map[string]string{"old gateway": *earlierBinary, "new gateway": weirBinary} {
-		t.Run(name, func(t *testing.T) {
-			ctx := testContext(t, 8*time.Minute)
-			c := &cluster{dir: t.TempDir(), names: nodeNames, binary: *earlierBinary}
-			c.start(t, ctx)
-			if err := c.gateway.Stop(); err != nil {
-				t.Fatal(err)
+	need(t, "git", "tar")
+	for _, release := range harness.Releases() {
+		t.Run(release.Version, func(t *testing.T) {
+			old, err := release.Build(testContext(t, 15*time.Minute))
+			if errors.Is(err, harness.ErrNoHistory) {
+				unmet(t, "%v", err)
 			}
-			spec := c.gateway.Spec
-			for i := range 12 {
-				spec.Args = append(spec.Args, "--volume", fmt.Sprintf("idle%d:1M", i))
-			}
-			spec.Binary = gateway
-			c.gateway = start(t, ctx, spec)
-			c.underLoad(t, ctx, func() {
-				for _, name := range slices.Concat(c.names, c.names) { // the second start reads a log of both builds
-					c.nodes[name].Binary = weirBinary
-					c.restartAt(t, ctx, name, c.nodes[name].Args)
-				}
-			})
-			f, err := os.Open(filepath.Join(c.dir, c.leader(t, ctx), "provider", consensus.GroupNotes))
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer f.Close()
-			if s, err := meta.Restore(f); err != nil || s.Level() != members.Level {
-				t.Errorf("the level of this build is not in force: %v", err)
-			}
+			t.Run("old gateway", func(t *testing.T) { rollingUpgrade(t, old, old) })
+			t.Run("new gateway", func(t *testing.T) { rollingUpgrade(t, old, weirBinary) })
 		})
+	}
+}
+
+// rollingUpgrade starts a cluster with the binary old, restarts its gateway with the binary gateway, and then upgrades the nodes.
+func rollingUpgrade(t *testing.T, old, gateway string) {
+	ctx := testContext(t, 8*time.Minute)
+	c := &cluster{dir: t.TempDir(), names: nodeNames, binary: old}
+	c.start(t, ctx)
+	if err := c.gateway.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	spec := c.gateway.Spec
+	for i := range 12 { // enough volumes for commits to be sent as deltas
+		spec.Args = append(spec.Args, "--volume", fmt.Sprintf("idle%d:1M", i))
+	}
+	spec.Binary = gateway
+	c.gateway = start(t, ctx, spec)
+	c.underLoad(t, ctx, func() {
+		for _, name := range slices.Concat(c.names, c.names) { // the second start reads a log that both builds wrote
+			c.nodes[name].Binary = weirBinary
+			c.restartAt(t, ctx, name, c.nodes[name].Args)
+		}
+	})
+	f, err := os.Open(filepath.Join(c.dir, c.leader(t, ctx), "provider", consensus.GroupNotes))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if s, err := meta.Restore(f); err != nil || s.Level() != members.Level {
+		t.Errorf("the level of this build is not in force: %v", err)
 	}
 }
 

@@ -1,0 +1,15 @@
+// Package compat checks that the packages offered to other programs keep the exported API of every release, and that every release has
+// the files that the other compatibility tests read.
+//
+// # Adding a release
+//
+// Run these steps in a checkout of the released commit, with V as its version, and commit the files afterwards.
+//
+//  1. Add the version and the commit to harness.Releases. TestRollingUpgrade builds it from there.
+//  2. Record the Go API: go test ./tests/compat -run ReleasedGoAPI -write-api V
+//  3. Record a data directory: go test ./appliance -run OldData -write-old V
+//  4. Record the REST API: gzip -9n < admin/openapi.json > admin/testdata/openapi-V.json.gz
+//  5. Copy the first three columns of the table in docs/metrics.md to admin/metrics/testdata/metrics-V.list.
+//  6. List each command with the flags of its help in cmd/weir/testdata/commands-V.list.
+//  7. Set the next version in appliance/version.go and in the Makefile, and start its section in CHANGELOG.md.
+package compat

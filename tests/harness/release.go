@@ -1,0 +1,72 @@
+package harness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+)
+
+// Release is a published version of Weir, with which this tree must stay compatible.
+type Release struct {
+	Version string
+	Commit  string // full hash
+}
+
+// Releases lists all releases, oldest first. The documentation of package tests/compat says how to add one.
+func Releases() []Release {
+	return []Release{
+		{"0.1.0", "3345a03d3bef14b46c7108522f42c2897c74690a"},
+		{"0.2.0", "aad0d14c61b4a4369c239d75e2d2fe49b4003279"},
+	}
+}
+
+// ErrNoHistory means that the source tree is not a git checkout that has a release's commit.
+var ErrNoHistory = errors.New("the git history is missing")
+
+// Build returns the path of the release's binary, build/releases/COMMIT/weir. Unless that file exists, it builds it from the git history.
+func (r Release) Build(ctx context.Context) (string, error) {
+	root, err := Root()
+	if err != nil {
+		return "", err
+	}
+	binary := filepath.Join(root, "build", "releases", r.Commit, "weir")
+	if _, err := os.Stat(binary); err == nil {
+		return binary, nil
+	}
+	if out, err := Run(ctx, "git", "-C", root, "cat-file", "-e", r.Commit+"^{commit}"); err != nil {
+		if ctx.Err() != nil {
+			return "", err
+		}
+		return "", fmt.Errorf("%w: release %s needs commit %s; in a shallow clone, run git fetch --unshallow: %s", ErrNoHistory, r.Version, r.Commit, out)
+	}
+	if err := os.MkdirAll(filepath.Dir(binary), 0o755); err != nil {
+		return "", err
+	}
+	// The binary is built beside its final place and renamed, so that an interrupted or concurrent build leaves no partial file.
+	src, err := os.MkdirTemp(filepath.Dir(binary), "_src")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(src)
+	archive := filepath.Join(src, "source.tar")
+	if _, err := Run(ctx, "git", "-C", root, "archive", "-o", archive, r.Commit); err != nil {
+		return "", err
+	}
+	if _, err := Run(ctx, "tar", "-xf", archive, "-C", src); err != nil {
+		return "", err
+	}
+	// Without -buildvcs=false the binary would report the commit of the enclosing checkout.
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-o", "weir", "./cmd/weir")
+	cmd.Dir = src
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build of release %s: %w\n%s", r.Version, err, out)
+	}
+	if err := os.Rename(filepath.Join(src, "weir"), binary); err != nil {
+		return "", err
+	}
+	return binary, nil
+}
