@@ -1,20 +1,22 @@
-// Package tests holds the whole-system tests of Weir, one folder for each kind.
+// Package tests holds the tests of the whole system and the tools that run them. Unit tests stand beside their code.
 //
-//	lint/       the house rules that can be tested
-//	stamp/      a stamped workload, its history, and the checker that a volume is a prefix of it
-//	guest/      a Debian kernel with an initramfs of our own under QEMU
-//	wire/       the wire workload: a file system, and fourteen steps that change it
-//	harness/    starts the real binary, waits until it is ready, ends it by its process id
-//	guide/      runs the commands of a page of the manual, and compares what they print
-//	logwrites/  replays a device's writes up to a flush, for losses of power
+//	runner/     builds and runs all tests; `make test` calls it
+//	suite/      decides which tests run in which tier
+//	testenv/    helpers for the tests of every package: waiting, seeds, prerequisites
+//	lint/       checks the rules in CONTRIBUTING.md that can be tested
+//	system/     starts the real binary and drives it with independent clients and kernels
+//	browser/    checks the web pages in Chromium
+//	bench/      measures Weir beside other servers; `make bench` runs it
+//	harness/    starts and stops the real binary, and builds test networks
+//	guest/      boots a Debian kernel with a small initramfs in QEMU
+//	guide/      runs the commands of a page of the manual and compares their output
+//	stamp/      a workload of self-describing blocks, and the check that a volume holds a prefix of it
+//	logwrites/  replays the writes of a device up to a flush, to simulate power loss
 //	truth/      workloads that know the class of each change
-//	learned/    makes what short packs know beforehand
-//	peers/      other NBD and iSCSI servers, for benchmarks; s3server/ is the S3 server of the tests
-//	system/     the tests themselves; `make system` runs them
-//	browser/    the pages in a real Chromium; `make browser` runs them
-//	bench/      measurements beside other servers; `make bench` runs them
+//	wire/       the 14-step workload that measures bytes on the wire
+//	learned/    generates the built-in model of short packs
+//	peers/      other NBD and iSCSI servers, for benchmarks
+//	s3server/   the S3 server that tests use
 //
-// The tests of the rooms stand beside their code. These here start the real binary and drive it with clients and
-// kernels that others wrote. packages.txt lists the Debian packages that they need; install.sh installs them,
-// and the npm packages of browser/.
+// packages.txt lists the Debian packages that the tests need. install.sh installs them, and the npm packages of browser/.
 package tests

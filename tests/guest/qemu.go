@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,6 +22,8 @@ type Config struct {
 	MemoryMiB int
 	// Forward are ports of this machine, on 127.0.0.1, by the ports of the guest that they lead to.
 	Forward map[int]int
+	// Output, if not nil, receives the output of the script while it runs.
+	Output io.Writer
 	// Args are further arguments for QEMU.
 	Args []string
 }
@@ -37,14 +40,16 @@ func (image *Image) Run(ctx context.Context, c Config) (string, error) {
 	if err := image.withScript(initrd, c); err != nil {
 		return "", err
 	}
-	console, output := filepath.Join(dir, "console"), filepath.Join(dir, "output")
-	cmd := exec.CommandContext(ctx, "qemu-system-x86_64", image.machine(c, initrd, console, output)...)
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
+	console := filepath.Join(dir, "console")
+	cmd := exec.CommandContext(ctx, "qemu-system-x86_64", image.machine(c, initrd, console, "/dev/stdout")...)
+	var output, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &output, &stderr
+	if c.Output != nil {
+		cmd.Stdout = io.MultiWriter(&output, c.Output)
+	}
 	runErr := cmd.Run()
-	text, _ := os.ReadFile(output)
 	messages, _ := os.ReadFile(console)
-	out, status, found := strings.Cut(strings.ReplaceAll(string(text), "\r", ""), "\nguest exit ")
+	out, status, found := strings.Cut(strings.ReplaceAll(output.String(), "\r", ""), "\nguest exit ")
 	switch {
 	case !found:
 		return out, fmt.Errorf("guest did not come to its end: %v %s\noutput:\n%s\nconsole:\n%s",

@@ -11,9 +11,9 @@ import (
 )
 
 var (
-	guaranteeRow   = regexp.MustCompile(`(?m)^\| (G\d+) \|.*\| ([^|]+) \|$`)
-	guaranteeCited = regexp.MustCompile(`\bG\d+\b`)
-	testsOfPackage = regexp.MustCompile("`([a-z0-9/]+)` ((?:Test\\w+(?:, )?)+)")
+	guaranteeSection = regexp.MustCompile(`(?m)^## (G\d+)\. .*\n((?:[^#\n].*\n|\n)*)`)
+	guaranteeCited   = regexp.MustCompile(`\bG\d+\b`)
+	testsOfPackage   = regexp.MustCompile("`([a-z0-9/]+)` ((?:Test\\w+(?:, )?)+)")
 )
 
 // TestGuarantees checks docs/guarantees.md against the code. Each test that the page names exists, each guarantee has a
@@ -38,24 +38,24 @@ func TestGuarantees(t *testing.T) {
 		}
 	}
 	known := map[string]bool{}
-	for _, row := range guaranteeRow.FindAllSubmatch(page, -1) {
-		known[string(row[1])] = true
+	for _, section := range guaranteeSection.FindAllSubmatch(page, -1) {
+		known[string(section[1])] = true
 		quick := false
-		for _, m := range testsOfPackage.FindAllSubmatch(row[2], -1) {
+		for _, m := range testsOfPackage.FindAllSubmatch(section[2], -1) {
 			for name := range strings.SplitSeq(strings.TrimSuffix(string(m[2]), ", "), ", ") {
 				test, found := tests[string(m[1])+" "+name]
 				if !found {
-					t.Errorf("%s: there is no %s in %s", row[1], name, m[1])
+					t.Errorf("%s: there is no %s in %s", section[1], name, m[1])
 				}
 				quick = quick || found && test.In(suite.Quick)
 			}
 		}
 		if !quick {
-			t.Errorf("%s: none of its tests runs in `make test`", row[1])
+			t.Errorf("%s: none of its tests runs in `make test`", section[1])
 		}
 	}
 	if len(known) == 0 {
-		t.Fatal("docs/guarantees.md has no table of guarantees")
+		t.Fatal("docs/guarantees.md has no guarantees")
 	}
 	for _, f := range files {
 		if f.Go == nil || f.Generated {

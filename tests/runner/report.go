@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// failureLines is how much of a failed test's output is printed. A hung test's stacks are printed whole.
+// failureLines is how much of a failed test's output is printed. For a hung test, all stacks are printed.
 const failureLines = 300
 
 // report prints results as they arrive, and the summary at the end.
@@ -54,7 +54,9 @@ func (r *report) printFailure(res result) {
 		return
 	}
 	lines := slices.Collect(strings.Lines(string(text)))
-	if omitted := len(lines) - failureLines; omitted > 0 && !errors.Is(res.err, errHung) {
+	if errors.Is(res.err, errHung) {
+		lines = condenseStacks(lines)
+	} else if omitted := len(lines) - failureLines; omitted > 0 {
 		note := fmt.Sprintf("[%d more lines are in %s]\n", omitted, res.logPath())
 		lines = slices.Replace(lines, failureLines/2, failureLines/2+omitted, note)
 	}

@@ -11,12 +11,12 @@ import (
 // sampleInterval is how often the number of concurrent tests is adjusted.
 const sampleInterval = 200 * time.Millisecond
 
-// schedule runs the jobs in order and passes each result to done. It runs one test for each processor, and more, up to
+// schedule runs the jobs in order and passes each result to done. It runs two tests for each processor, and more, up to
 // limit, only while processor time is left idle. A fixed number would either waste the time in which tests wait, or slow
 // busy tests down until the product's own timeouts expire.
 func schedule(ctx context.Context, jobs []*job, limit int, done func(result)) {
 	limit = max(limit, 1)
-	minimum := min(runtime.GOMAXPROCS(0), limit)
+	minimum := min(2*runtime.GOMAXPROCS(0), limit)
 	results := make(chan result)
 	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -83,16 +84,18 @@ func dumpAndKill(processes []process) string {
 	return all.String()
 }
 
-// describe returns the command line, and for each thread the kernel function in which it is blocked.
+// describe returns the command line, and the kernel functions in which the threads are blocked.
 func (p process) describe() string {
 	command, _ := os.ReadFile(p.path("cmdline"))
-	text := fmt.Sprintf("\n=== process %d: %s\nthreads are in:", p, bytes.ReplaceAll(command, []byte{0}, []byte{' '}))
+	text := fmt.Sprintf("\n=== process %d: %s\nthreads are in: ", p, bytes.ReplaceAll(command, []byte{0}, []byte{' '}))
 	threads, _ := filepath.Glob(p.path("task/*/wchan"))
+	var functions []string
 	for _, thread := range threads {
 		function, _ := os.ReadFile(thread)
-		text += " " + string(function)
+		functions = append(functions, string(function))
 	}
-	return text + "\n"
+	slices.Sort(functions)
+	return text + strings.Join(slices.Compact(functions), ", ") + "\n"
 }
 
 // dump collects the goroutine stacks that a Go program writes to its standard error when it receives SIGQUIT.
@@ -139,4 +142,34 @@ func (d *dump) collect(deadline time.Time) {
 			d.text += string(more)
 		}
 	}
+}
+
+var (
+	// frameLocation matches the second line of a frame, and captures the file and line.
+	frameLocation = regexp.MustCompile(`^\t(\S+\.(?:go|s):\d+)`)
+	// dumpDetail matches the lines of a dump that help only with a fault in the Go runtime.
+	dumpDetail = regexp.MustCompile(`^(r[a-z0-9]+|[cfg]s) +0x|^PC=|^$`)
+)
+
+// condenseStacks prints each frame on one line, and leaves out the frames and goroutines of the Go runtime.
+func condenseStacks(lines []string) (out []string) {
+	header := "" // of the current goroutine, until one of its frames is printed
+	for i := 0; i < len(lines); i++ {
+		var location []string
+		if i+1 < len(lines) {
+			location = frameLocation.FindStringSubmatch(lines[i+1])
+		}
+		switch line := strings.TrimSuffix(lines[i], "\n"); {
+		case strings.HasPrefix(line, "goroutine "):
+			header = lines[i]
+		case location != nil:
+			if !strings.HasPrefix(location[1], "runtime/") && !strings.HasPrefix(location[1], "internal/") {
+				out, header = append(out, header+"  "+line+" at "+location[1]+"\n"), ""
+			}
+			i++
+		case !dumpDetail.MatchString(line):
+			out = append(out, lines[i])
+		}
+	}
+	return out
 }

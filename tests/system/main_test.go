@@ -65,7 +65,7 @@ func stopwatch(t *testing.T) func(stage string) {
 	last := time.Now()
 	return func(stage string) {
 		t.Helper()
-		t.Logf("%s: %.1f s", stage, time.Since(last).Seconds())
+		testenv.Progress(t, "%s: %.1f s", stage, time.Since(last).Seconds())
 		last = time.Now()
 	}
 }
