@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 //go:embed testdata/guest.sh
@@ -20,8 +21,8 @@ var guestScript string
 // A Linux kernel attaches one volume over iSCSI and one over NBD, makes ext4 and XFS, and works on them; afterwards the
 // disks hold the same files.
 func TestLinuxKernel(t *testing.T) {
-	need(t, "qemu-system-x86_64", "iscsid", "nbd-client", "mkfs.ext4", "mkfs.xfs", "sqlite3", "busybox")
-	needRoot(t)
+	testenv.Need(t, "qemu-system-x86_64", "iscsid", "nbd-client", "mkfs.ext4", "mkfs.xfs", "sqlite3", "busybox")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 10*time.Minute)
 	root, err := harness.Root()
 	if err != nil {
@@ -39,7 +40,7 @@ func TestLinuxKernel(t *testing.T) {
 	_, iscsi, _ := net.SplitHostPort(d.Addresses.ISCSI)
 	_, nbd, _ := net.SplitHostPort(d.Addresses.NBD)
 	script := fmt.Sprintf("ISCSI=%s NBD=%s\n%s", iscsi, nbd, guestScript)
-	out, err := image.Run(ctx, guest.Config{Script: script})
+	out, err := image.Run(ctx, guest.Config{Output: &guestProgress{t: t}, Script: script})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,4 +69,19 @@ func filesOfGuest(t *testing.T, out string) map[string]map[string]string {
 		t.Fatalf("the guest did not list the same files on both volumes:\n%s", out)
 	}
 	return files
+}
+
+// guestProgress logs each line that a guest's script prints as progress of the test.
+type guestProgress struct {
+	t    *testing.T
+	line string
+}
+
+func (g *guestProgress) Write(p []byte) (int, error) {
+	lines := strings.Split(g.line+string(p), "\n")
+	for _, line := range lines[:len(lines)-1] {
+		testenv.Progress(g.t, "guest: %s", strings.TrimSpace(line))
+	}
+	g.line = lines[len(lines)-1]
+	return len(p), nil
 }

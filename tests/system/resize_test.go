@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 //go:embed testdata/resize.sh
@@ -25,8 +26,8 @@ const (
 // Volumes grow while a Linux kernel has them. Over iSCSI it is told at its next command (SBC-3, section 4.2.3) and sees
 // the new size when it looks; over NBD, which has no word for it, when it attaches anew. Both can write to the new end.
 func TestLinuxSeesResize(t *testing.T) {
-	need(t, "qemu-system-x86_64", "iscsid", "nbd-client", "busybox")
-	needRoot(t)
+	testenv.Need(t, "qemu-system-x86_64", "iscsid", "nbd-client", "busybox")
+	testenv.NeedRoot(t, "mount file systems")
 	ctx := testContext(t, 10*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", fmt.Sprintf("i:%d", resizeFrom), "--volume", fmt.Sprintf("n:%d", resizeFrom)))
 	call := listen(t)
@@ -34,7 +35,7 @@ func TestLinuxSeesResize(t *testing.T) {
 	resized := make(chan error, 1)
 	go func() { resized <- resizeOnCall(ctx, call, d) }()
 	image := imageOf(t, ctx, guest.Default)
-	out, err := image.Run(ctx, guest.Config{Script: fmt.Sprintf("ISCSI=%s NBD=%s RESIZE=%s\n%s", portOf(t, d.Addresses.ISCSI),
+	out, err := image.Run(ctx, guest.Config{Output: &guestProgress{t: t}, Script: fmt.Sprintf("ISCSI=%s NBD=%s RESIZE=%s\n%s", portOf(t, d.Addresses.ISCSI),
 		portOf(t, d.Addresses.NBD), portOf(t, call.Addr().String()), resizeScript)})
 	_ = call.Close() // the guest may never have called
 	if err != nil {
