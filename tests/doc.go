@@ -4,6 +4,7 @@
 //	suite/      decides which tests run in which tier
 //	testenv/    helpers for the tests of every package: waiting, seeds, prerequisites
 //	lint/       checks the rules in CONTRIBUTING.md that can be tested
+//	compat/     checks the exported Go API against each release
 //	system/     starts the real binary and drives it with independent clients and kernels
 //	browser/    checks the web pages in Chromium
 //	bench/      measures Weir beside other servers; `make bench` runs it

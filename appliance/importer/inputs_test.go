@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // inputCase is a shell script that makes the file "x" from disk.img. With an empty refusal, importing x must yield the disk.
@@ -106,9 +108,7 @@ func TestContainersAreNotRawDisks(t *testing.T) {
 
 // TestImageInUseByQEMU asks as a user who does not own the image, and therefore cannot get a lease on it.
 func TestImageInUseByQEMU(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root to act as another user")
-	}
+	testenv.NeedRoot(t, "act as another user")
 	path := filepath.Join(newSample(t).dir, "disk.img")
 	for flag, want := range map[string]error{"--cache=writeback": ErrBusy, "--read-only": nil} {
 		qemu := exec.CommandContext(t.Context(), "qemu-io", "-f", "raw", flag, path)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,8 +27,9 @@ func Releases() []Release {
 // ErrNoHistory means that the source tree is not a git checkout that has a release's commit.
 var ErrNoHistory = errors.New("the git history is missing")
 
-// Build returns the path of the release's binary, build/releases/COMMIT/weir. Unless that file exists, it builds it from the git history.
-func (r Release) Build(ctx context.Context) (string, error) {
+// Build returns the path of the release's binary, build/releases/COMMIT/weir. Unless that file exists, it builds it from the git history,
+// and writes the output of the go command to log.
+func (r Release) Build(ctx context.Context, log io.Writer) (string, error) {
 	root, err := Root()
 	if err != nil {
 		return "", err
@@ -59,11 +61,12 @@ func (r Release) Build(ctx context.Context) (string, error) {
 		return "", err
 	}
 	// Without -buildvcs=false the binary would report the commit of the enclosing checkout.
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-o", "weir", "./cmd/weir")
+	cmd := exec.CommandContext(ctx, "go", "build", "-v", "-trimpath", "-buildvcs=false", "-o", "weir", "./cmd/weir")
 	cmd.Dir = src
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build of release %s: %w\n%s", r.Version, err, out)
+	cmd.Stdout, cmd.Stderr = log, log
+	if err := cmd.Run(); err != nil {
+		return "", fmt.Errorf("build of release %s: %w", r.Version, err)
 	}
 	if err := os.Rename(filepath.Join(src, "weir"), binary); err != nil {
 		return "", err

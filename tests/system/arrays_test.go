@@ -58,7 +58,7 @@ func TestArrayMembers(t *testing.T) {
 		members = append(members, path)
 		args = append(args, "-drive", "file="+path+",if=virtio,format=raw")
 	}
-	out, err := image.Run(ctx, guest.Config{Output: &guestProgress{t: t}, Script: arraysScript, Args: args})
+	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: arraysScript, Args: args})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -45,7 +45,7 @@ func TestVolumeAttach(t *testing.T) {
 	broken := make(chan int)
 	go func() { broken <- breakSessions(breaking, d) }()
 	script := fmt.Sprintf("NBD=%s SAFE=%s\n%s", nbd, safe, attachScript)
-	out, err := image.Run(ctx, guest.Config{Output: &guestProgress{t: t}, Script: script, Files: map[string]string{"usr/bin/weir": weirBinary}})
+	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: script, Files: map[string]string{"usr/bin/weir": weirBinary}})
 	stop()
 	n := <-broken
 	if err != nil {

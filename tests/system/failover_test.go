@@ -126,7 +126,7 @@ func TestTestFailover(t *testing.T) {
 	for _, v := range []string{"v", "w"} {
 		args = append(args, "-drive", "file="+nbdURI(d, v+"@failover")+",if=virtio,format=raw")
 	}
-	out, err := image.Run(ctx, guest.Config{Output: &guestProgress{t: t}, Script: failoverScript, Args: args})
+	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: failoverScript, Args: args})
 	if err != nil {
 		t.Fatal(err)
 	}

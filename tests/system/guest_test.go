@@ -40,7 +40,7 @@ func TestLinuxKernel(t *testing.T) {
 	_, iscsi, _ := net.SplitHostPort(d.Addresses.ISCSI)
 	_, nbd, _ := net.SplitHostPort(d.Addresses.NBD)
 	script := fmt.Sprintf("ISCSI=%s NBD=%s\n%s", iscsi, nbd, guestScript)
-	out, err := image.Run(ctx, guest.Config{Output: &guestProgress{t: t}, Script: script})
+	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: script})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,19 +69,4 @@ func filesOfGuest(t *testing.T, out string) map[string]map[string]string {
 		t.Fatalf("the guest did not list the same files on both volumes:\n%s", out)
 	}
 	return files
-}
-
-// guestProgress logs each line that a guest's script prints as progress of the test.
-type guestProgress struct {
-	t    *testing.T
-	line string
-}
-
-func (g *guestProgress) Write(p []byte) (int, error) {
-	lines := strings.Split(g.line+string(p), "\n")
-	for _, line := range lines[:len(lines)-1] {
-		testenv.Progress(g.t, "guest: %s", strings.TrimSpace(line))
-	}
-	g.line = lines[len(lines)-1]
-	return len(p), nil
 }

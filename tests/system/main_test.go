@@ -70,6 +70,22 @@ func stopwatch(t *testing.T) func(stage string) {
 	}
 }
 
+// progressLog logs each line that is written to it as progress of the test.
+type progressLog struct {
+	t      *testing.T
+	source string
+	line   string // incomplete
+}
+
+func (l *progressLog) Write(p []byte) (int, error) {
+	lines := strings.Split(l.line+string(p), "\n")
+	for _, line := range lines[:len(lines)-1] {
+		testenv.Progress(l.t, "%s: %s", l.source, strings.TrimSpace(line))
+	}
+	l.line = lines[len(lines)-1]
+	return len(p), nil
+}
+
 // newRand returns a generator for the random choices of the test.
 func newRand(t *testing.T) *rand.Rand {
 	t.Helper()

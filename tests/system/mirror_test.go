@@ -49,7 +49,7 @@ func TestMirrorsLocalDisk(t *testing.T) {
 	}
 	d := start(t, ctx, upSpec(t, "--volume", "d:40M", "--disk", "d:raw:"+disk, "--volume", "l:48M"))
 	_, iscsi, _ := net.SplitHostPort(d.Addresses.ISCSI)
-	out, err := image.Run(ctx, guest.Config{Output: &guestProgress{t: t},
+	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"},
 		Script: fmt.Sprintf("ISCSI=%s\n%s", iscsi, mirrorScript),
 		Files:  map[string]string{"weir-mirror": filepath.Join(root, "appliance", "package", "examples", "weir-mirror")},
 		Args:   []string{"-drive", "file=" + local + ",if=virtio,format=raw", "-drive", "file=" + pv + ",if=virtio,format=raw"},

@@ -65,7 +65,7 @@ func TestPostgresMoves(t *testing.T) {
 		t.Fatal(err)
 	}
 	stage("cut over")
-	out, err := image.Run(ctx, guest.Config{Output: &guestProgress{t: t}, Script: postgresDestination, Args: []string{"-drive", "file=" + disk + ",if=virtio,format=raw,cache=none"}})
+	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: postgresDestination, Args: []string{"-drive", "file=" + disk + ",if=virtio,format=raw,cache=none"}})
 	stage("the destination has booted, recovered and checked its database")
 	if err != nil {
 		t.Fatal(err)
@@ -106,7 +106,7 @@ func TestPostgresReturns(t *testing.T) {
 		t.Fatal(err)
 	}
 	stage("it is back")
-	out, err := image.Run(ctx, guest.Config{Output: &guestProgress{t: t}, Script: postgresDestination,
+	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: postgresDestination,
 		Args: []string{"-drive", "file=nbd://" + first.Addresses.NBD + "/v,if=virtio,format=raw"}})
 	if err != nil {
 		t.Fatal(err)

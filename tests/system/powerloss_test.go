@@ -86,7 +86,7 @@ func recordPower(t *testing.T, ctx context.Context, rng *rand.Rand) *power {
 	nbd, iscsi := freePort(t), freePort(t)
 	worked := make(chan error, 1)
 	go func() { worked <- p.work(ctx, control, nbd, iscsi, rng.Uint64()) }()
-	out, err := image.Run(ctx, guest.Config{Output: &guestProgress{t: t},
+	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"},
 		Script:  fmt.Sprintf("CONTROL=%s\n%s", portOf(t, control.Addr().String()), powerLossScript),
 		Files:   map[string]string{"weir": weirBinary},
 		Forward: map[int]int{10809: nbd, 3260: iscsi}, MemoryMiB: 1536,

@@ -123,7 +123,7 @@ echo "wrote over NBD"
 weir volume detach $(cat /tmp/device)
 `)
 	image := imageOf(t, ctx, guest.Default)
-	out, err := image.Run(ctx, guest.Config{Output: &guestProgress{t: t}, Script: script.String(), Files: map[string]string{"usr/bin/weir": weirBinary}})
+	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: script.String(), Files: map[string]string{"usr/bin/weir": weirBinary}})
 	if err != nil {
 		t.Fatalf("%v\n%s\n%s", err, out, script.String())
 	}

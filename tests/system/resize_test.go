@@ -35,7 +35,7 @@ func TestLinuxSeesResize(t *testing.T) {
 	resized := make(chan error, 1)
 	go func() { resized <- resizeOnCall(ctx, call, d) }()
 	image := imageOf(t, ctx, guest.Default)
-	out, err := image.Run(ctx, guest.Config{Output: &guestProgress{t: t}, Script: fmt.Sprintf("ISCSI=%s NBD=%s RESIZE=%s\n%s", portOf(t, d.Addresses.ISCSI),
+	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: fmt.Sprintf("ISCSI=%s NBD=%s RESIZE=%s\n%s", portOf(t, d.Addresses.ISCSI),
 		portOf(t, d.Addresses.NBD), portOf(t, call.Addr().String()), resizeScript)})
 	_ = call.Close() // the guest may never have called
 	if err != nil {

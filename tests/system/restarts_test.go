@@ -49,7 +49,7 @@ func TestRestartsUnderLoad(t *testing.T) {
 	linux, qemu := make(chan result, 1), make(chan error, 1)
 	go func() {
 		defer func() { _ = control.Close() }() // ends what waits for a guest that is gone
-		out, err := image.Run(ctx, guest.Config{Output: &guestProgress{t: t},
+		out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"},
 			Script: fmt.Sprintf("NBD=%d ISCSI=%d CONTROL=%s\n%s", nbd, iscsi, portOf(t, control.Addr().String()), restartsScript),
 			Files:  map[string]string{"weir": weirBinary, "hammer": hammer}})
 		linux <- result{out, err}

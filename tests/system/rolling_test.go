@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
+	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/stamp"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -32,16 +33,15 @@ func TestRollingRestart(t *testing.T) {
 
 // TestRollingUpgrade upgrades a cluster of each release to this build, one node at a time and under load. The gateway is upgraded
 // before the nodes, or not at all.
+//
+//weir:full-only
 func TestRollingUpgrade(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds each release from the git history")
-	}
-	need(t, "git", "tar")
+	testenv.Need(t, "git", "tar")
 	for _, release := range harness.Releases() {
 		t.Run(release.Version, func(t *testing.T) {
-			old, err := release.Build(testContext(t, 15*time.Minute))
+			old, err := release.Build(testContext(t, 15*time.Minute), &progressLog{t: t, source: "go build"})
 			if errors.Is(err, harness.ErrNoHistory) {
-				unmet(t, "%v", err)
+				testenv.Missing(t, "%v", err)
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -112,6 +112,7 @@ func TestAllAddressesChange(t *testing.T) {
 // are committed again.
 func (c *cluster) restartAt(t *testing.T, ctx context.Context, name string, args []string) {
 	t.Helper()
+	testenv.Progress(t, "restarting %s", name)
 	if err := c.nodes[name].Stop(); err != nil {
 		t.Fatal(err)
 	}

@@ -71,7 +71,7 @@ func TestServerMoves(t *testing.T) {
 		t.Fatal(err)
 	}
 	moved := time.Now()
-	out, err := image.Run(ctx, guest.Config{Output: &guestProgress{t: t}, Script: destinationScript, Args: []string{"-drive", "file=" + disk + ",if=virtio,format=raw,cache=none"}})
+	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: destinationScript, Args: []string{"-drive", "file=" + disk + ",if=virtio,format=raw,cache=none"}})
 	took := time.Since(moved)
 	end()
 	<-ended
