@@ -26,8 +26,8 @@ type outbox struct {
 }
 
 // newOutbox returns an outbox for one epoch. The caller must always call wait.
-func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint64, loans *epochDedup, s *share) *outbox {
-	o, m := &outbox{share: s, dedup: loans}, s.stages
+func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint64, dedup *epochDedup, s *share) *outbox {
+	o, m := &outbox{share: s, dedup: dedup}, s.stages
 	o.puts, o.ctx = errgroup.WithContext(ctx)
 	o.puts.SetLimit(putsInFlight)
 	o.send = func(ctx context.Context, p pack.Pack, on Loan) error {
@@ -39,7 +39,7 @@ func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint6
 				} // if the check failed, send the pack; the upload reports any lasting error
 			}
 			if len(p.Lent) > 0 {
-				if err := loans.lender.PutBorrowed(ctx, group, term, on, p); err == nil || ctx.Err() != nil {
+				if err := dedup.lender.PutBorrowed(ctx, group, term, on, p); err == nil || ctx.Err() != nil {
 					for _, l := range p.Lent {
 						m.Spared(int64(l.Blocks) * pack.LentBlock)
 					}

@@ -31,8 +31,8 @@ func peak(b []byte) (h uint64, at int) {
 	n := len(b) - anchorBytes + 1
 	best, group, i := uint32(0), 0, 0
 	for i+pickGroup <= n {
-		var room [minSubBlock / pickGroup]uint32
-		groups := room[:min(len(room), (n-i)/pickGroup)]
+		var backing [minSubBlock / pickGroup]uint32
+		groups := backing[:min(len(backing), (n-i)/pickGroup)]
 		lanes.PickMaxes(groups, b[i:])
 		for g, m := range groups {
 			if m > best {

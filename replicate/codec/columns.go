@@ -83,11 +83,11 @@ func headBits(frameType uint8) int {
 }
 
 // parse is the inverse of appendTo, and returns the bytes after the columns. Uncompressed columns alias b. Compressed
-// columns are decompressed into the buffers of room.
-func (c *columns) parse(b []byte, frameType uint8, room *columns, scratch []byte) (rest, kept []byte, err error) {
+// columns are decompressed into buffers.
+func (c *columns) parse(b []byte, frameType uint8, buffers *columns, scratch []byte) (rest, kept []byte, err error) {
 	bits := headBits(frameType)
-	if room.capacity() > MaxColumnBytes {
-		*room = columns{}
+	if buffers.capacity() > MaxColumnBytes {
+		*buffers = columns{}
 	}
 	total := 0
 	for i := range c {
@@ -113,17 +113,17 @@ func (c *columns) parse(b []byte, frameType uint8, room *columns, scratch []byte
 		case storeRaw:
 			c[i] = b[:n:n]
 		case storeZstd:
-			c[i], scratch, err = expand(room[i][:0], b[:n], int(raw), scratch)
-			room[i] = c[i]
+			c[i], scratch, err = expand(buffers[i][:0], b[:n], int(raw), scratch)
+			buffers[i] = c[i]
 		case storeS2:
-			c[i], err = expandS2(room[i][:0], b[:n], int(raw))
-			room[i] = c[i]
+			c[i], err = expandS2(buffers[i][:0], b[:n], int(raw))
+			buffers[i] = c[i]
 		case storeSplit:
 			if frameType < splitFrameType {
 				return nil, scratch, corrupt("column %d is split in a frame of type %d", i, frameType)
 			}
-			c[i], err = expandSplit(room[i][:0], b[:n], int(raw))
-			room[i] = c[i]
+			c[i], err = expandSplit(buffers[i][:0], b[:n], int(raw))
+			buffers[i] = c[i]
 		default:
 			err = corrupt("column %d is stored by method %d", i, method)
 		}

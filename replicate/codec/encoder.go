@@ -114,8 +114,8 @@ func (e *Encoder) insertPending() {
 func (e *Encoder) IndexMemory() int64 {
 	n := int64(e.inodeLogs.known) * inodeLogEntryBytes
 	if e.index != nil {
-		room, _ := e.index.table.size()
-		n += int64(room)*entryBytes + int64(len(e.index.slots))*slotMemory
+		capacity, _ := e.index.table.size()
+		n += int64(capacity)*entryBytes + int64(len(e.index.slots))*slotMemory
 	}
 	return n
 }
@@ -148,16 +148,16 @@ func (e *Encoder) makeIndex(volumes []VolumeChange) {
 	for i := range volumes {
 		total += volumes[i].Size
 	}
-	limit, room := e.opt.indexBytes(total), total+total/4
+	limit, capacity := e.opt.indexBytes(total), total+total/4
 	if e.indexMax > 0 {
 		limit = min(limit, e.indexMax)
 	}
 	if e.index == nil || !e.index.fits(limit, total) {
-		e.index = newIndex(limit, room)
+		e.index = newIndex(limit, capacity)
 		e.log.Debug("index of earlier content", "volume_bytes", total, "bytes_max", bytesOf(e.index.table.bitsMax),
 			"sub_block_bytes", e.index.sub)
 	}
-	e.index.allow(limit, room)
+	e.index.allow(limit, capacity)
 }
 
 // Prepare indexes all old content of the volumes in changes, like Warm without a limit.

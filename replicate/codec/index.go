@@ -98,8 +98,8 @@ type addition struct {
 
 // learn adds sub-blocks to the index.
 func (x *index) learn(list ...peaks) {
-	var room [insertGroup]addition
-	group := room[:0]
+	var backing [insertGroup]addition
+	group := backing[:0]
 	for _, p := range list {
 		for i, h := range p.of {
 			if h == 0 {

@@ -6,8 +6,8 @@ import "github.com/weirstor/weir/replicate/codec/lanes"
 // extend backwards as far as a.
 func (m *matcher) lookup(w *window, x anchor, a, b int) (best match) {
 	m.work, m.tried = m.work+workLookup, 0
-	var room [bucketWays]uint32
-	for _, loc := range m.index.table.lookup(x.h, room[:0]) {
+	var backing [bucketWays]uint32
+	for _, loc := range m.index.table.lookup(x.h, backing[:0]) {
 		if found := m.try(w, x, loc, a, b, best.n); found.n > best.n {
 			best = found
 		}

@@ -65,8 +65,8 @@ type lastChunk struct {
 	unmatched int
 }
 
-func newMatcher(made *results) *matcher {
-	m := &matcher{trial: &cursor{}, spare: &cursor{}, results: made}
+func newMatcher(stream *results) *matcher {
+	m := &matcher{trial: &cursor{}, spare: &cursor{}, results: stream}
 	for i := range m.recents {
 		m.recents[i] = &cursor{}
 	}
@@ -158,11 +158,11 @@ func (m *matcher) search(w *window, a, b int) {
 // stream.
 func (m *matcher) begin(w *window, a int, stream int64) {
 	m.out = m.out[:0]
-	vain := 0
+	unmatched := 0
 	if w.volume == m.last.volume && w.off+int64(a) == m.last.end {
-		vain = m.last.unmatched
+		unmatched = m.last.unmatched
 	}
-	m.anchors.start(a, vain)
+	m.anchors.start(a, unmatched)
 	m.gaps.start()
 	m.stream = stream
 	for _, c := range m.recents {

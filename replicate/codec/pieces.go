@@ -93,14 +93,14 @@ func cut(changes []VolumeChange, size int64) ([]piece, error) {
 // zeroes. It returns off if there is none within reach bytes. Pieces are split there because a deflate stream that spans
 // two pieces would be sent as ordinary bytes.
 func fileStart(c *VolumeChange, off, reach int64) int64 {
-	room := make([]byte, lookBytes) // reading backwards block by block would cost a seek each if the write log is not cached
-	var before []byte               // content that ends at offset at
+	scratch := make([]byte, lookBytes) // reading backwards block by block would cost a seek each if the write log is not cached
+	var before []byte                  // content that ends at offset at
 	for at := off; at >= off-reach; at, before = at-blockSize, before[:len(before)-blockSize] {
 		if len(c.Within(at-blockSize, at)) == 0 {
 			return at
 		}
 		if len(before) == 0 {
-			before = room[:min(lookBytes, at)]
+			before = scratch[:min(lookBytes, at)]
 			if readView(c.New, before, c.Volume, at-int64(len(before))) != nil {
 				return at // the job that encodes this range reports the error
 			}

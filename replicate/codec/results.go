@@ -61,7 +61,7 @@ func (r *results) nextBuffer(n int) []byte {
 	return r.buf[at : at+n]
 }
 
-// take adds to the stream the next n bytes, which the caller has written to the buffer from room.
+// take adds to the stream the next n bytes, which the caller has written to the buffer from nextBuffer.
 func (r *results) take(n int) {
 	if end := len(r.buf) + n; end <= int(r.ring()) {
 		r.buf = r.buf[:end]

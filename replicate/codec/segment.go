@@ -169,9 +169,9 @@ func (d *decoder) wholeChunk(c Chunk, t token) error {
 		return err
 	}
 	at := len(d.old)
-	room := extended(d.old, c.Len)
-	d.old = room[:at]
-	before, err := d.replaced(room[at:], c.Off, false)
+	grown := extended(d.old, c.Len)
+	d.old = grown[:at]
+	before, err := d.replaced(grown[at:], c.Off, false)
 	if err != nil {
 		return err
 	}

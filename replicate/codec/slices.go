@@ -115,18 +115,18 @@ func (j *job) slice(w *window, a, b int, matches []match) {
 		j.scratch = appendZstd(j.scratch[:0], literals, engine.SqueezeLow)
 		packed = len(j.scratch)
 	}
-	room := s.budgetLeft - len(literals) - sliceToken*(1+len(m.out))
-	if packed >= most || room < 0 {
+	limit := s.budgetLeft - len(literals) - sliceToken*(1+len(m.out))
+	if packed >= most || limit < 0 {
 		return
 	}
 	j.turnBytes += sliceWork * int64(len(content))
 	maker := makers.get()
 	defer makers.put(maker)
 	var recipe []byte
-	if recipe, s.level = maker.Describe(&s.reader, w.new[a:b], s.level); recipe == nil || len(recipe) > min(most-packed, room) {
+	if recipe, s.level = maker.Describe(&s.reader, w.new[a:b], s.level); recipe == nil || len(recipe) > min(most-packed, limit) {
 		return
 	}
-	s.budgetLeft = room - len(recipe)
+	s.budgetLeft = limit - len(recipe)
 	j.verify.proven[proofOf(recipe, content, b-a)] = j.matcher.stream + int64(a)
 	z := &inner{kind: innerSlice, matches: slices.Clone(m.out), slice: &slice{recipe, len(content), literals}}
 	s.found = append(s.found, match{at: a, n: b - a, op: opInner, inner: z})
@@ -166,8 +166,8 @@ func (d *decoder) slice(out []byte, size uint64, off, stream int64) (used uint64
 	if err != nil {
 		return 0, err
 	}
-	if room := uint64(len(out)); room < innerMin || n > room || size > min(MaxInnerBytes, MaxInnerRatio*room) {
-		return 0, corrupt("slice of %d bytes with %d of content and a recipe of %d", room, size, n)
+	if limit := uint64(len(out)); limit < innerMin || n > limit || size > min(MaxInnerBytes, MaxInnerRatio*limit) {
+		return 0, corrupt("slice of %d bytes with %d of content and a recipe of %d", limit, size, n)
 	}
 	var recipe []byte
 	if recipe, d.frame.cols[colSources], err = take(d.frame.cols[colSources], n); err != nil {

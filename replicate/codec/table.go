@@ -52,11 +52,11 @@ func (t *table) allow(limit int64) {
 func bytesOf(bits uint) int64 { return entryBytes * bucketWays << leadBits << bits }
 
 // size returns the table's capacity in entries, and the number in use.
-func (t *table) size() (room, used int) {
+func (t *table) size() (capacity, used int) {
 	for i := range t.parts {
-		room, used = room+len(t.parts[i].entries), used+t.parts[i].used
+		capacity, used = capacity+len(t.parts[i].entries), used+t.parts[i].used
 	}
-	return room, used
+	return capacity, used
 }
 
 // full reports whether the table has reached its limit and nearly every insert evicts an entry.

@@ -37,8 +37,8 @@ type unpacker struct {
 	cut      int // start of a block-aligned stream that continues past the searched range; -1: none
 }
 
-func newUnpacker(made *results) *unpacker {
-	u := &unpacker{matcher: newMatcher(made), inflater: deflate.NewInflater()}
+func newUnpacker(stream *results) *unpacker {
+	u := &unpacker{matcher: newMatcher(stream), inflater: deflate.NewInflater()}
 	u.matcher.level = engine.SearchIndex
 	return u
 }

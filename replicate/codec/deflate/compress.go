@@ -99,7 +99,7 @@ func (c *Compressor) flushBlock(last bool) bool {
 
 // fill slides the window if its end is near, and then reads as much input as fits.
 func (c *Compressor) fill() {
-	room := 2*windowSize - c.lookahead - c.start
+	free := 2*windowSize - c.lookahead - c.start
 	if c.start >= windowSize+maxDist {
 		copy(c.window[:windowSize], c.window[windowSize:2*windowSize])
 		c.matchStart -= windowSize
@@ -107,9 +107,9 @@ func (c *Compressor) fill() {
 		c.blockStart -= windowSize
 		slide(c.head[:])
 		slide(c.prev[:])
-		room += windowSize
+		free += windowSize
 	}
-	n := copy(c.window[c.start+c.lookahead:][:room], c.in)
+	n := copy(c.window[c.start+c.lookahead:][:free], c.in)
 	c.in = c.in[n:]
 	c.lookahead += n
 }
