@@ -18,6 +18,7 @@ install -D -m 644 "$here/../../LICENSE" "$tree/usr/share/doc/weir/copyright"
 install -D -m 644 -t "$tree/usr/share/doc/weir" "$here"/../../docs/*.md
 install -D -m 644 -t "$tree/usr/share/doc/weir/decisions" "$here"/../../docs/decisions/*.md
 install -D -m 644 -t "$tree/usr/share/doc/weir/guide" "$here"/../../docs/guide/*.md
+install -D -m 644 -t "$tree/usr/share/doc/weir/runbooks" "$here"/../../docs/runbooks/*.md
 for to in bash:bash-completion/completions/weir zsh:zsh/vendor-completions/_weir fish:fish/vendor_completions.d/weir.fish; do
 	mkdir -p "$tree/usr/share/$(dirname "${to#*:}")"
 	"$binary" completion "${to%%:*}" >"$tree/usr/share/${to#*:}"
