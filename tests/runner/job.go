@@ -124,11 +124,12 @@ func (j *job) command() (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
-	args := []string{"-test.v", "-test.paniconexit0", "-test.run=^" + j.name + "$"}
+	// Weir runs packaging and ingestion at nice 15. On a busy machine, a test's own workload at normal priority would starve them.
+	args := []string{"-n", "15", binary, "-test.v", "-test.paniconexit0", "-test.run=^" + j.name + "$"}
 	if j.tier == suite.Quick {
 		args = append(args, "-test.short")
 	}
-	cmd := exec.Command(binary, append(args, j.flags...)...)
+	cmd := exec.Command("nice", append(args, j.flags...)...)
 	cmd.Dir = j.pkg.Path
 	cmd.Env = append(cmd.Environ(), fmt.Sprintf("%s=%d", testenv.SeedVariable, j.seed), fmt.Sprintf("RAPID_SEED=%d", j.seed))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}

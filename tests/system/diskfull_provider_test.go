@@ -148,6 +148,7 @@ func (c *cluster) fillNode(t *testing.T, ctx context.Context, h *hog) {
 			return fmt.Errorf("%.1f s behind, error %q", g.LagSeconds, g.Error)
 		}
 		if told++; told < 40 {
+			time.Sleep(50 * time.Millisecond) // The node keeps working on the full disk meanwhile.
 			return fmt.Errorf("told %d times", told)
 		}
 		return nil

@@ -22,7 +22,7 @@ func Poll(ctx context.Context, check func() error) error {
 		}
 		// A cheap check is repeated within milliseconds. An expensive one, such as a command, leaves most of the
 		// processor to the code under test.
-		pause := max(100*time.Microsecond, min(time.Since(start)/10, 5*time.Millisecond), 4*time.Since(before))
+		pause := max(100*time.Microsecond, min(time.Since(start)/20, 10*time.Millisecond), 10*time.Since(before))
 		time.Sleep(min(pause, 200*time.Millisecond))
 	}
 }
