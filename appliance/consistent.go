@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -54,9 +55,12 @@ func (g *group) whileFrozen(ctx context.Context, name string, seal func() error)
 		return api.Advise(fmt.Errorf("%w: the applications of the source are being brought to rest, or given back", api.ErrConflict), "try again in a moment")
 	}
 	defer g.hooks.resting.Unlock()
-	if g.migration.busy() {
-		return fmt.Errorf("%w: a cutover is running, and thawing would undo what it has the source do", api.ErrConflict)
+	// A cutover that starts from here on waits for the lock before it stops the applications, so the thaw cannot undo that.
+	ctx, end, err := g.gate.Begin(ctx, gate.Op{Kind: gate.Freeze})
+	if err != nil {
+		return err
 	}
+	defer end()
 	if err := g.hooks.owe(hookThaw); err != nil {
 		return err
 	}

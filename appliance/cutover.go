@@ -69,11 +69,27 @@ func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 		took := time.Since(began)
 		c.g.log.Info("what waited has come over", "took", took)
 		if took <= drained || float64(took) > drainGain*float64(last) {
-			return nil
+			return c.covers(disks) // before the applications are stopped
 		}
 		last = took
 		c.g.path.Hurry(true)
 	}
+}
+
+var errUncovered = errors.New("was added after the migration started, and has no destination in it")
+
+// covers returns an error unless the destination will have every volume of the group in full. Volumes may have been added since the
+// migration started, and a first sync may still be running.
+func (c *cutover) covers(disks []migrate.Disk) error {
+	volumes := c.g.path.Volumes()
+	for _, v := range volumes {
+		onDisk := slices.ContainsFunc(disks, func(d migrate.Disk) bool { return d.Volume == v.Name() })
+		if !c.hands && !onDisk && (c.to == nil || c.to.Places[v.Name()] == "") {
+			return api.Advise(fmt.Errorf("%w: volume %s %w", api.ErrConflict, v.Name(), errUncovered),
+				"run weir migrate abort, give the volume a standby disk or a place, and run weir migrate start again")
+		}
+	}
+	return c.g.complete(volumes...)
 }
 
 // bring returns when all that is written by now is where the cutover will want it: on the disks or, when there are none, taken in by
@@ -160,6 +176,9 @@ const holdMax = 5 * time.Minute
 var errHeld = fmt.Errorf("writes have waited for %s", holdMax)
 
 func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, error) {
+	if err := c.covers(disks); err != nil { // the gate keeps volumes from being added from here on
+		return "", err
+	}
 	end, err := c.g.path.Seal(ctx, time.Now().UTC().Format("cutover-20060102-150405"))
 	if err != nil {
 		return "", fmt.Errorf("sealing: %w", err)
@@ -226,7 +245,7 @@ func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) er
 	}
 	ctx, cancel := context.WithTimeout(ctx, cutoverTimeout)
 	defer cancel()
-	_, err = c.g.migration.clones().ServeClone(ctx, &rpc.ServeCloneRequest{Node: c.to.Node, Point: p.GetPoint(), Name: c.to.Name, Places: c.to.Places,
+	_, err = migrationOf(c.g).clones().ServeClone(ctx, &rpc.ServeCloneRequest{Node: c.to.Node, Point: p.GetPoint(), Name: c.to.Name, Places: c.to.Places,
 		Check: true})
 	if err != nil {
 		return clusterError(err)

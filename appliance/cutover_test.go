@@ -3,6 +3,7 @@ package appliance
 import (
 	"errors"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -109,5 +110,55 @@ func TestFailedResumeIsTold(t *testing.T) {
 		if err == nil || !strings.Contains(api.ProblemOf(err).Action, want) {
 			t.Errorf("resume does %q: %v, want advice with %q", script, err, want)
 		}
+	}
+}
+
+// A cutover must not fence the source while the destination lacks a volume that was added after the migration started.
+func TestCutoverCoversAllVolumes(t *testing.T) {
+	s, _, _ := standby(t)
+	ctx := t.Context()
+	if _, err := s.StartMigration(ctx, api.DefaultGroup, api.MigrationStart{}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.CreateVolume(ctx, api.VolumeCreate{Name: "late", Size: 1 << 20}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Cutover(ctx, api.DefaultGroup, quiet); !errors.Is(err, api.ErrConflict) || !strings.Contains(api.ProblemOf(err).Action, "weir migrate abort") {
+		t.Fatalf("cutover without volume late: %v", err)
+	}
+	put(t, s, "late", make([]byte, 4096), 0)
+	if err := s.DeleteVolume(ctx, "late", true); err != nil {
+		t.Fatal(err)
+	}
+	_, err := s.Cutover(ctx, api.DefaultGroup, func(p api.Progress) {
+		if p.What != string(migrate.Quiesce) {
+			return
+		}
+		if _, err := s.CreateVolume(ctx, api.VolumeCreate{Name: "later", Size: 1 << 20}); !errors.Is(err, api.ErrConflict) {
+			t.Errorf("creating a volume during the cutover: %v", err)
+		}
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+// A handover during a first sync would leave neither gateway able to serve the volume.
+func TestHandoverNeedsFirstSync(t *testing.T) {
+	c, ctx, image := testConfig(t), t.Context(), filepath.Join(t.TempDir(), "old.raw")
+	c.Limit = "1Mbit"
+	content := make([]byte, 8<<20)
+	_, _ = rand.NewChaCha8([32]byte{2}).Read(content) // never fails
+	if err := os.WriteFile(image, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s := start(t, api.RoleAll, c)
+	defer stop(t, s)
+	if _, err := s.CreateVolume(ctx, api.VolumeCreate{Name: "v", Adopt: image}); err != nil {
+		t.Fatal(err)
+	}
+	handover := &cutover{g: s.main(), hands: true, report: quiet}
+	if _, err := handover.Commit(ctx, nil); !errors.Is(err, api.ErrConflict) {
+		t.Errorf("the last commit of a handover during the first sync: %v", err)
 	}
 }

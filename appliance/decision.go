@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
@@ -87,6 +88,17 @@ func (gw *gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 	if err := gw.checkDecision(entry, was, a); err != nil {
 		return d, err
 	}
+	if g := was.group; g != nil {
+		op := gate.Op{Kind: gate.Decide}
+		if a.From != "" && g.parted.get() == nil {
+			op.Kind = gate.Replace
+		}
+		_, end, err := g.gate.Begin(ctx, op)
+		if err != nil {
+			return d, err
+		}
+		defer end()
+	}
 	d = api.GroupDecision{Act: a.Act, Group: was.id.String()}
 	var from ident.GroupID
 	if a.Act == api.ActRestore {
@@ -100,11 +112,11 @@ func (gw *gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 	}
 	if g := was.group; g != nil {
 		if d.Group == was.id.String() { // the content of another group may go on beside what is served of this one
-			if err := g.migration.withdrawn(ctx); err != nil {
+			if err := migrationOf(g).withdrawn(ctx); err != nil {
 				return d, err
 			}
 		}
-		if err := g.migration.takenBack(a.Act); err != nil {
+		if err := migrationOf(g).takenBack(a.Act); err != nil {
 			return d, err
 		}
 	}
@@ -246,9 +258,7 @@ func (g *group) unused() error {
 	if g.parted.get() != nil {
 		return nil
 	}
-	if err := g.unmoved(); err != nil {
-		return err
-	}
+
 	for _, p := range g.access.Sessions() {
 		if !p.ReadOnly() && volumeIn(g.path, p.Volume.String()) != nil {
 			return api.Advise(fmt.Errorf("%w: %s writes to volume %s of this gateway (session %d), which another group would replace", api.ErrConflict,

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -14,12 +15,15 @@ func (s *volumes) DeleteVolume(ctx context.Context, name string, drop bool) erro
 	s.groups.changes.Lock()
 	defer s.groups.changes.Unlock()
 	g, v, err := s.groups.volume(name)
-	if err == nil {
-		err = s.groups.staying(g, v)
-	}
+
 	if err != nil {
 		return err
 	}
+	_, end, err := g.gate.Begin(ctx, gate.Op{Kind: gate.ChangeVolume, Subject: v.Name()})
+	if err != nil {
+		return err
+	}
+	defer end()
 	id := v.ID().UUID
 	if !drop {
 		if err := g.unattached(id, v.Name()); err != nil {

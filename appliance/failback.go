@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
@@ -58,9 +58,9 @@ type failbacks struct {
 	closed  bool
 }
 
-// startFailback goes on with a failback that an earlier process has begun, if there is still something to bring back.
-func (g *group) startFailback() error {
-	g.closing.add("failback", g.failbacks.close)
+// resumeFailback goes on with a failback that an earlier process has begun, if there is still something to bring back.
+func resumeFailback(g *group) error {
+	g.attach("failback", &failbacks{})
 	from := g.record.get().Failback
 	if from == nil {
 		return nil
@@ -71,7 +71,7 @@ func (g *group) startFailback() error {
 	if g.shipper == nil { // the next process may have one
 		return nil
 	}
-	_, err := g.failbacks.begin(g, *from)
+	_, err := failbacksOf(g).begin(g, *from)
 	return err
 }
 
@@ -102,8 +102,24 @@ func (x *failbacks) get() *failback {
 	return x.current
 }
 
-// close ends a failback for this process; the next one goes on with it.
-func (x *failbacks) close() error {
+func failbacksOf(g *group) *failbacks { return operationOf[*failbacks](g) }
+
+// forget drops a failback that was stopped.
+func (x *failbacks) forget() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.current = nil
+}
+
+// describe implements operation.
+func (x *failbacks) describe(out *api.Group) {
+	if f := x.get(); f != nil {
+		out.Failback = f.state()
+	}
+}
+
+// stop ends a failback for this process; the next one goes on with it.
+func (x *failbacks) stop() error {
 	x.mu.Lock()
 	x.closed = true
 	f := x.current
@@ -121,13 +137,18 @@ func (s *groupControl) StartFailback(ctx context.Context, group string, in api.F
 	if err != nil {
 		return api.Failback{}, err
 	}
-	if f := g.failbacks.get(); f != nil && f.state() != api.FailbackFailed {
+	if f := failbacksOf(g).get(); f != nil && f.state() != api.FailbackFailed {
 		f.hurry(in.Lost)
 		return f.describe(), nil
 	}
 	if err := g.returnable(); err != nil {
 		return api.Failback{}, err
 	}
+	ctx, end, err := g.gate.Begin(ctx, gate.Op{Kind: gate.Failback})
+	if err != nil {
+		return api.Failback{}, err
+	}
+	defer end()
 	from, err := g.source(ctx, "", g.path.ID())
 	if err == nil {
 		err = g.owner.fits(ctx, g.groupHome, from)
@@ -145,7 +166,7 @@ func (s *groupControl) StartFailback(ctx context.Context, group string, in api.F
 	if err := g.record.change(func(f *groupFile) { f.Failback = &from }); err != nil {
 		return api.Failback{}, err
 	}
-	f, err := g.failbacks.begin(g, from)
+	f, err := failbacksOf(g).begin(g, from)
 	if err != nil {
 		return api.Failback{}, err
 	}
@@ -156,7 +177,7 @@ func (s *groupControl) StartFailback(ctx context.Context, group string, in api.F
 
 // nobody reports whether a cutover or a failover has left the group to no gateway.
 func (g *group) nobody(h replicate.Head) bool {
-	return h.Gateway.String() == g.migration.id() || h.Gateway == chain.FailedOver(h.Point.Group)
+	return h.Gateway.String() == migrationOf(g).id() || h.Gateway == chain.FailedOver(h.Point.Group)
 }
 
 // returnable refuses a failback that makes no sense now.
@@ -167,9 +188,7 @@ func (g *group) returnable() error {
 	case g.parted.get() == nil:
 		return api.Advise(fmt.Errorf("%w: this gateway holds group %s itself", api.ErrConflict, g.name),
 			"run it at the gateway that the group was cut over from")
-	case g.migration.state() == migrate.Fenced:
-		return api.Advise(fmt.Errorf("%w: the cutover from this gateway is not finished", api.ErrConflict),
-			"finish it: weir migrate cutover; or go back to before it: weir group takeover")
+
 	}
 	return g.decidable(api.GroupAct{Act: api.ActRestore})
 }
@@ -197,9 +216,7 @@ func (s *groupControl) StopFailback(_ context.Context, group string) error {
 	if f.g.record.get().Act == actRestore {
 		return fmt.Errorf("%w: the group was handed over, and is being taken", api.ErrConflict)
 	}
-	f.g.failbacks.mu.Lock()
-	f.g.failbacks.current = nil
-	f.g.failbacks.mu.Unlock()
+	failbacksOf(f.g).forget()
 	if err := f.g.record.change(func(f *groupFile) { f.Failback = nil }); err != nil {
 		return err
 	}
@@ -212,7 +229,7 @@ func (s *groupControl) failbackOf(group string) (*failback, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := g.failbacks.get()
+	f := failbacksOf(g).get()
 	if f == nil {
 		return nil, api.Advise(fmt.Errorf("%w: no failback goes on", api.ErrNotFound), "begin with: weir migrate failback")
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/migrate"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
@@ -31,6 +32,7 @@ const (
 type failovers struct {
 	*process
 	cluster *cluster
+	gate    *gate.Gate // shared by all groups
 }
 
 // failover is one attempt to go on with a group on its standby disks. Each step may be repeated, so the next attempt finishes one that
@@ -53,14 +55,14 @@ func (s *failovers) Failover(ctx context.Context, in api.FailoverRequest, report
 	if err := f.look(ctx); err != nil {
 		return api.Failover{}, err
 	}
-	lock, err := lockFolder(filepath.Dir(f.site.releasedPath(f.group)))
-	if errors.Is(err, api.ErrConflict) {
-		err = fmt.Errorf("%w: a failover of %s is running", api.ErrConflict, f.plan.Name)
-	}
+	ctx, end, err := s.gate.Begin(ctx, gate.Op{Kind: gate.Failover, Subject: f.plan.ID})
 	if err != nil {
 		return api.Failover{}, err
 	}
-	defer lock.Close()
+	defer end()
+	if err := os.MkdirAll(filepath.Dir(f.site.releasedPath(f.group)), 0o700); err != nil {
+		return api.Failover{}, fmt.Errorf("data folder: %w", err)
+	}
 	for _, step := range []func(context.Context) error{f.look, f.withdraw, f.allowed, f.addDisks, f.complete, f.fence} {
 		if err := step(ctx); err != nil {
 			return api.Failover{}, err

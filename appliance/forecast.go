@@ -155,7 +155,7 @@ func (f *forecast) cutover(now time.Time, m *migrate.Migration) *api.MigrationPl
 	if m.Clone != nil {
 		each = len(m.Clone.Places)
 	}
-	waiting := f.g.migration.waiting().Bytes
+	waiting := migrationOf(f.g).waiting().Bytes
 	commit := f.commit(waiting)
 	draining := commit.Add(disks)
 	last := max(drained, f.epochs.Span().Low) // what is left after the step drain takes as long

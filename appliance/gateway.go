@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/gate"
 )
 
 // gateway opens, makes, deletes and closes groups, and owns what they share. It alone changes the set, and the states of its entries.
@@ -55,7 +56,7 @@ func (gw *gateway) start(ctx context.Context) error {
 	if lostMemory {
 		gw.each((*group).tellLost)
 	}
-	gw.cluster.onLook(func() { gw.each(func(g *group) { g.forecast.look() }) })
+	gw.cluster.onLook(func() { gw.each(updateForecast) })
 	gw.closing.every("limits of the link", limitTick, func(context.Context) { gw.each(func(g *group) { g.limiter.step(time.Now()) }) })
 	gw.closing.every("sending of access rules", clusterPoll, func(ctx context.Context) { gw.each(func(g *group) { g.accessSender.spread(ctx) }) })
 	gw.closing.every("finishing of moves", clusterPoll, (&mover{gw.groups}).finishAll)
@@ -83,7 +84,8 @@ func (gw *gateway) open(ctx context.Context, entries ...*groupEntry) error {
 	inParallel(len(entries), func(i int) {
 		g := groups[i]
 		if errs[i] == nil {
-			errs[i] = g.start(ctx)
+			g.gate.Watch(func() []gate.Op { return gw.groups.unfinishedMoves(g) })
+			errs[i] = g.start(ctx, resumeMigration, resumeFailback)
 		}
 		if errs[i] == nil {
 			entries[i].serve(g)

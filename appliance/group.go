@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/revert"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
@@ -23,19 +25,19 @@ type group struct {
 	opened  time.Time
 	closing closing
 
-	path         *intercept.Group
-	parted       parted
-	imports      *imports
-	hooks        *hooks
-	limiter      *limiter
-	reverter     *revert.Reverter
-	migration    *migration
-	failbacks    failbacks
-	forecast     *forecast
+	path     *intercept.Group
+	parted   parted
+	gate     *gate.Gate
+	hooks    *hooks
+	limiter  *limiter
+	reverter *revert.Reverter
+
 	missing      *missingDisks
 	accessSender *accessSender
 	late         *latePoints
-	moves        moveGuard
+
+	operations  []operation
+	cutoverDone atomic.Bool
 
 	// Nil with replication off:
 	shipper   *replicate.Shipper
@@ -56,13 +58,13 @@ func recoverGroup(home *groupHome, opened time.Time) (_ *group, err error) {
 		return nil, err
 	}
 	g.closing.add("write path", g.closeGroup)
-	g.hooks, g.accessSender, g.forecast, g.imports = &hooks{groupHome: home, parted: &g.parted}, &accessSender{g: g}, newForecast(g), newImports()
-	g.closing.add("imports", g.imports.close)
+	g.hooks, g.accessSender, g.gate = &hooks{groupHome: home, parted: &g.parted}, &accessSender{g: g}, gate.New(home.name)
 	return g, nil
 }
 
 // start makes a recovered group ready for hosts, and begins to ship.
-func (g *group) start(ctx context.Context) (err error) {
+// Each function in resume attaches an operation, and continues what an earlier process left of it.
+func (g *group) start(ctx context.Context, resume ...func(*group) error) (err error) {
 	if err := g.applyWrites(); err != nil {
 		return err
 	}
@@ -83,25 +85,33 @@ func (g *group) start(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if g.migration, err = openMigration(g, g.migrationFolder()); err != nil {
-		return err
-	}
-	if err := g.startFailback(); err != nil {
-		return err
+	g.gate.Watch(g.unfinished)
+	for _, attach := range resume {
+		if err := attach(g); err != nil {
+			return err
+		}
 	}
 	g.late = newLatePoints()
 	g.closing.add("points on their way", g.late.close)
 	g.missing = addMissingDisks(g, g.cfg.Disks)
 	g.closing.add("adding of disks", g.missing.close)
 	g.hooks.startOwed(&g.closing)
-	g.closing.add("moves of volumes", g.moves.close)
+	g.closing.add("running operations", func() error {
+		g.gate.Close()
+		return nil
+	})
 	return nil
 }
 
 // release fails what hosts wait for, a commit or a cutover, so that their sessions can end.
 func (g *group) release() error {
 	g.path.ReleaseSync()
-	return errors.Join(g.moves.close(), g.migration.close())
+	g.gate.Close()
+	var errs []error
+	for _, op := range g.operations {
+		errs = append(errs, op.stop())
+	}
+	return errors.Join(errs...)
 }
 
 // stop ends the sessions of a group that no host finds any more, and closes it.

@@ -1,6 +1,7 @@
 package appliance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/intercept/durable"
 )
 
@@ -59,20 +60,8 @@ func (gw *gateway) DeleteGroup(ctx context.Context, name string) error {
 
 // deletable says why the group is still needed.
 func (g *group) deletable() error {
-	if err := g.unmoved(); err != nil {
-		return err
-	}
-	volumes, f := g.path.Volumes(), g.record.get()
-	switch state := g.migration.state(); {
-	case state != "" && state != migrate.Done && state != migrate.Aborted:
-		return api.Advise(fmt.Errorf("%w: group %s has an active migration", api.ErrConflict, g.name), "finish it, or abort it")
-	case f.Failback != nil || f.Act != actNone:
-		return api.Advise(fmt.Errorf("%w: a failback of group %s, or a decision about it, is under way", api.ErrConflict, g.name), "wait for its end")
-	case g.reverter.Busy() && g.parted.get() == nil:
-		return errReverting
-	case g.imports.busy():
-		return api.Advise(fmt.Errorf("%w: a volume is being imported into group %s", api.ErrConflict, g.name), "see weir job list")
-	case len(volumes) > 0 && g.parted.get() == nil:
+	volumes := g.path.Volumes()
+	if len(volumes) > 0 && g.parted.get() == nil {
 		return api.Advise(fmt.Errorf("%w: group %s has volumes, such as %s", api.ErrConflict, g.name, volumes[0].Name()), "delete them, or move them to another group")
 	}
 	for _, v := range volumes {
@@ -85,7 +74,7 @@ func (g *group) deletable() error {
 
 // lastCommit returns when the cluster has all points of a group that can be deleted, and knows that its volumes are gone.
 func (g *group) lastCommit(ctx context.Context) error {
-	if err := g.deletable(); err != nil || g.shipper == nil || g.stuck() != nil || len(g.record.get().Volumes) == 0 {
+	if err := cmp.Or(g.gate.Check(gate.Op{Kind: gate.DeleteGroup}), g.deletable()); err != nil || g.shipper == nil || g.stuck() != nil || len(g.record.get().Volumes) == 0 {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*troubleGrace)
@@ -105,6 +94,11 @@ func (gw *gateway) noteDeletion(entry *groupEntry, was *entryState) error {
 	}
 	d := &deletion{Aside: branchName(entry.name, time.Now())}
 	if g := was.group; g != nil {
+		_, end, err := g.gate.Begin(gw.life, gate.Op{Kind: gate.DeleteGroup})
+		if err != nil {
+			return err
+		}
+		defer end()
 		if err := g.deletable(); err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/revert"
 	"github.com/weirstor/weir/intercept/ident"
 )
@@ -50,7 +51,7 @@ func TestRevertedVolumeIsTheGroups(t *testing.T) {
 	g, err := s.groups.find("shop")
 	ok(nil, err)
 	ok(s.Revert(ctx, "shop", api.RevertRequest{Point: "noon"}, atStep(revert.StepKeep, func() {
-		if g.deletable() == nil {
+		if g.gate.Check(gate.Op{Kind: gate.DeleteGroup}) == nil && g.deletable() == nil {
 			t.Error("a group can be deleted while it is reverted")
 		}
 	})))

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -198,8 +199,8 @@ func (s *groupSet) lookUp(name string) (in *group, found *intercept.Volume, err 
 func (s *groupSet) free(name string, except *groupHome) error {
 	s.lists.RLock()
 	defer s.lists.RUnlock()
-	if except == nil && s.leftBy(name) != nil { // a group that is restored may bring it
-		return errMoving(name)
+	if c := s.leftBy(name); except == nil && c != nil { // a group that is restored may bring it
+		return gate.Op{Kind: gate.UnfinishedMoveOut, Subject: c.Name}.Refusal(c.in.name)
 	}
 	for _, entry := range s.all() {
 		switch g := entry.state.Load().group; {
@@ -207,8 +208,8 @@ func (s *groupSet) free(name string, except *groupHome) error {
 		case g == nil && entry.has(name), g != nil && volumeIn(g.path, name) != nil:
 			return fmt.Errorf("%w: volume %q exists, in group %s", api.ErrConflict, name, entry.name)
 		case g != nil:
-			if err := g.imports.free(name); err != nil {
-				return err
+			if op, running := g.gate.Running(name, gate.Import); running {
+				return op.Refusal(g.name)
 			}
 		}
 	}

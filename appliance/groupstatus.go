@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/migrate"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/replicate"
 )
@@ -35,7 +34,7 @@ func (g *groupStatus) describe() api.Group {
 		Pending: api.Pending{Epochs: p.Epochs, Bytes: p.Bytes, ActiveBytes: p.ActiveBytes, OldestSealed: p.OldestSealed},
 		Log:     api.Log{UsedBytes: p.LogUsed, BudgetBytes: p.LogBudget, NoSpace: p.NoSpace, Waiting: !p.FullSince.IsZero()},
 		Rates:   api.Rates{DirtyingBytes: p.Dirtying, DrainingBytes: p.Draining, Overflow: p.Overflow, Throttle: g.path.Throttle(), CatchUp: l.CatchUp},
-		Weight:  g.weight(), Health: g.health(), Opened: g.opened, Migration: string(g.migration.state()),
+		Weight:  g.weight(), Health: g.health(), Opened: g.opened,
 	}
 	if oldest := p.Oldest(); !oldest.IsZero() {
 		out.LagSeconds = max(g.now.Sub(oldest).Seconds(), 0)
@@ -56,11 +55,8 @@ func (g *groupStatus) describe() api.Group {
 	if out.Health.State == api.HealthOK {
 		out.Health = diskHealth(disks)
 	}
-	if g.migration.busy() {
-		out.Migration = string(migrate.Cutting)
-	}
-	if f := g.failbacks.get(); f != nil {
-		out.Failback = f.state()
+	for _, op := range g.operations {
+		op.describe(&out)
 	}
 	out.Deciding, out.DecidingProgress = string(g.record.get().Act), g.overwriting()
 	out.Choices, out.Branches = g.choices(), g.branches()

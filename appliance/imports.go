@@ -7,85 +7,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/importer"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/target"
 )
-
-// imports are the volumes that are being brought in; each holds its name. Safe for concurrent use.
-type imports struct {
-	ctx    context.Context
-	cancel context.CancelFunc
-
-	mu      sync.Mutex
-	names   map[string]bool
-	joining sync.WaitGroup
-	closed  bool
-}
-
-func newImports() *imports {
-	i := &imports{names: make(map[string]bool)}
-	i.ctx, i.cancel = context.WithCancel(context.Background())
-	return i
-}
-
-// begin claims a name until end is called; ctx ends with that of the caller, or when the gateway does.
-func (i *imports) begin(caller context.Context, name string) (ctx context.Context, end func(), err error) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	switch {
-	case i.closed:
-		return nil, nil, fmt.Errorf("%w: weir is stopping", api.ErrUnavailable)
-	case i.names[name]:
-		return nil, nil, i.taken(name)
-	}
-	i.names[name] = true
-	i.joining.Add(1)
-	ctx, cancel := context.WithCancel(caller)
-	stop := context.AfterFunc(i.ctx, cancel)
-	return ctx, func() {
-		stop()
-		cancel()
-		i.mu.Lock()
-		defer i.mu.Unlock()
-		delete(i.names, name)
-		i.joining.Done()
-	}, nil
-}
-
-func (i *imports) taken(name string) error {
-	return api.Advise(fmt.Errorf("%w: volume %q is being imported", api.ErrConflict, name), "wait for it, or cancel it: weir job list")
-}
-
-// free refuses a name that an import holds.
-func (i *imports) free(name string) error {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if i.names[name] {
-		return i.taken(name)
-	}
-	return nil
-}
-
-func (i *imports) busy() bool {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	return len(i.names) > 0
-}
-
-// close ends all imports, and what they have brought.
-func (i *imports) close() error {
-	i.mu.Lock()
-	i.closed = true
-	i.mu.Unlock()
-	i.cancel()
-	i.joining.Wait()
-	return nil
-}
 
 // ImportVolume implements admin.Importer.
 func (s *volumes) ImportVolume(ctx context.Context, name string, in api.VolumeImport, report func(api.Progress)) (api.Volume, error) {
@@ -131,7 +60,7 @@ func (s *volumes) beginImport(ctx context.Context, g *group, name string) (_ con
 	if err := s.groups.free(name, nil); err != nil {
 		return nil, nil, err
 	}
-	return g.imports.begin(ctx, name)
+	return g.gate.Begin(ctx, gate.Op{Kind: gate.Import, Subject: name})
 }
 
 // importVolume copies the content into a file that is not a volume, and makes one of it when it is whole.

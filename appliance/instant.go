@@ -19,7 +19,7 @@ const fillPoll = 200 * time.Millisecond
 
 // checkInstant returns the destination of an instant cutover, if each volume has a place and the node can serve it.
 func (x *migration) checkInstant(ctx context.Context, in api.MigrationStart) (*migrate.Clone, error) {
-	if err := x.following(); err != nil {
+	if err := x.g.following(); err != nil {
 		return nil, err
 	}
 	volumes := x.g.path.Volumes()
@@ -60,7 +60,7 @@ func (c *cutover) Serve(ctx context.Context, to *migrate.Clone, point string) er
 	if err != nil {
 		return err
 	}
-	served, err := c.g.migration.clones().ServeClone(ctx, &rpc.ServeCloneRequest{Node: to.Node, Point: p.GetPoint(), Name: to.Name, Places: to.Places})
+	served, err := migrationOf(c.g).clones().ServeClone(ctx, &rpc.ServeCloneRequest{Node: to.Node, Point: p.GetPoint(), Name: to.Name, Places: to.Places})
 	if err != nil {
 		return clusterError(err)
 	}
@@ -72,7 +72,7 @@ func (c *cutover) Serve(ctx context.Context, to *migrate.Clone, point string) er
 }
 
 // Unserve implements migrate.System.
-func (c *cutover) Unserve(to *migrate.Clone) error { return c.g.migration.unserve(to) }
+func (c *cutover) Unserve(to *migrate.Clone) error { return migrationOf(c.g).unserve(to) }
 
 func (x *migration) unserve(to *migrate.Clone) error {
 	ctx, cancel := context.WithTimeout(context.Background(), clusterTimeout)
@@ -87,12 +87,7 @@ func (x *migration) unserve(to *migrate.Clone) error {
 // withdrawn ends what an instant cutover serves at its destination before an operator takes the group back: two sides would be
 // written to. What somebody uses there is not ended, and the group is not taken. A node that does not answer is told of.
 func (x *migration) withdrawn(ctx context.Context) error {
-	x.mu.Lock()
-	m, running := x.m, x.running != nil
-	x.mu.Unlock()
-	if running {
-		return fmt.Errorf("%w: a cutover is running", api.ErrConflict)
-	}
+	m := x.current()
 	if m == nil || m.Clone == nil || m.Clone.NBD == nil || m.State == migrate.Aborted {
 		return nil
 	}
@@ -115,7 +110,7 @@ func (x *migration) withdrawn(ctx context.Context) error {
 
 // Fill implements migrate.System. The node goes on filling when ctx ends.
 func (c *cutover) Fill(ctx context.Context, to *migrate.Clone) error {
-	calls, q := c.g.migration.clones(), &rpc.FindCloneRequest{Node: to.Node, Name: to.Name}
+	calls, q := migrationOf(c.g).clones(), &rpc.FindCloneRequest{Node: to.Node, Name: to.Name}
 	ask := calls.FillClone
 	for {
 		st, err := ask(ctx, q)

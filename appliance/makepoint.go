@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -45,7 +46,7 @@ func (g *group) awaitPoint(ctx context.Context, name string, end ident.Seq, err 
 	defer func() { release() }()
 	id := g.path.ID()
 	if errors.Is(err, intercept.ErrBusy) {
-		return api.Snapshot{}, errReverting
+		return api.Snapshot{}, gate.Op{Kind: gate.UnfinishedRevert}.Refusal(g.name)
 	}
 	if err != nil && end == 0 {
 		return api.Snapshot{}, fmt.Errorf("sealing: %w", err)

@@ -9,26 +9,118 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/migrate"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// migration is the move of a group, at most one at a time. Safe for concurrent use.
+// migration is the state of a group's current or latest migration. It is safe for concurrent use.
 type migration struct {
-	g     *group
-	store migrate.Store
+	g        *group
+	store    migrate.Store
+	forecast *forecast
 
-	mu      sync.Mutex
-	m       *migrate.Migration // nil: there never was one; changed by the running cutover only while there is one
-	running context.CancelFunc // ends the running cutover; nil: none runs
-	ended   chan struct{}      // closed when the running cutover is over
-	closed  bool
+	mu sync.Mutex
+	m  *migrate.Migration // nil if there never was one; replaced, never modified
+}
+
+// migrationOf returns the migration state of a started group.
+func migrationOf(g *group) *migration { return operationOf[*migration](g) }
+
+// resumeMigration attaches the migration state to a group that is being started.
+func resumeMigration(g *group) error {
+	x, err := openMigration(g, g.migrationFolder())
+	if err != nil {
+		return err
+	}
+	g.setCutoverDone(x.state() == migrate.Done)
+	g.attach("migration", x)
+	g.gate.Watch(x.unfinished)
+	return nil
+}
+
+// updateForecast adds the group's current progress to the estimate of its cutover time.
+func updateForecast(g *group) { migrationOf(g).forecast.look() }
+
+// unfinished reports an active migration to the gate.
+func (x *migration) unfinished() []gate.Op {
+	switch x.state() {
+	case migrate.Following, migrate.Cutting:
+		return []gate.Op{{Kind: gate.ActiveMigration}}
+	case migrate.Fenced:
+		return []gate.Op{{Kind: gate.StoppedCutover}, {Kind: gate.ActiveMigration}}
+	}
+	return nil
+}
+
+// describe implements operation.
+func (x *migration) describe(out *api.Group) {
+	if x.g.cuttingOver() {
+		out.Migration = string(migrate.Cutting)
+		return
+	}
+	out.Migration = string(x.state())
+}
+
+// stop implements operation. A cutover that was interrupted after its point of no return may not have fenced the group yet.
+// stop fails the writes that it holds, because closing the frontends would wait for them.
+func (x *migration) stop() error {
+	if m := x.current(); m != nil && m.State == migrate.Fenced {
+		x.g.path.Fence(fmt.Errorf("the cutover of migration %s is beyond its point of no return", m.ID))
+	}
+	return nil
+}
+
+// begin starts a cutover. It returns a copy of the migration for the cutover to modify, and end, which publishes that copy.
+func (x *migration) begin(ctx context.Context) (_ context.Context, _ *migrate.Migration, end func(), err error) {
+	inactive := api.Advise(fmt.Errorf("%w: no migration is active", api.ErrConflict), "begin with: weir migrate start")
+	if !x.current().Active() {
+		return nil, nil, nil, inactive
+	}
+	ctx, leave, err := x.g.gate.Begin(ctx, gate.Op{Kind: gate.Cutover})
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	m := *x.current()
+	if !m.Active() { // it has ended since the check above
+		leave()
+		return nil, nil, nil, inactive
+	}
+	if m.Clone != nil {
+		c := *m.Clone
+		m.Clone = &c
+	}
+	return ctx, &m, func() {
+		x.mu.Lock()
+		x.setLocked(&m)
+		x.mu.Unlock()
+		leave()
+	}, nil
+}
+
+func (x *migration) current() *migrate.Migration {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.m
+}
+
+func (x *migration) setLocked(m *migrate.Migration) {
+	x.m = m
+	x.g.setCutoverDone(m.State == migrate.Done)
+}
+
+// state returns the state of the latest migration, or "" if there never was one.
+func (x *migration) state() migrate.State {
+	if m := x.current(); m != nil {
+		return m.State
+	}
+	return ""
 }
 
 // openMigration reads what an earlier process left. A cutover that was cut off before its point of no return is over, for
 // the writes that it held go on; beyond it the source stays fenced.
 func openMigration(g *group, dir string) (*migration, error) {
-	x := &migration{g: g, store: migrate.NewStore(dir)}
+	x := &migration{g: g, store: migrate.NewStore(dir), forecast: newForecast(g)}
 	var err error
 	if x.m, err = x.store.Load(); err != nil || x.m == nil {
 		return x, err
@@ -53,72 +145,6 @@ func openMigration(g *group, dir string) (*migration, error) {
 	return x, nil
 }
 
-// close ends a running cutover, and the writes that one beyond its point of no return holds, for it may not have come
-// to its fence: frontends that close would wait for them.
-func (x *migration) close() error {
-	x.mu.Lock()
-	x.closed = true
-	running, ended := x.running, x.ended
-	x.mu.Unlock()
-	if running != nil {
-		running()
-		<-ended
-	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.m != nil && x.m.State == migrate.Fenced {
-		x.g.path.Fence(fmt.Errorf("the cutover of migration %s is beyond its point of no return", x.m.ID))
-	}
-	return nil
-}
-
-// begin claims the migration for a cutover.
-func (x *migration) begin(ctx context.Context) (context.Context, *migrate.Migration, error) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	switch {
-	case x.closed:
-		return nil, nil, fmt.Errorf("%w: weir is stopping", api.ErrUnavailable)
-	case x.running != nil:
-		return nil, nil, fmt.Errorf("%w: a cutover is running", api.ErrConflict)
-	case x.m.Active() && x.m.State != migrate.Fenced && x.g.reverter.Busy():
-		return nil, nil, errReverting
-	case !x.m.Active():
-		return nil, nil, api.Advise(fmt.Errorf("%w: no migration is active", api.ErrConflict), "begin with: weir migrate start")
-	}
-	ctx, x.running = context.WithCancel(ctx)
-	x.ended = make(chan struct{})
-	m := *x.m
-	if m.Clone != nil {
-		c := *m.Clone
-		m.Clone = &c
-	}
-	return ctx, &m, nil
-}
-
-// busy reports whether a cutover is running.
-func (x *migration) busy() bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.running != nil
-}
-
-// state is where the group's migration stands; empty when there never was one.
-func (x *migration) state() migrate.State {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.m == nil {
-		return ""
-	}
-	return x.m.State
-}
-
-// moved reports whether the group was cut over and nothing was decided since. A cutover that is going on beyond its point of no return
-// counts, for an instant one runs for as long as its disks are filled; one that has stopped there needs somebody, and does not.
-func (g *group) moved() bool {
-	return errors.Is(g.parted.get(), errMoved) && (g.migration.busy() || g.migration.state() == migrate.Done)
-}
-
 // id is the ID of the group's latest migration; empty when there never was one.
 func (x *migration) id() string {
 	x.mu.Lock()
@@ -129,23 +155,13 @@ func (x *migration) id() string {
 	return x.m.ID
 }
 
-// finish shows what became of a cutover.
-func (x *migration) finish(m *migrate.Migration) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.m = m
-	x.running()
-	x.running = nil
-	close(x.ended)
-}
-
 // migrationUp returns the migration of a group.
 func (s *groupControl) migrationUp(group string) (*migration, error) {
 	g, err := s.groups.find(group)
 	if err != nil {
 		return nil, err
 	}
-	return g.migration, nil
+	return migrationOf(g), nil
 }
 
 // Migration implements admin.Migrations.
@@ -154,7 +170,7 @@ func (s *groupControl) Migration(ctx context.Context, group string) (api.Migrati
 	if err != nil {
 		return api.Migration{}, err
 	}
-	return x.describe(ctx)
+	return x.show(ctx)
 }
 
 // StartMigration implements admin.Migrations.
@@ -163,7 +179,7 @@ func (s *groupControl) StartMigration(ctx context.Context, group string, in api.
 	if err != nil {
 		return api.Migration{}, err
 	}
-	done, err := s.groups.excludeMoves(x.g)
+	ctx, done, err := x.g.gate.Begin(ctx, gate.Op{Kind: gate.StartMigration})
 	if err != nil {
 		return api.Migration{}, err
 	}
@@ -180,7 +196,7 @@ func (s *groupControl) StartMigration(ctx context.Context, group string, in api.
 		}
 	case in.Handover:
 		m.Handover, to = true, "another gateway"
-		if err = x.following(); err == nil && len(x.g.path.Volumes()) == 0 {
+		if err = x.g.following(); err == nil && len(x.g.path.Volumes()) == 0 {
 			err = fmt.Errorf("%w: the group has no volume", api.ErrConflict)
 		}
 	case in.Node != "" || len(in.Places) > 0:
@@ -196,42 +212,26 @@ func (s *groupControl) StartMigration(ctx context.Context, group string, in api.
 		return api.Migration{}, err
 	}
 	x.g.event("info", "migration.started", fmt.Sprintf("group %s moves to %s", x.g.name, to))
-	return x.describe(ctx)
+	return x.show(ctx)
 }
 
 func (x *migration) start(m *migrate.Migration) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.closed {
-		return errStopping
-	}
-	if x.m.Active() {
-		return api.Advise(fmt.Errorf("%w: migration %s is active", api.ErrConflict, x.m.ID), "see: weir migrate status")
-	}
+
 	if err := x.g.makeFolder(x.g.migrationFolder()); err != nil {
 		return err
 	}
 	if err := x.store.Save(m); err != nil {
 		return err
 	}
-	x.m = m
+	x.setLocked(m)
 	return nil
-}
-
-// following returns why the group does not follow the cluster.
-func (x *migration) following() error {
-	if x.g.shipper == nil {
-		return api.Advise(fmt.Errorf("%w: replication is off", api.ErrUnavailable), "start with --replication on")
-	}
-	if err := x.g.parted.get(); err != nil {
-		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "%s", advicePart(x.g.name, err))
-	}
-	return x.g.stuck()
 }
 
 // check returns the disks that the group moves to, if each volume has one and all can follow.
 func (x *migration) check(ctx context.Context) ([]migrate.Disk, error) {
-	if err := x.following(); err != nil {
+	if err := x.g.following(); err != nil {
 		return nil, err
 	}
 	all, err := x.g.disks(ctx)
@@ -268,35 +268,34 @@ func (s *groupControl) AbortMigration(ctx context.Context, group string) (api.Mi
 	if err != nil {
 		return api.Migration{}, err
 	}
-	if err := x.abort(); err != nil {
+	if err := x.abort(ctx); err != nil {
 		return api.Migration{}, err
 	}
 	x.g.event("info", "migration.aborted", "the migration of group "+x.g.name+" was aborted; the disks go on following")
-	out, err := x.describe(ctx)
+	out, err := x.show(ctx)
 	if err == nil && out.Clone != nil {
 		err = x.unserve(&migrate.Clone{Name: out.Clone.Name, Node: out.Clone.Node})
 	}
 	return out, err
 }
 
-func (x *migration) abort() error {
+func (x *migration) abort(ctx context.Context) error {
+	_, end, err := x.g.gate.Begin(ctx, gate.Op{Kind: gate.AbortMigration})
+	if err != nil {
+		return err
+	}
+	defer end()
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	switch {
-	case x.running != nil:
-		return api.Advise(fmt.Errorf("%w: a cutover is running", api.ErrConflict), "interrupt it first")
-	case !x.m.Active():
+	if !x.m.Active() {
 		return fmt.Errorf("%w: no migration is active", api.ErrConflict)
-	case x.m.State == migrate.Fenced:
-		return api.Advise(fmt.Errorf("%w: the cutover is beyond its point of no return", api.ErrConflict),
-			"finish it: weir migrate cutover; the source can then take the group back with: weir group takeover")
 	}
 	m := *x.m
 	m.State, m.Ended = migrate.Aborted, time.Now()
 	if err := x.store.Save(&m); err != nil {
 		return err
 	}
-	x.m = &m
+	x.setLocked(&m)
 	return nil
 }
 
@@ -305,10 +304,7 @@ func (x *migration) abort() error {
 func (x *migration) takenBack(act string) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	switch {
-	case x.running != nil:
-		return fmt.Errorf("%w: a cutover is running", api.ErrConflict)
-	case x.m == nil || x.m.State != migrate.Fenced:
+	if x.m == nil || x.m.State != migrate.Fenced {
 		return nil
 	}
 	m := *x.m
@@ -316,7 +312,7 @@ func (x *migration) takenBack(act string) error {
 	if err := x.store.Save(&m); err != nil {
 		return err
 	}
-	x.m = &m
+	x.setLocked(&m)
 	return nil
 }
 
@@ -326,13 +322,13 @@ func (s *groupControl) Cutover(ctx context.Context, group string, report func(ap
 	if err != nil {
 		return api.Migration{}, err
 	}
-	run, m, err := x.begin(ctx)
+	run, m, end, err := x.begin(ctx)
 	if err != nil {
 		return api.Migration{}, err
 	}
 	x.g.event("warning", "migration.cutover", "cutover of group "+x.g.name+" has begun")
 	err = func() error {
-		defer x.finish(m)
+		defer end()
 		defer x.g.path.Hurry(false)
 		return migrate.Cutover(run, &cutover{x.g, m.Clone, m.Handover, report}, x.store, m, func(step migrate.Step) {
 			report(api.Progress{What: string(step)})
@@ -343,13 +339,16 @@ func (s *groupControl) Cutover(ctx context.Context, group string, report func(ap
 		return api.Migration{}, cutoverError(m, err)
 	}
 	x.g.event("info", "migration.done", fmt.Sprintf("group %s was cut over at point %s, %.1f s after its writes began to wait", x.g.name, m.Point, m.Downtime))
-	return x.describe(ctx)
+	return x.show(ctx)
 }
 
 // cutoverError says where a failed cutover has left the group.
 func cutoverError(m *migrate.Migration, err error) error {
 	if m.State == migrate.Fenced {
 		return api.Advise(fmt.Errorf("cutover: %w", err), "the source is fenced; remove the cause and go on with: weir migrate cutover")
+	}
+	if action := api.ProblemOf(err).Action; errors.Is(err, errUncovered) && !errors.Is(err, migrate.ErrResume) {
+		return api.Advise(fmt.Errorf("cutover: %w", err), "the source is still in use; %s", action)
 	}
 	if errors.Is(err, migrate.ErrResume) {
 		return api.Advise(fmt.Errorf("cutover: %w", err),
@@ -358,12 +357,9 @@ func cutoverError(m *migrate.Migration, err error) error {
 	return api.Advise(fmt.Errorf("cutover: %w", err), "nothing was given away and the source goes on; remove the cause and try again")
 }
 
-// describe shows the migration and what a cutover would wait for.
-func (x *migration) describe(ctx context.Context) (api.Migration, error) {
-	x.mu.Lock()
-	m := x.m
-	running := x.running != nil
-	x.mu.Unlock()
+// show shows the migration and what a cutover would wait for.
+func (x *migration) show(ctx context.Context) (api.Migration, error) {
+	running, m := x.g.cuttingOver(), x.current()
 	if m == nil {
 		return api.Migration{}, api.Advise(fmt.Errorf("%w: the group has no migration", api.ErrNotFound), "begin one with: weir migrate start")
 	}
@@ -395,7 +391,7 @@ func (x *migration) describe(ctx context.Context) (api.Migration, error) {
 		out.Protect = api.ProtectCommand(e.From, out)
 	}
 	if m.State == migrate.Following && !running && x.g.shipper != nil {
-		out.Sync, out.Cutover = x.g.forecast.plans(m, out.Disks)
+		out.Sync, out.Cutover = x.forecast.plans(m, out.Disks)
 	}
 	return out, nil
 }

@@ -85,7 +85,7 @@ func (s *points) momentGroups(in api.MomentCreate) (groups []*group, err error) 
 		if slices.Contains(groups, g) {
 			return nil, api.At("groups", fmt.Errorf("%w: group %s is named twice", api.ErrInvalid, g.name))
 		}
-		if err = g.migration.following(); err == nil && in.Consistent {
+		if err = g.following(); err == nil && in.Consistent {
 			err = g.canFreeze()
 		}
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/target/backoff"
 )
@@ -38,9 +39,9 @@ func (s *mover) MoveVolume(ctx context.Context, name string, in api.VolumeMove, 
 	}
 	m := &volumeMove{groups: s.groups, id: v.ID(), name: v.Name(), from: from, to: to, report: report}
 	if from == to {
-		err = s.groups.staying(from, v)
+		err = from.gate.Check(gate.Op{Kind: gate.ChangeVolume, Subject: m.name}) // another move may be taking it away
 	} else {
-		err = m.run(ctx, func(ctx context.Context) error { return m.move(ctx, v, in.CopyImage, &out) })
+		err = m.run(ctx, gate.Move, func(ctx context.Context) error { return m.move(ctx, v, in.CopyImage, &out) })
 	}
 	if err != nil {
 		return out, err
@@ -56,10 +57,10 @@ func (s *mover) MoveVolume(ctx context.Context, name string, in api.VolumeMove, 
 func (s *mover) awaitEarlier(ctx context.Context, name string, report func(api.Progress)) (*group, *intercept.Volume, error) {
 	for told := false; ; told = true {
 		g, v, err := s.groups.volume(name)
-		if err != nil || s.groups.leftBy(name) == nil && g.moves.destination(v.ID()) != g.name {
+		if err != nil || s.groups.leftBy(name) == nil && g.destination(v.Name()) != g.name {
 			return g, v, err
 		}
-		if err := g.migration.following(); err != nil {
+		if err := g.following(); err != nil {
 			return nil, nil, err
 		}
 		if !told {
@@ -98,14 +99,14 @@ func (s *mover) finishAll(ctx context.Context) {
 	var finishing sync.WaitGroup
 	for _, c := range s.groups.left() {
 		to, _, err := s.groups.lookUp(c.ID.String())
-		if err != nil || to == c.in || to.migration.following() != nil {
+		if err != nil || to == c.in || to.following() != nil {
 			continue
 		}
 		m := &volumeMove{groups: s.groups, id: c.ID, name: c.Name, from: c.in, to: to, report: func(api.Progress) {}}
 		finishing.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, finishTime)
 			defer cancel()
-			if err := m.run(ctx, m.finish); err != nil && !errors.Is(err, api.ErrConflict) {
+			if err := m.run(ctx, gate.FinishMove, m.finish); err != nil && !errors.Is(err, api.ErrConflict) {
 				to.log.Warn("a move is not finished yet", "volume", c.Name, "group", to.name, "error", err)
 				_ = backoff.Sleep(ctx, 5*time.Second)
 			}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/tests/testenv"
@@ -97,9 +98,8 @@ func (m *moving) cutOff(group, step string) {
 	defer cancel()
 	g, _ := m.groups.find(group)
 	_, err := m.move(ctx, group, step, func() {
-		g.moves.mu.Lock()
-		defer g.moves.mu.Unlock()
-		g.moves.closed = true
+		go g.gate.Close() // it waits for this move
+		testenv.Until(m.t, "the gate is closed", func() bool { return errors.Is(g.gate.Check(gate.Op{}), api.ErrUnavailable) })
 		cancel()
 	})
 	if err == nil {
@@ -195,7 +195,7 @@ func TestRestoreDuringMove(t *testing.T) {
 	})
 	testenv.Until(t, "the restored group", func() bool {
 		g, err := m.groups.find("shop")
-		return err == nil && g.movable() == nil
+		return err == nil && g.following() == nil && g.gate.Check(gate.Op{Kind: gate.Move}) == nil
 	})
 	m.ok(m.move(ctx, "shop", "", nil))
 	m.isIn("shop")

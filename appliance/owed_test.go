@@ -118,7 +118,7 @@ func TestCutOffResumes(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}
 	s := start(t, api.RoleAll, c)
-	if err := s.main().migration.store.Save(&migrate.Migration{ID: "00000000-0000-4000-8000-000000000001", State: migrate.Cutting}); err != nil {
+	if err := migrationOf(s.main()).store.Save(&migrate.Migration{ID: "00000000-0000-4000-8000-000000000001", State: migrate.Cutting}); err != nil {
 		t.Fatal(err)
 	}
 	stop(t, s)

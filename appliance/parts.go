@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"github.com/weirstor/weir/admin"
+	"github.com/weirstor/weir/appliance/internal/gate"
 )
 
 // parts is admin.Backend: each call goes to the part that has the method. All parts exist in every role and from before the start; one
@@ -54,7 +55,7 @@ func newParts(p *process) *parts {
 	x.inspector = &inspector{process: p, cluster: c, groups: groups, pins: x.pins}
 	x.standbyDisks = &standbyDisks{process: p, cluster: c, groups: groups}
 	x.membership = &membership{process: p, cluster: c, groups: groups, node: node}
-	x.failovers = &failovers{process: p, cluster: c}
+	x.failovers = &failovers{process: p, cluster: c, gate: gate.New("")}
 	x.alerting = &alerting{process: p, groups: groups, twins: x.frontends.twins}
 	x.verifier = &verifier{cluster: c, groups: groups, alerts: x.alerting}
 	x.scrubber = &scrubber{process: p, cluster: c, groups: groups, alerts: x.alerting}

@@ -7,12 +7,14 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/migrate"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/vfs"
@@ -30,7 +32,7 @@ func groupIn(t *testing.T, c config.Config) *group {
 		t.Fatal(err)
 	}
 	entry := gw.groups.named(api.DefaultGroup)
-	g := &group{groupHome: entry.groupHome}
+	g := &group{groupHome: entry.groupHome, gate: gate.New(entry.name)}
 	g.hooks = &hooks{groupHome: g.groupHome, parted: &g.parted}
 	entry.state.Store(&entryState{group: g})
 	return g
@@ -105,22 +107,36 @@ func TestHeldWritesEndAtStop(t *testing.T) {
 	x := &migration{g: g, m: &migrate.Migration{ID: "m", State: migrate.Fenced}}
 	written := make(chan error, 1)
 	go func() { written <- v.WriteAt(make([]byte, 4096), 0, false) }()
-	if err := x.close(); err != nil {
+	g.attach("migration", x)
+	if err := g.release(); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-written; !errors.Is(err, target.ErrFenced) {
 		t.Errorf("a held write: %v", err)
 	}
-	if _, _, err := x.begin(t.Context()); !errors.Is(err, api.ErrUnavailable) {
+	if _, _, _, err := x.begin(t.Context()); !errors.Is(err, api.ErrUnavailable) {
 		t.Errorf("a cutover after that: %v", err)
 	}
 }
 
 // What a running cutover serves is not withdrawn by a decision that is then refused.
 func TestWithdrawnWhileRunning(t *testing.T) {
-	x := &migration{g: gatewayFolder(t), running: func() {}, m: &migrate.Migration{ID: "m", State: migrate.Fenced,
-		Clone: &migrate.Clone{Name: "c", Node: "n", NBD: map[string]string{"v": "uri"}}}}
-	if err := x.withdrawn(t.Context()); !errors.Is(err, api.ErrConflict) {
+	s := start(t, api.RoleAll, testConfig(t))
+	defer stop(t, s)
+	g := s.main()
+	if _, err := s.CreateVolume(t.Context(), api.VolumeCreate{Name: "v", Size: 1 << 20}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Wait(t.Context(), "v", quiet); err != nil {
+		t.Fatal(err)
+	}
+	_, end, err := g.gate.Begin(t.Context(), gate.Op{Kind: gate.Cutover})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer end()
+	_, err = s.DecideGroup(t.Context(), api.DefaultGroup, api.GroupAct{Act: api.ActRestore, From: g.path.ID().String()})
+	if !errors.Is(err, api.ErrConflict) || !strings.Contains(err.Error(), "cutover") {
 		t.Errorf("while a cutover runs: %v", err)
 	}
 }

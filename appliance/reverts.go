@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/revert"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
@@ -15,28 +16,29 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// errReverting refuses what would make a point of volumes that are being reverted.
-var errReverting = api.Advise(fmt.Errorf("%w: a revert is under way", api.ErrConflict), "try again when it has ended; weir status says if it has stopped")
-
 // Revert implements admin.Reverter.
 func (s *groupControl) Revert(ctx context.Context, group string, in api.RevertRequest, report func(api.Progress)) (api.Revert, error) {
-	m, err := s.migrationUp(group)
+	named, err := s.groups.find(group)
 	if err != nil {
 		return api.Revert{}, err
 	}
-	x := reverting{m.g, report}
-	if g, v, err := s.groups.lookUp(in.Volume); err == nil && m.g.had(v.ID().String()) { // it may have moved on
+	x := reverting{named, report}
+	if g, v, err := s.groups.lookUp(in.Volume); err == nil && named.had(v.ID().String()) { // it may have moved on
 		x.g = g
 	}
-	if err := x.g.migration.following(); err != nil {
+	if err := x.g.following(); err != nil {
 		return api.Revert{}, err
 	}
-	done, err := s.groups.excludeMoves(x.g)
+	op, do := gate.Op{Kind: gate.Revert}, x.run
+	if in.DryRun {
+		op.Kind, do = gate.PreviewRevert, x.dryRun
+	}
+	ctx, done, err := x.g.gate.Begin(ctx, op)
 	if err != nil {
 		return api.Revert{}, err
 	}
 	defer done()
-	to, err := s.revertPoint(ctx, m.g, in)
+	to, err := s.revertPoint(ctx, named, in)
 	if err != nil {
 		return api.Revert{}, err
 	}
@@ -45,10 +47,7 @@ func (s *groupControl) Revert(ctx context.Context, group string, in api.RevertRe
 		return api.Revert{}, err
 	}
 	defer release()
-	do := x.run
-	if in.DryRun {
-		do = x.dryRun
-	}
+
 	out, err := do(ctx, revert.Request{To: kept, Volume: in.Volume, Yes: in.Yes, Provider: x.g.remote, Report: report, KeepPresent: x.keepPresent,
 		Elsewhere: func(volume string) error { return s.groups.free(volume, x.g.groupHome) },
 		Making: func(create func() error) error {
@@ -171,11 +170,9 @@ func (x reverting) readable(ctx context.Context, p *rpc.PointInfo) (replicate.Ke
 	}
 }
 
-// keepPresent is revert.Request.KeepPresent. The reverter is busy by now, so a cutover that has not begun yet is refused.
+// keepPresent is revert.Request.KeepPresent.
 func (x reverting) keepPresent(ctx context.Context) (name string, kept replicate.Kept, err error) {
-	if x.g.migration.busy() {
-		return "", kept, fmt.Errorf("%w: a cutover is running", api.ErrConflict)
-	}
+
 	for at := x.g.clock.Now().UTC(); err == nil; at = at.Add(time.Second) { // until a name is free
 		name = at.Format("before-revert-20060102-150405")
 		_, err = x.find(ctx, name)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/appliance/migrate"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -29,38 +29,37 @@ type volumeMove struct {
 	name     string
 	from, to *group
 	report   func(api.Progress)
-	cancel   context.CancelCauseFunc
 }
 
-// run calls work while both groups stay open and nobody else moves the volume.
-func (m *volumeMove) run(ctx context.Context, work func(context.Context) error) error {
-	ctx, m.cancel = context.WithCancelCause(ctx)
-	defer m.cancel(nil)
-	if err := m.join(); err != nil {
+// run calls work as an operation of the given kind in both groups. Closing either group cancels it.
+func (m *volumeMove) run(ctx context.Context, kind gate.Kind, work func(context.Context) error) error {
+	ctx, end, err := m.begin(ctx, gate.Op{Kind: kind, Subject: m.name, Target: m.to.name})
+	if err != nil {
 		return err
 	}
-	defer m.to.moves.leave(m)
-	defer m.from.moves.leave(m)
+	defer end()
 	return work(ctx)
 }
 
-func (m *volumeMove) join() error {
+func (m *volumeMove) begin(ctx context.Context, op gate.Op) (_ context.Context, end func(), err error) {
 	m.groups.changes.Lock()
 	defer m.groups.changes.Unlock()
 	if serving := m.groups.serving(); !slices.Contains(serving, m.from) || !slices.Contains(serving, m.to) {
-		return fmt.Errorf("%w: group %s or %s has just been closed", api.ErrConflict, m.from.name, m.to.name)
+		return nil, nil, fmt.Errorf("%w: group %s or %s has just been closed", api.ErrConflict, m.from.name, m.to.name)
 	}
-	if m.from.moves.destination(m.id) != "" {
-		return errMoving(m.name)
+	ctx, endFrom, err := m.from.gate.Begin(ctx, op)
+	if err != nil {
+		return nil, nil, err
 	}
-	if err := m.from.moves.join(m); err != nil {
-		return fmt.Errorf("group %s: %w", m.from.name, err)
+	ctx, endTo, err := m.to.gate.Begin(ctx, op)
+	if err != nil {
+		endFrom()
+		return nil, nil, err
 	}
-	if err := m.to.moves.join(m); err != nil {
-		m.from.moves.leave(m)
-		return fmt.Errorf("group %s: %w", m.to.name, err)
-	}
-	return nil
+	return ctx, func() {
+		endFrom()
+		endTo()
+	}, nil
 }
 
 // move has all steps.
@@ -82,22 +81,9 @@ func (m *volumeMove) move(ctx context.Context, v *intercept.Volume, copyImage bo
 	return nil
 }
 
-// movable says why no volume can come or go now.
-func (g *group) movable() error {
-	switch state, f := g.migration.state(), g.record.get(); {
-	case state != "" && state != migrate.Done && state != migrate.Aborted:
-		return api.Advise(fmt.Errorf("%w: a migration is active", api.ErrConflict), "finish it, or: weir migrate abort --group %s", g.name)
-	case f.Failback != nil || f.Act != actNone:
-		return api.Advise(fmt.Errorf("%w: a failback or a decision is under way", api.ErrConflict), "wait for its end")
-	case g.reverter.Busy():
-		return errReverting
-	}
-	return g.migration.following()
-}
-
 func (m *volumeMove) check(ctx context.Context, v *intercept.Volume, copyImage bool) error {
 	for _, g := range []*group{m.from, m.to} {
-		if err := g.movable(); err != nil {
+		if err := g.following(); err != nil {
 			return fmt.Errorf("group %s: %w", g.name, err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/importer"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/intercept"
 )
 
@@ -21,7 +22,7 @@ type volumes struct {
 }
 
 // CreateVolume implements admin.Volumes.
-func (s *volumes) CreateVolume(_ context.Context, in api.VolumeCreate) (api.Volume, error) {
+func (s *volumes) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Volume, error) {
 	s.groups.changes.Lock()
 	defer s.groups.changes.Unlock()
 	g, err := s.groups.find(cmp.Or(in.Group, api.DefaultGroup))
@@ -40,6 +41,11 @@ func (s *volumes) CreateVolume(_ context.Context, in api.VolumeCreate) (api.Volu
 	if err := s.groups.free(in.Name, nil); err != nil {
 		return api.Volume{}, api.At("name", err)
 	}
+	_, end, err := g.gate.Begin(ctx, gate.Op{Kind: gate.CreateVolume, Subject: in.Name})
+	if err != nil {
+		return api.Volume{}, err
+	}
+	defer end()
 	var sectors importer.Sectors
 	if in.Adopt != "" {
 		if sectors, err = importer.SectorsAt(in.Adopt); err != nil {
@@ -61,16 +67,18 @@ func (s *volumes) CreateVolume(_ context.Context, in api.VolumeCreate) (api.Volu
 }
 
 // ResizeVolume implements admin.Volumes.
-func (s *volumes) ResizeVolume(_ context.Context, name string, size int64) (api.Volume, error) {
+func (s *volumes) ResizeVolume(ctx context.Context, name string, size int64) (api.Volume, error) {
 	s.groups.changes.Lock()
 	defer s.groups.changes.Unlock()
 	g, v, err := s.groups.volume(name)
 	if err != nil {
 		return api.Volume{}, err
 	}
-	if err := s.groups.staying(g, v); err != nil {
+	_, end, err := g.gate.Begin(ctx, gate.Op{Kind: gate.ChangeVolume, Subject: v.Name()})
+	if err != nil {
 		return api.Volume{}, err
 	}
+	defer end()
 	if err := v.Resize(size); err != nil {
 		return api.Volume{}, volumeError(err)
 	}

@@ -21,7 +21,7 @@ func (g *group) describer() func(*intercept.Volume) api.Volume {
 	return func(v *intercept.Volume) api.Volume {
 		out := describeVolume(v)
 		out.Group, out.GroupID = g.name, g.path.ID().String()
-		out.MovingTo = g.moves.destination(v.ID())
+		out.MovingTo = g.destination(v.Name())
 		if state, ok := states[v.ID()]; ok {
 			out.State = state.String()
 		}

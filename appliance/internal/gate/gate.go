@@ -1,0 +1,167 @@
+package gate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// Op is one operation.
+type Op struct {
+	Kind    Kind
+	Subject string // the name of the volume, for an operation on one volume
+	Target  string // the destination group of a move
+}
+
+// blockedBy reports whether op must not start while other is in progress.
+func (op Op) blockedBy(other Op) bool {
+	r := &table[op.Kind]
+	return other.Kind == DeleteGroup || slices.Contains(r.blockedBy, other.Kind) ||
+		op.Subject == other.Subject && slices.Contains(r.blockedBySame, other.Kind)
+}
+
+// Refusal returns the error for a request that op, which is in progress in the named group, is in the way of.
+// It wraps api.ErrConflict, and its advice says how to wait for op or cancel it.
+func (op Op) Refusal(group string) error {
+	r, fill := &table[op.Kind], strings.NewReplacer("{group}", group, "{subject}", op.Subject)
+	return api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, fill.Replace(r.state)), "%s", fill.Replace(r.advice))
+}
+
+// Gate admits the operations of one group. It is safe for concurrent use.
+type Gate struct {
+	group    string
+	stopping sync.WaitGroup // the running operations that Close waits for
+
+	mu      sync.Mutex
+	running []*claim
+	watched []func() []Op
+	closed  bool
+}
+
+// claim is an operation between Begin and its end.
+type claim struct {
+	op     Op
+	cancel context.CancelCauseFunc
+}
+
+// New returns an open gate. The group's name appears in refusals.
+func New(group string) *Gate { return &Gate{group: group} }
+
+// Watch adds a source of operations that are in progress according to stored state. Such state must be set while the operation that
+// causes it is still running, so that there is no moment at which neither is visible. unfinished is called without the gate's lock.
+func (g *Gate) Watch(unfinished func() []Op) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.watched = append(g.watched, unfinished)
+}
+
+// Begin starts op, or refuses it with api.ErrConflict if the conflict table says so, or with api.ErrUnavailable after Close.
+// The caller runs the operation under the returned context, and calls end exactly once.
+func (g *Gate) Begin(ctx context.Context, op Op) (_ context.Context, end func(), err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	c := &claim{op, cancel}
+	if err := g.add(c); err != nil {
+		cancel(nil)
+		return nil, nil, err
+	}
+	// Stored state is read after the claim is visible, so an operation that conflicts with op cannot set it unnoticed.
+	if err := g.checkStored(op); err != nil {
+		g.remove(c)
+		return nil, nil, err
+	}
+	return ctx, func() { g.remove(c) }, nil
+}
+
+// Check returns the error that Begin would return now, without starting op.
+func (g *Gate) Check(op Op) error {
+	g.mu.Lock()
+	err := g.checkRunningLocked(op)
+	g.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return g.checkStored(op)
+}
+
+func (g *Gate) add(c *claim) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if err := g.checkRunningLocked(c.op); err != nil {
+		return err
+	}
+	g.running = append(g.running, c)
+	if table[c.op.Kind].stopOnClose {
+		g.stopping.Add(1)
+	}
+	return nil
+}
+
+func (g *Gate) remove(c *claim) {
+	c.cancel(nil)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.running = slices.DeleteFunc(g.running, func(x *claim) bool { return x == c })
+	if table[c.op.Kind].stopOnClose {
+		g.stopping.Done()
+	}
+}
+
+func (g *Gate) checkRunningLocked(op Op) error {
+	if g.closed {
+		return g.closedError()
+	}
+	for _, c := range g.running {
+		if op.blockedBy(c.op) {
+			return c.op.Refusal(g.group)
+		}
+	}
+	return nil
+}
+
+func (g *Gate) checkStored(op Op) error {
+	g.mu.Lock()
+	watched := g.watched
+	g.mu.Unlock()
+	for _, unfinished := range watched {
+		for _, other := range unfinished() {
+			if op.blockedBy(other) {
+				return other.Refusal(g.group)
+			}
+		}
+	}
+	return nil
+}
+
+func (g *Gate) closedError() error {
+	return fmt.Errorf("%w: group %s is being closed", api.ErrUnavailable, g.group)
+}
+
+// Running returns a running operation that has the subject and one of the kinds. It does not look at stored state.
+func (g *Gate) Running(subject string, kinds ...Kind) (Op, bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, c := range g.running {
+		if c.op.Subject == subject && slices.Contains(kinds, c.op.Kind) {
+			return c.op, true
+		}
+	}
+	return Op{}, false
+}
+
+// Close refuses all further operations, cancels the running ones whose row says stopOnClose, and waits until those have ended.
+// It may be called more than once.
+func (g *Gate) Close() {
+	g.mu.Lock()
+	g.closed = true
+	for _, c := range g.running {
+		if table[c.op.Kind].stopOnClose {
+			c.cancel(g.closedError())
+		}
+	}
+	g.mu.Unlock()
+	g.stopping.Wait()
+}

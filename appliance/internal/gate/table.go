@@ -1,0 +1,145 @@
+package gate
+
+// Kind is a kind of operation, and the index of its row in the conflict table.
+type Kind int
+
+// These kinds start through Gate.Begin.
+const (
+	StartMigration Kind = iota
+	AbortMigration
+	Cutover
+	Failover // at a provider node; the subject is the group's UUID
+	Failback // also reported from stored state, until the group is back
+	Decide   // takeover, overwrite or restore, until the decision is recorded
+	Replace  // restore of another group over one that still accepts writes
+	Revert
+	PreviewRevert
+	Move
+	FinishMove // the background retry of a move whose volume has arrived
+	Import
+	CreateVolume
+	ChangeVolume // resize or delete
+	DeleteGroup
+	Freeze // the freeze and thaw hooks of a consistent snapshot
+
+	// These kinds are only reported from stored state, through Gate.Watch.
+	ActiveMigration
+	StoppedCutover // past its point of no return
+	PendingDecision
+	UnfinishedRevert
+	UnfinishedMoveIn  // the volume is here, and its old group still has a copy
+	UnfinishedMoveOut // the volume has left, and its old copy is still here
+
+	numKinds
+)
+
+// row describes one kind of operation. In the texts, {group} stands for the group's name and {subject} for Op.Subject.
+type row struct {
+	state  string // completes a refusal of another operation
+	advice string // how to wait for this operation or cancel it
+
+	blockedBy     []Kind // operations that keep this one from starting
+	blockedBySame []Kind // operations that do so only if they have the same subject
+	stopOnClose   bool   // Gate.Close cancels this operation and waits for it
+}
+
+const (
+	retrySoon    = "try again in a moment"
+	cancelJob    = "wait for it to finish, or cancel it: find it with weir job list, then run weir job cancel JOB"
+	waitForMove  = "the move finishes by itself; wait for it with: weir wait {subject}"
+	moveInFlight = "volume {subject} is moving between groups"
+)
+
+// table is the conflict table. It is not symmetric: a cutover may start during a freeze, because it waits for the thaw hook, but a
+// freeze may not start during a cutover. DeleteGroup blocks every kind without being listed.
+var table = [numKinds]row{
+	StartMigration: {
+		state: "a migration of group {group} is being started", advice: retrySoon,
+		blockedBy: []Kind{StartMigration, ActiveMigration, Move, FinishMove, UnfinishedMoveIn, UnfinishedMoveOut},
+	},
+	AbortMigration: {
+		state: "the migration of group {group} is being aborted", advice: retrySoon,
+		blockedBy: []Kind{Cutover, StoppedCutover},
+	},
+	Cutover: {
+		state: "a cutover of group {group} is running", advice: cancelJob, stopOnClose: true,
+		blockedBy: []Kind{Cutover, AbortMigration, Decide, Replace, Revert, UnfinishedRevert, Import, CreateVolume, ChangeVolume},
+	},
+	Failover: {
+		state: "a failover of group {subject} is running", advice: cancelJob,
+		blockedBySame: []Kind{Failover},
+	},
+	Failback: {
+		state:     "a failback of group {group} is in progress",
+		advice:    "wait for it with: weir migrate failback {group}; or cancel it with: weir migrate failback {group} --stop",
+		blockedBy: []Kind{Cutover, StoppedCutover},
+	},
+	Decide: {
+		state: "a restore, takeover or overwrite of group {group} is being started", advice: retrySoon,
+		blockedBy: []Kind{Cutover},
+	},
+	Replace: {
+		state: "a restore over group {group} is being started", advice: retrySoon,
+		blockedBy: []Kind{Cutover, Move, FinishMove, UnfinishedMoveOut},
+	},
+	Revert: {
+		state: "a revert in group {group} is running", advice: cancelJob,
+		blockedBy: []Kind{Cutover, Revert, Move, FinishMove, UnfinishedMoveIn, UnfinishedMoveOut},
+	},
+	PreviewRevert: {
+		state: "a dry run of a revert in group {group} is running", advice: cancelJob,
+		blockedBy: []Kind{Move, FinishMove, UnfinishedMoveIn, UnfinishedMoveOut},
+	},
+	Move: {
+		state: moveInFlight, advice: cancelJob, stopOnClose: true,
+		blockedBy:     []Kind{StartMigration, ActiveMigration, Failback, Decide, Replace, PendingDecision, Revert, PreviewRevert, UnfinishedRevert},
+		blockedBySame: []Kind{Move, FinishMove, ChangeVolume},
+	},
+	FinishMove: {
+		state: moveInFlight, advice: waitForMove, stopOnClose: true,
+		blockedBy:     []Kind{StartMigration, Revert, PreviewRevert},
+		blockedBySame: []Kind{Move, FinishMove},
+	},
+	Import: {
+		state: "volume {subject} is being imported into group {group}", advice: cancelJob, stopOnClose: true,
+		blockedBy:     []Kind{Cutover},
+		blockedBySame: []Kind{Import},
+	},
+	CreateVolume: {
+		state: "volume {subject} is being created in group {group}", advice: retrySoon,
+		blockedBy:     []Kind{Cutover},
+		blockedBySame: []Kind{Import},
+	},
+	ChangeVolume: {
+		state: "volume {subject} is being resized or deleted", advice: retrySoon,
+		blockedBy:     []Kind{Cutover},
+		blockedBySame: []Kind{Move, FinishMove, UnfinishedMoveIn, UnfinishedMoveOut},
+	},
+	DeleteGroup: {
+		state: "group {group} is being deleted", advice: "check the result with: weir group list",
+		blockedBy: []Kind{StartMigration, ActiveMigration, Failback, PendingDecision, Revert, UnfinishedRevert, Move, FinishMove, UnfinishedMoveOut, Import},
+	},
+	Freeze: {
+		state: "a consistent snapshot of group {group} is being taken", advice: retrySoon,
+		blockedBy: []Kind{Cutover},
+	},
+
+	ActiveMigration: {
+		state:  "a migration of group {group} is active",
+		advice: "finish it with: weir migrate cutover --group {group}; or cancel it with: weir migrate abort --group {group}",
+	},
+	StoppedCutover: {
+		state:  "the cutover of group {group} stopped after its point of no return",
+		advice: "finish it with: weir migrate cutover --group {group}; or take the group back with: weir group takeover {group}",
+	},
+	PendingDecision: {
+		state:  "a restore, takeover or overwrite of group {group} is in progress",
+		advice: "wait for it to finish; its progress is shown by: weir group show {group}",
+	},
+	UnfinishedRevert: {
+		state:  "a revert in group {group} is not finished",
+		advice: "wait for it to finish; if it has stopped, weir status shows how to continue it",
+	},
+	UnfinishedMoveIn:  {state: moveInFlight, advice: waitForMove},
+	UnfinishedMoveOut: {state: moveInFlight, advice: waitForMove},
+}
