@@ -1,5 +1,10 @@
 package api
 
+import (
+	"fmt"
+	"strings"
+)
+
 // The bodies of calls that answer with a list. An object leaves room for paging.
 type (
 	VolumeList struct {
@@ -24,3 +29,11 @@ type (
 		Next  string  `json:"next,omitempty" doc:"cursor of the next page; absent on the last one"`
 	}
 )
+
+// ShortList joins at most the given number of names for a message, and counts the rest.
+func ShortList(names []string, most int) string {
+	if len(names) <= most {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+}

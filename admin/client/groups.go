@@ -7,6 +7,17 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
+// CreateGroup creates an empty group on a gateway.
+func (c *Client) CreateGroup(ctx context.Context, in api.GroupCreate) (api.Group, error) {
+	return Do(ctx, c, calls.CreateGroup, calls.With[api.GroupCreate]{Body: in})
+}
+
+// DeleteGroup removes a group from a gateway. Its recovery points stay at the provider.
+func (c *Client) DeleteGroup(ctx context.Context, group string) error {
+	_, err := Do(ctx, c, calls.DeleteGroup, calls.OfGroup{Group: group})
+	return err
+}
+
 // ChangeGroup changes how a group works; it lasts over restarts.
 func (c *Client) ChangeGroup(ctx context.Context, group string, change api.GroupChange) (api.Group, error) {
 	return Do(ctx, c, calls.ChangeGroup, calls.ToGroup[api.GroupChange]{Group: group, Body: change})

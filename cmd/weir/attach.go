@@ -13,7 +13,9 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/attach"
+	"github.com/weirstor/weir/appliance/hostconfig"
 )
 
 // attachFlags are those of weir volume attach.
@@ -33,9 +35,7 @@ func attachCommand(r *remote) *cobra.Command {
 			"Without --device, it is printed how Linux, QEMU, Windows and ESXi attach the volume.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if f.Device == "" {
-				return calling(r, func(c *cobra.Command, d *client.Client, args []string) (instructions, error) {
-					return instruct(c, d, args[0])
-				}, showInstructions)(c, args)
+				return calling(r, attachInstructions, showInstructions)(c, args)
 			}
 			return f.run(c, r, args[0])
 		},
@@ -135,4 +135,33 @@ func detachCommand() *cobra.Command {
 	}
 	c.Flags().BoolVar(&force, "force", false, "even if it is mounted; what is not written yet is lost")
 	return c
+}
+
+// attachInstructions asks the daemon for the addresses and access rules of VOLUME or VOLUME@POINT.
+func attachInstructions(c *cobra.Command, d *client.Client, args []string) (hostconfig.Instructions, error) {
+	volume, point, isPoint := strings.Cut(args[0], "@")
+	v, err := d.Volume(c.Context(), volume)
+	if err != nil {
+		return hostconfig.Instructions{}, err
+	}
+	access, err := d.Access(c.Context(), volume)
+	if err != nil {
+		return hostconfig.Instructions{}, err
+	}
+	if isPoint {
+		return hostconfig.AttachPoint(args[0], appliance.PointInTarget(point), v, access), nil
+	}
+	return hostconfig.AttachVolume(args[0], v, access), nil
+}
+
+func showInstructions(p *printer, in hostconfig.Instructions) {
+	for i, s := range in.Steps {
+		if i > 0 {
+			p.line("")
+		}
+		p.line("%s", s.On)
+		for _, l := range s.Lines {
+			p.line("    %s", l)
+		}
+	}
 }

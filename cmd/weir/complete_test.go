@@ -52,7 +52,7 @@ func TestEveryCallHasACommand(t *testing.T) {
 		}
 		return text
 	}
-	commands := source("*.go")
+	commands := source("*.go") + source("../../admin/workflow/*.go")
 	used := commands
 	for _, m := range regexp.MustCompile(`(?s)func \(c \*Client\) (\w+).*?\n}\n`).FindAllStringSubmatch(source("../../admin/client/*.go"), -1) {
 		if strings.Contains(commands, "."+m[1]+"(") {

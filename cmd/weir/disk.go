@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
 )
 
 func diskCommand() *cobra.Command {
@@ -51,7 +52,7 @@ func detachDiskCommand(r *remote) *cobra.Command {
 	c.RunE = func(c *cobra.Command, args []string) error {
 		var changed []api.Disk
 		_ = r.do(func(d *client.Client) (err error) { // what keeps this from being known, the detach tells
-			changed, err = conflicts(c.Context(), d, args[0])
+			changed, err = workflow.DiskConflicts(c.Context(), d, args[0])
 			return err
 		})
 		if err := detach(c, args); err != nil {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"strings"
 
@@ -10,12 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
-)
-
-// What --keep of weir disk conflict resolve takes.
-const (
-	keepOurs   = "ours"
-	keepTheirs = "theirs"
+	"github.com/weirstor/weir/admin/workflow"
 )
 
 // conflictCommand is the operator's way out when somebody else has changed a disk.
@@ -35,33 +29,11 @@ func conflictCommand(r *remote) *cobra.Command {
 	c.AddCommand(
 		&cobra.Command{Use: "show [DISK]", Short: "List disks in conflict, with the ranges that were changed", Args: cobra.MaximumNArgs(1),
 			RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) ([]api.Disk, error) {
-				return conflicts(c.Context(), d, strings.Join(args, ""))
+				return workflow.DiskConflicts(c.Context(), d, strings.Join(args, ""))
 			}, showConflicts)},
 		resolve,
 	)
 	return c
-}
-
-// conflicts lists the disks in conflict; with an ID that one, and api.ErrConflict if it is in none.
-func conflicts(ctx context.Context, d *client.Client, id string) ([]api.Disk, error) {
-	all, err := d.Disks(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var out []api.Disk
-	for _, x := range all {
-		switch {
-		case id != "" && x.ID != id:
-		case x.State == api.DiskConflict:
-			out = append(out, x)
-		case id != "":
-			return nil, fmt.Errorf("%w: disk %s is not in conflict, it is %s", api.ErrConflict, x.Place, x.State)
-		}
-	}
-	if id != "" && len(out) == 0 {
-		return nil, fmt.Errorf("%w: disk %q", api.ErrNotFound, id)
-	}
-	return out, nil
 }
 
 func showConflicts(p *printer, list []api.Disk) {
@@ -75,35 +47,15 @@ func showConflicts(p *printer, list []api.Disk) {
 	}
 }
 
-// resolved is what weir disk conflict resolve has done.
-type resolved struct {
-	Disk   api.Disk        `json:"disk"`
-	Keep   string          `json:"keep"`
-	Repair *api.DiskRepair `json:"repair,omitempty"`
-}
-
 func resolveConflict(c *cobra.Command, r *remote, id, keep string) error {
-	if keep != keepOurs && keep != keepTheirs {
+	if keep != workflow.KeepOurs && keep != workflow.KeepTheirs {
 		return fmt.Errorf("%w: --keep is %q, want ours or theirs", api.ErrInvalid, cmp.Or(keep, "missing"))
 	}
 	b := newBar(c.ErrOrStderr(), r.json)
-	done := resolved{Keep: keep}
-	err := r.do(func(d *client.Client) error {
+	var done workflow.Resolution
+	err := r.do(func(d *client.Client) (err error) {
 		defer b.close()
-		list, err := conflicts(c.Context(), d, id)
-		if err != nil {
-			return err
-		}
-		done.Disk = list[0]
-		if keep == keepTheirs {
-			return d.ForceDetachDisk(c.Context(), id)
-		}
-		if done.Disk.Point == (api.Point{}) {
-			return api.Advise(fmt.Errorf("%w: disk %s shows no point that could be written to it again", api.ErrConflict, done.Disk.Place),
-				"%s", done.Disk.WayOut())
-		}
-		rep, err := d.RepairDisk(c.Context(), id, b.report)
-		done.Repair = &rep
+		done, err = workflow.ResolveConflict(c.Context(), d, id, keep, b.report)
 		return err
 	})
 	if err != nil {
@@ -112,7 +64,7 @@ func resolveConflict(c *cobra.Command, r *remote, id, keep string) error {
 	return r.print(c, done, func(p *printer) { showResolved(p, done) })
 }
 
-func showResolved(p *printer, x resolved) {
+func showResolved(p *printer, x workflow.Resolution) {
 	if x.Repair != nil {
 		showRepairs(p, []api.DiskRepair{*x.Repair})
 		return

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -85,18 +84,4 @@ func showFailover(p *printer, f api.Failover) {
 	p.line("  %s", api.ProtectCommand(f.Name, f.Destination()))
 	p.line("after a break-in, shut the old gateway out, or it can take the group back:")
 	p.line("  weir cluster revoke %s", shell.Word(f.Gateway))
-}
-
-// failoverDestination returns the disks that the failover of a group has released.
-func failoverDestination(ctx context.Context, d *client.Client, name string) (api.Migration, error) {
-	list, err := d.Failovers(ctx)
-	if err != nil {
-		return api.Migration{}, err
-	}
-	for _, f := range list {
-		if (f.Name == name || f.ID == name) && f.State == api.FailoverDone {
-			return f.Destination(), nil
-		}
-	}
-	return api.Migration{}, api.Advise(fmt.Errorf("%w: this node has not failed %q over", api.ErrNotFound, name), "weir failover lists the groups")
 }

@@ -35,7 +35,7 @@ func chosenGroup(c *cobra.Command, d *client.Client, args []string) (string, err
 	for _, g := range st.Groups {
 		names = append(names, g.FullName())
 	}
-	return "", api.Advise(fmt.Errorf("%w: there are %d groups: %s", errUsage, len(names), some(names, 8)), "say which one, with --group GROUP")
+	return "", api.Advise(fmt.Errorf("%w: there are %d groups: %s", errUsage, len(names), api.ShortList(names, 8)), "say which one, with --group GROUP")
 }
 
 // namedGroup returns the group that the command line names; "" for none.

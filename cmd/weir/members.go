@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
 )
 
 func clusterTransfer() *cobra.Command {
@@ -20,9 +21,6 @@ func clusterTransfer() *cobra.Command {
 			return d.TransferLead(c.Context(), strings.Join(args, ""))
 		}, showCluster)})
 }
-
-// placementPoll is how long replace waits between two looks.
-const placementPoll = 500 * time.Millisecond
 
 func clusterReplace() *cobra.Command {
 	r := &remote{}
@@ -37,7 +35,9 @@ func clusterReplace() *cobra.Command {
 				if p, err = d.ReplaceNode(c.Context(), args[0], force); err != nil || !wait {
 					return err
 				}
-				p, err = awaitPlacement(c, d, r.json)
+				b := newBar(c.ErrOrStderr(), r.json)
+				defer b.close()
+				p, err = workflow.WaitForPlacement(c.Context(), d, b.report)
 				return err
 			})
 			if err != nil {
@@ -50,26 +50,6 @@ func clusterReplace() *cobra.Command {
 	c.Flags().BoolVar(&force, "force", false, "even though it answers, or too few other nodes have what it stores")
 	c.Flags().BoolVar(&wait, "wait", false, "return when all groups are where they should be")
 	return c
-}
-
-// awaitPlacement returns when no group moves any more.
-func awaitPlacement(c *cobra.Command, d *client.Client, quiet bool) (api.Placement, error) {
-	b := newBar(c.ErrOrStderr(), quiet)
-	defer b.close()
-	most := 0
-	for {
-		p, err := d.Placement(c.Context())
-		if err != nil || len(p.Moving) == 0 {
-			return p, err
-		}
-		most = max(most, len(p.Moving))
-		b.report(api.Progress{What: "groups that move", Done: int64(most - len(p.Moving)), Total: int64(most), Unit: "groups"})
-		select {
-		case <-c.Context().Done():
-			return p, c.Context().Err()
-		case <-time.After(placementPoll):
-		}
-	}
 }
 
 func clusterPlacement() *cobra.Command {

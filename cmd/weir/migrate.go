@@ -1,15 +1,14 @@
 package main
 
 import (
-	"context"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
 )
 
 func migrateCommand() *cobra.Command {
@@ -62,7 +61,7 @@ func startMigrationCommand(r *remote) *cobra.Command {
 			}
 			b := newBar(c.ErrOrStderr(), r.json)
 			defer b.close()
-			return untilFollowing(c.Context(), d, m, b)
+			return workflow.WaitForFirstSync(c.Context(), d, m, b.report)
 		}, showMigration)}
 	f := c.Flags()
 	f.BoolVar(&wait, "wait", false, "return when the destination follows, so that a cutover takes as long as it says; interrupted, the migration goes on")
@@ -71,30 +70,6 @@ func startMigrationCommand(r *remote) *cobra.Command {
 	f.StringVar(&in.Node, "node", "", "that `NODE` (default: one that answers)")
 	f.StringArrayVar(&places, "place", nil, "`VOLUME=PATH`, at that node, of the block device or new file that becomes the volume's disk")
 	return c
-}
-
-// syncPoll is the time between two looks at a first sync.
-const syncPoll = time.Second
-
-// untilFollowing returns the migration when its first sync is over, or when it has ended.
-func untilFollowing(ctx context.Context, d *client.Client, m api.Migration, b *bar) (api.Migration, error) {
-	for m.Sync != nil {
-		for _, x := range m.Sync.Parts {
-			if x.Total > 0 {
-				b.report(api.Progress{What: x.Text() + ", " + x.Time.Text(), Done: x.Done, Total: x.Total, Unit: "bytes"})
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return m, fmt.Errorf("%w: %w; the migration goes on", api.ErrTimeout, ctx.Err())
-		case <-time.After(syncPoll):
-		}
-		var err error
-		if m, err = d.Migration(ctx, m.Group); err != nil {
-			return m, err
-		}
-	}
-	return m, nil
 }
 
 func showMigration(p *printer, m api.Migration) {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +13,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
 )
 
 // orMoment gives a command for VOLUME@POINT a second form, --group A,B NAME, which run carries out.
@@ -99,7 +99,7 @@ func deleteMoment(r *remote) func(*cobra.Command, []string) error {
 
 // serveMoment makes a clone of each point, or none.
 func serveMoment(r *remote, in *api.CloneCreate) func(*cobra.Command, []string) error {
-	return calling(r, func(c *cobra.Command, d *client.Client, args []string) (made []api.Clone, err error) {
+	return calling(r, func(c *cobra.Command, d *client.Client, args []string) ([]api.Clone, error) {
 		if c.Flag("place").Changed {
 			return nil, fmt.Errorf("%w: --place is for the point of one group, VOLUME@POINT", errUsage)
 		}
@@ -107,21 +107,7 @@ func serveMoment(r *remote, in *api.CloneCreate) func(*cobra.Command, []string) 
 		if err != nil {
 			return nil, err
 		}
-		for _, p := range slices.DeleteFunc(m.Points, func(p api.Snapshot) bool { return len(p.Volumes) == 0 }) {
-			one := api.CloneCreate{Group: p.GroupID, Point: args[0], Writable: in.Writable}
-			if in.Name != "" {
-				one.Name = in.Name + "-" + p.Group
-			}
-			clone, err := d.CreateClone(c.Context(), one)
-			if err != nil {
-				for _, x := range made {
-					err = errors.Join(err, d.DeleteClone(context.WithoutCancel(c.Context()), x.Name, false))
-				}
-				return nil, err
-			}
-			made = append(made, clone)
-		}
-		return made, nil
+		return workflow.CloneMoment(c.Context(), d, m, api.CloneCreate{Point: args[0], Name: in.Name, Writable: in.Writable})
 	}, showClones)
 }
 

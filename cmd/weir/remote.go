@@ -111,3 +111,12 @@ func remoteCommand(r *remote, c *cobra.Command) *cobra.Command {
 	r.flags(c)
 	return c
 }
+
+// other returns the settings for a second daemon, given as a context or an address, with the same credentials flags.
+func (r *remote) other(daemon string) *remote {
+	o := &remote{token: r.token, ca: r.ca, fingerprint: r.fingerprint, context: daemon}
+	if strings.Contains(daemon, ":") {
+		o.context, o.admin = "", daemon
+	}
+	return o
+}

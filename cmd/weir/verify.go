@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
 )
 
 func verifyCommand() *cobra.Command {
@@ -18,12 +19,12 @@ func verifyCommand() *cobra.Command {
 		Use: "verify [VOLUME]", Short: "Compare volumes on both sides, and their disks, byte for byte by hash", Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			b := newBar(c.ErrOrStderr(), r.json)
-			var v verified
+			var v workflow.Verification
 			err := r.do(func(d *client.Client) (err error) {
 				defer b.close()
 				v.VerifyResult, err = verifyChosen(c, d, args, b.report)
 				if err == nil && repair {
-					err = v.repair(c.Context(), d, b.report)
+					err = v.Repair(c.Context(), d, b.report)
 				}
 				return err
 			})

@@ -1,21 +1,16 @@
 package main
 
 import (
-	"context"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
 )
-
-// waitsAtOnce bounds the calls of one weir wait, below what the daemon takes from one caller.
-const waitsAtOnce = 16
 
 func waitCommand() *cobra.Command {
 	r := &remote{}
@@ -28,7 +23,7 @@ func waitCommand() *cobra.Command {
 		}
 		b := newBar(c.ErrOrStderr(), r.json)
 		defer b.close()
-		return waitForOne(c.Context(), d, volume, limit, b.report)
+		return workflow.WaitForVolume(c.Context(), d, volume, limit, b.report)
 	}, showWaited)
 	many := calling(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.WaitResult, error) {
 		volumes, err := awaitedVolumes(c, d)
@@ -37,7 +32,7 @@ func waitCommand() *cobra.Command {
 		}
 		b := newBar(c.ErrOrStderr(), r.json)
 		defer b.close()
-		return waitForAll(c.Context(), d, volumes, limit, b)
+		return workflow.WaitForVolumes(c.Context(), d, volumes, limit, b.report)
 	}, func(p *printer, list []api.WaitResult) {
 		for _, w := range list {
 			showWaited(p, w)
@@ -85,52 +80,6 @@ func awaitedVolumes(c *cobra.Command, d *client.Client) (volumes []string, err e
 		}
 	}
 	return volumes, err
-}
-
-// waitForOne waits for a volume. A wait that ends on this side gets no reason from the daemon, so its error tells what that reported last.
-func waitForOne(ctx context.Context, d *client.Client, volume string, limit time.Duration, report func(api.Progress)) (api.WaitResult, error) {
-	var last string
-	w, err := d.Wait(ctx, volume, limit, func(p api.Progress) {
-		last = p.What
-		report(p)
-	})
-	if err != nil && ctx.Err() != nil && last != "" {
-		err = fmt.Errorf("%w: %s", err, last)
-	}
-	return w, err
-}
-
-// waitForAll waits for volumes side by side, within one limit for all; its error names those that are not through.
-func waitForAll(ctx context.Context, d *client.Client, volumes []string, limit time.Duration, b *bar) ([]api.WaitResult, error) {
-	if limit > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, limit, fmt.Errorf("not done after %v", limit))
-		defer cancel()
-	}
-	results, errs := make([]api.WaitResult, len(volumes)), make([]error, len(volumes))
-	var done atomic.Int64
-	var work errgroup.Group
-	work.SetLimit(waitsAtOnce)
-	for i, name := range volumes {
-		work.Go(func() error {
-			if results[i], errs[i] = waitForOne(ctx, d, name, 0, func(api.Progress) {}); errs[i] != nil {
-				return fmt.Errorf("%s: %w", name, errs[i])
-			}
-			b.report(api.Progress{What: "volumes", Done: done.Add(1), Total: int64(len(volumes)), Unit: "volumes"})
-			return nil
-		})
-	}
-	first := work.Wait()
-	if first == nil {
-		return results, nil
-	}
-	var left []string
-	for i, err := range errs {
-		if err != nil {
-			left = append(left, volumes[i])
-		}
-	}
-	return nil, fmt.Errorf("%d of %d volumes are not through (%s); %w", len(left), len(volumes), some(left, 8), first)
 }
 
 func showWaited(p *printer, w api.WaitResult) {

@@ -1,4 +1,4 @@
-package main
+package hostconfig
 
 import (
 	"encoding/xml"
@@ -22,8 +22,8 @@ func TestDomainKeepsText(t *testing.T) {
 	}
 	anywhere := strings.NewReplacer("-accel kvm -cpu host", "-S -nodefaults -display none -monitor stdio", "direct=on", "direct=off", "-nic user,model=virtio-net-pci", "")
 	for _, overlay := range []string{"", dir} {
-		o := domainOptions{name: odd, memory: 16 << 20, cpus: 1, overlay: overlay}
-		c := exec.CommandContext(t.Context(), "sh", "-ec", strings.Join(append(o.makeOverlays(places), anywhere.Replace(o.commandLine(places))), "\n"))
+		o := Machine{Name: odd, MemoryBytes: 16 << 20, CPUs: 1, OverlayDir: overlay}
+		c := exec.CommandContext(t.Context(), "sh", "-ec", strings.Join(append(o.OverlayCommands(places), anywhere.Replace(o.commandLine(places))), "\n"))
 		c.Stdin = strings.NewReader("info name\ninfo block\nquit\n")
 		b, err := c.CombinedOutput()
 		if out := strings.ReplaceAll(string(b), "\r", ""); err != nil || !strings.Contains(out, "\n"+odd+"\n") || !strings.Contains(out, places[0]+" (") {
@@ -31,14 +31,14 @@ func TestDomainKeepsText(t *testing.T) {
 		}
 	}
 	var d domainXML
-	text, err := (&domainOptions{name: odd}).domain(places)
+	text, err := (&Machine{Name: odd}).domain(places)
 	if err != nil || xml.Unmarshal([]byte(text), &d) != nil || d.Name != odd || d.Disks[0].Source.File != places[0] {
 		t.Errorf("%v\n%s", err, text)
 	}
 }
 
 func TestDomainOverTLS(t *testing.T) {
-	o, places := domainOptions{name: "web"}, []string{"nbds://p1.example/web@cutover-1"}
+	o, places := Machine{Name: "web"}, []string{"nbds://p1.example/web@cutover-1"}
 	text, err := o.domain(places)
 	if line := o.commandLine(places); err != nil || !strings.Contains(text, `tls="yes"`) || !strings.Contains(line, tlsObject) || !strings.Contains(line, tlsOption) {
 		t.Errorf("%v\n%s\n%s", err, text, line)

@@ -1,4 +1,4 @@
-package main
+package hostconfig
 
 import (
 	"errors"
@@ -20,11 +20,11 @@ func TestDomainIsValid(t *testing.T) {
 	testenv.Need(t, "xmllint")
 	disks := api.Migration{Disks: []api.MigrationDisk{{Place: "/var/lib/vm/a,b.img"}, {Place: "/dev/vg/web"}, {Place: "nbd://10.0.0.5/x"},
 		{Place: "nbd+unix:///x?socket=/run/x.sock"}}}
-	for name, o := range map[string]domainOptions{
-		"plain":   {name: "web", memory: 4 << 30, cpus: 2},
-		"overlay": {name: "web", memory: 4 << 30, cpus: 2, overlay: "/srv/trial"},
+	for name, o := range map[string]Machine{
+		"plain":   {Name: "web", MemoryBytes: 4 << 30, CPUs: 2},
+		"overlay": {Name: "web", MemoryBytes: 4 << 30, CPUs: 2, OverlayDir: "/srv/trial"},
 	} {
-		text, err := o.describe(disks)
+		text, err := o.DomainXML(Disks(disks))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -47,21 +47,21 @@ func TestDomainOverlay(t *testing.T) {
 	if err := os.WriteFile(disk, []byte(strings.Repeat("before--", 8192)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	o := domainOptions{name: "web", memory: 1 << 30, cpus: 1, overlay: dir, qemu: true}
+	o := Machine{Name: "web", MemoryBytes: 1 << 30, CPUs: 1, OverlayDir: dir}
 	m := api.Migration{Disks: []api.MigrationDisk{{Place: disk}}}
-	text, err := o.describe(m)
+	text, err := o.CommandLine(Disks(m))
 	if err != nil || !strings.Contains(text, "driver=qcow2,node-name=disk0,file.driver=file,file.filename="+dir+"/web-0.qcow2") {
 		t.Fatalf("%v: %s", err, text)
 	}
-	script := strings.Join(o.makeOverlays(placesOf(m)), "\n") + "\nqemu-io -f qcow2 -c 'write -P 7 0 4k' '" + o.overlayOf(0) + "'"
+	script := strings.Join(o.OverlayCommands(Disks(m)), "\n") + "\nqemu-io -f qcow2 -c 'write -P 7 0 4k' '" + o.overlayPath(0) + "'"
 	if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	if b, err := os.ReadFile(disk); err != nil || string(b) != strings.Repeat("before--", 8192) {
 		t.Errorf("the disk was written to, or %v", err)
 	}
-	o.overlay = "trial"
-	if _, err := o.describe(m); err == nil {
+	o.OverlayDir = "trial"
+	if _, err := o.CommandLine(Disks(m)); err == nil {
 		t.Error("a relative folder is taken")
 	}
 }
@@ -94,19 +94,19 @@ func TestCommandLineStarts(t *testing.T) {
 	plain := api.Migration{Disks: []api.MigrationDisk{{Place: disk}}}
 	clone := api.Migration{Clone: &api.MigrationClone{Volumes: []api.MigrationCloneVolume{{Attach: api.Attach{NBD: "nbd+unix:///v@test?socket=" + socket}}}}}
 	for name, x := range map[string]struct {
-		o domainOptions
+		o Machine
 		m api.Migration
 	}{
-		"disk":    {domainOptions{name: "web", memory: 64 << 20, cpus: 1, qemu: true}, plain},
-		"overlay": {domainOptions{name: "web", memory: 64 << 20, cpus: 1, qemu: true, overlay: dir}, plain},
-		"clone":   {domainOptions{name: "web", memory: 64 << 20, cpus: 1, qemu: true}, clone},
+		"disk":    {Machine{Name: "web", MemoryBytes: 64 << 20, CPUs: 1}, plain},
+		"overlay": {Machine{Name: "web", MemoryBytes: 64 << 20, CPUs: 1, OverlayDir: dir}, plain},
+		"clone":   {Machine{Name: "web", MemoryBytes: 64 << 20, CPUs: 1}, clone},
 	} {
-		text, err := x.o.describe(x.m)
+		text, err := x.o.CommandLine(Disks(x.m))
 		if err != nil {
 			t.Fatal(err)
 		}
 		text = strings.Replace(text, "-accel kvm -cpu host", "-accel tcg", 1) + " -display none -S -monitor stdio"
-		c := exec.Command("sh", "-ec", strings.Join(append(x.o.makeOverlays(placesOf(x.m)), text), "\n"))
+		c := exec.Command("sh", "-ec", strings.Join(append(x.o.OverlayCommands(Disks(x.m)), text), "\n"))
 		c.Stdin = strings.NewReader("info block\nquit\n")
 		if out, err := c.CombinedOutput(); err != nil || !strings.Contains(string(out), "disk0") {
 			t.Errorf("%s: %v: %s\n%s", name, err, out, text)

@@ -1,4 +1,4 @@
-package main
+package hostconfig
 
 import (
 	"encoding/xml"
@@ -10,7 +10,7 @@ import (
 )
 
 func TestDomain(t *testing.T) {
-	o := domainOptions{name: "it's", memory: 1 << 30, cpus: 2}
+	o := Machine{Name: "it's", MemoryBytes: 1 << 30, CPUs: 2}
 	disks := api.Migration{Disks: []api.MigrationDisk{{Place: "/var/lib/vm/a,b.img"}, {Place: "/dev/vg/web"}, {Place: "nbd+unix:///x?socket=/run/x.sock"}}}
 	served := &api.MigrationClone{Volumes: []api.MigrationCloneVolume{{Volume: "v", Place: "/srv/v.img", Attach: api.Attach{NBD: "nbd://10.0.0.5:10810/v@cutover-1"}}}}
 	for _, x := range []struct {
@@ -22,7 +22,7 @@ func TestDomain(t *testing.T) {
 		{api.Migration{Clone: served}, []string{`protocol="nbd" name="v@cutover-1"`, `<host name="10.0.0.5" port="10810">`}},
 		{api.Migration{Clone: &api.MigrationClone{Filled: true, Volumes: served.Volumes}}, []string{`file="/srv/v.img"`}},
 	} {
-		got, err := o.describe(x.m)
+		got, err := o.DomainXML(Disks(x.m))
 		if err != nil || xml.Unmarshal([]byte(got), new(domainXML)) != nil {
 			t.Fatalf("%v: %s", err, got)
 		}
@@ -32,8 +32,7 @@ func TestDomain(t *testing.T) {
 			}
 		}
 	}
-	o.qemu = true
-	got, err := o.describe(disks)
+	got, err := o.CommandLine(Disks(disks))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +45,7 @@ func TestDomain(t *testing.T) {
 	if err := exec.Command("sh", "-n", "-c", got).Run(); err != nil {
 		t.Errorf("the command line is none: %v\n%s", err, got)
 	}
-	if _, err := o.describe(api.Migration{}); err == nil {
+	if _, err := o.CommandLine(Disks(api.Migration{})); err == nil {
 		t.Error("a machine without disks")
 	}
 }

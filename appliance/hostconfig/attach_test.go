@@ -1,4 +1,4 @@
-package main
+package hostconfig
 
 import (
 	"os"
@@ -15,9 +15,9 @@ func TestDiskForLibvirtIsValid(t *testing.T) {
 	testenv.Need(t, "virt-xml-validate")
 	testenv.Need(t, "xmllint")
 	for _, uri := range []string{"nbd://10.0.0.5:10809/v", "nbds://gw.example:1/v", "nbd+unix:///v?socket=/run/a%20b%26c"} {
-		w := way{export: "v@p", isPart: true, blockSize: 4096}
+		w := attachment{export: "v@p", isPoint: true, blockSize: 4096}
 		disk := strings.Join(w.libvirt(uri, strings.HasPrefix(uri, "nbds")).Lines, "\n")
-		o := domainOptions{name: "web", memory: 1 << 30, cpus: 1}
+		o := Machine{Name: "web", MemoryBytes: 1 << 30, CPUs: 1}
 		text, err := o.domain(nil)
 		if err != nil || !strings.Contains(disk, `<reconnect delay="300">`) {
 			t.Fatalf("%v: %s", err, disk)

@@ -1,0 +1,162 @@
+package workflow
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// Observer reads the state of a daemon.
+type Observer interface {
+	Status(ctx context.Context) (api.Status, error)
+	Events(ctx context.Context, event func(api.Event), state func(api.Status)) error
+}
+
+// Decider is a gateway that takes decisions about its groups.
+type Decider interface {
+	Observer
+	CreateGroup(ctx context.Context, in api.GroupCreate) (api.Group, error)
+	DeleteGroup(ctx context.Context, group string) error
+	DecideGroup(ctx context.Context, group string, in api.GroupAct) (api.GroupDecision, error)
+}
+
+// Decision is a restore, takeover or overwrite that a gateway has accepted.
+type Decision struct {
+	gateway  Observer
+	before   incarnation
+	accepted api.GroupDecision
+}
+
+// Decide sends a decision about the named group. st must be the gateway's status from just before the call. For a restore from
+// another group, Decide creates the group if it does not exist, and deletes it again if the gateway refuses the decision.
+func Decide(ctx context.Context, d Decider, st api.Status, name string, in api.GroupAct) (*Decision, error) {
+	g, err := st.Group(name)
+	created := errors.Is(err, api.ErrNotFound) && in.From != ""
+	if created {
+		g, err = d.CreateGroup(ctx, api.GroupCreate{Name: name})
+	}
+	if err != nil {
+		return nil, err
+	}
+	accepted, err := d.DecideGroup(ctx, name, in)
+	if err != nil {
+		if created {
+			_ = d.DeleteGroup(ctx, name) // at worst, an empty group remains
+		}
+		return nil, err
+	}
+	return &Decision{gateway: d, before: incarnationOf(st, g), accepted: accepted}, nil
+}
+
+// Wait returns the group once the gateway has reopened it and it replicates, or an error that says why it does not. It calls report
+// for each new stage and for each progress update.
+func (d *Decision) Wait(ctx context.Context, report func(Stage)) (api.Group, error) {
+	return awaitDecision(ctx, d.gateway, d.before, d.accepted, report)
+}
+
+// namesake returns the NAME of GATEWAY/NAME if a restore from there can go into the group of that name without replacing other servers.
+func RestoreTarget(st api.Status, from string) string {
+	_, name, _ := strings.Cut(from, "/")
+	if g, err := st.Group(name); err == nil && len(g.Volumes) > 0 && from != st.Node+"/"+name && (g.Elsewhere == nil || g.Elsewhere.From != from) {
+		return ""
+	}
+	return name
+}
+
+// opening is a group from one start or decision to the next.
+type incarnation struct {
+	group string // its name: a restore changes its UUID
+	at    time.Time
+}
+
+// openingOf takes the daemon's start where that tells no other: the released one starts anew as a whole.
+func incarnationOf(st api.Status, g api.Group) incarnation {
+	if g.Opened.IsZero() {
+		return incarnation{g.Name, st.Started}
+	}
+	return incarnation{g.Name, g.Opened}
+}
+
+// lasts reports whether st still shows this opening.
+func (o incarnation) isCurrent(st api.Status) bool {
+	g, err := st.Group(o.group)
+	return err == nil && incarnationOf(st, g).at.Equal(o.at)
+}
+
+const decisionPoll = 200 * time.Millisecond
+
+// stage is what is being done for a decision.
+type Stage struct {
+	Text     string // "": nothing any more
+	Progress *api.Progress
+}
+
+// carriedOut returns the group when it was opened anew and follows the cluster, or why it does not. say is told
+// of each new stage, and how far it is.
+func awaitDecision(ctx context.Context, d Observer, before incarnation, decision api.GroupDecision, report func(Stage)) (api.Group, error) {
+	tick := time.NewTicker(decisionPoll)
+	defer tick.Stop()
+	last := ""
+	for {
+		g, now, err := pollDecision(ctx, d, before, decision)
+		if err != nil || now.Text == "" {
+			return g, err
+		}
+		if now.Text != last || now.Progress != nil {
+			report(now)
+			last = now.Text
+		}
+		select {
+		case <-ctx.Done():
+			return g, fmt.Errorf("%w: %w: %s", api.ErrTimeout, ctx.Err(), now.Text)
+		case <-tick.C:
+		}
+	}
+}
+
+// notRestored is why a restore has failed, by the event of the opening that began at started.
+func restoreError(ctx context.Context, d Observer, group string, started time.Time) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	why := api.Advise(fmt.Errorf("%w: group %s was not restored", api.ErrConflict, group), "weir events says why")
+	_ = d.Events(ctx, func(e api.Event) { // it ends with ctx
+		if e.Kind == "group.restore_failed" && cmp.Or(e.Group, group) == group && !e.Time.Before(started) {
+			why = fmt.Errorf("%w: %s", api.ErrConflict, e.Text)
+			cancel()
+		}
+	}, nil)
+	return why
+}
+
+// outcome looks once; what is still being done is a stage with a text.
+func pollDecision(ctx context.Context, d Observer, before incarnation, decision api.GroupDecision) (g api.Group, now Stage, err error) {
+	st, err := d.Status(ctx)
+	switch {
+	case errors.Is(err, api.ErrUnavailable):
+		return g, Stage{Text: "the gateway starts anew"}, nil
+	case err != nil:
+		return g, now, err
+	case before.isCurrent(st):
+		return g, Stage{Text: "the connections of its hosts end"}, nil
+	case st.Health.State == api.HealthStarting || len(st.Groups) == 0:
+		return g, Stage{cmp.Or(st.Health.Reason, "the gateway starts"), st.Health.Progress}, nil
+	}
+	switch g, err = st.Group(before.group); {
+	case err != nil:
+		return g, now, err
+	case g.Health.State == api.HealthStarting:
+		return g, Stage{cmp.Or(g.Health.Reason, "the group is being opened"), g.Health.Progress}, nil
+	case g.Replication == "fenced" || g.Replication == "blocked" || g.Replication == "stopped":
+		return g, now, api.Advise(fmt.Errorf("%w: group %s: %s", api.ErrConflict, g.Name, g.Error), "%s", cmp.Or(g.Health.Action, st.Health.Action))
+	case decision.Act == api.ActRestore && g.ID != decision.Group:
+		return g, now, restoreError(ctx, d, g.Name, incarnationOf(st, g).at)
+	case g.Deciding != "":
+		return g, Stage{"the group is being brought together with the cluster's", g.DecidingProgress}, nil
+	}
+	return g, now, nil
+}

@@ -1,0 +1,111 @@
+package workflow
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// DiskManager lists, repairs and detaches standby disks.
+type DiskManager interface {
+	Disks(ctx context.Context) ([]api.Disk, error)
+	RepairDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskRepair, error)
+	ForceDetachDisk(ctx context.Context, id string) error
+}
+
+// conflicts lists the disks in conflict; with an ID that one, and api.ErrConflict if it is in none.
+func DiskConflicts(ctx context.Context, d DiskManager, id string) ([]api.Disk, error) {
+	all, err := d.Disks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var out []api.Disk
+	for _, x := range all {
+		switch {
+		case id != "" && x.ID != id:
+		case x.State == api.DiskConflict:
+			out = append(out, x)
+		case id != "":
+			return nil, fmt.Errorf("%w: disk %s is not in conflict, it is %s", api.ErrConflict, x.Place, x.State)
+		}
+	}
+	if id != "" && len(out) == 0 {
+		return nil, fmt.Errorf("%w: disk %q", api.ErrNotFound, id)
+	}
+	return out, nil
+}
+
+// verified is what verify has found and, with --repair, done.
+type Verification struct {
+	api.VerifyResult
+	Repairs []api.DiskRepair `json:"repairs,omitempty"`
+}
+
+// repair repairs the disks that differ. Equal says then how it is afterwards.
+func (v *Verification) Repair(ctx context.Context, d DiskManager, report func(api.Progress)) error {
+	equal := true
+	for _, x := range v.Volumes {
+		equal = equal && x.Equal
+	}
+	for _, x := range v.Disks {
+		if x.Equal {
+			continue
+		}
+		r, err := d.RepairDisk(ctx, x.Disk.ID, report)
+		if err != nil {
+			return err
+		}
+		v.Repairs = append(v.Repairs, r)
+		equal = equal && repaired(r)
+	}
+	v.Equal = equal
+	return nil
+}
+
+// repaired reports whether the disk is equal to its point now.
+func repaired(r api.DiskRepair) bool {
+	if r.After != nil {
+		return r.After.Equal
+	}
+	return r.Found.Equal
+}
+
+// The sides of a conflict on a standby disk.
+const (
+	KeepOurs   = "ours"   // the recovery point that the disk should hold
+	KeepTheirs = "theirs" // the content that another writer has left on the disk
+)
+
+// Resolution is the outcome of ResolveConflict.
+type Resolution struct {
+	Disk   api.Disk        `json:"disk"`
+	Keep   string          `json:"keep"`
+	Repair *api.DiskRepair `json:"repair,omitempty"`
+}
+
+// ResolveConflict ends the conflict on a standby disk. With KeepOurs it rewrites the changed ranges, and with KeepTheirs it detaches
+// the disk and leaves its content as it is.
+func ResolveConflict(ctx context.Context, d DiskManager, id, keep string, report func(api.Progress)) (Resolution, error) {
+	if keep != KeepOurs && keep != KeepTheirs {
+		return Resolution{}, fmt.Errorf("%w: keep is %q, want ours or theirs", api.ErrInvalid, keep)
+	}
+	list, err := DiskConflicts(ctx, d, id)
+	if err != nil {
+		return Resolution{}, err
+	}
+	if len(list) == 0 {
+		return Resolution{}, fmt.Errorf("%w: disk %q", api.ErrNotFound, id)
+	}
+	done := Resolution{Disk: list[0], Keep: keep}
+	if keep == KeepTheirs {
+		return done, d.ForceDetachDisk(ctx, id)
+	}
+	if done.Disk.Point == (api.Point{}) {
+		return done, api.Advise(fmt.Errorf("%w: disk %s shows no point that could be written to it again", api.ErrConflict, done.Disk.Place),
+			"%s", done.Disk.WayOut())
+	}
+	repair, err := d.RepairDisk(ctx, id, report)
+	done.Repair = &repair
+	return done, err
+}

@@ -1,0 +1,197 @@
+package workflow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// Returner is the gateway that a group returns to.
+type Returner interface {
+	Observer
+	StartFailback(ctx context.Context, group string, in api.FailbackStart) (api.Failback, error)
+	Failback(ctx context.Context, group string) (api.Failback, error)
+}
+
+// Source is the gateway that serves a group now and hands it over.
+type Source interface {
+	MigrationReader
+	Status(ctx context.Context) (api.Status, error)
+	StartMigration(ctx context.Context, group string, in api.MigrationStart) (api.Migration, error)
+	Cutover(ctx context.Context, group string, report func(api.Progress)) (api.Migration, error)
+}
+
+// FailbackOptions say how a group returns.
+type FailbackOptions struct {
+	// Source, if not nil, is asked to hand the group over as soon as the gateway has caught up. Otherwise an operator must do that.
+	Source Source
+	// Lost means that the gateway serving the group is gone, so the group returns at its newest recovery point.
+	Lost bool
+}
+
+// FailbackResult is the outcome of a failback.
+type FailbackResult struct {
+	Failback *api.Failback `json:"failback,omitempty"` // the last state that was seen
+	Group    *api.Group    `json:"group,omitempty"`    // set once the group is back
+	Downtime float64       `json:"downtime_seconds,omitempty"`
+}
+
+// Failback drives a failback that has started. It is not safe for concurrent use.
+type Failback struct {
+	gateway     Returner
+	source      Source // nil if an operator hands the group over
+	group       string
+	gatewayName string
+	before      incarnation // of the group at the gateway, before the failback
+	report      func(Stage)
+
+	state         api.Failback
+	lastText      string    // the text that was reported last
+	handoverBegan time.Time // zero until the handover is requested
+	handoverFrom  string    // the gateway that was asked to hand over
+}
+
+// StartFailback starts the failback of a group, or joins one that is running. The gateway then fetches the data by itself; only the
+// handover needs a caller of Wait.
+func StartFailback(ctx context.Context, gateway Returner, group string, opt FailbackOptions) (*Failback, error) {
+	st, err := gateway.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	g, err := st.Group(group)
+	if err != nil {
+		return nil, err
+	}
+	state, err := gateway.StartFailback(ctx, group, api.FailbackStart{Lost: opt.Lost})
+	if err == nil && opt.Source != nil {
+		err = checkSource(ctx, opt.Source, state)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &Failback{gateway: gateway, source: opt.Source, group: group, gatewayName: st.Node, before: incarnationOf(st, g), state: state}, nil
+}
+
+// State returns the state that the gateway reported last.
+func (fb *Failback) State() api.Failback { return fb.state }
+
+// wait returns when the group is back and follows.
+func (fb *Failback) Wait(ctx context.Context, report func(Stage)) (FailbackResult, error) {
+	tick := time.NewTicker(decisionPoll)
+	defer tick.Stop()
+	fb.report = report
+	for {
+		reopened, err := fb.poll(ctx)
+		if err != nil {
+			return FailbackResult{Failback: &fb.state}, err
+		}
+		if reopened {
+			break
+		}
+		select {
+		case <-ctx.Done():
+			return FailbackResult{Failback: &fb.state}, fmt.Errorf("%w: %w; the gateway goes on", api.ErrTimeout, ctx.Err())
+		case <-tick.C:
+		}
+	}
+	g, err := awaitDecision(ctx, fb.gateway, fb.before, api.GroupDecision{Act: api.ActRestore, Group: fb.state.Group}, func(s Stage) { fb.reportText(s.Text) })
+	out := FailbackResult{Failback: &fb.state, Group: &g}
+	if !fb.handoverBegan.IsZero() {
+		out.Downtime = time.Since(fb.handoverBegan).Seconds()
+	}
+	return out, err
+}
+
+// look does what is to be done now; gone: the group is being opened anew, or was.
+func (fb *Failback) poll(ctx context.Context) (reopened bool, err error) {
+	f, err := fb.gateway.Failback(ctx, fb.group)
+	switch {
+	case errors.Is(err, api.ErrUnavailable):
+		return true, nil
+	case errors.Is(err, api.ErrNotFound):
+		st, serr := fb.gateway.Status(ctx)
+		if serr == nil && fb.before.isCurrent(st) {
+			return false, fmt.Errorf("%w: the failback was stopped", api.ErrConflict)
+		}
+		return true, nil
+	case err != nil:
+		return false, err
+	}
+	fb.state = f
+	switch f.State {
+	case api.FailbackFailed:
+		return false, fmt.Errorf("%w: %s", api.ErrConflict, f.Error)
+	case api.FailbackFilling:
+		fb.report(Stage{Progress: &api.Progress{What: "comparing with point " + fmt.Sprint(f.Head.End), Done: f.Done, Total: f.Total, Unit: "bytes"}})
+	case api.FailbackFollowing:
+		return false, fb.handleFollowing(ctx, f)
+	}
+	if f.Error != "" {
+		fb.reportText(f.Error)
+	}
+	return false, nil
+}
+
+// following has the group handed over, or says how.
+func (fb *Failback) handleFollowing(ctx context.Context, f api.Failback) error {
+	switch {
+	case f.Error != "":
+		fb.reportText(f.Error)
+	case !fb.handoverBegan.IsZero() && f.Holder != fb.handoverFrom && f.Holder != fb.gatewayName:
+		return api.Advise(fmt.Errorf("%w: gateway %s has taken the group that %s handed over", api.ErrConflict, f.Holder, fb.handoverFrom),
+			"this gateway follows it now; give the command again with the address of %s", f.Holder)
+	case fb.source == nil:
+		fb.reportText(fmt.Sprintf("following gateway %s; when the server may stop, run there: weir migrate start%s --handover, weir migrate cutover%[2]s",
+			f.Holder, api.GroupArgument(fb.before.group)))
+	case fb.handoverBegan.IsZero() && f.Rounds > 0:
+		fb.reportText("gateway " + f.Holder + " hands the group over")
+		fb.handoverBegan, fb.handoverFrom = time.Now(), f.Holder
+		if err := handOver(ctx, fb.source, f.Group); err != nil {
+			return fmt.Errorf("handing over at gateway %s: %w", f.Holder, err)
+		}
+		_, _ = fb.gateway.StartFailback(ctx, fb.group, api.FailbackStart{}) // look at once; it looks by itself too
+	}
+	return nil
+}
+
+func (fb *Failback) reportText(text string) {
+	if text != "" && text != fb.lastText {
+		fb.lastText = text
+		fb.report(Stage{Text: text})
+	}
+}
+
+// hasGroup returns an error unless a gateway has the group that comes back: each has a group of the same name, and another one's
+// would be taken from its hosts.
+func checkSource(ctx context.Context, source Source, f api.Failback) error {
+	st, err := source.Status(ctx)
+	if err != nil {
+		return err
+	}
+	for _, g := range st.Groups {
+		if g.ID == f.Group {
+			return nil
+		}
+	}
+	return api.Advise(fmt.Errorf("%w: gateway %s does not have group %s", api.ErrConflict, st.Node, f.Group),
+		"name the gateway that goes on with it, %s; the failback has begun, and goes on", f.Holder)
+}
+
+// handOver cuts the group with this UUID over to nobody in particular; a handover that was begun is finished.
+func handOver(ctx context.Context, source Source, group string) error {
+	m, err := source.Migration(ctx, group)
+	switch {
+	case errors.Is(err, api.ErrNotFound), err == nil && (m.State == "done" || m.State == "aborted"):
+		_, err = source.StartMigration(ctx, group, api.MigrationStart{Handover: true})
+	case err == nil && !m.Handover:
+		return api.Advise(fmt.Errorf("%w: another migration is active there", api.ErrConflict), "end it there first: weir migrate abort")
+	}
+	if err != nil {
+		return err
+	}
+	_, err = source.Cutover(ctx, group, nil)
+	return err
+}

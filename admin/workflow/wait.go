@@ -1,0 +1,121 @@
+package workflow
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// VolumeWaiter waits for the replication of a volume.
+type VolumeWaiter interface {
+	Wait(ctx context.Context, volume string, limit time.Duration, report func(api.Progress)) (api.WaitResult, error)
+}
+
+// waitsAtOnce bounds the calls of one weir wait, below what the daemon takes from one caller.
+const concurrentWaitsMax = 16
+
+// waitForOne waits for a volume. A wait that ends on this side gets no reason from the daemon, so its error tells what that reported last.
+func WaitForVolume(ctx context.Context, d VolumeWaiter, volume string, limit time.Duration, report func(api.Progress)) (api.WaitResult, error) {
+	var last string
+	w, err := d.Wait(ctx, volume, limit, func(p api.Progress) {
+		last = p.What
+		report(p)
+	})
+	if err != nil && ctx.Err() != nil && last != "" {
+		err = fmt.Errorf("%w: %s", err, last)
+	}
+	return w, err
+}
+
+// waitForAll waits for volumes side by side, within one limit for all; its error names those that are not through.
+func WaitForVolumes(ctx context.Context, d VolumeWaiter, volumes []string, limit time.Duration, report func(api.Progress)) ([]api.WaitResult, error) {
+	if limit > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, limit, fmt.Errorf("not done after %v", limit))
+		defer cancel()
+	}
+	results, errs := make([]api.WaitResult, len(volumes)), make([]error, len(volumes))
+	var done atomic.Int64
+	var work errgroup.Group
+	work.SetLimit(concurrentWaitsMax)
+	for i, name := range volumes {
+		work.Go(func() error {
+			if results[i], errs[i] = WaitForVolume(ctx, d, name, 0, func(api.Progress) {}); errs[i] != nil {
+				return fmt.Errorf("%s: %w", name, errs[i])
+			}
+			report(api.Progress{What: "volumes", Done: done.Add(1), Total: int64(len(volumes)), Unit: "volumes"})
+			return nil
+		})
+	}
+	first := work.Wait()
+	if first == nil {
+		return results, nil
+	}
+	var left []string
+	for i, err := range errs {
+		if err != nil {
+			left = append(left, volumes[i])
+		}
+	}
+	return nil, fmt.Errorf("%d of %d volumes are not through (%s); %w", len(left), len(volumes), api.ShortList(left, 8), first)
+}
+
+// MigrationReader reads the state of a group's migration.
+type MigrationReader interface {
+	Migration(ctx context.Context, group string) (api.Migration, error)
+}
+
+// syncPoll is the time between two looks at a first sync.
+const syncPoll = time.Second
+
+// untilFollowing returns the migration when its first sync is over, or when it has ended.
+func WaitForFirstSync(ctx context.Context, d MigrationReader, m api.Migration, report func(api.Progress)) (api.Migration, error) {
+	for m.Sync != nil {
+		for _, x := range m.Sync.Parts {
+			if x.Total > 0 {
+				report(api.Progress{What: x.Text() + ", " + x.Time.Text(), Done: x.Done, Total: x.Total, Unit: "bytes"})
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return m, fmt.Errorf("%w: %w; the migration goes on", api.ErrTimeout, ctx.Err())
+		case <-time.After(syncPoll):
+		}
+		var err error
+		if m, err = d.Migration(ctx, m.Group); err != nil {
+			return m, err
+		}
+	}
+	return m, nil
+}
+
+// PlacementReader reads which groups are moving between nodes.
+type PlacementReader interface {
+	Placement(ctx context.Context) (api.Placement, error)
+}
+
+// placementPoll is how long replace waits between two looks.
+const placementPoll = 500 * time.Millisecond
+
+// awaitPlacement returns when no group moves any more.
+func WaitForPlacement(ctx context.Context, d PlacementReader, report func(api.Progress)) (api.Placement, error) {
+	most := 0
+	for {
+		p, err := d.Placement(ctx)
+		if err != nil || len(p.Moving) == 0 {
+			return p, err
+		}
+		most = max(most, len(p.Moving))
+		report(api.Progress{What: "groups that move", Done: int64(most - len(p.Moving)), Total: int64(most), Unit: "groups"})
+		select {
+		case <-ctx.Done():
+			return p, ctx.Err()
+		case <-time.After(placementPoll):
+		}
+	}
+}
