@@ -8,24 +8,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/appliance/config"
 )
-
-// bucket adds the settings of the bucket for store packs.
-func (f *daemonFlags) bucket(c *cobra.Command) {
-	p := c.Flags()
-	p.StringVar(&f.flags.S3.URL, "s3", "", "`URL` of the bucket for store packs, http[s]://HOST[:PORT]/BUCKET[/PREFIX]; keys by AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
-	p.StringVar(&f.flags.S3.Credentials, "s3-credentials", "", "`FILE` with these keys instead, mode 0600")
-}
-
-func (f *daemonFlags) bucketSettings(cfg *config.Config, given func(string) bool) {
-	if given("s3") {
-		cfg.S3.URL = f.flags.S3.URL
-	}
-	if given("s3-credentials") {
-		cfg.S3.Credentials = f.flags.S3.Credentials
-	}
-}
 
 // bucketCommand shows what a provider does with its bucket.
 func bucketCommand(r *remote) *cobra.Command {

@@ -50,18 +50,6 @@ func serveCommand(r *remote) *cobra.Command {
 	return orMoment(c, "with a NAME for VOLUME@POINT: a clone of each group in the moment of these `GROUPS`", serveMoment(r, &in))
 }
 
-func parsePlaces(list []string) (map[string]string, error) {
-	out := make(map[string]string, len(list))
-	for _, s := range list {
-		volume, place, ok := strings.Cut(s, "=")
-		if !ok || volume == "" || place == "" {
-			return nil, fmt.Errorf("%w: place %q is not VOLUME=PATH", errUsage, s)
-		}
-		out[volume] = place
-	}
-	return out, nil
-}
-
 func cloneCommand() *cobra.Command {
 	r := &remote{}
 	c := &cobra.Command{

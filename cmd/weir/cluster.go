@@ -139,21 +139,3 @@ func showCluster(p *printer, c api.Cluster) {
 		p.line("%s\n  do: %s", f.Reason, f.Action)
 	}
 }
-
-func showNodes(p *printer, c api.Cluster) {
-	p.row("NODE", "ADDRESS", "PART", "ANSWERS", "PACKS")
-	for _, n := range c.Nodes {
-		part := "learner"
-		switch {
-		case n.Leader:
-			part = "leader"
-		case n.Voter:
-			part = "voter"
-		}
-		answers := "no"
-		if n.Reachable {
-			answers = "yes"
-		}
-		p.row(n.Name, n.Address, part, answers, fmt.Sprintf("%d (%s)", n.Packs, usize(n.PackBytes)))
-	}
-}

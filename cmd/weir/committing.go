@@ -12,7 +12,7 @@ const committingPoll = 500 * time.Millisecond
 
 // untilCommitted shows how much of what hosts wrote to a group before the call is not committed yet, until stop is
 // called; stop returns when nothing is shown any more.
-func (b *bar) untilCommitted(ctx context.Context, d *client.Client, group string) (stop func()) {
+func untilCommitted(ctx context.Context, d *client.Client, group string, b *bar) (stop func()) {
 	if !b.shows() {
 		return func() {}
 	}

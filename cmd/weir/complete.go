@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -10,12 +9,14 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 )
 
 // completionLimit is how long the shell waits for names of the daemon at most; then it offers none.
 const completionLimit = 1500 * time.Millisecond
+
+// completedMax is the budget for listing points during completion, in points times volumes.
+const completedMax = 10_000
 
 // offer is what an argument can be; the zero value is one that nobody can guess.
 type offer struct {
@@ -34,117 +35,6 @@ var (
 	free  offer
 	files = offer{files: true}
 )
-
-// listed offers the names in a list that the daemon has; "" is left out.
-func listed[T any](list func(context.Context, *client.Client) ([]T, error), name func(T) (name, about string)) offer {
-	return offer{ask: func(ctx context.Context, d *client.Client, _ string) ([]string, bool, error) {
-		all, err := list(ctx, d)
-		var out []string
-		for _, v := range all {
-			if n, about := name(v); n != "" {
-				out = append(out, cobra.CompletionWithDesc(n, about))
-			}
-		}
-		return out, false, err
-	}}
-}
-
-func inStatus[T any](part func(api.Status) []T) func(context.Context, *client.Client) ([]T, error) {
-	return func(ctx context.Context, d *client.Client) ([]T, error) {
-		s, err := d.Status(ctx)
-		return part(s), err
-	}
-}
-
-func method[T any](f func(*client.Client, context.Context) ([]T, error)) func(context.Context, *client.Client) ([]T, error) {
-	return func(ctx context.Context, d *client.Client) ([]T, error) { return f(d, ctx) }
-}
-
-// The names that a daemon knows.
-var (
-	volumeNames = listed(inStatus(func(s api.Status) []api.Volume { return s.Volumes }),
-		func(v api.Volume) (string, string) { return v.Name, size(v.Size) })
-	groupNames = listed(inStatus(func(s api.Status) []api.Group { return s.Groups }),
-		func(g api.Group) (string, string) { return g.FullName(), "replication " + g.Replication })
-	diskNames = listed(method((*client.Client).Disks),
-		func(d api.Disk) (string, string) { return d.ID, d.Volume + " on " + d.Place })
-	nodeNames = listed(inStatus(nodesOf),
-		func(n api.Node) (string, string) { return n.Name, n.Address })
-	cloneNames = listed(method((*client.Client).Clones),
-		func(c api.Clone) (string, string) { return c.Name, fmt.Sprintf("%s@%d", c.Group, c.Point.End) })
-	jobNames = listed(method((*client.Client).Jobs),
-		func(j api.Job) (string, string) { return j.ID, j.Title + ", " + j.State })
-	runningJobs = listed(method((*client.Client).Jobs), func(j api.Job) (string, string) {
-		if !j.Ended.IsZero() {
-			return "", ""
-		}
-		return j.ID, j.Title
-	})
-	sessionNames = listed(method((*client.Client).Sessions),
-		func(s api.Session) (string, string) { return s.ID, s.Volume + " from " + s.Remote })
-	userNames = listed(method((*client.Client).Users),
-		func(u api.User) (string, string) { return u.Name, u.Role })
-	tokenNames = listed(method((*client.Client).Tokens),
-		func(t api.Token) (string, string) { return t.Name, t.Role })
-	joinTokenNames = listed(method((*client.Client).JoinTokens),
-		func(t api.JoinToken) (string, string) { return t.ID, t.Role + " " + t.Name })
-	pinNames = listed(method((*client.Client).Pins),
-		func(p api.Pin) (string, string) { return p.ID, p.Owner + ", " + p.Note })
-)
-
-func nodesOf(s api.Status) []api.Node {
-	if s.Cluster == nil {
-		return nil
-	}
-	return s.Cluster.Nodes
-}
-
-// Names of points.
-var (
-	newPoint      = offer{ask: askNewPoint}
-	pointNames    = offer{ask: askPoints}
-	volumeOrPoint = offer{ask: askVolumeOrPoint}
-)
-
-// askNewPoint offers VOLUME@, after which a new name is typed.
-func askNewPoint(ctx context.Context, d *client.Client, _ string) ([]string, bool, error) {
-	s, err := d.Status(ctx)
-	var out []string
-	for _, v := range s.Volumes {
-		out = append(out, cobra.CompletionWithDesc(v.Name+"@", size(v.Size)))
-	}
-	return out, true, err
-}
-
-// askPoints offers VOLUME@, and after the @ the points of the volume, by name, or by end when they have none.
-func askPoints(ctx context.Context, d *client.Client, typed string) ([]string, bool, error) {
-	volume, _, hasPoint := strings.Cut(typed, "@")
-	if !hasPoint {
-		return askNewPoint(ctx, d, typed)
-	}
-	group, err := groupOfVolume(ctx, d, volume, "")
-	if err != nil {
-		return nil, false, err
-	}
-	points, _, err := pointList{budget: completedMax}.of(ctx, d, group)
-	var out []string
-	for _, p := range points {
-		name := p.Name
-		if name == "" {
-			name = fmt.Sprint(p.Point.End)
-		}
-		out = append(out, cobra.CompletionWithDesc(volume+"@"+name, when(p.Time)))
-	}
-	return out, false, err
-}
-
-// askVolumeOrPoint offers volumes, and after an @ points.
-func askVolumeOrPoint(ctx context.Context, d *client.Client, typed string) ([]string, bool, error) {
-	if strings.Contains(typed, "@") {
-		return askPoints(ctx, d, typed)
-	}
-	return volumeNames.ask(ctx, d, typed)
-}
 
 // usageWords says what the capital words of usage lines, and of the help of flags, stand for.
 var usageWords = map[string]offer{
@@ -250,4 +140,12 @@ func (o offer) names(c *cobra.Command, typed string) (names []string, more bool)
 		return nil, false
 	}
 	return slices.DeleteFunc(names, func(n string) bool { return !strings.HasPrefix(n, typed) }), more
+}
+
+// unknownUsageWords returns the arguments in the usage line of c that have no completion. A test requires that there are none.
+func unknownUsageWords(c *cobra.Command) []string {
+	return slices.DeleteFunc(argumentsOf(c), func(word string) bool {
+		_, known := offerOf(word)
+		return known
+	})
 }

@@ -27,10 +27,8 @@ func leaves(c *cobra.Command) (out []*cobra.Command) {
 // Every argument is completed: its word in the usage line is a known one.
 func TestCompletionsAreWhole(t *testing.T) {
 	for _, c := range leaves(newRoot(io.Discard, io.Discard)) {
-		for _, w := range argumentsOf(c) {
-			if _, known := offerOf(w); !known {
-				t.Errorf("%s: %s is not among the usageWords", c.CommandPath(), w)
-			}
+		for _, w := range unknownUsageWords(c) {
+			t.Errorf("%s: %s is not among the usageWords", c.CommandPath(), w)
 		}
 		if c.Args != nil && c.Args(c, []string{"x"}) == nil && c.ValidArgsFunction == nil {
 			t.Errorf("%s takes an argument that its usage line does not name", c.CommandPath())
@@ -52,7 +50,7 @@ func TestEveryCallHasACommand(t *testing.T) {
 		}
 		return text
 	}
-	commands := source("*.go") + source("../../admin/workflow/*.go")
+	commands := source("*.go") + source("internal/*/*.go") + source("../../admin/workflow/*.go")
 	used := commands
 	for _, m := range regexp.MustCompile(`(?s)func \(c \*Client\) (\w+).*?\n}\n`).FindAllStringSubmatch(source("../../admin/client/*.go"), -1) {
 		if strings.Contains(commands, "."+m[1]+"(") {

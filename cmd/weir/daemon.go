@@ -58,15 +58,6 @@ func (f *daemonFlags) placesFlag(c *cobra.Command) {
 	c.Flags().StringArrayVar(&f.flags.DiskPlaces, "disk-places", nil, "`PLACE` that may take disks: a folder, a device or an NBD URI; may be repeated; off is none (default: any)")
 }
 
-// keepsData reports whether the arguments start a daemon, or a command that works in the folder of a stopped node.
-func keepsData(args []string) bool {
-	c, _, _ := newRoot(io.Discard, io.Discard).Find(args) // what is wrong with them is told when they are run
-	for c.HasParent() && c.Parent().HasParent() {
-		c = c.Parent()
-	}
-	return c.Name() == "up" || c.Name() == "gateway" || c.Name() == "provider"
-}
-
 // config lays defaults, file and flags over each other.
 func (f *daemonFlags) config(c *cobra.Command) (config.Config, error) {
 	cfg := config.Default()

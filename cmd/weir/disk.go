@@ -84,27 +84,6 @@ func verifyDisk(c *cobra.Command, r *remote, id string) error {
 	return err
 }
 
-func showDisks(p *printer, list []api.Disk) {
-	if len(list) == 0 {
-		p.line("no disk follows a volume; add one with: weir disk add VOLUME raw /path/to/disk.img")
-		return
-	}
-	p.row("DISK", "VOLUME", "PLACE", "STATE", "POINT", "ID")
-	for _, d := range list {
-		state := d.State
-		if d.Behind {
-			state += ", lagging"
-		}
-		p.row(d.Kind, d.Volume, d.Node+":"+d.Place, state, d.Point.End, d.ID)
-		if d.Error != "" {
-			p.line("  %s", d.Error)
-		}
-		for _, r := range d.Conflict {
-			p.line("  changed by somebody else: %d bytes at %d", r.Len, r.Off)
-		}
-	}
-}
-
 func showDiskReport(p *printer, r api.DiskReport) {
 	verdict := "equal"
 	if !r.Equal {

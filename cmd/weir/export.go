@@ -33,7 +33,7 @@ func exportCommand(r *remote) *cobra.Command {
 			}
 			defer d.Close()
 			if job {
-				return r.exportJob(c, d, args, format)
+				return exportJob(c, r, d, args, format)
 			}
 			sink, err := newSink(c, args[1], format)
 			if err != nil {
@@ -50,7 +50,7 @@ func exportCommand(r *remote) *cobra.Command {
 }
 
 // exportJob lets the daemon export.
-func (r *remote) exportJob(c *cobra.Command, d *client.Client, args []string, format string) error {
+func exportJob(c *cobra.Command, r *remote, d *client.Client, args []string, format string) error {
 	at, err := pointToRead(c.Context(), d, args[0])
 	if err != nil {
 		return err

@@ -49,8 +49,6 @@ func failoverCommand() *cobra.Command {
 	return c
 }
 
-var failoverNames = listed(method((*client.Client).Failovers), func(f api.Failover) (string, string) { return f.Name, f.State })
-
 func showFailovers(p *printer, list []api.Failover) {
 	if len(list) == 0 {
 		p.line("no group has a point yet")

@@ -1,8 +1,14 @@
 package main
 
 import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
 	"github.com/spf13/cobra"
 
+	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/config"
 )
 
@@ -39,4 +45,67 @@ func (f *daemonFlags) frontendSettings(cfg *config.Config, given func(string) bo
 			set()
 		}
 	}
+}
+
+// bucket adds the settings of the bucket for store packs.
+func (f *daemonFlags) bucket(c *cobra.Command) {
+	p := c.Flags()
+	p.StringVar(&f.flags.S3.URL, "s3", "", "`URL` of the bucket for store packs, http[s]://HOST[:PORT]/BUCKET[/PREFIX]; keys by AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+	p.StringVar(&f.flags.S3.Credentials, "s3-credentials", "", "`FILE` with these keys instead, mode 0600")
+}
+
+func (f *daemonFlags) bucketSettings(cfg *config.Config, given func(string) bool) {
+	if given("s3") {
+		cfg.S3.URL = f.flags.S3.URL
+	}
+	if given("s3-credentials") {
+		cfg.S3.Credentials = f.flags.S3.Credentials
+	}
+}
+
+// packaging adds the settings of packaging.
+func (f *daemonFlags) packaging(c *cobra.Command) {
+	p := c.Flags()
+	p.TextVar(&f.flags.Sensitivity, "sensitivity", f.flags.Sensitivity, "how hard packaging looks for fewer bytes: fast, balanced, thorough")
+	p.StringVar(&f.flags.Model, "model", "", "`FILE` of the model that decides about packaging (default: the shipped one)")
+	p.Var(&f.flags.IndexBytes, "index-bytes", "memory that the index of earlier content may grow to; 0: 0.1 % of the volumes' size and 32 MiB, within --memory")
+}
+
+func (f *daemonFlags) packagingSettings(cfg *config.Config, given func(string) bool) {
+	if given("sensitivity") {
+		cfg.Sensitivity = f.flags.Sensitivity
+	}
+	if given("model") {
+		cfg.Model = f.flags.Model
+	}
+	if given("index-bytes") {
+		cfg.IndexBytes = f.flags.IndexBytes
+	}
+}
+
+func (f *daemonFlags) tokenFlag(c *cobra.Command) {
+	c.Flags().StringVar(&f.token, "token", "", "`TOKEN` of weir cluster token, to enter a cluster at the first start (WEIR_JOIN_TOKEN)")
+}
+
+// joinFirst enters a cluster when a token was given and this machine has no certificate yet.
+func (f *daemonFlags) joinFirst(c *cobra.Command, cfg config.Config) error {
+	token := f.token
+	if token == "" && c.Flags().Lookup("token") != nil {
+		token = environment("WEIR_JOIN_TOKEN")
+	}
+	if token == "" {
+		return nil
+	}
+	if cfg.Data == "" && cfg.Certs == "" {
+		return fmt.Errorf("%w: a data folder is needed, give --data", errUsage)
+	}
+	dir := appliance.CertsDir(cfg)
+	if _, err := os.Stat(filepath.Join(dir, "node.crt")); !errors.Is(err, os.ErrNotExist) {
+		return err // it has joined before
+	}
+	id, _, err := appliance.Join(c.Context(), dir, token, cfg.Name)
+	if err == nil {
+		fmt.Fprintf(c.OutOrStdout(), "entered the cluster as %s\n", id)
+	}
+	return err
 }

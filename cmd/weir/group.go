@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -70,40 +69,6 @@ func showingGroups(c *cobra.Command, d *client.Client, args []string) ([]api.Gro
 	return l, err
 }
 
-func showDecidable(p *printer, g api.Group) {
-	p.row("group", g.FullName(), g.ID)
-	p.row("replication", g.Replication, g.Error)
-	p.row("committed", g.Committed.End, g.Committed.Timeline)
-	if g.Gateway != nil {
-		p.row("contact", g.ContactText())
-	} else {
-		showMode(p, g.Mode)
-	}
-	if g.Quota != nil {
-		p.row("quota", quotaText(*g.Quota))
-	}
-	if g.Kept != nil {
-		p.row("points", "back to "+when(g.Kept.Oldest), g.Kept.LockText())
-		if g.Kept.Note != "" {
-			p.row("retention", g.Kept.Note)
-		}
-	}
-	if g.Weight != 0 && g.Weight != api.WeightDefault {
-		p.row("weight", g.Weight)
-	}
-	for _, x := range [][2]string{{"volumes", strings.Join(g.Volumes, ", ")}, {"migration", g.Migration}, {"failback", g.Failback}, {g.Health.State, g.Health.Reason}, {"do", g.Health.Action}} {
-		if x[1] != "" {
-			p.row(x[0], x[1])
-		}
-	}
-	if len(g.Choices) > 0 {
-		p.row("to decide", "weir group "+strings.Join(g.Choices, " | ")+api.GroupArgument(g.Name))
-	}
-	for _, b := range g.Branches {
-		p.row("branch", when(b.At), b.Path, b.Reason)
-	}
-}
-
 const weightHelp = "Busy groups share processor, disk, link and log in proportion to their weights, 1 to 1000; what one does not use, the others get."
 
 func groupCreate(r *remote) *cobra.Command {
@@ -152,4 +117,13 @@ func groupWeight(r *remote) *cobra.Command {
 			}
 			return changeGroup(c, d, args[1:], api.GroupChange{Weight: &w})
 		}, func(p *printer, g api.Group) { p.line("group %s: weight %d", g.Name, g.Weight) })}
+}
+
+// changeGroup changes the chosen group.
+func changeGroup(c *cobra.Command, d *client.Client, args []string, change api.GroupChange) (api.Group, error) {
+	group, err := chosenGroup(c, d, args)
+	if err != nil {
+		return api.Group{}, err
+	}
+	return d.ChangeGroup(c.Context(), group, change)
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -54,24 +53,6 @@ func namedGroup(c *cobra.Command, args []string) (string, error) {
 	return args[0], nil
 }
 
-// groupFlag lets a command whose group may be left out take it as --group too.
-func groupFlag(c *cobra.Command) {
-	if strings.Contains(c.Use, "[GROUP]") && c.Flag("group") == nil {
-		c.Flags().String("group", "", groupHelp)
-	}
-}
-
-const groupHelp = "the `GROUP`, instead of the argument"
-
-// changeGroup changes the chosen group.
-func changeGroup(c *cobra.Command, d *client.Client, args []string, change api.GroupChange) (api.Group, error) {
-	group, err := chosenGroup(c, d, args)
-	if err != nil {
-		return api.Group{}, err
-	}
-	return d.ChangeGroup(c.Context(), group, change)
-}
-
 var errVolumeOrGroup = fmt.Errorf("%w: give a volume or --group, not both", errUsage)
 
 // groupByVolume is chosenGroup for a command whose argument is a volume.
@@ -87,4 +68,25 @@ func groupByVolume(c *cobra.Command, d *client.Client, args []string) (string, e
 		err = api.Advise(err, "if that is a group, write --group %s", shell.Word(args[0]))
 	}
 	return group, err
+}
+
+// volumesOf returns the volumes of the group that a command names; without one, all.
+func volumesOf(c *cobra.Command, d *client.Client, args []string) ([]api.Volume, error) {
+	name, err := namedGroup(c, args)
+	if err != nil {
+		return nil, err
+	}
+	if name == "" {
+		return d.Volumes(c.Context())
+	}
+	st, err := d.Status(c.Context())
+	if err != nil {
+		return nil, err
+	}
+	g, err := st.Group(name)
+	list := slices.DeleteFunc(st.Volumes, func(v api.Volume) bool { return !g.Has(v) })
+	if err == nil && len(list) == 0 && g.Health.Reason != "" && (len(g.Volumes) > 0 || g.Health.State != api.HealthDegraded) {
+		err = fmt.Errorf("%w: group %s: %s", api.ErrUnavailable, g.Name, g.Health.Reason)
+	}
+	return list, err
 }

@@ -83,17 +83,6 @@ func jobWait(r *remote) *cobra.Command {
 		}}
 }
 
-// jobError is what a job that has ended is for the exit code.
-func jobError(j api.Job) error {
-	switch {
-	case j.State == api.JobDone:
-		return nil
-	case j.Problem != nil:
-		return fmt.Errorf("job %s: %w", j.ID, j.Problem)
-	}
-	return fmt.Errorf("job %s is %s", j.ID, j.State)
-}
-
 func showJobs(p *printer, list []api.Job) {
 	if len(list) == 0 {
 		p.line("no jobs")

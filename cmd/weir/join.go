@@ -1,10 +1,8 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -14,7 +12,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/appliance"
-	"github.com/weirstor/weir/appliance/config"
 )
 
 func clusterToken() *cobra.Command {
@@ -137,31 +134,4 @@ func readToken(in io.Reader, arg string) (string, error) {
 	}
 	b, err := io.ReadAll(io.LimitReader(in, tokenBytesMax))
 	return strings.TrimSpace(string(b)), err
-}
-
-func (f *daemonFlags) tokenFlag(c *cobra.Command) {
-	c.Flags().StringVar(&f.token, "token", "", "`TOKEN` of weir cluster token, to enter a cluster at the first start (WEIR_JOIN_TOKEN)")
-}
-
-// joinFirst enters a cluster when a token was given and this machine has no certificate yet.
-func (f *daemonFlags) joinFirst(c *cobra.Command, cfg config.Config) error {
-	token := f.token
-	if token == "" && c.Flags().Lookup("token") != nil {
-		token = environment("WEIR_JOIN_TOKEN")
-	}
-	if token == "" {
-		return nil
-	}
-	if cfg.Data == "" && cfg.Certs == "" {
-		return fmt.Errorf("%w: a data folder is needed, give --data", errUsage)
-	}
-	dir := appliance.CertsDir(cfg)
-	if _, err := os.Stat(filepath.Join(dir, "node.crt")); !errors.Is(err, os.ErrNotExist) {
-		return err // it has joined before
-	}
-	id, _, err := appliance.Join(c.Context(), dir, token, cfg.Name)
-	if err == nil {
-		fmt.Fprintf(c.OutOrStdout(), "entered the cluster as %s\n", id)
-	}
-	return err
 }

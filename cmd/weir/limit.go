@@ -1,8 +1,6 @@
 package main
 
 import (
-	"fmt"
-
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
@@ -42,13 +40,4 @@ func showLimit(p *printer, g api.Group) {
 	}
 	p.line("group %s: %s", g.Name, limitText(g.Limit))
 	p.line("  schedule: %s", g.Limit.Schedule)
-}
-
-// limitText says which limit is in force, until when, and by which clock.
-func limitText(l *api.Limit) string {
-	text := "limit of the link " + l.InForce
-	if l.Until.IsZero() {
-		return text
-	}
-	return fmt.Sprintf("%s until %s (the schedule's time zone is %s)", text, when(l.Until), l.Zone)
 }

@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
@@ -57,27 +56,4 @@ func parseDays(text string) (uint32, error) {
 		return 0, fmt.Errorf("%w: %q is no number of days, such as 30, nor none", errUsage, text)
 	}
 	return uint32(n), nil
-}
-
-// showKept says how far the points of a group reach back.
-func showKept(p *printer, k *api.Kept) {
-	if k == nil || k.Oldest.IsZero() {
-		return
-	}
-	p.line("  points reach back to %s (%s)", when(k.Oldest), humanize.Time(k.Oldest))
-	if k.LockDays > 0 {
-		p.line("  it has %s", k.LockText())
-	}
-	if text, command, ok := strings.Cut(k.Note, ": "); ok { // a screen cuts long lines off
-		p.line("  %s:", text)
-		p.line("    %s", command)
-	}
-}
-
-// keptBy says what keeps a point.
-func keptBy(s api.Snapshot) string {
-	if s.LockedUntil.IsZero() {
-		return s.KeptBy
-	}
-	return "lock, until about " + s.LockedUntil.Local().Format("2006-01-02 15:04")
 }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -22,44 +21,6 @@ func main() {
 		appliance.KeepFilesPrivate()
 	}
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
-}
-
-// The exit codes; docs and --help name them.
-const (
-	exitOK          = 0
-	exitFailed      = 1
-	exitUsage       = 2
-	exitUnavailable = 3
-	exitNotFound    = 4
-	exitConflict    = 5
-	exitDiffers     = 6
-	exitTimeout     = 7
-	exitDenied      = 8
-	exitUnhealthy   = 9
-)
-
-const exitHelp = `Exit codes: 0 done, 1 failed, 2 wrong usage, 3 the daemon or the provider can not be reached,
-4 not found, 5 conflict with what exists, 6 content differs, 7 timed out, 8 not authorized, 9 not healthy (weir status --check).`
-
-// errUsage marks what cobra refuses.
-var errUsage = errors.New("wrong usage")
-
-func exitCode(err error) int {
-	for _, c := range []struct {
-		err  error
-		code int
-	}{
-		{nil, exitOK}, {errUsage, exitUsage}, {api.ErrInvalid, exitUsage}, {api.ErrTimeout, exitTimeout},
-		{api.ErrUnavailable, exitUnavailable}, {api.ErrNotFound, exitNotFound}, {api.ErrConflict, exitConflict},
-		{api.ErrDiffers, exitDiffers}, {api.ErrUnauthorized, exitDenied},
-		{api.ErrForbidden, exitDenied}, {api.ErrStale, exitConflict}, {api.ErrKeyReused, exitConflict},
-		{api.ErrTooLarge, exitUsage}, {api.ErrTooMany, exitUnavailable}, {errUnhealthy, exitUnhealthy},
-	} {
-		if errors.Is(err, c.err) {
-			return c.code
-		}
-	}
-	return exitFailed
 }
 
 // run executes one command line. The first SIGINT or SIGTERM ends the command's context, the second the process.
@@ -139,49 +100,15 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 	root.SetCompletionCommandGroupID("files")
 	root.InitDefaultCompletionCmd()
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
-	for _, c := range tree(root) {
-		groupFlag(c)
-		watchStates(c)
-		complete(c)
-		usageArgs(c)
-	}
-	sameDurations(root)
+	finishTree(root)
 	return root
 }
 
-// tree returns c and all commands below it.
-func tree(c *cobra.Command) []*cobra.Command {
-	all := []*cobra.Command{c}
-	for _, sub := range c.Commands() {
-		all = append(all, tree(sub)...)
+// keepsData reports whether the arguments start a daemon, or a command that works in the folder of a stopped node.
+func keepsData(args []string) bool {
+	c, _, _ := newRoot(io.Discard, io.Discard).Find(args) // what is wrong with them is told when they are run
+	for c.HasParent() && c.Parent().HasParent() {
+		c = c.Parent()
 	}
-	return all
-}
-
-// usageArgs makes wrong arguments usage errors.
-func usageArgs(c *cobra.Command) {
-	if check := c.Args; check != nil {
-		c.Args = func(c *cobra.Command, args []string) error {
-			if err := errors.Join(check(c, args), c.ValidateRequiredFlags()); err != nil {
-				return api.Advise(fmt.Errorf("%w: %w", errUsage, err), "usage: %s", c.UseLine())
-			}
-			return nil
-		}
-	}
-	if c.HasSubCommands() && c.RunE == nil {
-		c.Args, c.RunE = cobra.ArbitraryArgs, unknownCommand
-	}
-}
-
-// unknownCommand is the body of a command that only has commands below it.
-func unknownCommand(c *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return c.Help()
-	}
-	err := fmt.Errorf("%w: %s has no command %q", errUsage, c.CommandPath(), args[0])
-	c.SuggestionsMinimumDistance = 2
-	if like := c.SuggestionsFor(args[0]); len(like) > 0 {
-		return api.Advise(err, "did you mean: %s %s", c.CommandPath(), strings.Join(like, ", "))
-	}
-	return api.Advise(err, "see: %s --help", c.CommandPath())
+	return c.Name() == "up" || c.Name() == "gateway" || c.Name() == "provider"
 }

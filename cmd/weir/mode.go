@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -9,19 +8,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 )
-
-func showMode(p *printer, m api.GroupMode) {
-	policy := ""
-	switch {
-	case m.Degraded:
-		policy = "DEGRADED: flushes are answered before they are committed"
-	case m.Mode == api.ModeSync && m.DegradeAfter > 0:
-		policy = fmt.Sprintf("a flush waits for its commit, %g s at most", m.DegradeAfter)
-	case m.Mode == api.ModeSync:
-		policy = "a flush waits for its commit"
-	}
-	p.row("mode", m.Mode, policy)
-}
 
 func groupMode(r *remote) *cobra.Command {
 	var after time.Duration

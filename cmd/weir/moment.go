@@ -70,7 +70,7 @@ func createMoment(r *remote, consistent *bool) func(*cobra.Command, []string) er
 	})
 }
 
-func listMoment(r *remote, l *pointList) func(*cobra.Command, []string) error {
+func listMoment(r *remote, l *listFlags) func(*cobra.Command, []string) error {
 	return calling(r, func(c *cobra.Command, d *client.Client, args []string) ([]api.Snapshot, error) {
 		if len(args) == 0 {
 			return l.ofGroups(c, d, momentGroups(c))

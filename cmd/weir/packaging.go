@@ -12,39 +12,6 @@ import (
 	"github.com/weirstor/weir/appliance/lab"
 )
 
-// packaging adds the settings of packaging.
-func (f *daemonFlags) packaging(c *cobra.Command) {
-	p := c.Flags()
-	p.TextVar(&f.flags.Sensitivity, "sensitivity", f.flags.Sensitivity, "how hard packaging looks for fewer bytes: fast, balanced, thorough")
-	p.StringVar(&f.flags.Model, "model", "", "`FILE` of the model that decides about packaging (default: the shipped one)")
-	p.Var(&f.flags.IndexBytes, "index-bytes", "memory that the index of earlier content may grow to; 0: 0.1 % of the volumes' size and 32 MiB, within --memory")
-}
-
-func (f *daemonFlags) packagingSettings(cfg *config.Config, given func(string) bool) {
-	if given("sensitivity") {
-		cfg.Sensitivity = f.flags.Sensitivity
-	}
-	if given("model") {
-		cfg.Model = f.flags.Model
-	}
-	if given("index-bytes") {
-		cfg.IndexBytes = f.flags.IndexBytes
-	}
-}
-
-// sensitivityCommand shows or sets how hard packaging looks at a volume.
-func sensitivityCommand(r *remote) *cobra.Command {
-	return &cobra.Command{
-		Use: "sensitivity VOLUME [fast|balanced|thorough]", Short: "Show or set how hard packaging looks for fewer bytes", Args: cobra.RangeArgs(1, 2),
-		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Packaging, error) {
-			if len(args) == 1 {
-				return d.Packaging(c.Context(), args[0])
-			}
-			return d.SetPackaging(c.Context(), args[0], api.Packaging{Sensitivity: args[1]})
-		}, func(p *printer, v api.Packaging) { p.line("%s", v.Sensitivity) }),
-	}
-}
-
 func traceCommand() *cobra.Command {
 	r := &remote{}
 	var limit time.Duration

@@ -1,10 +1,7 @@
 package main
 
 import (
-	"cmp"
-	"context"
 	"fmt"
-	"math"
 
 	"github.com/spf13/cobra"
 
@@ -12,21 +9,14 @@ import (
 	"github.com/weirstor/weir/admin/client"
 )
 
-// Points × volumes at which a list ends that has no --limit, and at which completion does.
-const (
-	listedMax    = 250_000
-	completedMax = 10_000
-)
-
-// pointList says which points of a group are listed.
-type pointList struct {
-	limit  uint32 // points; 0: as many as budget allows
-	budget int    // points × volumes
-	before uint64 // a point's number; 0: from the newest on
+// listFlags holds the flags of weir snapshot list.
+type listFlags struct {
+	limit  uint32
+	before uint64
 }
 
 func listSnapshotsCommand(r *remote) *cobra.Command {
-	l := &pointList{budget: listedMax}
+	l := &listFlags{}
 	c := &cobra.Command{Use: "list [VOLUME]", Short: "List points, newest first", Args: cobra.MaximumNArgs(1), RunE: calling(r, l.run, showSnapshots),
 		Long: "Without --limit the list of a group ends at about 250,000 points times volumes. The standard error then says how to go on."}
 	c.Flags().Uint32Var(&l.limit, "limit", 0, "at most `N` points of a group")
@@ -35,7 +25,7 @@ func listSnapshotsCommand(r *remote) *cobra.Command {
 }
 
 // run lists the points of a volume's group, or of all groups.
-func (l *pointList) run(c *cobra.Command, d *client.Client, args []string) (all []api.Snapshot, err error) {
+func (l *listFlags) run(c *cobra.Command, d *client.Client, args []string) (all []api.Snapshot, err error) {
 	groups, err := groupsToList(c, d, args)
 	if err != nil {
 		return nil, err
@@ -43,9 +33,9 @@ func (l *pointList) run(c *cobra.Command, d *client.Client, args []string) (all 
 	return l.ofGroups(c, d, groups)
 }
 
-func (l *pointList) ofGroups(c *cobra.Command, d *client.Client, groups []string) (all []api.Snapshot, err error) {
+func (l *listFlags) ofGroups(c *cobra.Command, d *client.Client, groups []string) (all []api.Snapshot, err error) {
 	for _, group := range groups {
-		list, more, err := l.of(c.Context(), d, group)
+		list, more, err := pointList{limit: l.limit, before: l.before, budget: listedMax}.of(c.Context(), d, group)
 		if err != nil {
 			return nil, err
 		}
@@ -67,19 +57,4 @@ func groupsToList(c *cobra.Command, d *client.Client, args []string) (groups []s
 		groups = append(groups, g.ID)
 	}
 	return groups, err
-}
-
-// of returns the points of a group, and whether there are older ones.
-func (l pointList) of(ctx context.Context, d *client.Client, group string) (all []api.Snapshot, more bool, err error) {
-	limit := cmp.Or(int(l.limit), math.MaxInt)
-	for more = true; more && len(all) < limit && (l.limit > 0 || l.budget > 0); {
-		var page []api.Snapshot
-		if page, more, err = d.SnapshotsBefore(ctx, group, l.before, limit-len(all)); err != nil || len(page) == 0 {
-			return all, false, err
-		}
-		for _, p := range page {
-			all, l.before, l.budget = append(all, p), p.Number, l.budget-max(1, len(p.Volumes))
-		}
-	}
-	return all, more, nil
 }

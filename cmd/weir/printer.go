@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"text/tabwriter"
 	"time"
 
@@ -19,7 +20,12 @@ func printEither(c *cobra.Command, asJSON bool, v any, show func(*printer)) erro
 		e.SetEscapeHTML(false)
 		return e.Encode(api.Filled(v))
 	}
-	p := &printer{tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)}
+	return printText(c.OutOrStdout(), show)
+}
+
+// printText runs show with a printer that writes to out.
+func printText(out io.Writer, show func(*printer)) error {
+	p := &printer{tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)}
 	show(p)
 	return p.w.Flush()
 }
@@ -67,4 +73,13 @@ func orDash(s string) string {
 		return "-"
 	}
 	return s
+}
+
+// cut shortens a line to so many columns.
+func cut(line string, width int) string {
+	r := []rune(line)
+	if len(r) <= width {
+		return line
+	}
+	return string(r[:max(width-1, 0)]) + "…"
 }

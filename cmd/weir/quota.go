@@ -36,18 +36,3 @@ func groupQuota(r *remote) *cobra.Command {
 		}, func(p *printer, q api.Quota) { p.line("group %s: %s", q.Group, quotaText(q)) }),
 	}
 }
-
-// quotaText says what a group has of what it may.
-func quotaText(q api.Quota) string {
-	taken := "its points take " + size(q.Held)
-	if q.Held == 0 {
-		taken = "what its points take is not counted yet"
-	}
-	switch {
-	case q.Bytes == 0:
-		return taken + " on each provider node, no quota"
-	case q.Full:
-		return fmt.Sprintf("AT ITS QUOTA: its points take %s on a provider node, %s are allowed; nothing more is taken in", size(q.Held), size(q.Bytes))
-	}
-	return fmt.Sprintf("%s of %s allowed on each provider node", taken, size(q.Bytes))
-}

@@ -2,13 +2,16 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/contexts"
 )
 
 // environment reads a variable; tests set them.
@@ -119,4 +122,52 @@ func (r *remote) other(daemon string) *remote {
 		o.context, o.admin = "", daemon
 	}
 	return o
+}
+
+// named returns the context that the command line or the environment names, else the current one; the zero Context when
+// a daemon is named otherwise, or none at all.
+func (r *remote) named() (contexts.Context, error) {
+	name, current := r.context, false
+	switch {
+	case name != "" && (r.admin != "" || r.data != ""):
+		return contexts.Context{}, fmt.Errorf("%w: --context names a daemon, and so does --admin or --data: give one of them", errUsage)
+	case name != "":
+	case r.admin != "" || r.data != "":
+		return contexts.Context{}, nil
+	case environment("WEIR_CONTEXT") != "":
+		name = environment("WEIR_CONTEXT")
+	case environment("WEIR_ADMIN") != "" || environment("WEIR_DATA") != "":
+		return contexts.Context{}, nil
+	default:
+		current = true
+	}
+	path, err := contexts.Path()
+	if err != nil {
+		if current {
+			return contexts.Context{}, nil // a machine without a folder for it has no file
+		}
+		return contexts.Context{}, err
+	}
+	s, err := contexts.Read(path)
+	if err != nil {
+		return contexts.Context{}, explainContexts(err)
+	}
+	if name = cmp.Or(name, s.Current); name == "" {
+		return contexts.Context{}, nil
+	}
+	c, err := s.Get(name)
+	return c, explainContexts(err)
+}
+
+// explainContexts says how an error of the contexts file ends the command, and what to do.
+func explainContexts(err error) error {
+	switch {
+	case errors.Is(err, contexts.ErrUnknown):
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrNotFound, err), "weir context list shows those that are known; weir context add makes one")
+	case errors.Is(err, contexts.ErrTaken):
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "give another name, or --replace")
+	case errors.Is(err, contexts.ErrInvalid):
+		return fmt.Errorf("%w: %w", errUsage, err)
+	}
+	return err
 }

@@ -1,21 +1,13 @@
 package main
 
 import (
-	"context"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 )
-
-// certificateNames offers the machines whose certificates can be revoked.
-var certificateNames = listed(func(ctx context.Context, d *client.Client) ([]api.Certificate, error) {
-	l, err := d.Certificates(ctx)
-	return l.Items, err
-}, func(c api.Certificate) (string, string) { return c.Name, c.Role + ", " + c.State })
 
 func clusterCertificates() *cobra.Command {
 	r := &remote{}
@@ -55,22 +47,5 @@ func clusterRevoke() *cobra.Command {
 			showClosed(p, l)
 		})})
 	c.Flags().StringVar(&in.Role, "role", "", "node, gateway or operator, if the cluster does not know the name or knows it in two roles")
-	return c
-}
-
-func groupGrant(r *remote) *cobra.Command {
-	var in api.Grant
-	c := &cobra.Command{Use: "grant GATEWAY/GROUP --to GATEWAY", Short: "Let another gateway read and take a group", Args: cobra.ExactArgs(1),
-		Long: "Gives a gateway the rights of one that has had the group: to read its points, and to take it at any time. Run it at\n" +
-			"a provider. A gateway without volumes of its own needs no grant for a group whose gateway is gone or has cut it over.",
-		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Granted, error) {
-			in.Group = args[0]
-			return d.Grant(c.Context(), in)
-		}, func(p *printer, g api.Granted) {
-			p.line("group %s is open to %s", g.Group, strings.Join(g.Gateways, ", "))
-		})}
-	c.Flags().StringVar(&in.Gateway, "to", "", "name of the `GATEWAY`")
-	c.Flags().BoolVar(&in.Withdraw, "withdraw", false, "take the right away, also from a gateway that has had the group")
-	_ = c.MarkFlagRequired("to")
 	return c
 }

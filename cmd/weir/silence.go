@@ -1,8 +1,6 @@
 package main
 
 import (
-	"cmp"
-	"context"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,22 +9,6 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 )
-
-// ruleNames and silenceNames complete the arguments of weir alert silence and unsilence.
-var (
-	ruleNames = listed(func(ctx context.Context, d *client.Client) ([]api.AlertRule, error) {
-		a, err := d.Alerts(ctx)
-		return a.Rules, err
-	}, func(r api.AlertRule) (string, string) { return r.Name, r.About })
-	silenceNames = listed(func(ctx context.Context, d *client.Client) ([]api.Silence, error) {
-		a, err := d.Alerts(ctx)
-		return a.Silences, err
-	}, func(s api.Silence) (string, string) { return s.ID, describeSilence(s) })
-)
-
-func describeSilence(s api.Silence) string {
-	return cmp.Or(s.Rule, "every rule") + " of " + cmp.Or(s.Subject, "everything")
-}
 
 func silenceCommand(r *remote) *cobra.Command {
 	var in api.SilenceCreate

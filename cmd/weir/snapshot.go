@@ -50,7 +50,7 @@ func createSnapshotCommand(r *remote) *cobra.Command {
 			}
 			b := newBar(c.ErrOrStderr(), r.json)
 			defer b.close()
-			defer b.untilCommitted(c.Context(), d, at.group)()
+			defer untilCommitted(c.Context(), d, at.group, b)()
 			if consistent {
 				return d.ConsistentSnapshot(c.Context(), at.group, at.point)
 			}
@@ -78,4 +78,12 @@ func showSnapshots(p *printer, list []api.Snapshot) {
 		}
 		p.row(s.Group, name, s.Point.End, when(s.Time), keptBy(s), strings.Join(volumes, ", "))
 	}
+}
+
+// keptBy says what keeps a point.
+func keptBy(s api.Snapshot) string {
+	if s.LockedUntil.IsZero() {
+		return s.KeptBy
+	}
+	return "lock, until about " + s.LockedUntil.Local().Format("2006-01-02 15:04")
 }

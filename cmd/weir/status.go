@@ -1,20 +1,15 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 )
-
-// errUnhealthy says that the system is reached and not well.
-var errUnhealthy = errors.New("not healthy")
 
 func statusCommand() *cobra.Command {
 	r := &remote{}
@@ -110,63 +105,6 @@ func showFiring(p *printer, all []api.Alert) {
 	}
 }
 
-func showGroup(p *printer, g api.Group) {
-	p.line("\ngroup %s: replication %s, point %d, lag %s", g.FullName(), g.Replication, g.Committed.End, groupLagText(g))
-	if g.Gateway != nil {
-		p.line("  %s", g.ContactText())
-	} else {
-		p.line("  waiting %d epochs (%s), log %s of %s", g.Pending.Epochs, waitingText(g), size(g.Log.UsedBytes), size(g.Log.BudgetBytes))
-	}
-	if g.Elsewhere != nil {
-		p.line("  %s", g.Elsewhere.Text())
-	}
-	if text := catchingUp(g); text != "" {
-		p.line("  %s", text)
-	}
-	if g.Limit != nil {
-		p.line("  %s", limitText(g.Limit))
-	}
-	showKept(p, g.Kept)
-	if g.Quota != nil && g.Quota.Bytes > 0 {
-		p.line("  quota: %s", quotaText(*g.Quota))
-	}
-	if g.CutOff {
-		p.line("  %s", g.ExposureText())
-	} else if g.Bottleneck != "" {
-		p.line("  lags because of %s: %s", g.Bottleneck, g.BottleneckText)
-		p.line("  do: %s", g.BottleneckAction)
-	}
-	if g.Wire.HostBytes > 0 && g.Wire.SentBytes > 0 && !g.CutOff {
-		p.line("  hosts wrote %s, the wire carried %s (%.1f : 1)", usize(g.Wire.HostBytes), usize(g.Wire.SentBytes),
-			float64(g.Wire.HostBytes)/float64(g.Wire.SentBytes))
-	}
-	if g.Error != "" && !g.CutOff && g.Elsewhere == nil {
-		p.line("  error: %s", g.Error)
-	}
-}
-
-// catchingUp says how fast a group that lags comes nearer; "" when there is nothing to tell.
-func catchingUp(g api.Group) string {
-	r := g.Rates
-	var out []string
-	if r.Overflow {
-		out = append(out, "overflow: the log ran full, the next point has everything since")
-	}
-	if r.DirtyingBytes >= 1 {
-		out = append(out, fmt.Sprintf("hosts write %s/s", size(int64(r.DirtyingBytes))))
-	}
-	if r.DrainingBytes >= 1 && g.Pending.Bytes > 0 && !g.CutOff {
-		out = append(out, fmt.Sprintf("up to %s/s can be committed", size(int64(r.DrainingBytes))))
-	}
-	if r.Throttle {
-		out = append(out, "hosts are slowed down while it lags")
-	}
-	if g.Log.NoSpace != "" {
-		out = append(out, "no room on the disk")
-	}
-	return strings.Join(out, ", ")
-}
-
 // nextStep says what a newcomer does next; "" when everything is set up.
 func nextStep(s api.Status) string {
 	for _, g := range s.Groups {
@@ -189,26 +127,4 @@ func nextStep(s api.Status) string {
 		return fmt.Sprintf("no host has used a volume since the start; weir volume attach %s says how", s.Volumes[0].Name)
 	}
 	return ""
-}
-
-// groupLagText is the lag of a group, with what it does not cover.
-func groupLagText(g api.Group) string {
-	switch {
-	case g.LagUnknown:
-		return "not known"
-	case g.StalledDisks > 0:
-		return lag(g.LagSeconds) + " to the cluster, but " + english.Plural(g.StalledDisks, "disk does", "disks do") + " not follow"
-	}
-	return lag(g.LagSeconds)
-}
-
-// waitingText is how much of a group waits at its gateway. What has left the log in an overflow is not counted.
-func waitingText(g api.Group) string {
-	switch {
-	case g.Gateway != nil:
-		return "-"
-	case g.Rates.Overflow:
-		return "more than " + size(g.Pending.Bytes)
-	}
-	return size(g.Pending.Bytes)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/dustin/go-humanize/english"
 
@@ -40,19 +39,6 @@ func (p *part) shrink() bool {
 	p.lines = p.lines[:len(p.lines)-1]
 	p.left++
 	return true
-}
-
-// rendered returns the lines that show writes, columns aligned.
-func rendered(show func(*printer)) []string {
-	var b bytes.Buffer
-	p := &printer{tabwriter.NewWriter(&b, 0, 8, 2, ' ', 0)}
-	show(p)
-	_ = p.w.Flush() // into memory
-	text := strings.Trim(b.String(), "\n")
-	if text == "" {
-		return nil
-	}
-	return strings.Split(text, "\n")
 }
 
 // showStatusWithin shows the status in so many columns and lines: what is wrong first, of lists what fits.
@@ -257,4 +243,15 @@ func wrapped(text string, width, lines int) []string {
 		out[i] = cut(out[i], width)
 	}
 	return out
+}
+
+// rendered returns the lines that show writes, columns aligned.
+func rendered(show func(*printer)) []string {
+	var b bytes.Buffer
+	_ = printText(&b, show) // writing to memory cannot fail
+	text := strings.Trim(b.String(), "\n")
+	if text == "" {
+		return nil
+	}
+	return strings.Split(text, "\n")
 }

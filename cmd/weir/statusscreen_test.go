@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"text/tabwriter"
 	"unicode/utf8"
 
 	"github.com/weirstor/weir/admin/api"
@@ -48,9 +47,7 @@ func big(groups, volumes, disks, nodes, alerts int) api.Status {
 
 func onScreen(s api.Status, width, height int) string {
 	var b bytes.Buffer
-	p := &printer{tabwriter.NewWriter(&b, 0, 8, 2, ' ', 0)}
-	showStatusWithin(p, s, width, height-1)
-	p.w.Flush()
+	_ = printText(&b, func(p *printer) { showStatusWithin(p, s, width, height-1) })
 	return b.String()
 }
 

@@ -3,14 +3,12 @@ package main
 import (
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/appliance/config"
 )
 
 // blockSizeHelp is that of the flag wherever a volume is made.
@@ -121,57 +119,6 @@ func volumeCreate(args []string, image string, blockSize int) (api.VolumeCreate,
 	return in, err
 }
 
-func parseSize(s string) (int64, error) {
-	n, err := config.ParseSize(s)
-	if err != nil {
-		return 0, fmt.Errorf("%w: %w", errUsage, err)
-	}
-	return int64(n), nil
-}
-
-func showVolumes(p *printer, list []api.Volume) {
-	if len(list) == 0 {
-		p.line("no volume yet; make one with: weir volume create NAME 10G")
-		return
-	}
-	grouped := slices.ContainsFunc(list, func(v api.Volume) bool { return v.Group != api.DefaultGroup })
-	row := func(cells ...any) {
-		if !grouped {
-			cells = slices.Delete(cells, 1, 2)
-		}
-		p.row(cells...)
-	}
-	row("VOLUME", "GROUP", "SIZE", "WRITTEN", "READ", "CLASSES")
-	for _, v := range list {
-		written, read := usize(v.Host.WrittenBytes), usize(v.Host.ReadBytes)
-		if v.GroupID != "" && v.Writes == "" { // at a provider, which sees no hosts
-			written, read = "-", "-"
-		}
-		row(v.Name, v.Group, size(v.Size), written, read, classes(v.Chunks))
-	}
-}
-
-// volumesOf returns the volumes of the group that a command names; without one, all.
-func volumesOf(c *cobra.Command, d *client.Client, args []string) ([]api.Volume, error) {
-	name, err := namedGroup(c, args)
-	if err != nil {
-		return nil, err
-	}
-	if name == "" {
-		return d.Volumes(c.Context())
-	}
-	st, err := d.Status(c.Context())
-	if err != nil {
-		return nil, err
-	}
-	g, err := st.Group(name)
-	list := slices.DeleteFunc(st.Volumes, func(v api.Volume) bool { return !g.Has(v) })
-	if err == nil && len(list) == 0 && g.Health.Reason != "" && (len(g.Volumes) > 0 || g.Health.State != api.HealthDegraded) {
-		err = fmt.Errorf("%w: group %s: %s", api.ErrUnavailable, g.Name, g.Health.Reason)
-	}
-	return list, err
-}
-
 // newVolume reads the name of a volume that is to be made, with its group: GROUP/NAME, or --group. "" is main.
 func newVolume(c *cobra.Command, arg string) (group, name string, err error) {
 	var given []string
@@ -180,28 +127,6 @@ func newVolume(c *cobra.Command, arg string) (group, name string, err error) {
 	}
 	group, err = namedGroup(c, given)
 	return group, name, err
-}
-
-// classes sums chunks by class.
-func classes(chunks []api.ChunkCount) string {
-	var order []string
-	sum := make(map[string]uint64)
-	for _, c := range chunks {
-		if _, seen := sum[c.Class]; !seen {
-			order = append(order, c.Class)
-		}
-		sum[c.Class] += c.Bytes
-	}
-	var out []string
-	for _, class := range order {
-		if sum[class] > 0 {
-			out = append(out, class+" "+usize(sum[class]))
-		}
-	}
-	if out == nil {
-		return "-"
-	}
-	return strings.Join(out, ", ")
 }
 
 func showVolume(p *printer, v api.Volume) {
@@ -235,18 +160,15 @@ func showVolume(p *printer, v api.Volume) {
 	}
 }
 
-// firstSync says how far a first sync is, and for how long it will go on if that is known.
-func firstSync(f *api.FirstSync) string {
-	text := fmt.Sprintf("%s of %s sent (%d %%)", size(f.TotalBytes-f.LeftBytes), size(f.TotalBytes), 100*(f.TotalBytes-f.LeftBytes)/max(f.TotalBytes, 1))
-	if f.SecondsLeft == 0 {
-		return text + ", time left not known yet"
-	}
-	return fmt.Sprintf("%s at %s/s, %s left at that rate", text, size(int64(f.BytesPerSecond)), lag(f.SecondsLeft))
-}
-
-func showChunks(p *printer, list []api.ChunkCount) {
-	p.row("CLASS", "ENCODING", "CHUNKS", "CONTENT", "ON THE WIRE")
-	for _, c := range list {
-		p.row(c.Class, c.Encoding, c.Chunks, usize(c.Bytes), usize(c.WireBytes))
+// sensitivityCommand shows or sets how hard packaging looks at a volume.
+func sensitivityCommand(r *remote) *cobra.Command {
+	return &cobra.Command{
+		Use: "sensitivity VOLUME [fast|balanced|thorough]", Short: "Show or set how hard packaging looks for fewer bytes", Args: cobra.RangeArgs(1, 2),
+		RunE: calling(r, func(c *cobra.Command, d *client.Client, args []string) (api.Packaging, error) {
+			if len(args) == 1 {
+				return d.Packaging(c.Context(), args[0])
+			}
+			return d.SetPackaging(c.Context(), args[0], api.Packaging{Sensitivity: args[1]})
+		}, func(p *printer, v api.Packaging) { p.line("%s", v.Sensitivity) }),
 	}
 }

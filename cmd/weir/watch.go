@@ -185,12 +185,3 @@ func (s *screen) draw(out *bytes.Buffer, first bool) {
 	}
 	out.WriteString(clearBelow)
 }
-
-// cut shortens a line to so many columns.
-func cut(line string, width int) string {
-	r := []rune(line)
-	if len(r) <= width {
-		return line
-	}
-	return string(r[:max(width-1, 0)]) + "…"
-}

@@ -1,0 +1,28 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/weirstor/weir/appliance/config"
+)
+
+func parseSize(s string) (int64, error) {
+	n, err := config.ParseSize(s)
+	if err != nil {
+		return 0, fmt.Errorf("%w: %w", errUsage, err)
+	}
+	return int64(n), nil
+}
+
+func parsePlaces(list []string) (map[string]string, error) {
+	out := make(map[string]string, len(list))
+	for _, s := range list {
+		volume, place, ok := strings.Cut(s, "=")
+		if !ok || volume == "" || place == "" {
+			return nil, fmt.Errorf("%w: place %q is not VOLUME=PATH", errUsage, s)
+		}
+		out[volume] = place
+	}
+	return out, nil
+}
