@@ -11,6 +11,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
 // TestMain lets the scripts run this binary as weir.
@@ -77,11 +78,11 @@ func jsonHas(ts *testscript.TestScript, neg bool, args []string) {
 
 func TestExitCodes(t *testing.T) {
 	for err, want := range map[error]int{
-		nil: exitOK, api.ErrTimeout: exitTimeout, api.ErrDiffers: exitDiffers, api.ErrNotFound: exitNotFound,
-		fmt.Errorf("x: %w", api.ErrConflict): exitConflict, os.ErrClosed: exitFailed,
-		error(api.ProblemOf(api.ErrUnavailable)): exitUnavailable,
+		nil: exit.OK, api.ErrTimeout: exit.Timeout, api.ErrDiffers: exit.Differs, api.ErrNotFound: exit.NotFound,
+		fmt.Errorf("x: %w", api.ErrConflict): exit.Conflict, os.ErrClosed: exit.Failed,
+		error(api.ProblemOf(api.ErrUnavailable)): exit.Unavailable,
 	} {
-		if got := exitCode(err); got != want {
+		if got := exit.Code(err); got != want {
 			t.Errorf("%v: exit code %d, want %d", err, got, want)
 		}
 	}
@@ -101,7 +102,7 @@ func TestHelp(t *testing.T) {
 			}
 		}
 	}
-	if code := run([]string{"--help"}, &out, &out); code != exitOK || !strings.Contains(out.String(), "Exit codes:") {
+	if code := run([]string{"--help"}, &out, &out); code != exit.OK || !strings.Contains(out.String(), "Exit codes:") {
 		t.Errorf("--help exits with %d: %s", code, &out)
 	}
 }

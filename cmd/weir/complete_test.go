@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
 )
 
 func leaves(c *cobra.Command) (out []*cobra.Command) {
@@ -27,7 +28,7 @@ func leaves(c *cobra.Command) (out []*cobra.Command) {
 // Every argument is completed: its word in the usage line is a known one.
 func TestCompletionsAreWhole(t *testing.T) {
 	for _, c := range leaves(newRoot(io.Discard, io.Discard)) {
-		for _, w := range unknownUsageWords(c) {
+		for _, w := range cli.UnknownUsageWords(c) {
 			t.Errorf("%s: %s is not among the usageWords", c.CommandPath(), w)
 		}
 		if c.Args != nil && c.Args(c, []string{"x"}) == nil && c.ValidArgsFunction == nil {

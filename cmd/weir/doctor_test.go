@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/appliance/doctor"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
 func TestDoctorCommand(t *testing.T) {
@@ -22,14 +23,14 @@ func TestDoctorCommand(t *testing.T) {
 	if err := json.Unmarshal(out.Bytes(), &found); err != nil || len(found) < 8 {
 		t.Fatalf("%v: %s", err, out.String())
 	}
-	if want := map[bool]int{true: exitFailed, false: exitOK}[doctor.Worst(found) == doctor.Error]; code != want {
+	if want := map[bool]int{true: exit.Failed, false: exit.OK}[doctor.Worst(found) == doctor.Error]; code != want {
 		t.Errorf("exit code %d, want %d: %s", code, want, errOut.String())
 	}
 	if err := os.WriteFile(filepath.Join(dir, "x.key"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	out.Reset()
-	if code := run([]string{"doctor", "--data", dir}, &out, &errOut); code != exitFailed || !strings.Contains(out.String(), "chmod 600") {
+	if code := run([]string{"doctor", "--data", dir}, &out, &errOut); code != exit.Failed || !strings.Contains(out.String(), "chmod 600") {
 		t.Errorf("a key that others can read: exit code %d\n%s", code, out.String())
 	}
 	bad := filepath.Join(dir, "weir.yaml")
@@ -37,17 +38,17 @@ func TestDoctorCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	errOut.Reset()
-	if code := run([]string{"doctor", "--config", bad}, &out, &errOut); code != exitUsage || !strings.Contains(errOut.String(), "line 2") {
+	if code := run([]string{"doctor", "--config", bad}, &out, &errOut); code != exit.Usage || !strings.Contains(errOut.String(), "line 2") {
 		t.Errorf("an unknown key: exit code %d\n%s", code, errOut.String())
 	}
 }
 
 func TestPlanCommand(t *testing.T) {
 	var out, errOut bytes.Buffer
-	if code := run([]string{"plan", "--trace", "/nowhere"}, &out, &errOut); code != exitFailed {
+	if code := run([]string{"plan", "--trace", "/nowhere"}, &out, &errOut); code != exit.Failed {
 		t.Errorf("no file: exit code %d", code)
 	}
-	if code := run([]string{"plan"}, &out, &errOut); code != exitUsage {
+	if code := run([]string{"plan"}, &out, &errOut); code != exit.Usage {
 		t.Errorf("no trace: exit code %d", code)
 	}
 }
@@ -56,7 +57,7 @@ func TestPlanCommand(t *testing.T) {
 func TestCommandsOfTheGuide(t *testing.T) {
 	for _, args := range [][]string{{"alert", "list"}, {"alert", "test"}, {"alert", "rules"}, {"group", "lag"}, {"doctor"}, {"support-bundle"}, {"plan"}} {
 		var out, errOut bytes.Buffer
-		if code := run(append(args, "--help"), &out, &errOut); code != exitOK || !strings.Contains(out.String(), "Usage:") {
+		if code := run(append(args, "--help"), &out, &errOut); code != exit.OK || !strings.Contains(out.String(), "Usage:") {
 			t.Errorf("weir %s: exit code %d: %s", strings.Join(args, " "), code, errOut.String())
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
 // answering is a daemon that answers everything with v, or with the problem that v is.
@@ -35,10 +36,10 @@ func TestExitCodesOverTheWire(t *testing.T) {
 		err  error
 		code int
 	}{
-		{api.ErrInvalid, exitUsage}, {api.ErrTooLarge, exitUsage}, {api.ErrUnavailable, exitUnavailable}, {api.ErrTooMany, exitUnavailable},
-		{api.ErrNotFound, exitNotFound}, {api.ErrConflict, exitConflict}, {api.ErrStale, exitConflict}, {api.ErrKeyReused, exitConflict},
-		{api.ErrDiffers, exitDiffers}, {api.ErrTimeout, exitTimeout}, {api.ErrUnauthorized, exitDenied}, {api.ErrForbidden, exitDenied},
-		{api.ErrUnsupported, exitFailed}, {api.ErrInternal, exitFailed}, {os.ErrClosed, exitFailed},
+		{api.ErrInvalid, exit.Usage}, {api.ErrTooLarge, exit.Usage}, {api.ErrUnavailable, exit.Unavailable}, {api.ErrTooMany, exit.Unavailable},
+		{api.ErrNotFound, exit.NotFound}, {api.ErrConflict, exit.Conflict}, {api.ErrStale, exit.Conflict}, {api.ErrKeyReused, exit.Conflict},
+		{api.ErrDiffers, exit.Differs}, {api.ErrTimeout, exit.Timeout}, {api.ErrUnauthorized, exit.Denied}, {api.ErrForbidden, exit.Denied},
+		{api.ErrUnsupported, exit.Failed}, {api.ErrInternal, exit.Failed}, {os.ErrClosed, exit.Failed},
 	} {
 		for _, command := range []string{"status", "volume show v", "volume resize v 8M", "snapshot delete v@1", "disk list --json", "job wait 1"} {
 			var out, errOut bytes.Buffer
@@ -53,9 +54,9 @@ func TestExitCodesOverTheWire(t *testing.T) {
 // weir status --check says by its exit code whether all is well.
 func TestExitCodeOfHealth(t *testing.T) {
 	for state, want := range map[string]int{
-		api.HealthOK: exitOK, api.HealthStarting: exitUnhealthy, api.HealthDegraded: exitUnhealthy, api.HealthFailed: exitUnhealthy, api.HealthStopping: exitUnhealthy,
+		api.HealthOK: exit.OK, api.HealthStarting: exit.Unhealthy, api.HealthDegraded: exit.Unhealthy, api.HealthFailed: exit.Unhealthy, api.HealthStopping: exit.Unhealthy,
 	} {
-		for flags, want := range map[string]int{"": exitOK, "--check": want, "--check --json": want} {
+		for flags, want := range map[string]int{"": exit.OK, "--check": want, "--check --json": want} {
 			var out, errOut bytes.Buffer
 			args := append(strings.Fields("status "+flags), "--admin", answering(t, api.Status{Health: api.Health{State: state}}))
 			if code := run(args, &out, &errOut); code != want || out.Len() == 0 {
@@ -71,11 +72,11 @@ func TestExitCodesAreDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for code := exitOK; code <= exitUnhealthy; code++ {
+	for code := exit.OK; code <= exit.Unhealthy; code++ {
 		if !bytes.Contains(b, fmt.Appendf(nil, "\n| %d | ", code)) {
 			t.Errorf("the guide does not say what exit code %d is", code)
 		}
-		if !strings.Contains(exitHelp, fmt.Sprintf("%d ", code)) {
+		if !strings.Contains(exit.Help, fmt.Sprintf("%d ", code)) {
 			t.Errorf("--help does not say what exit code %d is", code)
 		}
 	}

@@ -14,6 +14,20 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance"
+	"github.com/weirstor/weir/cmd/weir/internal/analyze"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/cluster"
+	"github.com/weirstor/weir/cmd/weir/internal/daemon"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/groups"
+	"github.com/weirstor/weir/cmd/weir/internal/image"
+	"github.com/weirstor/weir/cmd/weir/internal/operate"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/points"
+	"github.com/weirstor/weir/cmd/weir/internal/recovery"
+	"github.com/weirstor/weir/cmd/weir/internal/standby"
+	"github.com/weirstor/weir/cmd/weir/internal/status"
+	"github.com/weirstor/weir/cmd/weir/internal/volumes"
 )
 
 func main() {
@@ -37,18 +51,18 @@ func run(args []string, out, errOut io.Writer) int {
 	if asJSON := c.Flags().Lookup("json"); err != nil && asJSON != nil && asJSON.Value.String() == "true" {
 		_ = json.NewEncoder(errOut).Encode(problemOf(err)) // there is nowhere to tell that it can not be told
 	} else if err != nil {
-		fmt.Fprintln(errOut, "weir:", plain(err.Error(), "\t\n"))
+		fmt.Fprintln(errOut, "weir:", output.Escape(err.Error(), "\t\n"))
 		if p, ok := advice(err); ok {
 			fmt.Fprintln(errOut, "     ", p)
 		}
 	}
-	return exitCode(err)
+	return exit.Code(err)
 }
 
 // problemOf describes err for programs, as the API does.
 func problemOf(err error) *api.Problem {
 	p := *api.ProblemOf(err)
-	if errors.Is(err, errUsage) {
+	if errors.Is(err, exit.ErrUsage) {
 		invalid := api.ProblemOf(api.ErrInvalid)
 		p.Type, p.Title, p.Status = invalid.Type, invalid.Title, invalid.Status
 	}
@@ -73,14 +87,14 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 		Use:   "weir",
 		Short: "Storage-appliance gateway: volumes over NBD and iSCSI, replicated to disks elsewhere",
 		Long: "Weir shows volumes to servers over NBD and iSCSI, classifies and logs every write, and replicates them\n" +
-			"to a provider cluster, where disks of destination VMs follow. Begin with: weir demo\n\n" + exitHelp,
+			"to a provider cluster, where disks of destination VMs follow. Begin with: weir demo\n\n" + exit.Help,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
 	root.SetOut(out)
 	root.SetErr(errOut)
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return api.Advise(fmt.Errorf("%w: %w", errUsage, err), "see: %s --help", c.CommandPath())
+		return api.Advise(fmt.Errorf("%w: %w", exit.ErrUsage, err), "see: %s --help", c.CommandPath())
 	})
 	root.AddGroup(&cobra.Group{ID: "run", Title: "Run:"}, &cobra.Group{ID: "steer", Title: "Steer a running system:"},
 		&cobra.Group{ID: "files", Title: "Work on files:"})
@@ -90,17 +104,17 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
-	add("run", demoCommand(), upCommand(), gatewayCommand(), providerCommand())
-	add("steer", statusCommand(), volumeCommand(), sessionCommand(), snapshotCommand(), cloneCommand(), pinCommand(), diskCommand(), groupCommand(), migrateCommand(), failoverCommand(),
-		clusterCommand(), userCommand(), tokenCommand(), jobCommand(), waitCommand(), verifyCommand(), scrubCommand(), explainCommand(), traceCommand(), eventsCommand())
-	add("steer", alertCommand(), auditCommand(), contextCommand())
-	add("files", applianceCommand(), backupCommand(), certCommand(), dumpCommand(), trainCommand(), benchCommand(), versionCommand())
-	add("steer", doctorCommand(), supportCommand())
-	add("files", planCommand())
+	add("run", daemon.DemoCommand(), daemon.UpCommand(), daemon.GatewayCommand(), daemon.ProviderCommand())
+	add("steer", status.Command(), volumes.Command(), volumes.SessionCommand(), points.SnapshotCommand(), points.CloneCommand(), points.PinCommand(), standby.DiskCommand(), groups.Command(), recovery.MigrateCommand(), recovery.FailoverCommand(),
+		cluster.Command(), operate.UserCommand(), operate.TokenCommand(), operate.JobCommand(), standby.WaitCommand(), standby.VerifyCommand(), standby.ScrubCommand(), analyze.ExplainCommand(), analyze.TraceCommand(), operate.EventsCommand())
+	add("steer", operate.AlertCommand(), operate.AuditCommand(), operate.ContextCommand())
+	add("files", image.Command(), operate.BackupCommand(), cluster.CertCommand(), analyze.DumpCommand(), analyze.TrainCommand(), analyze.BenchCommand(), operate.VersionCommand())
+	add("steer", operate.DoctorCommand(), operate.SupportCommand())
+	add("files", analyze.PlanCommand())
 	root.SetCompletionCommandGroupID("files")
 	root.InitDefaultCompletionCmd()
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
-	finishTree(root)
+	cli.FinishTree(root)
 	return root
 }
 

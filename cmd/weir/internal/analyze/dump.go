@@ -1,0 +1,59 @@
+package analyze
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance/lab"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
+)
+
+func DumpCommand() *cobra.Command {
+	c := &cobra.Command{Use: "dump", Short: "Print what is in a file: log, pack, epoch"}
+	for _, k := range lab.DumpKinds {
+		c.AddCommand(&cobra.Command{
+			Use: k.Name + " PATH", Short: k.About, Args: cobra.ExactArgs(1),
+			RunE: func(c *cobra.Command, args []string) error { return k.Dump(c.OutOrStdout(), args[0]) },
+		})
+	}
+	c.AddCommand(dumpEpoch())
+	return c
+}
+
+// dumpEpoch asks a daemon: what an epoch did is known where its point is kept.
+func dumpEpoch() *cobra.Command {
+	r := &cli.Remote{}
+	return cli.WithRemoteFlags(r, &cobra.Command{
+		Use: "epoch VOLUME@POINT", Short: "What the epoch of a point did to each volume of the group, by class", Args: cobra.ExactArgs(1),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Snapshot, error) {
+			at, err := lookup.PointToRead(c.Context(), d, args[0])
+			if err != nil {
+				return api.Snapshot{}, err
+			}
+			return d.Snapshot(c.Context(), at.Group, at.Point)
+		}, showEpoch),
+	})
+}
+
+func showEpoch(p *output.Printer, s api.Snapshot) {
+	p.Row("point", fmt.Sprintf("%d %s", s.Point.End, s.Name))
+	p.Row("timeline", s.Point.Timeline)
+	p.Row("commit", s.Point.Digest)
+	p.Row("time", output.Time(s.Time))
+	p.Row("packs", output.USize(s.PackBytes))
+	p.Row("verified", s.Verified)
+	for _, v := range s.Volumes {
+		p.Line("\nvolume %s, %s, state hash %s", v.Name, output.Size(v.Size), v.State)
+		if len(v.Chunks) == 0 {
+			p.Line("  nothing changed")
+			continue
+		}
+		render.Chunks(p, v.Chunks)
+	}
+}

@@ -1,0 +1,139 @@
+package analyze
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
+)
+
+func ExplainCommand() *cobra.Command {
+	r := &cli.Remote{}
+	var part, file string
+	var top int
+	ranged, topped := rangeExplained(r, &part, &file), explainingTop(r, &top)
+	c := &cobra.Command{
+		Use: "explain VOLUME[@POINT]", Short: "Say what a range of a volume is, and how its changes were classified and sent", Args: cobra.ExactArgs(1),
+		Long: "Says which parts of which file system lie in the range, which blocks the newest point, or the one given by name or\n" +
+			"end, changed there and of what class they are, and what the latest epochs cost.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if c.Flags().Changed("top") {
+				return topped(c, args)
+			}
+			return ranged(c, args)
+		},
+	}
+	r.AddFlags(c)
+	c.Flags().StringVar(&part, "range", "", "bytes to look at, as `OFF+LEN`, for example 1G+64K (default: the whole volume)")
+	c.Flags().StringVar(&file, "file", "", "`PATH` of a file on the volume to look at instead")
+	c.Flags().IntVar(&top, "top", 0, "instead list the `N` files that cost the most bytes on the wire since the gateway's start")
+	c.MarkFlagsMutuallyExclusive("range", "file", "top")
+	return c
+}
+
+// rangeExplained runs explain for a range or a file.
+func rangeExplained(r *cli.Remote, part, file *string) func(*cobra.Command, []string) error {
+	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Explanation, error) {
+		volume, err := lookup.VolumeID(c.Context(), d, args[0])
+		if err != nil {
+			return api.Explanation{}, err
+		}
+		if *file != "" {
+			return explainFile(c.Context(), d, volume, *file)
+		}
+		off, n, err := parseRange(*part)
+		if err != nil {
+			return api.Explanation{}, err
+		}
+		return d.Explain(c.Context(), volume, off, n)
+	}, showExplanation)
+}
+
+// parseRange reads OFF+LEN; nothing is everything.
+func parseRange(s string) (off, n int64, err error) {
+	if s == "" {
+		return 0, 0, nil
+	}
+	first, length, ok := strings.Cut(s, "+")
+	if !ok {
+		return 0, 0, fmt.Errorf("%w: range %q is not OFF+LEN", exit.ErrUsage, s)
+	}
+	if off, err = cli.ParseSize(first); err != nil {
+		return 0, 0, err
+	}
+	if n, err = cli.ParseSize(length); err == nil && n == 0 {
+		err = fmt.Errorf("%w: range %q is empty", exit.ErrUsage, s)
+	}
+	return off, n, err
+}
+
+func showExplanation(p *output.Printer, e api.Explanation) {
+	p.Line("volume %s, %s at %d", e.Volume, output.Size(e.Range.Len), e.Range.Off)
+	for _, n := range e.Notes {
+		p.Line("  %s", n)
+	}
+	if len(e.Parts) > 0 {
+		p.Line("")
+		p.Row("FROM", "BYTES", "WHAT", "FILE")
+		for _, x := range e.Parts {
+			p.Row(x.Range.Off, x.Range.Len, x.Region, output.OrDash(x.Path))
+		}
+	}
+	if e.Changes != nil {
+		showChanges(p, e.Changes)
+	}
+	showDecisions(p, e.Decisions)
+	for _, x := range e.Epochs {
+		name := ""
+		if x.Name != "" {
+			name = " (" + x.Name + ")"
+		}
+		p.Line("\nepoch that ends at %d%s: hosts wrote %s, packs %s", x.Point.End, name, output.Size(x.HostBytes), output.Size(x.WireBytes))
+		if len(x.Chunks) > 0 {
+			render.Chunks(p, x.Chunks)
+		}
+	}
+	if len(e.Chunks) > 0 {
+		p.Line("\nsince the start:")
+		render.Chunks(p, e.Chunks)
+	}
+}
+
+func showChanges(p *output.Printer, c *api.ExplainChanges) {
+	const shown = 40
+	p.Line("\npoint that ends at %d changed:", c.Point.End)
+	switch {
+	case !c.Complete && c.Since != nil:
+		p.Line("  the point before is not kept: everything since the one that ends at %d is listed", c.Since.End)
+	case !c.Complete:
+		p.Line("  no earlier point is kept: everything that the volume has is listed")
+	}
+	if len(c.Totals) == 0 {
+		p.Line("  nothing in the range")
+		return
+	}
+	p.Row("CLASS", "CHUNKS", "CONTENT")
+	for _, t := range c.Totals {
+		p.Row(t.Class, t.Chunks, output.USize(t.Bytes))
+	}
+	p.Line("")
+	p.Row("FROM", "BYTES", "CLASS", "")
+	for _, x := range c.Chunks[:min(shown, len(c.Chunks))] {
+		zero := ""
+		if x.Zero {
+			zero = "zeroes"
+		}
+		p.Row(x.Offset, x.Length, x.Class, zero)
+	}
+	if more := uint64(max(len(c.Chunks)-shown, 0)) + c.Omitted; more > 0 {
+		p.Line("  and %d more; --range narrows it, --json lists up to %d", more, len(c.Chunks))
+	}
+}

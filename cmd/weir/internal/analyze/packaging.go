@@ -1,0 +1,132 @@
+package analyze
+
+import (
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/lab"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
+)
+
+func TraceCommand() *cobra.Command {
+	r := &cli.Remote{}
+	var limit time.Duration
+	bytes := config.Size(16 << 20)
+	record := &cobra.Command{
+		Use: "record", Short: "Record the decisions of packaging into a file on the gateway", Args: cobra.NoArgs,
+		Long: "Records, for each changed run and each column, its features and what every answer would have cost. The file has\n" +
+			"numbers only: no content, no names, no addresses. While it records, packaging takes several times its processor time.",
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.TraceRecorded, error) {
+			b := output.NewBar(c.ErrOrStderr(), r.JSON)
+			defer b.Close()
+			return d.RecordTrace(c.Context(), limit, int64(bytes), b.Report)
+		}, func(p *output.Printer, t api.TraceRecorded) {
+			p.Line("%s: %d epochs, %d runs, %d columns, %s in %.1f s", t.Path, t.Epochs, t.Runs, t.Columns, output.Size(t.Bytes), t.Seconds)
+			if t.Dropped > 0 {
+				p.Line("the file was full: %d decisions are not in it", t.Dropped)
+			}
+		}),
+	}
+	r.AddFlags(record)
+	record.Flags().DurationVar(&limit, "for", time.Minute, "how long")
+	record.Flags().Var(&bytes, "max-bytes", "largest size of the file")
+	c := &cobra.Command{Use: "trace", Short: "Record what packaging decides, and price it: record, replay"}
+	c.AddCommand(record, replayCommand())
+	return c
+}
+
+// showDecisions prints what packaging decided; nothing where there is nothing to say.
+func showDecisions(p *output.Printer, list []api.Decision) {
+	if len(list) == 0 {
+		return
+	}
+	p.Line("\npackaging decided, the latest first:")
+	p.Row("FROM", "BYTES", "CLASS", "ENCODING", "SENT", "SAME", "ZERO", "COPY", "REPEAT", "STREAM", "LITERAL", "LOOKED", "BECAUSE")
+	for _, d := range list {
+		f := d.From
+		p.Row(d.Offset, d.Length, d.Class, d.Encoding, d.Out, f.Same, f.Zero, f.Copy, f.Repeat, f.Stream, f.Literal, d.Search,
+			output.OrDash(strings.Join(d.Why, ", ")))
+	}
+}
+
+// replayCommand prices a trace.
+func replayCommand() *cobra.Command {
+	var asJSON bool
+	var model string
+	c := &cobra.Command{
+		Use: "replay TRACE...", Short: "Price recorded work as whole blocks, as it was sent, and by other decisions", Args: cobra.MinimumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			r, err := lab.Replay(model, args)
+			if err != nil {
+				return err
+			}
+			return output.Print(c, asJSON, r, func(p *output.Printer) { showReplayed(p, r) })
+		},
+	}
+	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	c.Flags().StringVar(&model, "model", "", "judge the model in this `FILE` (default: the shipped one)")
+	return c
+}
+
+func showReplayed(p *output.Printer, r *lab.Replayed) {
+	p.Line("%d epochs, %s changed", r.Epochs, output.Size(r.Changed))
+	if !r.Complete {
+		p.Line("a trace was cut off: the rest is not here")
+	}
+	showPrices(p, "SENT AS", r.Rows)
+	p.Line("\nwhere copies are looked for (literals and tokens, before they share a stream):")
+	showPrices(p, "SEARCH", r.Runs)
+	p.Line("\nhow columns are compressed:")
+	showPrices(p, "COMPRESSOR", r.Columns)
+}
+
+func showPrices(p *output.Printer, head string, rows []lab.Price) {
+	p.Row(head, "BYTES", "CPU", "")
+	for _, x := range rows {
+		work := "-"
+		if x.Work > 0 {
+			work = x.Work.Round(time.Millisecond).String()
+		}
+		p.Row(x.Way, x.Bytes, work, x.Note)
+	}
+}
+
+// BenchCommand prices what is at hand.
+func BenchCommand() *cobra.Command {
+	var asJSON bool
+	var images, model string
+	wire := &cobra.Command{
+		Use: "wire --images OLD NEW", ValidArgsFunction: cli.Complete(cli.FileNames), Short: "Price the difference between two images of a volume, by several ways to send it", Args: cobra.ExactArgs(1),
+		Long: "Says what it costs to send what differs between two images, files or devices: as whole blocks of 4 KiB, 64 KiB and\n" +
+			"1 MiB, with and without zstd, by Weir's packaging at each sensitivity, and by zstd --patch-from, which needs the old\n" +
+			"image in memory, if zstd is installed. Only reads.",
+		Example: "  weir bench wire --images monday.img tuesday.img",
+		RunE: func(c *cobra.Command, args []string) error {
+			v, err := lab.Images(c.Context(), images, args[0], model)
+			if err != nil {
+				return err
+			}
+			return output.Print(c, asJSON, v, func(p *output.Printer) {
+				p.Line("%s changed; file system: %s", output.Size(v.Changed), output.OrDash(v.FileSystem))
+				showPrices(p, "SENT AS", v.Rows)
+				p.Line("")
+				render.Chunks(p, v.Classes)
+			})
+		},
+	}
+	f := wire.Flags()
+	f.BoolVar(&asJSON, "json", false, "print JSON")
+	f.StringVar(&images, "images", "", "the `OLD` image; the new one is the argument")
+	f.StringVar(&model, "model", "", "`FILE` of the model that decides (default: the shipped one)")
+	_ = wire.MarkFlagRequired("images")
+	c := &cobra.Command{Use: "bench", Short: "Price workloads: wire"}
+	c.AddCommand(wire)
+	return c
+}

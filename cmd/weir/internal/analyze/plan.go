@@ -1,0 +1,62 @@
+package analyze
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/appliance/lab/plan"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+func PlanCommand() *cobra.Command {
+	var file string
+	var links []string
+	var asJSON bool
+	opt := plan.Options{}
+	c := &cobra.Command{
+		Use: "plan --trace FILE --link SPEED,...", Short: "What recorded work would do over links of other speeds", Args: cobra.NoArgs,
+		Long: "Takes a trace (weir trace record) with the sizes that packaging really made of each epoch, and says for each link what\n" +
+			"the lag would have been: the age of the oldest write of an epoch at its commit. Epochs are not merged in this, as they are\n" +
+			"in a gateway that lags, so a link that is too slow looks worse than it is. WHOLE BLOCKS is the longest lag if the\n" +
+			"blocks that hosts wrote were sent as they are.",
+		Example: "  weir plan --trace work.trace --link 10mbit,100mbit,1gbit --rpo 30s",
+		RunE: func(c *cobra.Command, _ []string) error {
+			answers, err := plan.File(file, links, opt)
+			if errors.Is(err, plan.ErrLink) {
+				return fmt.Errorf("%w: %w", exit.ErrUsage, err)
+			}
+			if err != nil {
+				return err
+			}
+			return output.Print(c, asJSON, answers, func(p *output.Printer) { showPlan(p, answers, opt) })
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&file, "trace", "", "the recorded work")
+	f.StringSliceVar(&links, "link", []string{"10mbit", "100mbit", "1gbit"}, "speeds of links")
+	f.DurationVar(&opt.Interval, "epoch", time.Second, "interval of sealing when the trace was recorded")
+	f.DurationVar(&opt.Objective, "rpo", 0, "recovery point objective (default: none)")
+	f.DurationVar(&opt.RoundTrip, "rtt", 0, "round trip of the link")
+	f.BoolVar(&asJSON, "json", false, "print JSON")
+	_ = c.MarkFlagRequired("trace")
+	return c
+}
+
+func showPlan(p *output.Printer, answers []plan.Answer, opt plan.Options) {
+	if len(answers) > 0 {
+		a := answers[0]
+		p.Line("hosts wrote %s in blocks, %s are sent (%.0f %% saved)\n", output.Size(a.Host), output.Size(a.Wire), 100*a.Saved)
+	}
+	p.Row("LINK", "LAG p50", "p95", "MAX", "RPO", "BUSY", "LEFT AT END", "WHOLE BLOCKS")
+	for _, a := range answers {
+		met := "-"
+		if opt.Objective > 0 {
+			met = map[bool]string{true: "met", false: "NOT MET"}[a.Met]
+		}
+		p.Row(a.Name, output.Lag(a.P50), output.Lag(a.P95), output.Lag(a.Max), met, fmt.Sprintf("%.0f %%", 100*a.Busy), output.Lag(a.Left), output.Lag(a.BlocksMax))
+	}
+}

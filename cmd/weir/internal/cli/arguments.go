@@ -1,0 +1,29 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+)
+
+func ParseSize(s string) (int64, error) {
+	n, err := config.ParseSize(s)
+	if err != nil {
+		return 0, fmt.Errorf("%w: %w", exit.ErrUsage, err)
+	}
+	return int64(n), nil
+}
+
+func ParsePlaces(list []string) (map[string]string, error) {
+	out := make(map[string]string, len(list))
+	for _, s := range list {
+		volume, place, ok := strings.Cut(s, "=")
+		if !ok || volume == "" || place == "" {
+			return nil, fmt.Errorf("%w: place %q is not VOLUME=PATH", exit.ErrUsage, s)
+		}
+		out[volume] = place
+	}
+	return out, nil
+}

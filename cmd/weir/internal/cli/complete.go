@@ -1,0 +1,151 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/weirstor/weir/admin/client"
+)
+
+// completionLimit is how long the shell waits for names of the daemon at most; then it offers none.
+const completionLimit = 1500 * time.Millisecond
+
+// completedMax is the budget for listing points during completion, in points times volumes.
+const completedMax = 10_000
+
+// Candidates is what an argument can be; the zero value is one that nobody can guess.
+type Candidates struct {
+	fixed []string        // always the same: the daemon is not asked
+	files bool            // the shell offers files
+	here  func() []string // known without the daemon
+	ask   asking
+}
+
+// asking asks the daemon for names, "NAME\tDESCRIPTION" each, and says whether more is typed after them without a space.
+type asking func(ctx context.Context, d *client.Client, typed string) (names []string, more bool, err error)
+
+func words(list ...string) Candidates { return Candidates{fixed: list} }
+
+var (
+	FreeText  Candidates
+	FileNames = Candidates{files: true}
+)
+
+// usageWords says what the capital words of usage lines, and of the help of flags, stand for.
+var usageWords = map[string]Candidates{
+	"VOLUME": volumeNames, "VOLUME@POINT": PointNames, "VOLUME@NAME": newPoint, "VOLUME[@POINT]": volumeOrPoint, "VOLUME|VOLUME@POINT": volumeOrPoint,
+	"GROUP": groupNames, "GATEWAY/GROUP": failoverNames, "DISK": diskNames, "CLONE": cloneNames, "PIN": pinNames, "SESSION": sessionNames, "JOB": jobNames,
+	"NODE": nodeNames, "MACHINE": certificateNames, "JOIN-TOKEN": joinTokenNames, "USER": userNames, "TOKEN": tokenNames, "CONTEXT": contextNames,
+	"RULE": ruleNames, "SILENCE": silenceNames, "KIND": words("raw", "block", "nbd"), "SCHEDULE": words("unlimited", "default"),
+	"FILE": FileNames, "DIR": FileNames, "FILE|DIR": FileNames, "PATH": FileNames, "PLACE": FileNames, "SOURCE": FileNames, "TRACE": FileNames, "/dev/nbdN": FileNames,
+	"NAME": FreeText, "SIZE": FreeText, "SUBJECT": FreeText, "OF": FreeText, "WEIGHT": FreeText,
+}
+
+// offerOf returns what a word of a usage line can be: one of usageWords, or alternatives of which those in small letters are offered.
+func offerOf(word string) (o Candidates, known bool) {
+	if o, known = usageWords[word]; known {
+		return o, true
+	}
+	word = strings.Trim(word, "[].")
+	if o, known = usageWords[word]; known || !strings.Contains(word, "|") {
+		return o, known
+	}
+	return words(slices.DeleteFunc(strings.Split(word, "|"), func(w string) bool { return w != strings.ToLower(w) })...), true
+}
+
+// argumentsOf returns the words for the arguments in the first form of a usage line.
+func argumentsOf(c *cobra.Command) (out []string) {
+	for _, w := range strings.Fields(c.Use)[1:] {
+		if w == "|" || w == "[flags]" || strings.HasPrefix(strings.TrimPrefix(w, "["), "-") {
+			break
+		}
+		out = append(out, w)
+	}
+	return out
+}
+
+// complete gives a command the completions that its usage line and the help of its flags call for.
+func complete(c *cobra.Command) {
+	var offers []Candidates
+	for _, w := range argumentsOf(c) {
+		o, _ := offerOf(w) // a test knows that all are known
+		offers = append(offers, o)
+	}
+	if c.ValidArgsFunction == nil && len(offers) > 0 {
+		c.ValidArgsFunction = Complete(offers...)
+	}
+	flag := func(f *pflag.Flag) {
+		name, _ := pflag.UnquoteUsage(f)
+		if o, known := offerOf(name); known {
+			_ = c.RegisterFlagCompletionFunc(f.Name, completingFlag(o)) // one that it inherits has it already
+		}
+	}
+	c.Flags().VisitAll(flag)
+	c.PersistentFlags().VisitAll(flag)
+}
+
+// completingFlag is completing for a flag's value.
+func completingFlag(o Candidates) cobra.CompletionFunc {
+	value := Complete(o)
+	return func(c *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+		return value(c, nil, typed)
+	}
+}
+
+// Complete makes cobra's completion function of what each argument can be.
+func Complete(offers ...Candidates) cobra.CompletionFunc {
+	return func(c *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+		o := offers[min(len(args), len(offers)-1)]
+		switch {
+		case o.files:
+			return nil, cobra.ShellCompDirectiveDefault
+		case len(args) >= len(offers):
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		case o.here != nil:
+			return o.here(), cobra.ShellCompDirectiveNoFileComp
+		case o.ask == nil:
+			return o.fixed, cobra.ShellCompDirectiveNoFileComp
+		}
+		names, more := o.names(c, typed)
+		if more {
+			return names, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
+		}
+		return names, cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+// names asks the daemon that the command line names; whatever goes wrong, there is nothing to offer.
+func (o Candidates) names(c *cobra.Command, typed string) (names []string, more bool) {
+	value := func(flag string) string {
+		if f := c.Flag(flag); f != nil {
+			return f.Value.String()
+		}
+		return ""
+	}
+	r := &Remote{context: value("context"), admin: value("admin"), data: value("data"), token: value("token-file"), ca: value("ca"), fingerprint: value("fingerprint")}
+	d, err := r.Connect()
+	if err != nil {
+		return nil, false
+	}
+	defer d.Close()
+	ctx, cancel := context.WithTimeout(c.Context(), completionLimit)
+	defer cancel()
+	names, more, err = o.ask(ctx, d, typed)
+	if err != nil {
+		return nil, false
+	}
+	return slices.DeleteFunc(names, func(n string) bool { return !strings.HasPrefix(n, typed) }), more
+}
+
+// UnknownUsageWords returns the arguments in the usage line of c that have no completion. A test requires that there are none.
+func UnknownUsageWords(c *cobra.Command) []string {
+	return slices.DeleteFunc(argumentsOf(c), func(word string) bool {
+		_, known := offerOf(word)
+		return known
+	})
+}

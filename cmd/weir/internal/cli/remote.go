@@ -1,0 +1,172 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/contexts"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// Remote is how a command reaches the daemon and how it prints.
+type Remote struct {
+	context, admin, data, token, ca, fingerprint string
+	JSON                                         bool
+}
+
+// AddFlags adds the flags that every steering command has.
+func (r *Remote) AddFlags(c *cobra.Command) {
+	p := c.PersistentFlags()
+	p.StringVar(&r.context, "context", "", "the daemon, as a `CONTEXT` among those of weir context (WEIR_CONTEXT)")
+	p.StringVar(&r.admin, "admin", "", "`ADDRESS` of the daemon (WEIR_ADMIN; default "+client.DefaultAddress+")")
+	p.StringVar(&r.data, "data", "", "data `DIR` of the daemon, which knows its address (WEIR_DATA)")
+	p.StringVar(&r.token, "token-file", "", "`FILE` with the daemon's token (or WEIR_TOKEN; found by itself for daemons of the same user)")
+	p.StringVar(&r.ca, "ca", "", "`FILE` with the certificate of the daemon, or of an authority, to trust for https addresses")
+	p.StringVar(&r.fingerprint, "fingerprint", "", "`SHA256` of the daemon's certificate, as it prints it at its start (WEIR_FINGERPRINT); instead of --ca")
+	p.BoolVar(&r.JSON, "json", false, "print JSON")
+}
+
+// Connect finds the daemon: by flags, else by the environment, else by the current context, else at the default address.
+func (r *Remote) Connect() (*client.Client, error) {
+	known, err := r.named()
+	if err != nil {
+		return nil, err
+	}
+	opt := client.Options{Address: r.admin, Data: r.data, Fingerprint: r.fingerprint}
+	if known.Name != "" {
+		opt.Address = known.Admin
+	} else if opt.Address == "" && opt.Data == "" {
+		opt.Address, opt.Data = os.Getenv("WEIR_ADMIN"), os.Getenv("WEIR_DATA")
+	}
+	if opt.Token, err = r.readToken(known.TokenFile); err != nil {
+		return nil, err
+	}
+	if opt.Fingerprint == "" && r.ca == "" {
+		opt.Fingerprint = known.Fingerprint
+	}
+	if file := cmp.Or(r.ca, known.CAFile); file != "" && opt.Fingerprint == "" {
+		if opt.Certificate, err = os.ReadFile(file); err != nil {
+			return nil, fmt.Errorf("%w: certificate: %w", exit.ErrUsage, err)
+		}
+	}
+	if opt.Fingerprint == "" && len(opt.Certificate) == 0 && known.Name == "" {
+		opt.Fingerprint = os.Getenv("WEIR_FINGERPRINT")
+	}
+	return client.New(opt)
+}
+
+// readToken returns the token of --token-file, of a context's file, or of the environment; "" when none is given. The
+// token of the environment is not sent to a context that has its own.
+func (r *Remote) readToken(ofContext string) (string, error) {
+	file := cmp.Or(r.token, ofContext)
+	if file == "" {
+		return os.Getenv("WEIR_TOKEN"), nil
+	}
+	b, err := os.ReadFile(file)
+	if err != nil {
+		return "", fmt.Errorf("%w: token: %w", exit.ErrUsage, err)
+	}
+	return strings.TrimSpace(string(b)), nil
+}
+
+// Call makes a command's body that calls the daemon and prints what it answers: as JSON, or by show; without show, nothing.
+func Call[T any](r *Remote, call func(c *cobra.Command, d *client.Client, args []string) (T, error), show func(p *output.Printer, v T)) func(*cobra.Command, []string) error {
+	return func(c *cobra.Command, args []string) error {
+		d, err := r.Connect()
+		if err != nil {
+			return err
+		}
+		defer d.Close()
+		v, err := call(c, d, args)
+		if err != nil || show == nil {
+			return err
+		}
+		return r.Print(c, v, func(p *output.Printer) { show(p, v) })
+	}
+}
+
+// Print writes v as JSON when asked to, else what show writes.
+func (r *Remote) Print(c *cobra.Command, v any, show func(*output.Printer)) error {
+	return output.Print(c, r.JSON, v, show)
+}
+
+// Do calls the daemon for something that answers nothing.
+func (r *Remote) Do(call func(*client.Client) error) error {
+	d, err := r.Connect()
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	return call(d)
+}
+
+// WithRemoteFlags gives c the flags of a command that calls a daemon.
+func WithRemoteFlags(r *Remote, c *cobra.Command) *cobra.Command {
+	r.AddFlags(c)
+	return c
+}
+
+// Other returns the settings for a second daemon, given as a context or an address, with the same credentials flags.
+func (r *Remote) Other(daemon string) *Remote {
+	o := &Remote{token: r.token, ca: r.ca, fingerprint: r.fingerprint, context: daemon}
+	if strings.Contains(daemon, ":") {
+		o.context, o.admin = "", daemon
+	}
+	return o
+}
+
+// named returns the context that the command line or the environment names, else the current one; the zero Context when
+// a daemon is named otherwise, or none at all.
+func (r *Remote) named() (contexts.Context, error) {
+	name, current := r.context, false
+	switch {
+	case name != "" && (r.admin != "" || r.data != ""):
+		return contexts.Context{}, fmt.Errorf("%w: --context names a daemon, and so does --admin or --data: give one of them", exit.ErrUsage)
+	case name != "":
+	case r.admin != "" || r.data != "":
+		return contexts.Context{}, nil
+	case os.Getenv("WEIR_CONTEXT") != "":
+		name = os.Getenv("WEIR_CONTEXT")
+	case os.Getenv("WEIR_ADMIN") != "" || os.Getenv("WEIR_DATA") != "":
+		return contexts.Context{}, nil
+	default:
+		current = true
+	}
+	path, err := contexts.Path()
+	if err != nil {
+		if current {
+			return contexts.Context{}, nil // a machine without a folder for it has no file
+		}
+		return contexts.Context{}, err
+	}
+	s, err := contexts.Read(path)
+	if err != nil {
+		return contexts.Context{}, ContextError(err)
+	}
+	if name = cmp.Or(name, s.Current); name == "" {
+		return contexts.Context{}, nil
+	}
+	c, err := s.Get(name)
+	return c, ContextError(err)
+}
+
+// ContextError says how an error of the contexts file ends the command, and what to do.
+func ContextError(err error) error {
+	switch {
+	case errors.Is(err, contexts.ErrUnknown):
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrNotFound, err), "weir context list shows those that are known; weir context add makes one")
+	case errors.Is(err, contexts.ErrTaken):
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "give another name, or --replace")
+	case errors.Is(err, contexts.ErrInvalid):
+		return fmt.Errorf("%w: %w", exit.ErrUsage, err)
+	}
+	return err
+}

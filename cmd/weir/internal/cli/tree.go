@@ -1,0 +1,70 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+)
+
+// FinishTree gives every command at or below root the behaviour that its name, usage line and flags imply: --group, --watch,
+// shell completion, usage errors, and durations in days. Call it once, after all commands are added.
+func FinishTree(root *cobra.Command) {
+	for _, c := range tree(root) {
+		groupFlag(c)
+		watchStates(c)
+		complete(c)
+		usageArgs(c)
+	}
+	sameDurations(root)
+}
+
+// tree returns c and all commands below it.
+func tree(c *cobra.Command) []*cobra.Command {
+	all := []*cobra.Command{c}
+	for _, sub := range c.Commands() {
+		all = append(all, tree(sub)...)
+	}
+	return all
+}
+
+// usageArgs makes wrong arguments usage errors.
+func usageArgs(c *cobra.Command) {
+	if check := c.Args; check != nil {
+		c.Args = func(c *cobra.Command, args []string) error {
+			if err := errors.Join(check(c, args), c.ValidateRequiredFlags()); err != nil {
+				return api.Advise(fmt.Errorf("%w: %w", exit.ErrUsage, err), "usage: %s", c.UseLine())
+			}
+			return nil
+		}
+	}
+	if c.HasSubCommands() && c.RunE == nil {
+		c.Args, c.RunE = cobra.ArbitraryArgs, unknownCommand
+	}
+}
+
+// unknownCommand is the body of a command that only has commands below it.
+func unknownCommand(c *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return c.Help()
+	}
+	err := fmt.Errorf("%w: %s has no command %q", exit.ErrUsage, c.CommandPath(), args[0])
+	c.SuggestionsMinimumDistance = 2
+	if like := c.SuggestionsFor(args[0]); len(like) > 0 {
+		return api.Advise(err, "did you mean: %s %s", c.CommandPath(), strings.Join(like, ", "))
+	}
+	return api.Advise(err, "see: %s --help", c.CommandPath())
+}
+
+// groupFlag lets a command whose group may be left out take it as --group too.
+func groupFlag(c *cobra.Command) {
+	if strings.Contains(c.Use, "[GROUP]") && c.Flag("group") == nil {
+		c.Flags().String("group", "", GroupHelp)
+	}
+}
+
+const GroupHelp = "the `GROUP`, instead of the argument"

@@ -1,0 +1,189 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mattn/go-isatty"
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+const (
+	watchDefault  = 2 * time.Second
+	watchFastest  = 100 * time.Millisecond
+	watchLookTime = 30 * time.Second // one look may take so long at most
+)
+
+// watchStates gives --watch to a command whose name says that it shows how something at a daemon is now.
+func watchStates(c *cobra.Command) {
+	if slices.Contains([]string{"list", "show", "status"}, c.Name()) && c.Flag("admin") != nil && c.Flag("watch") == nil {
+		AddWatch(c)
+	}
+}
+
+// AddWatch gives a command the flag --watch.
+func AddWatch(c *cobra.Command) {
+	w := &watch{look: c.RunE, every: watchDefault}
+	c.Flags().DurationVarP(&w.every, "watch", "w", watchDefault, "show it again and again, after this `TIME` (default 2s), until interrupted; with --json one line each")
+	f := c.Flags().Lookup("watch")
+	f.NoOptDefVal, f.DefValue = watchDefault.String(), "0s"
+	c.RunE = w.run
+}
+
+// watch runs a command again and again.
+type watch struct {
+	look  func(*cobra.Command, []string) error
+	every time.Duration
+	out   io.Writer
+	json  bool
+	away  bool // the latest look did not reach the daemon
+	shown bool
+}
+
+// run shows what the command shows: once, or with --watch until its context ends. If the first look fails, so does run;
+// later the daemon may be away for a while, as when it is started anew.
+func (w *watch) run(c *cobra.Command, args []string) error {
+	if !c.Flags().Changed("watch") {
+		return w.look(c, args)
+	}
+	if w.every < watchFastest {
+		return api.Advise(fmt.Errorf("%w: --watch %v", exit.ErrUsage, w.every), "the shortest time is %v, as in --watch=%v", watchFastest, watchDefault)
+	}
+	w.out, w.json = c.OutOrStdout(), c.Flag("json") != nil && c.Flag("json").Value.String() == "true"
+	ctx := c.Context()
+	defer func() { c.SetOut(w.out); c.SetContext(ctx) }()
+	tick := time.NewTicker(w.every)
+	defer tick.Stop()
+	for {
+		if err := w.once(ctx, c, args); err != nil || ctx.Err() != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+	}
+}
+
+// once looks and shows.
+func (w *watch) once(ctx context.Context, c *cobra.Command, args []string) error {
+	look, cancel := context.WithTimeout(ctx, watchLookTime)
+	defer cancel()
+	s := &screen{}
+	s.width, s.height, s.terminal = TerminalSize(w.out)
+	c.SetOut(s)
+	c.SetContext(look)
+	err := w.look(c, args)
+	gone := errors.Is(err, api.ErrUnavailable) || errors.Is(err, api.ErrTimeout)
+	switch {
+	case ctx.Err() != nil:
+		return nil
+	case err != nil && (!gone || !w.shown):
+		return err
+	case err != nil:
+		return w.showAway(c, s, err)
+	}
+	w.away = false
+	return w.show(s)
+}
+
+// showAway says that the daemon does not answer: at the terminal in the place of what it said, elsewhere once.
+func (w *watch) showAway(c *cobra.Command, s *screen, err error) error {
+	if s.terminal && !w.json {
+		s.Reset()
+		fmt.Fprintf(s, "%s\n\n%v\n", time.Now().Format(time.DateTime), err)
+		return w.show(s)
+	}
+	if !w.away {
+		fmt.Fprintln(c.ErrOrStderr(), "weir:", err)
+	}
+	w.away = true
+	return nil
+}
+
+// show writes what a look has found.
+func (w *watch) show(s *screen) error {
+	first := !w.shown
+	w.shown = true
+	var out bytes.Buffer
+	switch {
+	case w.json:
+		if err := json.Compact(&out, s.Bytes()); err != nil {
+			return err
+		}
+		out.WriteByte('\n')
+	case s.terminal:
+		s.draw(&out, first)
+	default:
+		if !first {
+			out.WriteByte('\n')
+		}
+		out.Write(s.Bytes())
+	}
+	_, err := w.out.Write(out.Bytes())
+	return err
+}
+
+// screen is what is to be shown on a terminal, or, when it is not for one, on paper without end.
+type screen struct {
+	bytes.Buffer
+	width, height int
+	terminal      bool
+}
+
+// TerminalSize returns the size of the terminal behind out, in columns and lines.
+func TerminalSize(out io.Writer) (width, height int, ok bool) {
+	switch o := out.(type) {
+	case *screen:
+		return o.width, o.height, o.terminal
+	case *os.File:
+		if !isatty.IsTerminal(o.Fd()) {
+			return 0, 0, false
+		}
+		w, h, err := term.GetSize(int(o.Fd()))
+		return w, h, err == nil && w > 0 && h > 0
+	}
+	return 0, 0, false
+}
+
+// The control sequences of ECMA-48 (sections 8.3.21 CUP, 8.3.39 ED, 8.3.41 EL).
+const (
+	cursorHome   = "\x1b[H"
+	clearScreen  = "\x1b[2J"
+	clearBelow   = "\x1b[J"
+	clearToRight = "\x1b[K"
+)
+
+// draw writes the screen over the one before. It writes over lines instead of clearing all first, so nothing flickers; what
+// does not fit is cut off, so that nothing scrolls.
+func (s *screen) draw(out *bytes.Buffer, first bool) {
+	if first {
+		out.WriteString(clearScreen)
+	}
+	out.WriteString(cursorHome)
+	lines := strings.Split(strings.TrimRight(s.String(), "\n"), "\n")
+	room := max(s.height-1, 1)
+	if len(lines) > room {
+		more := len(lines) - room + 1
+		lines = append(lines[:room-1:room-1], fmt.Sprintf("and %d more lines", more))
+	}
+	for _, l := range lines {
+		out.WriteString(output.Truncate(l, s.width))
+		out.WriteString(clearToRight + "\n")
+	}
+	out.WriteString(clearBelow)
+}

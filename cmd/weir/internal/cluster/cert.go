@@ -1,0 +1,144 @@
+package cluster
+
+import (
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// soon is how long before its end a certificate is warned about.
+const soon = 30 * 24 * time.Hour
+
+func CertCommand() *cobra.Command {
+	c := &cobra.Command{Use: "cert", Short: "Certificates: issue, renew, show"}
+	c.AddCommand(certIssue(), certRenew(), certAuthority(), certShow())
+	return c
+}
+
+func certIssue() *cobra.Command {
+	var ca, out, role, name string
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "issue --ca DIR --out DIR --role node|gateway|operator --name NAME", Short: "Issue a certificate of a cluster", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			a, err := certs.OpenAuthority(ca)
+			if err != nil {
+				return err
+			}
+			m := made{Cluster: a.Cluster.String(), Authority: ca}
+			if err := m.issue(a, out, certs.Role(role), name); err != nil {
+				return err
+			}
+			if err := certs.NoteIssued(ca, out); err != nil {
+				c.PrintErrf("warning: no copy was kept with the authority, so a cluster node there does not vouch for the certificate: %v\n", err)
+			}
+			return output.Print(c, asJSON, m, func(p *output.Printer) { showMade(p, m) })
+		},
+	}
+	p := c.Flags()
+	p.StringVar(&ca, "ca", "", "`DIR` of the authority")
+	p.StringVar(&out, "out", "", "`DIR` for the certificate")
+	p.StringVar(&role, "role", "", "node, gateway or operator")
+	p.StringVar(&name, "name", "", "name of the machine")
+	p.BoolVar(&asJSON, "json", false, "print JSON")
+	for _, f := range []string{"ca", "out", "role", "name"} {
+		_ = c.MarkFlagRequired(f)
+	}
+	return c
+}
+
+func certRenew() *cobra.Command {
+	var ca string
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "renew DIR --ca DIR", Short: "Make the certificate in a folder last two years from now", Args: cobra.ExactArgs(1),
+		Long: "Replaces node.crt in DIR. Its key stays the same, and need not be there. A daemon that runs takes the new file up by itself.\n" +
+			"It is for clusters whose authority is kept offline: where a cluster node has its key, certificates renew themselves.",
+		RunE: func(c *cobra.Command, args []string) error {
+			a, err := certs.OpenAuthority(ca)
+			if err != nil {
+				return err
+			}
+			info, err := a.RenewIn(args[0], time.Now())
+			if err != nil {
+				return err
+			}
+			return output.Print(c, asJSON, info, func(p *output.Printer) { showCert(p, info, time.Now()) })
+		},
+	}
+	c.Flags().StringVar(&ca, "ca", "", "`DIR` of the authority")
+	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	_ = c.MarkFlagRequired("ca")
+	return c
+}
+
+func certAuthority() *cobra.Command {
+	var old, out string
+	var nodes, gateways []string
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "authority --replace DIR --out DIR --nodes a,b,c --gateways d,e", Short: "Make a new authority and certificates for a cluster that exists", Args: cobra.NoArgs,
+		Long: "For an authority that ends, or whose key is lost or in other hands. It writes what weir cluster init --out does, and changes\n" +
+			"nothing else. Machines with the old certificates and with the new ones do not reach each other: change all nodes at once.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			l, err := certs.Open(old)
+			if err != nil {
+				return err
+			}
+			a, err := certs.NewAuthorityOf(l.Identity.Cluster, filepath.Join(out, "ca"), time.Now())
+			if err != nil {
+				return err
+			}
+			return issueAll(c, a, out, nodes, gateways, asJSON)
+		},
+	}
+	p := c.Flags()
+	p.StringVar(&old, "replace", "", "`DIR` with the present certificates of any machine of the cluster")
+	p.StringVar(&out, "out", "", "`DIR` for authority and certificates")
+	p.StringSliceVar(&nodes, "nodes", nil, "names of the cluster nodes")
+	p.StringSliceVar(&gateways, "gateways", nil, "names of the gateways")
+	p.BoolVar(&asJSON, "json", false, "print JSON")
+	for _, f := range []string{"replace", "out", "nodes"} {
+		_ = c.MarkFlagRequired(f)
+	}
+	return c
+}
+
+func certShow() *cobra.Command {
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "show FILE|DIR", Short: "Say whose a certificate is and when it ends", Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			infos, err := certs.Show(args[0])
+			if err != nil {
+				return err
+			}
+			return output.Print(c, asJSON, infos, func(p *output.Printer) {
+				for _, i := range infos {
+					showCert(p, i, time.Now())
+				}
+			})
+		},
+	}
+	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return c
+}
+
+func showCert(p *output.Printer, i certs.Info, now time.Time) {
+	p.Row(i.File, output.OrDash(i.Identity))
+	left := i.NotAfter.Sub(now)
+	note := fmt.Sprintf("%d days left", int(left.Hours()/24))
+	switch {
+	case left < 0:
+		note = "ENDED: renew it with weir cert renew"
+	case left < soon:
+		note += ": renew it with weir cert renew"
+	}
+	p.Row("  valid", fmt.Sprintf("%s to %s, %s", i.NotBefore.Format(time.DateOnly), i.NotAfter.Format(time.DateOnly), note))
+	p.Row("  sha256", i.Fingerprint)
+}

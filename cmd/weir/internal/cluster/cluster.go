@@ -1,0 +1,145 @@
+package cluster
+
+import (
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/appliance"
+	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
+)
+
+func Command() *cobra.Command {
+	r := &cli.Remote{}
+	c := &cobra.Command{Use: "cluster", Short: "The provider cluster: init, join, status, remove"}
+	c.AddCommand(clusterInit(), clusterToken(), clusterJoin(), clusterTransfer(), clusterReplace(), clusterPlacement(), clusterAutopilot(), bucketCommand(&cli.Remote{}),
+		cli.WithRemoteFlags(r, cli.FromCall(r, calls.GetCluster, nil, showCluster, &cobra.Command{Use: "status", Short: "Show the cluster and its nodes"})),
+		clusterRemove(r), clusterRevoke(), clusterCertificates(),
+	)
+	return c
+}
+
+func clusterRemove(r *cli.Remote) *cobra.Command {
+	var in calls.RemoveNodeIn
+	c := cli.WithRemoteFlags(r, cli.FromCall(r, calls.RemoveNode, &in, showCluster, &cobra.Command{Use: "remove", Short: "Remove a provider from the cluster",
+		Long: "Removes a provider from the cluster. It is refused until enough of the other nodes have taken in what was committed:\n" +
+			"with --force, points that they lack may be lost with the next node that fails. Its certificate ends, except that the\n" +
+			"node may join again with it for an hour; weir cluster revoke ends that too."}))
+	c.Flags().BoolVar(&in.Force, "force", false, "even though too few other nodes have what it stores")
+	return c
+}
+
+// made is what cluster init and cert issue have written.
+type made struct {
+	Cluster    string   `json:"cluster"`
+	Authority  string   `json:"authority"`
+	Identities []string `json:"identities"`
+	Folders    []string `json:"folders"`
+}
+
+func clusterInit() *cobra.Command {
+	var out, data, name string
+	var nodes, gateways []string
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "init --data DIR --name NAME | --out DIR --nodes a,b,c", Short: "Begin a cluster: its authority and first certificates", Args: cobra.NoArgs,
+		Long: "With --data: makes DIR/certs for the first node of a new cluster, with the authority. Start it with\n" +
+			"weir provider --bootstrap; the other machines come in by weir cluster token and weir cluster join.\n\n" +
+			"With --out: makes DIR/ca with the authority of a new cluster, and DIR/NAME with the certificate of each node and\n" +
+			"gateway. Bring each machine its own folder and give it as --certs; keep DIR/ca offline, it is only needed to issue more.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			if data != "" {
+				return foundHere(c, data, name, asJSON)
+			}
+			if out == "" || len(nodes) == 0 {
+				return fmt.Errorf("%w: give --data and --name for the first node, or --out and --nodes", exit.ErrUsage)
+			}
+			ca := filepath.Join(out, "ca")
+			if there, err := certs.OpenAuthority(ca); err == nil {
+				return api.Advise(fmt.Errorf("%w: %s has the authority of cluster %s", api.ErrConflict, ca, there.Cluster),
+					"for one more machine of it: weir cert issue --ca %s --out %s --role node --name NAME; for another cluster give another --out",
+					shell.Word(ca), shell.Word(filepath.Join(out, "NAME")))
+			}
+			a, err := certs.NewAuthority(ca, time.Now())
+			if err != nil {
+				return err
+			}
+			return issueAll(c, a, out, nodes, gateways, asJSON)
+		},
+	}
+	p := c.Flags()
+	p.StringVar(&data, "data", "", "`DIR` of the first node's data; its certificates are made in DIR/certs")
+	p.StringVar(&name, "name", "", "name of the first node")
+	p.StringVar(&out, "out", "", "`DIR` for authority and certificates")
+	p.StringSliceVar(&nodes, "nodes", nil, "names of the provider nodes")
+	p.StringSliceVar(&gateways, "gateways", []string{"gateway"}, "names of the gateways")
+	p.BoolVar(&asJSON, "json", false, "print JSON")
+	c.MarkFlagsMutuallyExclusive("out", "data")
+	c.MarkFlagsRequiredTogether("data", "name")
+	return c
+}
+
+// issueAll makes a folder for each machine in out, beside that of the authority.
+func issueAll(c *cobra.Command, a *certs.Authority, out string, nodes, gateways []string, asJSON bool) error {
+	m := made{Cluster: a.Cluster.String(), Authority: filepath.Join(out, "ca")}
+	names := map[certs.Role][]string{certs.Node: nodes, certs.Gateway: gateways}
+	for _, role := range []certs.Role{certs.Node, certs.Gateway} {
+		for _, n := range names[role] {
+			if err := m.issue(a, filepath.Join(out, n), role, n); err != nil {
+				return err
+			}
+		}
+	}
+	return output.Print(c, asJSON, m, func(p *output.Printer) { showMade(p, m) })
+}
+
+// foundHere makes this machine the first node of a new cluster.
+func foundHere(c *cobra.Command, data, name string, asJSON bool) error {
+	dir := filepath.Join(data, "certs")
+	defer cli.ActAsOwner(dir)()
+	id, err := appliance.Found(dir, name)
+	if err != nil {
+		return err
+	}
+	m := made{Cluster: id.Cluster.String(), Authority: dir, Identities: []string{id.String()}, Folders: []string{dir}}
+	return output.Print(c, asJSON, m, func(p *output.Printer) {
+		showMade(p, m)
+		p.Line("start it: weir provider --data %s --listen HOST:PORT --bootstrap", shell.Word(data))
+	})
+}
+
+func (m *made) issue(a *certs.Authority, dir string, role certs.Role, name string) error {
+	id, err := a.Issue(dir, role, name, time.Now())
+	if err != nil {
+		return err
+	}
+	m.Identities = append(m.Identities, id.String())
+	m.Folders = append(m.Folders, dir)
+	return nil
+}
+
+func showMade(p *output.Printer, m made) {
+	p.Row("cluster", m.Cluster)
+	p.Row("authority", m.Authority)
+	for i, f := range m.Folders {
+		p.Row(f, m.Identities[i])
+	}
+}
+
+func showCluster(p *output.Printer, c api.Cluster) {
+	p.Line("cluster %s, leader %s, %s", c.ID, output.OrDash(c.Leader), english.Plural(len(c.Nodes), "node", ""))
+	render.Nodes(p, c)
+	for _, f := range c.Faults {
+		p.Line("%s\n  do: %s", f.Reason, f.Action)
+	}
+}

@@ -1,0 +1,2 @@
+// Package cluster implements weir cluster and weir cert.
+package cluster

@@ -1,0 +1,141 @@
+package cluster
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+func clusterToken() *cobra.Command {
+	r := &cli.Remote{}
+	var role, name string
+	var life time.Duration
+	c := &cobra.Command{
+		Use: "token", Short: "Make a token that admits one machine to the cluster, once", Args: cobra.NoArgs,
+		Long: "Prints a token for weir cluster join, on a provider's own machine or with --admin of a provider. It says where the\n" +
+			"cluster answers, the fingerprint of its authority and a secret: who has it can enter, once, until it ends.",
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.JoinToken, error) {
+			t, err := d.CreateJoinToken(c.Context(), api.JoinTokenCreate{Role: role, Name: name, Seconds: int64(life / time.Second)})
+			if err == nil && !r.JSON { // not where the token goes, so that a script can take it
+				fmt.Fprintf(c.ErrOrStderr(), "on the new %s: weir cluster join TOKEN --data DIR --name NAME; good until %s\n", t.Role, t.Expires.Local().Format(time.DateTime))
+			}
+			return t, err
+		}, func(p *output.Printer, t api.JoinToken) {
+			p.Line("%s", t.Token)
+		}),
+	}
+	r.AddFlags(c)
+	f := c.Flags()
+	f.StringVar(&role, "role", "node", "what the machine will be: `node|gateway|operator`")
+	f.StringVar(&name, "name", "", "name that the machine must have (default: any)")
+	f.DurationVar(&life, "ttl", time.Hour, "how long the token is good")
+	c.AddCommand(
+		&cobra.Command{Use: "list", Short: "List the tokens that the cluster remembers", Args: cobra.NoArgs,
+			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.JoinToken, error) {
+				return d.JoinTokens(c.Context())
+			}, func(p *output.Printer, list []api.JoinToken) { showTokens(p, list, time.Now()) })},
+		&cobra.Command{Use: "revoke JOIN-TOKEN", Short: "Revoke a token", Args: cobra.ExactArgs(1),
+			RunE: func(c *cobra.Command, args []string) error {
+				return r.Do(func(d *client.Client) error { return d.RevokeJoinToken(c.Context(), args[0]) })
+			}})
+	return c
+}
+
+func showTokens(p *output.Printer, list []api.JoinToken, now time.Time) {
+	if len(list) == 0 {
+		p.Line("no tokens")
+		return
+	}
+	p.Row("TOKEN", "FOR", "NAME", "BY", "STATE")
+	for _, t := range list {
+		state := "good until " + t.Expires.Local().Format(time.DateTime)
+		switch {
+		case t.UsedBy != "":
+			state = "used by " + t.UsedBy
+		case now.After(t.Expires):
+			state = "ended " + t.Expires.Local().Format(time.DateTime)
+		}
+		p.Row(t.ID, t.Role, output.OrDash(t.Name), t.Issuer, state)
+	}
+}
+
+// joined is what weir cluster join has done.
+type joined struct {
+	Identity string   `json:"identity"`
+	Folder   string   `json:"folder"`
+	Members  []string `json:"members"`
+}
+
+func clusterJoin() *cobra.Command {
+	var data, dir, name string
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "join TOKEN --data DIR", ValidArgsFunction: cli.Complete(cli.FreeText), Short: "Enter a cluster with a token: get this machine's certificate", Args: cobra.ExactArgs(1),
+		Long: "Makes a key for this machine, shows the token to the cluster that it names, and keeps the certificate that the cluster\n" +
+			"issues in DIR/certs. TOKEN may be - to read it from standard input, which keeps it out of the list of processes.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if data == "" {
+				data = os.Getenv("WEIR_DATA")
+			}
+			if data == "" && dir == "" {
+				return fmt.Errorf("%w: give --data, the folder of the daemon, or --certs", exit.ErrUsage)
+			}
+			if dir == "" {
+				dir = filepath.Join(data, "certs")
+			}
+			token, err := readToken(c.InOrStdin(), args[0])
+			if err != nil {
+				return err
+			}
+			defer cli.ActAsOwner(dir)()
+			id, members, err := appliance.Join(c.Context(), dir, token, name)
+			if err != nil {
+				return err
+			}
+			j := joined{Identity: id.String(), Folder: dir, Members: members}
+			return output.Print(c, asJSON, j, func(p *output.Printer) {
+				p.Line("this machine is %s, certificate in %s", j.Identity, j.Folder)
+				if data != "" {
+					p.Line("start it: weir %s", startOf(string(id.Role), data))
+				}
+			})
+		},
+	}
+	p := c.Flags()
+	p.StringVar(&data, "data", "", "`DIR` of the daemon's data (WEIR_DATA)")
+	p.StringVar(&dir, "certs", "", "`DIR` for the certificate (default DATA/certs)")
+	p.StringVar(&name, "name", "", "name of this machine (default: its host name)")
+	p.BoolVar(&asJSON, "json", false, "print JSON")
+	return c
+}
+
+// startOf is the command that starts what a role is for.
+func startOf(role, data string) string {
+	if role == "node" {
+		return fmt.Sprintf("provider --data %s --listen HOST:PORT", data)
+	}
+	return fmt.Sprintf("%s --data %s", role, data)
+}
+
+// tokenBytesMax bounds what is read of standard input.
+const tokenBytesMax = 16 << 10
+
+func readToken(in io.Reader, arg string) (string, error) {
+	if arg != "-" {
+		return arg, nil
+	}
+	b, err := io.ReadAll(io.LimitReader(in, tokenBytesMax))
+	return strings.TrimSpace(string(b)), err
+}

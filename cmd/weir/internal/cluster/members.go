@@ -1,0 +1,119 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+func clusterTransfer() *cobra.Command {
+	r := &cli.Remote{}
+	return cli.WithRemoteFlags(r, &cobra.Command{Use: "transfer [NODE]", Short: "Make another node the leader, for example before maintenance",
+		Args: cobra.MaximumNArgs(1),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Cluster, error) {
+			return d.TransferLead(c.Context(), strings.Join(args, ""))
+		}, showCluster)})
+}
+
+func clusterReplace() *cobra.Command {
+	r := &cli.Remote{}
+	var force, wait bool
+	c := &cobra.Command{
+		Use: "replace NODE", Short: "Remove a dead node and have other nodes take in what it had", Args: cobra.ExactArgs(1),
+		Long: "Removes a node that does not answer from the cluster. Its groups move to other nodes where there are enough; a machine\n" +
+			"that takes its place enters by weir cluster token and weir cluster join, under the same name or another.",
+		RunE: func(c *cobra.Command, args []string) error {
+			var p api.Placement
+			err := r.Do(func(d *client.Client) (err error) {
+				if p, err = d.ReplaceNode(c.Context(), args[0], force); err != nil || !wait {
+					return err
+				}
+				b := output.NewBar(c.ErrOrStderr(), r.JSON)
+				defer b.Close()
+				p, err = workflow.WaitForPlacement(c.Context(), d, b.Report)
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			return r.Print(c, p, func(out *output.Printer) { showPlacement(out, p) })
+		},
+	}
+	r.AddFlags(c)
+	c.Flags().BoolVar(&force, "force", false, "even though it answers, or too few other nodes have what it stores")
+	c.Flags().BoolVar(&wait, "wait", false, "return when all groups are where they should be")
+	return c
+}
+
+func clusterPlacement() *cobra.Command {
+	r := &cli.Remote{}
+	return cli.WithRemoteFlags(r, cli.FromCall(r, calls.GetPlacement, nil, showPlacement, &cobra.Command{Use: "placement", Short: "Show the groups that are not yet on the nodes on which they should be"}))
+}
+
+func showPlacement(p *output.Printer, v api.Placement) {
+	if len(v.Moving) == 0 {
+		p.Line("nothing moves: every group is on the nodes on which it should be")
+		return
+	}
+	p.Line("%d of %d groups move; a group should be on %d nodes", len(v.Moving), v.Groups, v.Replicas)
+	p.Row("GROUP", "ON", "JOINING")
+	for _, g := range v.Moving {
+		p.Row(g.Name, output.OrDash(strings.Join(g.Replicas, ",")), output.OrDash(strings.Join(g.Joining, ",")))
+	}
+}
+
+func clusterAutopilot() *cobra.Command {
+	r := &cli.Remote{}
+	var cleanup string
+	var grace time.Duration
+	var keep int64
+	c := &cobra.Command{
+		Use: "autopilot [--cleanup on|off] [--grace 1h] [--keep N]", Args: cobra.NoArgs,
+		Short: "Show or set whether nodes that do not answer are removed by themselves",
+		Long: "With cleanup on, the leader removes a node that has not answered for the grace time, as weir cluster replace does, as long\n" +
+			"as enough nodes that answer are left. It is off until it is set.",
+	}
+	c.RunE = cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Autopilot, error) {
+		now, err := d.Autopilot(c.Context(), nil)
+		given := c.Flags().Changed
+		if err != nil || !given("cleanup") && !given("grace") && !given("keep") {
+			return now, err
+		}
+		if given("cleanup") {
+			if cleanup != "on" && cleanup != "off" {
+				return now, fmt.Errorf("%w: --cleanup is on or off, not %q", exit.ErrUsage, cleanup)
+			}
+			now.Cleanup = cleanup == "on"
+		}
+		if given("grace") {
+			now.GraceSeconds = int64(grace / time.Second)
+		}
+		if given("keep") {
+			now.Keep = keep
+		}
+		return d.Autopilot(c.Context(), &now)
+	}, func(p *output.Printer, a api.Autopilot) {
+		state := "off"
+		if a.Cleanup {
+			state = "on"
+		}
+		p.Row("cleanup", state)
+		p.Row("grace", time.Duration(a.GraceSeconds)*time.Second)
+		p.Row("keep", fmt.Sprintf("%d nodes at least", a.Keep))
+	})
+	r.AddFlags(c)
+	c.Flags().StringVar(&cleanup, "cleanup", "", "on or off")
+	c.Flags().DurationVar(&grace, "grace", 0, "how long a node must not have answered")
+	c.Flags().Int64Var(&keep, "keep", 0, "nodes that are left at least; 0: as many as a group has replicas")
+	return c
+}

@@ -1,0 +1,112 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/appliance"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+)
+
+// frontends adds the flags that say how clients reach volumes.
+func (f *daemonFlags) frontends(c *cobra.Command) {
+	p := c.Flags()
+	p.StringVar(&f.flags.NBD, "nbd", f.flags.NBD, "`ADDRESS,...` of the NBD server: HOST:PORT, unix:/PATH; or off")
+	f.nbdTLS(c)
+	p.StringVar(&f.flags.ISCSI, "iscsi", f.flags.ISCSI, "`HOST:PORT,...` of the iSCSI target, or off")
+	p.StringVar(&f.flags.ISCSIPortals, "iscsi-portals", "", "`HOST:PORT,...` that discovery tells initiators, when they reach the target by other addresses (NAT)")
+}
+
+// nbdTLS adds the flags for TLS at the NBD server, of a gateway or of a node's clones.
+func (f *daemonFlags) nbdTLS(c *cobra.Command) {
+	p := c.Flags()
+	p.StringVar(&f.flags.NBDTLS, "nbd-tls", f.flags.NBDTLS, "TLS at the NBD server: off, allow, require")
+	p.StringVar(&f.flags.NBDTLSCert, "nbd-tls-cert", "", "PEM `FILE` with the certificate of the NBD server (default: one that Weir makes); read again when it changes")
+	p.StringVar(&f.flags.NBDTLSKey, "nbd-tls-key", "", "PEM `FILE` with its key")
+	p.StringVar(&f.flags.NBDTLSClients, "nbd-tls-clients", "", "PEM `FILE` with authorities: clients have to show a certificate of one of them")
+}
+
+// frontendSettings takes over those that were given.
+func (f *daemonFlags) frontendSettings(cfg *config.Config, given func(string) bool) {
+	for name, set := range map[string]func(){
+		"nbd":             func() { cfg.NBD = f.flags.NBD },
+		"nbd-tls":         func() { cfg.NBDTLS = f.flags.NBDTLS },
+		"nbd-tls-cert":    func() { cfg.NBDTLSCert = f.flags.NBDTLSCert },
+		"nbd-tls-key":     func() { cfg.NBDTLSKey = f.flags.NBDTLSKey },
+		"nbd-tls-clients": func() { cfg.NBDTLSClients = f.flags.NBDTLSClients },
+		"iscsi":           func() { cfg.ISCSI = f.flags.ISCSI },
+		"iscsi-portals":   func() { cfg.ISCSIPortals = f.flags.ISCSIPortals },
+	} {
+		if given(name) {
+			set()
+		}
+	}
+}
+
+// bucket adds the settings of the bucket for store packs.
+func (f *daemonFlags) bucket(c *cobra.Command) {
+	p := c.Flags()
+	p.StringVar(&f.flags.S3.URL, "s3", "", "`URL` of the bucket for store packs, http[s]://HOST[:PORT]/BUCKET[/PREFIX]; keys by AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+	p.StringVar(&f.flags.S3.Credentials, "s3-credentials", "", "`FILE` with these keys instead, mode 0600")
+}
+
+func (f *daemonFlags) bucketSettings(cfg *config.Config, given func(string) bool) {
+	if given("s3") {
+		cfg.S3.URL = f.flags.S3.URL
+	}
+	if given("s3-credentials") {
+		cfg.S3.Credentials = f.flags.S3.Credentials
+	}
+}
+
+// packaging adds the settings of packaging.
+func (f *daemonFlags) packaging(c *cobra.Command) {
+	p := c.Flags()
+	p.TextVar(&f.flags.Sensitivity, "sensitivity", f.flags.Sensitivity, "how hard packaging looks for fewer bytes: fast, balanced, thorough")
+	p.StringVar(&f.flags.Model, "model", "", "`FILE` of the model that decides about packaging (default: the shipped one)")
+	p.Var(&f.flags.IndexBytes, "index-bytes", "memory that the index of earlier content may grow to; 0: 0.1 % of the volumes' size and 32 MiB, within --memory")
+}
+
+func (f *daemonFlags) packagingSettings(cfg *config.Config, given func(string) bool) {
+	if given("sensitivity") {
+		cfg.Sensitivity = f.flags.Sensitivity
+	}
+	if given("model") {
+		cfg.Model = f.flags.Model
+	}
+	if given("index-bytes") {
+		cfg.IndexBytes = f.flags.IndexBytes
+	}
+}
+
+func (f *daemonFlags) tokenFlag(c *cobra.Command) {
+	c.Flags().StringVar(&f.token, "token", "", "`TOKEN` of weir cluster token, to enter a cluster at the first start (WEIR_JOIN_TOKEN)")
+}
+
+// joinFirst enters a cluster when a token was given and this machine has no certificate yet.
+func (f *daemonFlags) joinFirst(c *cobra.Command, cfg config.Config) error {
+	token := f.token
+	if token == "" && c.Flags().Lookup("token") != nil {
+		token = os.Getenv("WEIR_JOIN_TOKEN")
+	}
+	if token == "" {
+		return nil
+	}
+	if cfg.Data == "" && cfg.Certs == "" {
+		return fmt.Errorf("%w: a data folder is needed, give --data", exit.ErrUsage)
+	}
+	dir := appliance.CertsDir(cfg)
+	if _, err := os.Stat(filepath.Join(dir, "node.crt")); !errors.Is(err, os.ErrNotExist) {
+		return err // it has joined before
+	}
+	id, _, err := appliance.Join(c.Context(), dir, token, cfg.Name)
+	if err == nil {
+		fmt.Fprintf(c.OutOrStdout(), "entered the cluster as %s\n", id)
+	}
+	return err
+}

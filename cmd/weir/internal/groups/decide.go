@@ -1,0 +1,87 @@
+package groups
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
+)
+
+func groupRestore(r *cli.Remote) *cobra.Command {
+	var from string
+	var disks []string
+	c := decide(r, "restore [GROUP]", "Fill a group from the cluster's newest point; what it had stays as a branch", func() (api.GroupAct, error) {
+		places, err := cli.ParsePlaces(disks)
+		return api.GroupAct{Act: api.ActRestore, From: from, Disks: places}, err
+	})
+	c.Long = "With --from a group that this gateway lacks is made: under the name that it has there, unless GROUP is given."
+	c.Flags().StringArrayVar(&disks, "disk", nil, "`VOLUME=PATH` of a disk that becomes the volume as it is, such as one that a cutover has left; only how it differs is sent")
+	c.Flags().StringVar(&from, "from", "", "`GROUP` of the cluster to restore, as UUID or GATEWAY/NAME (default: the one that belongs here)")
+	return c
+}
+
+func groupAct(r *cli.Remote, act, short string) *cobra.Command {
+	return decide(r, act+" [GROUP]", short, func() (api.GroupAct, error) { return api.GroupAct{Act: act}, nil })
+}
+
+// decide makes a command that sends a decision and returns when it is carried out.
+func decide(r *cli.Remote, use, short string, act func() (api.GroupAct, error)) *cobra.Command {
+	var limit time.Duration
+	c := &cobra.Command{Use: use, Short: short, Args: cobra.MaximumNArgs(1),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
+			ctx := c.Context()
+			if limit > 0 {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, limit)
+				defer cancel()
+			}
+			in, err := act()
+			if err != nil {
+				return api.Group{}, err
+			}
+			decision, err := sendDecision(ctx, c, d, args, in)
+			if err != nil {
+				return api.Group{}, err
+			}
+			b, told := output.NewBar(c.ErrOrStderr(), r.JSON), ""
+			defer b.Close()
+			return decision.Wait(ctx, func(s workflow.Stage) {
+				switch {
+				case s.Progress != nil && b.Visible():
+					b.Report(*s.Progress)
+				case !r.JSON && s.Text != told:
+					b.Close()
+					fmt.Fprintln(c.ErrOrStderr(), s.Text)
+					told = s.Text
+				}
+			})
+		}, render.GroupDetails)}
+	c.Flags().DurationVar(&limit, "timeout", 0, "give up waiting after this time; the decision stays (default: never)")
+	return c
+}
+
+// sendDecision finds the group that the command line means and sends the decision.
+func sendDecision(ctx context.Context, c *cobra.Command, d *client.Client, args []string, in api.GroupAct) (*workflow.Decision, error) {
+	st, err := d.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	name, err := lookup.NamedGroup(c, args)
+	if name = cmp.Or(name, workflow.RestoreTarget(st, in.From)); err == nil && name == "" {
+		name, err = lookup.Group(c, d, nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return workflow.Decide(ctx, d, st, name, in)
+}

@@ -1,0 +1,2 @@
+// Package groups implements weir group.
+package groups

@@ -1,0 +1,134 @@
+package groups
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
+)
+
+func Command() *cobra.Command {
+	r := &cli.Remote{}
+	c := &cobra.Command{
+		Use: "group", Short: "Consistency groups: create, list, show, delete, their settings, and decisions about them",
+		Long: "A group is the volumes of one server, or of several that belong together: they share one order of writes, their points and\n" +
+			"their settings, and move together. Where there are several groups, a command has to name one.\n\n" +
+			"A group becomes read-only when its history and the cluster's have parted: another gateway has taken it, the\n" +
+			"gateway's folder is new or from a backup, or the cluster is another one. Then an operator decides:\n\n" +
+			"  restore    the cluster is right: the gateway is filled from the cluster's newest point; what it had stays on\n" +
+			"             the gateway as a branch, which is never sent\n" +
+			"  takeover   both have the same: the group is taken from the gateway that has it now\n" +
+			"  overwrite  the gateway is right: its content becomes the next point; the point before stays, as a named one\n\n" +
+			"The group is opened anew with the decision: connections of its hosts end, other groups go on.",
+	}
+	r.AddFlags(c)
+	c.AddCommand(
+		&cobra.Command{Use: "show [GROUP]", Short: "Show groups, what can be decided, and branches", Args: cobra.MaximumNArgs(1),
+			RunE: cli.Call(r, showingGroups, func(p *output.Printer, l []api.Group) {
+				for i, g := range l {
+					if i > 0 {
+						p.Line("")
+					}
+					render.GroupDetails(p, g)
+				}
+			})},
+		groupCreate(r), groupList(r), groupDelete(r), groupPurge(r), groupWeight(r),
+		groupMode(r),
+		groupThrottle(r),
+		groupLimit(r),
+		groupObjective(r),
+		groupQuota(r),
+		groupGrant(r),
+		groupLock(r),
+		groupLag(r),
+		groupRestore(r),
+		groupAct(r, api.ActTakeover, "Take the group from the gateway that has it; the histories must be the same"),
+		groupAct(r, api.ActOverwrite, "Make this gateway's content the cluster's next point"),
+	)
+	return c
+}
+
+func showingGroups(c *cobra.Command, d *client.Client, args []string) ([]api.Group, error) {
+	name, err := lookup.NamedGroup(c, args)
+	if err != nil {
+		return nil, err
+	}
+	st, err := d.Status(c.Context())
+	if err != nil || name == "" {
+		return st.Groups, err
+	}
+	l := slices.DeleteFunc(st.Groups, func(g api.Group) bool { return !g.Called(name) })
+	if len(l) == 0 {
+		err = api.Advise(fmt.Errorf("%w: group %q", api.ErrNotFound, name), "weir group list names them")
+	}
+	return l, err
+}
+
+const weightHelp = "Busy groups share processor, disk, link and log in proportion to their weights, 1 to 1000; what one does not use, the others get."
+
+func groupCreate(r *cli.Remote) *cobra.Command {
+	var in calls.With[api.GroupCreate]
+	c := &cobra.Command{Use: "create NAME", Short: calls.CreateGroup.Summary, Args: cobra.ExactArgs(1),
+		Example: "  weir group create shop\n  weir volume create web 20G --group shop",
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
+			if in.Body.Name = args[0]; in.Body.Weight == 0 { // the call would take it for absent
+				return api.Group{}, fmt.Errorf("%w: a weight of 0: want 1 to %d", exit.ErrUsage, api.WeightMax)
+			}
+			return client.Do(c.Context(), d, calls.CreateGroup, in)
+		}, func(p *output.Printer, g api.Group) {
+			p.Line("group %s is made; give it a volume: weir volume create NAME 10G --group %[1]s", g.Name)
+		})}
+	c.Flags().IntVar(&in.Body.Weight, "weight", api.WeightDefault, "its share among busy groups, 1 to 1000")
+	return c
+}
+
+func groupDelete(r *cli.Remote) *cobra.Command {
+	var yes bool
+	c := &cobra.Command{Use: "delete GROUP", Short: "Remove a group from the gateway; its points stay at the provider", Args: cobra.ExactArgs(1),
+		Long: "Delete or move its volumes first. A group that is read-only, as after a cutover, goes with its volumes: its folder is put\n" +
+			"aside on the gateway, and weir events says where. The group main stays.",
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (calls.None, error) {
+			in := calls.OfGroup{Group: args[0]}
+			g, err := client.Do(c.Context(), d, calls.GetGroup, in)
+			if err != nil {
+				return calls.None{}, err
+			}
+			if len(g.Volumes) > 0 && !yes {
+				return calls.None{}, api.Advise(fmt.Errorf("%w: group %s has volumes: %s", api.ErrConflict, g.Name, api.ShortList(g.Volumes, 8)),
+					"delete or move them first; if the group is read-only, --yes removes it with them")
+			}
+			return client.Do(c.Context(), d, calls.DeleteGroup, in)
+		}, nil)}
+	c.Flags().BoolVar(&yes, "yes", false, "remove a read-only group with its volumes")
+	return c
+}
+
+func groupWeight(r *cli.Remote) *cobra.Command {
+	return &cobra.Command{Use: "weight WEIGHT [GROUP]", Short: "Set a group's share among busy groups", Long: weightHelp, Args: cobra.RangeArgs(1, 2),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
+			w, err := strconv.Atoi(args[0])
+			if err != nil {
+				return api.Group{}, api.Advise(fmt.Errorf("%w: the weight %q is no number", exit.ErrUsage, args[0]), "usage: %s", c.UseLine())
+			}
+			return changeGroup(c, d, args[1:], api.GroupChange{Weight: &w})
+		}, func(p *output.Printer, g api.Group) { p.Line("group %s: weight %d", g.Name, g.Weight) })}
+}
+
+// changeGroup changes the chosen group.
+func changeGroup(c *cobra.Command, d *client.Client, args []string, change api.GroupChange) (api.Group, error) {
+	group, err := lookup.Group(c, d, args)
+	if err != nil {
+		return api.Group{}, err
+	}
+	return d.ChangeGroup(c.Context(), group, change)
+}

@@ -1,0 +1,64 @@
+package groups
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// groupLag says why a group lags.
+func groupLag(r *cli.Remote) *cobra.Command {
+	return cli.FromCall(r, calls.ExplainLag, nil, showLag, &cobra.Command{
+		Use: "lag", Short: "Say how far a group lags, what slows it down, and what to do",
+		Long: "Says where the time of replication went in the last minute. A group that lags is slowed down by the stage with\n" +
+			"the largest share: packaging (this machine), gateway_disk, link, provider_disk or quorum. source says that nothing\n" +
+			"slows it down: hosts write no more than what all stages can carry. CAPACITY is what of the bytes that hosts write a\n" +
+			"stage could carry if it never waited for another.",
+	})
+}
+
+func showLag(p *output.Printer, l api.Lag) {
+	p.Line("group %s: lag %s, bottleneck %s", l.Group, output.Lag(l.LagSeconds), l.Bottleneck)
+	p.Line("%s", l.Reason)
+	if l.Action != "" {
+		p.Line("do: %s", l.Action)
+	}
+	if text := catchUp(l); text != "" {
+		if l.Overflow {
+			text = "more than " + text
+		}
+		p.Line("%s", text)
+	}
+	if l.ObjectiveSeconds > 0 {
+		p.Line("objective %s: %s", output.Lag(l.ObjectiveSeconds), map[bool]string{true: "met", false: "NOT MET"}[l.ObjectiveMet])
+	}
+	p.Line("")
+	p.Row("STAGE", "TIME", "SHARE", "CAPACITY")
+	for _, s := range l.Stages {
+		capacity := "-"
+		if s.Capacity > 0 {
+			capacity = output.Size(int64(min(s.Capacity, math.MaxInt64/2))) + "/s"
+		}
+		p.Row(s.Stage, output.Lag(s.Seconds), fmt.Sprintf("%.0f %%", 100*s.Share), capacity)
+	}
+}
+
+// catchUp says when the lag will be gone; "" when there is nothing to tell.
+func catchUp(l api.Lag) string {
+	switch {
+	case !l.Behind:
+		return ""
+	case l.CatchUp == 0:
+		return fmt.Sprintf("%s wait; how long they take is not known yet", output.Size(l.WaitingBytes))
+	case l.CatchUp < 0:
+		return fmt.Sprintf("%s wait, and it grows at present rates", output.Size(l.WaitingBytes))
+	}
+	return fmt.Sprintf("%s wait, gone in %v at present rates", output.Size(l.WaitingBytes), time.Duration(l.CatchUp*float64(time.Second)).Round(time.Second))
+}

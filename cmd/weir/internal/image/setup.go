@@ -1,0 +1,122 @@
+package image
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/appliance/machine/firstboot"
+	"github.com/weirstor/weir/appliance/machine/slots"
+)
+
+const (
+	// diskWait is how long the start waits for a seed or a data disk, diskQuiet how long no disk may come or go before one is
+	// called the only empty one.
+	diskWait, diskQuiet = 10 * time.Second, time.Second
+	// bootDir is where the boot partition is mounted.
+	bootDir = "/boot/weir"
+	// A version on trial has trialTime to have its services up at trialLooks looks in a row.
+	trialTime, trialLooks, trialEvery = 10 * time.Minute, 3, 3 * time.Second
+)
+
+// Command is what the image of the appliance calls.
+func Command() *cobra.Command {
+	c := &cobra.Command{Use: "appliance", Short: "What the appliance's image does: set-up, console, updates",
+		Long: "What the appliance's image does at its start and at its console. For the image only."}
+	add := func(use, short, long string, args cobra.PositionalArgs, run func(ctx context.Context, c *cobra.Command, args []string) error) {
+		c.AddCommand(&cobra.Command{Use: use, Short: short, Long: long, Args: args,
+			RunE: func(c *cobra.Command, args []string) error { return run(c.Context(), c, args) }})
+	}
+	add("setup", "Take the data disk and the settings", "Reads a NoCloud seed, mounts the disk labelled weir-data below /var/lib/weir (formats one that is empty if the seed\n"+
+		"agrees), and leaves the settings where the services of the roles find them.", cobra.NoArgs, setUp)
+	add("welcome", "Ask by browser what the appliance shall be", "Serves the page of the first set-up at port 8480, and prints its address.", cobra.NoArgs, welcomePage)
+	add("console", "Talk to the person at the console", "Shows addresses and state on standard output, and does what is typed.", cobra.NoArgs, serveConsole)
+	add("confirm", "Keep the version on trial once its services are up", "Waits until the services are up, and makes the version that runs the current one. Restarts the machine, with the\n"+
+		"version before, if they are not up within ten minutes.", cobra.NoArgs, confirmVersion)
+	add("rollback", "Go back to the version before", "Makes the version before the current one; it runs after the next start.", cobra.NoArgs, rollBack)
+	c.AddCommand(updateCommand(), keyCommand(), signCommand())
+	return c
+}
+
+func saying(c *cobra.Command) func(format string, args ...any) {
+	return func(format string, args ...any) { fmt.Fprintf(c.OutOrStdout(), "weir: "+format+"\n", args...) }
+}
+
+func thisMachine(c *cobra.Command) *firstboot.Machine {
+	return &firstboot.Machine{Root: "/", Dev: "/dev", Sys: "/sys", Run: firstboot.RunProgram, Own: ownedBy("weir"), Say: saying(c),
+		Memory: &slots.Boot{Dir: bootDir, Run: firstboot.RunProgram}, Wait: diskWait, Quiet: diskQuiet}
+}
+
+func bootPartition() (*slots.Boot, error) {
+	b, err := os.ReadFile("/proc/cmdline")
+	return &slots.Boot{Dir: bootDir, Cmdline: string(b), Keys: updateKeys, Run: firstboot.RunProgram}, err
+}
+
+func setUp(ctx context.Context, c *cobra.Command, _ []string) error {
+	roles, err := thisMachine(c).SetupOrAsk(ctx)
+	if len(roles) > 0 {
+		saying(c)("set up as %s", strings.Join(roles, " and ")) // their services wait for this one, and begin by themselves
+	}
+	return err
+}
+
+// roleUnits are the services of the roles that are set up.
+func roleUnits() []string {
+	var out []string
+	for _, r := range firstboot.Roles {
+		if _, err := os.Stat(filepath.Join("/etc/weir", r+".yaml")); err == nil {
+			out = append(out, "weir-"+r+".service")
+		}
+	}
+	return out
+}
+
+func confirmVersion(ctx context.Context, c *cobra.Command, _ []string) error {
+	b, err := bootPartition()
+	if err != nil {
+		return err
+	}
+	trial, cancel := context.WithTimeout(ctx, trialTime)
+	defer cancel()
+	if err := b.Trial(trial, append([]string{"weir-setup.service"}, roleUnits()...), trialLooks, trialEvery); err != nil {
+		saying(c)("%v; the version before is started again", err)
+		return firstboot.RunProgram(ctx, "systemctl", "reboot")
+	}
+	saying(c)("version %s has come up and is the current one", b.Running())
+	return nil
+}
+
+func rollBack(ctx context.Context, c *cobra.Command, _ []string) error {
+	b, err := bootPartition()
+	if err != nil {
+		return err
+	}
+	to, err := b.Back(ctx)
+	if err == nil {
+		saying(c)("version %s runs after the next start", to)
+	}
+	return err
+}
+
+// ownedBy gives files to a user.
+func ownedBy(name string) func(string) error {
+	return func(path string) error {
+		u, err := user.Lookup(name)
+		if err != nil {
+			return err
+		}
+		uid, uerr := strconv.Atoi(u.Uid)
+		gid, gerr := strconv.Atoi(u.Gid)
+		if uerr != nil || gerr != nil {
+			return fmt.Errorf("user %s has ID %s:%s", name, u.Uid, u.Gid)
+		}
+		return os.Chown(path, uid, gid)
+	}
+}

@@ -1,0 +1,117 @@
+package image
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/appliance/machine/firstboot"
+	"github.com/weirstor/weir/appliance/machine/slots"
+)
+
+// updateKeys are the public keys that updates may be signed with: those of the image and those of the settings.
+func updateKeys() ([]slots.PublicKey, error) {
+	var out []slots.PublicKey
+	for _, path := range []string{"/usr/lib/weir/update-keys", filepath.Join("/etc/weir", firstboot.UpdateKeysName)} {
+		b, err := os.ReadFile(path)
+		if errors.Is(err, os.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		keys, err := slots.ParseKeys(string(b))
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+		out = append(out, keys...)
+	}
+	return out, nil
+}
+
+// updateFile opens the update file of an attached disk. The keys are those of this moment: a console runs since before the set-up.
+func updateFile(m *firstboot.Machine) (*os.File, error) {
+	keys, err := updateKeys()
+	if err != nil {
+		return nil, err
+	}
+	return m.UpdateFile(keys)
+}
+
+func updateCommand() *cobra.Command {
+	var agreed slots.Agreed
+	c := &cobra.Command{Use: "update [FILE]", Short: "Install the version of an update file", Args: cobra.MaximumNArgs(1),
+		Long: "Puts the version beside the one that runs; it starts on trial at the next start. Without FILE, the file is looked for on\n" +
+			"the attached disks. It has to be signed with a key that the image or the settings name, and to be no older than the newest\n" +
+			"version that has come up here.",
+		RunE: func(c *cobra.Command, args []string) error { return installUpdate(c, args, agreed) }}
+	c.Flags().BoolVar(&agreed.Unsigned, "unsigned", false, "install a file that nobody has signed whom this appliance trusts")
+	c.Flags().BoolVar(&agreed.Older, "older", false, "install a version older than one that has come up here")
+	return c
+}
+
+func installUpdate(c *cobra.Command, args []string, agreed slots.Agreed) error {
+	b, err := bootPartition()
+	if err != nil {
+		return err
+	}
+	open := func() (*os.File, error) { return updateFile(thisMachine(c)) }
+	if len(args) == 1 {
+		open = func() (*os.File, error) { return os.Open(args[0]) }
+	}
+	f, err := open()
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	m, err := b.Install(c.Context(), f, agreed)
+	if errors.Is(err, slots.ErrUnsigned) {
+		return fmt.Errorf("%w; --unsigned installs it all the same", err)
+	}
+	if errors.Is(err, slots.ErrOlder) {
+		return fmt.Errorf("%w; --older installs it all the same", err)
+	}
+	if err == nil {
+		saying(c)("version %s is installed and starts on trial at the next start", m.Version)
+	}
+	return err
+}
+
+func keyCommand() *cobra.Command {
+	public := false
+	c := &cobra.Command{Use: "key FILE", Short: "Make a key to sign updates with", Args: cobra.ExactArgs(1),
+		Long: "Makes an Ed25519 key, writes its private half to FILE, in PEM, and prints the public one: a line for update_keys of a\n" +
+			"seed, or for the image (UPDATE_KEY=FILE make image).",
+		RunE: func(c *cobra.Command, args []string) error {
+			do := slots.NewKey
+			if public {
+				do = slots.PublicOf
+			}
+			k, err := do(args[0])
+			if err == nil {
+				_, err = fmt.Fprintln(c.OutOrStdout(), k)
+			}
+			return err
+		}}
+	c.Flags().BoolVar(&public, "public", false, "make none, print the public half of the one in FILE")
+	return c
+}
+
+func signCommand() *cobra.Command {
+	key := ""
+	c := &cobra.Command{Use: "sign FILE", Short: "Sign an update file", Args: cobra.ExactArgs(1),
+		Long: "Signs the update file with a key that weir appliance key, or openssl genpkey -algorithm ed25519, has made.",
+		RunE: func(c *cobra.Command, args []string) error {
+			m, err := slots.Sign(args[0], key)
+			if err == nil {
+				saying(c)("version %s is signed with key %s", m.Version, m.Signature.Key)
+			}
+			return err
+		}}
+	c.Flags().StringVar(&key, "key", "", "file with the private key")
+	_ = c.MarkFlagRequired("key") // it is there
+	return c
+}

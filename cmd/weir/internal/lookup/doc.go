@@ -1,0 +1,2 @@
+// Package lookup resolves the groups, volumes and recovery points that a command line names, by asking the daemon.
+package lookup

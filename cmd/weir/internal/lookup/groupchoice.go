@@ -1,0 +1,93 @@
+package lookup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/shell"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+)
+
+// Group returns the group that a command is for: the one in args, which is empty or has one, or in --group; else the only one.
+// Among several none is guessed, not even main: a script from the time of one group would stop or overwrite the wrong servers.
+func Group(c *cobra.Command, d *client.Client, args []string) (string, error) {
+	if name, err := NamedGroup(c, args); err != nil || name != "" {
+		return name, err
+	}
+	st, err := d.Status(c.Context())
+	switch {
+	case err != nil:
+		return "", err
+	case len(st.Groups) == 1:
+		return cmp.Or(st.Groups[0].Name, st.Groups[0].ID), nil
+	case len(st.Groups) == 0 && st.Health.State == api.HealthStarting:
+		return "", fmt.Errorf("%w: the daemon is starting", api.ErrUnavailable)
+	case len(st.Groups) == 0:
+		return "", fmt.Errorf("%w: there is no group", api.ErrNotFound)
+	}
+	var names []string
+	for _, g := range st.Groups {
+		names = append(names, g.FullName())
+	}
+	return "", api.Advise(fmt.Errorf("%w: there are %d groups: %s", exit.ErrUsage, len(names), api.ShortList(names, 8)), "say which one, with --group GROUP")
+}
+
+// NamedGroup returns the group that the command line names; "" for none.
+func NamedGroup(c *cobra.Command, args []string) (string, error) {
+	if f := c.Flag("group"); f != nil && f.Changed {
+		args = append(slices.Clip(args), f.Value.String())
+	}
+	switch {
+	case len(args) == 0:
+		return "", nil
+	case slices.Contains(args, ""): // a variable of a script that is not set
+		return "", fmt.Errorf("%w: the name of the group is empty", exit.ErrUsage)
+	case args[0] != args[len(args)-1]:
+		return "", fmt.Errorf("%w: two groups are named, %q and %q", exit.ErrUsage, args[0], args[1])
+	}
+	return args[0], nil
+}
+
+var ErrVolumeOrGroup = fmt.Errorf("%w: give a volume or --group, not both", exit.ErrUsage)
+
+// GroupByVolume is chosenGroup for a command whose argument is a volume.
+func GroupByVolume(c *cobra.Command, d *client.Client, args []string) (string, error) {
+	switch {
+	case len(args) == 0:
+		return Group(c, d, nil)
+	case c.Flags().Changed("group"):
+		return "", ErrVolumeOrGroup
+	}
+	group, err := GroupOfVolume(c.Context(), d, args[0], "")
+	if errors.Is(err, api.ErrNotFound) {
+		err = api.Advise(err, "if that is a group, write --group %s", shell.Word(args[0]))
+	}
+	return group, err
+}
+
+// Volumes returns the volumes of the group that a command names; without one, all.
+func Volumes(c *cobra.Command, d *client.Client, args []string) ([]api.Volume, error) {
+	name, err := NamedGroup(c, args)
+	if err != nil {
+		return nil, err
+	}
+	if name == "" {
+		return d.Volumes(c.Context())
+	}
+	st, err := d.Status(c.Context())
+	if err != nil {
+		return nil, err
+	}
+	g, err := st.Group(name)
+	list := slices.DeleteFunc(st.Volumes, func(v api.Volume) bool { return !g.Has(v) })
+	if err == nil && len(list) == 0 && g.Health.Reason != "" && (len(g.Volumes) > 0 || g.Health.State != api.HealthDegraded) {
+		err = fmt.Errorf("%w: group %s: %s", api.ErrUnavailable, g.Name, g.Health.Reason)
+	}
+	return list, err
+}

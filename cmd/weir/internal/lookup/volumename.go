@@ -1,0 +1,162 @@
+package lookup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+)
+
+// A volume's name is unique in its gateway. At a provider, where several meet, and for a group that the volume has left, it is
+// written GATEWAY/VOLUME, GROUP/VOLUME or GATEWAY/GROUP/VOLUME.
+
+// SplitVolume cuts off what stands before a volume's name.
+func SplitVolume(s string) (scope, name string) {
+	i := strings.LastIndex(s, "/")
+	return s[:max(i, 0)], s[i+1:]
+}
+
+func inScope(g api.Group, scope string) bool {
+	return scope == "" || g.Called(scope) || g.Gateway != nil && g.Gateway.Name == scope
+}
+
+// VolumePoint is a volume at a point.
+type VolumePoint struct{ Group, Volume, Point string }
+
+// Point reads VOLUME@POINT as a point of the volume's group.
+func Point(ctx context.Context, d *client.Client, s string) (at VolumePoint, err error) {
+	volume, point, _ := strings.Cut(s, "@")
+	if _, at.Volume = SplitVolume(volume); at.Volume == "" || point == "" {
+		return at, fmt.Errorf("%w: %q is not VOLUME@POINT, such as %s@before-upgrade", exit.ErrUsage, s, cmp.Or(at.Volume, "web"))
+	}
+	at.Point = point
+	at.Group, err = GroupOfVolume(ctx, d, volume, point)
+	return at, err
+}
+
+// PointToRead is pointOf, but also finds the point in a group that the volume was moved from. What changes or deletes does not look
+// there: given twice, it would hit two groups.
+func PointToRead(ctx context.Context, d *client.Client, s string) (VolumePoint, error) {
+	at, err := Point(ctx, d, s)
+	if err != nil {
+		return at, err
+	}
+	st, err := d.Status(ctx)
+	if err != nil || len(st.Groups) < 2 {
+		return at, err
+	}
+	if has, err := pointsHave(ctx, d, at.Group, at.Volume, at.Point); has || err != nil {
+		return at, err
+	}
+	volume, _, _ := strings.Cut(s, "@")
+	scope, _ := SplitVolume(volume)
+	if g, err := st.Group(at.Group); err == nil && scope == "" && g.Gateway != nil {
+		scope = g.Gateway.Name
+	}
+	found, err := formerGroups(ctx, d, st, scope, at.Volume, at.Point)
+	if err == nil && len(found) > 0 {
+		at.Group, err = onlyGroup(st, found, at.Volume)
+	}
+	return at, err
+}
+
+// GroupOfVolume returns the group that has a volume now or, for one that is gone, in its points: in the one that is named, if one is.
+func GroupOfVolume(ctx context.Context, d *client.Client, volume, point string) (string, error) {
+	scope, name := SplitVolume(volume)
+	v, err := d.Volume(ctx, name) // a provider then looks for volumes that are newer than its status
+	if err != nil && !errors.Is(err, api.ErrNotFound) && !errors.Is(err, api.ErrConflict) {
+		return "", err
+	}
+	st, err := d.Status(ctx)
+	if err != nil {
+		return "", err
+	}
+	var found []api.Group
+	for _, g := range st.Groups {
+		if inScope(g, scope) && (slices.Contains(g.Volumes, name) || v.ID == name && g.Has(v)) {
+			found = append(found, g)
+		}
+	}
+	if len(found) == 0 {
+		if found, err = formerGroups(ctx, d, st, scope, name, point); err != nil {
+			return "", err
+		}
+	}
+	if len(found) == 0 {
+		return "", fmt.Errorf("%w: volume %q", api.ErrNotFound, volume)
+	}
+	return onlyGroup(st, found, name)
+}
+
+func onlyGroup(st api.Status, found []api.Group, volume string) (string, error) {
+	if len(st.Groups) == 1 && found[0].Name != "" {
+		return found[0].Name, nil
+	}
+	if len(found) == 1 {
+		return found[0].ID, nil // at a provider groups share their name, or have lost it with the cluster
+	}
+	var ways []string
+	for _, g := range found {
+		ways = append(ways, st.NameOf(g)+"/"+volume)
+	}
+	return "", api.Advise(fmt.Errorf("%w: %d groups have a volume %q", api.ErrConflict, len(found), volume), "say which: %s", api.ShortList(ways, 8))
+}
+
+func formerGroups(ctx context.Context, d *client.Client, st api.Status, scope, volume, point string) (found []api.Group, err error) {
+	for _, g := range st.Groups {
+		if !inScope(g, scope) {
+			continue
+		}
+		has, err := pointsHave(ctx, d, g.ID, volume, point)
+		if err != nil && len(st.Groups) > 1 {
+			return nil, api.Advise(fmt.Errorf("looking for volume %q in the points of group %s: %w", volume, g.FullName(), err), "name its group: GROUP/%s", volume)
+		} else if err != nil {
+			return nil, err
+		}
+		if has {
+			found = append(found, g)
+		}
+	}
+	return found, nil
+}
+
+func pointsHave(ctx context.Context, d *client.Client, group, volume, point string) (bool, error) {
+	has := func(s api.Snapshot) bool {
+		return slices.ContainsFunc(s.Volumes, func(v api.SnapshotVolume) bool { return v.Name == volume })
+	}
+	if point == "" {
+		all, _, err := PointQuery{Budget: DefaultBudget}.Fetch(ctx, d, group)
+		return slices.ContainsFunc(all, has), err
+	}
+	s, err := d.Snapshot(ctx, group, point)
+	if errors.Is(err, api.ErrNotFound) {
+		return false, nil
+	}
+	return has(s), err
+}
+
+// VolumeID turns VOLUME or VOLUME@POINT into what calls take that name no group: with a scope, the volume is given by its UUID.
+func VolumeID(ctx context.Context, d *client.Client, s string) (string, error) {
+	volume, _, _ := strings.Cut(s, "@")
+	scope, name := SplitVolume(volume)
+	if scope == "" {
+		return s, nil
+	}
+	group, err := GroupOfVolume(ctx, d, volume, "")
+	if err != nil {
+		return "", err
+	}
+	all, err := d.Volumes(ctx)
+	for _, v := range all {
+		if v.Name == name && (v.GroupID == group || v.Group == group) {
+			return v.ID + s[len(volume):], nil
+		}
+	}
+	return "", cmp.Or(err, fmt.Errorf("%w: volume %q", api.ErrNotFound, volume))
+}

@@ -1,0 +1,95 @@
+package operate
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+func AlertCommand() *cobra.Command {
+	r := &cli.Remote{}
+	c := &cobra.Command{Use: "alert", Short: "What is wrong, and who is told: list, rules, silence, test",
+		Long: "Alerts are configured in the file of --config, below \"alerts\"; see the guide. Without configuration the rules apply\n" +
+			"with their defaults, and alerts are seen here, in weir status, in events and in metrics only."}
+	r.AddFlags(c)
+	test := &cobra.Command{Use: "test", Short: "Send a test message to each receiver", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			d, err := r.Connect()
+			if err != nil {
+				return err
+			}
+			defer d.Close()
+			v, err := d.TestAlerts(c.Context())
+			if err != nil {
+				return err
+			}
+			if err := r.Print(c, v, func(p *output.Printer) { showReceivers(p, v.Receivers, "reached") }); err != nil {
+				return err
+			}
+			for _, x := range v.Receivers {
+				if x.Error != "" {
+					return fmt.Errorf("a test message did not get there: %s", x.Name)
+				}
+			}
+			return nil
+		}}
+	c.AddCommand(
+		cli.FromCall(r, calls.ListAlerts, nil, showAlerts, &cobra.Command{Use: "list", Short: "What is wrong, then what was"}),
+		cli.FromCall(r, calls.ListAlerts, nil, showRules, &cobra.Command{Use: "rules", Short: "What is watched"}),
+		test, silenceCommand(r), unsilenceCommand(r),
+	)
+	return c
+}
+
+func showAlerts(p *output.Printer, a api.Alerts) {
+	firing := len(a.Items) > 0 && a.Items[0].State == "firing"
+	if h := a.Health; !firing && h.Reason != "" && h.State != api.HealthOK {
+		p.Line("no alert fires yet, but the state is %s: %s", h.State, h.Reason)
+	} else if len(a.Items) == 0 {
+		p.Line("nothing is wrong")
+	}
+	for _, x := range a.Items {
+		state := strings.ToUpper(x.Level)
+		if x.State == "resolved" {
+			state = "over since " + output.Time(x.Ended)
+		}
+		p.Line("%s  %s %s, since %s", state, x.Rule, x.Subject, output.Time(x.Since))
+		p.Line("  %s", x.Text)
+		if !x.SilencedUntil.IsZero() && x.State != "resolved" {
+			p.Line("  silenced until %s", output.Time(x.SilencedUntil))
+		}
+		if x.Action != "" && x.State != "resolved" {
+			p.Line("  do: %s", x.Action)
+		}
+	}
+	showSilences(p, a.Silences)
+	p.Line("")
+	showReceivers(p, a.Receivers, "latest message delivered, or none yet")
+}
+
+func showReceivers(p *output.Printer, l []api.AlertReceiver, fine string) {
+	if len(l) == 0 {
+		p.Line("nobody is told: there is no webhook and no mail server in the configuration")
+	}
+	for _, x := range l {
+		state := fine
+		if x.Error != "" {
+			state = "FAILED: " + x.Error
+		}
+		p.Row(x.Name, state)
+	}
+}
+
+func showRules(p *output.Printer, a api.Alerts) {
+	p.Row("RULE", "LEVEL", "LIMIT", "FOR", "WHAT")
+	for _, r := range a.Rules {
+		p.Row(r.Name, r.Level, r.LimitText(), time.Duration(r.ForSeconds*float64(time.Second)), r.About)
+	}
+}

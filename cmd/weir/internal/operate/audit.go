@@ -1,0 +1,66 @@
+package operate
+
+import (
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+func AuditCommand() *cobra.Command {
+	r := &cli.Remote{}
+	var who, action, target string
+	var since time.Duration
+	var failed bool
+	limit := 50
+	c := &cobra.Command{Use: "audit", Short: "Who changed what, from where; the newest first", Args: cobra.NoArgs,
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.AuditEntry, error) {
+			q := url.Values{}
+			for name, v := range map[string]string{"who": who, "action": action, "target": target} {
+				if v != "" {
+					q.Set(name, v)
+				}
+			}
+			if since > 0 {
+				q.Set("since", time.Now().Add(-since).UTC().Format(time.RFC3339))
+			}
+			if failed {
+				q.Set("failed", strconv.FormatBool(failed))
+			}
+			return d.Audit(c.Context(), q, limit)
+		}, showAudit)}
+	r.AddFlags(c)
+	cli.AddWatch(c)
+	p := c.Flags()
+	p.StringVar(&who, "who", "", "only of this user or token")
+	p.StringVar(&action, "action", "", "only this operation, for example createVolume")
+	p.StringVar(&target, "target", "", "only where the path contains this")
+	p.DurationVar(&since, "since", 0, "only of the last so long, for example 24h")
+	p.BoolVar(&failed, "failed", false, "only what was refused or failed, or has no outcome")
+	p.IntVar(&limit, "limit", limit, "how many")
+	return c
+}
+
+func showAudit(p *output.Printer, list []api.AuditEntry) {
+	if len(list) == 0 {
+		p.Line("nothing")
+		return
+	}
+	p.Row("NUMBER", "TIME", "WHO", "FROM", "WHAT", "TARGET", "OUTCOME")
+	for _, e := range list {
+		outcome := strconv.Itoa(e.Status)
+		switch {
+		case e.Status == 0:
+			outcome = "not known: the daemon ended"
+		case e.Problem != "":
+			outcome += " " + e.Problem
+		}
+		p.Row(e.Seq, output.Time(e.Time), e.Who, e.From, e.Action, e.Target, outcome)
+	}
+}

@@ -1,0 +1,71 @@
+package operate
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/backup"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+)
+
+func BackupCommand() *cobra.Command {
+	c := &cobra.Command{Use: "backup", Short: "Save and restore the configuration of a data folder",
+		Long: "A backup says who the gateway or node is, its certificates, users, access rules and hooks; no content of volumes.\n" +
+			"It has private keys and secrets in it: keep it like them."}
+	c.AddCommand(fetchBackupCommand())
+	var data string
+	save := &cobra.Command{Use: "config FILE", Short: "Save the configuration; the daemon may run", Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			f, err := os.OpenFile(args[0], os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+			if err != nil {
+				return err
+			}
+			if err := errors.Join(backup.Save(f, data, "", time.Now()), f.Sync(), f.Close()); err != nil {
+				return errors.Join(err, os.Remove(args[0]))
+			}
+			return nil
+		}}
+	load := &cobra.Command{Use: "restore FILE", Short: "Put a saved configuration into an empty data folder", Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			f, err := os.Open(args[0])
+			if err != nil {
+				return err
+			}
+			defer f.Close()
+			names, err := backup.Load(f, data)
+			if errors.Is(err, backup.ErrInUse) {
+				err = fmt.Errorf("%w: %w", api.ErrConflict, err)
+			}
+			if err == nil {
+				_, err = fmt.Fprintf(c.OutOrStdout(), "%d files restored; a gateway fetches its volumes with: weir group restore\n", len(names))
+			}
+			return err
+		}}
+	for _, sub := range []*cobra.Command{save, load} {
+		sub.Flags().StringVar(&data, "data", "", "data `FOLDER`")
+		_ = sub.MarkFlagRequired("data") // it is there
+		c.AddCommand(sub)
+	}
+	return c
+}
+
+func fetchBackupCommand() *cobra.Command {
+	r := &cli.Remote{}
+	c := &cobra.Command{Use: "fetch FILE", Short: "Save the configuration of a running daemon, from afar", Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			d, err := r.Connect()
+			if err != nil {
+				return err
+			}
+			defer d.Close()
+			return intoFile(args[0], func(w io.Writer) error { return d.Backup(c.Context(), w) })
+		}}
+	r.AddFlags(c)
+	return c
+}

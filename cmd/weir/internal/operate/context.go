@@ -1,0 +1,149 @@
+package operate
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/contexts"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+func ContextCommand() *cobra.Command {
+	c := &cobra.Command{Use: "context", Short: "Names for daemons that you steer: list, use, add, remove",
+		Long: "A context is the address of a daemon, how its certificate is known, and the file with your token for it. They are in\n" +
+			"weir/contexts.yaml in your configuration folder, mode 0600. What a command talks to is, in this order: --context;\n" +
+			"--admin or --data; WEIR_CONTEXT; WEIR_ADMIN or WEIR_DATA; the current context; the daemon on this machine."}
+	c.AddCommand(contextList(), contextUse(), contextAdd(), contextRemove())
+	return c
+}
+
+// listedContext is a context with what the list says of it.
+type listedContext struct {
+	contexts.Context
+	Current bool `json:"current"`
+}
+
+func contextList() *cobra.Command {
+	var asJSON bool
+	c := &cobra.Command{Use: "list", Short: "List the contexts", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			list := []listedContext{}
+			err := withContexts(false, func(s *contexts.Set) error {
+				for _, x := range s.Contexts {
+					list = append(list, listedContext{x, x.Name == s.Current})
+				}
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+			return output.Print(c, asJSON, list, func(p *output.Printer) { showContexts(p, list) })
+		}}
+	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return c
+}
+
+func showContexts(p *output.Printer, list []listedContext) {
+	if len(list) == 0 {
+		p.Line("no contexts; make one: weir context add NAME --admin https://HOST:8480 --fingerprint SHA256 --token-file FILE")
+		return
+	}
+	p.Row("", "NAME", "ADMIN", "KNOWN BY", "TOKEN")
+	for _, c := range list {
+		mark, by := "", cmp.Or(c.CAFile, "the machine's authorities")
+		if c.Current {
+			mark = "*"
+		}
+		if c.Fingerprint != "" {
+			by = "fingerprint " + c.Fingerprint[:min(16, len(c.Fingerprint))] + "…"
+		}
+		p.Row(mark, c.Name, c.Admin, by, output.OrDash(c.TokenFile))
+	}
+}
+
+func contextUse() *cobra.Command {
+	var none bool
+	c := &cobra.Command{Use: "use CONTEXT", Short: "Make a context the current one", Args: cobra.MaximumNArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			name := ""
+			if len(args) > 0 {
+				name = args[0]
+			}
+			if (name == "") != none {
+				return fmt.Errorf("%w: give a name, or --none", exit.ErrUsage)
+			}
+			return withContexts(true, func(s *contexts.Set) error { return s.Use(name) })
+		}}
+	c.Flags().BoolVar(&none, "none", false, "have no current context")
+	return c
+}
+
+func contextAdd() *cobra.Command {
+	var in contexts.Context
+	var replace, use bool
+	c := &cobra.Command{Use: "add NAME --admin ADDRESS [--fingerprint SHA256 | --ca FILE] [--token-file FILE]",
+		Short: "Give a daemon a name", Args: cobra.ExactArgs(1),
+		Long: "Give a daemon a name. The first context that is added becomes the current one. The daemon is not asked: try it with\n" +
+			"weir status --context NAME.",
+		RunE: func(_ *cobra.Command, args []string) error {
+			in.Name = args[0]
+			for _, file := range []*string{&in.CAFile, &in.TokenFile} {
+				if *file == "" {
+					continue
+				}
+				abs, err := filepath.Abs(*file)
+				if err != nil {
+					return err
+				}
+				*file = abs
+			}
+			if err := in.Check(); err != nil {
+				return fmt.Errorf("%w: %w", exit.ErrUsage, err)
+			}
+			return withContexts(true, func(s *contexts.Set) error {
+				first := len(s.Contexts) == 0
+				err := s.Add(in, replace)
+				if err == nil && (use || first) {
+					err = s.Use(in.Name)
+				}
+				return err
+			})
+		}}
+	f := c.Flags()
+	f.StringVar(&in.Admin, "admin", "", "`ADDRESS` of the daemon: HOST:PORT or a URL")
+	f.StringVar(&in.Fingerprint, "fingerprint", "", "`SHA256` of its certificate, as it prints it at its start")
+	f.StringVar(&in.CAFile, "ca", "", "`FILE` with its certificate, or that of an authority, instead")
+	f.StringVar(&in.TokenFile, "token-file", "", "`FILE` with your token")
+	f.BoolVar(&replace, "replace", false, "take it instead of one of the same name")
+	f.BoolVar(&use, "use", false, "make it the current one")
+	_ = c.MarkFlagRequired("admin") // the flag exists
+	return c
+}
+
+func contextRemove() *cobra.Command {
+	return &cobra.Command{Use: "remove CONTEXT", Short: "Forget a context; its token file stays", Args: cobra.ExactArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			return withContexts(true, func(s *contexts.Set) error { return s.Remove(args[0]) })
+		}}
+}
+
+// withContexts reads the file for f, and writes it back when f changes it.
+func withContexts(change bool, f func(*contexts.Set) error) error {
+	path, err := contexts.Path()
+	if err != nil {
+		return err
+	}
+	s, err := contexts.Read(path)
+	if err != nil {
+		return cli.ContextError(err)
+	}
+	if err := f(s); err != nil || !change {
+		return cli.ContextError(err)
+	}
+	return contexts.Write(path, s)
+}

@@ -1,0 +1,129 @@
+package operate
+
+import (
+	"fmt"
+	"net/url"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+func JobCommand() *cobra.Command {
+	r := &cli.Remote{}
+	c := &cobra.Command{Use: "job", Short: "Long work that goes on by itself: start, list, show, wait, cancel"}
+	r.AddFlags(c)
+	c.AddCommand(jobStart(r), jobWait(r),
+		&cobra.Command{Use: "list", Short: "List jobs, the newest first", Args: cobra.NoArgs,
+			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Job, error) {
+				return d.Jobs(c.Context())
+			}, showJobs)},
+		cli.FromCall(r, calls.GetJob, nil, showJob, &cobra.Command{Use: "show", Short: "Show a job with its log"}),
+		&cobra.Command{Use: "cancel JOB", ValidArgsFunction: cli.Complete(cli.RunningJobs), Short: "Ask a job to end", Args: cobra.ExactArgs(1),
+			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Job, error) {
+				return d.CancelJob(c.Context(), args[0])
+			}, func(p *output.Printer, j api.Job) { p.Line("job %s is asked to end", j.ID) })})
+	return c
+}
+
+func jobStart(r *cli.Remote) *cobra.Command {
+	query := map[string]*string{}
+	c := &cobra.Command{Use: "start verify|scrub|verify-disk|fill|diff|import|cutover [OF]",
+		Short: "Begin long work and print its job: OF is a volume, disk, clone or group", Args: cobra.RangeArgs(1, 2),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Job, error) {
+			of := ""
+			if len(args) > 1 {
+				of = args[1]
+			}
+			if of == "" && args[0] != "verify" && args[0] != "scrub" {
+				return api.Job{}, fmt.Errorf("%w: %s of what?", exit.ErrUsage, args[0])
+			}
+			q := url.Values{}
+			for name, v := range query {
+				if *v != "" {
+					q.Set(name, *v)
+				}
+			}
+			if args[0] == "verify" && of != "" {
+				q.Set("volume", of)
+			}
+			return d.Background(c.Context(), args[0], of, q)
+		}, func(p *output.Printer, j api.Job) { p.Line("%s", j.ID) })}
+	for name, doc := range map[string]string{"from": "diff: the earlier point", "to": "diff: the later point (default: now)", "rate": "scrub: bytes per second",
+		"source": "import: NBD URI or path at the gateway", "group": "import: `GROUP` of the volume"} {
+		query[name] = c.Flags().String(name, "", doc)
+	}
+	return c
+}
+
+func jobWait(r *cli.Remote) *cobra.Command {
+	return &cobra.Command{Use: "wait JOB", ValidArgsFunction: cli.Complete(cli.RunningJobs), Short: "Wait for a job; the exit code says how it ended", Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			b := output.NewBar(c.ErrOrStderr(), r.JSON)
+			var j api.Job
+			err := r.Do(func(d *client.Client) (err error) {
+				defer b.Close()
+				j, err = d.WaitJob(c.Context(), args[0], func(j api.Job) {
+					if j.Progress != nil {
+						b.Report(*j.Progress)
+					}
+				})
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			if err := r.Print(c, j, func(p *output.Printer) { showJob(p, j) }); err != nil {
+				return err
+			}
+			return exit.JobError(j)
+		}}
+}
+
+func showJobs(p *output.Printer, list []api.Job) {
+	if len(list) == 0 {
+		p.Line("no jobs")
+		return
+	}
+	p.Row("JOB", "STATE", "WHAT", "BY", "STARTED", "TOOK", "PROGRESS")
+	for _, j := range list {
+		p.Row(j.ID, j.State, j.Title, j.By, output.Time(j.Started), took(j), progress(j.Progress))
+	}
+}
+
+func took(j api.Job) string {
+	if j.Ended.IsZero() || j.Started.IsZero() {
+		return "-"
+	}
+	return j.Ended.Sub(j.Started).Round(time.Second).String()
+}
+
+func progress(p *api.Progress) string {
+	switch {
+	case p == nil:
+		return "-"
+	case p.Total <= 0:
+		return p.What
+	}
+	return fmt.Sprintf("%s %d %%", p.What, 100*p.Done/p.Total)
+}
+
+func showJob(p *output.Printer, j api.Job) {
+	p.Row("job", j.ID)
+	p.Row("what", j.Title)
+	p.Row("state", j.State)
+	p.Row("by", j.By)
+	p.Row("progress", progress(j.Progress))
+	for _, l := range j.Log {
+		p.Line("%s  %s", output.Time(l.Time), l.Text)
+	}
+	if len(j.Result) > 0 {
+		p.Line("%s", j.Result)
+	}
+}

@@ -1,0 +1,113 @@
+package operate
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/mattn/go-isatty"
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+func UserCommand() *cobra.Command {
+	r := &cli.Remote{}
+	c := &cobra.Command{Use: "user", Short: "Who may log in: list, add, passwd, role, delete"}
+	r.AddFlags(c)
+	c.AddCommand(userList(r), userAdd(r), userPasswd(r), userRole(r),
+		cli.FromCall(r, calls.DeleteUser, nil, nil, &cobra.Command{Use: "delete", Short: "Remove a user; their sessions end"}))
+	return c
+}
+
+func userList(r *cli.Remote) *cobra.Command {
+	return &cobra.Command{Use: "list", Short: "List who may log in", Args: cobra.NoArgs,
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.User, error) {
+			return d.Users(c.Context())
+		}, func(p *output.Printer, list []api.User) {
+			if len(list) == 0 {
+				p.Line("nobody yet; add the first one: weir user add NAME --role admin")
+				return
+			}
+			p.Row("NAME", "ROLE", "SINCE", "PASSWORD OF")
+			for _, u := range list {
+				p.Row(u.Name, u.Role, output.Time(u.Created), output.Time(u.PasswordChanged))
+			}
+		})}
+}
+
+func userAdd(r *cli.Remote) *cobra.Command {
+	var role string
+	c := &cobra.Command{Use: "add NAME --role viewer|operator|admin", Short: "Add a user; asks for the password, or reads it from standard input",
+		Args: cobra.ExactArgs(1),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.User, error) {
+			password, err := askPassword(c, "password of "+args[0])
+			if err != nil {
+				return api.User{}, err
+			}
+			return d.CreateUser(c.Context(), api.UserCreate{Name: args[0], Role: role, Password: password})
+		}, showUser)}
+	c.Flags().StringVar(&role, "role", "viewer", "`viewer|operator|admin`")
+	return c
+}
+
+func userPasswd(r *cli.Remote) *cobra.Command {
+	return &cobra.Command{Use: "passwd USER", Short: "Replace a user's password; their sessions end", Args: cobra.ExactArgs(1),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.User, error) {
+			password, err := askPassword(c, "new password of "+args[0])
+			if err != nil {
+				return api.User{}, err
+			}
+			return d.ChangeUser(c.Context(), args[0], api.UserChange{Password: password})
+		}, showUser)}
+}
+
+func userRole(r *cli.Remote) *cobra.Command {
+	return &cobra.Command{Use: "role USER viewer|operator|admin", Short: "Change what a user may do, at once", Args: cobra.ExactArgs(2),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.User, error) {
+			return d.ChangeUser(c.Context(), args[0], api.UserChange{Role: args[1]})
+		}, showUser)}
+}
+
+func showUser(p *output.Printer, u api.User) { p.Line("%s is %s", u.Name, u.Role) }
+
+const passwordBytesMax = 1 << 10
+
+// askPassword asks twice on a terminal, without showing what is typed; elsewhere it reads one line.
+func askPassword(c *cobra.Command, what string) (string, error) {
+	in, ok := c.InOrStdin().(*os.File)
+	if !ok || !isatty.IsTerminal(in.Fd()) {
+		line, err := bufio.NewReader(io.LimitReader(c.InOrStdin(), passwordBytesMax)).ReadString('\n')
+		if err != nil && !errors.Is(err, io.EOF) {
+			return "", err
+		}
+		if line == "" {
+			return "", fmt.Errorf("%w: %s: nothing on standard input", exit.ErrUsage, what)
+		}
+		return strings.TrimRight(line, "\r\n"), nil
+	}
+	ask := func(text string) (string, error) {
+		fmt.Fprintf(c.ErrOrStderr(), "%s: ", text)
+		b, err := term.ReadPassword(int(in.Fd()))
+		fmt.Fprintln(c.ErrOrStderr())
+		return string(b), err
+	}
+	first, err := ask(what)
+	if err != nil {
+		return "", err
+	}
+	second, err := ask("again")
+	if err == nil && first != second {
+		err = fmt.Errorf("%w: the two passwords differ", exit.ErrUsage)
+	}
+	return first, err
+}

@@ -1,0 +1,30 @@
+package operate
+
+import (
+	"runtime"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/appliance"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+func VersionCommand() *cobra.Command {
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "version", Short: "Print the version", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			v := struct {
+				Version string `json:"version"`
+				Go      string `json:"go"`
+				OS      string `json:"os"`
+				Arch    string `json:"arch"`
+			}{appliance.Version(), runtime.Version(), runtime.GOOS, runtime.GOARCH}
+			return output.Print(c, asJSON, v, func(p *output.Printer) {
+				p.Line("weir %s (%s, %s/%s)", v.Version, v.Go, v.OS, v.Arch)
+			})
+		},
+	}
+	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return c
+}

@@ -1,0 +1,85 @@
+package output
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"text/tabwriter"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+func Print(c *cobra.Command, asJSON bool, v any, show func(*Printer)) error {
+	if asJSON {
+		e := json.NewEncoder(c.OutOrStdout())
+		e.SetIndent("", "  ")
+		e.SetEscapeHTML(false)
+		return e.Encode(api.Filled(v))
+	}
+	return Text(c.OutOrStdout(), show)
+}
+
+// Text runs show with a printer that writes to out.
+func Text(out io.Writer, show func(*Printer)) error {
+	p := &Printer{tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)}
+	show(p)
+	return p.w.Flush()
+}
+
+// Printer writes for people: columns are aligned.
+type Printer struct {
+	w *tabwriter.Writer
+}
+
+func (p *Printer) Line(format string, args ...any) {
+	fmt.Fprintln(p.w, Escape(fmt.Sprintf(format, args...), "\t\n"))
+}
+
+// Row writes the cells of one line of a table.
+func (p *Printer) Row(cells ...any) {
+	for i, c := range cells {
+		if i > 0 {
+			fmt.Fprint(p.w, "\t")
+		}
+		fmt.Fprint(p.w, Escape(fmt.Sprint(c), ""))
+	}
+	fmt.Fprintln(p.w)
+}
+
+func Lag(seconds float64) string {
+	if seconds <= 0 {
+		return "none"
+	}
+	return time.Duration(seconds * float64(time.Second)).Round(100 * time.Millisecond).String()
+}
+
+func Size(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
+
+func USize(n uint64) string { return humanize.IBytes(n) }
+
+func Time(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return t.Local().Format(time.DateTime)
+}
+
+func OrDash(s string) string {
+	if s == "" {
+		return "-"
+	}
+	return s
+}
+
+// Truncate shortens a line to so many columns.
+func Truncate(line string, width int) string {
+	r := []rune(line)
+	if len(r) <= width {
+		return line
+	}
+	return string(r[:max(width-1, 0)]) + "…"
+}

@@ -1,0 +1,82 @@
+package output
+
+import (
+	"io"
+	"os"
+	"sync"
+
+	"github.com/cheggaaa/pb/v3"
+	"github.com/mattn/go-isatty"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// Bar shows the progress of long work on a terminal, and nothing elsewhere.
+type Bar struct {
+	out io.Writer
+	mu  struct {
+		sync.Mutex
+		pb   *pb.ProgressBar
+		what string
+	}
+}
+
+// NewBar returns a bar on out; one that shows nothing unless out is a terminal.
+func NewBar(out io.Writer, quiet bool) *Bar {
+	f, ok := out.(*os.File)
+	if quiet || !ok || !isatty.IsTerminal(f.Fd()) {
+		return &Bar{}
+	}
+	return &Bar{out: out}
+}
+
+// Visible reports whether somebody sees the bar.
+func (b *Bar) Visible() bool { return b.out != nil }
+
+// Reader shows how much of what is read from r has come, of total bytes; 0: nobody knows.
+func (b *Bar) Reader(what string, total int64, r io.Reader) io.Reader {
+	return &counter{r, b, api.Progress{What: what, Total: total, Unit: "bytes"}}
+}
+
+type counter struct {
+	r   io.Reader
+	bar *Bar
+	at  api.Progress
+}
+
+// Read implements io.Reader.
+func (c *counter) Read(p []byte) (int, error) {
+	n, err := c.r.Read(p)
+	c.at.Done += int64(n)
+	c.bar.Report(c.at)
+	return n, err
+}
+
+// Report takes one report; it may be called from any goroutine.
+func (b *Bar) Report(p api.Progress) {
+	if b.out == nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.mu.pb == nil || b.mu.what != p.What {
+		b.finishLocked()
+		b.mu.what = p.What
+		b.mu.pb = pb.New64(p.Total).SetWriter(b.out).Set("prefix", p.What+" ").Set(pb.Bytes, p.Unit == "bytes").Start()
+	}
+	b.mu.pb.SetTotal(p.Total).SetCurrent(p.Done)
+}
+
+func (b *Bar) finishLocked() {
+	if b.mu.pb != nil {
+		b.mu.pb.Finish()
+		b.mu.pb = nil
+	}
+}
+
+// Close ends the bar's line.
+func (b *Bar) Close() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.finishLocked()
+}

@@ -1,0 +1,41 @@
+package output
+
+import (
+	"bytes"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// TestCounting: what is read passes unchanged and is counted on the bar; without a terminal nothing is written.
+func TestCounting(t *testing.T) {
+	content := strings.Repeat("x", 300_000)
+	var out bytes.Buffer
+	for _, b := range []*Bar{{out: &out}, NewBar(&out, false)} {
+		got, err := io.ReadAll(b.Reader("copying f", int64(len(content)), strings.NewReader(content)))
+		b.Close()
+		if err != nil || string(got) != content {
+			t.Fatalf("%d bytes, %v", len(got), err)
+		}
+		if shown := strings.Contains(out.String(), "copying f"); shown != b.Visible() {
+			t.Errorf("a bar that shows %v wrote %q", b.Visible(), &out)
+		}
+		out.Reset()
+	}
+}
+
+// TestBarOfUnknownLength: work whose length nobody knows is counted all the same, and the next work has a bar of its own.
+func TestBarOfUnknownLength(t *testing.T) {
+	var out bytes.Buffer
+	b := &Bar{out: &out}
+	b.Report(api.Progress{What: "gathering", Done: 2048, Unit: "bytes"})
+	b.Report(api.Progress{What: "checking", Done: 1, Total: 2})
+	b.Close()
+	for _, want := range []string{"gathering", "2.00 KiB", "checking"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%q is not in %q", want, &out)
+		}
+	}
+}

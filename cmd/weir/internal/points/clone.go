@@ -1,0 +1,113 @@
+package points
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// sameUUIDs is for who mounts a clone at the host of its original.
+const sameUUIDs = "A clone has the same UUIDs as its original. Beside it, XFS needs mount -o nouuid, LVM vgimportclone; btrfs needs another machine."
+
+// serveCommand is weir snapshot serve.
+func serveCommand(r *cli.Remote) *cobra.Command {
+	var in api.CloneCreate
+	var all bool
+	var places []string
+	c := &cobra.Command{
+		Use: "serve VOLUME@POINT", Short: "Serve a point over NBD and iSCSI, read-only or as a writable clone", Args: cobra.ExactArgs(1),
+		Long: "Serves a point, by name or end, under VOLUME@NAME: at once, without a copy, and until weir clone delete. The point is\n" +
+			"kept meanwhile. With --writable, what is written stays with the clone; the point does not change.\n" +
+			"With --all-volumes, all volumes of the group are served as they were together.\n\n" + sameUUIDs,
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Clone, error) {
+			at, err := lookup.PointToRead(c.Context(), d, args[0])
+			if err != nil {
+				return api.Clone{}, err
+			}
+			in.Group, in.Point = at.Group, at.Point
+			if !all {
+				in.Volumes = []string{at.Volume}
+			}
+			if in.Places, err = cli.ParsePlaces(places); err != nil {
+				return api.Clone{}, err
+			}
+			return d.CreateClone(c.Context(), in)
+		}, func(p *output.Printer, x api.Clone) {
+			showClones(p, []api.Clone{x})
+			p.Line("%s", sameUUIDs)
+		}),
+	}
+	f := c.Flags()
+	f.StringVar(&in.Name, "name", "", "`NAME` of the clone (default: clone-1, clone-2, …)")
+	f.BoolVar(&in.Writable, "writable", false, "take writes")
+	f.BoolVar(&all, "all-volumes", false, "serve all volumes of the group")
+	f.StringArrayVar(&places, "place", nil, "`VOLUME=PATH` of a block device or new file, at the daemon, that takes a volume's content")
+	return orMoment(c, "with a NAME for VOLUME@POINT: a clone of each group in the moment of these `GROUPS`", serveMoment(r, &in))
+}
+
+func CloneCommand() *cobra.Command {
+	r := &cli.Remote{}
+	c := &cobra.Command{
+		Use: "clone", Short: "Points that are served: list, fill, delete",
+		Long: "A clone is a point that weir snapshot serve serves, read-only or for writing.",
+	}
+	r.AddFlags(c)
+	var in calls.DeleteCloneIn
+	del := cli.FromCall(r, calls.DeleteClone, &in, nil, &cobra.Command{Use: "delete", Short: "Stop serving; what was written to the clone is gone"})
+	del.Flags().BoolVar(&in.Force, "force", false, "also while somebody is attached to it")
+	c.AddCommand(
+		&cobra.Command{Use: "list", Short: "List clones with what each has itself", Args: cobra.NoArgs,
+			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Clone, error) {
+				return d.Clones(c.Context())
+			}, showClones)},
+		cli.FromCall(r, calls.FillClone, nil, func(p *output.Printer, x api.Clone) { showClones(p, []api.Clone{x}) }, &cobra.Command{Use: "fill", Short: "Copy the point into the clone while it is in use; a plain disk in the end"}),
+		del,
+	)
+	return c
+}
+
+func showClones(p *output.Printer, list []api.Clone) {
+	if len(list) == 0 {
+		p.Line("no point is served; serve one with: weir snapshot serve VOLUME@POINT --writable")
+		return
+	}
+	p.Row("CLONE", "OF", "MODE", "OWN", "CREATED", "EXPORTS")
+	for _, c := range list {
+		mode := "writable"
+		switch {
+		case c.ReadOnly:
+			mode = "read-only"
+		case c.Filled:
+			mode = "writable, filled"
+		}
+		of := c.PointName
+		if of == "" {
+			of = fmt.Sprint(c.Point.End)
+		}
+		var exports []string
+		for _, v := range c.Volumes {
+			exports = append(exports, v.Export)
+		}
+		p.Row(c.Name, c.Group+"@"+of, mode, output.Size(c.OwnBytes), output.Time(c.Created), strings.Join(exports, ", "))
+		if c.Error != "" {
+			p.Line("  not served: %s", c.Error)
+		}
+	}
+	for _, c := range list {
+		for _, v := range c.Volumes {
+			for _, at := range []string{v.Attach.NBD, v.Attach.ISCSI} {
+				if at != "" {
+					p.Line("%s", at)
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,2 @@
+// Package points implements the commands for recovery points: weir snapshot, weir clone and weir pin.
+package points

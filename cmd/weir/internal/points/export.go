@@ -1,0 +1,157 @@
+package points
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance/export"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// exportCommand is weir snapshot export.
+func exportCommand(r *cli.Remote) *cobra.Command {
+	var format string
+	var job bool
+	c := &cobra.Command{
+		Use: "export VOLUME@POINT FILE", Short: "Copy a point of a volume into an image, or to standard output as -", Args: cobra.ExactArgs(2),
+		Long: "Writes a raw image that is sparse where the volume is zero, or with --format qcow2 what qemu-img makes of it; FILE - is\n" +
+			"standard output, raw. The content is compared with the state hash of the point while it goes: if it differs, the\n" +
+			"command fails and leaves no file. The point is kept meanwhile.\n\n" +
+			"With --job it goes on by itself: the daemon writes the image at its own machine, where FILE is an absolute path, and the\n" +
+			"command prints the job, for weir job wait, show and cancel.",
+		RunE: func(c *cobra.Command, args []string) error {
+			d, err := r.Connect()
+			if err != nil {
+				return err
+			}
+			defer d.Close()
+			if job {
+				return exportJob(c, r, d, args, format)
+			}
+			sink, err := newSink(c, args[1], format)
+			if err != nil {
+				return err
+			}
+			b := output.NewBar(c.ErrOrStderr(), r.JSON)
+			defer b.Close()
+			return errors.Join(exportPoint(c.Context(), d, args[0], sink, b), sink.Close())
+		},
+	}
+	c.Flags().StringVar(&format, "format", "raw", "`raw|qcow2`")
+	c.Flags().BoolVar(&job, "job", false, "let the daemon write FILE at its machine, as a job; for admins")
+	return orMoment(c, "with a NAME and a folder: all volumes in the moment of these `GROUPS`", exportMoment(r, &format))
+}
+
+// exportJob lets the daemon export.
+func exportJob(c *cobra.Command, r *cli.Remote, d *client.Client, args []string, format string) error {
+	at, err := lookup.PointToRead(c.Context(), d, args[0])
+	if err != nil {
+		return err
+	}
+	j, err := d.ExportJob(c.Context(), at.Group, at.Point, api.Export{Volume: at.Volume, File: args[1], Format: format})
+	if err != nil {
+		return err
+	}
+	return r.Print(c, j, func(p *output.Printer) { p.Line("%s", j.ID) })
+}
+
+type closingSink interface {
+	export.Sink
+	io.Closer
+}
+
+func newSink(c *cobra.Command, file, format string) (closingSink, error) {
+	switch {
+	case format == "raw" && file == "-":
+		return export.NewPipe(c.OutOrStdout()), nil
+	case format == "raw":
+		s, err := export.NewFile(file)
+		return s, taken(err)
+	case format == "qcow2" && file == "-":
+		return nil, fmt.Errorf("%w: qcow2 can not be written to a pipe", exit.ErrUsage)
+	case format == "qcow2":
+		s, err := export.NewQCOW2(c.Context(), file)
+		if errors.Is(err, export.ErrNoTool) {
+			return nil, api.Advise(err, "install it, or export raw and convert the image where it is installed")
+		}
+		return s, taken(err)
+	}
+	return nil, fmt.Errorf("%w: format %q is neither raw nor qcow2", exit.ErrUsage, format)
+}
+
+// taken says what to do about a file that is there already.
+func taken(err error) error {
+	if errors.Is(err, os.ErrExist) {
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "give another name, or remove the file first")
+	}
+	return err
+}
+
+// exportPoint reads a volume at a point, which the daemon keeps meanwhile.
+func exportPoint(ctx context.Context, d *client.Client, what string, to export.Sink, b *output.Bar) error {
+	at, err := lookup.PointToRead(ctx, d, what)
+	if err != nil {
+		return err
+	}
+	return exportVolume(ctx, d, at, to, b)
+}
+
+func exportVolume(ctx context.Context, d *client.Client, at lookup.VolumePoint, to export.Sink, b *output.Bar) error {
+	group, name, point := at.Group, at.Volume, at.Point
+	p, err := d.Snapshot(ctx, group, point)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(p.Volumes, func(v api.SnapshotVolume) bool { return v.Name == name })
+	if i < 0 {
+		return fmt.Errorf("%w: volume %s in the point %s", api.ErrNotFound, name, point)
+	}
+	v, err := export.ParseVolume(p.Volumes[i].ID, p.Volumes[i].Size, p.Volumes[i].State)
+	if err != nil {
+		return err
+	}
+	report := func(n int64) {
+		b.Report(api.Progress{What: "exporting " + name, Done: n, Total: v.Size, Unit: "bytes"})
+	}
+	end := fmt.Sprint(p.Point.End) // names can move
+	if first, err := d.Snapshot(ctx, group, end); err == nil && first.Number != p.Number {
+		end = "0" + end // not the locked point of an earlier timeline
+	}
+	err = export.Run(ctx, pointSource{d, group, end, name}, v, to, report)
+	if errors.Is(err, export.ErrMismatch) {
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrDiffers, err), "weir verify compares both sides and names what differs")
+	}
+	return err
+}
+
+// pointSource reads a volume at a point by calls to the daemon.
+type pointSource struct {
+	d                    *client.Client
+	group, point, volume string
+}
+
+var _ export.Source = pointSource{}
+
+func (s pointSource) Ranges(ctx context.Context, off int64) ([]export.Range, int64, error) {
+	r, err := s.d.PointRanges(ctx, s.group, s.point, s.volume, off)
+	var out []export.Range
+	for _, x := range r.Items {
+		out = append(out, export.Range{Off: x.Off, Len: x.Len})
+	}
+	return out, r.Next, err
+}
+
+func (s pointSource) Content(ctx context.Context, off, n int64) (io.ReadCloser, error) {
+	return s.d.PointContent(ctx, s.group, s.point, s.volume, off, n)
+}

@@ -1,0 +1,152 @@
+package points
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// orMoment gives a command for VOLUME@POINT a second form, --group A,B NAME, which run carries out.
+func orMoment(c *cobra.Command, help string, run func(*cobra.Command, []string) error) *cobra.Command {
+	ofVolume := c.RunE
+	c.Flags().String("group", "", help)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		switch {
+		case !c.Flag("group").Changed:
+			return ofVolume(c, args)
+		case slices.Contains(momentGroups(c), ""):
+			return fmt.Errorf("%w: the name of a group is empty", exit.ErrUsage)
+		case len(args) > 0 && strings.Contains(args[0], "@"):
+			return fmt.Errorf("%w: with --group give the point's name alone, not %q", exit.ErrUsage, args[0])
+		}
+		return run(c, args)
+	}
+	return c
+}
+
+func momentGroups(c *cobra.Command) []string {
+	return strings.Split(c.Flag("group").Value.String(), ",")
+}
+
+// findMoment returns the moment that all groups of --group are in, and those of its groups that are not named there.
+func findMoment(c *cobra.Command, d *client.Client, name string) (m api.Moment, others []api.Snapshot, err error) {
+	groups := momentGroups(c)
+	if m, err = client.Do(c.Context(), d, calls.GetMoment, calls.OfPoint{Group: groups[0], Point: name}); err != nil {
+		return m, nil, err
+	}
+	others = slices.Clone(m.Points)
+	for _, group := range groups {
+		p, err := d.Snapshot(c.Context(), group, name)
+		if err != nil {
+			return m, nil, fmt.Errorf("group %s: %w", group, err)
+		}
+		same := func(o api.Snapshot) bool { return o.GroupID == p.GroupID }
+		if !slices.ContainsFunc(m.Points, same) {
+			return m, nil, api.Advise(fmt.Errorf("%w: the points %s of %s and %s were not made at one moment", api.ErrConflict, name, groups[0], group),
+				"use them one by one")
+		}
+		others = slices.DeleteFunc(others, same)
+	}
+	return m, others, nil
+}
+
+func createMoment(r *cli.Remote, consistent *bool) func(*cobra.Command, []string) error {
+	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Moment, error) {
+		return client.Do(c.Context(), d, calls.CreateMoment, calls.With[api.MomentCreate]{
+			Body: api.MomentCreate{Name: args[0], Groups: momentGroups(c), Consistent: *consistent}})
+	}, func(p *output.Printer, m api.Moment) {
+		showSnapshots(p, m.Points)
+		p.Line("writes waited %.1f ms", m.Held*1000)
+	})
+}
+
+func listMoment(r *cli.Remote, l *listFlags) func(*cobra.Command, []string) error {
+	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) ([]api.Snapshot, error) {
+		if len(args) == 0 {
+			return l.ofGroups(c, d, momentGroups(c))
+		}
+		m, _, err := findMoment(c, d, args[0])
+		return m.Points, err
+	}, showSnapshots)
+}
+
+func deleteMoment(r *cli.Remote) func(*cobra.Command, []string) error {
+	return func(c *cobra.Command, args []string) error {
+		return r.Do(func(d *client.Client) error {
+			m, others, err := findMoment(c, d, args[0])
+			if err != nil {
+				return err
+			}
+			if len(others) > 0 {
+				return api.Advise(fmt.Errorf("%w: group %s has a point of this moment too", api.ErrConflict, others[0].Group),
+					"name all %d groups: they are deleted together", len(m.Points))
+			}
+			_, err = client.Do(c.Context(), d, calls.DeleteMoment, calls.OfPoint{Group: momentGroups(c)[0], Point: args[0]})
+			return err
+		})
+	}
+}
+
+// serveMoment makes a clone of each point, or none.
+func serveMoment(r *cli.Remote, in *api.CloneCreate) func(*cobra.Command, []string) error {
+	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) ([]api.Clone, error) {
+		if c.Flag("place").Changed {
+			return nil, fmt.Errorf("%w: --place is for the point of one group, VOLUME@POINT", exit.ErrUsage)
+		}
+		m, _, err := findMoment(c, d, args[0])
+		if err != nil {
+			return nil, err
+		}
+		return workflow.CloneMoment(c.Context(), d, m, api.CloneCreate{Point: args[0], Name: in.Name, Writable: in.Writable})
+	}, showClones)
+}
+
+// exportMoment writes an image of each volume into a folder, or none.
+func exportMoment(r *cli.Remote, format *string) func(*cobra.Command, []string) error {
+	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (made []string, err error) {
+		if info, err := os.Stat(args[1]); err != nil || !info.IsDir() || c.Flag("job").Changed {
+			return nil, fmt.Errorf("%w: with --group give a folder that exists, and no --job", exit.ErrUsage)
+		}
+		m, _, err := findMoment(c, d, args[0])
+		if err != nil {
+			return nil, err
+		}
+		b := output.NewBar(c.ErrOrStderr(), r.JSON)
+		defer b.Close()
+		for _, p := range m.Points {
+			for _, v := range p.Volumes {
+				file := filepath.Join(args[1], filepath.Base(v.Name+"."+*format))
+				sink, err := newSink(c, file, *format)
+				if err == nil {
+					err = errors.Join(exportVolume(c.Context(), d, lookup.VolumePoint{p.GroupID, v.Name, args[0]}, sink, b), sink.Close())
+				}
+				if err != nil {
+					for _, file := range made {
+						err = errors.Join(err, os.Remove(file))
+					}
+					return nil, err
+				}
+				made = append(made, file)
+			}
+		}
+		return made, nil
+	}, func(p *output.Printer, files []string) {
+		for _, file := range files {
+			p.Line("%s", file)
+		}
+	})
+}

@@ -1,0 +1,89 @@
+package points
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// retentionCommand is weir snapshot retention.
+func retentionCommand(r *cli.Remote) *cobra.Command {
+	var in api.RetentionSet
+	var week bool
+	c := &cobra.Command{
+		Use: "retention [VOLUME]", Short: "Show the retention rule of a volume's group, or set it", Args: cobra.MaximumNArgs(1),
+		Long: "Without a --keep flag, shows the rule. With any, replaces the whole rule: what is not given is 0. All 0 keeps every\n" +
+			"point. A point stays if one part of the rule keeps it; named and locked points, the head, and points that a disk shows or that\n" +
+			"are served stay anyway. Hours, days, weeks (from Monday), months and years are those of UTC.",
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.RetentionPlan, error) {
+			group, err := lookup.GroupByVolume(c, d, args)
+			if err != nil {
+				return api.RetentionPlan{}, err
+			}
+			set := false
+			for _, name := range []string{"last", "minutely", "hourly", "daily", "weekly", "monthly", "yearly"} {
+				set = set || c.Flags().Changed("keep-"+name)
+			}
+			switch {
+			case week && set:
+				return api.RetentionPlan{}, fmt.Errorf("%w: give --default or --keep flags, not both", exit.ErrUsage)
+			case week:
+				in.Retention = appliance.DefaultRetention()
+			case !set:
+				return d.Retention(c.Context(), group)
+			}
+			return d.SetRetention(c.Context(), group, in)
+		}, func(p *output.Printer, plan api.RetentionPlan) { showRetention(p, plan, in.DryRun) }),
+	}
+	f := c.Flags()
+	f.String("group", "", cli.GroupHelp)
+	k := &in.Retention
+	f.Uint32Var(&k.Last, "keep-last", 0, "keep the newest `N` points")
+	f.Uint32Var(&k.Minutely, "keep-minutely", 0, "keep the newest point of each of the newest `N` minutes that have any")
+	f.Uint32Var(&k.Hourly, "keep-hourly", 0, "the same for hours")
+	f.Uint32Var(&k.Daily, "keep-daily", 0, "the same for days")
+	f.Uint32Var(&k.Weekly, "keep-weekly", 0, "the same for weeks")
+	f.Uint32Var(&k.Monthly, "keep-monthly", 0, "the same for months")
+	f.Uint32Var(&k.Yearly, "keep-yearly", 0, "the same for years")
+	f.BoolVar(&week, "default", false, "set the default rule, which reaches back a week")
+	f.BoolVar(&in.DryRun, "dry-run", false, "only show which points the rule would drop")
+	return c
+}
+
+func showRetention(p *output.Printer, plan api.RetentionPlan, dry bool) {
+	k := plan.Retention
+	var parts []string
+	for _, x := range []struct {
+		n    uint32
+		what string
+	}{{k.Last, "last"}, {k.Minutely, "minutely"}, {k.Hourly, "hourly"}, {k.Daily, "daily"}, {k.Weekly, "weekly"}, {k.Monthly, "monthly"}, {k.Yearly, "yearly"}} {
+		if x.n > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", x.n, x.what))
+		}
+	}
+	if len(parts) == 0 {
+		parts = []string{"every point"}
+	}
+	p.Line("group %s keeps %s, and named points", plan.Group, strings.Join(parts, ", "))
+	if len(plan.Drops)+plan.Unlisted == 0 {
+		return
+	}
+	verb := "points that go"
+	if dry {
+		verb = "points that would go"
+	}
+	p.Line("%s:", verb)
+	showSnapshots(p, plan.Drops)
+	if plan.Unlisted > 0 {
+		p.Line("and %d more", plan.Unlisted)
+	}
+}

@@ -1,0 +1,92 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/hostconfig"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+)
+
+// domainOptions holds the flags of weir migrate domain.
+type domainOptions struct {
+	machine  hostconfig.Machine
+	memory   config.Size
+	qemu     bool
+	clone    string // use the disks of this clone instead of the migration's
+	failover string // use the disks of this failed-over GATEWAY/GROUP instead of the migration's
+}
+
+func domainCommand(r *cli.Remote) *cobra.Command {
+	o := domainOptions{machine: hostconfig.Machine{Name: "weir", CPUs: 2}, memory: 2 << 30}
+	c := &cobra.Command{Use: "domain [GROUP]", Short: "Print the destination as libvirt domain XML, or as a command line of QEMU", Args: cobra.MaximumNArgs(1),
+		Long: "The machine has the disks of the migration, in the order of its volumes; of an instant cutover the volumes that are\n" +
+			"served, or the disks once they are complete; with --clone those of a clone that this daemon serves, such as for the test of\n" +
+			"a failover. Disks at other nodes are named by their paths there. With --overlay the\n" +
+			"commands that make the qcow2 files are printed to the standard error: run them first, on the machine of the disks.",
+		RunE: func(c *cobra.Command, args []string) error {
+			return r.Do(func(d *client.Client) error {
+				m, err := o.find(c, d, args)
+				if err != nil {
+					return err
+				}
+				disks := hostconfig.Disks(m)
+				text, err := o.describe(disks)
+				if err != nil {
+					return err
+				}
+				for _, command := range o.machine.OverlayCommands(disks) {
+					fmt.Fprintln(c.ErrOrStderr(), command)
+				}
+				_, err = fmt.Fprintln(c.OutOrStdout(), text)
+				return err
+			})
+		}}
+	f := c.Flags()
+	f.StringVar(&o.machine.Name, "name", o.machine.Name, "`NAME` of the machine")
+	f.Var(&o.memory, "memory", "its memory")
+	f.IntVar(&o.machine.CPUs, "cpus", o.machine.CPUs, "its processors")
+	f.BoolVar(&o.qemu, "qemu", false, "a command line instead of XML")
+	f.StringVar(&o.clone, "clone", "", "the machine runs on this `CLONE`, not on the disks of a migration")
+	f.StringVar(&o.failover, "failover", "", "at a provider: the machine runs on the disks of `GATEWAY/GROUP`, which was failed over")
+	c.MarkFlagsMutuallyExclusive("clone", "failover")
+	f.StringVar(&o.machine.OverlayDir, "overlay", "", "let the machine write to qcow2 files in `DIR`, over the disks, which stay as they were cut over")
+	return c
+}
+
+// find returns the destination whose disks the machine runs on.
+func (o *domainOptions) find(c *cobra.Command, d *client.Client, args []string) (api.Migration, error) {
+	switch {
+	case o.failover != "":
+		return workflow.FailoverDestination(c.Context(), d, o.failover)
+	case o.clone != "":
+		return workflow.CloneDestination(c.Context(), d, o.clone)
+	}
+	group, err := lookup.Group(c, d, args)
+	if err != nil {
+		return api.Migration{}, err
+	}
+	return d.Migration(c.Context(), group)
+}
+
+// describe returns the machine as libvirt XML or, with --qemu, as a command line.
+func (o *domainOptions) describe(disks []string) (string, error) {
+	o.machine.MemoryBytes = int64(o.memory)
+	generate := o.machine.DomainXML
+	if o.qemu {
+		generate = o.machine.CommandLine
+	}
+	text, err := generate(disks)
+	if errors.Is(err, hostconfig.ErrRelativePath) {
+		err = fmt.Errorf("%w: %w", exit.ErrUsage, err)
+	}
+	return text, err
+}

@@ -1,0 +1,120 @@
+package recovery
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
+)
+
+// failbackFlags say how a group comes back.
+type failbackFlags struct {
+	from                           string
+	lost, background, status, stop bool
+}
+
+// failbackCommand is the way back to the gateway that a group came from.
+func failbackCommand(r *cli.Remote) *cobra.Command {
+	var in failbackFlags
+	c := &cobra.Command{
+		Use: "failback [GROUP]", Short: "Bring back a group that was cut over, with what was written at the destination", Args: cobra.MaximumNArgs(1),
+		Long: "Run at the gateway that the group came from. While the gateway that has the group now goes on, this one is\n" +
+			"filled from the group's newest point: each block that it still has is taken if it has the point's hash, and only\n" +
+			"the others are fetched. Then it follows. When the group is handed over, by this command with --from, or there with\n" +
+			"weir migrate start --handover and weir migrate cutover, the last differences are fetched, and the volumes here take\n" +
+			"writes. What this gateway had stays as a branch. The hook DATA/hooks/returned runs in the end.\n\n" +
+			"Interrupted, the gateway goes on, also after a restart; the same command looks at it again. --stop ends it.",
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (workflow.FailbackResult, error) {
+			group, err := lookup.Group(c, d, args)
+			if err != nil {
+				return workflow.FailbackResult{}, err
+			}
+			return in.run(c, r, d, group)
+		}, showFailback),
+	}
+	f := c.Flags()
+	f.StringVar(&in.from, "from", "", "`CONTEXT` or address of the gateway that has the group: it hands the group over as soon as this one follows")
+	f.BoolVar(&in.lost, "lost", false, "the gateway that has the group is gone: take its newest point; what it has not sent is not in it")
+	f.BoolVar(&in.background, "background", false, "begin, and return")
+	f.BoolVar(&in.status, "status", false, "show how far it is")
+	f.BoolVar(&in.stop, "stop", false, "end it; this gateway stays what it was")
+	c.MarkFlagsMutuallyExclusive("from", "lost", "status", "stop", "background")
+	return c
+}
+
+func (in failbackFlags) run(c *cobra.Command, r *cli.Remote, d *client.Client, group string) (workflow.FailbackResult, error) {
+	ctx := c.Context()
+	switch {
+	case in.status:
+		f, err := d.Failback(ctx, group)
+		return workflow.FailbackResult{Failback: &f}, err
+	case in.stop:
+		return workflow.FailbackResult{}, d.StopFailback(ctx, group)
+	}
+	opt := workflow.FailbackOptions{Lost: in.lost}
+	if in.from != "" {
+		source, err := holder(ctx, r, in.from)
+		if err != nil {
+			return workflow.FailbackResult{}, err
+		}
+		opt.Source = source
+	}
+	failback, err := workflow.StartFailback(ctx, d, group, opt)
+	if err != nil {
+		return workflow.FailbackResult{}, err
+	}
+	if in.background {
+		state := failback.State()
+		return workflow.FailbackResult{Failback: &state}, nil
+	}
+	b := output.NewBar(c.ErrOrStderr(), r.JSON)
+	defer b.Close()
+	return failback.Wait(ctx, func(s workflow.Stage) {
+		switch {
+		case s.Progress != nil:
+			b.Report(*s.Progress)
+		case !r.JSON:
+			b.Close()
+			fmt.Fprintln(c.ErrOrStderr(), s.Text)
+		}
+	})
+}
+
+// holder connects to the gateway that a group comes back from.
+func holder(ctx context.Context, r *cli.Remote, from string) (*client.Client, error) {
+	d, err := r.Other(from).Connect()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := d.Status(ctx); err != nil {
+		return nil, fmt.Errorf("gateway %s, which is to hand the group over: %w", from, err)
+	}
+	return d, nil
+}
+
+func showFailback(p *output.Printer, d workflow.FailbackResult) {
+	if f := d.Failback; f != nil && d.Group == nil {
+		p.Line("group %s: %s, since %s", f.Group, f.State, output.Time(f.Began))
+		p.Row("  holder", f.Holder, "newest point", f.Head.End, "here", f.Held.End)
+		p.Row("  fetched", output.Size(f.Fetched), "found here", output.Size(f.Near))
+		if f.Rounds > 0 {
+			p.Line("  the latest of %d rounds took %.1f s; a return would take about as long, beside the hooks", f.Rounds, f.Round)
+		}
+		if f.Error != "" {
+			p.Line("  %s", f.Error)
+		}
+	}
+	if d.Group != nil {
+		render.GroupDetails(p, *d.Group)
+	}
+	if d.Downtime > 0 {
+		p.Line("%.2f s passed from the beginning of the handover until the volumes here took writes", d.Downtime)
+	}
+}

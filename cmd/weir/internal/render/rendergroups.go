@@ -1,0 +1,213 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+func GroupStatus(p *output.Printer, g api.Group) {
+	p.Line("\ngroup %s: replication %s, point %d, lag %s", g.FullName(), g.Replication, g.Committed.End, groupLagText(g))
+	if g.Gateway != nil {
+		p.Line("  %s", g.ContactText())
+	} else {
+		p.Line("  waiting %d epochs (%s), log %s of %s", g.Pending.Epochs, waitingText(g), output.Size(g.Log.UsedBytes), output.Size(g.Log.BudgetBytes))
+	}
+	if g.Elsewhere != nil {
+		p.Line("  %s", g.Elsewhere.Text())
+	}
+	if text := catchingUp(g); text != "" {
+		p.Line("  %s", text)
+	}
+	if g.Limit != nil {
+		p.Line("  %s", LimitText(g.Limit))
+	}
+	showKept(p, g.Kept)
+	if g.Quota != nil && g.Quota.Bytes > 0 {
+		p.Line("  quota: %s", QuotaText(*g.Quota))
+	}
+	if g.CutOff {
+		p.Line("  %s", g.ExposureText())
+	} else if g.Bottleneck != "" {
+		p.Line("  lags because of %s: %s", g.Bottleneck, g.BottleneckText)
+		p.Line("  do: %s", g.BottleneckAction)
+	}
+	if g.Wire.HostBytes > 0 && g.Wire.SentBytes > 0 && !g.CutOff {
+		p.Line("  hosts wrote %s, the wire carried %s (%.1f : 1)", output.USize(g.Wire.HostBytes), output.USize(g.Wire.SentBytes),
+			float64(g.Wire.HostBytes)/float64(g.Wire.SentBytes))
+	}
+	if g.Error != "" && !g.CutOff && g.Elsewhere == nil {
+		p.Line("  error: %s", g.Error)
+	}
+}
+
+// catchingUp says how fast a group that lags comes nearer; "" when there is nothing to tell.
+func catchingUp(g api.Group) string {
+	r := g.Rates
+	var out []string
+	if r.Overflow {
+		out = append(out, "overflow: the log ran full, the next point has everything since")
+	}
+	if r.DirtyingBytes >= 1 {
+		out = append(out, fmt.Sprintf("hosts write %s/s", output.Size(int64(r.DirtyingBytes))))
+	}
+	if r.DrainingBytes >= 1 && g.Pending.Bytes > 0 && !g.CutOff {
+		out = append(out, fmt.Sprintf("up to %s/s can be committed", output.Size(int64(r.DrainingBytes))))
+	}
+	if r.Throttle {
+		out = append(out, "hosts are slowed down while it lags")
+	}
+	if g.Log.NoSpace != "" {
+		out = append(out, "no room on the disk")
+	}
+	return strings.Join(out, ", ")
+}
+
+// groupLagText is the lag of a group, with what it does not cover.
+func groupLagText(g api.Group) string {
+	switch {
+	case g.LagUnknown:
+		return "not known"
+	case g.StalledDisks > 0:
+		return output.Lag(g.LagSeconds) + " to the cluster, but " + english.Plural(g.StalledDisks, "disk does", "disks do") + " not follow"
+	}
+	return output.Lag(g.LagSeconds)
+}
+
+// waitingText is how much of a group waits at its gateway. What has left the log in an overflow is not counted.
+func waitingText(g api.Group) string {
+	switch {
+	case g.Gateway != nil:
+		return "-"
+	case g.Rates.Overflow:
+		return "more than " + output.Size(g.Pending.Bytes)
+	}
+	return output.Size(g.Pending.Bytes)
+}
+
+func GroupDetails(p *output.Printer, g api.Group) {
+	p.Row("group", g.FullName(), g.ID)
+	p.Row("replication", g.Replication, g.Error)
+	p.Row("committed", g.Committed.End, g.Committed.Timeline)
+	if g.Gateway != nil {
+		p.Row("contact", g.ContactText())
+	} else {
+		Mode(p, g.Mode)
+	}
+	if g.Quota != nil {
+		p.Row("quota", QuotaText(*g.Quota))
+	}
+	if g.Kept != nil {
+		p.Row("points", "back to "+output.Time(g.Kept.Oldest), g.Kept.LockText())
+		if g.Kept.Note != "" {
+			p.Row("retention", g.Kept.Note)
+		}
+	}
+	if g.Weight != 0 && g.Weight != api.WeightDefault {
+		p.Row("weight", g.Weight)
+	}
+	for _, x := range [][2]string{{"volumes", strings.Join(g.Volumes, ", ")}, {"migration", g.Migration}, {"failback", g.Failback}, {g.Health.State, g.Health.Reason}, {"do", g.Health.Action}} {
+		if x[1] != "" {
+			p.Row(x[0], x[1])
+		}
+	}
+	if len(g.Choices) > 0 {
+		p.Row("to decide", "weir group "+strings.Join(g.Choices, " | ")+api.GroupArgument(g.Name))
+	}
+	for _, b := range g.Branches {
+		p.Row("branch", output.Time(b.At), b.Path, b.Reason)
+	}
+}
+
+// GroupTable writes a line that counts the groups, and their table.
+func GroupTable(p *output.Printer, all []api.Glance) {
+	if len(all) == 0 {
+		p.Line("no group yet; gateways bring theirs")
+		return
+	}
+	count := map[api.Standing]int{}
+	for _, g := range all {
+		count[g.Standing]++
+	}
+	var sums []string
+	for _, s := range api.Standings() {
+		if count[s] > 0 {
+			sums = append(sums, fmt.Sprintf("%s: %d", s, count[s]))
+		}
+	}
+	p.Line("%s; %s", english.Plural(len(all), "group", ""), strings.Join(sums, ", "))
+	p.Row("GROUP", "STATE", "LAG", "VOLUMES", "OLDEST", "WHY")
+	for _, g := range all {
+		late := output.Lag(g.LagSeconds)
+		if g.LagUnknown {
+			late = "not known"
+		}
+		p.Row(cmp.Or(g.FullName(), g.ID), g.Standing, late, len(g.Volumes), oldest(g.Kept), output.OrDash(g.Why))
+	}
+}
+
+// oldest is the age of the oldest point that a group's rule has kept.
+func oldest(k *api.Kept) string {
+	if k == nil || k.Oldest.IsZero() {
+		return "-"
+	}
+	return strings.TrimSuffix(humanize.Time(k.Oldest), " ago")
+}
+
+func Mode(p *output.Printer, m api.GroupMode) {
+	policy := ""
+	switch {
+	case m.Degraded:
+		policy = "DEGRADED: flushes are answered before they are committed"
+	case m.Mode == api.ModeSync && m.DegradeAfter > 0:
+		policy = fmt.Sprintf("a flush waits for its commit, %g s at most", m.DegradeAfter)
+	case m.Mode == api.ModeSync:
+		policy = "a flush waits for its commit"
+	}
+	p.Row("mode", m.Mode, policy)
+}
+
+// QuotaText says what a group has of what it may.
+func QuotaText(q api.Quota) string {
+	taken := "its points take " + output.Size(q.Held)
+	if q.Held == 0 {
+		taken = "what its points take is not counted yet"
+	}
+	switch {
+	case q.Bytes == 0:
+		return taken + " on each provider node, no quota"
+	case q.Full:
+		return fmt.Sprintf("AT ITS QUOTA: its points take %s on a provider node, %s are allowed; nothing more is taken in", output.Size(q.Held), output.Size(q.Bytes))
+	}
+	return fmt.Sprintf("%s of %s allowed on each provider node", taken, output.Size(q.Bytes))
+}
+
+// LimitText says which limit is in force, until when, and by which clock.
+func LimitText(l *api.Limit) string {
+	text := "limit of the link " + l.InForce
+	if l.Until.IsZero() {
+		return text
+	}
+	return fmt.Sprintf("%s until %s (the schedule's time zone is %s)", text, output.Time(l.Until), l.Zone)
+}
+
+// showKept says how far the points of a group reach back.
+func showKept(p *output.Printer, k *api.Kept) {
+	if k == nil || k.Oldest.IsZero() {
+		return
+	}
+	p.Line("  points reach back to %s (%s)", output.Time(k.Oldest), humanize.Time(k.Oldest))
+	if k.LockDays > 0 {
+		p.Line("  it has %s", k.LockText())
+	}
+	if text, command, ok := strings.Cut(k.Note, ": "); ok { // a screen cuts long lines off
+		p.Line("  %s:", text)
+		p.Line("    %s", command)
+	}
+}

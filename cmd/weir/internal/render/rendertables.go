@@ -1,0 +1,114 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+func Volumes(p *output.Printer, list []api.Volume) {
+	if len(list) == 0 {
+		p.Line("no volume yet; make one with: weir volume create NAME 10G")
+		return
+	}
+	grouped := slices.ContainsFunc(list, func(v api.Volume) bool { return v.Group != api.DefaultGroup })
+	row := func(cells ...any) {
+		if !grouped {
+			cells = slices.Delete(cells, 1, 2)
+		}
+		p.Row(cells...)
+	}
+	row("VOLUME", "GROUP", "SIZE", "WRITTEN", "READ", "CLASSES")
+	for _, v := range list {
+		written, read := output.USize(v.Host.WrittenBytes), output.USize(v.Host.ReadBytes)
+		if v.GroupID != "" && v.Writes == "" { // at a provider, which sees no hosts
+			written, read = "-", "-"
+		}
+		row(v.Name, v.Group, output.Size(v.Size), written, read, classes(v.Chunks))
+	}
+}
+
+// classes sums chunks by class.
+func classes(chunks []api.ChunkCount) string {
+	var order []string
+	sum := make(map[string]uint64)
+	for _, c := range chunks {
+		if _, seen := sum[c.Class]; !seen {
+			order = append(order, c.Class)
+		}
+		sum[c.Class] += c.Bytes
+	}
+	var out []string
+	for _, class := range order {
+		if sum[class] > 0 {
+			out = append(out, class+" "+output.USize(sum[class]))
+		}
+	}
+	if out == nil {
+		return "-"
+	}
+	return strings.Join(out, ", ")
+}
+
+// FirstSyncText says how far a first sync is, and for how long it will go on if that is known.
+func FirstSyncText(f *api.FirstSync) string {
+	text := fmt.Sprintf("%s of %s sent (%d %%)", output.Size(f.TotalBytes-f.LeftBytes), output.Size(f.TotalBytes), 100*(f.TotalBytes-f.LeftBytes)/max(f.TotalBytes, 1))
+	if f.SecondsLeft == 0 {
+		return text + ", time left not known yet"
+	}
+	return fmt.Sprintf("%s at %s/s, %s left at that rate", text, output.Size(int64(f.BytesPerSecond)), output.Lag(f.SecondsLeft))
+}
+
+func Chunks(p *output.Printer, list []api.ChunkCount) {
+	p.Row("CLASS", "ENCODING", "CHUNKS", "CONTENT", "ON THE WIRE")
+	for _, c := range list {
+		p.Row(c.Class, c.Encoding, c.Chunks, output.USize(c.Bytes), output.USize(c.WireBytes))
+	}
+}
+
+func Disks(p *output.Printer, list []api.Disk) {
+	if len(list) == 0 {
+		p.Line("no disk follows a volume; add one with: weir disk add VOLUME raw /path/to/disk.img")
+		return
+	}
+	p.Row("DISK", "VOLUME", "PLACE", "STATE", "POINT", "ID")
+	for _, d := range list {
+		state := d.State
+		if d.Behind {
+			state += ", lagging"
+		}
+		p.Row(d.Kind, d.Volume, d.Node+":"+d.Place, state, d.Point.End, d.ID)
+		if d.Error != "" {
+			p.Line("  %s", d.Error)
+		}
+		for _, r := range d.Conflict {
+			p.Line("  changed by somebody else: %d bytes at %d", r.Len, r.Off)
+		}
+	}
+}
+
+func Nodes(p *output.Printer, c api.Cluster) {
+	p.Row("NODE", "ADDRESS", "PART", "ANSWERS", "PACKS")
+	for _, n := range c.Nodes {
+		part := "learner"
+		switch {
+		case n.Leader:
+			part = "leader"
+		case n.Voter:
+			part = "voter"
+		}
+		answers := "no"
+		if n.Reachable {
+			answers = "yes"
+		}
+		p.Row(n.Name, n.Address, part, answers, fmt.Sprintf("%d (%s)", n.Packs, output.USize(n.PackBytes)))
+	}
+}
+
+func SilenceText(s api.Silence) string {
+	return cmp.Or(s.Rule, "every rule") + " of " + cmp.Or(s.Subject, "everything")
+}

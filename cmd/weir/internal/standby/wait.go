@@ -1,0 +1,95 @@
+package standby
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+func WaitCommand() *cobra.Command {
+	r := &cli.Remote{}
+	var limit time.Duration
+	var all bool
+	one := cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.WaitResult, error) {
+		volume, err := lookup.VolumeID(c.Context(), d, args[0])
+		if err != nil {
+			return api.WaitResult{}, err
+		}
+		b := output.NewBar(c.ErrOrStderr(), r.JSON)
+		defer b.Close()
+		return workflow.WaitForVolume(c.Context(), d, volume, limit, b.Report)
+	}, showWaited)
+	many := cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.WaitResult, error) {
+		volumes, err := awaitedVolumes(c, d)
+		if err != nil {
+			return nil, err
+		}
+		b := output.NewBar(c.ErrOrStderr(), r.JSON)
+		defer b.Close()
+		return workflow.WaitForVolumes(c.Context(), d, volumes, limit, b.Report)
+	}, func(p *output.Printer, list []api.WaitResult) {
+		for _, w := range list {
+			showWaited(p, w)
+		}
+	})
+	c := &cobra.Command{
+		Use: "wait VOLUME | wait --group GROUP | wait --all", Short: "Wait until what was written so far is committed and on every disk", Args: cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			switch group := c.Flags().Changed("group"); {
+			case len(args) == 1 && !all && !group:
+				return one(c, args)
+			case len(args) == 0 && all != group:
+				return many(c, args)
+			}
+			return api.Advise(fmt.Errorf("%w: give one of VOLUME, --group and --all", exit.ErrUsage), "usage: %s", c.UseLine())
+		},
+	}
+	r.AddFlags(c)
+	c.Flags().DurationVar(&limit, "timeout", 0, "give up after this time (default: never)")
+	c.Flags().String("group", "", "wait for all volumes of this `GROUP`")
+	c.Flags().BoolVar(&all, "all", false, "wait for all volumes, but for those of groups that were cut over")
+	return c
+}
+
+// awaitedVolumes returns the volumes of --group, or of --all. A group that is not open is an error: nothing is known of its writes.
+func awaitedVolumes(c *cobra.Command, d *client.Client) (volumes []string, err error) {
+	name, err := lookup.NamedGroup(c, nil)
+	if err != nil {
+		return nil, err
+	}
+	st, err := d.Status(c.Context())
+	if err == nil && st.Health.State == api.HealthStarting {
+		err = fmt.Errorf("%w: the daemon is starting", api.ErrUnavailable)
+	}
+	if err == nil && name != "" {
+		_, err = st.Group(name)
+	}
+	for _, g := range st.Groups {
+		switch {
+		case name != "" && !g.Called(name), name == "" && g.Moved:
+		case g.Health.State == api.HealthStarting, g.Health.State == api.HealthFailed:
+			err = fmt.Errorf("%w: group %s: %s", api.ErrUnavailable, g.Name, g.Health.Reason)
+		default:
+			volumes = append(volumes, g.Volumes...)
+		}
+	}
+	return volumes, err
+}
+
+func showWaited(p *output.Printer, w api.WaitResult) {
+	where := "and on " + english.Plural(len(w.Disks), "disk", "")
+	if len(w.Disks) == 0 {
+		where = "(no disk follows the volume)"
+	}
+	p.Line("%s: point %d is committed %s, after %.1f s", w.Volume, w.Point.End, where, w.Seconds)
+}

@@ -1,0 +1,170 @@
+package volumes
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance"
+	"github.com/weirstor/weir/appliance/attach"
+	"github.com/weirstor/weir/appliance/hostconfig"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// attachFlags are those of weir volume attach.
+type attachFlags struct {
+	attach.Options
+	address string // of the NBD server; empty: ask the daemon
+	stay    bool
+}
+
+func attachCommand(r *cli.Remote) *cobra.Command {
+	f := &attachFlags{}
+	c := &cobra.Command{
+		Use: "attach VOLUME|VOLUME@POINT [--device /dev/nbdN|auto]", Short: "Make a volume a block device of this machine, or say how other machines attach it", Args: cobra.ExactArgs(1),
+		Long: "With --device, the Linux kernel of this machine attaches the volume through its NBD client; that takes root and the\n" +
+			"module nbd. The device stays when the command ends. With --stay the command goes on, and connects again what breaks:\n" +
+			"then requests wait for a gateway that is restarted.\n\n" +
+			"Without --device, it is printed how Linux, QEMU, Windows and ESXi attach the volume.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if f.Device == "" {
+				return cli.Call(r, attachInstructions, showInstructions)(c, args)
+			}
+			return f.run(c, r, args[0])
+		},
+	}
+	p := c.Flags()
+	p.StringVar(&f.Device, "device", "", "`/dev/nbdN`, or auto for one that is free")
+	p.StringVar(&f.address, "nbd", "", "`ADDRESS` of the NBD server: HOST:PORT or unix:/PATH (default: what the daemon says)")
+	p.IntVar(&f.Connections, "connections", 4, "connections, 1 to 16")
+	p.DurationVar(&f.Timeout, "timeout", 30*time.Second, "for a request on one connection, whole seconds; then it is sent on another")
+	p.DurationVar(&f.Reconnect, "reconnect", 5*time.Minute, "that requests wait for a new connection when none is left, whole seconds; then they fail")
+	p.BoolVar(&f.stay, "stay", false, "go on, and connect again what breaks")
+	return c
+}
+
+// run attaches here.
+func (f *attachFlags) run(c *cobra.Command, r *cli.Remote, volume string) error {
+	f.Export = volume
+	if err := f.locate(c, r, volume); err != nil {
+		return err
+	}
+	loadModule(c)
+	var w *attach.Watch
+	if f.stay {
+		var err error
+		if w, err = attach.NewWatch(); err != nil {
+			return attachError(err)
+		}
+	}
+	d, err := attach.Attach(c.Context(), f.Options)
+	if err != nil {
+		return attachError(err)
+	}
+	if err := r.Print(c, d, func(p *output.Printer) { p.Line("%s", d.Path) }); err != nil || !f.stay {
+		return err
+	}
+	log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
+	return w.Keep(c.Context(), d, f.Options, log)
+}
+
+// locate finds the NBD server.
+func (f *attachFlags) locate(c *cobra.Command, r *cli.Remote, volume string) (err error) {
+	if f.address == "" {
+		err = r.Do(func(d *client.Client) error {
+			s, err := d.Status(c.Context())
+			if f.address = s.Addresses.NBD; f.address == "" {
+				f.address, _, _ = strings.Cut(s.Addresses.NBDListeners, ",")
+			}
+			if err == nil && f.address == "" {
+				err = api.Advise(fmt.Errorf("%w: the NBD server is shut", api.ErrConflict), "start the gateway with --nbd")
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if f.Network, f.Address, err = attach.Network(f.address); err != nil {
+		return fmt.Errorf("%w: --nbd: %w", exit.ErrUsage, err)
+	}
+	return nil
+}
+
+// loadModule tries to load the kernel's NBD client; if that does not work, the attempt to attach says what is missing.
+func loadModule(c *cobra.Command) {
+	if _, err := os.Stat("/sys/module/nbd"); err == nil {
+		return
+	}
+	_ = exec.CommandContext(c.Context(), "modprobe", "nbd").Run()
+}
+
+// attachError gives an error its exit code, and says what to do.
+func attachError(err error) error {
+	switch {
+	case errors.Is(err, attach.ErrTLS):
+		return api.Advise(fmt.Errorf("%w: %w: the kernel's NBD client has no TLS", api.ErrConflict, err),
+			"attach over iSCSI, or through a Unix socket of the gateway, or let the gateway allow clients without TLS (--nbd-tls allow) on a network that is safe")
+	case errors.Is(err, attach.ErrNoKernel):
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, err), "load it as root: modprobe nbd")
+	case errors.Is(err, attach.ErrBusy):
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "unmount it, or take another device; --device auto takes one that is free")
+	case errors.Is(err, attach.ErrArgument):
+		return fmt.Errorf("%w: %w", exit.ErrUsage, err)
+	case errors.Is(err, os.ErrPermission):
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrUnauthorized, err), "run the command as root")
+	case errors.Is(err, os.ErrNotExist):
+		return fmt.Errorf("%w: %w", api.ErrNotFound, err)
+	}
+	return err
+}
+
+func detachCommand() *cobra.Command {
+	var force bool
+	c := &cobra.Command{
+		Use: "detach /dev/nbdN", Short: "End a block device of this machine that weir volume attach has made", Args: cobra.ExactArgs(1),
+		Long: "What was written to the device is on stable storage before it ends. A device that is mounted is refused.",
+		RunE: func(_ *cobra.Command, args []string) error { return attachError(attach.Detach(args[0], force)) },
+	}
+	c.Flags().BoolVar(&force, "force", false, "even if it is mounted; what is not written yet is lost")
+	return c
+}
+
+// attachInstructions asks the daemon for the addresses and access rules of VOLUME or VOLUME@POINT.
+func attachInstructions(c *cobra.Command, d *client.Client, args []string) (hostconfig.Instructions, error) {
+	volume, point, isPoint := strings.Cut(args[0], "@")
+	v, err := d.Volume(c.Context(), volume)
+	if err != nil {
+		return hostconfig.Instructions{}, err
+	}
+	access, err := d.Access(c.Context(), volume)
+	if err != nil {
+		return hostconfig.Instructions{}, err
+	}
+	if isPoint {
+		return hostconfig.AttachPoint(args[0], appliance.PointInTarget(point), v, access), nil
+	}
+	return hostconfig.AttachVolume(args[0], v, access), nil
+}
+
+func showInstructions(p *output.Printer, in hostconfig.Instructions) {
+	for i, s := range in.Steps {
+		if i > 0 {
+			p.Line("")
+		}
+		p.Line("%s", s.On)
+		for _, l := range s.Lines {
+			p.Line("    %s", l)
+		}
+	}
+}

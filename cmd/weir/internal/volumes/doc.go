@@ -1,0 +1,2 @@
+// Package volumes implements weir volume and weir session.
+package volumes

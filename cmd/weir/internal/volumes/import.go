@@ -1,0 +1,127 @@
+package volumes
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// importing is what a new volume is filled from.
+type importing struct {
+	format     string
+	blockSize  int
+	background bool
+	others     bool
+	trim       bool
+}
+
+func (i *importing) flags(c *cobra.Command) {
+	c.Flags().String("group", "", "`GROUP` of the volume, which can also be written GROUP/NAME (default: main)")
+	c.Flags().StringVar(&i.format, "format", "", "of the image, as QEMU calls it: qcow2, vmdk, vdi, vhdx, vpc and others; raw takes the file as it is (default: found out)")
+	c.Flags().BoolVar(&i.others, "with-backing", false, "read the files too that the image names, such as a backing file: only of images that you trust")
+	c.Flags().BoolVar(&i.trim, "trim", false, "make zeroes of the free space of ext4, XFS and NTFS in the copy, so that it is not replicated; deleted files can not be recovered from it")
+	c.Flags().BoolVar(&i.background, "background", false, "print the job instead of waiting for it")
+}
+
+func importCommand(r *cli.Remote) *cobra.Command {
+	i := &importing{}
+	c := &cobra.Command{
+		Use: "import NAME SOURCE", Short: "Make a volume by copying what an NBD server exports, or an image", Args: cobra.ExactArgs(2),
+		Long: "SOURCE is an NBD URI (nbd://HOST/EXPORT, nbds://…, nbd+unix:///EXPORT?socket=PATH), or an image, packed or not, or block device of the\n" +
+			"gateway's machine. Holes and zeroes are not copied. There is no volume until all of it is there. It is a job: when this\n" +
+			"command is interrupted the job goes on; when the daemon ends nothing is left of it, and the command is given again.",
+		RunE: func(c *cobra.Command, args []string) error { return i.run(c, r, args[0], args[1]) },
+	}
+	i.flags(c)
+	c.Flags().IntVar(&i.blockSize, "block-size", 0, blockSizeHelp)
+	return c
+}
+
+// run begins the job, and waits for its end.
+func (i *importing) run(c *cobra.Command, r *cli.Remote, name, source string) error {
+	if !strings.Contains(source, "://") {
+		var err error
+		if source, err = filepath.Abs(source); err != nil {
+			return err
+		}
+	}
+	group, name, err := newVolume(c, name)
+	if err != nil {
+		return err
+	}
+	in := calls.ImportVolumeIn{Volume: name, VolumeImport: api.VolumeImport{Source: source, Format: i.format, Others: i.others, Trim: i.trim, BlockSize: i.blockSize, Group: group}}
+	var j api.Job
+	err = r.Do(func(d *client.Client) (err error) {
+		if group != "" { // a daemon from before groups would overlook the parameter
+			if _, err := client.Do(c.Context(), d, calls.GetGroup, calls.OfGroup{Group: group}); err != nil {
+				return err
+			}
+		}
+		if j, err = client.Start(c.Context(), d, calls.ImportVolume, in); err == nil && !i.background {
+			err = i.wait(c, r, d, &j)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if i.background {
+		return r.Print(c, j, func(p *output.Printer) { p.Line("%s", j.ID) })
+	}
+	if j.State != api.JobDone {
+		return exit.JobError(j)
+	}
+	var v api.Volume
+	if err := json.Unmarshal(j.Result, &v); err != nil {
+		return fmt.Errorf("job %s: %w", j.ID, err)
+	}
+	return r.Print(c, v, func(p *output.Printer) {
+		showVolume(p, v)
+		if i.trim {
+			showTrims(p, v.Trims)
+		}
+	})
+}
+
+func showTrims(p *output.Printer, trims []api.Trim) {
+	if len(trims) == 0 {
+		p.Row("not trimmed", "no ext4, XFS or NTFS was found")
+	}
+	for _, t := range trims {
+		what := t.Kind + " on " + cmp.Or(t.Place, "the whole volume")
+		if t.Doubt != "" {
+			p.Row("not trimmed", what+": "+t.Doubt)
+		} else {
+			p.Row("trimmed", what+": "+output.Size(t.Bytes)+" of free space")
+		}
+	}
+}
+
+func (i *importing) wait(c *cobra.Command, r *cli.Remote, d *client.Client, j *api.Job) error {
+	b := output.NewBar(c.ErrOrStderr(), r.JSON)
+	defer b.Close()
+	id := j.ID
+	var err error
+	*j, err = d.WaitJob(c.Context(), id, func(now api.Job) {
+		if now.Progress != nil {
+			b.Report(*now.Progress)
+		}
+	})
+	if errors.Is(c.Context().Err(), context.Canceled) {
+		return api.Advise(fmt.Errorf("interrupted: %w", err), "the import goes on: weir job wait %s, or weir job cancel %s", id, id)
+	}
+	return err
+}

@@ -1,0 +1,179 @@
+package volumes
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
+)
+
+// blockSizeHelp is that of the flag wherever a volume is made.
+const blockSizeHelp = "logical block, 512 or 4096 bytes (default: that of the image or source, else 512)"
+
+func Command() *cobra.Command {
+	r := &cli.Remote{}
+	c := &cobra.Command{Use: "volume", Short: "Volumes: create, import, list, show, resize, delete, access, attach, detach"}
+	r.AddFlags(c)
+	blockSize := 0
+	var image, from string
+	source := &importing{}
+	zeroed := cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Volume, error) {
+		in, err := volumeCreate(args, image, blockSize)
+		if err == nil {
+			in.Group, in.Name, err = newVolume(c, in.Name)
+		}
+		if err != nil {
+			return api.Volume{}, err
+		}
+		return d.CreateVolume(c.Context(), in)
+	}, showVolume)
+	create := &cobra.Command{
+		Use: "create NAME SIZE | create NAME --adopt PATH | create NAME --from SOURCE", Short: "Make a volume of zeroes, or of an existing image",
+		Long: "Make a volume of zeroes, or with --adopt one that goes on with an existing raw image or block device of the gateway.\n" +
+			"The image stays where it is and is the volume from then on; nobody else may use it. Its content goes to the provider\n" +
+			"while hosts already read and write: weir volume show and weir status say how far that is, weir wait waits for it.\n" +
+			"With --from the content is copied: see weir volume import.",
+		Args: cobra.RangeArgs(1, 2),
+		RunE: func(c *cobra.Command, args []string) error {
+			switch {
+			case from == "" && source.trim:
+				return api.Advise(fmt.Errorf("%w: --trim is for a copy, made with --from", exit.ErrUsage), "to trim an adopted volume, run fstrim on its host")
+			case from == "":
+				return zeroed(c, args)
+			case len(args) > 1:
+				return fmt.Errorf("%w: the size is that of the source", exit.ErrUsage)
+			}
+			source.blockSize = blockSize
+			return source.run(c, r, args[0], from)
+		},
+	}
+	create.Flags().StringVar(&image, "adopt", "", "raw image or block device that becomes the volume")
+	source.flags(create)
+	create.Flags().StringVar(&from, "from", "", "NBD URI, image or block device whose content is copied into the volume")
+	create.MarkFlagsMutuallyExclusive("adopt", "from")
+	create.Flags().IntVar(&blockSize, "block-size", 0, blockSizeHelp)
+	var force, drop bool
+	remove := &cobra.Command{
+		Use: "delete VOLUME", Short: "Remove a volume with its content on the gateway; points that contain it stay", Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if !force {
+				return api.Advise(fmt.Errorf("%w: the content of volume %s on this gateway will be gone", exit.ErrUsage, args[0]), "add --yes if that is meant")
+			}
+			return r.Do(func(d *client.Client) error { return d.DeleteVolume(c.Context(), args[0], drop) })
+		},
+	}
+	remove.Flags().BoolVar(&force, "yes", false, "yes, remove it")
+	remove.Flags().BoolVar(&drop, "drop-sessions", false, "end the sessions of clients that are attached")
+	c.AddCommand(sensitivityCommand(r), writesCommand(r), create, importCommand(r), revertCommand(r), moveCommand(r), remove, accessCommand(r), attachCommand(r), detachCommand(),
+		&cobra.Command{Use: "list [GROUP]", Short: "List volumes", Args: cobra.MaximumNArgs(1), RunE: cli.Call(r, lookup.Volumes, render.Volumes)},
+		&cobra.Command{Use: "show VOLUME", Short: "Show one volume and how to attach it", Args: cobra.ExactArgs(1),
+			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Volume, error) {
+				volume, err := lookup.VolumeID(c.Context(), d, args[0])
+				if err != nil {
+					return api.Volume{}, err
+				}
+				return d.Volume(c.Context(), volume)
+			}, showVolume)},
+		&cobra.Command{Use: "resize VOLUME SIZE | resize VOLUME +MORE", Short: "Grow a volume, to a size or by one", Args: cobra.ExactArgs(2),
+			RunE: cli.Call(r, resizeVolume, showVolume)},
+	)
+	return c
+}
+
+// resizeVolume grows a volume to a size, or with a plus by one.
+func resizeVolume(c *cobra.Command, d *client.Client, args []string) (api.Volume, error) {
+	more, by := strings.CutPrefix(args[1], "+")
+	n, err := cli.ParseSize(more)
+	if err != nil {
+		return api.Volume{}, err
+	}
+	if by {
+		v, err := d.Volume(c.Context(), args[0])
+		if err != nil {
+			return v, err
+		}
+		n += v.Size
+	}
+	return d.ResizeVolume(c.Context(), args[0], n)
+}
+
+// volumeCreate is what the arguments of volume create ask for.
+func volumeCreate(args []string, image string, blockSize int) (api.VolumeCreate, error) {
+	in := api.VolumeCreate{Name: args[0], BlockSize: blockSize}
+	var err error
+	switch {
+	case len(args) == 2:
+		in.Size, err = cli.ParseSize(args[1])
+	case image == "" && strings.Contains(args[0], ":"): // as weir up has it
+		err = fmt.Errorf("%w: name and size are two arguments here: weir volume create %s", exit.ErrUsage, strings.ReplaceAll(args[0], ":", " "))
+	case image == "":
+		err = fmt.Errorf("%w: the size is missing; usage: weir volume create NAME SIZE, or weir volume create NAME --adopt PATH", exit.ErrUsage)
+	}
+	if err == nil && image != "" {
+		in.Adopt, err = filepath.Abs(image)
+	}
+	return in, err
+}
+
+// newVolume reads the name of a volume that is to be made, with its group: GROUP/NAME, or --group. "" is main.
+func newVolume(c *cobra.Command, arg string) (group, name string, err error) {
+	var given []string
+	if group, name = lookup.SplitVolume(arg); name != arg {
+		given = []string{group}
+	}
+	group, err = lookup.NamedGroup(c, given)
+	return group, name, err
+}
+
+func showVolume(p *output.Printer, v api.Volume) {
+	p.Row("volume", v.Name)
+	p.Row("id", v.ID)
+	p.Row("group", v.Group)
+	if v.MovingTo != "" {
+		p.Row("moving to", v.MovingTo)
+	}
+	p.Row("size", fmt.Sprintf("%s (%d bytes, blocks of %d)", output.Size(v.Size), v.Size, v.BlockSize))
+	if v.Writes != "" {
+		p.Row("writes", writesText(v.Writes))
+	}
+	p.Row("written", fmt.Sprintf("%s in %d writes", output.USize(v.Host.WrittenBytes), v.Host.WriteOps))
+	p.Row("read", fmt.Sprintf("%s in %d reads", output.USize(v.Host.ReadBytes), v.Host.ReadOps))
+	if v.Image != "" {
+		p.Row("image", v.Image)
+	}
+	if f := v.FirstSync; f != nil {
+		p.Row("first sync", render.FirstSyncText(f))
+	}
+	if v.Attach.NBD != "" {
+		p.Row("attach NBD", v.Attach.NBD)
+	}
+	if v.Attach.ISCSI != "" {
+		p.Row("attach iSCSI", v.Attach.ISCSI)
+	}
+	if len(v.Chunks) > 0 {
+		p.Line("")
+		render.Chunks(p, v.Chunks)
+	}
+}
+
+// sensitivityCommand shows or sets how hard packaging looks at a volume.
+func sensitivityCommand(r *cli.Remote) *cobra.Command {
+	return &cobra.Command{
+		Use: "sensitivity VOLUME [fast|balanced|thorough]", Short: "Show or set how hard packaging looks for fewer bytes", Args: cobra.RangeArgs(1, 2),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Packaging, error) {
+			if len(args) == 1 {
+				return d.Packaging(c.Context(), args[0])
+			}
+			return d.SetPackaging(c.Context(), args[0], api.Packaging{Sensitivity: args[1]})
+		}, func(p *output.Printer, v api.Packaging) { p.Line("%s", v.Sensitivity) }),
+	}
+}
