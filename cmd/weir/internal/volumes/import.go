@@ -91,13 +91,16 @@ func (i *importing) run(c *cobra.Command, r *cli.Remote, name, source string) er
 	return r.Print(c, v, func(p *output.Printer) {
 		showVolume(p, v)
 		if i.trim {
-			showTrims(p, v.Trims)
+			showTrims(p, v.Trims, v.Untrimmed)
 		}
 	})
 }
 
-func showTrims(p *output.Printer, trims []api.Trim) {
-	if len(trims) == 0 {
+func showTrims(p *output.Printer, trims []api.Trim, untrimmed []api.Untrimmed) {
+	for _, u := range untrimmed {
+		p.Row("not trimmed", u.Kind+" on "+cmp.Or(u.Place, "the whole volume")+": "+u.Reason)
+	}
+	if len(trims)+len(untrimmed) == 0 {
 		p.Row("not trimmed", "no ext4, XFS or NTFS was found")
 	}
 	for _, t := range trims {
