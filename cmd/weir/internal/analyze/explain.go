@@ -1,7 +1,9 @@
 package analyze
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -136,4 +138,75 @@ func showChanges(p *output.Printer, c *api.ExplainChanges) {
 	if more := uint64(max(len(c.Chunks)-shown, 0)) + c.Omitted; more > 0 {
 		p.Line("  and %d more; --range narrows it, --json lists up to %d", more, len(c.Chunks))
 	}
+}
+
+// explainFile explains the part of a volume that a file lies in, and keeps of it what is the file's.
+func explainFile(ctx context.Context, d *client.Client, volume, path string) (api.Explanation, error) {
+	f, err := d.FilePlace(ctx, volume, path)
+	if err != nil {
+		return api.Explanation{}, err
+	}
+	if len(f.Runs) == 0 {
+		return api.Explanation{Volume: f.Volume, Notes: []string{fmt.Sprintf("%s, inode %d, %d bytes, has no blocks of its own", f.Path, f.Inode, f.Size)}}, nil
+	}
+	last := f.Runs[len(f.Runs)-1].Range
+	e, err := d.Explain(ctx, volume, f.Runs[0].Range.Off, last.Off+last.Len-f.Runs[0].Range.Off)
+	if err != nil {
+		return e, err
+	}
+	e.Notes = append(e.Notes, fmt.Sprintf("%s: inode %d, %d bytes in %d pieces", f.Path, f.Inode, f.Size, len(f.Runs)))
+	e.Parts = slices.DeleteFunc(e.Parts, func(p api.ExplainPart) bool { return p.Inode != f.Inode })
+	if e.Changes != nil {
+		e.Changes.Chunks = slices.DeleteFunc(e.Changes.Chunks, func(c api.ExplainChunk) bool { return !within(f, c.Offset, c.Length) })
+		e.Changes.Totals = nil // they count the other files between the pieces
+	}
+	return e, nil
+}
+
+// within reports whether a range touches the file.
+func within(f api.FilePlace, off, n int64) bool {
+	return slices.ContainsFunc(f.Runs, func(r api.FileRun) bool { return off < r.Range.Off+r.Range.Len && r.Range.Off < off+n })
+}
+
+// explainingTop runs explain with --top: which files of a volume cost the most bytes on the wire.
+func explainingTop(r *cli.Remote, limit *int) func(*cobra.Command, []string) error {
+	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.TopFiles, error) {
+		switch {
+		case *limit <= 0:
+			return api.TopFiles{}, fmt.Errorf("%w: --top is the number of files to list, at least 1", exit.ErrUsage)
+		case strings.Contains(args[0], "@"):
+			return api.TopFiles{}, fmt.Errorf("%w: --top counts since the gateway's start: name a volume, not a point", exit.ErrUsage)
+		}
+		return d.TopFiles(c.Context(), args[0], *limit)
+	}, showTopFiles)
+}
+
+func showTopFiles(p *output.Printer, t api.TopFiles) {
+	p.Line("volume %s, since %s: %s changed, %s on the wire", t.Volume, t.Since.Local().Format("2006-01-02 15:04:05"), output.Size(t.Changed), output.Size(t.Wire))
+	for _, n := range t.Notes {
+		p.Line("  %s", n)
+	}
+	p.Line("")
+	p.Row("WIRE", "CHANGED", "CLASSES", "INODE", "FILE")
+	for _, f := range t.Files {
+		p.Row(output.Size(f.Wire), output.Size(f.Changed), classMix(f.Classes), f.Inode, f.Path)
+	}
+	for _, r := range t.Elsewhere {
+		p.Row(output.Size(r.Wire), output.Size(r.Changed), classMix(r.Classes), "-", "("+r.Region+")")
+	}
+	if t.Omitted > 0 {
+		p.Row("", "", "", "", fmt.Sprintf("and %d files more", t.Omitted))
+	}
+	if t.Forgotten > 0 {
+		p.Row(output.Size(t.Forgotten), "", "", "-", "(cheap ranges that are no longer told apart)")
+	}
+}
+
+// classMix tells changed bytes by class in short.
+func classMix(list []api.ClassBytes) string {
+	var out []string
+	for _, c := range list {
+		out = append(out, fmt.Sprintf("%s %s", c.Class, output.Size(c.Bytes)))
+	}
+	return strings.Join(out, ", ")
 }

@@ -1,13 +1,19 @@
 package daemon
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
 	"os"
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
 // stoppedNode are the flags that say where a provider that does not run keeps what it has.
@@ -51,4 +57,211 @@ func (n *stoppedNode) config() (config.Config, error) {
 		return cfg, fmt.Errorf("%w: --data names the provider's folder", exit.ErrUsage)
 	}
 	return cfg, nil
+}
+
+// keysCommand looks after the data keys of a provider that is stopped.
+func keysCommand() *cobra.Command {
+	c := &cobra.Command{Use: "keys", Short: "Data keys of a provider that is stopped: list, rotate, rewrap",
+		Long: "Looks after the keys that encrypt a provider's packs at rest. The provider's daemon must not run. Key file or\n" +
+			"command are those of the configuration file (encryption:), or given by --key-file."}
+	c.AddCommand(
+		keysDo("list", "Show the data keys, and that they can be unwrapped", false, false),
+		keysDo("rotate", "Give each group a new data key for new packs", true, false),
+		keysDo("rewrap", "Wrap all data keys anew with what is configured; no pack is written", false, true))
+	return c
+}
+
+func keysDo(use, short string, rotate, rewrap bool) *cobra.Command {
+	var file, data, keyFile, group string
+	var older []string
+	var asJSON bool
+	c := &cobra.Command{Use: use + " --data DIR", Short: short, Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			cfg := config.Default()
+			if file != "" {
+				if err := cfg.ReadFile(file); err != nil {
+					return fmt.Errorf("%w: %w", exit.ErrUsage, err)
+				}
+			}
+			if data != "" {
+				cfg.Data = data
+			}
+			if cfg.Data == "" {
+				cfg.Data = os.Getenv("WEIR_DATA")
+			}
+			if keyFile != "" {
+				cfg.Encryption.KeyFile, cfg.Encryption.Command = keyFile, nil
+			}
+			cfg.Encryption.Older.KeyFiles = append(cfg.Encryption.Older.KeyFiles, older...)
+			if err := cfg.CheckKeys(); err != nil {
+				return fmt.Errorf("%w: %w", exit.ErrUsage, err)
+			}
+			defer cli.ActAsDaemonUser(cfg.Data)()
+			log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
+			list, err := appliance.Keys(c.Context(), cfg, rotate, rewrap, group, log)
+			if err != nil {
+				return err
+			}
+			return output.Print(c, asJSON, list, func(p *output.Printer) { showKeys(p, list) })
+		}}
+	p := c.Flags()
+	p.StringVar(&file, "config", "", "YAML `FILE` of the provider")
+	p.StringVar(&data, "data", "", "`DIR` of the provider (WEIR_DATA)")
+	p.StringVar(&keyFile, "key-file", "", "`FILE` with the wrapping key")
+	p.StringArrayVar(&older, "older-key-file", nil, "`FILE` with a wrapping key that is being replaced; may be repeated")
+	p.StringVar(&group, "group", "", "only the data keys of this group, by its `UUID`")
+	p.BoolVar(&asJSON, "json", false, "print JSON")
+	return c
+}
+
+func showKeys(p *output.Printer, list []appliance.DataKey) {
+	if len(list) == 0 {
+		p.Line("no data keys: nothing here is encrypted")
+		return
+	}
+	for _, k := range list {
+		state := "for old packs"
+		if k.Active {
+			state = "for new packs"
+		}
+		p.Row(k.Group, k.Key, output.Time(k.Created), state, k.Wrapped)
+	}
+}
+
+// indexCommand looks after the snapshot index of a provider.
+func indexCommand() *cobra.Command {
+	c := &cobra.Command{Use: "index", Short: "Snapshot index of a provider: rebuild"}
+	c.AddCommand(indexRebuild())
+	return c
+}
+
+func indexRebuild() *cobra.Command {
+	var node stoppedNode
+	var asJSON bool
+	c := &cobra.Command{Use: "rebuild --data DIR", Short: "Make the snapshot index anew from the store packs", Args: cobra.NoArgs,
+		Long: "The index says where in a node's store packs the content of each point is. A node whose index is lost or damaged does not start,\n" +
+			"and says so. This reads all store packs once, or what the bucket tells of them if there is one, and makes the index anew; each\n" +
+			"point is compared with the state hash of its commit. The rest of a cluster goes on meanwhile.\n\n" +
+			"When a daemon runs on the folder, it starts anew and does the work first, and weir events tells how it went: a weir up serves no\n" +
+			"volumes until then. Otherwise it is done here. Cut off at any moment, the old index or the new one is there.\n\n" +
+			"In DIR/provider/replica it leaves index.before, the old index: remove it once the node has started. Points that do not come out\n" +
+			"right are left out and named: most of them were deleted, and their packs are not all gone. The packs as they were are then kept in\n" +
+			"store.before: remove it when no point is missed. Another rebuild refuses to begin beside it.",
+		Example: "  weir provider index rebuild --data /var/lib/weir\n" +
+			"  weir provider index rebuild --data /var/lib/weir/provider --config /etc/weir/provider.yaml   # with a bucket, or encrypted",
+		RunE: func(c *cobra.Command, _ []string) error {
+			cfg, err := node.config()
+			if err != nil {
+				return err
+			}
+			if asked, err := rebuildRunning(c.Context(), cfg.Data); asked || err != nil {
+				if err == nil {
+					_, err = fmt.Fprintln(c.OutOrStdout(), "the daemon starts anew and makes the index anew first; weir events tells how it went")
+				}
+				return err
+			}
+			defer cli.ActAsDaemonUser(cfg.Data)()
+			b := output.NewBar(c.ErrOrStderr(), asJSON)
+			r, err := appliance.RebuildIndex(c.Context(), cfg, slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil)), b.Report)
+			b.Close()
+			if err != nil {
+				return err
+			}
+			return output.Print(c, asJSON, r, func(p *output.Printer) { showRebuilt(p, r) })
+		}}
+	node.add(c)
+	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return c
+}
+
+// rebuildRunning asks the daemon that runs on the folder, if one does.
+func rebuildRunning(ctx context.Context, data string) (asked bool, err error) {
+	d, err := client.New(client.Options{Data: data})
+	if err == nil {
+		_, err = d.Health(ctx)
+	}
+	if err != nil {
+		return false, ctx.Err() // none runs
+	}
+	return true, d.RebuildIndex(ctx)
+}
+
+func showRebuilt(p *output.Printer, r appliance.IndexRebuilt) {
+	p.Line("%d points were made again from %d store packs of %d bytes; the old index is kept as index.before", r.Points, r.Packs, r.Bytes)
+	showWhatIsMissing(p, r)
+}
+
+func showWhatIsMissing(p *output.Printer, r appliance.IndexRebuilt) {
+	for _, d := range r.Damaged {
+		p.Line("damaged: %s", d)
+	}
+	for _, l := range r.Left {
+		p.Line("left out: %s", l)
+	}
+	if r.Kept != "" {
+		p.Line("what was left out is kept: %s has the store packs as they were; remove it, for its space, when no point is missed", r.Kept)
+	}
+}
+
+// recoverCommand makes a cluster again of what is left of it.
+func recoverCommand() *cobra.Command {
+	var node stoppedNode
+	var how appliance.Recovery
+	var asJSON bool
+	c := &cobra.Command{Use: "recover --data DIR", Short: "Make a cluster of one node of the packs and the bucket of a lost one", Args: cobra.NoArgs,
+		Long: "For a cluster whose agreement is lost: the majority of its nodes (--force, on a node that is left, which keeps its points and\n" +
+			"their names), Raft's folder of a node that stands alone, or all nodes. Each point is compared with the state\n" +
+			"hash of its commit. From a bucket the points come that it was told of, which is within minutes; packs in the folder bring later\n" +
+			"ones. No pack is deleted. No other node of the cluster may ever run again: make it empty, and let it join.\n\n" +
+			"A machine without anything of the old one also needs --cluster, the UUID below which the bucket keeps the packs, and --name.\n" +
+			"Its certificates are new: gateways need new ones too.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			cfg, err := node.config()
+			if err != nil {
+				return err
+			}
+			defer cli.ActAsDaemonUser(cfg.Data)()
+			b := output.NewBar(c.ErrOrStderr(), asJSON)
+			r, err := appliance.Recover(c.Context(), cfg, how, slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil)), b.Report)
+			b.Close()
+			if err != nil {
+				return err
+			}
+			return output.Print(c, asJSON, r, func(p *output.Printer) { showRecovered(p, r) })
+		}}
+	node.add(c)
+	p := c.Flags()
+	p.StringVar(&how.Cluster, "cluster", "", "`UUID` of the cluster, for a folder without certificates")
+	p.StringVar(&how.Name, "name", "", "name of the node, likewise")
+	p.BoolVar(&how.Aside, "force", false, "also where Raft's folder is there: it is kept as raft.before")
+	p.BoolVar(&asJSON, "json", false, "print JSON")
+	c.MarkFlagsRequiredTogether("cluster", "name")
+	return c
+}
+
+func showRecovered(p *output.Printer, r appliance.Recovered) {
+	for _, g := range r.Groups {
+		name := g.Name
+		if name == "" {
+			name = "(its gateway knows the name)"
+		}
+		p.Row(g.ID, name, fmt.Sprintf("%d points", g.Points), fmt.Sprintf("newest at %d", g.Newest.End))
+	}
+	for _, g := range r.Groups {
+		if g.LockDays > 0 {
+			p.Line("group %s keeps its %d-day lock; the locked points have their full time again", g.ID, g.LockDays)
+		}
+	}
+	for _, g := range r.Groups {
+		if g.KeepsAll {
+			p.Line("a group without a known rule keeps every point: weir snapshot retention sets one; see with weir group lock that a lock is there again")
+			break
+		}
+	}
+	if len(r.Groups) == 0 {
+		p.Line("no point is left")
+	}
+	showWhatIsMissing(p, r.IndexRebuilt)
+	p.Line("other nodes of the old cluster can still join: once this one runs, weir cluster revoke NAME --role node for each that is lost")
+	p.Line("start the node; a gateway that has gone on since says what it needs; add disks that followed again")
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -131,4 +132,47 @@ func changeGroup(c *cobra.Command, d *client.Client, args []string, change api.G
 		return api.Group{}, err
 	}
 	return d.ChangeGroup(c.Context(), group, change)
+}
+
+func groupList(r *cli.Remote) *cobra.Command {
+	var st api.Status
+	return &cobra.Command{Use: "list", Short: "List groups: first those that need you, are moving, or lag", Args: cobra.NoArgs,
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (_ []api.Group, err error) {
+			st, err = d.Status(c.Context())
+			return st.Groups, err
+		}, func(p *output.Printer, _ []api.Group) { render.GroupTable(p, st.Glances()) })}
+}
+
+func groupPurge(r *cli.Remote) *cobra.Command {
+	var yes bool
+	c := &cobra.Command{Use: "purge GROUP", Short: calls.PurgeGroup.Summary, Args: cobra.ExactArgs(1),
+		Long: "Run it at the gateway after weir group delete; or, if that gateway is gone, at a provider with GATEWAY/NAME.",
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.GroupPurged, error) {
+			g, err := client.Do(c.Context(), d, calls.PurgeGroup, calls.With[api.GroupPurge]{Body: api.GroupPurge{Group: args[0], DryRun: !yes}})
+			if err == nil && !yes {
+				err = api.Advise(fmt.Errorf("%w: group %s would go for good; points: %d, named: %d", api.ErrConflict, g.Name, g.Points, g.Named), "add --yes")
+			}
+			return g, err
+		}, func(p *output.Printer, g api.GroupPurged) {
+			p.Line("group %s is purged; points: %d, named: %d", g.Name, g.Points, g.Named)
+		})}
+	c.Flags().BoolVar(&yes, "yes", false, "do it; without, only say what would go")
+	return c
+}
+
+func groupGrant(r *cli.Remote) *cobra.Command {
+	var in api.Grant
+	c := &cobra.Command{Use: "grant GATEWAY/GROUP --to GATEWAY", Short: "Let another gateway read and take a group", Args: cobra.ExactArgs(1),
+		Long: "Gives a gateway the rights of one that has had the group: to read its points, and to take it at any time. Run it at\n" +
+			"a provider. A gateway without volumes of its own needs no grant for a group whose gateway is gone or has cut it over.",
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Granted, error) {
+			in.Group = args[0]
+			return d.Grant(c.Context(), in)
+		}, func(p *output.Printer, g api.Granted) {
+			p.Line("group %s is open to %s", g.Group, strings.Join(g.Gateways, ", "))
+		})}
+	c.Flags().StringVar(&in.Gateway, "to", "", "name of the `GATEWAY`")
+	c.Flags().BoolVar(&in.Withdraw, "withdraw", false, "take the right away, also from a gateway that has had the group")
+	_ = c.MarkFlagRequired("to")
+	return c
 }

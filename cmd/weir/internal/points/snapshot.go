@@ -1,7 +1,10 @@
 package points
 
 import (
+	"context"
+	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -89,4 +92,98 @@ func keptBy(s api.Snapshot) string {
 		return s.KeptBy
 	}
 	return "lock, until about " + s.LockedUntil.Local().Format("2006-01-02 15:04")
+}
+
+// listFlags holds the flags of weir snapshot list.
+type listFlags struct {
+	limit  uint32
+	before uint64
+}
+
+func listSnapshotsCommand(r *cli.Remote) *cobra.Command {
+	l := &listFlags{}
+	c := &cobra.Command{Use: "list [VOLUME]", Short: "List points, newest first", Args: cobra.MaximumNArgs(1), RunE: cli.Call(r, l.run, showSnapshots),
+		Long: "Without --limit the list of a group ends at about 250,000 points times volumes. The standard error then says how to go on."}
+	c.Flags().Uint32Var(&l.limit, "limit", 0, "at most `N` points of a group")
+	c.Flags().Uint64Var(&l.before, "before", 0, "go on with the points before the one with this `NUMBER`")
+	return orMoment(c, "points of these `GROUPS`; with a NAME for VOLUME, all points of that moment", listMoment(r, l))
+}
+
+// run lists the points of a volume's group, or of all groups.
+func (l *listFlags) run(c *cobra.Command, d *client.Client, args []string) (all []api.Snapshot, err error) {
+	groups, err := groupsToList(c, d, args)
+	if err != nil {
+		return nil, err
+	}
+	return l.ofGroups(c, d, groups)
+}
+
+func (l *listFlags) ofGroups(c *cobra.Command, d *client.Client, groups []string) (all []api.Snapshot, err error) {
+	for _, group := range groups {
+		list, more, err := lookup.PointQuery{Limit: l.limit, Before: l.before, Budget: lookup.DefaultBudget}.Fetch(c.Context(), d, group)
+		if err != nil {
+			return nil, err
+		}
+		if all = append(all, list...); more {
+			last := list[len(list)-1]
+			fmt.Fprintf(c.ErrOrStderr(), "group %s has older points: go on with --before %d\n", last.Group, last.Number)
+		}
+	}
+	return all, nil
+}
+
+func groupsToList(c *cobra.Command, d *client.Client, args []string) (groups []string, err error) {
+	if len(args) == 1 {
+		group, err := lookup.GroupByVolume(c, d, args)
+		return []string{group}, err
+	}
+	st, err := d.Status(c.Context())
+	for _, g := range st.Groups {
+		groups = append(groups, g.ID)
+	}
+	return groups, err
+}
+
+const committingPoll = 500 * time.Millisecond
+
+// untilCommitted shows how much of what hosts wrote to a group before the call is not committed yet, until stop is
+// called; stop returns when nothing is shown any more.
+func untilCommitted(ctx context.Context, d *client.Client, group string, b *output.Bar) (stop func()) {
+	if !b.Visible() {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		tick := time.NewTicker(committingPoll)
+		defer tick.Stop()
+		most := int64(0)
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick.C:
+			}
+			if left, ok := pendingOf(ctx, d, group); ok {
+				most = max(most, left)
+				b.Report(api.Progress{What: "committing", Done: most - left, Total: most, Unit: "bytes"})
+			}
+		}
+	}()
+	return func() { cancel(); <-done }
+}
+
+// pendingOf is how much of a group is not committed.
+func pendingOf(ctx context.Context, d *client.Client, group string) (bytes int64, ok bool) {
+	st, err := d.Status(ctx)
+	if err != nil {
+		return 0, false // whoever makes the call is told
+	}
+	for _, g := range st.Groups {
+		if g.Name == group || g.ID == group {
+			return g.Pending.Bytes, true
+		}
+	}
+	return 0, false
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
@@ -175,5 +176,63 @@ func sensitivityCommand(r *cli.Remote) *cobra.Command {
 			}
 			return d.SetPackaging(c.Context(), args[0], api.Packaging{Sensitivity: args[1]})
 		}, func(p *output.Printer, v api.Packaging) { p.Line("%s", v.Sensitivity) }),
+	}
+}
+
+// writesCommand shows or chooses when writes are answered.
+func writesCommand(r *cli.Remote) *cobra.Command {
+	return &cobra.Command{
+		Use: "writes VOLUME [stable|cached]", Short: "Show or choose when a write is answered: safe or fast", Args: cobra.RangeArgs(1, 2),
+		Long: "stable: a write is on the gateway's stable storage before it is answered, so that hosts which go on while the gateway\n" +
+			"loses its power miss nothing. cached: it is answered from memory, which is faster; a loss of power takes what no flush\n" +
+			"has covered, and a host that went on does not notice. Never choose cached for ESXi, which does not flush.\n" +
+			"The choice applies at once and over restarts; --writes of the daemon is what volumes without one have.",
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Writes, error) {
+			if len(args) == 1 {
+				return d.Writes(c.Context(), args[0])
+			}
+			return d.SetWrites(c.Context(), args[0], api.Writes{Writes: args[1]})
+		}, func(p *output.Printer, v api.Writes) { p.Line("%s", v.Writes) }),
+	}
+}
+
+func writesText(w string) string {
+	if w == api.WritesCached {
+		return "cached: answered from memory, before they are on stable storage"
+	}
+	return "stable: on stable storage before they are answered"
+}
+
+// moveCommand is weir volume move.
+func moveCommand(r *cli.Remote) *cobra.Command {
+	var in calls.ToVolume[api.VolumeMove]
+	c := cli.FromCall(r, calls.MoveVolume, &in, showMoved, &cobra.Command{
+		Use: "move", Short: "Move a volume to another group while hosts use it",
+		Long: "The volume is copied within the data folder, which needs room for that, while its group goes on making points. Its identity,\n" +
+			"access rules and standby disks stay. Its earlier points stay with the old group, and VOLUME@NAME finds them.\n\n" +
+			"A move that is interrupted while it copies is undone; a later one finishes by itself.",
+		Example: "  weir volume move web --group shop",
+		PreRunE: func(*cobra.Command, []string) error {
+			if in.Body.Group == "" {
+				return fmt.Errorf("%w: say where to, with --group GROUP", exit.ErrUsage)
+			}
+			return nil
+		}})
+	c.Flags().StringVar(&in.Body.Group, "group", "", "the `GROUP` that it moves to")
+	c.Flags().BoolVar(&in.Body.CopyImage, "copy-image", false, "for an adopted image: copy it into the data folder, and stop writing to it")
+	return c
+}
+
+func showMoved(p *output.Printer, m api.VolumeMoved) {
+	if m.From == "" {
+		p.Line("%s is in group %s", m.Volume.Name, m.Volume.Group)
+	} else {
+		p.Line("moved %s from group %s to %s: %s copied, writes waited %.0f ms", m.Volume.Name, m.From, m.Volume.Group, output.Size(m.Copied), m.Held*1000)
+	}
+	for _, d := range m.Disks {
+		p.Line("  standby disk %s has followed", d.Place)
+	}
+	for _, w := range m.Warnings {
+		p.Line("note: %s", w)
 	}
 }

@@ -6,12 +6,14 @@ import (
 	"io"
 	"os"
 	"path"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
@@ -104,4 +106,59 @@ func saveFile(stdout io.Writer, name string, content io.Reader) error {
 		return errors.Join(fmt.Errorf("%s: cut off after %d bytes: %w", name, n, err), os.Remove(name))
 	}
 	return nil
+}
+
+func diffCommand(r *cli.Remote) *cobra.Command {
+	var limit int
+	c := &cobra.Command{
+		Use: "diff VOLUME@POINT VOLUME[@POINT]", Short: "Files that were created, changed, renamed or deleted between two points",
+		Long: "Compares a volume at two points, or at a point and now, and names the files, for ext4, XFS and NTFS. For\n" +
+			"NTFS what has not left the file system's own log yet is not seen.",
+		Args: cobra.ExactArgs(2),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.SnapshotDiff, error) {
+			volume, from, _ := strings.Cut(args[0], "@")
+			other, to, _ := strings.Cut(args[1], "@")
+			if volume == "" || from == "" || other != volume {
+				return api.SnapshotDiff{}, fmt.Errorf("%w: want VOLUME@POINT and the same VOLUME, with or without @POINT", exit.ErrUsage)
+			}
+			volume, err := lookup.VolumeID(c.Context(), d, volume)
+			if err != nil {
+				return api.SnapshotDiff{}, err
+			}
+			b := output.NewBar(c.ErrOrStderr(), r.JSON)
+			defer b.Close()
+			return d.Diff(c.Context(), volume, from, to, limit, b.Report)
+		}, showDiff),
+	}
+	c.Flags().IntVar(&limit, "limit", 1000, "files to list")
+	return c
+}
+
+func showDiff(p *output.Printer, d api.SnapshotDiff) {
+	p.Line("%s: %s changed between points %d and %d", d.Volume, output.Size(d.Changed), d.From.End, d.To.End)
+	for _, c := range d.Classes {
+		p.Row("  "+c.Class, output.Size(c.Bytes))
+	}
+	for _, e := range d.Elsewhere {
+		p.Row("  in "+e.Region, output.Size(e.Bytes))
+	}
+	if d.FileSystem == "" {
+		p.Line("no file system is known on the volume, so no files can be named")
+		return
+	}
+	p.Line("")
+	p.Row("CHANGE", "BYTES", "PATH")
+	for _, f := range d.Files {
+		path := f.Path
+		if f.OldPath != "" {
+			path = f.OldPath + " -> " + f.Path
+		}
+		p.Row(f.Change, output.Size(f.Bytes), path)
+	}
+	if d.Omitted > 0 {
+		p.Line("%d more files: give a larger --limit", d.Omitted)
+	}
+	if !d.Complete {
+		p.Line("the list is not complete: the file system is damaged, or has more files or a longer journal than are looked at")
+	}
 }

@@ -112,3 +112,12 @@ func Nodes(p *output.Printer, c api.Cluster) {
 func SilenceText(s api.Silence) string {
 	return cmp.Or(s.Rule, "every rule") + " of " + cmp.Or(s.Subject, "everything")
 }
+
+// Address is one line of where a daemon is reached.
+type Address struct{ Label, Value string }
+
+// Addresses lists where a daemon is reached. An NBD server without a TCP port is told by its sockets.
+func Addresses(a api.Addresses) []Address {
+	all := []Address{{"NBD", cmp.Or(a.NBD, a.NBDListeners)}, {"iSCSI", a.ISCSI}, {"provider", a.Provider}, {"page", a.Page}}
+	return slices.DeleteFunc(all, func(l Address) bool { return l.Value == "" })
+}
