@@ -31,7 +31,7 @@ import (
 )
 
 func main() {
-	if keepsData(os.Args[1:]) {
+	if writesDataDir(os.Args[1:]) {
 		appliance.KeepFilesPrivate()
 	}
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
@@ -118,8 +118,8 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 	return root
 }
 
-// keepsData reports whether the arguments start a daemon, or a command that works in the folder of a stopped node.
-func keepsData(args []string) bool {
+// writesDataDir reports whether the arguments start a daemon, or a command that works in the folder of a stopped node.
+func writesDataDir(args []string) bool {
 	c, _, _ := newRoot(io.Discard, io.Discard).Find(args) // what is wrong with them is told when they are run
 	for c.HasParent() && c.Parent().HasParent() {
 		c = c.Parent()

@@ -21,7 +21,7 @@ func ExplainCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var part, file string
 	var top int
-	ranged, topped := rangeExplained(r, &part, &file), explainingTop(r, &top)
+	ranged, topped := explainRange(r, &part, &file), explainTop(r, &top)
 	c := &cobra.Command{
 		Use: "explain VOLUME[@POINT]", Short: "Say what a range of a volume is, and how its changes were classified and sent", Args: cobra.ExactArgs(1),
 		Long: "Says which parts of which file system lie in the range, which blocks the newest point, or the one given by name or\n" +
@@ -41,8 +41,8 @@ func ExplainCommand() *cobra.Command {
 	return c
 }
 
-// rangeExplained runs explain for a range or a file.
-func rangeExplained(r *cli.Remote, part, file *string) func(*cobra.Command, []string) error {
+// explainRange runs explain for a range or a file.
+func explainRange(r *cli.Remote, part, file *string) func(*cobra.Command, []string) error {
 	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Explanation, error) {
 		volume, err := lookup.VolumeID(c.Context(), d, args[0])
 		if err != nil {
@@ -157,19 +157,19 @@ func explainFile(ctx context.Context, d *client.Client, volume, path string) (ap
 	e.Notes = append(e.Notes, fmt.Sprintf("%s: inode %d, %d bytes in %d pieces", f.Path, f.Inode, f.Size, len(f.Runs)))
 	e.Parts = slices.DeleteFunc(e.Parts, func(p api.ExplainPart) bool { return p.Inode != f.Inode })
 	if e.Changes != nil {
-		e.Changes.Chunks = slices.DeleteFunc(e.Changes.Chunks, func(c api.ExplainChunk) bool { return !within(f, c.Offset, c.Length) })
+		e.Changes.Chunks = slices.DeleteFunc(e.Changes.Chunks, func(c api.ExplainChunk) bool { return !overlapsFile(f, c.Offset, c.Length) })
 		e.Changes.Totals = nil // they count the other files between the pieces
 	}
 	return e, nil
 }
 
-// within reports whether a range touches the file.
-func within(f api.FilePlace, off, n int64) bool {
+// overlapsFile reports whether a range touches the file.
+func overlapsFile(f api.FilePlace, off, n int64) bool {
 	return slices.ContainsFunc(f.Runs, func(r api.FileRun) bool { return off < r.Range.Off+r.Range.Len && r.Range.Off < off+n })
 }
 
-// explainingTop runs explain with --top: which files of a volume cost the most bytes on the wire.
-func explainingTop(r *cli.Remote, limit *int) func(*cobra.Command, []string) error {
+// explainTop runs explain with --top: which files of a volume cost the most bytes on the wire.
+func explainTop(r *cli.Remote, limit *int) func(*cobra.Command, []string) error {
 	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.TopFiles, error) {
 		switch {
 		case *limit <= 0:

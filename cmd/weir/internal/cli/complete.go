@@ -12,24 +12,24 @@ import (
 	"github.com/weirstor/weir/admin/client"
 )
 
-// completionLimit is how long the shell waits for names of the daemon at most; then it offers none.
-const completionLimit = 1500 * time.Millisecond
+// completionTimeout is how long the shell waits for names of the daemon at most; then it offers none.
+const completionTimeout = 1500 * time.Millisecond
 
-// completedMax is the budget for listing points during completion, in points times volumes.
-const completedMax = 10_000
+// completionBudget is the budget for listing points during completion, in points times volumes.
+const completionBudget = 10_000
 
 // Candidates is what an argument can be; the zero value is one that nobody can guess.
 type Candidates struct {
 	fixed []string        // always the same: the daemon is not asked
 	files bool            // the shell offers files
-	here  func() []string // known without the daemon
-	ask   asking
+	local func() []string // known without the daemon
+	fetch fetchFunc
 }
 
-// asking asks the daemon for names, "NAME\tDESCRIPTION" each, and says whether more is typed after them without a space.
-type asking func(ctx context.Context, d *client.Client, typed string) (names []string, more bool, err error)
+// fetchFunc asks the daemon for names, "NAME\tDESCRIPTION" each, and says whether more is typed after them without a space.
+type fetchFunc func(ctx context.Context, d *client.Client, typed string) (names []string, more bool, err error)
 
-func words(list ...string) Candidates { return Candidates{fixed: list} }
+func fixedWords(list ...string) Candidates { return Candidates{fixed: list} }
 
 var (
 	FreeText  Candidates
@@ -41,13 +41,13 @@ var usageWords = map[string]Candidates{
 	"VOLUME": volumeNames, "VOLUME@POINT": PointNames, "VOLUME@NAME": newPoint, "VOLUME[@POINT]": volumeOrPoint, "VOLUME|VOLUME@POINT": volumeOrPoint,
 	"GROUP": groupNames, "GATEWAY/GROUP": failoverNames, "DISK": diskNames, "CLONE": cloneNames, "PIN": pinNames, "SESSION": sessionNames, "JOB": jobNames,
 	"NODE": nodeNames, "MACHINE": certificateNames, "JOIN-TOKEN": joinTokenNames, "USER": userNames, "TOKEN": tokenNames, "CONTEXT": contextNames,
-	"RULE": ruleNames, "SILENCE": silenceNames, "KIND": words("raw", "block", "nbd"), "SCHEDULE": words("unlimited", "default"),
+	"RULE": ruleNames, "SILENCE": silenceNames, "KIND": fixedWords("raw", "block", "nbd"), "SCHEDULE": fixedWords("unlimited", "default"),
 	"FILE": FileNames, "DIR": FileNames, "FILE|DIR": FileNames, "PATH": FileNames, "PLACE": FileNames, "SOURCE": FileNames, "TRACE": FileNames, "/dev/nbdN": FileNames,
 	"NAME": FreeText, "SIZE": FreeText, "SUBJECT": FreeText, "OF": FreeText, "WEIGHT": FreeText,
 }
 
-// offerOf returns what a word of a usage line can be: one of usageWords, or alternatives of which those in small letters are offered.
-func offerOf(word string) (o Candidates, known bool) {
+// candidatesFor returns what a word of a usage line can be: one of usageWords, or alternatives of which those in small letters are offered.
+func candidatesFor(word string) (o Candidates, known bool) {
 	if o, known = usageWords[word]; known {
 		return o, true
 	}
@@ -55,7 +55,7 @@ func offerOf(word string) (o Candidates, known bool) {
 	if o, known = usageWords[word]; known || !strings.Contains(word, "|") {
 		return o, known
 	}
-	return words(slices.DeleteFunc(strings.Split(word, "|"), func(w string) bool { return w != strings.ToLower(w) })...), true
+	return fixedWords(slices.DeleteFunc(strings.Split(word, "|"), func(w string) bool { return w != strings.ToLower(w) })...), true
 }
 
 // argumentsOf returns the words for the arguments in the first form of a usage line.
@@ -69,11 +69,11 @@ func argumentsOf(c *cobra.Command) (out []string) {
 	return out
 }
 
-// complete gives a command the completions that its usage line and the help of its flags call for.
-func complete(c *cobra.Command) {
+// addCompletions gives a command the completions that its usage line and the help of its flags call for.
+func addCompletions(c *cobra.Command) {
 	var offers []Candidates
 	for _, w := range argumentsOf(c) {
-		o, _ := offerOf(w) // a test knows that all are known
+		o, _ := candidatesFor(w) // a test knows that all are known
 		offers = append(offers, o)
 	}
 	if c.ValidArgsFunction == nil && len(offers) > 0 {
@@ -81,16 +81,16 @@ func complete(c *cobra.Command) {
 	}
 	flag := func(f *pflag.Flag) {
 		name, _ := pflag.UnquoteUsage(f)
-		if o, known := offerOf(name); known {
-			_ = c.RegisterFlagCompletionFunc(f.Name, completingFlag(o)) // one that it inherits has it already
+		if o, known := candidatesFor(name); known {
+			_ = c.RegisterFlagCompletionFunc(f.Name, completeFlag(o)) // one that it inherits has it already
 		}
 	}
 	c.Flags().VisitAll(flag)
 	c.PersistentFlags().VisitAll(flag)
 }
 
-// completingFlag is completing for a flag's value.
-func completingFlag(o Candidates) cobra.CompletionFunc {
+// completeFlag is completing for a flag's value.
+func completeFlag(o Candidates) cobra.CompletionFunc {
 	value := Complete(o)
 	return func(c *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 		return value(c, nil, typed)
@@ -106,9 +106,9 @@ func Complete(offers ...Candidates) cobra.CompletionFunc {
 			return nil, cobra.ShellCompDirectiveDefault
 		case len(args) >= len(offers):
 			return nil, cobra.ShellCompDirectiveNoFileComp
-		case o.here != nil:
-			return o.here(), cobra.ShellCompDirectiveNoFileComp
-		case o.ask == nil:
+		case o.local != nil:
+			return o.local(), cobra.ShellCompDirectiveNoFileComp
+		case o.fetch == nil:
 			return o.fixed, cobra.ShellCompDirectiveNoFileComp
 		}
 		names, more := o.names(c, typed)
@@ -133,9 +133,9 @@ func (o Candidates) names(c *cobra.Command, typed string) (names []string, more 
 		return nil, false
 	}
 	defer d.Close()
-	ctx, cancel := context.WithTimeout(c.Context(), completionLimit)
+	ctx, cancel := context.WithTimeout(c.Context(), completionTimeout)
 	defer cancel()
-	names, more, err = o.ask(ctx, d, typed)
+	names, more, err = o.fetch(ctx, d, typed)
 	if err != nil {
 		return nil, false
 	}
@@ -145,7 +145,7 @@ func (o Candidates) names(c *cobra.Command, typed string) (names []string, more 
 // UnknownUsageWords returns the arguments in the usage line of c that have no completion. A test requires that there are none.
 func UnknownUsageWords(c *cobra.Command) []string {
 	return slices.DeleteFunc(argumentsOf(c), func(word string) bool {
-		_, known := offerOf(word)
+		_, known := candidatesFor(word)
 		return known
 	})
 }

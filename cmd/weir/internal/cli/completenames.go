@@ -15,9 +15,9 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
-// listed offers the names in a list that the daemon has; "" is left out.
-func listed[T any](list func(context.Context, *client.Client) ([]T, error), name func(T) (name, about string)) Candidates {
-	return Candidates{ask: func(ctx context.Context, d *client.Client, _ string) ([]string, bool, error) {
+// fromList offers the names in a list that the daemon has; "" is left out.
+func fromList[T any](list func(context.Context, *client.Client) ([]T, error), name func(T) (name, about string)) Candidates {
+	return Candidates{fetch: func(ctx context.Context, d *client.Client, _ string) ([]string, bool, error) {
 		all, err := list(ctx, d)
 		var out []string
 		for _, v := range all {
@@ -29,46 +29,46 @@ func listed[T any](list func(context.Context, *client.Client) ([]T, error), name
 	}}
 }
 
-func inStatus[T any](part func(api.Status) []T) func(context.Context, *client.Client) ([]T, error) {
+func fromStatus[T any](part func(api.Status) []T) func(context.Context, *client.Client) ([]T, error) {
 	return func(ctx context.Context, d *client.Client) ([]T, error) {
 		s, err := d.Status(ctx)
 		return part(s), err
 	}
 }
 
-func method[T any](f func(*client.Client, context.Context) ([]T, error)) func(context.Context, *client.Client) ([]T, error) {
+func fromMethod[T any](f func(*client.Client, context.Context) ([]T, error)) func(context.Context, *client.Client) ([]T, error) {
 	return func(ctx context.Context, d *client.Client) ([]T, error) { return f(d, ctx) }
 }
 
 // The names that a daemon knows.
 var (
-	volumeNames = listed(inStatus(func(s api.Status) []api.Volume { return s.Volumes }),
+	volumeNames = fromList(fromStatus(func(s api.Status) []api.Volume { return s.Volumes }),
 		func(v api.Volume) (string, string) { return v.Name, output.Size(v.Size) })
-	groupNames = listed(inStatus(func(s api.Status) []api.Group { return s.Groups }),
+	groupNames = fromList(fromStatus(func(s api.Status) []api.Group { return s.Groups }),
 		func(g api.Group) (string, string) { return g.FullName(), "replication " + g.Replication })
-	diskNames = listed(method((*client.Client).Disks),
+	diskNames = fromList(fromMethod((*client.Client).Disks),
 		func(d api.Disk) (string, string) { return d.ID, d.Volume + " on " + d.Place })
-	nodeNames = listed(inStatus(nodesOf),
+	nodeNames = fromList(fromStatus(nodesOf),
 		func(n api.Node) (string, string) { return n.Name, n.Address })
-	cloneNames = listed(method((*client.Client).Clones),
+	cloneNames = fromList(fromMethod((*client.Client).Clones),
 		func(c api.Clone) (string, string) { return c.Name, fmt.Sprintf("%s@%d", c.Group, c.Point.End) })
-	jobNames = listed(method((*client.Client).Jobs),
+	jobNames = fromList(fromMethod((*client.Client).Jobs),
 		func(j api.Job) (string, string) { return j.ID, j.Title + ", " + j.State })
-	RunningJobs = listed(method((*client.Client).Jobs), func(j api.Job) (string, string) {
+	RunningJobs = fromList(fromMethod((*client.Client).Jobs), func(j api.Job) (string, string) {
 		if !j.Ended.IsZero() {
 			return "", ""
 		}
 		return j.ID, j.Title
 	})
-	sessionNames = listed(method((*client.Client).Sessions),
+	sessionNames = fromList(fromMethod((*client.Client).Sessions),
 		func(s api.Session) (string, string) { return s.ID, s.Volume + " from " + s.Remote })
-	userNames = listed(method((*client.Client).Users),
+	userNames = fromList(fromMethod((*client.Client).Users),
 		func(u api.User) (string, string) { return u.Name, u.Role })
-	tokenNames = listed(method((*client.Client).Tokens),
+	tokenNames = fromList(fromMethod((*client.Client).Tokens),
 		func(t api.Token) (string, string) { return t.Name, t.Role })
-	joinTokenNames = listed(method((*client.Client).JoinTokens),
+	joinTokenNames = fromList(fromMethod((*client.Client).JoinTokens),
 		func(t api.JoinToken) (string, string) { return t.ID, t.Role + " " + t.Name })
-	pinNames = listed(method((*client.Client).Pins),
+	pinNames = fromList(fromMethod((*client.Client).Pins),
 		func(p api.Pin) (string, string) { return p.ID, p.Owner + ", " + p.Note })
 )
 
@@ -81,13 +81,13 @@ func nodesOf(s api.Status) []api.Node {
 
 // Names of points.
 var (
-	newPoint      = Candidates{ask: askNewPoint}
-	PointNames    = Candidates{ask: askPoints}
-	volumeOrPoint = Candidates{ask: askVolumeOrPoint}
+	newPoint      = Candidates{fetch: fetchVolumePrefixes}
+	PointNames    = Candidates{fetch: fetchPoints}
+	volumeOrPoint = Candidates{fetch: fetchVolumesOrPoints}
 )
 
-// askNewPoint offers VOLUME@, after which a new name is typed.
-func askNewPoint(ctx context.Context, d *client.Client, _ string) ([]string, bool, error) {
+// fetchVolumePrefixes offers VOLUME@, after which a new name is typed.
+func fetchVolumePrefixes(ctx context.Context, d *client.Client, _ string) ([]string, bool, error) {
 	s, err := d.Status(ctx)
 	var out []string
 	for _, v := range s.Volumes {
@@ -96,17 +96,17 @@ func askNewPoint(ctx context.Context, d *client.Client, _ string) ([]string, boo
 	return out, true, err
 }
 
-// askPoints offers VOLUME@, and after the @ the points of the volume, by name, or by end when they have none.
-func askPoints(ctx context.Context, d *client.Client, typed string) ([]string, bool, error) {
+// fetchPoints offers VOLUME@, and after the @ the points of the volume, by name, or by end when they have none.
+func fetchPoints(ctx context.Context, d *client.Client, typed string) ([]string, bool, error) {
 	volume, _, hasPoint := strings.Cut(typed, "@")
 	if !hasPoint {
-		return askNewPoint(ctx, d, typed)
+		return fetchVolumePrefixes(ctx, d, typed)
 	}
 	group, err := lookup.GroupOfVolume(ctx, d, volume, "")
 	if err != nil {
 		return nil, false, err
 	}
-	points, _, err := lookup.PointQuery{Budget: completedMax}.Fetch(ctx, d, group)
+	points, _, err := lookup.PointQuery{Budget: completionBudget}.Fetch(ctx, d, group)
 	var out []string
 	for _, p := range points {
 		name := p.Name
@@ -118,16 +118,16 @@ func askPoints(ctx context.Context, d *client.Client, typed string) ([]string, b
 	return out, false, err
 }
 
-// askVolumeOrPoint offers volumes, and after an @ points.
-func askVolumeOrPoint(ctx context.Context, d *client.Client, typed string) ([]string, bool, error) {
+// fetchVolumesOrPoints offers volumes, and after an @ points.
+func fetchVolumesOrPoints(ctx context.Context, d *client.Client, typed string) ([]string, bool, error) {
 	if strings.Contains(typed, "@") {
-		return askPoints(ctx, d, typed)
+		return fetchPoints(ctx, d, typed)
 	}
-	return volumeNames.ask(ctx, d, typed)
+	return volumeNames.fetch(ctx, d, typed)
 }
 
 // contextNames completes the names of contexts.
-var contextNames = Candidates{here: func() (out []string) {
+var contextNames = Candidates{local: func() (out []string) {
 	path, err := contexts.Path()
 	if err != nil {
 		return nil
@@ -142,21 +142,21 @@ var contextNames = Candidates{here: func() (out []string) {
 	return out
 }}
 
-var failoverNames = listed(method((*client.Client).Failovers), func(f api.Failover) (string, string) { return f.Name, f.State })
+var failoverNames = fromList(fromMethod((*client.Client).Failovers), func(f api.Failover) (string, string) { return f.Name, f.State })
 
 // certificateNames offers the machines whose certificates can be revoked.
-var certificateNames = listed(func(ctx context.Context, d *client.Client) ([]api.Certificate, error) {
+var certificateNames = fromList(func(ctx context.Context, d *client.Client) ([]api.Certificate, error) {
 	l, err := d.Certificates(ctx)
 	return l.Items, err
 }, func(c api.Certificate) (string, string) { return c.Name, c.Role + ", " + c.State })
 
 // ruleNames and silenceNames complete the arguments of weir alert silence and unsilence.
 var (
-	ruleNames = listed(func(ctx context.Context, d *client.Client) ([]api.AlertRule, error) {
+	ruleNames = fromList(func(ctx context.Context, d *client.Client) ([]api.AlertRule, error) {
 		a, err := d.Alerts(ctx)
 		return a.Rules, err
 	}, func(r api.AlertRule) (string, string) { return r.Name, r.About })
-	silenceNames = listed(func(ctx context.Context, d *client.Client) ([]api.Silence, error) {
+	silenceNames = fromList(func(ctx context.Context, d *client.Client) ([]api.Silence, error) {
 		a, err := d.Alerts(ctx)
 		return a.Silences, err
 	}, func(s api.Silence) (string, string) { return s.ID, render.SilenceText(s) })

@@ -40,7 +40,7 @@ func (r *Remote) AddFlags(c *cobra.Command) {
 
 // Connect finds the daemon: by flags, else by the environment, else by the current context, else at the default address.
 func (r *Remote) Connect() (*client.Client, error) {
-	known, err := r.named()
+	known, err := r.selectedContext()
 	if err != nil {
 		return nil, err
 	}
@@ -127,9 +127,9 @@ func (r *Remote) Other(daemon string) *Remote {
 	return o
 }
 
-// named returns the context that the command line or the environment names, else the current one; the zero Context when
+// selectedContext returns the context that the command line or the environment names, else the current one; the zero Context when
 // a daemon is named otherwise, or none at all.
-func (r *Remote) named() (contexts.Context, error) {
+func (r *Remote) selectedContext() (contexts.Context, error) {
 	name, current := r.context, false
 	switch {
 	case name != "" && (r.admin != "" || r.data != ""):

@@ -16,26 +16,26 @@ import (
 // FinishTree gives every command at or below root the behaviour that its name, usage line and flags imply: --group, --watch,
 // shell completion, usage errors, and durations in days. Call it once, after all commands are added.
 func FinishTree(root *cobra.Command) {
-	for _, c := range tree(root) {
-		groupFlag(c)
-		watchStates(c)
-		complete(c)
-		usageArgs(c)
+	for _, c := range allCommands(root) {
+		addGroupFlag(c)
+		addDefaultWatch(c)
+		addCompletions(c)
+		wrapArgErrors(c)
 	}
-	sameDurations(root)
+	wrapDurationFlags(root)
 }
 
-// tree returns c and all commands below it.
-func tree(c *cobra.Command) []*cobra.Command {
+// allCommands returns c and all commands below it.
+func allCommands(c *cobra.Command) []*cobra.Command {
 	all := []*cobra.Command{c}
 	for _, sub := range c.Commands() {
-		all = append(all, tree(sub)...)
+		all = append(all, allCommands(sub)...)
 	}
 	return all
 }
 
-// usageArgs makes wrong arguments usage errors.
-func usageArgs(c *cobra.Command) {
+// wrapArgErrors makes wrong arguments usage errors.
+func wrapArgErrors(c *cobra.Command) {
 	if check := c.Args; check != nil {
 		c.Args = func(c *cobra.Command, args []string) error {
 			if err := errors.Join(check(c, args), c.ValidateRequiredFlags()); err != nil {
@@ -62,8 +62,8 @@ func unknownCommand(c *cobra.Command, args []string) error {
 	return api.Advise(err, "see: %s --help", c.CommandPath())
 }
 
-// groupFlag lets a command whose group may be left out take it as --group too.
-func groupFlag(c *cobra.Command) {
+// addGroupFlag lets a command whose group may be left out take it as --group too.
+func addGroupFlag(c *cobra.Command) {
 	if strings.Contains(c.Use, "[GROUP]") && c.Flag("group") == nil {
 		c.Flags().String("group", "", GroupHelp)
 	}
@@ -85,8 +85,8 @@ func (f durationFlag) Set(s string) error {
 	return f.Value.Set(d.String())
 }
 
-// sameDurations makes a durationFlag of each flag for a duration, for every command below c.
-func sameDurations(c *cobra.Command) {
+// wrapDurationFlags makes a durationFlag of each flag for a duration, for every command below c.
+func wrapDurationFlags(c *cobra.Command) {
 	wrap := func(f *pflag.Flag) {
 		if f.Value.Type() != "duration" {
 			return
@@ -99,6 +99,6 @@ func sameDurations(c *cobra.Command) {
 	c.Flags().VisitAll(wrap)
 	c.PersistentFlags().VisitAll(wrap)
 	for _, sub := range c.Commands() {
-		sameDurations(sub)
+		wrapDurationFlags(sub)
 	}
 }

@@ -22,13 +22,13 @@ import (
 )
 
 const (
-	watchDefault  = 2 * time.Second
-	watchFastest  = 100 * time.Millisecond
-	watchLookTime = 30 * time.Second // one look may take so long at most
+	watchDefault     = 2 * time.Second
+	watchFastest     = 100 * time.Millisecond
+	watchCallTimeout = 30 * time.Second // one look may take so long at most
 )
 
-// watchStates gives --watch to a command whose name says that it shows how something at a daemon is now.
-func watchStates(c *cobra.Command) {
+// addDefaultWatch gives --watch to a command whose name says that it shows how something at a daemon is now.
+func addDefaultWatch(c *cobra.Command) {
 	if slices.Contains([]string{"list", "show", "status"}, c.Name()) && c.Flag("admin") != nil && c.Flag("watch") == nil {
 		AddWatch(c)
 	}
@@ -36,28 +36,28 @@ func watchStates(c *cobra.Command) {
 
 // AddWatch gives a command the flag --watch.
 func AddWatch(c *cobra.Command) {
-	w := &watch{look: c.RunE, every: watchDefault}
+	w := &watcher{command: c.RunE, every: watchDefault}
 	c.Flags().DurationVarP(&w.every, "watch", "w", watchDefault, "show it again and again, after this `TIME` (default 2s), until interrupted; with --json one line each")
 	f := c.Flags().Lookup("watch")
 	f.NoOptDefVal, f.DefValue = watchDefault.String(), "0s"
 	c.RunE = w.run
 }
 
-// watch runs a command again and again.
-type watch struct {
-	look  func(*cobra.Command, []string) error
-	every time.Duration
-	out   io.Writer
-	json  bool
-	away  bool // the latest look did not reach the daemon
-	shown bool
+// watcher runs a command again and again.
+type watcher struct {
+	command     func(*cobra.Command, []string) error
+	every       time.Duration
+	out         io.Writer
+	json        bool
+	unreachable bool // the latest look did not reach the daemon
+	shown       bool
 }
 
 // run shows what the command shows: once, or with --watch until its context ends. If the first look fails, so does run;
 // later the daemon may be away for a while, as when it is started anew.
-func (w *watch) run(c *cobra.Command, args []string) error {
+func (w *watcher) run(c *cobra.Command, args []string) error {
 	if !c.Flags().Changed("watch") {
-		return w.look(c, args)
+		return w.command(c, args)
 	}
 	if w.every < watchFastest {
 		return api.Advise(fmt.Errorf("%w: --watch %v", exit.ErrUsage, w.every), "the shortest time is %v, as in --watch=%v", watchFastest, watchDefault)
@@ -80,14 +80,14 @@ func (w *watch) run(c *cobra.Command, args []string) error {
 }
 
 // once looks and shows.
-func (w *watch) once(ctx context.Context, c *cobra.Command, args []string) error {
-	look, cancel := context.WithTimeout(ctx, watchLookTime)
+func (w *watcher) once(ctx context.Context, c *cobra.Command, args []string) error {
+	look, cancel := context.WithTimeout(ctx, watchCallTimeout)
 	defer cancel()
 	s := &screen{}
 	s.width, s.height, s.terminal = TerminalSize(w.out)
 	c.SetOut(s)
 	c.SetContext(look)
-	err := w.look(c, args)
+	err := w.command(c, args)
 	gone := errors.Is(err, api.ErrUnavailable) || errors.Is(err, api.ErrTimeout)
 	switch {
 	case ctx.Err() != nil:
@@ -95,28 +95,28 @@ func (w *watch) once(ctx context.Context, c *cobra.Command, args []string) error
 	case err != nil && (!gone || !w.shown):
 		return err
 	case err != nil:
-		return w.showAway(c, s, err)
+		return w.showUnreachable(c, s, err)
 	}
-	w.away = false
+	w.unreachable = false
 	return w.show(s)
 }
 
-// showAway says that the daemon does not answer: at the terminal in the place of what it said, elsewhere once.
-func (w *watch) showAway(c *cobra.Command, s *screen, err error) error {
+// showUnreachable says that the daemon does not answer: at the terminal in the place of what it said, elsewhere once.
+func (w *watcher) showUnreachable(c *cobra.Command, s *screen, err error) error {
 	if s.terminal && !w.json {
 		s.Reset()
 		fmt.Fprintf(s, "%s\n\n%v\n", time.Now().Format(time.DateTime), err)
 		return w.show(s)
 	}
-	if !w.away {
+	if !w.unreachable {
 		fmt.Fprintln(c.ErrOrStderr(), "weir:", err)
 	}
-	w.away = true
+	w.unreachable = true
 	return nil
 }
 
 // show writes what a look has found.
-func (w *watch) show(s *screen) error {
+func (w *watcher) show(s *screen) error {
 	first := !w.shown
 	w.shown = true
 	var out bytes.Buffer

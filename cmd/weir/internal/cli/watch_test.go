@@ -21,7 +21,7 @@ func watching(t *testing.T, asJSON bool, out *bytes.Buffer, looks ...any) (stder
 	defer stop()
 	var errOut bytes.Buffer
 	n := 0
-	w := &watch{every: watchFastest, look: func(c *cobra.Command, _ []string) error {
+	w := &watcher{every: watchFastest, command: func(c *cobra.Command, _ []string) error {
 		if n++; n > len(looks) {
 			stop()
 			return c.Context().Err()

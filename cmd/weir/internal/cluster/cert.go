@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// soon is how long before its end a certificate is warned about.
-const soon = 30 * 24 * time.Hour
+// expiryWarning is how long before its end a certificate is warned about.
+const expiryWarning = 30 * 24 * time.Hour
 
 func CertCommand() *cobra.Command {
 	c := &cobra.Command{Use: "cert", Short: "Certificates: issue, renew, show"}
@@ -33,14 +33,14 @@ func certIssue() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			m := made{Cluster: a.Cluster.String(), Authority: ca}
+			m := issued{Cluster: a.Cluster.String(), Authority: ca}
 			if err := m.issue(a, out, certs.Role(role), name); err != nil {
 				return err
 			}
 			if err := certs.NoteIssued(ca, out); err != nil {
 				c.PrintErrf("warning: no copy was kept with the authority, so a cluster node there does not vouch for the certificate: %v\n", err)
 			}
-			return output.Print(c, asJSON, m, func(p *output.Printer) { showMade(p, m) })
+			return output.Print(c, asJSON, m, func(p *output.Printer) { showIssued(p, m) })
 		},
 	}
 	p := c.Flags()
@@ -139,7 +139,7 @@ func showCert(p *output.Printer, i certs.Info, now time.Time) {
 	switch {
 	case left < 0:
 		note = "ENDED: renew it with weir cert renew"
-	case left < soon:
+	case left < expiryWarning:
 		note += ": renew it with weir cert renew"
 	}
 	p.Row("  valid", fmt.Sprintf("%s to %s, %s", i.NotBefore.Format(time.DateOnly), i.NotAfter.Format(time.DateOnly), note))

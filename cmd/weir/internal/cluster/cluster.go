@@ -42,8 +42,8 @@ func clusterRemove(r *cli.Remote) *cobra.Command {
 	return c
 }
 
-// made is what cluster init and cert issue have written.
-type made struct {
+// issued is what cluster init and cert issue have written.
+type issued struct {
 	Cluster    string   `json:"cluster"`
 	Authority  string   `json:"authority"`
 	Identities []string `json:"identities"`
@@ -62,7 +62,7 @@ func clusterInit() *cobra.Command {
 			"gateway. Bring each machine its own folder and give it as --certs; keep DIR/ca offline, it is only needed to issue more.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if data != "" {
-				return foundHere(c, data, name, asJSON)
+				return initFirstNode(c, data, name, asJSON)
 			}
 			if out == "" || len(nodes) == 0 {
 				return fmt.Errorf("%w: give --data and --name for the first node, or --out and --nodes", exit.ErrUsage)
@@ -94,7 +94,7 @@ func clusterInit() *cobra.Command {
 
 // issueAll makes a folder for each machine in out, beside that of the authority.
 func issueAll(c *cobra.Command, a *certs.Authority, out string, nodes, gateways []string, asJSON bool) error {
-	m := made{Cluster: a.Cluster.String(), Authority: filepath.Join(out, "ca")}
+	m := issued{Cluster: a.Cluster.String(), Authority: filepath.Join(out, "ca")}
 	names := map[certs.Role][]string{certs.Node: nodes, certs.Gateway: gateways}
 	for _, role := range []certs.Role{certs.Node, certs.Gateway} {
 		for _, n := range names[role] {
@@ -103,25 +103,25 @@ func issueAll(c *cobra.Command, a *certs.Authority, out string, nodes, gateways 
 			}
 		}
 	}
-	return output.Print(c, asJSON, m, func(p *output.Printer) { showMade(p, m) })
+	return output.Print(c, asJSON, m, func(p *output.Printer) { showIssued(p, m) })
 }
 
-// foundHere makes this machine the first node of a new cluster.
-func foundHere(c *cobra.Command, data, name string, asJSON bool) error {
+// initFirstNode makes this machine the first node of a new cluster.
+func initFirstNode(c *cobra.Command, data, name string, asJSON bool) error {
 	dir := filepath.Join(data, "certs")
 	defer cli.ActAsOwner(dir)()
 	id, err := appliance.Found(dir, name)
 	if err != nil {
 		return err
 	}
-	m := made{Cluster: id.Cluster.String(), Authority: dir, Identities: []string{id.String()}, Folders: []string{dir}}
+	m := issued{Cluster: id.Cluster.String(), Authority: dir, Identities: []string{id.String()}, Folders: []string{dir}}
 	return output.Print(c, asJSON, m, func(p *output.Printer) {
-		showMade(p, m)
+		showIssued(p, m)
 		p.Line("start it: weir provider --data %s --listen HOST:PORT --bootstrap", shell.Word(data))
 	})
 }
 
-func (m *made) issue(a *certs.Authority, dir string, role certs.Role, name string) error {
+func (m *issued) issue(a *certs.Authority, dir string, role certs.Role, name string) error {
 	id, err := a.Issue(dir, role, name, time.Now())
 	if err != nil {
 		return err
@@ -131,7 +131,7 @@ func (m *made) issue(a *certs.Authority, dir string, role certs.Role, name strin
 	return nil
 }
 
-func showMade(p *output.Printer, m made) {
+func showIssued(p *output.Printer, m issued) {
 	p.Row("cluster", m.Cluster)
 	p.Row("authority", m.Authority)
 	for i, f := range m.Folders {

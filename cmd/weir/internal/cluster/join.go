@@ -71,8 +71,8 @@ func showTokens(p *output.Printer, list []api.JoinToken, now time.Time) {
 	}
 }
 
-// joined is what weir cluster join has done.
-type joined struct {
+// joinResult is what weir cluster join has done.
+type joinResult struct {
 	Identity string   `json:"identity"`
 	Folder   string   `json:"folder"`
 	Members  []string `json:"members"`
@@ -104,11 +104,11 @@ func clusterJoin() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			j := joined{Identity: id.String(), Folder: dir, Members: members}
+			j := joinResult{Identity: id.String(), Folder: dir, Members: members}
 			return output.Print(c, asJSON, j, func(p *output.Printer) {
 				p.Line("this machine is %s, certificate in %s", j.Identity, j.Folder)
 				if data != "" {
-					p.Line("start it: weir %s", startOf(string(id.Role), data))
+					p.Line("start it: weir %s", startCommandFor(string(id.Role), data))
 				}
 			})
 		},
@@ -121,8 +121,8 @@ func clusterJoin() *cobra.Command {
 	return c
 }
 
-// startOf is the command that starts what a role is for.
-func startOf(role, data string) string {
+// startCommandFor is the command that starts what a role is for.
+func startCommandFor(role, data string) string {
 	if role == "node" {
 		return fmt.Sprintf("provider --data %s --listen HOST:PORT", data)
 	}

@@ -109,26 +109,26 @@ func (f *daemonFlags) config(c *cobra.Command) (config.Config, error) {
 			set()
 		}
 	}
-	c.Flags().Visit(func(flag *pflag.Flag) { cfg.SetByFlag(keyOf(flag.Name)) })
+	c.Flags().Visit(func(flag *pflag.Flag) { cfg.SetByFlag(configKey(flag.Name)) })
 	f.frontendSettings(&cfg, given)
 	f.packagingSettings(&cfg, given)
 	f.bucketSettings(&cfg, given)
 	if cfg.Data == "" {
 		cfg.Data = os.Getenv("WEIR_DATA")
 	}
-	return cfg, f.lists(&cfg)
+	return cfg, f.addVolumesAndDisks(&cfg)
 }
 
-// keyOf is the path in the configuration file of what a flag sets.
-func keyOf(flag string) string {
+// configKey is the path in the configuration file of what a flag sets.
+func configKey(flag string) string {
 	if flag == "s3" {
 		return "s3.url"
 	}
 	return strings.NewReplacer("s3-", "s3.", "-", "_").Replace(flag)
 }
 
-// lists adds the volumes and disks of the flags to those of the file.
-func (f *daemonFlags) lists(cfg *config.Config) error {
+// addVolumesAndDisks adds the volumes and disks of the flags to those of the file.
+func (f *daemonFlags) addVolumesAndDisks(cfg *config.Config) error {
 	for _, s := range f.volumes {
 		v, err := config.ParseVolume(s)
 		if err != nil {

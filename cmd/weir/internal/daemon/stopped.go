@@ -65,13 +65,13 @@ func keysCommand() *cobra.Command {
 		Long: "Looks after the keys that encrypt a provider's packs at rest. The provider's daemon must not run. Key file or\n" +
 			"command are those of the configuration file (encryption:), or given by --key-file."}
 	c.AddCommand(
-		keysDo("list", "Show the data keys, and that they can be unwrapped", false, false),
-		keysDo("rotate", "Give each group a new data key for new packs", true, false),
-		keysDo("rewrap", "Wrap all data keys anew with what is configured; no pack is written", false, true))
+		keysSubcommand("list", "Show the data keys, and that they can be unwrapped", false, false),
+		keysSubcommand("rotate", "Give each group a new data key for new packs", true, false),
+		keysSubcommand("rewrap", "Wrap all data keys anew with what is configured; no pack is written", false, true))
 	return c
 }
 
-func keysDo(use, short string, rotate, rewrap bool) *cobra.Command {
+func keysSubcommand(use, short string, rotate, rewrap bool) *cobra.Command {
 	var file, data, keyFile, group string
 	var older []string
 	var asJSON bool
@@ -188,10 +188,10 @@ func rebuildRunning(ctx context.Context, data string) (asked bool, err error) {
 
 func showRebuilt(p *output.Printer, r appliance.IndexRebuilt) {
 	p.Line("%d points were made again from %d store packs of %d bytes; the old index is kept as index.before", r.Points, r.Packs, r.Bytes)
-	showWhatIsMissing(p, r)
+	showMissing(p, r)
 }
 
-func showWhatIsMissing(p *output.Printer, r appliance.IndexRebuilt) {
+func showMissing(p *output.Printer, r appliance.IndexRebuilt) {
 	for _, d := range r.Damaged {
 		p.Line("damaged: %s", d)
 	}
@@ -261,7 +261,7 @@ func showRecovered(p *output.Printer, r appliance.Recovered) {
 	if len(r.Groups) == 0 {
 		p.Line("no point is left")
 	}
-	showWhatIsMissing(p, r.IndexRebuilt)
+	showMissing(p, r.IndexRebuilt)
 	p.Line("other nodes of the old cluster can still join: once this one runs, weir cluster revoke NAME --role node for each that is lost")
 	p.Line("start the node; a gateway that has gone on since says what it needs; add disks that followed again")
 }

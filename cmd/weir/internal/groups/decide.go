@@ -20,7 +20,7 @@ import (
 func groupRestore(r *cli.Remote) *cobra.Command {
 	var from string
 	var disks []string
-	c := decide(r, "restore [GROUP]", "Fill a group from the cluster's newest point; what it had stays as a branch", func() (api.GroupAct, error) {
+	c := decisionCommand(r, "restore [GROUP]", "Fill a group from the cluster's newest point; what it had stays as a branch", func() (api.GroupAct, error) {
 		places, err := cli.ParsePlaces(disks)
 		return api.GroupAct{Act: api.ActRestore, From: from, Disks: places}, err
 	})
@@ -31,11 +31,11 @@ func groupRestore(r *cli.Remote) *cobra.Command {
 }
 
 func groupAct(r *cli.Remote, act, short string) *cobra.Command {
-	return decide(r, act+" [GROUP]", short, func() (api.GroupAct, error) { return api.GroupAct{Act: act}, nil })
+	return decisionCommand(r, act+" [GROUP]", short, func() (api.GroupAct, error) { return api.GroupAct{Act: act}, nil })
 }
 
-// decide makes a command that sends a decision and returns when it is carried out.
-func decide(r *cli.Remote, use, short string, act func() (api.GroupAct, error)) *cobra.Command {
+// decisionCommand makes a command that sends a decision and returns when it is carried out.
+func decisionCommand(r *cli.Remote, use, short string, act func() (api.GroupAct, error)) *cobra.Command {
 	var limit time.Duration
 	c := &cobra.Command{Use: use, Short: short, Args: cobra.MaximumNArgs(1),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {

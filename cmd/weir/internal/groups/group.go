@@ -35,7 +35,7 @@ func Command() *cobra.Command {
 	r.AddFlags(c)
 	c.AddCommand(
 		&cobra.Command{Use: "show [GROUP]", Short: "Show groups, what can be decided, and branches", Args: cobra.MaximumNArgs(1),
-			RunE: cli.Call(r, showingGroups, func(p *output.Printer, l []api.Group) {
+			RunE: cli.Call(r, fetchGroups, func(p *output.Printer, l []api.Group) {
 				for i, g := range l {
 					if i > 0 {
 						p.Line("")
@@ -59,7 +59,7 @@ func Command() *cobra.Command {
 	return c
 }
 
-func showingGroups(c *cobra.Command, d *client.Client, args []string) ([]api.Group, error) {
+func fetchGroups(c *cobra.Command, d *client.Client, args []string) ([]api.Group, error) {
 	name, err := lookup.NamedGroup(c, args)
 	if err != nil {
 		return nil, err

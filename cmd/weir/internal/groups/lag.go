@@ -30,7 +30,7 @@ func showLag(p *output.Printer, l api.Lag) {
 	if l.Action != "" {
 		p.Line("do: %s", l.Action)
 	}
-	if text := catchUp(l); text != "" {
+	if text := catchUpText(l); text != "" {
 		if l.Overflow {
 			text = "more than " + text
 		}
@@ -50,8 +50,8 @@ func showLag(p *output.Printer, l api.Lag) {
 	}
 }
 
-// catchUp says when the lag will be gone; "" when there is nothing to tell.
-func catchUp(l api.Lag) string {
+// catchUpText says when the lag will be gone; "" when there is nothing to tell.
+func catchUpText(l api.Lag) string {
 	switch {
 	case !l.Behind:
 		return ""

@@ -29,7 +29,7 @@ const (
 	// bootDir is where the boot partition is mounted.
 	bootDir = "/boot/weir"
 	// A version on trial has trialTime to have its services up at trialLooks looks in a row.
-	trialTime, trialLooks, trialEvery = 10 * time.Minute, 3, 3 * time.Second
+	trialTime, trialChecks, trialEvery = 10 * time.Minute, 3, 3 * time.Second
 )
 
 // Command is what the image of the appliance calls.
@@ -51,12 +51,12 @@ func Command() *cobra.Command {
 	return c
 }
 
-func saying(c *cobra.Command) func(format string, args ...any) {
+func logger(c *cobra.Command) func(format string, args ...any) {
 	return func(format string, args ...any) { fmt.Fprintf(c.OutOrStdout(), "weir: "+format+"\n", args...) }
 }
 
 func thisMachine(c *cobra.Command) *firstboot.Machine {
-	return &firstboot.Machine{Root: "/", Dev: "/dev", Sys: "/sys", Run: firstboot.RunProgram, Own: ownedBy("weir"), Say: saying(c),
+	return &firstboot.Machine{Root: "/", Dev: "/dev", Sys: "/sys", Run: firstboot.RunProgram, Own: ownedBy("weir"), Say: logger(c),
 		Memory: &slots.Boot{Dir: bootDir, Run: firstboot.RunProgram}, Wait: diskWait, Quiet: diskQuiet}
 }
 
@@ -68,7 +68,7 @@ func bootPartition() (*slots.Boot, error) {
 func setUp(ctx context.Context, c *cobra.Command, _ []string) error {
 	roles, err := thisMachine(c).SetupOrAsk(ctx)
 	if len(roles) > 0 {
-		saying(c)("set up as %s", strings.Join(roles, " and ")) // their services wait for this one, and begin by themselves
+		logger(c)("set up as %s", strings.Join(roles, " and ")) // their services wait for this one, and begin by themselves
 	}
 	return err
 }
@@ -91,11 +91,11 @@ func confirmVersion(ctx context.Context, c *cobra.Command, _ []string) error {
 	}
 	trial, cancel := context.WithTimeout(ctx, trialTime)
 	defer cancel()
-	if err := b.Trial(trial, append([]string{"weir-setup.service"}, roleUnits()...), trialLooks, trialEvery); err != nil {
-		saying(c)("%v; the version before is started again", err)
+	if err := b.Trial(trial, append([]string{"weir-setup.service"}, roleUnits()...), trialChecks, trialEvery); err != nil {
+		logger(c)("%v; the version before is started again", err)
 		return firstboot.RunProgram(ctx, "systemctl", "reboot")
 	}
-	saying(c)("version %s has come up and is the current one", b.Running())
+	logger(c)("version %s has come up and is the current one", b.Running())
 	return nil
 }
 
@@ -106,7 +106,7 @@ func rollBack(ctx context.Context, c *cobra.Command, _ []string) error {
 	}
 	to, err := b.Back(ctx)
 	if err == nil {
-		saying(c)("version %s runs after the next start", to)
+		logger(c)("version %s runs after the next start", to)
 	}
 	return err
 }
@@ -127,20 +127,20 @@ func ownedBy(name string) func(string) error {
 	}
 }
 
-// linkPath is where the page of the first set-up leaves its address for the console.
-const linkPath = "/run/weir/welcome"
+// setupLinkPath is where the page of the first set-up leaves its address for the console.
+const setupLinkPath = "/run/weir/welcome"
 
 // welcomePage serves the first set-up until it is done, then starts the roles.
 func welcomePage(ctx context.Context, c *cobra.Command, _ []string) error {
 	m := thisMachine(c)
 	link := func(lines []string) error {
 		for _, l := range lines {
-			saying(c)("%s", l)
+			logger(c)("%s", l)
 		}
-		return os.WriteFile(linkPath, []byte(strings.Join(lines, "\n")), 0o600)
+		return os.WriteFile(setupLinkPath, []byte(strings.Join(lines, "\n")), 0o600)
 	}
 	roles, err := welcome.Serve(ctx, m, ":8480", "/run/weir/web", addresses, link)
-	if err = errors.Join(err, os.Remove(linkPath)); err != nil || len(roles) == 0 {
+	if err = errors.Join(err, os.Remove(setupLinkPath)); err != nil || len(roles) == 0 {
 		return err
 	}
 	return m.Start(ctx, roles)
@@ -192,7 +192,7 @@ func statusLines() []string {
 		}
 		out = append(out, u+" "+state)
 	}
-	if b, err := os.ReadFile(linkPath); err == nil {
+	if b, err := os.ReadFile(setupLinkPath); err == nil {
 		out = append(out, strings.Split(string(b), "\n")...)
 	}
 	return out

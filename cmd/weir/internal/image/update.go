@@ -75,7 +75,7 @@ func installUpdate(c *cobra.Command, args []string, agreed slots.Agreed) error {
 		return fmt.Errorf("%w; --older installs it all the same", err)
 	}
 	if err == nil {
-		saying(c)("version %s is installed and starts on trial at the next start", m.Version)
+		logger(c)("version %s is installed and starts on trial at the next start", m.Version)
 	}
 	return err
 }
@@ -107,7 +107,7 @@ func signCommand() *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			m, err := slots.Sign(args[0], key)
 			if err == nil {
-				saying(c)("version %s is signed with key %s", m.Version, m.Signature.Key)
+				logger(c)("version %s is signed with key %s", m.Version, m.Signature.Key)
 			}
 			return err
 		}}

@@ -52,7 +52,7 @@ func PointToRead(ctx context.Context, d *client.Client, s string) (VolumePoint, 
 	if err != nil || len(st.Groups) < 2 {
 		return at, err
 	}
-	if has, err := pointsHave(ctx, d, at.Group, at.Volume, at.Point); has || err != nil {
+	if has, err := pointsContain(ctx, d, at.Group, at.Volume, at.Point); has || err != nil {
 		return at, err
 	}
 	volume, _, _ := strings.Cut(s, "@")
@@ -114,7 +114,7 @@ func formerGroups(ctx context.Context, d *client.Client, st api.Status, scope, v
 		if !inScope(g, scope) {
 			continue
 		}
-		has, err := pointsHave(ctx, d, g.ID, volume, point)
+		has, err := pointsContain(ctx, d, g.ID, volume, point)
 		if err != nil && len(st.Groups) > 1 {
 			return nil, api.Advise(fmt.Errorf("looking for volume %q in the points of group %s: %w", volume, g.FullName(), err), "name its group: GROUP/%s", volume)
 		} else if err != nil {
@@ -127,7 +127,7 @@ func formerGroups(ctx context.Context, d *client.Client, st api.Status, scope, v
 	return found, nil
 }
 
-func pointsHave(ctx context.Context, d *client.Client, group, volume, point string) (bool, error) {
+func pointsContain(ctx context.Context, d *client.Client, group, volume, point string) (bool, error) {
 	has := func(s api.Snapshot) bool {
 		return slices.ContainsFunc(s.Volumes, func(v api.SnapshotVolume) bool { return v.Name == volume })
 	}

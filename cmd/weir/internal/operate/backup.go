@@ -64,7 +64,7 @@ func fetchBackupCommand() *cobra.Command {
 				return err
 			}
 			defer d.Close()
-			return intoFile(args[0], func(w io.Writer) error { return d.Backup(c.Context(), w) })
+			return writeNewFile(args[0], func(w io.Writer) error { return d.Backup(c.Context(), w) })
 		}}
 	r.AddFlags(c)
 	return c

@@ -92,7 +92,7 @@ func SupportCommand() *cobra.Command {
 			if to == "-" {
 				return d.SupportBundle(c.Context(), c.OutOrStdout(), watch)
 			}
-			if err := intoFile(to, func(w io.Writer) error { return d.SupportBundle(c.Context(), w, watch) }); err != nil {
+			if err := writeNewFile(to, func(w io.Writer) error { return d.SupportBundle(c.Context(), w, watch) }); err != nil {
 				return err
 			}
 			return r.Print(c, map[string]string{"path": to}, func(p *output.Printer) {
@@ -105,8 +105,8 @@ func SupportCommand() *cobra.Command {
 	return c
 }
 
-// intoFile makes a file that only its user reads; one that write does not complete is removed.
-func intoFile(path string, write func(io.Writer) error) error {
+// writeNewFile makes a file that only its user reads; one that write does not complete is removed.
+func writeNewFile(path string, write func(io.Writer) error) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err

@@ -93,18 +93,18 @@ func showJobs(p *output.Printer, list []api.Job) {
 	}
 	p.Row("JOB", "STATE", "WHAT", "BY", "STARTED", "TOOK", "PROGRESS")
 	for _, j := range list {
-		p.Row(j.ID, j.State, j.Title, j.By, output.Time(j.Started), took(j), progress(j.Progress))
+		p.Row(j.ID, j.State, j.Title, j.By, output.Time(j.Started), jobDuration(j), progressText(j.Progress))
 	}
 }
 
-func took(j api.Job) string {
+func jobDuration(j api.Job) string {
 	if j.Ended.IsZero() || j.Started.IsZero() {
 		return "-"
 	}
 	return j.Ended.Sub(j.Started).Round(time.Second).String()
 }
 
-func progress(p *api.Progress) string {
+func progressText(p *api.Progress) string {
 	switch {
 	case p == nil:
 		return "-"
@@ -119,7 +119,7 @@ func showJob(p *output.Printer, j api.Job) {
 	p.Row("what", j.Title)
 	p.Row("state", j.State)
 	p.Row("by", j.By)
-	p.Row("progress", progress(j.Progress))
+	p.Row("progress", progressText(j.Progress))
 	for _, l := range j.Log {
 		p.Line("%s  %s", output.Time(l.Time), l.Text)
 	}

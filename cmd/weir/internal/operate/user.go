@@ -133,12 +133,12 @@ func tokenList(r *cli.Remote) *cobra.Command {
 			}
 			p.Row("ID", "NAME", "ROLE", "BY", "SINCE", "EXPIRES", "LAST USED")
 			for _, t := range list {
-				p.Row(t.ID, t.Name, t.Role, t.By, output.Time(t.Created), whenever(t.Expires, "never"), whenever(t.LastUsed, "-"))
+				p.Row(t.ID, t.Name, t.Role, t.By, output.Time(t.Created), timeOr(t.Expires, "never"), timeOr(t.LastUsed, "-"))
 			}
 		})}
 }
 
-func whenever(t time.Time, never string) string {
+func timeOr(t time.Time, never string) string {
 	if t.IsZero() {
 		return never
 	}

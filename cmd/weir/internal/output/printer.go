@@ -90,13 +90,13 @@ func Truncate(line string, width int) string {
 // formatting characters of bidirectional text), as a name that a host gave to a file may have, is shown as an escape. The
 // characters of keep stay.
 func Escape(s, keep string) string {
-	if !strings.ContainsFunc(s, func(r rune) bool { return steers(r) }) {
+	if !strings.ContainsFunc(s, func(r rune) bool { return isControl(r) }) {
 		return s
 	}
 	var b strings.Builder
 	for _, r := range s {
 		switch {
-		case !steers(r) || strings.ContainsRune(keep, r):
+		case !isControl(r) || strings.ContainsRune(keep, r):
 			b.WriteRune(r)
 		case r < 0x100:
 			fmt.Fprintf(&b, `\x%02x`, r)
@@ -107,4 +107,4 @@ func Escape(s, keep string) string {
 	return b.String()
 }
 
-func steers(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
+func isControl(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }

@@ -35,17 +35,17 @@ func (b *Bar) Visible() bool { return b.out != nil }
 
 // Reader shows how much of what is read from r has come, of total bytes; 0: nobody knows.
 func (b *Bar) Reader(what string, total int64, r io.Reader) io.Reader {
-	return &counter{r, b, api.Progress{What: what, Total: total, Unit: "bytes"}}
+	return &progressReader{r, b, api.Progress{What: what, Total: total, Unit: "bytes"}}
 }
 
-type counter struct {
+type progressReader struct {
 	r   io.Reader
 	bar *Bar
 	at  api.Progress
 }
 
 // Read implements io.Reader.
-func (c *counter) Read(p []byte) (int, error) {
+func (c *progressReader) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
 	c.at.Done += int64(n)
 	c.bar.Report(c.at)

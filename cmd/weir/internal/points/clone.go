@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// sameUUIDs is for who mounts a clone at the host of its original.
-const sameUUIDs = "A clone has the same UUIDs as its original. Beside it, XFS needs mount -o nouuid, LVM vgimportclone; btrfs needs another machine."
+// uuidWarning is for who mounts a clone at the host of its original.
+const uuidWarning = "A clone has the same UUIDs as its original. Beside it, XFS needs mount -o nouuid, LVM vgimportclone; btrfs needs another machine."
 
 // serveCommand is weir snapshot serve.
 func serveCommand(r *cli.Remote) *cobra.Command {
@@ -26,7 +26,7 @@ func serveCommand(r *cli.Remote) *cobra.Command {
 		Use: "serve VOLUME@POINT", Short: "Serve a point over NBD and iSCSI, read-only or as a writable clone", Args: cobra.ExactArgs(1),
 		Long: "Serves a point, by name or end, under VOLUME@NAME: at once, without a copy, and until weir clone delete. The point is\n" +
 			"kept meanwhile. With --writable, what is written stays with the clone; the point does not change.\n" +
-			"With --all-volumes, all volumes of the group are served as they were together.\n\n" + sameUUIDs,
+			"With --all-volumes, all volumes of the group are served as they were together.\n\n" + uuidWarning,
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Clone, error) {
 			at, err := lookup.PointToRead(c.Context(), d, args[0])
 			if err != nil {
@@ -42,7 +42,7 @@ func serveCommand(r *cli.Remote) *cobra.Command {
 			return d.CreateClone(c.Context(), in)
 		}, func(p *output.Printer, x api.Clone) {
 			showClones(p, []api.Clone{x})
-			p.Line("%s", sameUUIDs)
+			p.Line("%s", uuidWarning)
 		}),
 	}
 	f := c.Flags()
@@ -50,7 +50,7 @@ func serveCommand(r *cli.Remote) *cobra.Command {
 	f.BoolVar(&in.Writable, "writable", false, "take writes")
 	f.BoolVar(&all, "all-volumes", false, "serve all volumes of the group")
 	f.StringArrayVar(&places, "place", nil, "`VOLUME=PATH` of a block device or new file, at the daemon, that takes a volume's content")
-	return orMoment(c, "with a NAME for VOLUME@POINT: a clone of each group in the moment of these `GROUPS`", serveMoment(r, &in))
+	return withMomentForm(c, "with a NAME for VOLUME@POINT: a clone of each group in the moment of these `GROUPS`", serveMoment(r, &in))
 }
 
 func CloneCommand() *cobra.Command {

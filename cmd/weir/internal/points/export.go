@@ -50,7 +50,7 @@ func exportCommand(r *cli.Remote) *cobra.Command {
 	}
 	c.Flags().StringVar(&format, "format", "raw", "`raw|qcow2`")
 	c.Flags().BoolVar(&job, "job", false, "let the daemon write FILE at its machine, as a job; for admins")
-	return orMoment(c, "with a NAME and a folder: all volumes in the moment of these `GROUPS`", exportMoment(r, &format))
+	return withMomentForm(c, "with a NAME and a folder: all volumes in the moment of these `GROUPS`", exportMoment(r, &format))
 }
 
 // exportJob lets the daemon export.
@@ -77,7 +77,7 @@ func newSink(c *cobra.Command, file, format string) (closingSink, error) {
 		return export.NewPipe(c.OutOrStdout()), nil
 	case format == "raw":
 		s, err := export.NewFile(file)
-		return s, taken(err)
+		return s, existsError(err)
 	case format == "qcow2" && file == "-":
 		return nil, fmt.Errorf("%w: qcow2 can not be written to a pipe", exit.ErrUsage)
 	case format == "qcow2":
@@ -85,13 +85,13 @@ func newSink(c *cobra.Command, file, format string) (closingSink, error) {
 		if errors.Is(err, export.ErrNoTool) {
 			return nil, api.Advise(err, "install it, or export raw and convert the image where it is installed")
 		}
-		return s, taken(err)
+		return s, existsError(err)
 	}
 	return nil, fmt.Errorf("%w: format %q is neither raw nor qcow2", exit.ErrUsage, format)
 }
 
-// taken says what to do about a file that is there already.
-func taken(err error) error {
+// existsError says what to do about a file that is there already.
+func existsError(err error) error {
 	if errors.Is(err, os.ErrExist) {
 		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "give another name, or remove the file first")
 	}

@@ -20,8 +20,8 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// orMoment gives a command for VOLUME@POINT a second form, --group A,B NAME, which run carries out.
-func orMoment(c *cobra.Command, help string, run func(*cobra.Command, []string) error) *cobra.Command {
+// withMomentForm gives a command for VOLUME@POINT a second form, --group A,B NAME, which run carries out.
+func withMomentForm(c *cobra.Command, help string, run func(*cobra.Command, []string) error) *cobra.Command {
 	ofVolume := c.RunE
 	c.Flags().String("group", "", help)
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -30,7 +30,7 @@ func SnapshotCommand() *cobra.Command {
 		serveCommand(r),
 		exportCommand(r),
 		retentionCommand(r),
-		orMoment(&cobra.Command{Use: "delete VOLUME@POINT", Short: "Drop a point, by name or end", Args: cobra.ExactArgs(1),
+		withMomentForm(&cobra.Command{Use: "delete VOLUME@POINT", Short: "Drop a point, by name or end", Args: cobra.ExactArgs(1),
 			RunE: func(c *cobra.Command, args []string) error {
 				return r.Do(func(d *client.Client) error {
 					at, err := lookup.Point(c.Context(), d, args[0])
@@ -56,7 +56,7 @@ func createSnapshotCommand(r *cli.Remote) *cobra.Command {
 			}
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			defer b.Close()
-			defer untilCommitted(c.Context(), d, at.Group, b)()
+			defer showCommitProgress(c.Context(), d, at.Group, b)()
 			if consistent {
 				return d.ConsistentSnapshot(c.Context(), at.Group, at.Point)
 			}
@@ -64,7 +64,7 @@ func createSnapshotCommand(r *cli.Remote) *cobra.Command {
 		}, func(p *output.Printer, s api.Snapshot) { showSnapshots(p, []api.Snapshot{s}) })}
 	c.Flags().BoolVar(&consistent, "consistent", false, "let the hooks freeze and thaw bring the source's applications to rest meanwhile")
 	c.Example = "  weir snapshot create web@noon\n  weir snapshot create --group shop,billing noon"
-	return orMoment(c, "with a NAME for VOLUME@NAME: one moment of these `GROUPS`, such as shop,billing", createMoment(r, &consistent))
+	return withMomentForm(c, "with a NAME for VOLUME@NAME: one moment of these `GROUPS`, such as shop,billing", createMoment(r, &consistent))
 }
 
 func showSnapshots(p *output.Printer, list []api.Snapshot) {
@@ -106,7 +106,7 @@ func listSnapshotsCommand(r *cli.Remote) *cobra.Command {
 		Long: "Without --limit the list of a group ends at about 250,000 points times volumes. The standard error then says how to go on."}
 	c.Flags().Uint32Var(&l.limit, "limit", 0, "at most `N` points of a group")
 	c.Flags().Uint64Var(&l.before, "before", 0, "go on with the points before the one with this `NUMBER`")
-	return orMoment(c, "points of these `GROUPS`; with a NAME for VOLUME, all points of that moment", listMoment(r, l))
+	return withMomentForm(c, "points of these `GROUPS`; with a NAME for VOLUME, all points of that moment", listMoment(r, l))
 }
 
 // run lists the points of a volume's group, or of all groups.
@@ -144,11 +144,11 @@ func groupsToList(c *cobra.Command, d *client.Client, args []string) (groups []s
 	return groups, err
 }
 
-const committingPoll = 500 * time.Millisecond
+const commitPoll = 500 * time.Millisecond
 
-// untilCommitted shows how much of what hosts wrote to a group before the call is not committed yet, until stop is
+// showCommitProgress shows how much of what hosts wrote to a group before the call is not committed yet, until stop is
 // called; stop returns when nothing is shown any more.
-func untilCommitted(ctx context.Context, d *client.Client, group string, b *output.Bar) (stop func()) {
+func showCommitProgress(ctx context.Context, d *client.Client, group string, b *output.Bar) (stop func()) {
 	if !b.Visible() {
 		return func() {}
 	}
@@ -156,7 +156,7 @@ func untilCommitted(ctx context.Context, d *client.Client, group string, b *outp
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		tick := time.NewTicker(committingPoll)
+		tick := time.NewTicker(commitPoll)
 		defer tick.Stop()
 		most := int64(0)
 		for {
@@ -165,7 +165,7 @@ func untilCommitted(ctx context.Context, d *client.Client, group string, b *outp
 				return
 			case <-tick.C:
 			}
-			if left, ok := pendingOf(ctx, d, group); ok {
+			if left, ok := pendingBytes(ctx, d, group); ok {
 				most = max(most, left)
 				b.Report(api.Progress{What: "committing", Done: most - left, Total: most, Unit: "bytes"})
 			}
@@ -174,8 +174,8 @@ func untilCommitted(ctx context.Context, d *client.Client, group string, b *outp
 	return func() { cancel(); <-done }
 }
 
-// pendingOf is how much of a group is not committed.
-func pendingOf(ctx context.Context, d *client.Client, group string) (bytes int64, ok bool) {
+// pendingBytes is how much of a group is not committed.
+func pendingBytes(ctx context.Context, d *client.Client, group string) (bytes int64, ok bool) {
 	st, err := d.Status(ctx)
 	if err != nil {
 		return 0, false // whoever makes the call is told

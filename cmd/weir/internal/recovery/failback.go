@@ -60,7 +60,7 @@ func (in failbackFlags) run(c *cobra.Command, r *cli.Remote, d *client.Client, g
 	}
 	opt := workflow.FailbackOptions{Lost: in.lost}
 	if in.from != "" {
-		source, err := holder(ctx, r, in.from)
+		source, err := connectSource(ctx, r, in.from)
 		if err != nil {
 			return workflow.FailbackResult{}, err
 		}
@@ -87,8 +87,8 @@ func (in failbackFlags) run(c *cobra.Command, r *cli.Remote, d *client.Client, g
 	})
 }
 
-// holder connects to the gateway that a group comes back from.
-func holder(ctx context.Context, r *cli.Remote, from string) (*client.Client, error) {
+// connectSource connects to the gateway that a group comes back from.
+func connectSource(ctx context.Context, r *cli.Remote, from string) (*client.Client, error) {
 	d, err := r.Other(from).Connect()
 	if err != nil {
 		return nil, err

@@ -22,13 +22,13 @@ func GroupStatus(p *output.Printer, g api.Group) {
 	if g.Elsewhere != nil {
 		p.Line("  %s", g.Elsewhere.Text())
 	}
-	if text := catchingUp(g); text != "" {
+	if text := catchUpText(g); text != "" {
 		p.Line("  %s", text)
 	}
 	if g.Limit != nil {
 		p.Line("  %s", LimitText(g.Limit))
 	}
-	showKept(p, g.Kept)
+	showRetained(p, g.Kept)
 	if g.Quota != nil && g.Quota.Bytes > 0 {
 		p.Line("  quota: %s", QuotaText(*g.Quota))
 	}
@@ -47,8 +47,8 @@ func GroupStatus(p *output.Printer, g api.Group) {
 	}
 }
 
-// catchingUp says how fast a group that lags comes nearer; "" when there is nothing to tell.
-func catchingUp(g api.Group) string {
+// catchUpText says how fast a group that lags comes nearer; "" when there is nothing to tell.
+func catchUpText(g api.Group) string {
 	r := g.Rates
 	var out []string
 	if r.Overflow {
@@ -148,12 +148,12 @@ func GroupTable(p *output.Printer, all []api.Glance) {
 		if g.LagUnknown {
 			late = "not known"
 		}
-		p.Row(cmp.Or(g.FullName(), g.ID), g.Standing, late, len(g.Volumes), oldest(g.Kept), output.OrDash(g.Why))
+		p.Row(cmp.Or(g.FullName(), g.ID), g.Standing, late, len(g.Volumes), oldestPointAge(g.Kept), output.OrDash(g.Why))
 	}
 }
 
-// oldest is the age of the oldest point that a group's rule has kept.
-func oldest(k *api.Kept) string {
+// oldestPointAge is the age of the oldest point that a group's rule has kept.
+func oldestPointAge(k *api.Kept) string {
 	if k == nil || k.Oldest.IsZero() {
 		return "-"
 	}
@@ -197,8 +197,8 @@ func LimitText(l *api.Limit) string {
 	return fmt.Sprintf("%s until %s (the schedule's time zone is %s)", text, output.Time(l.Until), l.Zone)
 }
 
-// showKept says how far the points of a group reach back.
-func showKept(p *output.Printer, k *api.Kept) {
+// showRetained says how far the points of a group reach back.
+func showRetained(p *output.Printer, k *api.Kept) {
 	if k == nil || k.Oldest.IsZero() {
 		return
 	}

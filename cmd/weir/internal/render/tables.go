@@ -28,12 +28,12 @@ func Volumes(p *output.Printer, list []api.Volume) {
 		if v.GroupID != "" && v.Writes == "" { // at a provider, which sees no hosts
 			written, read = "-", "-"
 		}
-		row(v.Name, v.Group, output.Size(v.Size), written, read, classes(v.Chunks))
+		row(v.Name, v.Group, output.Size(v.Size), written, read, classesText(v.Chunks))
 	}
 }
 
-// classes sums chunks by class.
-func classes(chunks []api.ChunkCount) string {
+// classesText sums chunks by class.
+func classesText(chunks []api.ChunkCount) string {
 	var order []string
 	sum := make(map[string]uint64)
 	for _, c := range chunks {

@@ -30,7 +30,7 @@ func WaitCommand() *cobra.Command {
 		return workflow.WaitForVolume(c.Context(), d, volume, limit, b.Report)
 	}, showWaited)
 	many := cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.WaitResult, error) {
-		volumes, err := awaitedVolumes(c, d)
+		volumes, err := volumesToWaitFor(c, d)
 		if err != nil {
 			return nil, err
 		}
@@ -61,8 +61,8 @@ func WaitCommand() *cobra.Command {
 	return c
 }
 
-// awaitedVolumes returns the volumes of --group, or of --all. A group that is not open is an error: nothing is known of its writes.
-func awaitedVolumes(c *cobra.Command, d *client.Client) (volumes []string, err error) {
+// volumesToWaitFor returns the volumes of --group, or of --all. A group that is not open is an error: nothing is known of its writes.
+func volumesToWaitFor(c *cobra.Command, d *client.Client) (volumes []string, err error) {
 	name, err := lookup.NamedGroup(c, nil)
 	if err != nil {
 		return nil, err

@@ -15,37 +15,37 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
-// part is one part of the status on a screen.
-type part struct {
-	lines  []string
-	head   int    // lines that stay, such as the names of columns
-	least  int    // lines below them that stay
-	rest   string // command that shows what is left out
-	favour int    // it keeps so many times the lines of other parts; 0: 1
-	left   int    // lines that are left out
+// section is one part of the status on a screen.
+type section struct {
+	lines       []string
+	head        int    // lines that stay, such as the names of columns
+	minLines    int    // lines below them that stay
+	moreCommand string // command that shows what is left out
+	weight      int    // it keeps so many times the lines of other parts; 0: 1
+	omitted     int    // lines that are left out
 }
 
 // height is how many lines the part takes.
-func (p *part) height() int {
-	if p.left > 0 && len(p.lines) > 0 {
+func (p *section) height() int {
+	if p.omitted > 0 && len(p.lines) > 0 {
 		return len(p.lines) + 1
 	}
 	return len(p.lines)
 }
 
 // shrink leaves out one line more, and reports whether that was possible.
-func (p *part) shrink() bool {
-	if len(p.lines) <= p.head+p.least {
+func (p *section) shrink() bool {
+	if len(p.lines) <= p.head+p.minLines {
 		return false
 	}
 	p.lines = p.lines[:len(p.lines)-1]
-	p.left++
+	p.omitted++
 	return true
 }
 
 // showStatusWithin shows the status in so many columns and lines: what is wrong first, of lists what fits.
 func showStatusWithin(p *output.Printer, s api.Status, width, height int) {
-	parts := statusParts(s, width)
+	parts := statusSections(s, width)
 	total := func() (n int) {
 		for i := range parts {
 			n += parts[i].height()
@@ -70,53 +70,53 @@ func showStatusWithin(p *output.Printer, s api.Status, width, height int) {
 		for _, l := range parts[i].lines {
 			p.Line("%s", output.Truncate(l, width))
 		}
-		if parts[i].left > 0 {
-			p.Line("%s", output.Truncate(fmt.Sprintf("  and %d more: %s", parts[i].left, parts[i].rest), width))
+		if parts[i].omitted > 0 {
+			p.Line("%s", output.Truncate(fmt.Sprintf("  and %d more: %s", parts[i].omitted, parts[i].moreCommand), width))
 		}
 	}
 }
 
 // tallest returns the part that has the most lines which can be left out; -1: there is none.
-func tallest(parts []part) int {
+func tallest(parts []section) int {
 	best, most := -1, 0.0
 	for i := range parts {
-		if n := float64(len(parts[i].lines)-parts[i].head-parts[i].least) / float64(max(parts[i].favour, 1)); n > most {
+		if n := float64(len(parts[i].lines)-parts[i].head-parts[i].minLines) / float64(max(parts[i].weight, 1)); n > most {
 			best, most = i, n
 		}
 	}
 	return best
 }
 
-// statusParts are the parts of the status, in their order.
-func statusParts(s api.Status, width int) []part {
+// statusSections are the parts of the status, in their order.
+func statusSections(s api.Status, width int) []section {
 	var nodes []api.Node
 	if s.Cluster != nil && len(s.Cluster.Nodes) > 1 {
 		nodes = sortedBy(s.Cluster.Nodes, func(n api.Node) bool { return !n.Reachable })
 	}
-	parts := []part{
+	parts := []section{
 		fixed(healthLines(s, width)),
-		{lines: rendered(func(p *output.Printer) {
+		{lines: renderLines(func(p *output.Printer) {
 			for _, a := range s.Alerts {
 				p.Line("%s %s: %s", strings.ToUpper(a.Level), a.Rule, a.Text)
 			}
-		}), least: 1, rest: "weir alert list"},
-		groupPart(s),
-		{lines: rendered(func(p *output.Printer) {
+		}), minLines: 1, moreCommand: "weir alert list"},
+		groupSection(s),
+		{lines: renderLines(func(p *output.Printer) {
 			for _, v := range s.Volumes {
 				if v.FirstSync != nil {
 					p.Line("first sync of %s: %s", v.Name, render.FirstSyncText(v.FirstSync))
 				}
 			}
-		}), least: 0, rest: "weir volume list"},
-		volumePart(s),
+		}), minLines: 0, moreCommand: "weir volume list"},
+		volumeSection(s),
 		table(len(s.Disks), "weir disk list", func(p *output.Printer) { listDisks(p, s.Disks) }),
 		table(len(nodes), "weir cluster status", func(p *output.Printer) { render.Nodes(p, api.Cluster{Nodes: nodes}) }),
 	}
-	return append(parts, fixed(wrapped("next: "+whatNext(s), width, 2)))
+	return append(parts, fixed(wrap("next: "+nextAction(s), width, 2)))
 }
 
-// volumePart leaves the screen to the groups where there are several.
-func volumePart(s api.Status) part {
+// volumeSection leaves the screen to the groups where there are several.
+func volumeSection(s api.Status) section {
 	if len(s.Groups) > 1 {
 		return fixed([]string{english.Plural(len(s.Volumes), "volume", "") + "; more: weir volume list"})
 	}
@@ -124,45 +124,45 @@ func volumePart(s api.Status) part {
 }
 
 // fixed is a part of which nothing is left out.
-func fixed(lines []string) part { return part{lines: lines, head: len(lines)} }
+func fixed(lines []string) section { return section{lines: lines, head: len(lines)} }
 
-func table(rows int, rest string, show func(*output.Printer)) part {
+func table(rows int, rest string, show func(*output.Printer)) section {
 	if rows == 0 {
-		return part{}
+		return section{}
 	}
-	return part{lines: rendered(show), head: 1, least: 1, rest: rest}
+	return section{lines: renderLines(show), head: 1, minLines: 1, moreCommand: rest}
 }
 
 // healthLines are what cannot be left out: how the system is, why, what to do, and where it is.
 func healthLines(s api.Status, width int) []string {
 	out := []string{fmt.Sprintf("weir %s (%s): %s", s.Node, s.Role.Words(), s.Health.State)}
 	if s.Health.Reason != "" {
-		out = append(out, wrapped("  "+s.Health.Reason, width, 2)...)
+		out = append(out, wrap("  "+s.Health.Reason, width, 2)...)
 	}
 	if s.Health.Action != "" {
-		out = append(out, wrapped("  do: "+s.Health.Action, width, 2)...)
+		out = append(out, wrap("  do: "+s.Health.Action, width, 2)...)
 	}
 	var where []string
 	for _, l := range render.Addresses(s.Addresses) {
 		where = append(where, l.Label+" "+l.Value)
 	}
-	return append(out, wrapped("  "+strings.Join(where, ", "), width, 2)...)
+	return append(out, wrap("  "+strings.Join(where, ", "), width, 2)...)
 }
 
-// groupPart shows one group as it is, of several one line each, those with a problem first.
-func groupPart(s api.Status) part {
+// groupSection shows one group as it is, of several one line each, those with a problem first.
+func groupSection(s api.Status) section {
 	all := s.Groups
 	if len(all) == 1 {
-		lines := rendered(func(p *output.Printer) { render.GroupStatus(p, all[0]) })
+		lines := renderLines(func(p *output.Printer) { render.GroupStatus(p, all[0]) })
 		problem := func(l string) bool {
 			return strings.HasPrefix(l, "  error:") || strings.HasPrefix(l, "  lags") || strings.HasPrefix(l, "  do:")
 		}
-		return part{lines: append(lines[:1:1], sortedBy(lines[1:], problem)...), head: 1, least: 1, rest: "weir group show"}
+		return section{lines: append(lines[:1:1], sortedBy(lines[1:], problem)...), head: 1, minLines: 1, moreCommand: "weir group show"}
 	}
 	if len(all) == 0 {
-		return part{}
+		return section{}
 	}
-	return part{lines: rendered(func(p *output.Printer) { render.GroupTable(p, s.Glances()) }), head: 2, least: 1, rest: "weir group list", favour: 3}
+	return section{lines: renderLines(func(p *output.Printer) { render.GroupTable(p, s.Glances()) }), head: 2, minLines: 1, moreCommand: "weir group list", weight: 3}
 }
 
 // listDisks shows one line per disk, those with a problem first.
@@ -192,8 +192,8 @@ func sortedBy[T any](list []T, first func(T) bool) []T {
 	return out
 }
 
-// whatNext says what the system needs from a person, the most urgent first.
-func whatNext(s api.Status) string {
+// nextAction says what the system needs from a person, the most urgent first.
+func nextAction(s api.Status) string {
 	for _, g := range s.Groups {
 		if len(g.Choices) > 0 && !g.Moved && g.Elsewhere == nil {
 			return "decide about group " + g.Name + ": weir group show" + api.GroupArgument(g.Name)
@@ -221,8 +221,8 @@ func whatNext(s api.Status) string {
 	return "nothing needs you; weir status --watch follows it"
 }
 
-// wrapped breaks text between words into lines of so many columns; it is cut off after the last line.
-func wrapped(text string, width, lines int) []string {
+// wrap breaks text between words into lines of so many columns; it is cut off after the last line.
+func wrap(text string, width, lines int) []string {
 	indent := text[:len(text)-len(strings.TrimLeft(text, " "))]
 	out := []string{indent}
 	empty := true
@@ -247,8 +247,8 @@ func wrapped(text string, width, lines int) []string {
 	return out
 }
 
-// rendered returns the lines that show writes, columns aligned.
-func rendered(show func(*output.Printer)) []string {
+// renderLines returns the lines that show writes, columns aligned.
+func renderLines(show func(*output.Printer)) []string {
 	var b bytes.Buffer
 	_ = output.Text(&b, show) // writing to memory cannot fail
 	text := strings.Trim(b.String(), "\n")

@@ -178,16 +178,16 @@ func nonEmpty(list []string) []string {
 func showAccess(p *output.Printer, a api.Access) {
 	entries := func(kind string, list []api.AccessEntry) {
 		for _, e := range list {
-			p.Row(kind, e.Name, rights(e.ReadOnly || a.ReadOnly))
+			p.Row(kind, e.Name, permissionText(e.ReadOnly || a.ReadOnly))
 		}
 	}
 	if len(a.Hosts)+len(a.Initiators)+len(a.Users)+len(a.TLS) == 0 {
-		p.Row("everybody", "-", rights(a.ReadOnly))
+		p.Row("everybody", "-", permissionText(a.ReadOnly))
 	}
 	entries("host", a.Hosts)
 	entries("initiator", a.Initiators)
 	for _, u := range a.Users {
-		p.Row("user", u.Name, rights(u.ReadOnly || a.ReadOnly))
+		p.Row("user", u.Name, permissionText(u.ReadOnly || a.ReadOnly))
 	}
 	entries("tls", a.TLS)
 	if a.Mutual != nil {
@@ -200,7 +200,7 @@ func showAccess(p *output.Printer, a api.Access) {
 	}
 }
 
-func rights(readOnly bool) string {
+func permissionText(readOnly bool) string {
 	if readOnly {
 		return "reads"
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// importing is what a new volume is filled from.
-type importing struct {
+// importFlags is what a new volume is filled from.
+type importFlags struct {
 	format     string
 	blockSize  int
 	background bool
@@ -28,7 +28,7 @@ type importing struct {
 	trim       bool
 }
 
-func (i *importing) flags(c *cobra.Command) {
+func (i *importFlags) flags(c *cobra.Command) {
 	c.Flags().String("group", "", "`GROUP` of the volume, which can also be written GROUP/NAME (default: main)")
 	c.Flags().StringVar(&i.format, "format", "", "of the image, as QEMU calls it: qcow2, vmdk, vdi, vhdx, vpc and others; raw takes the file as it is (default: found out)")
 	c.Flags().BoolVar(&i.others, "with-backing", false, "read the files too that the image names, such as a backing file: only of images that you trust")
@@ -37,7 +37,7 @@ func (i *importing) flags(c *cobra.Command) {
 }
 
 func importCommand(r *cli.Remote) *cobra.Command {
-	i := &importing{}
+	i := &importFlags{}
 	c := &cobra.Command{
 		Use: "import NAME SOURCE", Short: "Make a volume by copying what an NBD server exports, or an image", Args: cobra.ExactArgs(2),
 		Long: "SOURCE is an NBD URI (nbd://HOST/EXPORT, nbds://…, nbd+unix:///EXPORT?socket=PATH), or an image, packed or not, or block device of the\n" +
@@ -51,14 +51,14 @@ func importCommand(r *cli.Remote) *cobra.Command {
 }
 
 // run begins the job, and waits for its end.
-func (i *importing) run(c *cobra.Command, r *cli.Remote, name, source string) error {
+func (i *importFlags) run(c *cobra.Command, r *cli.Remote, name, source string) error {
 	if !strings.Contains(source, "://") {
 		var err error
 		if source, err = filepath.Abs(source); err != nil {
 			return err
 		}
 	}
-	group, name, err := newVolume(c, name)
+	group, name, err := parseNewVolume(c, name)
 	if err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func showTrims(p *output.Printer, trims []api.Trim, untrimmed []api.Untrimmed) {
 	}
 }
 
-func (i *importing) wait(c *cobra.Command, r *cli.Remote, d *client.Client, j *api.Job) error {
+func (i *importFlags) wait(c *cobra.Command, r *cli.Remote, d *client.Client, j *api.Job) error {
 	b := output.NewBar(c.ErrOrStderr(), r.JSON)
 	defer b.Close()
 	id := j.ID

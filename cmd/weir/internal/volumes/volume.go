@@ -26,11 +26,11 @@ func Command() *cobra.Command {
 	r.AddFlags(c)
 	blockSize := 0
 	var image, from string
-	source := &importing{}
+	source := &importFlags{}
 	zeroed := cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Volume, error) {
 		in, err := volumeCreate(args, image, blockSize)
 		if err == nil {
-			in.Group, in.Name, err = newVolume(c, in.Name)
+			in.Group, in.Name, err = parseNewVolume(c, in.Name)
 		}
 		if err != nil {
 			return api.Volume{}, err
@@ -125,8 +125,8 @@ func volumeCreate(args []string, image string, blockSize int) (api.VolumeCreate,
 	return in, err
 }
 
-// newVolume reads the name of a volume that is to be made, with its group: GROUP/NAME, or --group. "" is main.
-func newVolume(c *cobra.Command, arg string) (group, name string, err error) {
+// parseNewVolume reads the name of a volume that is to be made, with its group: GROUP/NAME, or --group. "" is main.
+func parseNewVolume(c *cobra.Command, arg string) (group, name string, err error) {
 	var given []string
 	if group, name = lookup.SplitVolume(arg); name != arg {
 		given = []string{group}
