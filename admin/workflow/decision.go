@@ -59,7 +59,8 @@ func (d *Decision) Wait(ctx context.Context, report func(Stage)) (api.Group, err
 	return awaitDecision(ctx, d.gateway, d.before, d.accepted, report)
 }
 
-// namesake returns the NAME of GATEWAY/NAME if a restore from there can go into the group of that name without replacing other servers.
+// RestoreTarget returns the default local group for a restore from GATEWAY/NAME, which is NAME. It returns "" if a local group of
+// that name holds the volumes of other machines, because the restore would replace them.
 func RestoreTarget(st api.Status, from string) string {
 	_, name, _ := strings.Cut(from, "/")
 	if g, err := st.Group(name); err == nil && len(g.Volumes) > 0 && from != st.Node+"/"+name && (g.Elsewhere == nil || g.Elsewhere.From != from) {
@@ -68,13 +69,14 @@ func RestoreTarget(st api.Status, from string) string {
 	return name
 }
 
-// opening is a group from one start or decision to the next.
+// incarnation identifies the period for which a group is open. A restart or a decision begins a new one.
 type incarnation struct {
-	group string // its name: a restore changes its UUID
+	group string // the name, because a restore changes the UUID
 	at    time.Time
 }
 
-// openingOf takes the daemon's start where that tells no other: the released one starts anew as a whole.
+// incarnationOf returns the current incarnation of g. An older daemon does not report when it opened a group and restarts as a whole
+// for a decision, so its start time is used.
 func incarnationOf(st api.Status, g api.Group) incarnation {
 	if g.Opened.IsZero() {
 		return incarnation{g.Name, st.Started}
@@ -82,7 +84,7 @@ func incarnationOf(st api.Status, g api.Group) incarnation {
 	return incarnation{g.Name, g.Opened}
 }
 
-// lasts reports whether st still shows this opening.
+// isCurrent reports whether st still shows this incarnation.
 func (o incarnation) isCurrent(st api.Status) bool {
 	g, err := st.Group(o.group)
 	return err == nil && incarnationOf(st, g).at.Equal(o.at)
@@ -90,14 +92,14 @@ func (o incarnation) isCurrent(st api.Status) bool {
 
 const decisionPoll = 200 * time.Millisecond
 
-// stage is what is being done for a decision.
+// Stage is a progress report of a workflow. It has a text, a measure of progress, or both.
 type Stage struct {
-	Text     string // "": nothing any more
+	Text     string // a sentence for the operator
 	Progress *api.Progress
 }
 
-// carriedOut returns the group when it was opened anew and follows the cluster, or why it does not. say is told
-// of each new stage, and how far it is.
+// awaitDecision polls until the group has been reopened and replicates, or has failed to. It calls report for each new stage and for
+// each progress update.
 func awaitDecision(ctx context.Context, d Observer, before incarnation, decision api.GroupDecision, report func(Stage)) (api.Group, error) {
 	tick := time.NewTicker(decisionPoll)
 	defer tick.Stop()
@@ -119,12 +121,12 @@ func awaitDecision(ctx context.Context, d Observer, before incarnation, decision
 	}
 }
 
-// notRestored is why a restore has failed, by the event of the opening that began at started.
+// restoreError returns the reason for a failed restore. It looks for the failure event of the incarnation that began at started.
 func restoreError(ctx context.Context, d Observer, group string, started time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	why := api.Advise(fmt.Errorf("%w: group %s was not restored", api.ErrConflict, group), "weir events says why")
-	_ = d.Events(ctx, func(e api.Event) { // it ends with ctx
+	_ = d.Events(ctx, func(e api.Event) { // returns when ctx ends
 		if e.Kind == "group.restore_failed" && cmp.Or(e.Group, group) == group && !e.Time.Before(started) {
 			why = fmt.Errorf("%w: %s", api.ErrConflict, e.Text)
 			cancel()
@@ -133,7 +135,7 @@ func restoreError(ctx context.Context, d Observer, group string, started time.Ti
 	return why
 }
 
-// outcome looks once; what is still being done is a stage with a text.
+// pollDecision checks the group once. The stage has no text when the decision is complete.
 func pollDecision(ctx context.Context, d Observer, before incarnation, decision api.GroupDecision) (g api.Group, now Stage, err error) {
 	st, err := d.Status(ctx)
 	switch {

@@ -14,7 +14,8 @@ type DiskManager interface {
 	ForceDetachDisk(ctx context.Context, id string) error
 }
 
-// conflicts lists the disks in conflict; with an ID that one, and api.ErrConflict if it is in none.
+// DiskConflicts lists the standby disks that another writer has changed. With an ID it returns only that disk, or api.ErrConflict if
+// the disk has no conflict.
 func DiskConflicts(ctx context.Context, d DiskManager, id string) ([]api.Disk, error) {
 	all, err := d.Disks(ctx)
 	if err != nil {
@@ -36,13 +37,13 @@ func DiskConflicts(ctx context.Context, d DiskManager, id string) ([]api.Disk, e
 	return out, nil
 }
 
-// verified is what verify has found and, with --repair, done.
+// Verification is the result of a verification, with the repairs that followed it.
 type Verification struct {
 	api.VerifyResult
 	Repairs []api.DiskRepair `json:"repairs,omitempty"`
 }
 
-// repair repairs the disks that differ. Equal says then how it is afterwards.
+// Repair repairs the disks that differ, and updates Equal to the state after the repairs.
 func (v *Verification) Repair(ctx context.Context, d DiskManager, report func(api.Progress)) error {
 	equal := true
 	for _, x := range v.Volumes {
@@ -63,7 +64,7 @@ func (v *Verification) Repair(ctx context.Context, d DiskManager, report func(ap
 	return nil
 }
 
-// repaired reports whether the disk is equal to its point now.
+// repaired reports whether the disk now matches its recovery point.
 func repaired(r api.DiskRepair) bool {
 	if r.After != nil {
 		return r.After.Equal

@@ -78,7 +78,8 @@ func StartFailback(ctx context.Context, gateway Returner, group string, opt Fail
 // State returns the state that the gateway reported last.
 func (fb *Failback) State() api.Failback { return fb.state }
 
-// wait returns when the group is back and follows.
+// Wait requests the handover if there is a source, and returns when the group is back and replicates. Each call of report has either
+// a text or a measure of progress.
 func (fb *Failback) Wait(ctx context.Context, report func(Stage)) (FailbackResult, error) {
 	tick := time.NewTicker(decisionPoll)
 	defer tick.Stop()
@@ -105,7 +106,7 @@ func (fb *Failback) Wait(ctx context.Context, report func(Stage)) (FailbackResul
 	return out, err
 }
 
-// look does what is to be done now; gone: the group is being opened anew, or was.
+// poll checks the failback once and takes the next step. reopened is true once the gateway has begun to reopen the group.
 func (fb *Failback) poll(ctx context.Context) (reopened bool, err error) {
 	f, err := fb.gateway.Failback(ctx, fb.group)
 	switch {
@@ -135,7 +136,7 @@ func (fb *Failback) poll(ctx context.Context) (reopened bool, err error) {
 	return false, nil
 }
 
-// following has the group handed over, or says how.
+// handleFollowing acts once the gateway has caught up: it requests the handover, or tells the operator how to do that.
 func (fb *Failback) handleFollowing(ctx context.Context, f api.Failback) error {
 	switch {
 	case f.Error != "":
@@ -152,7 +153,7 @@ func (fb *Failback) handleFollowing(ctx context.Context, f api.Failback) error {
 		if err := handOver(ctx, fb.source, f.Group); err != nil {
 			return fmt.Errorf("handing over at gateway %s: %w", f.Holder, err)
 		}
-		_, _ = fb.gateway.StartFailback(ctx, fb.group, api.FailbackStart{}) // look at once; it looks by itself too
+		_, _ = fb.gateway.StartFailback(ctx, fb.group, api.FailbackStart{}) // makes the gateway check now, not at its next poll
 	}
 	return nil
 }
@@ -164,8 +165,8 @@ func (fb *Failback) reportText(text string) {
 	}
 }
 
-// hasGroup returns an error unless a gateway has the group that comes back: each has a group of the same name, and another one's
-// would be taken from its hosts.
+// checkSource returns an error unless source serves the group that is failing back. It compares UUIDs, because gateways often have
+// groups of the same name, and handing over the wrong one would take it from its hosts.
 func checkSource(ctx context.Context, source Source, f api.Failback) error {
 	st, err := source.Status(ctx)
 	if err != nil {
@@ -180,7 +181,8 @@ func checkSource(ctx context.Context, source Source, f api.Failback) error {
 		"name the gateway that goes on with it, %s; the failback has begun, and goes on", f.Holder)
 }
 
-// handOver cuts the group with this UUID over to nobody in particular; a handover that was begun is finished.
+// handOver cuts over the group with this UUID without a destination, so that another gateway can take it. It resumes a handover that
+// has already begun.
 func handOver(ctx context.Context, source Source, group string) error {
 	m, err := source.Migration(ctx, group)
 	switch {

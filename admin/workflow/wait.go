@@ -16,10 +16,11 @@ type VolumeWaiter interface {
 	Wait(ctx context.Context, volume string, limit time.Duration, report func(api.Progress)) (api.WaitResult, error)
 }
 
-// waitsAtOnce bounds the calls of one weir wait, below what the daemon takes from one caller.
+// concurrentWaitsMax keeps the calls of WaitForVolumes below the daemon's limit for one caller.
 const concurrentWaitsMax = 16
 
-// waitForOne waits for a volume. A wait that ends on this side gets no reason from the daemon, so its error tells what that reported last.
+// WaitForVolume waits until the writes to a volume so far are committed and on its standby disks. A limit of 0 means none. If ctx
+// ends first, the daemon gives no reason, so the error includes the last progress message.
 func WaitForVolume(ctx context.Context, d VolumeWaiter, volume string, limit time.Duration, report func(api.Progress)) (api.WaitResult, error) {
 	var last string
 	w, err := d.Wait(ctx, volume, limit, func(p api.Progress) {
@@ -32,7 +33,8 @@ func WaitForVolume(ctx context.Context, d VolumeWaiter, volume string, limit tim
 	return w, err
 }
 
-// waitForAll waits for volumes side by side, within one limit for all; its error names those that are not through.
+// WaitForVolumes waits for several volumes concurrently, with one time limit for all. The error names the volumes that did not
+// finish. report may be called from several goroutines.
 func WaitForVolumes(ctx context.Context, d VolumeWaiter, volumes []string, limit time.Duration, report func(api.Progress)) ([]api.WaitResult, error) {
 	if limit > 0 {
 		var cancel context.CancelFunc
@@ -70,10 +72,10 @@ type MigrationReader interface {
 	Migration(ctx context.Context, group string) (api.Migration, error)
 }
 
-// syncPoll is the time between two looks at a first sync.
+// syncPoll is the polling interval of WaitForFirstSync.
 const syncPoll = time.Second
 
-// untilFollowing returns the migration when its first sync is over, or when it has ended.
+// WaitForFirstSync returns the migration once its first sync is complete or the migration has ended.
 func WaitForFirstSync(ctx context.Context, d MigrationReader, m api.Migration, report func(api.Progress)) (api.Migration, error) {
 	for m.Sync != nil {
 		for _, x := range m.Sync.Parts {
@@ -99,10 +101,10 @@ type PlacementReader interface {
 	Placement(ctx context.Context) (api.Placement, error)
 }
 
-// placementPoll is how long replace waits between two looks.
+// placementPoll is the polling interval of WaitForPlacement.
 const placementPoll = 500 * time.Millisecond
 
-// awaitPlacement returns when no group moves any more.
+// WaitForPlacement returns once no group is moving between nodes.
 func WaitForPlacement(ctx context.Context, d PlacementReader, report func(api.Progress)) (api.Placement, error) {
 	most := 0
 	for {

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/shell"
 )
 
-// instructions say how other machines attach a volume.
+// Instructions describe how hosts attach a volume.
 type Instructions struct {
 	Volume string   `json:"volume"`
 	NBD    string   `json:"nbd,omitempty"`
@@ -18,7 +18,7 @@ type Instructions struct {
 	Steps  []Recipe `json:"steps"`
 }
 
-// recipe is what to do on one kind of machine.
+// Recipe is the steps for one kind of host.
 type Recipe struct {
 	On    string   `json:"on"`
 	Lines []string `json:"lines"`
@@ -64,25 +64,25 @@ func withExport(uri, export string) string {
 	return u.String()
 }
 
-// way is what the recipes need to know beside the address.
+// attachment holds the details that the recipes need besides the address.
 type attachment struct {
 	export    string // VOLUME or VOLUME@POINT
-	isPoint   bool   // the latter
+	isPoint   bool   // the export is a recovery point
 	blockSize int
-	user      string // CHAP name that is let in; "": nobody is asked
-	gateway   string // CHAP name of the gateway; "": it proves nothing
+	user      string // the initiator's CHAP name; empty if CHAP is off
+	gateway   string // the gateway's CHAP name; empty if CHAP is not mutual
 }
 
-// pkiFolder is where libnbd looks for certificates; QEMU is told to.
+// pkiDir is where libnbd looks for certificates. The generated options make QEMU use it too.
 const pkiDir = "$HOME/.pki/libnbd"
 
-// What QEMU needs for an NBD server with TLS: once, and among the options of each disk.
+// The QEMU options for an NBD server with TLS: tlsObject is given once, and tlsOption for each disk.
 const (
 	tlsObject = `-object tls-creds-x509,id=weir-tls,endpoint=client,dir="` + pkiDir + `"`
 	tlsOption = ",tls-creds=weir-tls"
 )
 
-// overNBD are the recipes for the NBD server.
+// nbdRecipes returns the recipes for attaching over NBD.
 func (a *attachment) nbdRecipes(uri string) []Recipe {
 	u, err := url.Parse(uri)
 	if err != nil {
@@ -101,7 +101,7 @@ func (a *attachment) nbdRecipes(uri string) []Recipe {
 		[]string{"weir volume attach " + shell.Word(a.export) + " --device auto --stay --nbd " + shell.Word(frontend)}})
 }
 
-// qemu gives the options of QEMU. Requests wait for a gateway that is restarted.
+// qemu returns the QEMU options. With them, requests wait while the gateway restarts.
 func (a *attachment) qemu(uri string, tls bool) Recipe {
 	r, object, creds := Recipe{On: "QEMU, as options of its command line"}, "", ""
 	if tls {
@@ -117,7 +117,7 @@ func (a *attachment) qemu(uri string, tls bool) Recipe {
 	return r
 }
 
-// libvirt gives the disk as it stands in a domain.
+// libvirt returns the disk element for a libvirt domain.
 func (a *attachment) libvirt(uri string, tls bool) Recipe {
 	d := newDiskXML(uri, 1)
 	on := "libvirt, among the devices of a domain (virsh edit, or virsh attach-device with a file); where libvirt has no <reconnect> for NBD, as 9.0," +
@@ -142,7 +142,7 @@ func (a *attachment) libvirt(uri string, tls bool) Recipe {
 	return Recipe{on, strings.Split(string(b), "\n")}
 }
 
-// overISCSI are the recipes for the iSCSI target.
+// iscsiRecipes returns the recipes for attaching over iSCSI.
 func (a *attachment) iscsiRecipes(uri string) []Recipe {
 	u, err := url.Parse(uri)
 	if err != nil {
@@ -152,7 +152,7 @@ func (a *attachment) iscsiRecipes(uri string) []Recipe {
 	return []Recipe{a.openISCSI(iqn, u), a.windows(iqn, u), a.esxi(iqn, u)}
 }
 
-// secrets says where the recipes take CHAP secrets from.
+// secretsNote names the files from which the recipes read the CHAP secrets.
 func (a *attachment) secretsNote() string {
 	switch {
 	case a.user == "":
@@ -187,7 +187,7 @@ func (a *attachment) openISCSI(iqn string, u *url.URL) Recipe {
 	return r
 }
 
-// fileContent is a shell's word for a secret.
+// secretFromFile returns a shell word that expands to the user's secret.
 func secretFromFile(user string) string { return `"$(cat ` + shell.Word(user+".secret") + `)"` }
 
 func (a *attachment) windows(iqn string, u *url.URL) Recipe {
@@ -228,5 +228,5 @@ func (a *attachment) esxi(iqn string, u *url.URL) Recipe {
 	return r
 }
 
-// powerShell is a word of PowerShell.
+// quotePowerShell quotes s as a PowerShell string.
 func quotePowerShell(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }

@@ -55,7 +55,7 @@ func (m *Machine) check(disks []string) error {
 	return nil
 }
 
-// placesOf are the disks of a migration, as paths or NBD URIs.
+// Disks returns the destination disks of a migration, as paths or NBD URIs.
 func Disks(m api.Migration) []string {
 	var out []string
 	for _, d := range m.Disks {
@@ -102,12 +102,12 @@ func (m *Machine) commandLine(places []string) string {
 	return strings.Join(append(parts, "-nic user,model=virtio-net-pci"), " \\\n  ")
 }
 
-// overlayOf is the qcow2 file over the disk with that number.
+// overlayPath returns the path of the qcow2 overlay for the disk with the given index.
 func (m *Machine) overlayPath(number int) string {
 	return filepath.Join(m.OverlayDir, fmt.Sprintf("%s-%d.qcow2", strings.ReplaceAll(m.Name, "/", "_"), number))
 }
 
-// makeOverlays are the commands that make the qcow2 files; none without an overlay.
+// OverlayCommands returns the shell commands that create the qcow2 overlays, or nil if the machine has none.
 func (m *Machine) OverlayCommands(places []string) (out []string) {
 	if m.OverlayDir == "" {
 		return nil
@@ -118,14 +118,15 @@ func (m *Machine) OverlayCommands(places []string) (out []string) {
 	return out
 }
 
-// doubled is a value of a QEMU option: a comma ends it unless there are two.
+// escapeCommas doubles the commas in the value of a QEMU option, because a single comma ends the value.
 func escapeCommas(s string) string { return strings.ReplaceAll(s, ",", ",,") }
 
 func isURI(place string) bool { return !filepath.IsAbs(place) && strings.Contains(place, "://") }
 
 func usesTLS(place string) bool { return isURI(place) && strings.HasPrefix(place, "nbds") }
 
-// nameOption is the value of QEMU's -name, which reads what stands before a first = or comma as a key.
+// nameOption returns the value for QEMU's -name. QEMU takes the text before the first = or comma as a key, so such names need
+// guest=.
 func nameOption(name string) string {
 	if strings.ContainsAny(name, "=,") {
 		return "guest=" + escapeCommas(name)
@@ -133,7 +134,7 @@ func nameOption(name string) string {
 	return name
 }
 
-// reconnectSeconds is how long QEMU keeps requests when a server is gone; without it, each is an error of the disk at once.
+// reconnectSeconds is how long QEMU holds requests while the server is unreachable. Without it, they fail at once as disk errors.
 const reconnectSeconds = 300
 
 // nbdOptions are the options of QEMU's NBD driver for a URI (nbd-uri specification: nbd, nbds, nbd+unix).

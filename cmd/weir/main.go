@@ -37,7 +37,7 @@ func main() {
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// run executes one command line. The first SIGINT or SIGTERM ends the command's context, the second the process.
+// run executes one command line. The first SIGINT or SIGTERM cancels the command's context, and the second ends the process.
 func run(args []string, out, errOut io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
@@ -49,7 +49,7 @@ func run(args []string, out, errOut io.Writer) int {
 	root.SetArgs(args)
 	c, err := root.ExecuteContextC(ctx)
 	if asJSON := c.Flags().Lookup("json"); err != nil && asJSON != nil && asJSON.Value.String() == "true" {
-		_ = json.NewEncoder(errOut).Encode(problemOf(err)) // there is nowhere to tell that it can not be told
+		_ = json.NewEncoder(errOut).Encode(problemOf(err)) // there is nowhere left to report a write error
 	} else if err != nil {
 		fmt.Fprintln(errOut, "weir:", output.Escape(err.Error(), "\t\n"))
 		if p, ok := advice(err); ok {
@@ -59,7 +59,7 @@ func run(args []string, out, errOut io.Writer) int {
 	return exit.Code(err)
 }
 
-// problemOf describes err for programs, as the API does.
+// problemOf converts err to the problem format of the API, for --json.
 func problemOf(err error) *api.Problem {
 	p := *api.ProblemOf(err)
 	if errors.Is(err, exit.ErrUsage) {
@@ -69,7 +69,7 @@ func problemOf(err error) *api.Problem {
 	return &p
 }
 
-// advice returns what the error says that a person can do, unless its text says so already.
+// advice returns the action that err suggests. An api.Problem already includes the action in its text.
 func advice(err error) (string, bool) {
 	var p *api.Problem
 	if errors.As(err, &p) {
@@ -118,9 +118,9 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 	return root
 }
 
-// writesDataDir reports whether the arguments start a daemon, or a command that works in the folder of a stopped node.
+// writesDataDir reports whether the arguments start a daemon, or a command that works in the data directory of a stopped node.
 func writesDataDir(args []string) bool {
-	c, _, _ := newRoot(io.Discard, io.Discard).Find(args) // what is wrong with them is told when they are run
+	c, _, _ := newRoot(io.Discard, io.Discard).Find(args) // run reports invalid arguments
 	for c.HasParent() && c.Parent().HasParent() {
 		c = c.Parent()
 	}

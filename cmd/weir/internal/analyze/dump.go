@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
+// DumpCommand returns weir dump.
 func DumpCommand() *cobra.Command {
 	c := &cobra.Command{Use: "dump", Short: "Print what is in a file: log, pack, epoch"}
 	for _, k := range lab.DumpKinds {
@@ -26,7 +27,8 @@ func DumpCommand() *cobra.Command {
 	return c
 }
 
-// dumpEpoch asks a daemon: what an epoch did is known where its point is kept.
+// dumpEpoch returns weir dump epoch. Unlike the other dumps it asks a daemon, because an epoch's changes are stored with its
+// recovery point.
 func dumpEpoch() *cobra.Command {
 	r := &cli.Remote{}
 	return cli.WithRemoteFlags(r, &cobra.Command{

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
+// ExplainCommand returns weir explain.
 func ExplainCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var part, file string
@@ -59,7 +60,7 @@ func explainRange(r *cli.Remote, part, file *string) func(*cobra.Command, []stri
 	}, showExplanation)
 }
 
-// parseRange reads OFF+LEN; nothing is everything.
+// parseRange parses OFF+LEN. An empty string means the whole volume.
 func parseRange(s string) (off, n int64, err error) {
 	if s == "" {
 		return 0, 0, nil
@@ -140,7 +141,7 @@ func showChanges(p *output.Printer, c *api.ExplainChanges) {
 	}
 }
 
-// explainFile explains the part of a volume that a file lies in, and keeps of it what is the file's.
+// explainFile explains the range of a volume that a file spans, and removes the parts that belong to other files.
 func explainFile(ctx context.Context, d *client.Client, volume, path string) (api.Explanation, error) {
 	f, err := d.FilePlace(ctx, volume, path)
 	if err != nil {
@@ -158,7 +159,7 @@ func explainFile(ctx context.Context, d *client.Client, volume, path string) (ap
 	e.Parts = slices.DeleteFunc(e.Parts, func(p api.ExplainPart) bool { return p.Inode != f.Inode })
 	if e.Changes != nil {
 		e.Changes.Chunks = slices.DeleteFunc(e.Changes.Chunks, func(c api.ExplainChunk) bool { return !overlapsFile(f, c.Offset, c.Length) })
-		e.Changes.Totals = nil // they count the other files between the pieces
+		e.Changes.Totals = nil // the totals include the other files between the extents
 	}
 	return e, nil
 }
@@ -168,7 +169,7 @@ func overlapsFile(f api.FilePlace, off, n int64) bool {
 	return slices.ContainsFunc(f.Runs, func(r api.FileRun) bool { return off < r.Range.Off+r.Range.Len && r.Range.Off < off+n })
 }
 
-// explainTop runs explain with --top: which files of a volume cost the most bytes on the wire.
+// explainTop runs explain with --top, which lists the files that cause the most replication traffic.
 func explainTop(r *cli.Remote, limit *int) func(*cobra.Command, []string) error {
 	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.TopFiles, error) {
 		switch {
@@ -202,7 +203,7 @@ func showTopFiles(p *output.Printer, t api.TopFiles) {
 	}
 }
 
-// classMix tells changed bytes by class in short.
+// classMix formats changed bytes by class on one line.
 func classMix(list []api.ClassBytes) string {
 	var out []string
 	for _, c := range list {

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
+// PlanCommand returns weir plan.
 func PlanCommand() *cobra.Command {
 	var file string
 	var links []string

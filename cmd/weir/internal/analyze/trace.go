@@ -19,6 +19,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
+// TraceCommand returns weir trace.
 func TraceCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var limit time.Duration
@@ -46,7 +47,7 @@ func TraceCommand() *cobra.Command {
 	return c
 }
 
-// showDecisions prints what packaging decided; nothing where there is nothing to say.
+// showDecisions prints the encoding decisions, if there are any.
 func showDecisions(p *output.Printer, list []api.Decision) {
 	if len(list) == 0 {
 		return
@@ -60,7 +61,7 @@ func showDecisions(p *output.Printer, list []api.Decision) {
 	}
 }
 
-// replayCommand prices a trace.
+// replayCommand returns weir trace replay, which computes the cost of a recorded trace.
 func replayCommand() *cobra.Command {
 	var asJSON bool
 	var model string
@@ -102,7 +103,7 @@ func showPrices(p *output.Printer, head string, rows []lab.Price) {
 	}
 }
 
-// BenchCommand prices what is at hand.
+// BenchCommand returns weir bench.
 func BenchCommand() *cobra.Command {
 	var asJSON bool
 	var images, model string
@@ -135,6 +136,7 @@ func BenchCommand() *cobra.Command {
 	return c
 }
 
+// TrainCommand returns weir train.
 func TrainCommand() *cobra.Command {
 	o := lab.TrainOptions{}
 	var asJSON bool

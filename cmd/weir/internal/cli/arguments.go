@@ -8,6 +8,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
+// ParseSize parses a size such as 10G. An invalid size is a usage error.
 func ParseSize(s string) (int64, error) {
 	n, err := config.ParseSize(s)
 	if err != nil {
@@ -16,6 +17,7 @@ func ParseSize(s string) (int64, error) {
 	return int64(n), nil
 }
 
+// ParsePlaces parses a list of VOLUME=PATH into a map.
 func ParsePlaces(list []string) (map[string]string, error) {
 	out := make(map[string]string, len(list))
 	for _, s := range list {

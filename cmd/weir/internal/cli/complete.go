@@ -12,31 +12,32 @@ import (
 	"github.com/weirstor/weir/admin/client"
 )
 
-// completionTimeout is how long the shell waits for names of the daemon at most; then it offers none.
+// completionTimeout limits how long completion waits for the daemon. After it, no names are offered.
 const completionTimeout = 1500 * time.Millisecond
 
 // completionBudget is the budget for listing points during completion, in points times volumes.
 const completionBudget = 10_000
 
-// Candidates is what an argument can be; the zero value is one that nobody can guess.
+// Candidates describes the completions for an argument. The zero value offers none.
 type Candidates struct {
-	fixed []string        // always the same: the daemon is not asked
-	files bool            // the shell offers files
-	local func() []string // known without the daemon
+	fixed []string        // a constant list
+	files bool            // let the shell complete file names
+	local func() []string // names that are known without the daemon
 	fetch fetchFunc
 }
 
-// fetchFunc asks the daemon for names, "NAME\tDESCRIPTION" each, and says whether more is typed after them without a space.
+// fetchFunc gets names from the daemon, each as "NAME\tDESCRIPTION". more is true if the shell must not add a space after a name.
 type fetchFunc func(ctx context.Context, d *client.Client, typed string) (names []string, more bool, err error)
 
 func fixedWords(list ...string) Candidates { return Candidates{fixed: list} }
 
+// Completions for arguments that the daemon does not know.
 var (
 	FreeText  Candidates
 	FileNames = Candidates{files: true}
 )
 
-// usageWords says what the capital words of usage lines, and of the help of flags, stand for.
+// usageWords maps the upper-case words in usage lines and flag descriptions to their completions.
 var usageWords = map[string]Candidates{
 	"VOLUME": volumeNames, "VOLUME@POINT": PointNames, "VOLUME@NAME": newPoint, "VOLUME[@POINT]": volumeOrPoint, "VOLUME|VOLUME@POINT": volumeOrPoint,
 	"GROUP": groupNames, "GATEWAY/GROUP": failoverNames, "DISK": diskNames, "CLONE": cloneNames, "PIN": pinNames, "SESSION": sessionNames, "JOB": jobNames,
@@ -46,7 +47,8 @@ var usageWords = map[string]Candidates{
 	"NAME": FreeText, "SIZE": FreeText, "SUBJECT": FreeText, "OF": FreeText, "WEIGHT": FreeText,
 }
 
-// candidatesFor returns what a word of a usage line can be: one of usageWords, or alternatives of which those in small letters are offered.
+// candidatesFor returns the completions for a word of a usage line. The word is either in usageWords or a list of alternatives, of
+// which the lower-case ones are offered.
 func candidatesFor(word string) (o Candidates, known bool) {
 	if o, known = usageWords[word]; known {
 		return o, true
@@ -69,11 +71,11 @@ func argumentsOf(c *cobra.Command) (out []string) {
 	return out
 }
 
-// addCompletions gives a command the completions that its usage line and the help of its flags call for.
+// addCompletions derives a command's completions from its usage line and its flag descriptions.
 func addCompletions(c *cobra.Command) {
 	var offers []Candidates
 	for _, w := range argumentsOf(c) {
-		o, _ := candidatesFor(w) // a test knows that all are known
+		o, _ := candidatesFor(w) // a test checks that every word is known
 		offers = append(offers, o)
 	}
 	if c.ValidArgsFunction == nil && len(offers) > 0 {
@@ -82,14 +84,14 @@ func addCompletions(c *cobra.Command) {
 	flag := func(f *pflag.Flag) {
 		name, _ := pflag.UnquoteUsage(f)
 		if o, known := candidatesFor(name); known {
-			_ = c.RegisterFlagCompletionFunc(f.Name, completeFlag(o)) // one that it inherits has it already
+			_ = c.RegisterFlagCompletionFunc(f.Name, completeFlag(o)) // fails for an inherited flag, which is already registered
 		}
 	}
 	c.Flags().VisitAll(flag)
 	c.PersistentFlags().VisitAll(flag)
 }
 
-// completeFlag is completing for a flag's value.
+// completeFlag is like Complete, for the value of a flag.
 func completeFlag(o Candidates) cobra.CompletionFunc {
 	value := Complete(o)
 	return func(c *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
@@ -97,7 +99,7 @@ func completeFlag(o Candidates) cobra.CompletionFunc {
 	}
 }
 
-// Complete makes cobra's completion function of what each argument can be.
+// Complete returns a cobra completion function, given the candidates for each argument in order.
 func Complete(offers ...Candidates) cobra.CompletionFunc {
 	return func(c *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 		o := offers[min(len(args), len(offers)-1)]
@@ -119,7 +121,7 @@ func Complete(offers ...Candidates) cobra.CompletionFunc {
 	}
 }
 
-// names asks the daemon that the command line names; whatever goes wrong, there is nothing to offer.
+// names fetches the candidates from the daemon that the command line selects. On any error it returns none.
 func (o Candidates) names(c *cobra.Command, typed string) (names []string, more bool) {
 	value := func(flag string) string {
 		if f := c.Flag(flag); f != nil {

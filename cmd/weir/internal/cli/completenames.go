@@ -15,7 +15,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
-// fromList offers the names in a list that the daemon has; "" is left out.
+// fromList offers the names of the items in a list from the daemon. Empty names are skipped.
 func fromList[T any](list func(context.Context, *client.Client) ([]T, error), name func(T) (name, about string)) Candidates {
 	return Candidates{fetch: func(ctx context.Context, d *client.Client, _ string) ([]string, bool, error) {
 		all, err := list(ctx, d)
@@ -40,7 +40,7 @@ func fromMethod[T any](f func(*client.Client, context.Context) ([]T, error)) fun
 	return func(ctx context.Context, d *client.Client) ([]T, error) { return f(d, ctx) }
 }
 
-// The names that a daemon knows.
+// Completions that come from the daemon.
 var (
 	volumeNames = fromList(fromStatus(func(s api.Status) []api.Volume { return s.Volumes }),
 		func(v api.Volume) (string, string) { return v.Name, output.Size(v.Size) })
@@ -79,14 +79,14 @@ func nodesOf(s api.Status) []api.Node {
 	return s.Cluster.Nodes
 }
 
-// Names of points.
+// Completions for recovery points.
 var (
 	newPoint      = Candidates{fetch: fetchVolumePrefixes}
 	PointNames    = Candidates{fetch: fetchPoints}
 	volumeOrPoint = Candidates{fetch: fetchVolumesOrPoints}
 )
 
-// fetchVolumePrefixes offers VOLUME@, after which a new name is typed.
+// fetchVolumePrefixes offers VOLUME@, for the user to complete with a new name.
 func fetchVolumePrefixes(ctx context.Context, d *client.Client, _ string) ([]string, bool, error) {
 	s, err := d.Status(ctx)
 	var out []string
@@ -96,7 +96,7 @@ func fetchVolumePrefixes(ctx context.Context, d *client.Client, _ string) ([]str
 	return out, true, err
 }
 
-// fetchPoints offers VOLUME@, and after the @ the points of the volume, by name, or by end when they have none.
+// fetchPoints offers VOLUME@ and, after the @, the volume's recovery points. A point without a name is offered by its end position.
 func fetchPoints(ctx context.Context, d *client.Client, typed string) ([]string, bool, error) {
 	volume, _, hasPoint := strings.Cut(typed, "@")
 	if !hasPoint {
@@ -118,7 +118,7 @@ func fetchPoints(ctx context.Context, d *client.Client, typed string) ([]string,
 	return out, false, err
 }
 
-// fetchVolumesOrPoints offers volumes, and after an @ points.
+// fetchVolumesOrPoints offers volumes, or recovery points once an @ is typed.
 func fetchVolumesOrPoints(ctx context.Context, d *client.Client, typed string) ([]string, bool, error) {
 	if strings.Contains(typed, "@") {
 		return fetchPoints(ctx, d, typed)

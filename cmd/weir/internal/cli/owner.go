@@ -6,8 +6,8 @@ import (
 	"syscall"
 )
 
-// ActAsOwner has a process of root act as the owner of path, or of the nearest folder above it that exists, until back is called. So
-// the user of a service can read what root makes in its data folder.
+// ActAsOwner makes a root process act as the owner of path, or of its nearest existing parent, until back is called. Files that root
+// creates in a data directory are then readable by the service's user. It does nothing for other users.
 func ActAsOwner(path string) (back func()) {
 	info, err := os.Stat(path)
 	for os.IsNotExist(err) && filepath.Dir(path) != path {
@@ -18,16 +18,16 @@ func ActAsOwner(path string) (back func()) {
 		return func() {}
 	}
 	owner, group := info.Sys().(*syscall.Stat_t), os.Getegid()
-	back = func() { _, _ = syscall.Seteuid(0), syscall.Setegid(group) } // root may always go back
+	back = func() { _, _ = syscall.Seteuid(0), syscall.Setegid(group) } // root can always switch back
 	if syscall.Setegid(int(owner.Gid)) != nil || syscall.Seteuid(int(owner.Uid)) != nil {
 		back()
 	} else if _, err := os.Stat(path); err != nil {
-		back() // the owner does not get there by this path, as with a volume of a container
+		back() // the owner cannot reach this path, as with a container's volume
 	}
 	return back
 }
 
-// ActAsDaemonUser is asOwner for the user under which a daemon has run in a data folder.
+// ActAsDaemonUser is like ActAsOwner, for the user that ran the daemon in a data directory.
 func ActAsDaemonUser(data string) (back func()) {
 	return ActAsOwner(filepath.Join(data, "lock"))
 }

@@ -20,13 +20,13 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// Remote is how a command reaches the daemon and how it prints.
+// Remote holds the flags that select a daemon and the output format.
 type Remote struct {
 	context, admin, data, token, ca, fingerprint string
 	JSON                                         bool
 }
 
-// AddFlags adds the flags that every steering command has.
+// AddFlags adds the connection flags and --json to c and its subcommands.
 func (r *Remote) AddFlags(c *cobra.Command) {
 	p := c.PersistentFlags()
 	p.StringVar(&r.context, "context", "", "the daemon, as a `CONTEXT` among those of weir context (WEIR_CONTEXT)")
@@ -38,7 +38,8 @@ func (r *Remote) AddFlags(c *cobra.Command) {
 	p.BoolVar(&r.JSON, "json", false, "print JSON")
 }
 
-// Connect finds the daemon: by flags, else by the environment, else by the current context, else at the default address.
+// Connect returns a client for the daemon. The flags take precedence, then the environment, the current context and the default
+// address.
 func (r *Remote) Connect() (*client.Client, error) {
 	known, err := r.selectedContext()
 	if err != nil {
@@ -67,8 +68,8 @@ func (r *Remote) Connect() (*client.Client, error) {
 	return client.New(opt)
 }
 
-// readToken returns the token of --token-file, of a context's file, or of the environment; "" when none is given. The
-// token of the environment is not sent to a context that has its own.
+// readToken returns the token from --token-file, the context's token file or the environment, in that order, or "" if there is none.
+// The environment's token is therefore never sent to a context that has its own.
 func (r *Remote) readToken(ofContext string) (string, error) {
 	file := cmp.Or(r.token, ofContext)
 	if file == "" {
@@ -81,7 +82,8 @@ func (r *Remote) readToken(ofContext string) (string, error) {
 	return strings.TrimSpace(string(b)), nil
 }
 
-// Call makes a command's body that calls the daemon and prints what it answers: as JSON, or by show; without show, nothing.
+// Call returns a command body that connects, runs call and prints the result, as JSON or through show. If show is nil, it prints
+// nothing.
 func Call[T any](r *Remote, call func(c *cobra.Command, d *client.Client, args []string) (T, error), show func(p *output.Printer, v T)) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		d, err := r.Connect()
@@ -97,12 +99,12 @@ func Call[T any](r *Remote, call func(c *cobra.Command, d *client.Client, args [
 	}
 }
 
-// Print writes v as JSON when asked to, else what show writes.
+// Print prints v as JSON if --json is set, and otherwise runs show.
 func (r *Remote) Print(c *cobra.Command, v any, show func(*output.Printer)) error {
 	return output.Print(c, r.JSON, v, show)
 }
 
-// Do calls the daemon for something that answers nothing.
+// Do connects to the daemon, runs call and closes the connection.
 func (r *Remote) Do(call func(*client.Client) error) error {
 	d, err := r.Connect()
 	if err != nil {
@@ -112,7 +114,7 @@ func (r *Remote) Do(call func(*client.Client) error) error {
 	return call(d)
 }
 
-// WithRemoteFlags gives c the flags of a command that calls a daemon.
+// WithRemoteFlags calls r.AddFlags and returns c.
 func WithRemoteFlags(r *Remote, c *cobra.Command) *cobra.Command {
 	r.AddFlags(c)
 	return c
@@ -127,8 +129,8 @@ func (r *Remote) Other(daemon string) *Remote {
 	return o
 }
 
-// selectedContext returns the context that the command line or the environment names, else the current one; the zero Context when
-// a daemon is named otherwise, or none at all.
+// selectedContext returns the context named by the command line or the environment, or else the current one. It returns the zero
+// Context if the daemon is selected in another way or not at all.
 func (r *Remote) selectedContext() (contexts.Context, error) {
 	name, current := r.context, false
 	switch {
@@ -147,7 +149,7 @@ func (r *Remote) selectedContext() (contexts.Context, error) {
 	path, err := contexts.Path()
 	if err != nil {
 		if current {
-			return contexts.Context{}, nil // a machine without a folder for it has no file
+			return contexts.Context{}, nil // without a configuration directory there are no contexts
 		}
 		return contexts.Context{}, err
 	}
@@ -162,7 +164,7 @@ func (r *Remote) selectedContext() (contexts.Context, error) {
 	return c, ContextError(err)
 }
 
-// ContextError says how an error of the contexts file ends the command, and what to do.
+// ContextError adds an exit code and advice to an error from the contexts file.
 func ContextError(err error) error {
 	switch {
 	case errors.Is(err, contexts.ErrUnknown):
@@ -175,9 +177,9 @@ func ContextError(err error) error {
 	return err
 }
 
-// FromCall completes a command that makes one call, by the call's declaration: its path parameters are the arguments, a long call shows
-// its progress, and one that reads has --watch. c.Use is only the name. in may be nil, or what the command's flags fill in;
-// show is nil for a call without an answer.
+// FromCall completes c as a command that makes a single API call. The call's path parameters become the arguments, a long call shows
+// progress, and a GET call gets --watch. c.Use must be only the command's name. in is the input that the command's flags fill, or
+// nil. show is nil for a call without a result.
 func FromCall[In, Out any](r *Remote, call calls.Call[In, Out], in *In, show func(*output.Printer, Out), c *cobra.Command) *cobra.Command {
 	params := call.PathParams()
 	ofGroup := slices.Equal(params, []string{"group"})

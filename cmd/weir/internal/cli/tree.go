@@ -34,7 +34,7 @@ func allCommands(c *cobra.Command) []*cobra.Command {
 	return all
 }
 
-// wrapArgErrors makes wrong arguments usage errors.
+// wrapArgErrors turns argument errors and unknown subcommands into usage errors.
 func wrapArgErrors(c *cobra.Command) {
 	if check := c.Args; check != nil {
 		c.Args = func(c *cobra.Command, args []string) error {
@@ -49,7 +49,7 @@ func wrapArgErrors(c *cobra.Command) {
 	}
 }
 
-// unknownCommand is the body of a command that only has commands below it.
+// unknownCommand is the body of a command that only groups subcommands.
 func unknownCommand(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return c.Help()
@@ -62,16 +62,17 @@ func unknownCommand(c *cobra.Command, args []string) error {
 	return api.Advise(err, "see: %s --help", c.CommandPath())
 }
 
-// addGroupFlag lets a command whose group may be left out take it as --group too.
+// addGroupFlag adds --group to a command with an optional GROUP argument.
 func addGroupFlag(c *cobra.Command) {
 	if strings.Contains(c.Use, "[GROUP]") && c.Flag("group") == nil {
 		c.Flags().String("group", "", GroupHelp)
 	}
 }
 
+// GroupHelp describes the flag --group where it replaces an argument.
 const GroupHelp = "the `GROUP`, instead of the argument"
 
-// durationFlag is a flag for a duration that also takes what the configuration file does, such as 7d.
+// durationFlag is a duration flag that also accepts the units of the configuration file, such as 7d.
 type durationFlag struct{ pflag.Value }
 
 func (f durationFlag) Set(s string) error {
@@ -85,7 +86,7 @@ func (f durationFlag) Set(s string) error {
 	return f.Value.Set(d.String())
 }
 
-// wrapDurationFlags makes a durationFlag of each flag for a duration, for every command below c.
+// wrapDurationFlags turns every duration flag at or below c into a durationFlag.
 func wrapDurationFlags(c *cobra.Command) {
 	wrap := func(f *pflag.Flag) {
 		if f.Value.Type() != "duration" {
@@ -93,7 +94,7 @@ func wrapDurationFlags(c *cobra.Command) {
 		}
 		f.Value = durationFlag{f.Value}
 		if f.DefValue == "0s" {
-			f.DefValue = "0" // which the help leaves out for a type that pflag does not know
+			f.DefValue = "0" // for a type that it does not know, pflag hides the default only if it is "0"
 		}
 	}
 	c.Flags().VisitAll(wrap)

@@ -24,10 +24,10 @@ import (
 const (
 	watchDefault     = 2 * time.Second
 	watchFastest     = 100 * time.Millisecond
-	watchCallTimeout = 30 * time.Second // one look may take so long at most
+	watchCallTimeout = 30 * time.Second // limit for one refresh
 )
 
-// addDefaultWatch gives --watch to a command whose name says that it shows how something at a daemon is now.
+// addDefaultWatch adds --watch to the list, show and status commands that call a daemon.
 func addDefaultWatch(c *cobra.Command) {
 	if slices.Contains([]string{"list", "show", "status"}, c.Name()) && c.Flag("admin") != nil && c.Flag("watch") == nil {
 		AddWatch(c)
@@ -43,18 +43,18 @@ func AddWatch(c *cobra.Command) {
 	c.RunE = w.run
 }
 
-// watcher runs a command again and again.
+// watcher runs a command repeatedly.
 type watcher struct {
 	command     func(*cobra.Command, []string) error
 	every       time.Duration
 	out         io.Writer
 	json        bool
-	unreachable bool // the latest look did not reach the daemon
+	unreachable bool // the last refresh did not reach the daemon
 	shown       bool
 }
 
-// run shows what the command shows: once, or with --watch until its context ends. If the first look fails, so does run;
-// later the daemon may be away for a while, as when it is started anew.
+// run runs the command once or, with --watch, until its context ends. An error in the first run is returned. Later runs tolerate an
+// unreachable daemon, which may be restarting.
 func (w *watcher) run(c *cobra.Command, args []string) error {
 	if !c.Flags().Changed("watch") {
 		return w.command(c, args)
@@ -79,7 +79,7 @@ func (w *watcher) run(c *cobra.Command, args []string) error {
 	}
 }
 
-// once looks and shows.
+// once runs the command and shows its output.
 func (w *watcher) once(ctx context.Context, c *cobra.Command, args []string) error {
 	look, cancel := context.WithTimeout(ctx, watchCallTimeout)
 	defer cancel()
@@ -101,7 +101,8 @@ func (w *watcher) once(ctx context.Context, c *cobra.Command, args []string) err
 	return w.show(s)
 }
 
-// showUnreachable says that the daemon does not answer: at the terminal in the place of what it said, elsewhere once.
+// showUnreachable reports that the daemon does not answer. On a terminal the message replaces the output; elsewhere it is printed
+// once.
 func (w *watcher) showUnreachable(c *cobra.Command, s *screen, err error) error {
 	if s.terminal && !w.json {
 		s.Reset()
@@ -115,7 +116,7 @@ func (w *watcher) showUnreachable(c *cobra.Command, s *screen, err error) error 
 	return nil
 }
 
-// show writes what a look has found.
+// show writes the output of one run.
 func (w *watcher) show(s *screen) error {
 	first := !w.shown
 	w.shown = true
@@ -138,7 +139,7 @@ func (w *watcher) show(s *screen) error {
 	return err
 }
 
-// screen is what is to be shown on a terminal, or, when it is not for one, on paper without end.
+// screen buffers the output of one run. Its width and height apply only to a terminal.
 type screen struct {
 	bytes.Buffer
 	width, height int
@@ -168,8 +169,8 @@ const (
 	clearToRight = "\x1b[K"
 )
 
-// draw writes the screen over the one before. It writes over lines instead of clearing all first, so nothing flickers; what
-// does not fit is cut off, so that nothing scrolls.
+// draw replaces the previous screen. It overwrites lines instead of clearing first, to avoid flicker, and truncates the output to
+// avoid scrolling.
 func (s *screen) draw(out *bytes.Buffer, first bool) {
 	if first {
 		out.WriteString(clearScreen)

@@ -14,9 +14,10 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// expiryWarning is how long before its end a certificate is warned about.
+// expiryWarning is how long before a certificate expires that weir cert show advises renewal.
 const expiryWarning = 30 * 24 * time.Hour
 
+// CertCommand returns weir cert.
 func CertCommand() *cobra.Command {
 	c := &cobra.Command{Use: "cert", Short: "Certificates: issue, renew, show"}
 	c.AddCommand(certIssue(), certRenew(), certAuthority(), certShow())

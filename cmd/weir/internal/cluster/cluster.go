@@ -22,6 +22,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
+// Command returns weir cluster.
 func Command() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{Use: "cluster", Short: "The provider cluster: init, join, status, remove"}
@@ -42,7 +43,7 @@ func clusterRemove(r *cli.Remote) *cobra.Command {
 	return c
 }
 
-// issued is what cluster init and cert issue have written.
+// issued is the result of weir cluster init and weir cert issue.
 type issued struct {
 	Cluster    string   `json:"cluster"`
 	Authority  string   `json:"authority"`
@@ -92,7 +93,7 @@ func clusterInit() *cobra.Command {
 	return c
 }
 
-// issueAll makes a folder for each machine in out, beside that of the authority.
+// issueAll issues a certificate for each machine, in a directory of its own next to the authority's.
 func issueAll(c *cobra.Command, a *certs.Authority, out string, nodes, gateways []string, asJSON bool) error {
 	m := issued{Cluster: a.Cluster.String(), Authority: filepath.Join(out, "ca")}
 	names := map[certs.Role][]string{certs.Node: nodes, certs.Gateway: gateways}
@@ -147,7 +148,7 @@ func showCluster(p *output.Printer, c api.Cluster) {
 	}
 }
 
-// bucketCommand shows what a provider does with its bucket.
+// bucketCommand returns weir cluster bucket.
 func bucketCommand(r *cli.Remote) *cobra.Command {
 	return cli.WithRemoteFlags(r, &cobra.Command{Use: "bucket", Short: "Show the bucket of the store packs, and how a provider gets on with it", Args: cobra.NoArgs,
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (*api.Bucket, error) {

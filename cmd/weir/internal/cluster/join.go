@@ -28,7 +28,7 @@ func clusterToken() *cobra.Command {
 			"cluster answers, the fingerprint of its authority and a secret: who has it can enter, once, until it ends.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.JoinToken, error) {
 			t, err := d.CreateJoinToken(c.Context(), api.JoinTokenCreate{Role: role, Name: name, Seconds: int64(life / time.Second)})
-			if err == nil && !r.JSON { // not where the token goes, so that a script can take it
+			if err == nil && !r.JSON { // to standard error, so that a script can capture the token
 				fmt.Fprintf(c.ErrOrStderr(), "on the new %s: weir cluster join TOKEN --data DIR --name NAME; good until %s\n", t.Role, t.Expires.Local().Format(time.DateTime))
 			}
 			return t, err
@@ -71,7 +71,7 @@ func showTokens(p *output.Printer, list []api.JoinToken, now time.Time) {
 	}
 }
 
-// joinResult is what weir cluster join has done.
+// joinResult is the result of weir cluster join.
 type joinResult struct {
 	Identity string   `json:"identity"`
 	Folder   string   `json:"folder"`
@@ -121,7 +121,7 @@ func clusterJoin() *cobra.Command {
 	return c
 }
 
-// startCommandFor is the command that starts what a role is for.
+// startCommandFor returns the arguments of weir that start a daemon of the given role.
 func startCommandFor(role, data string) string {
 	if role == "node" {
 		return fmt.Sprintf("provider --data %s --listen HOST:PORT", data)
@@ -129,7 +129,7 @@ func startCommandFor(role, data string) string {
 	return fmt.Sprintf("%s --data %s", role, data)
 }
 
-// tokenBytesMax bounds what is read of standard input.
+// tokenBytesMax limits how much is read from standard input.
 const tokenBytesMax = 16 << 10
 
 func readToken(in io.Reader, arg string) (string, error) {

@@ -23,7 +23,7 @@ import (
 type daemonFlags struct {
 	file    string
 	verbose bool
-	token   string // with which the machine enters a cluster at its first start
+	token   string // join token for the first start
 	volumes []string
 	disks   []string
 	flags   config.Config // as given by flags
@@ -63,7 +63,7 @@ func (f *daemonFlags) placesFlag(c *cobra.Command) {
 	c.Flags().StringArrayVar(&f.flags.DiskPlaces, "disk-places", nil, "`PLACE` that may take disks: a folder, a device or an NBD URI; may be repeated; off is none (default: any)")
 }
 
-// config lays defaults, file and flags over each other.
+// config merges the defaults, the configuration file and the flags, in rising order of precedence.
 func (f *daemonFlags) config(c *cobra.Command) (config.Config, error) {
 	cfg := config.Default()
 	if f.file != "" {
@@ -119,7 +119,7 @@ func (f *daemonFlags) config(c *cobra.Command) (config.Config, error) {
 	return cfg, f.addVolumesAndDisks(&cfg)
 }
 
-// configKey is the path in the configuration file of what a flag sets.
+// configKey returns the key in the configuration file that corresponds to a flag.
 func configKey(flag string) string {
 	if flag == "s3" {
 		return "s3.url"
@@ -146,7 +146,7 @@ func (f *daemonFlags) addVolumesAndDisks(cfg *config.Config) error {
 	return nil
 }
 
-// run starts the role, says where it is, and ends it in order when the context ends or a part of it fails.
+// run runs a daemon and prints its addresses. It shuts down cleanly when the context ends or a component fails.
 func (f *daemonFlags) run(c *cobra.Command, role api.Role) error {
 	cfg, err := f.config(c)
 	if err != nil {
@@ -164,7 +164,7 @@ func (f *daemonFlags) run(c *cobra.Command, role api.Role) error {
 	return appliance.Run(c.Context(), role, cfg, log, ready)
 }
 
-// announce tells a person where everything is.
+// announce prints the data directory and the addresses of a daemon that is ready.
 func announce(out io.Writer, role api.Role, cfg config.Config, r appliance.Ready) {
 	a := r.Addresses
 	a.NBD = prefixed("nbd://", a.NBD)
@@ -183,6 +183,7 @@ func prefixed(prefix, s string) string {
 	return prefix + s + "/"
 }
 
+// UpCommand returns weir up.
 func UpCommand() *cobra.Command {
 	f := &daemonFlags{flags: config.Default()}
 	c := &cobra.Command{
@@ -205,6 +206,7 @@ func UpCommand() *cobra.Command {
 	return c
 }
 
+// GatewayCommand returns weir gateway.
 func GatewayCommand() *cobra.Command {
 	f := &daemonFlags{flags: config.Default()}
 	c := &cobra.Command{
@@ -222,6 +224,7 @@ func GatewayCommand() *cobra.Command {
 	return c
 }
 
+// ProviderCommand returns weir provider.
 func ProviderCommand() *cobra.Command {
 	f := &daemonFlags{flags: config.Default()}
 	c := &cobra.Command{
@@ -260,6 +263,7 @@ func (f *daemonFlags) scrubFlag(c *cobra.Command) {
 	c.Flags().Var(&f.flags.ScrubEvery, "scrub-every", "how long after a scrub the node reads all that is on its disk by itself, slowly; 0 never")
 }
 
+// DemoCommand returns weir demo.
 func DemoCommand() *cobra.Command {
 	opt := demo.Options{}
 	var asJSON bool

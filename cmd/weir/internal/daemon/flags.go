@@ -31,7 +31,7 @@ func (f *daemonFlags) nbdTLS(c *cobra.Command) {
 	p.StringVar(&f.flags.NBDTLSClients, "nbd-tls-clients", "", "PEM `FILE` with authorities: clients have to show a certificate of one of them")
 }
 
-// frontendSettings takes over those that were given.
+// frontendSettings copies the frontend flags that were given into cfg.
 func (f *daemonFlags) frontendSettings(cfg *config.Config, given func(string) bool) {
 	for name, set := range map[string]func(){
 		"nbd":             func() { cfg.NBD = f.flags.NBD },
@@ -48,7 +48,7 @@ func (f *daemonFlags) frontendSettings(cfg *config.Config, given func(string) bo
 	}
 }
 
-// bucket adds the settings of the bucket for store packs.
+// bucket adds the flags for the S3 bucket.
 func (f *daemonFlags) bucket(c *cobra.Command) {
 	p := c.Flags()
 	p.StringVar(&f.flags.S3.URL, "s3", "", "`URL` of the bucket for store packs, http[s]://HOST[:PORT]/BUCKET[/PREFIX]; keys by AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
@@ -64,7 +64,7 @@ func (f *daemonFlags) bucketSettings(cfg *config.Config, given func(string) bool
 	}
 }
 
-// packaging adds the settings of packaging.
+// packaging adds the flags that control how changes are encoded.
 func (f *daemonFlags) packaging(c *cobra.Command) {
 	p := c.Flags()
 	p.TextVar(&f.flags.Sensitivity, "sensitivity", f.flags.Sensitivity, "how hard packaging looks for fewer bytes: fast, balanced, thorough")
@@ -88,7 +88,7 @@ func (f *daemonFlags) tokenFlag(c *cobra.Command) {
 	c.Flags().StringVar(&f.token, "token", "", "`TOKEN` of weir cluster token, to enter a cluster at the first start (WEIR_JOIN_TOKEN)")
 }
 
-// joinFirst enters a cluster when a token was given and this machine has no certificate yet.
+// joinFirst joins a cluster if a token was given and this machine has no certificate yet.
 func (f *daemonFlags) joinFirst(c *cobra.Command, cfg config.Config) error {
 	token := f.token
 	if token == "" && c.Flags().Lookup("token") != nil {
@@ -102,7 +102,7 @@ func (f *daemonFlags) joinFirst(c *cobra.Command, cfg config.Config) error {
 	}
 	dir := appliance.CertsDir(cfg)
 	if _, err := os.Stat(filepath.Join(dir, "node.crt")); !errors.Is(err, os.ErrNotExist) {
-		return err // it has joined before
+		return err // nil if it has already joined
 	}
 	id, _, err := appliance.Join(c.Context(), dir, token, cfg.Name)
 	if err == nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// stoppedNode are the flags that say where a provider that does not run keeps what it has.
+// stoppedNode holds the flags that locate the data of a stopped provider.
 type stoppedNode struct {
 	file, data, certs, keyFile, s3, credentials string
 }
@@ -59,7 +59,7 @@ func (n *stoppedNode) config() (config.Config, error) {
 	return cfg, nil
 }
 
-// keysCommand looks after the data keys of a provider that is stopped.
+// keysCommand returns weir provider keys.
 func keysCommand() *cobra.Command {
 	c := &cobra.Command{Use: "keys", Short: "Data keys of a provider that is stopped: list, rotate, rewrap",
 		Long: "Looks after the keys that encrypt a provider's packs at rest. The provider's daemon must not run. Key file or\n" +
@@ -128,7 +128,7 @@ func showKeys(p *output.Printer, list []appliance.DataKey) {
 	}
 }
 
-// indexCommand looks after the snapshot index of a provider.
+// indexCommand returns weir provider index.
 func indexCommand() *cobra.Command {
 	c := &cobra.Command{Use: "index", Short: "Snapshot index of a provider: rebuild"}
 	c.AddCommand(indexRebuild())
@@ -174,14 +174,14 @@ func indexRebuild() *cobra.Command {
 	return c
 }
 
-// rebuildRunning asks the daemon that runs on the folder, if one does.
+// rebuildRunning asks the daemon that uses the data directory to rebuild its index. asked is false if no daemon is running.
 func rebuildRunning(ctx context.Context, data string) (asked bool, err error) {
 	d, err := client.New(client.Options{Data: data})
 	if err == nil {
 		_, err = d.Health(ctx)
 	}
 	if err != nil {
-		return false, ctx.Err() // none runs
+		return false, ctx.Err() // no daemon is running
 	}
 	return true, d.RebuildIndex(ctx)
 }
@@ -203,7 +203,7 @@ func showMissing(p *output.Printer, r appliance.IndexRebuilt) {
 	}
 }
 
-// recoverCommand makes a cluster again of what is left of it.
+// recoverCommand returns weir provider recover, which rebuilds a lost cluster from its packs.
 func recoverCommand() *cobra.Command {
 	var node stoppedNode
 	var how appliance.Recovery

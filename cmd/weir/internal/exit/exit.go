@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// The exit codes; docs and --help name them.
+// The exit codes. Help and docs/guide/commands.md list them.
 const (
 	OK          = 0
 	Failed      = 1
@@ -21,12 +21,14 @@ const (
 	Unhealthy   = 9
 )
 
+// Help lists the exit codes for weir --help.
 const Help = `Exit codes: 0 done, 1 failed, 2 wrong usage, 3 the daemon or the provider can not be reached,
 4 not found, 5 conflict with what exists, 6 content differs, 7 timed out, 8 not authorized, 9 not healthy (weir status --check).`
 
-// ErrUsage marks what cobra refuses.
+// ErrUsage marks an invalid command line.
 var ErrUsage = errors.New("wrong usage")
 
+// Code returns the exit code for err, which may be nil.
 func Code(err error) int {
 	for _, c := range []struct {
 		err  error
@@ -45,10 +47,10 @@ func Code(err error) int {
 	return Failed
 }
 
-// ErrUnhealthy says that the system is reached and not well.
+// ErrUnhealthy reports that the daemon answers but is not healthy.
 var ErrUnhealthy = errors.New("not healthy")
 
-// JobError is what a job that has ended is for the exit code.
+// JobError returns the error of a finished job, or nil if it succeeded.
 func JobError(j api.Job) error {
 	switch {
 	case j.State == api.JobDone:

@@ -34,7 +34,7 @@ func groupAct(r *cli.Remote, act, short string) *cobra.Command {
 	return decisionCommand(r, act+" [GROUP]", short, func() (api.GroupAct, error) { return api.GroupAct{Act: act}, nil })
 }
 
-// decisionCommand makes a command that sends a decision and returns when it is carried out.
+// decisionCommand returns a command that sends a decision and waits for the gateway to complete it.
 func decisionCommand(r *cli.Remote, use, short string, act func() (api.GroupAct, error)) *cobra.Command {
 	var limit time.Duration
 	c := &cobra.Command{Use: use, Short: short, Args: cobra.MaximumNArgs(1),

@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
+// Command returns weir group.
 func Command() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{
@@ -82,7 +83,7 @@ func groupCreate(r *cli.Remote) *cobra.Command {
 	c := &cobra.Command{Use: "create NAME", Short: calls.CreateGroup.Summary, Args: cobra.ExactArgs(1),
 		Example: "  weir group create shop\n  weir volume create web 20G --group shop",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
-			if in.Body.Name = args[0]; in.Body.Weight == 0 { // the call would take it for absent
+			if in.Body.Name = args[0]; in.Body.Weight == 0 { // the API would treat 0 as unset
 				return api.Group{}, fmt.Errorf("%w: a weight of 0: want 1 to %d", exit.ErrUsage, api.WeightMax)
 			}
 			return client.Do(c.Context(), d, calls.CreateGroup, in)
@@ -125,7 +126,7 @@ func groupWeight(r *cli.Remote) *cobra.Command {
 		}, func(p *output.Printer, g api.Group) { p.Line("group %s: weight %d", g.Name, g.Weight) })}
 }
 
-// changeGroup changes the chosen group.
+// changeGroup applies a change to the group that the command line selects.
 func changeGroup(c *cobra.Command, d *client.Client, args []string, change api.GroupChange) (api.Group, error) {
 	group, err := lookup.Group(c, d, args)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// groupLag says why a group lags.
+// groupLag returns weir group lag.
 func groupLag(r *cli.Remote) *cobra.Command {
 	return cli.FromCall(r, calls.ExplainLag, nil, showLag, &cobra.Command{
 		Use: "lag", Short: "Say how far a group lags, what slows it down, and what to do",
@@ -50,7 +50,7 @@ func showLag(p *output.Printer, l api.Lag) {
 	}
 }
 
-// catchUpText says when the lag will be gone; "" when there is nothing to tell.
+// catchUpText estimates when the group will have caught up. It returns "" if the group is not behind.
 func catchUpText(l api.Lag) string {
 	switch {
 	case !l.Behind:

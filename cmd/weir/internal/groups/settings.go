@@ -94,7 +94,7 @@ func groupQuota(r *cli.Remote) *cobra.Command {
 	}
 }
 
-// groupLimit shows or sets the limit of the link.
+// groupLimit shows or sets the bandwidth limit.
 func groupLimit(r *cli.Remote) *cobra.Command {
 	var zone string
 	c := &cobra.Command{
@@ -173,7 +173,7 @@ func groupObjective(r *cli.Remote) *cobra.Command {
 	}
 }
 
-// groupThrottle switches the slowing down of hosts.
+// groupThrottle turns the throttling of host writes on or off.
 func groupThrottle(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{
 		Use: "throttle on|off [GROUP]", Short: "Slow hosts down, or not, while the group lags", Args: cobra.RangeArgs(1, 2),

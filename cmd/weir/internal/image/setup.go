@@ -23,16 +23,16 @@ import (
 )
 
 const (
-	// diskWait is how long the start waits for a seed or a data disk, diskQuiet how long no disk may come or go before one is
-	// called the only empty one.
+	// diskWait is how long the boot waits for a seed or a data disk. diskQuiet is how long the set of disks must be stable before one
+	// counts as the only empty disk.
 	diskWait, diskQuiet = 10 * time.Second, time.Second
 	// bootDir is where the boot partition is mounted.
 	bootDir = "/boot/weir"
-	// A version on trial has trialTime to have its services up at trialLooks looks in a row.
+	// A version on trial passes if its services are up in trialChecks consecutive checks within trialTime.
 	trialTime, trialChecks, trialEvery = 10 * time.Minute, 3, 3 * time.Second
 )
 
-// Command is what the image of the appliance calls.
+// Command returns weir appliance.
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "appliance", Short: "What the appliance's image does: set-up, console, updates",
 		Long: "What the appliance's image does at its start and at its console. For the image only."}
@@ -68,12 +68,12 @@ func bootPartition() (*slots.Boot, error) {
 func setUp(ctx context.Context, c *cobra.Command, _ []string) error {
 	roles, err := thisMachine(c).SetupOrAsk(ctx)
 	if len(roles) > 0 {
-		logger(c)("set up as %s", strings.Join(roles, " and ")) // their services wait for this one, and begin by themselves
+		logger(c)("set up as %s", strings.Join(roles, " and ")) // the roles' services start by themselves after this one
 	}
 	return err
 }
 
-// roleUnits are the services of the roles that are set up.
+// roleUnits returns the systemd units of the configured roles.
 func roleUnits() []string {
 	var out []string
 	for _, r := range firstboot.Roles {
@@ -111,7 +111,7 @@ func rollBack(ctx context.Context, c *cobra.Command, _ []string) error {
 	return err
 }
 
-// ownedBy gives files to a user.
+// ownedBy returns a function that makes the named user the owner of a file.
 func ownedBy(name string) func(string) error {
 	return func(path string) error {
 		u, err := user.Lookup(name)
@@ -127,7 +127,7 @@ func ownedBy(name string) func(string) error {
 	}
 }
 
-// setupLinkPath is where the page of the first set-up leaves its address for the console.
+// setupLinkPath is the file in which the setup page stores its address for the console.
 const setupLinkPath = "/run/weir/welcome"
 
 // welcomePage serves the first set-up until it is done, then starts the roles.
@@ -146,7 +146,7 @@ func welcomePage(ctx context.Context, c *cobra.Command, _ []string) error {
 	return m.Start(ctx, roles)
 }
 
-// addresses are those of this machine that others may reach.
+// addresses returns this machine's global unicast addresses.
 func addresses() []string {
 	all, err := net.InterfaceAddrs()
 	if err != nil {
@@ -161,8 +161,7 @@ func addresses() []string {
 	return out
 }
 
-// serveConsole talks over the terminal that it is started on. A serial port that the machine does not have ends it without an
-// error: nobody is there.
+// serveConsole runs the console on the current terminal. On a serial port that does not exist, it exits without an error.
 func serveConsole(ctx context.Context, c *cobra.Command, _ []string) error {
 	if _, err := unix.IoctlGetTermios(int(os.Stdin.Fd()), unix.TCGETS); err != nil {
 		return nil
@@ -176,7 +175,7 @@ func serveConsole(ctx context.Context, c *cobra.Command, _ []string) error {
 		Update: func() (io.ReadCloser, error) { return updateFile(m) }, Run: firstboot.RunProgram}).Serve(ctx)
 }
 
-// statusLines are what the console says of this machine.
+// statusLines returns the machine's status for the console.
 func statusLines() []string {
 	name, err := os.Hostname()
 	if err != nil {

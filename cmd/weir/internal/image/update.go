@@ -32,7 +32,8 @@ func updateKeys() ([]slots.PublicKey, error) {
 	return out, nil
 }
 
-// updateFile opens the update file of an attached disk. The keys are those of this moment: a console runs since before the set-up.
+// updateFile opens the update file on an attached disk. It reads the keys each time, because the console starts before the setup has
+// installed them.
 func updateFile(m *firstboot.Machine) (*os.File, error) {
 	keys, err := updateKeys()
 	if err != nil {
@@ -112,6 +113,6 @@ func signCommand() *cobra.Command {
 			return err
 		}}
 	c.Flags().StringVar(&key, "key", "", "file with the private key")
-	_ = c.MarkFlagRequired("key") // it is there
+	_ = c.MarkFlagRequired("key") // the flag exists
 	return c
 }

@@ -14,8 +14,9 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
-// Group returns the group that a command is for: the one in args, which is empty or has one, or in --group; else the only one.
-// Among several none is guessed, not even main: a script from the time of one group would stop or overwrite the wrong servers.
+// Group returns the group that a command applies to: the one in args (at most one) or --group, or else the daemon's only group. With
+// several groups it never guesses, not even main, because a script written for a single group could stop or overwrite the wrong
+// machines.
 func Group(c *cobra.Command, d *client.Client, args []string) (string, error) {
 	if name, err := NamedGroup(c, args); err != nil || name != "" {
 		return name, err
@@ -38,7 +39,7 @@ func Group(c *cobra.Command, d *client.Client, args []string) (string, error) {
 	return "", api.Advise(fmt.Errorf("%w: there are %d groups: %s", exit.ErrUsage, len(names), api.ShortList(names, 8)), "say which one, with --group GROUP")
 }
 
-// NamedGroup returns the group that the command line names; "" for none.
+// NamedGroup returns the group in args or --group, or "" if the command line names none.
 func NamedGroup(c *cobra.Command, args []string) (string, error) {
 	if f := c.Flag("group"); f != nil && f.Changed {
 		args = append(slices.Clip(args), f.Value.String())
@@ -46,7 +47,7 @@ func NamedGroup(c *cobra.Command, args []string) (string, error) {
 	switch {
 	case len(args) == 0:
 		return "", nil
-	case slices.Contains(args, ""): // a variable of a script that is not set
+	case slices.Contains(args, ""): // probably an unset variable in a script
 		return "", fmt.Errorf("%w: the name of the group is empty", exit.ErrUsage)
 	case args[0] != args[len(args)-1]:
 		return "", fmt.Errorf("%w: two groups are named, %q and %q", exit.ErrUsage, args[0], args[1])
@@ -54,9 +55,10 @@ func NamedGroup(c *cobra.Command, args []string) (string, error) {
 	return args[0], nil
 }
 
+// ErrVolumeOrGroup is the usage error for giving both a volume and --group.
 var ErrVolumeOrGroup = fmt.Errorf("%w: give a volume or --group, not both", exit.ErrUsage)
 
-// GroupByVolume is chosenGroup for a command whose argument is a volume.
+// GroupByVolume is like Group, for a command whose optional argument is a volume.
 func GroupByVolume(c *cobra.Command, d *client.Client, args []string) (string, error) {
 	switch {
 	case len(args) == 0:
@@ -71,7 +73,7 @@ func GroupByVolume(c *cobra.Command, d *client.Client, args []string) (string, e
 	return group, err
 }
 
-// Volumes returns the volumes of the group that a command names; without one, all.
+// Volumes returns the volumes of the group that the command line names, or all volumes if it names none.
 func Volumes(c *cobra.Command, d *client.Client, args []string) ([]api.Volume, error) {
 	name, err := NamedGroup(c, args)
 	if err != nil {

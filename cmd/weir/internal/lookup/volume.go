@@ -14,10 +14,10 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
-// A volume's name is unique in its gateway. At a provider, where several meet, and for a group that the volume has left, it is
-// written GATEWAY/VOLUME, GROUP/VOLUME or GATEWAY/GROUP/VOLUME.
+// A volume name is unique only within its gateway. At a provider, or to refer to a group that the volume has left, the name takes a
+// scope: GATEWAY/VOLUME, GROUP/VOLUME or GATEWAY/GROUP/VOLUME.
 
-// SplitVolume cuts off what stands before a volume's name.
+// SplitVolume splits a volume name from its scope, which may be empty.
 func SplitVolume(s string) (scope, name string) {
 	i := strings.LastIndex(s, "/")
 	return s[:max(i, 0)], s[i+1:]
@@ -27,10 +27,10 @@ func inScope(g api.Group, scope string) bool {
 	return scope == "" || g.Called(scope) || g.Gateway != nil && g.Gateway.Name == scope
 }
 
-// VolumePoint is a volume at a point.
+// VolumePoint identifies a volume at a recovery point.
 type VolumePoint struct{ Group, Volume, Point string }
 
-// Point reads VOLUME@POINT as a point of the volume's group.
+// Point resolves VOLUME@POINT to a recovery point of the volume's group.
 func Point(ctx context.Context, d *client.Client, s string) (at VolumePoint, err error) {
 	volume, point, _ := strings.Cut(s, "@")
 	if _, at.Volume = SplitVolume(volume); at.Volume == "" || point == "" {
@@ -41,8 +41,8 @@ func Point(ctx context.Context, d *client.Client, s string) (at VolumePoint, err
 	return at, err
 }
 
-// PointToRead is pointOf, but also finds the point in a group that the volume was moved from. What changes or deletes does not look
-// there: given twice, it would hit two groups.
+// PointToRead is like Point, but also searches the groups that the volume was moved from. Commands that change or delete a point
+// must not use it, because running one twice would affect two groups.
 func PointToRead(ctx context.Context, d *client.Client, s string) (VolumePoint, error) {
 	at, err := Point(ctx, d, s)
 	if err != nil {
@@ -67,10 +67,11 @@ func PointToRead(ctx context.Context, d *client.Client, s string) (VolumePoint, 
 	return at, err
 }
 
-// GroupOfVolume returns the group that has a volume now or, for one that is gone, in its points: in the one that is named, if one is.
+// GroupOfVolume returns the group that contains a volume. For a volume that no longer exists, it searches the groups' recovery
+// points, or only the named point if point is not empty.
 func GroupOfVolume(ctx context.Context, d *client.Client, volume, point string) (string, error) {
 	scope, name := SplitVolume(volume)
-	v, err := d.Volume(ctx, name) // a provider then looks for volumes that are newer than its status
+	v, err := d.Volume(ctx, name) // makes a provider look for volumes that are newer than its status
 	if err != nil && !errors.Is(err, api.ErrNotFound) && !errors.Is(err, api.ErrConflict) {
 		return "", err
 	}
@@ -100,7 +101,7 @@ func onlyGroup(st api.Status, found []api.Group, volume string) (string, error) 
 		return found[0].Name, nil
 	}
 	if len(found) == 1 {
-		return found[0].ID, nil // at a provider groups share their name, or have lost it with the cluster
+		return found[0].ID, nil // at a provider, group names can be ambiguous, or lost after a recovery
 	}
 	var ways []string
 	for _, g := range found {
@@ -142,7 +143,8 @@ func pointsContain(ctx context.Context, d *client.Client, group, volume, point s
 	return has(s), err
 }
 
-// VolumeID turns VOLUME or VOLUME@POINT into what calls take that name no group: with a scope, the volume is given by its UUID.
+// VolumeID prepares VOLUME or VOLUME@POINT for an API call that takes no group. A name with a scope is replaced by the volume's
+// UUID.
 func VolumeID(ctx context.Context, d *client.Client, s string) (string, error) {
 	volume, _, _ := strings.Cut(s, "@")
 	scope, name := SplitVolume(volume)
@@ -167,9 +169,9 @@ const DefaultBudget = 250_000
 
 // PointQuery says which points of a group are listed.
 type PointQuery struct {
-	Limit  uint32 // points; 0: as many as budget allows
-	Budget int    // points × volumes
-	Before uint64 // a point's number; 0: from the newest on
+	Limit  uint32 // maximum number of points; 0 means that Budget applies
+	Budget int    // maximum of points times volumes
+	Before uint64 // list the points before this number; 0 starts at the newest
 }
 
 // Fetch returns the points of a group, and whether there are older ones.

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
+// AlertCommand returns weir alert.
 func AlertCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{Use: "alert", Short: "What is wrong, and who is told: list, rules, silence, test",

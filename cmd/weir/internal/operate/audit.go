@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
+// AuditCommand returns weir audit.
 func AuditCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var who, action, target string
@@ -67,6 +68,7 @@ func showAudit(p *output.Printer, list []api.AuditEntry) {
 	}
 }
 
+// EventsCommand returns weir events.
 func EventsCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var group string

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 )
 
+// BackupCommand returns weir backup.
 func BackupCommand() *cobra.Command {
 	c := &cobra.Command{Use: "backup", Short: "Save and restore the configuration of a data folder",
 		Long: "A backup says who the gateway or node is, its certificates, users, access rules and hooks; no content of volumes.\n" +
@@ -49,7 +50,7 @@ func BackupCommand() *cobra.Command {
 		}}
 	for _, sub := range []*cobra.Command{save, load} {
 		sub.Flags().StringVar(&data, "data", "", "data `FOLDER`")
-		_ = sub.MarkFlagRequired("data") // it is there
+		_ = sub.MarkFlagRequired("data") // the flag exists
 		c.AddCommand(sub)
 	}
 	return c

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
+// ContextCommand returns weir context.
 func ContextCommand() *cobra.Command {
 	c := &cobra.Command{Use: "context", Short: "Names for daemons that you steer: list, use, add, remove",
 		Long: "A context is the address of a daemon, how its certificate is known, and the file with your token for it. They are in\n" +
@@ -22,7 +23,7 @@ func ContextCommand() *cobra.Command {
 	return c
 }
 
-// listedContext is a context with what the list says of it.
+// listedContext is an entry of weir context list.
 type listedContext struct {
 	contexts.Context
 	Current bool `json:"current"`
@@ -132,7 +133,7 @@ func contextRemove() *cobra.Command {
 		}}
 }
 
-// withContexts reads the file for f, and writes it back when f changes it.
+// withContexts loads the contexts file and calls f. If change is true and f succeeds, it saves the file.
 func withContexts(change bool, f func(*contexts.Set) error) error {
 	path, err := contexts.Path()
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
+// DoctorCommand returns weir doctor.
 func DoctorCommand() *cobra.Command {
 	var file, data string
 	var asJSON, strict bool
@@ -72,6 +73,7 @@ func showFindings(p *output.Printer, all []doctor.Finding) {
 	}
 }
 
+// SupportCommand returns weir support-bundle.
 func SupportCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var to string
@@ -105,7 +107,7 @@ func SupportCommand() *cobra.Command {
 	return c
 }
 
-// writeNewFile makes a file that only its user reads; one that write does not complete is removed.
+// writeNewFile creates a file with mode 0600 and removes it again if writing fails.
 func writeNewFile(path string, write func(io.Writer) error) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
+// JobCommand returns weir job.
 func JobCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{Use: "job", Short: "Long work that goes on by itself: start, list, show, wait, cancel"}

@@ -21,6 +21,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
+// UserCommand returns weir user.
 func UserCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{Use: "user", Short: "Who may log in: list, add, passwd, role, delete"}
@@ -83,7 +84,7 @@ func showUser(p *output.Printer, u api.User) { p.Line("%s is %s", u.Name, u.Role
 
 const passwordBytesMax = 1 << 10
 
-// askPassword asks twice on a terminal, without showing what is typed; elsewhere it reads one line.
+// askPassword prompts twice on a terminal, without echo. Otherwise it reads one line from standard input.
 func askPassword(c *cobra.Command, what string) (string, error) {
 	in, ok := c.InOrStdin().(*os.File)
 	if !ok || !isatty.IsTerminal(in.Fd()) {
@@ -113,6 +114,7 @@ func askPassword(c *cobra.Command, what string) (string, error) {
 	return first, err
 }
 
+// TokenCommand returns weir token.
 func TokenCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{Use: "token", Short: "API tokens of programs: list, create, revoke"}

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
+// VersionCommand returns weir version.
 func VersionCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{

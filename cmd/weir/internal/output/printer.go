@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
+// Print prints v as JSON if asJSON is set, and otherwise runs show.
 func Print(c *cobra.Command, asJSON bool, v any, show func(*Printer)) error {
 	if asJSON {
 		e := json.NewEncoder(c.OutOrStdout())
@@ -32,11 +33,12 @@ func Text(out io.Writer, show func(*Printer)) error {
 	return p.w.Flush()
 }
 
-// Printer writes for people: columns are aligned.
+// Printer writes text with aligned columns and escaped control characters.
 type Printer struct {
 	w *tabwriter.Writer
 }
 
+// Line writes a formatted line. Tabs in it separate columns.
 func (p *Printer) Line(format string, args ...any) {
 	fmt.Fprintln(p.w, Escape(fmt.Sprintf(format, args...), "\t\n"))
 }
@@ -52,6 +54,7 @@ func (p *Printer) Row(cells ...any) {
 	fmt.Fprintln(p.w)
 }
 
+// Lag formats a replication lag, or returns "none".
 func Lag(seconds float64) string {
 	if seconds <= 0 {
 		return "none"
@@ -59,10 +62,13 @@ func Lag(seconds float64) string {
 	return time.Duration(seconds * float64(time.Second)).Round(100 * time.Millisecond).String()
 }
 
+// Size formats a number of bytes in binary units.
 func Size(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
 
+// USize is like Size, for an unsigned number.
 func USize(n uint64) string { return humanize.IBytes(n) }
 
+// Time formats t in the local time zone, or returns "-" for the zero time.
 func Time(t time.Time) string {
 	if t.IsZero() {
 		return "-"
@@ -70,6 +76,7 @@ func Time(t time.Time) string {
 	return t.Local().Format(time.DateTime)
 }
 
+// OrDash returns s, or "-" if s is empty.
 func OrDash(s string) string {
 	if s == "" {
 		return "-"
@@ -77,7 +84,7 @@ func OrDash(s string) string {
 	return s
 }
 
-// Truncate shortens a line to so many columns.
+// Truncate shortens a line to width columns, ending it with an ellipsis.
 func Truncate(line string, width int) string {
 	r := []rune(line)
 	if len(r) <= width {
@@ -86,9 +93,8 @@ func Truncate(line string, width int) string {
 	return string(r[:max(width-1, 0)]) + "…"
 }
 
-// Escape makes text fit for a terminal: what would steer it (control characters) or turn the order of what is read (the
-// formatting characters of bidirectional text), as a name that a host gave to a file may have, is shown as an escape. The
-// characters of keep stay.
+// Escape makes untrusted text, such as a file name from a host, safe for a terminal. It escapes control characters and the
+// formatting characters of bidirectional text, except for those in keep.
 func Escape(s, keep string) string {
 	if !strings.ContainsFunc(s, func(r rune) bool { return isControl(r) }) {
 		return s

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Bar shows the progress of long work on a terminal, and nothing elsewhere.
+// Bar is a progress bar. It is shown only on a terminal.
 type Bar struct {
 	out io.Writer
 	mu  struct {
@@ -21,7 +21,7 @@ type Bar struct {
 	}
 }
 
-// NewBar returns a bar on out; one that shows nothing unless out is a terminal.
+// NewBar returns a bar that writes to out. It shows nothing if quiet is set or out is not a terminal.
 func NewBar(out io.Writer, quiet bool) *Bar {
 	f, ok := out.(*os.File)
 	if quiet || !ok || !isatty.IsTerminal(f.Fd()) {
@@ -30,10 +30,10 @@ func NewBar(out io.Writer, quiet bool) *Bar {
 	return &Bar{out: out}
 }
 
-// Visible reports whether somebody sees the bar.
+// Visible reports whether the bar is shown.
 func (b *Bar) Visible() bool { return b.out != nil }
 
-// Reader shows how much of what is read from r has come, of total bytes; 0: nobody knows.
+// Reader wraps r so that reading advances the bar. A total of 0 means that the size is unknown.
 func (b *Bar) Reader(what string, total int64, r io.Reader) io.Reader {
 	return &progressReader{r, b, api.Progress{What: what, Total: total, Unit: "bytes"}}
 }
@@ -52,7 +52,7 @@ func (c *progressReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Report takes one report; it may be called from any goroutine.
+// Report updates the bar. It is safe for concurrent use.
 func (b *Bar) Report(p api.Progress) {
 	if b.out == nil {
 		return
@@ -74,7 +74,7 @@ func (b *Bar) finishLocked() {
 	}
 }
 
-// Close ends the bar's line.
+// Close ends the bar's line. A later Report starts a new one.
 func (b *Bar) Close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

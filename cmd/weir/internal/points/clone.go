@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// uuidWarning is for who mounts a clone at the host of its original.
+// uuidWarning is for users who mount a clone on the same host as its original.
 const uuidWarning = "A clone has the same UUIDs as its original. Beside it, XFS needs mount -o nouuid, LVM vgimportclone; btrfs needs another machine."
 
 // serveCommand is weir snapshot serve.
@@ -53,6 +53,7 @@ func serveCommand(r *cli.Remote) *cobra.Command {
 	return withMomentForm(c, "with a NAME for VOLUME@POINT: a clone of each group in the moment of these `GROUPS`", serveMoment(r, &in))
 }
 
+// CloneCommand returns weir clone.
 func CloneCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{
@@ -112,7 +113,7 @@ func showClones(p *output.Printer, list []api.Clone) {
 	}
 }
 
-// PinCommand shows and releases what keeps points.
+// PinCommand returns weir pin.
 func PinCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{Use: "pin", Short: "What keeps points from being deleted: list, release",

@@ -53,7 +53,7 @@ func exportCommand(r *cli.Remote) *cobra.Command {
 	return withMomentForm(c, "with a NAME and a folder: all volumes in the moment of these `GROUPS`", exportMoment(r, &format))
 }
 
-// exportJob lets the daemon export.
+// exportJob starts a job in which the daemon writes the image.
 func exportJob(c *cobra.Command, r *cli.Remote, d *client.Client, args []string, format string) error {
 	at, err := lookup.PointToRead(c.Context(), d, args[0])
 	if err != nil {
@@ -90,7 +90,7 @@ func newSink(c *cobra.Command, file, format string) (closingSink, error) {
 	return nil, fmt.Errorf("%w: format %q is neither raw nor qcow2", exit.ErrUsage, format)
 }
 
-// existsError says what to do about a file that is there already.
+// existsError adds advice to the error for a file that already exists.
 func existsError(err error) error {
 	if errors.Is(err, os.ErrExist) {
 		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "give another name, or remove the file first")
@@ -98,7 +98,7 @@ func existsError(err error) error {
 	return err
 }
 
-// exportPoint reads a volume at a point, which the daemon keeps meanwhile.
+// exportPoint copies VOLUME@POINT to a sink. The daemon pins the point during the copy.
 func exportPoint(ctx context.Context, d *client.Client, what string, to export.Sink, b *output.Bar) error {
 	at, err := lookup.PointToRead(ctx, d, what)
 	if err != nil {
@@ -124,9 +124,9 @@ func exportVolume(ctx context.Context, d *client.Client, at lookup.VolumePoint, 
 	report := func(n int64) {
 		b.Report(api.Progress{What: "exporting " + name, Done: n, Total: v.Size, Unit: "bytes"})
 	}
-	end := fmt.Sprint(p.Point.End) // names can move
+	end := fmt.Sprint(p.Point.End) // a name could move to another point during the export
 	if first, err := d.Snapshot(ctx, group, end); err == nil && first.Number != p.Number {
-		end = "0" + end // not the locked point of an earlier timeline
+		end = "0" + end // a leading 0 skips a locked point with the same end on an earlier timeline
 	}
 	err = export.Run(ctx, pointSource{d, group, end, name}, v, to, report)
 	if errors.Is(err, export.ErrMismatch) {
@@ -135,7 +135,7 @@ func exportVolume(ctx context.Context, d *client.Client, at lookup.VolumePoint, 
 	return err
 }
 
-// pointSource reads a volume at a point by calls to the daemon.
+// pointSource reads a volume at a recovery point through the API.
 type pointSource struct {
 	d                    *client.Client
 	group, point, volume string

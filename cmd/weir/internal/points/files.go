@@ -91,7 +91,7 @@ func getFileCommand(r *cli.Remote) *cobra.Command {
 	return c
 }
 
-// saveFile writes content to a new file, or to stdout for "-". A file that is cut off is removed.
+// saveFile writes content to a new file, or to stdout for "-". It removes an incomplete file.
 func saveFile(stdout io.Writer, name string, content io.Reader) error {
 	if name == "-" {
 		_, err := io.Copy(stdout, content)

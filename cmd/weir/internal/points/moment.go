@@ -20,7 +20,8 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// withMomentForm gives a command for VOLUME@POINT a second form, --group A,B NAME, which run carries out.
+// withMomentForm adds a second form to a command that takes VOLUME@POINT: --group A,B NAME, for a snapshot taken across several
+// groups at one moment. run implements that form.
 func withMomentForm(c *cobra.Command, help string, run func(*cobra.Command, []string) error) *cobra.Command {
 	ofVolume := c.RunE
 	c.Flags().String("group", "", help)
@@ -42,7 +43,7 @@ func momentGroups(c *cobra.Command) []string {
 	return strings.Split(c.Flag("group").Value.String(), ",")
 }
 
-// findMoment returns the moment that all groups of --group are in, and those of its groups that are not named there.
+// findMoment returns the moment that all groups in --group share, and the points of its other groups.
 func findMoment(c *cobra.Command, d *client.Client, name string) (m api.Moment, others []api.Snapshot, err error) {
 	groups := momentGroups(c)
 	if m, err = client.Do(c.Context(), d, calls.GetMoment, calls.OfPoint{Group: groups[0], Point: name}); err != nil {
@@ -101,7 +102,7 @@ func deleteMoment(r *cli.Remote) func(*cobra.Command, []string) error {
 	}
 }
 
-// serveMoment makes a clone of each point, or none.
+// serveMoment clones each point of a moment. If one clone fails, none remains.
 func serveMoment(r *cli.Remote, in *api.CloneCreate) func(*cobra.Command, []string) error {
 	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) ([]api.Clone, error) {
 		if c.Flag("place").Changed {
@@ -115,7 +116,7 @@ func serveMoment(r *cli.Remote, in *api.CloneCreate) func(*cobra.Command, []stri
 	}, showClones)
 }
 
-// exportMoment writes an image of each volume into a folder, or none.
+// exportMoment writes an image of each volume into a directory. If one export fails, no image remains.
 func exportMoment(r *cli.Remote, format *string) func(*cobra.Command, []string) error {
 	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (made []string, err error) {
 		if info, err := os.Stat(args[1]); err != nil || !info.IsDir() || c.Flag("job").Changed {

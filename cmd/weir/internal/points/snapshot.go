@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
+// SnapshotCommand returns weir snapshot.
 func SnapshotCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{
@@ -86,7 +87,7 @@ func showSnapshots(p *output.Printer, list []api.Snapshot) {
 	}
 }
 
-// keptBy says what keeps a point.
+// keptBy returns the reason why a point is retained.
 func keptBy(s api.Snapshot) string {
 	if s.LockedUntil.IsZero() {
 		return s.KeptBy
@@ -146,8 +147,7 @@ func groupsToList(c *cobra.Command, d *client.Client, args []string) (groups []s
 
 const commitPoll = 500 * time.Millisecond
 
-// showCommitProgress shows how much of what hosts wrote to a group before the call is not committed yet, until stop is
-// called; stop returns when nothing is shown any more.
+// showCommitProgress shows the group's uncommitted bytes on b until stop is called. stop waits for the last update.
 func showCommitProgress(ctx context.Context, d *client.Client, group string, b *output.Bar) (stop func()) {
 	if !b.Visible() {
 		return func() {}
@@ -174,11 +174,11 @@ func showCommitProgress(ctx context.Context, d *client.Client, group string, b *
 	return func() { cancel(); <-done }
 }
 
-// pendingBytes is how much of a group is not committed.
+// pendingBytes returns the number of bytes that a group has not committed yet.
 func pendingBytes(ctx context.Context, d *client.Client, group string) (bytes int64, ok bool) {
 	st, err := d.Status(ctx)
 	if err != nil {
-		return 0, false // whoever makes the call is told
+		return 0, false // the command's own call reports the error
 	}
 	for _, g := range st.Groups {
 		if g.Name == group || g.ID == group {

@@ -14,13 +14,13 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
-// failbackFlags say how a group comes back.
+// failbackFlags holds the flags of weir migrate failback.
 type failbackFlags struct {
 	from                           string
 	lost, background, status, stop bool
 }
 
-// failbackCommand is the way back to the gateway that a group came from.
+// failbackCommand returns weir migrate failback.
 func failbackCommand(r *cli.Remote) *cobra.Command {
 	var in failbackFlags
 	c := &cobra.Command{
@@ -87,7 +87,7 @@ func (in failbackFlags) run(c *cobra.Command, r *cli.Remote, d *client.Client, g
 	})
 }
 
-// connectSource connects to the gateway that a group comes back from.
+// connectSource connects to the gateway that serves the group now.
 func connectSource(ctx context.Context, r *cli.Remote, from string) (*client.Client, error) {
 	d, err := r.Other(from).Connect()
 	if err != nil {

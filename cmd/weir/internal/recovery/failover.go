@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
+// FailoverCommand returns weir failover.
 func FailoverCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var in api.FailoverRequest

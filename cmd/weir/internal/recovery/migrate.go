@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
+// MigrateCommand returns weir migrate.
 func MigrateCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{

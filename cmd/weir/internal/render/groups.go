@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
+// GroupStatus prints a group's replication state for weir status.
 func GroupStatus(p *output.Printer, g api.Group) {
 	p.Line("\ngroup %s: replication %s, point %d, lag %s", g.FullName(), g.Replication, g.Committed.End, groupLagText(g))
 	if g.Gateway != nil {
@@ -47,7 +48,7 @@ func GroupStatus(p *output.Printer, g api.Group) {
 	}
 }
 
-// catchUpText says how fast a group that lags comes nearer; "" when there is nothing to tell.
+// catchUpText describes a group's write and commit rates, overflow and throttling. It returns "" if there is nothing to report.
 func catchUpText(g api.Group) string {
 	r := g.Rates
 	var out []string
@@ -69,7 +70,7 @@ func catchUpText(g api.Group) string {
 	return strings.Join(out, ", ")
 }
 
-// groupLagText is the lag of a group, with what it does not cover.
+// groupLagText formats a group's lag, and mentions stalled standby disks, which the lag does not include.
 func groupLagText(g api.Group) string {
 	switch {
 	case g.LagUnknown:
@@ -80,7 +81,7 @@ func groupLagText(g api.Group) string {
 	return output.Lag(g.LagSeconds)
 }
 
-// waitingText is how much of a group waits at its gateway. What has left the log in an overflow is not counted.
+// waitingText formats the bytes that wait at the gateway. After a log overflow the figure is a lower bound.
 func waitingText(g api.Group) string {
 	switch {
 	case g.Gateway != nil:
@@ -91,6 +92,7 @@ func waitingText(g api.Group) string {
 	return output.Size(g.Pending.Bytes)
 }
 
+// GroupDetails prints a group's settings, its branches and the decisions that are open.
 func GroupDetails(p *output.Printer, g api.Group) {
 	p.Row("group", g.FullName(), g.ID)
 	p.Row("replication", g.Replication, g.Error)
@@ -125,7 +127,7 @@ func GroupDetails(p *output.Printer, g api.Group) {
 	}
 }
 
-// GroupTable writes a line that counts the groups, and their table.
+// GroupTable prints a summary line and one row for each group.
 func GroupTable(p *output.Printer, all []api.Glance) {
 	if len(all) == 0 {
 		p.Line("no group yet; gateways bring theirs")
@@ -152,7 +154,7 @@ func GroupTable(p *output.Printer, all []api.Glance) {
 	}
 }
 
-// oldestPointAge is the age of the oldest point that a group's rule has kept.
+// oldestPointAge formats the age of the oldest retained recovery point.
 func oldestPointAge(k *api.Kept) string {
 	if k == nil || k.Oldest.IsZero() {
 		return "-"
@@ -160,6 +162,7 @@ func oldestPointAge(k *api.Kept) string {
 	return strings.TrimSuffix(humanize.Time(k.Oldest), " ago")
 }
 
+// Mode prints the replication mode of a group.
 func Mode(p *output.Printer, m api.GroupMode) {
 	policy := ""
 	switch {
@@ -173,7 +176,7 @@ func Mode(p *output.Printer, m api.GroupMode) {
 	p.Row("mode", m.Mode, policy)
 }
 
-// QuotaText says what a group has of what it may.
+// QuotaText describes a group's usage and quota.
 func QuotaText(q api.Quota) string {
 	taken := "its points take " + output.Size(q.Held)
 	if q.Held == 0 {
@@ -188,7 +191,7 @@ func QuotaText(q api.Quota) string {
 	return fmt.Sprintf("%s of %s allowed on each provider node", taken, output.Size(q.Bytes))
 }
 
-// LimitText says which limit is in force, until when, and by which clock.
+// LimitText describes the current bandwidth limit, when it ends, and the schedule's time zone.
 func LimitText(l *api.Limit) string {
 	text := "limit of the link " + l.InForce
 	if l.Until.IsZero() {
@@ -197,7 +200,7 @@ func LimitText(l *api.Limit) string {
 	return fmt.Sprintf("%s until %s (the schedule's time zone is %s)", text, output.Time(l.Until), l.Zone)
 }
 
-// showRetained says how far the points of a group reach back.
+// showRetained prints how far back a group's recovery points reach.
 func showRetained(p *output.Printer, k *api.Kept) {
 	if k == nil || k.Oldest.IsZero() {
 		return
@@ -206,7 +209,7 @@ func showRetained(p *output.Printer, k *api.Kept) {
 	if k.LockDays > 0 {
 		p.Line("  it has %s", k.LockText())
 	}
-	if text, command, ok := strings.Cut(k.Note, ": "); ok { // a screen cuts long lines off
+	if text, command, ok := strings.Cut(k.Note, ": "); ok { // two lines, because the status screen truncates long ones
 		p.Line("  %s:", text)
 		p.Line("    %s", command)
 	}

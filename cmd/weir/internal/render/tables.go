@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
+// Volumes prints a table of volumes.
 func Volumes(p *output.Printer, list []api.Volume) {
 	if len(list) == 0 {
 		p.Line("no volume yet; make one with: weir volume create NAME 10G")
@@ -54,7 +55,7 @@ func classesText(chunks []api.ChunkCount) string {
 	return strings.Join(out, ", ")
 }
 
-// FirstSyncText says how far a first sync is, and for how long it will go on if that is known.
+// FirstSyncText describes the progress of a first sync, and the time left if it is known.
 func FirstSyncText(f *api.FirstSync) string {
 	text := fmt.Sprintf("%s of %s sent (%d %%)", output.Size(f.TotalBytes-f.LeftBytes), output.Size(f.TotalBytes), 100*(f.TotalBytes-f.LeftBytes)/max(f.TotalBytes, 1))
 	if f.SecondsLeft == 0 {
@@ -63,6 +64,7 @@ func FirstSyncText(f *api.FirstSync) string {
 	return fmt.Sprintf("%s at %s/s, %s left at that rate", text, output.Size(int64(f.BytesPerSecond)), output.Lag(f.SecondsLeft))
 }
 
+// Chunks prints a table of replicated bytes by class and encoding.
 func Chunks(p *output.Printer, list []api.ChunkCount) {
 	p.Row("CLASS", "ENCODING", "CHUNKS", "CONTENT", "ON THE WIRE")
 	for _, c := range list {
@@ -70,6 +72,7 @@ func Chunks(p *output.Printer, list []api.ChunkCount) {
 	}
 }
 
+// Disks prints a table of standby disks, with their errors and conflicts.
 func Disks(p *output.Printer, list []api.Disk) {
 	if len(list) == 0 {
 		p.Line("no disk follows a volume; add one with: weir disk add VOLUME raw /path/to/disk.img")
@@ -91,6 +94,7 @@ func Disks(p *output.Printer, list []api.Disk) {
 	}
 }
 
+// Nodes prints a table of the nodes of a cluster.
 func Nodes(p *output.Printer, c api.Cluster) {
 	p.Row("NODE", "ADDRESS", "PART", "ANSWERS", "PACKS")
 	for _, n := range c.Nodes {
@@ -109,14 +113,15 @@ func Nodes(p *output.Printer, c api.Cluster) {
 	}
 }
 
+// SilenceText describes the alerts that a silence covers.
 func SilenceText(s api.Silence) string {
 	return cmp.Or(s.Rule, "every rule") + " of " + cmp.Or(s.Subject, "everything")
 }
 
-// Address is one line of where a daemon is reached.
+// Address is a labelled address of a daemon.
 type Address struct{ Label, Value string }
 
-// Addresses lists where a daemon is reached. An NBD server without a TCP port is told by its sockets.
+// Addresses lists the addresses that a daemon listens on. For an NBD server without a TCP port, it lists the Unix sockets.
 func Addresses(a api.Addresses) []Address {
 	all := []Address{{"NBD", cmp.Or(a.NBD, a.NBDListeners)}, {"iSCSI", a.ISCSI}, {"provider", a.Provider}, {"page", a.Page}}
 	return slices.DeleteFunc(all, func(l Address) bool { return l.Value == "" })

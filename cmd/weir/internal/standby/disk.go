@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
+// DiskCommand returns weir disk.
 func DiskCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{Use: "disk", Short: "Disks that follow volumes: add, list, verify, detach, conflict"}
@@ -57,7 +58,7 @@ func detachDiskCommand(r *cli.Remote) *cobra.Command {
 	detach := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		var changed []api.Disk
-		_ = r.Do(func(d *client.Client) (err error) { // what keeps this from being known, the detach tells
+		_ = r.Do(func(d *client.Client) (err error) { // the detach call below reports any error
 			changed, err = workflow.DiskConflicts(c.Context(), d, args[0])
 			return err
 		})
@@ -132,7 +133,7 @@ func showRepairs(p *output.Printer, list []api.DiskRepair) {
 	}
 }
 
-// conflictCommand is the operator's way out when somebody else has changed a disk.
+// conflictCommand returns weir disk conflict, for standby disks that another writer has changed.
 func conflictCommand(r *cli.Remote) *cobra.Command {
 	c := &cobra.Command{
 		Use: "conflict", Short: "Disks that somebody else has changed: what was changed, and the way out",

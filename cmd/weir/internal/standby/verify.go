@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
+// VerifyCommand returns weir verify.
 func VerifyCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var repair bool
@@ -90,6 +91,7 @@ func showVerify(p *output.Printer, r api.VerifyResult) {
 	}
 }
 
+// ScrubCommand returns weir scrub.
 func ScrubCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var rate string

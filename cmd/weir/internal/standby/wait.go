@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
+// WaitCommand returns weir wait.
 func WaitCommand() *cobra.Command {
 	r := &cli.Remote{}
 	var limit time.Duration
@@ -61,7 +62,8 @@ func WaitCommand() *cobra.Command {
 	return c
 }
 
-// volumesToWaitFor returns the volumes of --group, or of --all. A group that is not open is an error: nothing is known of its writes.
+// volumesToWaitFor returns the volumes selected by --group or --all. A group that is not open is an error, because its writes are
+// unknown.
 func volumesToWaitFor(c *cobra.Command, d *client.Client) (volumes []string, err error) {
 	name, err := lookup.NamedGroup(c, nil)
 	if err != nil {

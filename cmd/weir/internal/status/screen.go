@@ -15,17 +15,17 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
-// section is one part of the status on a screen.
+// section is a block of lines on the status screen.
 type section struct {
 	lines       []string
-	head        int    // lines that stay, such as the names of columns
-	minLines    int    // lines below them that stay
-	moreCommand string // command that shows what is left out
-	weight      int    // it keeps so many times the lines of other parts; 0: 1
-	omitted     int    // lines that are left out
+	head        int    // header lines, which are always shown
+	minLines    int    // lines after the header that are always shown
+	moreCommand string // the command that shows the omitted lines
+	weight      int    // share of the screen relative to other sections; 0 means 1
+	omitted     int    // number of omitted lines
 }
 
-// height is how many lines the part takes.
+// height returns the number of lines that the section takes.
 func (p *section) height() int {
 	if p.omitted > 0 && len(p.lines) > 0 {
 		return len(p.lines) + 1
@@ -33,7 +33,7 @@ func (p *section) height() int {
 	return len(p.lines)
 }
 
-// shrink leaves out one line more, and reports whether that was possible.
+// shrink omits one more line, and reports whether it could.
 func (p *section) shrink() bool {
 	if len(p.lines) <= p.head+p.minLines {
 		return false
@@ -43,7 +43,7 @@ func (p *section) shrink() bool {
 	return true
 }
 
-// showStatusWithin shows the status in so many columns and lines: what is wrong first, of lists what fits.
+// showStatusWithin fits the status into width columns and height lines. Problems come first, and lists are shortened.
 func showStatusWithin(p *output.Printer, s api.Status, width, height int) {
 	parts := statusSections(s, width)
 	total := func() (n int) {
@@ -76,7 +76,7 @@ func showStatusWithin(p *output.Printer, s api.Status, width, height int) {
 	}
 }
 
-// tallest returns the part that has the most lines which can be left out; -1: there is none.
+// tallest returns the index of the section with the most lines to spare, or -1 if none has any.
 func tallest(parts []section) int {
 	best, most := -1, 0.0
 	for i := range parts {
@@ -87,7 +87,7 @@ func tallest(parts []section) int {
 	return best
 }
 
-// statusSections are the parts of the status, in their order.
+// statusSections returns the sections of the status in display order.
 func statusSections(s api.Status, width int) []section {
 	var nodes []api.Node
 	if s.Cluster != nil && len(s.Cluster.Nodes) > 1 {
@@ -115,7 +115,7 @@ func statusSections(s api.Status, width int) []section {
 	return append(parts, fixed(wrap("next: "+nextAction(s), width, 2)))
 }
 
-// volumeSection leaves the screen to the groups where there are several.
+// volumeSection lists the volumes, or only counts them if several groups need the space.
 func volumeSection(s api.Status) section {
 	if len(s.Groups) > 1 {
 		return fixed([]string{english.Plural(len(s.Volumes), "volume", "") + "; more: weir volume list"})
@@ -123,7 +123,7 @@ func volumeSection(s api.Status) section {
 	return table(len(s.Volumes), "weir volume list", func(p *output.Printer) { render.Volumes(p, s.Volumes) })
 }
 
-// fixed is a part of which nothing is left out.
+// fixed returns a section that is never shortened.
 func fixed(lines []string) section { return section{lines: lines, head: len(lines)} }
 
 func table(rows int, rest string, show func(*output.Printer)) section {
@@ -133,7 +133,7 @@ func table(rows int, rest string, show func(*output.Printer)) section {
 	return section{lines: renderLines(show), head: 1, minLines: 1, moreCommand: rest}
 }
 
-// healthLines are what cannot be left out: how the system is, why, what to do, and where it is.
+// healthLines returns the lines that are always shown: the state, its reason, the advice and the addresses.
 func healthLines(s api.Status, width int) []string {
 	out := []string{fmt.Sprintf("weir %s (%s): %s", s.Node, s.Role.Words(), s.Health.State)}
 	if s.Health.Reason != "" {
@@ -149,7 +149,7 @@ func healthLines(s api.Status, width int) []string {
 	return append(out, wrap("  "+strings.Join(where, ", "), width, 2)...)
 }
 
-// groupSection shows one group as it is, of several one line each, those with a problem first.
+// groupSection shows a single group in detail, or several groups with one line each and problems first.
 func groupSection(s api.Status) section {
 	all := s.Groups
 	if len(all) == 1 {
@@ -177,7 +177,7 @@ func listDisks(p *output.Printer, all []api.Disk) {
 	}
 }
 
-// sortedBy returns list with those first for which first is true; the order stays otherwise.
+// sortedBy returns a copy of list, stably sorted so that the items that satisfy first come first.
 func sortedBy[T any](list []T, first func(T) bool) []T {
 	out := slices.Clone(list)
 	slices.SortStableFunc(out, func(a, b T) int {
@@ -192,7 +192,7 @@ func sortedBy[T any](list []T, first func(T) bool) []T {
 	return out
 }
 
-// nextAction says what the system needs from a person, the most urgent first.
+// nextAction returns the most urgent action for the operator.
 func nextAction(s api.Status) string {
 	for _, g := range s.Groups {
 		if len(g.Choices) > 0 && !g.Moved && g.Elsewhere == nil {
@@ -221,7 +221,7 @@ func nextAction(s api.Status) string {
 	return "nothing needs you; weir status --watch follows it"
 }
 
-// wrap breaks text between words into lines of so many columns; it is cut off after the last line.
+// wrap breaks text at spaces into at most the given number of lines, and truncates the last one.
 func wrap(text string, width, lines int) []string {
 	indent := text[:len(text)-len(strings.TrimLeft(text, " "))]
 	out := []string{indent}
@@ -247,7 +247,7 @@ func wrap(text string, width, lines int) []string {
 	return out
 }
 
-// renderLines returns the lines that show writes, columns aligned.
+// renderLines returns the output of show as lines.
 func renderLines(show func(*output.Printer)) []string {
 	var b bytes.Buffer
 	_ = output.Text(&b, show) // writing to memory cannot fail

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
+// Command returns weir status.
 func Command() *cobra.Command {
 	r := &cli.Remote{}
 	var check bool
@@ -93,13 +94,13 @@ func showStatus(p *output.Printer, s api.Status) {
 	}
 }
 
-// groupsInFull is how many groups a status describes; more get a row each.
+// groupsInFull is the largest number of groups that the status shows in detail. More groups get one row each.
 const groupsInFull = 3
 
 // firingShown bounds the alerts of a status, so that it stays on one screen.
 const firingShown = 3
 
-// showFiring shows what is wrong now.
+// showFiring prints the alerts that are firing.
 func showFiring(p *output.Printer, all []api.Alert) {
 	for i, a := range all {
 		if i == firingShown {
@@ -110,7 +111,7 @@ func showFiring(p *output.Printer, all []api.Alert) {
 	}
 }
 
-// nextStep says what a newcomer does next; "" when everything is set up.
+// nextStep suggests the next setup step to a new user. It returns "" when the setup is complete.
 func nextStep(s api.Status) string {
 	for _, g := range s.Groups {
 		if e := g.Elsewhere; e != nil && (e.Holder == "" || len(s.Groups) == 1) {
@@ -134,7 +135,7 @@ func nextStep(s api.Status) string {
 	return ""
 }
 
-// showStore says in two lines what a provider node's data folder has.
+// showStore prints the storage usage of a provider node.
 func showStore(p *output.Printer, s *api.Store) {
 	if s == nil {
 		return

@@ -20,7 +20,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// accessFlags are the changes of one weir volume access set.
+// accessFlags holds the flags of weir volume access set.
 type accessFlags struct {
 	hosts, initiators, users, tls []string
 	mutual                        string
@@ -66,7 +66,7 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 	return c
 }
 
-// apply lays the flags that were given over a.
+// apply changes a according to the flags that were given.
 func (f *accessFlags) apply(c *cobra.Command, a *api.Access) error {
 	given := func(name string) bool { return c.Flags().Changed(name) }
 	if given("host") {
@@ -118,10 +118,10 @@ func (f *accessFlags) user(s string) (api.AccessUser, error) {
 	return u, nil
 }
 
-// secretFileMax bounds what is read for a secret, in bytes.
+// secretFileMax limits the size of a secret's file, in bytes.
 const secretFileMax = 4096
 
-// secret reads the first line of a file, or of standard input; of that, only one user can have the secret.
+// secret reads a one-line secret from a file, or from standard input for "-". Standard input can supply only one secret.
 func (f *accessFlags) secret(file string) (string, error) {
 	in := f.stdin
 	if file == "-" {
@@ -207,6 +207,7 @@ func permissionText(readOnly bool) string {
 	return "reads and writes"
 }
 
+// SessionCommand returns weir session.
 func SessionCommand() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{Use: "session", Short: "Connections of hosts: list, drop"}

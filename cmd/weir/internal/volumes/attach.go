@@ -21,7 +21,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// attachFlags are those of weir volume attach.
+// attachFlags holds the flags of weir volume attach.
 type attachFlags struct {
 	attach.Options
 	address string // of the NBD server; empty: ask the daemon
@@ -53,7 +53,7 @@ func attachCommand(r *cli.Remote) *cobra.Command {
 	return c
 }
 
-// run attaches here.
+// run attaches the volume as a block device of this machine.
 func (f *attachFlags) run(c *cobra.Command, r *cli.Remote, volume string) error {
 	f.Export = volume
 	if err := f.locate(c, r, volume); err != nil {
@@ -101,7 +101,7 @@ func (f *attachFlags) locate(c *cobra.Command, r *cli.Remote, volume string) (er
 	return nil
 }
 
-// loadModule tries to load the kernel's NBD client; if that does not work, the attempt to attach says what is missing.
+// loadModule tries to load the nbd kernel module. If that fails, the attach reports the missing module.
 func loadModule(c *cobra.Command) {
 	if _, err := os.Stat("/sys/module/nbd"); err == nil {
 		return
@@ -109,7 +109,7 @@ func loadModule(c *cobra.Command) {
 	_ = exec.CommandContext(c.Context(), "modprobe", "nbd").Run()
 }
 
-// attachError gives an error its exit code, and says what to do.
+// attachError adds an exit code and advice to an error from package attach.
 func attachError(err error) error {
 	switch {
 	case errors.Is(err, attach.ErrTLS):

@@ -19,7 +19,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 )
 
-// importFlags is what a new volume is filled from.
+// importFlags holds the flags that weir volume import and weir volume create --from share.
 type importFlags struct {
 	format     string
 	blockSize  int
@@ -50,7 +50,7 @@ func importCommand(r *cli.Remote) *cobra.Command {
 	return c
 }
 
-// run begins the job, and waits for its end.
+// run starts the import job and, without --background, waits for it.
 func (i *importFlags) run(c *cobra.Command, r *cli.Remote, name, source string) error {
 	if !strings.Contains(source, "://") {
 		var err error
@@ -65,7 +65,7 @@ func (i *importFlags) run(c *cobra.Command, r *cli.Remote, name, source string) 
 	in := calls.ImportVolumeIn{Volume: name, VolumeImport: api.VolumeImport{Source: source, Format: i.format, Others: i.others, Trim: i.trim, BlockSize: i.blockSize, Group: group}}
 	var j api.Job
 	err = r.Do(func(d *client.Client) (err error) {
-		if group != "" { // a daemon from before groups would overlook the parameter
+		if group != "" { // a daemon that predates groups would ignore the parameter
 			if _, err := client.Do(c.Context(), d, calls.GetGroup, calls.OfGroup{Group: group}); err != nil {
 				return err
 			}

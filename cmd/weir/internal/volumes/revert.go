@@ -29,7 +29,7 @@ func revertCommand(r *cli.Remote) *cobra.Command {
 			"Hosts must have detached the volume. Its present state is kept as a point, later points stay, and standby disks follow.",
 		Example: "  weir volume revert web@14:00 --dry-run\n  weir volume revert \"web@10 minutes ago\"\n  weir volume revert db@before-upgrade --all-volumes",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Revert, error) {
-			what := strings.Join(args, " ") // a time without quotes
+			what := strings.Join(args, " ") // allows an unquoted time such as web@10 minutes ago
 			if in.Volume, in.Point, _ = strings.Cut(what, "@"); in.Volume == "" || in.Point == "" {
 				return api.Revert{}, fmt.Errorf("%w: %q is not VOLUME@POINT, such as web@14:00", exit.ErrUsage, what)
 			}
@@ -46,7 +46,7 @@ func revertCommand(r *cli.Remote) *cobra.Command {
 				}
 			}
 			if _, in.Volume = lookup.SplitVolume(in.Volume); all {
-				if _, err := d.Volume(c.Context(), in.Volume); err != nil { // it may be the wrong gateway
+				if _, err := d.Volume(c.Context(), in.Volume); err != nil { // guards against running this at the wrong gateway
 					return api.Revert{}, api.Advise(err, "with --all-volumes name a volume that the group has now")
 				}
 				in.Volume = ""

@@ -17,9 +17,10 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
-// blockSizeHelp is that of the flag wherever a volume is made.
+// blockSizeHelp describes --block-size in every command that creates a volume.
 const blockSizeHelp = "logical block, 512 or 4096 bytes (default: that of the image or source, else 512)"
 
+// Command returns weir volume.
 func Command() *cobra.Command {
 	r := &cli.Remote{}
 	c := &cobra.Command{Use: "volume", Short: "Volumes: create, import, list, show, resize, delete, access, attach, detach"}
@@ -90,7 +91,7 @@ func Command() *cobra.Command {
 	return c
 }
 
-// resizeVolume grows a volume to a size, or with a plus by one.
+// resizeVolume grows a volume to SIZE, or by +SIZE.
 func resizeVolume(c *cobra.Command, d *client.Client, args []string) (api.Volume, error) {
 	more, by := strings.CutPrefix(args[1], "+")
 	n, err := cli.ParseSize(more)
@@ -107,14 +108,14 @@ func resizeVolume(c *cobra.Command, d *client.Client, args []string) (api.Volume
 	return d.ResizeVolume(c.Context(), args[0], n)
 }
 
-// volumeCreate is what the arguments of volume create ask for.
+// volumeCreate builds the request from the arguments of weir volume create.
 func volumeCreate(args []string, image string, blockSize int) (api.VolumeCreate, error) {
 	in := api.VolumeCreate{Name: args[0], BlockSize: blockSize}
 	var err error
 	switch {
 	case len(args) == 2:
 		in.Size, err = cli.ParseSize(args[1])
-	case image == "" && strings.Contains(args[0], ":"): // as weir up has it
+	case image == "" && strings.Contains(args[0], ":"): // NAME:SIZE is the syntax of weir up
 		err = fmt.Errorf("%w: name and size are two arguments here: weir volume create %s", exit.ErrUsage, strings.ReplaceAll(args[0], ":", " "))
 	case image == "":
 		err = fmt.Errorf("%w: the size is missing; usage: weir volume create NAME SIZE, or weir volume create NAME --adopt PATH", exit.ErrUsage)
@@ -125,7 +126,7 @@ func volumeCreate(args []string, image string, blockSize int) (api.VolumeCreate,
 	return in, err
 }
 
-// parseNewVolume reads the name of a volume that is to be made, with its group: GROUP/NAME, or --group. "" is main.
+// parseNewVolume returns the name and group of a new volume, from GROUP/NAME or --group. An empty group means main.
 func parseNewVolume(c *cobra.Command, arg string) (group, name string, err error) {
 	var given []string
 	if group, name = lookup.SplitVolume(arg); name != arg {
@@ -166,7 +167,7 @@ func showVolume(p *output.Printer, v api.Volume) {
 	}
 }
 
-// sensitivityCommand shows or sets how hard packaging looks at a volume.
+// sensitivityCommand shows or sets how much effort the encoder spends on a volume.
 func sensitivityCommand(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{
 		Use: "sensitivity VOLUME [fast|balanced|thorough]", Short: "Show or set how hard packaging looks for fewer bytes", Args: cobra.RangeArgs(1, 2),
@@ -179,7 +180,7 @@ func sensitivityCommand(r *cli.Remote) *cobra.Command {
 	}
 }
 
-// writesCommand shows or chooses when writes are answered.
+// writesCommand shows or sets when writes are acknowledged.
 func writesCommand(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{
 		Use: "writes VOLUME [stable|cached]", Short: "Show or choose when a write is answered: safe or fast", Args: cobra.RangeArgs(1, 2),
