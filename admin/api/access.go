@@ -2,8 +2,8 @@ package api
 
 import "time"
 
-// Access says who may attach a volume. Without any entry everybody may. Each kind of entry that is there has to be met
-// at every frontend where it can be checked; a frontend at which none can be checked is shut for the volume.
+// Access says who may attach a volume. If it has no entries, everybody may. A client must match every kind of entry that its
+// protocol can check. If a protocol can check none of the kinds that are set, the volume is closed to that protocol.
 type Access struct {
 	Hosts      []AccessEntry `json:"hosts" doc:"addresses and networks, and unix for the Unix sockets; NBD and iSCSI"`
 	Initiators []AccessEntry `json:"initiators" doc:"iSCSI names; iSCSI"`
@@ -15,7 +15,7 @@ type Access struct {
 	Revision   uint64        `json:"revision" doc:"counts the changes; sent with a change, it has to be that of the rules in force, or 0"`
 }
 
-// AccessEntry lets one name in.
+// AccessEntry allows one name.
 type AccessEntry struct {
 	Name     string `json:"name"`
 	ReadOnly bool   `json:"read_only,omitempty" doc:"may not write"`

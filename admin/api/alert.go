@@ -8,7 +8,7 @@ import (
 	"github.com/dustin/go-humanize"
 )
 
-// Alert is something that is wrong, or was.
+// Alert is a current or past problem.
 type Alert struct {
 	Rule    string    `json:"rule"`
 	Alias   string    `json:"alias,omitempty" doc:"second name of the rule, under which receivers and metrics also get the alert"`
@@ -28,7 +28,7 @@ type Alert struct {
 	SilencedUntil time.Time `json:"silenced_until,omitzero" doc:"receivers are not told before"`
 }
 
-// Silence keeps receivers from being told of alerts for a while.
+// Silence suppresses alert notifications for a period.
 type Silence struct {
 	ID      string    `json:"id"`
 	Rule    string    `json:"rule,omitempty" doc:"every rule when absent"`
@@ -39,7 +39,7 @@ type Silence struct {
 	Until   time.Time `json:"until"`
 }
 
-// SilenceCreate begins a silence.
+// SilenceCreate is the request to create a silence.
 type SilenceCreate struct {
 	Rule       string  `json:"rule,omitempty" doc:"every rule when absent"`
 	Subject    string  `json:"subject,omitempty" doc:"every subject when absent"`
@@ -47,7 +47,7 @@ type SilenceCreate struct {
 	Reason     string  `json:"reason,omitempty" doc:"at most 200 bytes"`
 }
 
-// AlertRule is one thing that is watched.
+// AlertRule is a condition that raises an alert.
 type AlertRule struct {
 	Name       string  `json:"name"`
 	Level      string  `json:"level" enum:"warning,error"`
@@ -57,7 +57,7 @@ type AlertRule struct {
 	About      string  `json:"about"`
 }
 
-// LimitText says the limit as people write it; "–" for a rule that only asks whether something is so.
+// LimitText formats the rule's threshold. It returns "–" for a rule without one.
 func (r AlertRule) LimitText() string {
 	rest, bytes := strings.CutPrefix(r.Unit, "bytes")
 	switch {
@@ -71,13 +71,13 @@ func (r AlertRule) LimitText() string {
 	return strings.TrimSpace(fmt.Sprintf("%g %s", r.Limit, r.Unit))
 }
 
-// AlertReceiver is who is told.
+// AlertReceiver is a destination for alert notifications.
 type AlertReceiver struct {
 	Name  string `json:"name"`
 	Error string `json:"error,omitempty" doc:"why the latest message did not get there"`
 }
 
-// Alerts is what is wrong, what is watched and who is told.
+// Alerts lists the alerts, their rules and their receivers.
 type Alerts struct {
 	Items     []Alert         `json:"items" doc:"firing ones first, then those that are over, the latest first"`
 	Rules     []AlertRule     `json:"rules"`
@@ -86,7 +86,7 @@ type Alerts struct {
 	Health    Health          `json:"health,omitzero" doc:"it changes at once, while an alert waits until a fault has lasted"`
 }
 
-// AlertTest is how receivers took a test message.
+// AlertTest is the result of sending a test message to each receiver.
 type AlertTest struct {
 	Receivers []AlertReceiver `json:"receivers"`
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// AuditEntry is one change, or the attempt of one. Passwords, secrets and tokens are left out.
+// AuditEntry records a change or an attempted change. It contains no passwords, secrets or tokens.
 type AuditEntry struct {
 	Seq     uint64          `json:"seq" doc:"grows with each entry"`
 	Time    time.Time       `json:"time"`
@@ -23,7 +23,7 @@ type AuditEntry struct {
 	Ended   time.Time       `json:"ended,omitzero"`
 }
 
-// AuditList is the body of an answer.
+// AuditList is a page of the audit log.
 type AuditList struct {
 	Items   []AuditEntry `json:"items" doc:"the newest first"`
 	Next    string       `json:"next,omitempty" doc:"cursor of the next page; absent on the last one"`

@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// Bucket is what a provider node does with the bucket that has the cluster's store packs.
+// Bucket describes a provider node's use of the bucket that holds the cluster's store packs.
 type Bucket struct {
 	Address      string       `json:"address" doc:"URL of the bucket, without keys"`
 	Objects      uint64       `json:"objects" doc:"store packs that the cluster has there"`
@@ -24,5 +24,5 @@ type BucketCall struct {
 	Count     uint64    `json:"count"`
 	Errors    uint64    `json:"errors" doc:"of them that failed; most are tried again"`
 	Seconds   float64   `json:"seconds" doc:"time of all of them"`
-	Histogram Histogram `json:"-"` // by their time, seconds
+	Histogram Histogram `json:"-"` // call durations in seconds
 }

@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// Clone is a point that is served: read-only, or for writing.
+// Clone is a recovery point that is served to hosts, read-only or writable.
 type Clone struct {
 	ID        string        `json:"id"`
 	Name      string        `json:"name"`
@@ -28,7 +28,7 @@ type CloneVolume struct {
 	Attach    Attach `json:"attach"`
 }
 
-// CloneCreate asks for a point to be served.
+// CloneCreate is the request to serve a recovery point.
 type CloneCreate struct {
 	Group    string            `json:"group"`
 	Point    string            `json:"point" doc:"name or end sequence"`
@@ -38,7 +38,7 @@ type CloneCreate struct {
 	Places   map[string]string `json:"places,omitempty" doc:"by volume: absolute path of a block device, or of a file that is not there yet, that takes the content instead of the data folder"`
 }
 
-// CloneList is the answer of listClones.
+// CloneList is the response of listClones.
 type CloneList struct {
 	Items []Clone `json:"items"`
 }

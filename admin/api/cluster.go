@@ -10,7 +10,7 @@ type Cluster struct {
 	Faults []ClusterFault `json:"faults,omitempty" doc:"what is wrong with the nodes, the worst first"`
 }
 
-// ClusterFault is something that is wrong with the nodes of a cluster.
+// ClusterFault is a problem with the nodes of a cluster.
 type ClusterFault struct {
 	Kind   string `json:"kind" doc:"majority, node_down, node_full, bucket or node_lacks: the name of the alert rule that watches it"`
 	Node   string `json:"node" doc:"that has the fault; for majority the one that is left and says so"`

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// DiskConflict is the State of a disk that somebody else has changed.
+// DiskConflict is the State of a standby disk that another writer has changed.
 const DiskConflict = "conflict"
 
-// WayOut says what an operator can do about a disk in conflict; "" in another state.
+// WayOut tells the operator how to resolve the disk's conflict. It returns "" if there is no conflict.
 func (d Disk) WayOut() string {
 	switch {
 	case d.State != DiskConflict:
@@ -21,7 +21,7 @@ func (d Disk) WayOut() string {
 		"--keep theirs leaves the disk as it is, and it follows no more", d.ID)
 }
 
-// AddAgain is the command that lets a detached disk follow again and saves what it replaces.
+// AddAgain returns the command that adds a detached disk again and saves the content that it overwrites.
 func (d Disk) AddAgain() string {
 	args := []string{"weir disk add", d.Volume, d.Kind, d.Place}
 	if d.Node != "" {

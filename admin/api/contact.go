@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// GatewayContact is what the provider cluster knows of the gateway of a group.
+// GatewayContact is what the provider cluster knows about the gateway of a group.
 type GatewayContact struct {
 	Name  string    `json:"name"`
 	State string    `json:"state" enum:"heard,silent,stopped,moved,revoked,unknown" doc:"silent: not heard for 15 s; stopped: it said that it shuts down; moved: the group was cut over or failed over; revoked: none of its certificates counts; unknown: the cluster may have missed it"`
@@ -26,18 +26,19 @@ const (
 	GatewayUnknown = "unknown"
 )
 
-// stoppedGrace is how long a gateway may stay stopped before it is missed.
+// stoppedGrace is how long a gateway may stay stopped before it counts as missing.
 const stoppedGrace = 24 * time.Hour
 
-// currentFor is how long what a gateway said counts as the present. It calls every second, or every four while a node is frozen.
+// currentFor is how long a gateway's last report counts as current. A gateway reports every second, or every four seconds while a
+// node hangs.
 const currentFor = 8 * time.Second
 
-// Current reports whether the gateway was heard just now.
+// Current reports whether the gateway has reported recently.
 func (c GatewayContact) Current() bool {
 	return c.State == GatewayHeard && c.UnheardSeconds < currentFor.Seconds()
 }
 
-// Text says when the gateway was last heard.
+// Text says when the gateway last made contact.
 func (c GatewayContact) Text() string {
 	who := "gateway " + c.Name
 	switch {
@@ -61,7 +62,7 @@ func (c GatewayContact) Text() string {
 	return fmt.Sprintf("not known whether %s runs: last heard %s ago", who, ageText(c.UnheardSeconds))
 }
 
-// FullName is GATEWAY/NAME at a provider, where the groups of several gateways meet, and the name elsewhere.
+// FullName returns GATEWAY/NAME at a provider, which holds the groups of several gateways, and the plain name elsewhere.
 func (g Group) FullName() string {
 	if g.Gateway == nil || g.Gateway.Name == "" {
 		return g.Name
@@ -69,20 +70,20 @@ func (g Group) FullName() string {
 	return g.Gateway.Name + "/" + g.Name
 }
 
-// Awaited reports whether a provider expects to hear from the group's gateway: the group has something to fail over and has not moved,
-// and the gateway was not revoked.
+// Awaited reports whether a provider expects contact from the group's gateway. It does if the group has data to fail over and has
+// not moved, and the gateway has not been revoked.
 func (g Group) Awaited() bool {
 	c := g.Gateway
 	return c != nil && c.Name != "" && c.State != GatewayMoved && c.State != GatewayRevoked && len(g.Volumes) > 0
 }
 
-// GatewayMissed reports whether the group's gateway is awaited, and is silent or has been stopped for more than a day.
+// GatewayMissed reports whether the group's gateway is expected, but is unreachable or has been stopped for more than a day.
 func (g Group) GatewayMissed() bool {
 	c := g.Gateway
 	return g.Awaited() && (c.State == GatewaySilent || c.State == GatewayStopped && c.UnheardSeconds > stoppedGrace.Seconds())
 }
 
-// ContactText says, of a group at a provider, when its gateway was last heard and what a failover would start from.
+// ContactText says, for a group at a provider, when its gateway last made contact and which recovery point a failover would use.
 func (g Group) ContactText() string {
 	c := g.Gateway
 	text := c.Text()
@@ -95,13 +96,13 @@ func (g Group) ContactText() string {
 	return fmt.Sprintf("%s; newest point %d of %s, %s old", text, g.Committed.End, g.Committed.Time.Local().Format(time.DateTime), ageText(c.PointAgeSeconds))
 }
 
-// FailoverAction says what to do about a gateway that is missed.
+// FailoverAction returns the advice for a missing gateway.
 func (g Group) FailoverAction() string {
 	return "look at the gateway and at the link; if its site is lost: weir failover " + g.FullName() +
 		"; if it is retired: weir cluster revoke " + g.Gateway.Name
 }
 
-// ageText says an age to the second.
+// ageText formats an age, rounded to seconds.
 func ageText(seconds float64) string {
 	return time.Duration(seconds * float64(time.Second)).Round(time.Second).String()
 }

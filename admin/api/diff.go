@@ -1,6 +1,6 @@
 package api
 
-// SnapshotDiff is what happened to a volume between two moments, in terms of files where its file system is known.
+// SnapshotDiff describes how a volume changed between two recovery points. It lists files if the file system is known.
 type SnapshotDiff struct {
 	Volume     string       `json:"volume"`
 	From       Point        `json:"from"`
@@ -14,7 +14,7 @@ type SnapshotDiff struct {
 	Complete   bool         `json:"complete" doc:"false: the file system has more files or a longer journal than are looked at, or is damaged"`
 }
 
-// FileChange is a file that differs. A file below a directory that was renamed is not listed for that alone.
+// FileChange is a file that differs. Renaming a directory does not cause the files below it to be listed.
 type FileChange struct {
 	Change  string       `json:"change" enum:"created,deleted,renamed,modified,metadata"`
 	Path    string       `json:"path"`

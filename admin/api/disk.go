@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// Disk is a destination VM disk that follows a volume.
+// Disk is a standby disk: the disk of a destination VM, to which a volume is replicated.
 type Disk struct {
 	ID       string  `json:"id"`
 	Volume   string  `json:"volume"`
@@ -31,7 +31,7 @@ type Range struct {
 	Len int64 `json:"len"`
 }
 
-// DiskAdd asks for a disk that follows a volume.
+// DiskAdd is the request to add a standby disk.
 type DiskAdd struct {
 	Volume string `json:"volume" doc:"name or UUID"`
 	Kind   string `json:"kind" enum:"raw,block,nbd"`
@@ -40,14 +40,14 @@ type DiskAdd struct {
 	Policy string `json:"policy,omitempty" doc:"what to do with a disk that does not have what it should: refuse, resync or overwrite" enum:"refuse,resync,overwrite"`
 }
 
-// DiskRepair is what was done to a disk that differed from its point.
+// DiskRepair is the result of repairing a standby disk that differed from its recovery point.
 type DiskRepair struct {
 	Found DiskReport  `json:"found" doc:"what differed, before"`
 	After *DiskReport `json:"after,omitempty" doc:"the same afterwards; absent when nothing differed"`
 	Saved string      `json:"saved,omitempty" doc:"file at the disk's node with what was replaced; remove it when it is not needed"`
 }
 
-// DiskReport is the outcome of comparing a disk with the point that it claims to show.
+// DiskReport is the result of comparing a standby disk with the recovery point that it should hold.
 type DiskReport struct {
 	Disk    Disk    `json:"disk"`
 	Point   Point   `json:"point"`

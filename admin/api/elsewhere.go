@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/admin/shell"
 )
 
-// Elsewhere says what protects the servers of a group that was cut over or failed over.
+// Elsewhere describes how the machines of a group are protected after a cutover or failover.
 type Elsewhere struct {
 	From       string `json:"from" doc:"GATEWAY/GROUP, as a restore names it"`
 	FailedOver bool   `json:"failed_over,omitempty"`
@@ -14,7 +14,7 @@ type Elsewhere struct {
 	Unknown    bool   `json:"unknown,omitempty" doc:"the cluster does not answer, so whether a gateway has is not known"`
 }
 
-// Text says it to a person.
+// Text describes the state in a sentence.
 func (e Elsewhere) Text() string {
 	switch {
 	case e.Holder != "":
@@ -27,7 +27,7 @@ func (e Elsewhere) Text() string {
 	return "moved: nothing protects its servers"
 }
 
-// Action says how they are protected, and how they come back.
+// Action tells the operator how to protect the machines and how to bring them back.
 func (e Elsewhere) Action() string {
 	_, name, _ := strings.Cut(e.From, "/")
 	group := GroupArgument(name)
@@ -38,12 +38,13 @@ func (e Elsewhere) Action() string {
 		"the way back is then weir migrate failback" + group + " at the old gateway, or, giving up what they wrote, weir group takeover" + group
 }
 
-// Command is ProtectCommand for who does not know the disks.
+// Command is like ProtectCommand, for callers that do not know the disks.
 func (e Elsewhere) Command() string {
 	return ProtectCommand(e.From, Migration{}) + " --disk VOLUME=PATH"
 }
 
-// ProtectCommand is the command, for a shell, by which a gateway goes on with the group from on the disks that m has left.
+// ProtectCommand returns the shell command with which a gateway resumes replicating the group named by from, using the destination
+// disks of m.
 func ProtectCommand(from string, m Migration) string {
 	command, named := "weir group restore --from "+shell.Word(from), map[string]bool{}
 	add := func(volume, place string) {

@@ -5,15 +5,14 @@ import (
 	"strconv"
 )
 
-// Estimate is a time as far as what was measured of late tells it.
+// Estimate is a range for a duration, based on recent measurements.
 type Estimate struct {
 	Known bool    `json:"known" doc:"false: too little was measured yet, and there is no high_seconds"`
 	Low   float64 `json:"low_seconds,omitempty" doc:"it takes at least this, also when more is not known"`
 	High  float64 `json:"high_seconds,omitempty"`
 }
 
-// Add is the estimate of two things that are done one after the other. When one is not known the other still says how long both
-// take at least.
+// Add returns the estimate for two steps in sequence. If one is unknown, the other still gives a lower bound.
 func (e Estimate) Add(f Estimate) Estimate {
 	out := Estimate{Known: e.Known && f.Known, Low: e.Low + f.Low}
 	if out.Known {
@@ -22,7 +21,8 @@ func (e Estimate) Add(f Estimate) Estimate {
 	return out
 }
 
-// Text says the estimate to a person: "not known yet", "at least 3 min", "0.2 to 1.1 s", "3 to 5 min". It is rounded outwards.
+// Text formats the estimate, such as "not known yet", "at least 3 min", "0.2 to 1.1 s" or "3 to 5 min". Rounding only widens the
+// range.
 func (e Estimate) Text() string {
 	if !e.Known && e.Low == 0 {
 		return "not known yet"
@@ -44,7 +44,7 @@ func (e Estimate) Text() string {
 	return low + " to " + high + name
 }
 
-// figure writes what is below ten with one decimal.
+// figure formats a number, with one decimal if it is below ten.
 func figure(x float64, round func(float64) float64) string {
 	if x < 10 {
 		return strconv.FormatFloat(round(10*x)/10, 'f', -1, 64)

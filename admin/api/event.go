@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// Event is something that happened and that an operator may want to know.
+// Event is an occurrence that may interest an operator.
 type Event struct {
 	Seq   uint64    `json:"seq" doc:"grows by one within one run of the process"`
 	Time  time.Time `json:"time"`

@@ -1,13 +1,13 @@
 package api
 
-// Export asks for a point of a volume as an image at the machine of the daemon.
+// Export is the request to write a volume at a recovery point to an image on the daemon's machine.
 type Export struct {
 	Volume string `json:"volume"`
 	File   string `json:"file" doc:"absolute path of a new file at the daemon's machine, outside its data folder"`
 	Format string `json:"format,omitempty" enum:"raw,qcow2" doc:"raw when absent: sparse where the volume is zero"`
 }
 
-// Exported is an image that is complete.
+// Exported describes a completed image.
 type Exported struct {
 	Volume string `json:"volume"`
 	Point  Point  `json:"point"`

@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// Exposure says in words that other machines may attach a volume without being asked who they are, and what to do about it. Both
-// are empty when they may not.
+// Exposure returns a warning and advice if other machines can attach a volume without authentication. Otherwise both are empty.
 func Exposure(volume string, a Access, at Addresses) (text, action string) {
 	open := at.OpenToOthers()
 	if len(open) == 0 || len(a.Hosts)+len(a.Initiators)+len(a.Users)+len(a.TLS) > 0 {
@@ -21,7 +20,7 @@ func Exposure(volume string, a Access, at Addresses) (text, action string) {
 		fmt.Sprintf("weir volume access set %s --host ADDRESS", volume)
 }
 
-// OpenToOthers lists where the NBD server and the iSCSI target take clients of other machines without a certificate.
+// OpenToOthers lists the NBD and iSCSI addresses that accept remote clients without a certificate.
 func (a Addresses) OpenToOthers() []string {
 	all := a.ISCSIListeners
 	if !a.NBDCertified {
@@ -39,7 +38,7 @@ func (a Addresses) OpenToOthers() []string {
 	return open
 }
 
-// NewVolumesExposed says the same as Exposure where no volume is known; at is what OpenToOthers returns.
+// NewVolumesExposed is like Exposure, for volumes that do not exist yet. at is the result of OpenToOthers.
 func NewVolumesExposed(at []string) string {
 	return "everybody who reaches " + strings.Join(at, " or ") + " may read and write each volume until it has access rules: weir volume access set"
 }

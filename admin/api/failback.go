@@ -4,18 +4,18 @@ import "time"
 
 // The states of a failback.
 const (
-	FailbackFilling   = "filling"   // the gateway is brought to a point of the group for the first time
-	FailbackFollowing = "following" // it has one, and takes in those that follow
-	FailbackReturning = "returning" // the group is being taken; the gateway starts anew with it
+	FailbackFilling   = "filling"   // the gateway is fetching its first recovery point
+	FailbackFollowing = "following" // the gateway has a recovery point and applies newer ones
+	FailbackReturning = "returning" // the gateway is taking over the group and reopens it
 	FailbackFailed    = "failed"
 )
 
-// FailbackStart says how a group comes back.
+// FailbackStart is the request to start a failback.
 type FailbackStart struct {
 	Lost bool `json:"lost,omitempty" doc:"the gateway that has the group is gone: take the group's newest point at once. What that gateway has not sent is not in it"`
 }
 
-// Failback is the return of a group to the gateway that it came from, while another one goes on with it.
+// Failback is the return of a group to its original gateway, while another gateway is serving it.
 type Failback struct {
 	Group      string    `json:"group" doc:"UUID of the cluster's group"`
 	State      string    `json:"state" enum:"filling,following,returning,failed"`

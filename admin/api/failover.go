@@ -2,13 +2,13 @@ package api
 
 // The states of a Failover.
 const (
-	FailoverStandby = "standby" // its gateway has the group
-	FailoverMoved   = "moved"   // it was cut over: there is nothing to fail over
-	FailoverFenced  = "fenced"  // the gateway is fenced, and this node has not released the disks
+	FailoverStandby = "standby" // the group's gateway still serves it
+	FailoverMoved   = "moved"   // the group was cut over, so there is nothing to fail over
+	FailoverFenced  = "fenced"  // the gateway is fenced, but this node has not released the disks
 	FailoverDone    = "done"
 )
 
-// Failover is a group as the standby side would go on with it, or does.
+// Failover describes the state from which the standby site would run a group, or is running it.
 type Failover struct {
 	Name    string   `json:"name" doc:"GATEWAY/GROUP"`
 	ID      string   `json:"id" doc:"of the group"`
@@ -21,12 +21,12 @@ type Failover struct {
 	Lacking []string `json:"lacking,omitempty" doc:"volumes without a disk that can be used"`
 }
 
-// FailoverList is the answer of listFailovers.
+// FailoverList is the response of listFailovers.
 type FailoverList struct {
 	Items []Failover `json:"items"`
 }
 
-// FailoverRequest asks for a failover.
+// FailoverRequest is the request for a failover.
 type FailoverRequest struct {
 	Group       string            `query:"group" required:"true" doc:"GATEWAY/GROUP, or its UUID"`
 	Disks       map[string]string `query:"disk" doc:"VOLUME=PATH of one of its standby disks, or of a new one at this node; may be repeated"`
@@ -35,7 +35,7 @@ type FailoverRequest struct {
 	SkipCompare bool              `query:"skip_compare" doc:"do not read block devices and NBD exports as a whole first"`
 }
 
-// Destination describes the disks as those of a move: from here on the two are the same.
+// Destination returns the released disks in the form of a migration, because the steps that follow are the same for both.
 func (f Failover) Destination() (m Migration) {
 	for _, d := range f.Disks {
 		m.Disks = append(m.Disks, MigrationDisk{ID: d.ID, Volume: d.Volume, Kind: d.Kind, Place: d.Place, Node: d.Node})

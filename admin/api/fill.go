@@ -2,12 +2,12 @@ package api
 
 import "reflect"
 
-// Fill makes every nil slice within the value that p points to an empty one, so that a list is always [] in JSON and
-// never null. Slices that the field's tag leaves out when empty are left out still.
+// Fill replaces every nil slice in the value that p points to with an empty one, so that a list is encoded as [] and never as null.
+// Fields tagged omitempty are still omitted.
 func Fill[T any](p *T) { fill(reflect.ValueOf(p).Elem()) }
 
-// Filled returns a copy of v after Fill. The elements of its slices are shared with v and filled in place: v must be
-// the caller's own.
+// Filled returns a copy of v after Fill. The copy shares its slice elements with v and they are filled in place, so the caller must
+// own v.
 func Filled(v any) any {
 	c := reflect.New(reflect.TypeOf(v)).Elem()
 	c.Set(reflect.ValueOf(v))
@@ -36,7 +36,7 @@ func fill(v reflect.Value) {
 				fill(v.Index(i))
 			}
 		}
-	default: // nothing within
+	default: // contains no slices
 	}
 }
 

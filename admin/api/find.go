@@ -11,7 +11,8 @@ func (g Group) Called(name string) bool {
 	return name == g.Name || name == g.ID || name == g.FullName()
 }
 
-// Group returns the group that is so called: ErrNotFound when none is, ErrConflict when several are, as they can be at a provider.
+// Group returns the group with the given name. It returns ErrNotFound if there is none, and ErrConflict if there are several, which
+// can happen at a provider.
 func (s Status) Group(name string) (Group, error) {
 	var found []Group
 	for _, g := range s.Groups {
@@ -29,7 +30,7 @@ func (s Status) Group(name string) (Group, error) {
 		"name one as GATEWAY/GROUP or by its UUID, such as %s or %s", found[0].FullName(), found[0].ID)
 }
 
-// NameOf returns what a person calls a group by: its full name, or its UUID where that would mean several.
+// NameOf returns an unambiguous name for a group: its full name, or its UUID if several groups share that name.
 func (s Status) NameOf(g Group) string {
 	if _, err := s.Group(g.FullName()); err != nil || g.Name == "" {
 		return g.ID
@@ -37,7 +38,7 @@ func (s Status) NameOf(g Group) string {
 	return g.FullName()
 }
 
-// Has reports whether a volume is the group's.
+// Has reports whether a volume belongs to the group.
 func (g Group) Has(v Volume) bool {
 	if v.GroupID != "" {
 		return v.GroupID == g.ID
@@ -45,8 +46,8 @@ func (g Group) Has(v Volume) bool {
 	return v.Group == g.Name
 }
 
-// GroupArgument is what follows a command that is printed for a group: a space and its name; nothing for main, which needs none
-// where it is alone, and is asked for elsewhere.
+// GroupArgument returns the text to append to a suggested command for a group: a space and the name. It returns "" for main, because
+// a command needs no name if main is the only group, and asks for one otherwise.
 func GroupArgument(name string) string {
 	if name == DefaultGroup || name == "" {
 		return ""

@@ -1,6 +1,6 @@
 package api
 
-// FirstSync is how far the first sending of a volume's content is.
+// FirstSync is the progress of a volume's initial replication.
 type FirstSync struct {
 	TotalBytes     int64   `json:"total_bytes" doc:"content of the image when it was adopted, holes left out"`
 	LeftBytes      int64   `json:"left_bytes"`

@@ -6,37 +6,37 @@ import (
 	"strings"
 )
 
-// Standing sorts a group into one of a few kinds, for who looks at many.
+// Standing is a coarse state of a group, for lists of many groups.
 type Standing string
 
 // The values of Standing.
 const (
 	NeedsPerson Standing = "needs you"
-	Moving      Standing = "moving" // a migration, a failback, a decision or the move of a volume is under way
+	Moving      Standing = "moving" // a migration, failback, decision or volume move is in progress
 	Lagging     Standing = "lags"
 	InStep      Standing = "in step"
 	MovedAway   Standing = "moved"
 	Unused      Standing = "empty"
 )
 
-// Standings lists them, the most urgent first.
+// Standings returns all values of Standing, the most urgent first.
 func Standings() []Standing {
 	return []Standing{NeedsPerson, Moving, Lagging, InStep, MovedAway, Unused}
 }
 
-// InStepSeconds is the lag up to which a group counts as following without delay, unless its objective is shorter.
+// InStepSeconds is the largest lag at which a group counts as up to date, unless its RPO is shorter.
 const InStepSeconds = 5
 
-// Glance is a group in one row.
+// Glance is the one-row summary of a group.
 type Glance struct {
 	Group
 	Standing Standing
-	Why      string // "" when there is nothing to add
-	Bytes    int64  // of its volumes
+	Why      string // the reason for the standing, or ""
+	Bytes    int64  // total size of the volumes
 	Disks    int    // standby disks
 }
 
-// Glances returns all groups, the most urgent first; of equal ones by name, so that rows stay where they are.
+// Glances returns all groups, the most urgent first. Ties are sorted by name so that rows do not jump between refreshes.
 func (s Status) Glances() []Glance {
 	all, index := make([]Glance, len(s.Groups)), make(map[string]int, 2*len(s.Groups))
 	for i, g := range s.Groups {
@@ -73,11 +73,11 @@ func (s Status) Glances() []Glance {
 	return all
 }
 
-// groupNotes is what alerts and volumes say of their group.
+// groupNotes collects the information about a group from its alerts and volumes.
 type groupNotes struct{ alert, firstSync, move string }
 
 func (g Group) standing(n groupNotes) (Standing, string) {
-	// First what explains a fence: after a cutover, and on the way back, it is no fault.
+	// Check the expected reasons for a fence first: after a cutover or during a failback it is not a fault.
 	switch {
 	case g.Health.State == HealthFailed:
 		return NeedsPerson, g.Health.Reason
@@ -114,7 +114,7 @@ func (g Group) standing(n groupNotes) (Standing, string) {
 	return InStep, ""
 }
 
-// fault says what will not end without a person.
+// fault describes a problem that needs an operator.
 func (g Group) fault() string {
 	switch {
 	case g.GatewayMissed():
@@ -133,7 +133,7 @@ func (g Group) fault() string {
 	return ""
 }
 
-// lagReason says why the group is not known to be in step.
+// lagReason says why the group is not known to be up to date.
 func (g Group) lagReason() string {
 	switch {
 	case g.CutOff:

@@ -50,7 +50,7 @@ type Group struct {
 	Branches         []Branch  `json:"branches,omitempty" doc:"histories of this group, or of what was in its place, that were replaced by a restore"`
 }
 
-// DefaultGroup takes the volumes for which no group is named.
+// DefaultGroup is the group of volumes that are created without one.
 const DefaultGroup = "main"
 
 // Busy groups share processor, disk, link and log in proportion to their weights.
@@ -59,13 +59,13 @@ const (
 	WeightMax     = 1000
 )
 
-// GroupCreate asks for a new group, without volumes.
+// GroupCreate is the request to create an empty group.
 type GroupCreate struct {
 	Name   string `json:"name" doc:"1 to 64 characters of a-z, 0-9, dot, dash, underscore; begins with a letter or digit"`
 	Weight int    `json:"weight,omitempty" doc:"1 to 1000; 100 when absent"`
 }
 
-// Branch is the folder of a history that a restore has put aside. It is never replayed.
+// Branch is the directory with the local history that a restore has set aside. It is never replayed.
 type Branch struct {
 	Name   string    `json:"name"`
 	Path   string    `json:"path" doc:"folder on the gateway"`
@@ -74,14 +74,14 @@ type Branch struct {
 	Reason string    `json:"reason,omitempty" doc:"why the group was read-only then"`
 }
 
-// The decisions of an operator about a group.
+// The decisions that an operator can make about a group.
 const (
 	ActRestore   = "restore"
 	ActTakeover  = "takeover"
 	ActOverwrite = "overwrite"
 )
 
-// GroupAct is a decision about a group that is read-only.
+// GroupAct is a decision about a read-only group.
 type GroupAct struct {
 	Act  string `json:"act" enum:"restore,takeover,overwrite" doc:"restore: fill the gateway from the cluster's newest point; takeover: take the group from the gateway that has it, with the same history; overwrite: make the gateway's content the next point"`
 	From string `json:"from,omitempty" doc:"restore: group of the cluster to restore, by UUID or GATEWAY/NAME; absent: the one that belongs here"`
@@ -89,7 +89,7 @@ type GroupAct struct {
 	Disks map[string]string `json:"disks,omitempty" doc:"restore: by volume, absolute path of the disk that becomes the volume as it is, such as one that a migration promoted; how it differs from the newest point is sent. Absent: the volumes are filled from the cluster"`
 }
 
-// GroupDecision is what was decided. The group is opened anew with it.
+// GroupDecision is an accepted decision. The gateway reopens the group to carry it out.
 type GroupDecision struct {
 	Act   string `json:"act"`
 	Group string `json:"group" doc:"UUID of the cluster's group"`
@@ -103,7 +103,7 @@ type Point struct {
 	Time     time.Time `json:"time,omitzero"`
 }
 
-// Pending is what waits on the gateway.
+// Pending counts the data on the gateway that is not committed yet.
 type Pending struct {
 	Epochs       int       `json:"epochs" doc:"sealed and not committed"`
 	Bytes        int64     `json:"bytes"`
@@ -111,7 +111,7 @@ type Pending struct {
 	OldestSealed time.Time `json:"oldest_sealed,omitzero"`
 }
 
-// Rates say whether a group that lags catches up: it does while hosts write less than is committed.
+// Rates show whether a lagging group is catching up. It is, while hosts write more slowly than data is committed.
 type Rates struct {
 	DirtyingBytes float64 `json:"dirtying_bytes_per_second" doc:"that hosts write, of late"`
 	DrainingBytes float64 `json:"draining_bytes_per_second" doc:"of what hosts wrote, that were committed of late; 0 while nothing was"`
@@ -120,7 +120,7 @@ type Rates struct {
 	Throttle      bool    `json:"throttle" doc:"hosts are slowed down while the group lags"`
 }
 
-// GroupChange changes how a group works; what is not given stays as it is. It lasts over restarts.
+// GroupChange changes the settings of a group persistently. Absent fields are left unchanged.
 type GroupChange struct {
 	Throttle  *bool        `json:"throttle,omitempty" doc:"slow hosts down while the group lags"`
 	Limit     *LimitChange `json:"limit,omitempty" doc:"limit of the link, by a schedule; it applies at once"`
@@ -128,7 +128,7 @@ type GroupChange struct {
 	Weight    *int         `json:"weight,omitempty" doc:"1 to 1000"`
 }
 
-// Log is the fill of a group's write log.
+// Log is the usage of a group's write log.
 type Log struct {
 	UsedBytes   int64  `json:"used_bytes"`
 	BudgetBytes int64  `json:"budget_bytes"`
@@ -146,6 +146,6 @@ type Wire struct {
 	Epochs        uint64 `json:"epochs" doc:"epochs committed since the start"`
 }
 
-// MovedAction says what can be done about a group that was cut over.
+// MovedAction is the advice for a group that was cut over.
 const MovedAction = "its servers run on their disks, which weir migrate domain describes; back with what they write there: weir group restore --disk VOLUME=PATH; " +
 	"back to how it was at the cutover: weir group takeover; when another gateway has the group: weir migrate failback"

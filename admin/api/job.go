@@ -14,7 +14,7 @@ const (
 	JobInterrupted = "interrupted" // the process ended while it ran
 )
 
-// Job is long work that goes on without the one who asked for it.
+// Job is a long operation that runs independently of the request that started it.
 type Job struct {
 	ID       string          `json:"id"`
 	Kind     string          `json:"kind" doc:"the call that it does: verify, scrub, fillClone, diffVolume, cutover, verifyDisk, waitVolume; or firstSync"`
@@ -30,7 +30,7 @@ type Job struct {
 	Fixed    bool            `json:"fixed,omitempty" doc:"it can not be cancelled"`
 }
 
-// Over reports whether nothing will change any more.
+// Over reports whether the job has ended.
 func (j Job) Over() bool { return j.State != JobRunning }
 
 // JobLine is one line of a job's log.
@@ -39,7 +39,7 @@ type JobLine struct {
 	Text string    `json:"text"`
 }
 
-// JobList is the body of an answer.
+// JobList is a list of jobs.
 type JobList struct {
 	Items []Job  `json:"items"`
 	Next  string `json:"next,omitempty" doc:"cursor of the next page; absent on the last one"`

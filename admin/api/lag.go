@@ -33,7 +33,7 @@ type Lag struct {
 	Nodes          int        `json:"nodes" doc:"provider nodes; 0 while they are not known"`
 }
 
-// LagStage is what one stage took in the window.
+// LagStage is the time that one replication stage took in the measurement window.
 type LagStage struct {
 	Stage    string  `json:"stage" enum:"connecting,idle,packaging,gateway_disk,link,provider_disk,quorum"`
 	Seconds  float64 `json:"seconds"`
@@ -53,7 +53,7 @@ const (
 	LagOperator     = "operator"
 )
 
-// StageTime is what one stage took.
+// StageTime is the time that one replication stage took.
 type StageTime struct {
 	Stage   string  `json:"stage" enum:"connecting,idle,packaging,gateway_disk,link,provider_disk,quorum"`
 	Seconds float64 `json:"seconds"`

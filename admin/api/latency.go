@@ -1,7 +1,6 @@
 package api
 
-// Latency is how long requests of hosts took, one kind of them, from when a frontend handed a request to the volume until it
-// was answered there.
+// Latency is the duration of one kind of host request, from when a frontend passes it to the volume until the volume completes it.
 type Latency struct {
 	Operation string  `json:"operation" enum:"read,write,flush"`
 	Ops       uint64  `json:"ops" doc:"since the process started"`
@@ -13,8 +12,8 @@ type Latency struct {
 	Histogram Histogram `json:"-"`
 }
 
-// Histogram counts values by size since the process started. Nobody changes its slices.
+// Histogram counts values by size since the process started. Its slices must not be modified.
 type Histogram struct {
-	Bounds []float64 // upper bounds of the buckets but the last, ascending
-	Counts []uint64  // values in each bucket; one more than bounds
+	Bounds []float64 // ascending upper bounds of all buckets except the last
+	Counts []uint64  // the count of each bucket; one entry more than Bounds
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// The bodies of calls that answer with a list. An object leaves room for paging.
+// The responses of calls that return a list. They are objects so that paging fields can be added.
 type (
 	VolumeList struct {
 		Items []Volume `json:"items"`

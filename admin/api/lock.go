@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Kept says how far the points of a group reach back, and what locks them.
+// Kept says how far back a group's recovery points reach, and how they are locked.
 type Kept struct {
 	Oldest       time.Time `json:"oldest,omitzero" doc:"time of the oldest point without a name; absent: there is no point yet"`
 	LockDays     uint32    `json:"lock_days" doc:"0: the group has no lock"`
@@ -14,7 +14,7 @@ type Kept struct {
 	Note         string    `json:"note,omitempty" doc:"what an update has done to the retention rule, or has left to be done"`
 }
 
-// LockText says in words what is locked.
+// LockText describes the lock.
 func (k Kept) LockText() string {
 	switch k.LockDays {
 	case 0:
@@ -25,8 +25,8 @@ func (k Kept) LockText() string {
 	return fmt.Sprintf("a lock of %d days (locked points: %d)", k.LockDays, k.LockedPoints)
 }
 
-// Lock is the retention lock of a group. Once an hour the cluster locks the group's newest point for two days, and once a day for Days.
-// Nothing at the gateway deletes a locked point.
+// Lock is the retention lock of a group. Once an hour the cluster locks the group's newest recovery point for two days, and once a
+// day it locks one for Days. No action at the gateway can delete a locked point.
 type Lock struct {
 	Group      string    `json:"group"`
 	Days       uint32    `json:"days" doc:"0: no lock"`
@@ -37,7 +37,7 @@ type Lock struct {
 	Text       string    `json:"text" doc:"all of it in words, some lines"`
 }
 
-// LockRoom is what a lock needs on each node that has the group.
+// LockRoom is the space that a lock needs on each node that stores the group.
 type LockRoom struct {
 	HeldBytes    int64  `json:"held_bytes"`
 	ContentBytes int64  `json:"content_bytes" doc:"of the volumes, uncompressed: what malware writes anew"`
@@ -47,7 +47,7 @@ type LockRoom struct {
 	MostBytes    *int64 `json:"most_bytes,omitempty" doc:"the largest quota that fits on the disks; absent with a bucket"`
 }
 
-// LockSet asks for a lock.
+// LockSet is the request to set a lock.
 type LockSet struct {
 	Days       uint32 `json:"days" doc:"0: no lock; at most 3650"`
 	QuotaBytes int64  `json:"quota_bytes,omitempty" doc:"absent: the quota stays"`

@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// JoinTokenCreate asks for a token that admits one machine to the cluster.
+// JoinTokenCreate is the request for a join token.
 type JoinTokenCreate struct {
 	Role    string `json:"role" doc:"what the machine will be: node, gateway or operator"`
 	Name    string `json:"name,omitempty" doc:"name that it must have; any when absent"`
@@ -20,19 +20,19 @@ type JoinToken struct {
 	UsedBy  string    `json:"used_by,omitempty" doc:"name of the machine that it has admitted"`
 }
 
-// JoinTokenList is the answer to a list.
+// JoinTokenList is a list of join tokens.
 type JoinTokenList struct {
 	Items []JoinToken `json:"items"`
 }
 
-// Placement tells which groups are not yet on the nodes on which they should be.
+// Placement lists the groups that are not yet on their assigned nodes.
 type Placement struct {
 	Replicas int              `json:"replicas" doc:"that a group should have"`
 	Groups   uint64           `json:"groups"`
 	Moving   []PlacementGroup `json:"moving"`
 }
 
-// PlacementGroup is a group that moves.
+// PlacementGroup is a group that is moving between nodes.
 type PlacementGroup struct {
 	ID       string   `json:"id"`
 	Name     string   `json:"name"`
@@ -40,7 +40,7 @@ type PlacementGroup struct {
 	Joining  []string `json:"joining" doc:"nodes that take it in"`
 }
 
-// Autopilot says whether the leader removes nodes that do not answer.
+// Autopilot says whether the leader removes unreachable nodes.
 type Autopilot struct {
 	Cleanup      bool  `json:"cleanup"`
 	GraceSeconds int64 `json:"grace_seconds" doc:"how long a node must not have answered; at least 60"`

@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// Migration is the move of a group's servers to its disks.
+// Migration is the move of a group's machines to its standby disks.
 type Migration struct {
 	ID       string          `json:"id"`
 	Group    string          `json:"group"`
@@ -22,7 +22,7 @@ type Migration struct {
 	Cutover  *MigrationPlan  `json:"cutover,omitempty" doc:"how long writes would wait in a cutover now, and for what; absent until the destination follows. Draining and hooks are among the parts, not in the sum"`
 }
 
-// Trial names a volume of the group and the node of the destination, for a trial on a clone; none in a handover.
+// Trial returns a volume of the group and the destination node, for a test on a clone. Both are empty for a handover.
 func (m Migration) Trial() (volume, node string) {
 	switch {
 	case len(m.Disks) > 0:
@@ -33,13 +33,13 @@ func (m Migration) Trial() (volume, node string) {
 	return "", ""
 }
 
-// MigrationPlan is how long something takes, and what it is made of.
+// MigrationPlan is the estimated duration of a phase, with its parts.
 type MigrationPlan struct {
 	Time  Estimate        `json:"time"`
 	Parts []MigrationPart `json:"parts"`
 }
 
-// MigrationPart is one part of it.
+// MigrationPart is one part of a MigrationPlan.
 type MigrationPart struct {
 	Part  string   `json:"part" enum:"sending,disks,commit,cluster,drain,quiesce,start" doc:"sending: volumes that the provider does not have all of; disks: writing them; commit: the last writes; cluster: comparing, fencing and letting go; drain: before that, while hosts work on, slowed down if they are too fast; quiesce, start: hooks"`
 	Time  Estimate `json:"time"`
@@ -47,7 +47,7 @@ type MigrationPart struct {
 	Total int64    `json:"total_bytes,omitempty"`
 }
 
-// Text says to a person what is done.
+// Text describes the part.
 func (p MigrationPart) Text() string {
 	switch p.Part {
 	case "sending":
@@ -64,7 +64,7 @@ func (p MigrationPart) Text() string {
 	return "hook " + p.Part
 }
 
-// MigrationStart says how a group is to be moved.
+// MigrationStart is the request to start a migration.
 type MigrationStart struct {
 	Instant  bool              `json:"instant,omitempty" doc:"the destination starts on a served clone at once, and its disks are filled while it runs; otherwise it gets the disks that follow"`
 	Handover bool              `json:"handover,omitempty" doc:"another gateway takes the group over, and restores from its newest point; there are no disks"`
@@ -83,14 +83,14 @@ type MigrationClone struct {
 	Error   string                 `json:"error,omitempty"`
 }
 
-// MigrationCloneVolume is a volume of it.
+// MigrationCloneVolume is a volume of a MigrationClone.
 type MigrationCloneVolume struct {
 	Volume string `json:"volume"`
 	Place  string `json:"place"`
 	Attach Attach `json:"attach" doc:"once it is served"`
 }
 
-// MigrationDisk is a destination.
+// MigrationDisk is a destination disk.
 type MigrationDisk struct {
 	ID     string `json:"id"`
 	Volume string `json:"volume"`
@@ -102,7 +102,7 @@ type MigrationDisk struct {
 	Behind bool   `json:"behind"`
 }
 
-// MigrationStep is what a step of a cutover took.
+// MigrationStep is the result and duration of one step of a cutover.
 type MigrationStep struct {
 	Step    string    `json:"step" enum:"drain,quiesce,hold,commit,verify,serve,fence,promote,start,fill"`
 	Began   time.Time `json:"began"`

@@ -1,13 +1,13 @@
 package api
 
-// MomentCreate asks for named points of several groups at one moment.
+// MomentCreate is the request for snapshots of several groups at the same moment.
 type MomentCreate struct {
 	Name       string   `json:"name"`
 	Groups     []string `json:"groups" doc:"names or UUIDs"`
 	Consistent bool     `json:"consistent,omitempty" doc:"between the hooks freeze and thaw of each group"`
 }
 
-// Moment is the points that were made together: none has a write that came after one which another lacks.
+// Moment is a set of snapshots that are consistent across groups: if one contains a write, the others contain every earlier write.
 type Moment struct {
 	Name   string     `json:"name"`
 	Points []Snapshot `json:"points" doc:"one for each group"`

@@ -1,12 +1,12 @@
 package api
 
-// VolumeMove asks for a volume to become one of another group.
+// VolumeMove is the request to move a volume to another group.
 type VolumeMove struct {
 	Group     string `json:"group" doc:"name or UUID of a group of the same gateway"`
 	CopyImage bool   `json:"copy_image,omitempty" doc:"for an adopted image: its content goes to the data folder, and the image gets no later writes"`
 }
 
-// VolumeMoved is what a move has done.
+// VolumeMoved is the result of a volume move.
 type VolumeMoved struct {
 	Volume   Volume   `json:"volume"`
 	From     string   `json:"from,omitempty" doc:"the group that has its earlier points; absent when it was in the group already"`

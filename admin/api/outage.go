@@ -2,7 +2,8 @@ package api
 
 import "time"
 
-// Outage says that no node of the provider cluster answers, and what was last seen of it. Disks and points are not known meanwhile.
+// Outage reports that no node of the provider cluster is reachable, with the last known state. Standby disks and recovery points are
+// unknown during an outage.
 type Outage struct {
 	LastSeen time.Time `json:"last_seen,omitzero" doc:"the cluster's latest answer; absent: none since this process started"`
 	Reason   string    `json:"reason,omitempty" doc:"what the latest try met; absent while the first one is under way"`
@@ -11,16 +12,16 @@ type Outage struct {
 	Points   uint64    `json:"points,omitempty" doc:"that it kept of this gateway's group then"`
 }
 
-// DiskUnknown is the state of a disk while the cluster does not tell of it. Its point is the one that it was last seen with.
+// DiskUnknown is the state of a standby disk for which the cluster gives no report. Its point is the last known one.
 const DiskUnknown = "unknown"
 
-// OutageAction says what to do while no provider is reached.
+// OutageAction is the advice for an unreachable provider cluster.
 const OutageAction = "look at the provider nodes and at the link; it catches up by itself when they are back"
 
-// Unreached reports whether the cluster was tried and nothing is heard of it. o may be nil.
+// Unreached reports whether the cluster has been tried and is unreachable. o may be nil.
 func (o *Outage) Unreached() bool { return o != nil && o.Reason != "" && !o.Slow }
 
-// Text says since when the cluster does not answer, and why.
+// Text says since when the cluster has been unreachable, and why.
 func (o *Outage) Text() string {
 	switch {
 	case o.Reason == "":

@@ -1,7 +1,7 @@
 package api
 
-// PointOutline says how the points of a group lie in time, however many they are.
+// PointOutline is a bounded summary of how a group's recovery points are distributed in time.
 type PointOutline struct {
 	All, Named int
-	Points     []Snapshot // newest first, without volumes: all, or some hundred that are spread evenly and the newest named ones
+	Points     []Snapshot // newest first, without volumes; all points, or a few hundred evenly spread ones plus the newest snapshots
 }

@@ -1,16 +1,16 @@
 package api
 
-// Packaging is how changes of a volume are packaged.
+// Packaging is the setting for how a volume's changes are encoded for replication.
 type Packaging struct {
 	Sensitivity string `json:"sensitivity" enum:"fast,balanced,thorough" doc:"how hard packaging looks for fewer bytes"`
 }
 
-// DecisionList is what packaging decided last.
+// DecisionList lists the latest encoding decisions.
 type DecisionList struct {
 	Items []Decision `json:"items" doc:"the latest first"`
 }
 
-// Decision says how one chunk was packaged, and why.
+// Decision says how one chunk was encoded, and why.
 type Decision struct {
 	Offset   int64          `json:"offset"`
 	Length   int64          `json:"length"`
@@ -22,7 +22,7 @@ type Decision struct {
 	Out      int64          `json:"out_bytes" doc:"bytes of packs that the chunk takes, its share of the compressed columns"`
 }
 
-// DecisionShares is bytes by encoder.
+// DecisionShares counts bytes by encoder.
 type DecisionShares struct {
 	Same    int64 `json:"same" doc:"old content of the same address"`
 	Zero    int64 `json:"zero"`
@@ -32,7 +32,7 @@ type DecisionShares struct {
 	Literal int64 `json:"literal"`
 }
 
-// TraceRecorded is a trace that was recorded.
+// TraceRecorded describes a recorded trace.
 type TraceRecorded struct {
 	Path    string  `json:"path" doc:"file on the gateway"`
 	Bytes   int64   `json:"bytes"`

@@ -9,7 +9,7 @@ type Pin struct {
 	Note  string `json:"note" doc:"what it is for"`
 }
 
-// PinList is the answer to listing pins.
+// PinList is a list of pins.
 type PinList struct {
 	Items []Pin `json:"items"`
 }

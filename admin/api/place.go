@@ -1,6 +1,6 @@
 package api
 
-// FilePlace says where a file of a volume lies.
+// FilePlace says where a file is stored on a volume.
 type FilePlace struct {
 	Volume string    `json:"volume"`
 	Path   string    `json:"path"`
@@ -10,7 +10,7 @@ type FilePlace struct {
 	Runs   []FileRun `json:"runs" doc:"its content, in address order; empty if it lies in the inode"`
 }
 
-// FileRun is a piece of a file's content in one place.
+// FileRun is one extent of a file.
 type FileRun struct {
 	FileOffset int64 `json:"file_offset"`
 	Range      Range `json:"range" doc:"of the volume"`

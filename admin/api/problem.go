@@ -6,8 +6,8 @@ import (
 	"net/http"
 )
 
-// The errors that a Backend answers with (wrapped, with what went wrong) and that the client gives back. Each has a
-// problem code and an HTTP status; everything else is reported as internal.
+// The errors that a Backend returns, wrapped with details, and that the client returns in turn. Each has a problem code and an HTTP
+// status. Any other error is reported as internal.
 var (
 	ErrInvalid      = errors.New("invalid request")
 	ErrUnauthorized = errors.New("not authorized")
@@ -46,7 +46,7 @@ var kinds = []struct {
 	{ErrInternal, "internal", http.StatusInternalServerError},
 }
 
-// Problem is the body of every error answer: RFC 9457 problem details, media type application/problem+json.
+// Problem is the body of every error response: RFC 9457 problem details, with media type application/problem+json.
 type Problem struct {
 	Type   string `json:"type" doc:"urn:weir:problem:CODE"`
 	Title  string `json:"title"`
@@ -61,8 +61,8 @@ const ProblemMediaType = "application/problem+json"
 
 const problemPrefix = "urn:weir:problem:"
 
-// ProblemOf describes err. An error that wraps none of the sentinels is internal; one that has an Action method
-// brings the advice along, one that has a Field method the field.
+// ProblemOf converts err to a Problem. An error that wraps none of the sentinels is internal. If err has an Action or a Field
+// method, the Problem includes the advice or the field.
 func ProblemOf(err error) *Problem {
 	var p *Problem
 	if errors.As(err, &p) {
@@ -98,7 +98,7 @@ func (p *Problem) Error() string {
 	return s
 }
 
-// Unwrap returns the sentinel that p stands for, so that errors.Is sees through the wire.
+// Unwrap returns the sentinel that p stands for, so that errors.Is works on errors received over the API.
 func (p *Problem) Unwrap() error {
 	for _, k := range kinds {
 		if p.Type == problemPrefix+k.code {
@@ -117,12 +117,12 @@ type advised struct {
 func (e advised) Action() string { return e.action }
 func (e advised) Unwrap() error  { return e.error }
 
-// Advise returns err with what a person can do about it.
+// Advise returns err with advice for the operator.
 func Advise(err error, format string, args ...any) error {
 	return advised{err, fmt.Sprintf(format, args...)}
 }
 
-// misplaced is an error of one field.
+// misplaced is an error that concerns one field of a request.
 type misplaced struct {
 	error
 	field string
@@ -131,7 +131,7 @@ type misplaced struct {
 func (e misplaced) Field() string { return e.field }
 func (e misplaced) Unwrap() error { return e.error }
 
-// At returns err with the field of the request's body that it is about, so that a form can show it there; nil for nil.
+// At returns err with the name of the request field that it concerns, so that a form can show it there. It returns nil for nil.
 func At(field string, err error) error {
 	if err == nil {
 		return nil

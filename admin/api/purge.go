@@ -1,12 +1,12 @@
 package api
 
-// GroupPurge asks the provider to forget a group that no gateway has any more, with all its points.
+// GroupPurge is the request to delete a group that no gateway uses, with all its recovery points, from the provider.
 type GroupPurge struct {
 	Group  string `json:"group" doc:"GATEWAY/NAME or UUID; at its former gateway also NAME"`
 	DryRun bool   `json:"dry_run,omitempty" doc:"only say what would go"`
 }
 
-// GroupPurged is what has gone, or would.
+// GroupPurged describes what a purge has deleted, or would delete.
 type GroupPurged struct {
 	Name   string `json:"name" doc:"GATEWAY/NAME"`
 	ID     string `json:"id"`

@@ -1,7 +1,7 @@
 package api
 
-// Quota is how many bytes the points of a group may take on each node that has them. What counts are store packs as they are
-// stored, compressed, as far as a kept point needs them; with a bucket, the objects there.
+// Quota limits the bytes that a group's recovery points may use on each node that stores them. It counts the compressed store packs
+// that retained points need, or the objects in the bucket if there is one.
 type Quota struct {
 	Group string `json:"group"`
 	Bytes int64  `json:"quota_bytes" doc:"0: none is set"`
@@ -9,7 +9,7 @@ type Quota struct {
 	Full  bool   `json:"full" doc:"a node refuses packs of the group: what hosts write stays in the gateway's log"`
 }
 
-// QuotaSet asks for a quota.
+// QuotaSet is the request to set a quota.
 type QuotaSet struct {
 	Bytes int64 `json:"quota_bytes" doc:"0: none"`
 }

@@ -1,8 +1,8 @@
 package api
 
-// Retention says which unnamed points of a group are kept: the newest ones, and of each of the newest minutes, hours, days, weeks
-// (from Monday), months and years with points the newest point, by UTC. All 0 keeps everything. Named and locked points, the head, and
-// points that a disk shows or that are served stay anyway.
+// Retention says which unnamed recovery points of a group are kept: the newest ones, and the newest point in each of the most recent
+// minutes, hours, days, weeks (from Monday), months and years that have points, in UTC. If all fields are 0, everything is kept.
+// Named and locked points, the head, and points that a standby disk holds or that are served are always kept.
 type Retention struct {
 	Last    uint32 `json:"keep_last" doc:"at least 1 when another part is not 0"`
 	Hourly  uint32 `json:"keep_hourly"`
@@ -14,13 +14,13 @@ type Retention struct {
 	Minutely uint32 `json:"keep_minutely,omitempty"`
 }
 
-// RetentionSet asks for a rule.
+// RetentionSet is the request to set a retention rule.
 type RetentionSet struct {
 	Retention Retention `json:"retention"`
 	DryRun    bool      `json:"dry_run,omitempty" doc:"change nothing: only tell what the rule would drop"`
 }
 
-// RetentionPlan is the rule of a group with what it drops now.
+// RetentionPlan is a group's retention rule, with the points that it would delete now.
 type RetentionPlan struct {
 	Group     string     `json:"group"`
 	Retention Retention  `json:"retention"`

@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// RevertRequest asks for volumes of a group to be what they were at a point; without Volume, for all that the point has.
+// RevertRequest is the request to revert volumes to a recovery point. Without Volume, it applies to all volumes in the point.
 type RevertRequest struct {
 	Volume string    `query:"volume" doc:"the volume to revert"`
 	Point  string    `query:"point" doc:"name or end sequence"`
@@ -11,7 +11,7 @@ type RevertRequest struct {
 	Yes    bool      `query:"yes" doc:"in mode sync, although hosts of other volumes wait meanwhile"`
 }
 
-// Revert is what a revert has done, or would do.
+// Revert is the result of a revert or its dry run.
 type Revert struct {
 	To       Snapshot       `json:"to"`
 	Before   string         `json:"before,omitempty" doc:"name of the point that keeps the state from before; absent in a dry run"`

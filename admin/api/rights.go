@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// Certificate is one that the cluster has seen or issued. It stays the same when it is renewed.
+// Certificate is a certificate that the cluster has seen or issued. A renewed certificate counts as the same one.
 type Certificate struct {
 	Name   string    `json:"name"`
 	Role   string    `json:"role" doc:"node, gateway or operator"`
@@ -12,26 +12,26 @@ type Certificate struct {
 	Since  time.Time `json:"since,omitzero" doc:"when it was removed or revoked"`
 }
 
-// CertificateList is the body of an answer.
+// CertificateList is a list of certificates.
 type CertificateList struct {
 	Items  []Certificate `json:"items"`
 	Closed bool          `json:"closed" doc:"a node has left with the authority's key: new certificates count only when they come by a token, or are issued on a cluster node"`
 }
 
-// Revocation asks to end the certificates of a name.
+// Revocation is the request to revoke the certificates of a name.
 type Revocation struct {
 	Name string `json:"name"`
 	Role string `json:"role,omitempty" doc:"node, gateway or operator; needed when the cluster knows the name in none, or in several"`
 }
 
-// Grant asks to let a gateway read and take a group of another one.
+// Grant is the request to let a gateway read and take over another gateway's group.
 type Grant struct {
 	Group    string `json:"group" doc:"GATEWAY/NAME or UUID"`
 	Gateway  string `json:"gateway"`
 	Withdraw bool   `json:"withdraw,omitempty" doc:"take that right away, also from a gateway that has had the group"`
 }
 
-// Granted says which gateways may read and take a group.
+// Granted lists the gateways that may read and take over a group.
 type Granted struct {
 	Group    string   `json:"group"`
 	Gateways []string `json:"gateways" doc:"its holder first"`

@@ -1,12 +1,12 @@
 package api
 
-// ScrubResult is what reading everything that the provider stores has found.
+// ScrubResult is the result of reading everything that the provider stores.
 type ScrubResult struct {
 	Sound bool        `json:"sound" doc:"nothing is damaged, and every node was read"`
 	Nodes []ScrubNode `json:"nodes"`
 }
 
-// ScrubNode is what one node has found in its own store.
+// ScrubNode is the scrub result of one node.
 type ScrubNode struct {
 	Node     string        `json:"node"`
 	Packs    uint64        `json:"packs"`
@@ -18,7 +18,7 @@ type ScrubNode struct {
 	Error    string        `json:"error,omitempty" doc:"why the node was not read"`
 }
 
-// ScrubDamage is a range of a volume that a node can not read from its own store. Reads go to another replica.
+// ScrubDamage is a range of a volume that a node cannot read from its own store. Reads go to another replica.
 type ScrubDamage struct {
 	Volume   string   `json:"volume"`
 	VolumeID string   `json:"volume_id"`

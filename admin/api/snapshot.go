@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// Snapshot is a point that is kept.
+// Snapshot is a retained recovery point, with or without a name.
 type Snapshot struct {
 	Group     string           `json:"group"`
 	Name      string           `json:"name,omitempty" doc:"empty for a point that only the retention rule keeps"`
@@ -27,18 +27,18 @@ type SnapshotVolume struct {
 	Chunks []ChunkCount `json:"chunks,omitempty" doc:"what the epoch of the point did to the volume; left out in lists"`
 }
 
-// SnapshotCreate asks for a named point of a group as it is now.
+// SnapshotCreate is the request to snapshot the current state of a group.
 type SnapshotCreate struct {
 	Name       string `json:"name" doc:"1 to 64 characters of a-z, 0-9, dot, dash, underscore; begins with a letter"`
 	Consistent bool   `json:"consistent,omitempty" doc:"let the hooks freeze and thaw of the gateway bring the applications of the source to rest meanwhile"`
 }
 
-// SnapshotName names a point that exists.
+// SnapshotName is the request to name an existing recovery point.
 type SnapshotName struct {
 	Name string `json:"name" doc:"as for a new one; empty: the point has no name any more"`
 }
 
-// PointRanges are ranges of a volume at a point, in address order; what lies between them is zero.
+// PointRanges lists ranges of a volume at a recovery point, in address order. The bytes between them are zero.
 type PointRanges struct {
 	Items []Range `json:"items"`
 	Next  int64   `json:"next" doc:"where the description ends: ask again from here on unless it is the end of the range"`

@@ -11,7 +11,7 @@ const (
 	RoleProvider Role = "provider" // a node of the provider cluster
 )
 
-// Words says the role to a person.
+// Words returns the role's name for messages.
 func (r Role) Words() string {
 	if r == RoleAll {
 		return "gateway and provider"
@@ -19,7 +19,7 @@ func (r Role) Words() string {
 	return string(r)
 }
 
-// Health says in one word how the system is, why, and what a person can do about it.
+// Health is the state of the system in one word, with the reason and advice.
 type Health struct {
 	State  string `json:"state" doc:"ok, starting, degraded, failed or stopping" enum:"ok,starting,degraded,failed,stopping"`
 	Reason string `json:"reason,omitempty" doc:"why the state is not ok"`
@@ -37,7 +37,7 @@ const (
 	HealthStopping = "stopping"
 )
 
-// Status is the whole system on one screen.
+// Status is the state of the whole system.
 type Status struct {
 	Version   string    `json:"version"`
 	Role      Role      `json:"role" enum:"all,gateway,provider"`
@@ -56,8 +56,7 @@ type Status struct {
 	Store     *Store    `json:"store,omitempty" doc:"of this process's provider node"`
 }
 
-// Addresses are the real addresses that a process listens at, ports resolved. It is also the content of
-// DATA/run/addresses.json.
+// Addresses are the addresses that a process listens on, with the actual ports. It is also the content of DATA/run/addresses.json.
 type Addresses struct {
 	Admin    string `json:"admin,omitempty" doc:"REST API, metrics and page, HOST:PORT"`
 	Page     string `json:"page,omitempty" doc:"URL of the page at the admin port"`

@@ -1,6 +1,6 @@
 package api
 
-// Store is what the data folder of a provider node has.
+// Store is the storage usage in a provider node's data directory.
 type Store struct {
 	WirePacks      uint64  `json:"wire_packs" doc:"packs as gateways sent them, until every replica has taken them in"`
 	WirePackBytes  uint64  `json:"wire_pack_bytes"`

@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// TopFiles says which files of a volume cost the most bytes on the wire.
+// TopFiles lists the files of a volume that cause the most replication traffic.
 type TopFiles struct {
 	Volume    string      `json:"volume"`
 	Since     time.Time   `json:"since" doc:"start of the count: it begins anew with the gateway"`
@@ -15,7 +15,7 @@ type TopFiles struct {
 	Notes     []string    `json:"notes,omitempty"`
 }
 
-// TopFile is what the content, the inode and the extent tree of one file, or the blocks of a directory, have cost.
+// TopFile is the traffic caused by one file's content, inode and extent tree, or by the blocks of a directory.
 type TopFile struct {
 	Path    string       `json:"path"`
 	Inode   uint64       `json:"inode"`
@@ -26,7 +26,7 @@ type TopFile struct {
 	Classes []ClassBytes `json:"classes" doc:"changed bytes by class"`
 }
 
-// TopRegion is TopFile for a kind of region.
+// TopRegion is like TopFile, for a kind of file system region.
 type TopRegion struct {
 	Region  string       `json:"region"`
 	Wire    int64        `json:"wire_bytes"`

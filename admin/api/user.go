@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// User is somebody who can log in with a password.
+// User is an account with a password.
 type User struct {
 	Name            string    `json:"name"`
 	Role            string    `json:"role" enum:"viewer,operator,admin"`
@@ -10,19 +10,19 @@ type User struct {
 	PasswordChanged time.Time `json:"password_changed"`
 }
 
-// UserList is the body of an answer.
+// UserList is a list of users.
 type UserList struct {
 	Items []User `json:"items"`
 }
 
-// UserCreate asks for a new user.
+// UserCreate is the request to create a user.
 type UserCreate struct {
 	Name     string `json:"name" doc:"1 to 64 characters of a-z, 0-9, dot, dash, underscore, @; begins with a letter or digit"`
 	Role     string `json:"role" enum:"viewer,operator,admin"`
 	Password string `json:"password" doc:"10 characters or more"`
 }
 
-// UserChange changes a user; what is absent stays.
+// UserChange changes a user. Absent fields are left unchanged.
 type UserChange struct {
 	Role     string `json:"role,omitempty" enum:"viewer,operator,admin"`
 	Password string `json:"password,omitempty" doc:"10 characters or more; all sessions of the user end"`
@@ -45,25 +45,25 @@ type Token struct {
 	LastUsed time.Time `json:"last_used,omitzero" doc:"since the process started"`
 }
 
-// TokenList is the body of an answer.
+// TokenList is a list of API tokens.
 type TokenList struct {
 	Items []Token `json:"items"`
 }
 
-// TokenCreate asks for a new token.
+// TokenCreate is the request to create an API token.
 type TokenCreate struct {
 	Name string `json:"name" doc:"1 to 64 printable characters"`
 	Role string `json:"role" enum:"viewer,operator,admin"`
 	Days int    `json:"days,omitempty" doc:"how long it is good; 0: until it is revoked"`
 }
 
-// TokenCreated is a new token with its secret, which is told only here.
+// TokenCreated is a new token with its secret, which is never shown again.
 type TokenCreated struct {
 	Token  Token  `json:"token"`
 	Secret string `json:"secret" doc:"send it as Authorization: Bearer SECRET"`
 }
 
-// Me is who the caller is.
+// Me identifies the caller.
 type Me struct {
 	Name string `json:"name"`
 	Role string `json:"role" enum:"viewer,operator,admin"`

@@ -1,6 +1,6 @@
 package api
 
-// Volume is one block device that is shown to source hosts.
+// Volume is a block device that a gateway serves to hosts.
 type Volume struct {
 	Name      string       `json:"name"`
 	ID        string       `json:"id"`
@@ -23,7 +23,7 @@ type Volume struct {
 	Untrimmed []Untrimmed  `json:"untrimmed,omitempty" doc:"only in the result of an import with trim: other content that was copied whole"`
 }
 
-// HostCounters is what source hosts did to a volume since the process started.
+// HostCounters counts the hosts' I/O to a volume since the process started.
 type HostCounters struct {
 	ReadOps      uint64 `json:"read_ops"`
 	ReadBytes    uint64 `json:"read_bytes"`
@@ -57,7 +57,7 @@ type Attach struct {
 	ISCSI string `json:"iscsi,omitempty" doc:"iSCSI URI: iscsi://PORTAL/IQN/LUN"`
 }
 
-// VolumeCreate asks for a new volume.
+// VolumeCreate is the request to create a volume.
 type VolumeCreate struct {
 	Name      string `json:"name" doc:"1 to 64 characters of a-z, 0-9, dot, dash, underscore; begins with a letter or digit"`
 	Size      int64  `json:"size" doc:"bytes, a multiple of block_size; 0 with adopt: that of the image"`
@@ -66,7 +66,7 @@ type VolumeCreate struct {
 	Group     string `json:"group,omitempty" doc:"a group that exists; main when absent"`
 }
 
-// VolumeResize asks for a larger volume.
+// VolumeResize is the request to grow a volume.
 type VolumeResize struct {
 	Size int64 `json:"size" doc:"bytes; at least the present size"`
 }

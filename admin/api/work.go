@@ -1,6 +1,6 @@
 package api
 
-// Progress is one report of work that takes long. Done and Total are in Unit; Total 0 means not known.
+// Progress is a progress report of a long operation. Done and Total are in Unit, and a Total of 0 means unknown.
 type Progress struct {
 	What  string `json:"what"`
 	Done  int64  `json:"done"`
@@ -8,7 +8,7 @@ type Progress struct {
 	Unit  string `json:"unit" doc:"bytes, points or disks"`
 }
 
-// WaitResult says what a wait has waited for.
+// WaitResult is the result of waiting for a volume's replication.
 type WaitResult struct {
 	Volume    string  `json:"volume"`
 	Point     Point   `json:"point" doc:"a committed point that has all that was written before the call"`
@@ -17,7 +17,7 @@ type WaitResult struct {
 	Seconds   float64 `json:"seconds"`
 }
 
-// VerifyResult is the comparison of a volume on both sides.
+// VerifyResult is the result of comparing volumes between the gateway and the provider.
 type VerifyResult struct {
 	Equal   bool           `json:"equal"`
 	Volumes []VerifyVolume `json:"volumes"`
@@ -35,7 +35,7 @@ type VerifyVolume struct {
 	Error    string   `json:"error,omitempty"`
 }
 
-// Explanation says how a range, or everything, of a volume was classified and sent.
+// Explanation says how a volume, or a range of it, was classified and sent.
 type Explanation struct {
 	Volume  string          `json:"volume"`
 	Range   Range           `json:"range"`
@@ -48,7 +48,7 @@ type Explanation struct {
 	Decisions []Decision `json:"decisions,omitempty" doc:"what packaging decided last in the range, the latest first, and why; absent for a point"`
 }
 
-// ExplainChanges is what a point changed, as the provider keeps it.
+// ExplainChanges lists the changes of a recovery point, as the provider stores them.
 type ExplainChanges struct {
 	Point    Point          `json:"point"`
 	Since    *Point         `json:"since,omitempty" doc:"earlier point that it was compared with; absent: nothing but zeroes"`
@@ -84,7 +84,7 @@ type ExplainPart struct {
 	At     int64  `json:"file_offset,omitempty" doc:"in the content of the file"`
 }
 
-// ExplainEpoch is what one epoch cost.
+// ExplainEpoch is the replication cost of one epoch.
 type ExplainEpoch struct {
 	Point     Point        `json:"point"`
 	Name      string       `json:"name,omitempty"`

@@ -20,9 +20,9 @@ import (
 
 const (
 	formatVersion = 1
-	segmentBytes  = 4 << 20 // a segment that has as much is ended
-	segmentsKept  = 16      // whatever their age
-	segmentsMax   = 256     // even of the last keptFor
+	segmentBytes  = 4 << 20 // a new segment begins at this size
+	segmentsKept  = 16      // always kept, regardless of age
+	segmentsMax   = 256     // upper limit, even for segments younger than keptFor
 	keptFor       = 90 * 24 * time.Hour
 	suffix        = ".log"
 )
@@ -35,7 +35,7 @@ type line struct {
 	End     *end            `json:"end,omitempty"`
 }
 
-// end is how a change ended.
+// end is the outcome of a change.
 type end struct {
 	Time    time.Time       `json:"time"`
 	Status  int             `json:"status"`
@@ -49,18 +49,18 @@ type Log struct {
 	now   func() time.Time
 	limit int64 // segmentBytes
 
-	dropped func(first, last uint64) // is told of entries that go; see OnDrop
+	dropped func(first, last uint64) // called for removed entries; see OnDrop
 
 	mu struct {
 		sync.Mutex
-		segments []uint64 // first entries, the oldest first
+		segments []uint64 // the first entry of each segment, oldest first
 		file     *os.File // the newest segment; nil after an error until it can be opened again
 		size     int64
 		last     uint64 // newest entry
 	}
 }
 
-// Open opens the log in dir, which is made when it is not there.
+// Open opens the log in dir, and creates dir if necessary.
 func Open(dir string, now func() time.Time) (*Log, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("audit log: %w", err)
@@ -102,7 +102,7 @@ func segments(dir string) (out []uint64, err error) {
 	return out, nil
 }
 
-// recoverEnd cuts off what follows the last whole line, and returns the newest entry of the file and its size.
+// recoverEnd truncates a file after its last complete line, and returns its newest entry and its size.
 func recoverEnd(path string) (last uint64, size int64, err error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -112,7 +112,7 @@ func recoverEnd(path string) (last uint64, size int64, err error) {
 	if n == len(b) && n > 0 {
 		start := bytes.LastIndexByte(b[:n-1], '\n') + 1
 		if _, ok := parse(b[start : n-1]); !ok {
-			n = start // written in part, although its end is there; only one line at a time is not on stable storage
+			n = start // a torn write whose end reached the disk; only one line at a time is unsynced
 		}
 	}
 	b = b[:n]
@@ -124,7 +124,7 @@ func recoverEnd(path string) (last uint64, size int64, err error) {
 	return last, int64(len(b)), nil
 }
 
-// reopenLocked opens the newest segment at the end of what is whole.
+// reopenLocked opens the newest segment for appending after its last complete line.
 func (l *Log) reopenLocked() error {
 	f, err := os.OpenFile(l.path(l.mu.segments[len(l.mu.segments)-1]), os.O_RDWR, 0o600)
 	if err != nil {
@@ -144,8 +144,8 @@ func (l *Log) reopenLocked() error {
 	return nil
 }
 
-// OnDrop has f told of the numbers of entries that are removed to make room. It is called once, before the first Begin; f
-// does not call the Log.
+// OnDrop registers f to receive the numbers of entries that are removed to free space. Call it once, before the first Begin. f must
+// not call the Log.
 func (l *Log) OnDrop(f func(first, last uint64)) { l.dropped = f }
 
 // beginLocked begins a segment with entry first, and removes the oldest ones.
@@ -168,7 +168,7 @@ func (l *Log) beginLocked(first uint64) error {
 	return l.dropLocked()
 }
 
-// dropLocked removes segments that are old, and those that are too many.
+// dropLocked removes segments that are too old or exceed the maximum number.
 func (l *Log) dropLocked() error {
 	for n := len(l.mu.segments); n > segmentsKept; n = len(l.mu.segments) {
 		oldest := l.path(l.mu.segments[0])
@@ -187,7 +187,7 @@ func (l *Log) dropLocked() error {
 	return nil
 }
 
-// Begin numbers e and its time, and writes it. It is on stable storage on return.
+// Begin assigns e its number and time and writes it. The entry is on stable storage when Begin returns.
 func (l *Log) Begin(e api.AuditEntry) (seq uint64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -204,14 +204,14 @@ func (l *Log) Begin(e api.AuditEntry) (seq uint64, err error) {
 	return e.Seq, nil
 }
 
-// End writes how entry seq ended. It is on stable storage on return.
+// End writes the outcome of entry seq. It is on stable storage when End returns.
 func (l *Log) End(seq uint64, status int, problem string, after json.RawMessage) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.appendLocked(line{Version: formatVersion, Seq: seq, End: &end{Time: l.now(), Status: status, Problem: problem, After: after}})
 }
 
-// appendLocked writes one line. What an error leaves behind is cut off before the next one.
+// appendLocked writes one line. A partial line left by an error is truncated before the next write.
 func (l *Log) appendLocked(x line) error {
 	b, err := encode(x)
 	if err != nil {
@@ -243,7 +243,7 @@ func encode(x line) ([]byte, error) {
 	return fmt.Appendf(nil, "%08x %s\n", crc32c.Sum(b), b), nil
 }
 
-// parse reads a line without its end.
+// parse decodes a line without its newline.
 func parse(b []byte) (x line, ok bool) {
 	if len(b) < 10 || b[8] != ' ' {
 		return x, false

@@ -11,14 +11,14 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Filter says which entries are wanted. Empty fields let everything through.
+// Filter selects entries. An empty field matches everything.
 type Filter struct {
 	Who, Action string
-	Target      string // what the target contains
+	Target      string // a substring of the target
 	Since       time.Time
 	Until       time.Time
-	Failed      bool   // only what was refused, failed, or has no outcome
-	Before      uint64 // only entries with a smaller number; 0: from the newest on
+	Failed      bool   // only entries that were refused, failed or have no outcome
+	Before      uint64 // only entries with a smaller number; 0 starts at the newest
 }
 
 func (f Filter) wants(e *api.AuditEntry) bool {
@@ -27,21 +27,21 @@ func (f Filter) wants(e *api.AuditEntry) bool {
 		(!f.Failed || e.Status == 0 || e.Status >= 400) && (f.Before == 0 || e.Seq < f.Before)
 }
 
-// Query returns at most limit entries, the newest first; more says that there are others after them, damaged how many
-// lines were not understood on the way.
+// Query returns at most limit entries, newest first. more reports that older entries match, and damaged counts the unreadable lines
+// that were skipped.
 func (l *Log) Query(f Filter, limit int) (out []api.AuditEntry, more bool, damaged int, err error) {
 	list, newest, size := l.extent()
 	ends := make(map[uint64]*end)
 	for i := len(list) - 1; i >= 0; i-- {
 		b, err := os.ReadFile(l.path(list[i]))
 		if os.IsNotExist(err) {
-			break // removed meanwhile
+			break // removed in the meantime
 		}
 		if err != nil {
 			return nil, false, damaged, fmt.Errorf("audit log: %w", err)
 		}
 		if list[i] == newest && int64(len(b)) > size {
-			b = b[:size] // being written
+			b = b[:size] // the rest is still being written
 		}
 		lines := bytes.Split(bytes.TrimSuffix(b, []byte("\n")), []byte("\n"))
 		for _, text := range slices.Backward(lines) {
@@ -76,7 +76,7 @@ func complete(e *api.AuditEntry, ends map[uint64]*end) *api.AuditEntry {
 	return e
 }
 
-// extent returns the segments, and how long the newest one is.
+// extent returns the segments and the size of the newest one.
 func (l *Log) extent() (list []uint64, newest uint64, size int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 // allowancesMax bounds the callers that a Rate remembers.
 const allowancesMax = 4096
 
-// Rate bounds what each caller may write to the log over time: Burst at once, and Each per second from then on. Without
-// it, whoever may change anything could push out what others did. Safe for concurrent use.
+// Rate is a token bucket for each caller, which allows Burst at once and Each per second after that. Without it, anybody who may
+// make changes could push other people's entries out of the log. It is safe for concurrent use.
 type Rate struct {
 	Burst, Each float64
 	Now         func() time.Time // required
@@ -20,13 +20,13 @@ type Rate struct {
 	}
 }
 
-// allowance is what a caller had left at a moment.
+// allowance is a caller's remaining tokens at a given time.
 type allowance struct {
 	left float64
 	at   time.Time
 }
 
-// Take takes n for a caller and returns 0; or takes nothing and returns how long it is until there is as much.
+// Take takes n tokens from a caller and returns 0. If the caller has too few, it takes none and returns the time to wait.
 func (r *Rate) Take(caller string, n float64) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -51,7 +51,8 @@ func (r *Rate) filled(b allowance, now time.Time) allowance {
 	return allowance{min(r.Burst, b.left+max(now.Sub(b.at), 0).Seconds()*r.Each), now}
 }
 
-// roomLocked forgets callers who have everything left; when there are none, all: callers are those that admins made.
+// roomLocked forgets the callers whose buckets are full, or all callers if there are none. That is safe because only admins can
+// create callers.
 func (r *Rate) roomLocked(now time.Time) {
 	if r.mu.by == nil {
 		r.mu.by = make(map[string]allowance)

@@ -11,10 +11,10 @@ const (
 	hidden       = "(hidden)"
 )
 
-// secretName matches the names of fields whose value nobody is to read.
+// secretName matches the names of fields that hold secrets.
 var secretName = regexp.MustCompile(`(?i)^(old|new)$|pass(word|phrase)|secret|token|credential|private|(^|_)key$|authorization|cookie`)
 
-// Redact returns a JSON body without secrets, nil when it is none, and a note in its place when it is too long.
+// Redact returns a JSON body without its secrets. It returns nil if the body is not JSON, and a short note if it is too long.
 func Redact(body []byte) json.RawMessage {
 	if len(bytes.TrimSpace(body)) == 0 {
 		return nil
@@ -32,7 +32,7 @@ func Redact(body []byte) json.RawMessage {
 	return b
 }
 
-// RedactValue is Redact of what encodes as JSON.
+// RedactValue encodes a value as JSON and redacts it.
 func RedactValue(v any) json.RawMessage {
 	if v == nil {
 		return nil
@@ -44,8 +44,7 @@ func RedactValue(v any) json.RawMessage {
 	return Redact(b)
 }
 
-// hide replaces the values of secret fields at any depth. An object below such a name is looked into: its own fields
-// decide.
+// hide replaces the values of secret fields at any depth. If such a field holds an object, the object's own field names decide.
 func hide(v any) any {
 	switch v := v.(type) {
 	case map[string]any:

@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	freeTries    = 5                // failures before one has to wait
-	freeAccount  = 25               // the same for an account, from addresses that it has not logged in from
+	freeTries    = 5                // failures that cause no delay
+	freeAccount  = 25               // the same for an account, from addresses that it has never logged in from
 	waitFirst    = time.Second      // doubles with each further failure
-	waitMax      = 5 * time.Minute  // of an address
-	waitAccount  = time.Minute      // of an account, so that a stranger can not keep its owner out for long
-	forgetAfter  = 30 * time.Minute // without another failure
+	waitMax      = 5 * time.Minute  // longest delay for an address
+	waitAccount  = time.Minute      // longest delay for an account, so that an attacker cannot lock its owner out for long
+	forgetAfter  = 30 * time.Minute // since the last failure
 	countersMax  = 20_000
 	familiarsMax = 4096
 )
@@ -26,8 +26,9 @@ type counter struct {
 	latest   time.Time
 }
 
-// backoff makes those wait who fail to log in: each address (an IPv6 /64 counts as one), and each account, where an
-// address that has logged in to it before is judged by its failures at that account alone. Safe for concurrent use.
+// backoff delays logins after failures. It counts failures for each address (an IPv6 /64 counts as one) and for each account. An
+// address that has logged in to an account before is judged only by its own failures for that account. It is safe for concurrent
+// use.
 type backoff struct {
 	mu struct {
 		sync.Mutex
@@ -56,8 +57,8 @@ func (e *TooMany) RetryAfter() time.Duration { return e.Wait }
 // Unwrap returns api.ErrTooMany.
 func (e *TooMany) Unwrap() error { return api.ErrTooMany }
 
-// begin says whether account may try from address now, and counts the try as failed until succeed is called: tries that
-// are made at the same time do not share the same free ones.
+// begin checks whether account may try to log in from address now. The attempt counts as failed until succeed is called, so that
+// concurrent attempts cannot use the same free try.
 func (b *backoff) begin(account, address string, now time.Time) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -105,7 +106,8 @@ func (b *backoff) failLocked(key string, now time.Time) {
 	b.mu.counters[key] = c
 }
 
-// forgetLocked makes room for many: what is old or has failed little goes, and when that is not enough, any half.
+// forgetLocked frees many counters at once. It drops those that are old or have few failures, and an arbitrary half if that is not
+// enough.
 func (b *backoff) forgetLocked(now time.Time) {
 	for k, c := range b.mu.counters {
 		if now.Sub(c.latest) > forgetAfter || c.failures <= freeTries {
@@ -120,7 +122,7 @@ func (b *backoff) forgetLocked(now time.Time) {
 	}
 }
 
-// succeed takes back what begin counted and forgives the address.
+// succeed undoes the failure that begin counted and resets the address.
 func (b *backoff) succeed(account, address string, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -132,12 +134,12 @@ func (b *backoff) succeed(account, address string, now time.Time) {
 		delete(b.mu.counters, u)
 	}
 	if len(b.mu.familiar) >= familiarsMax {
-		clear(b.mu.familiar) // they are then strangers, and no worse off than those
+		clear(b.mu.familiar) // these addresses are then treated like any unknown address
 	}
 	b.mu.familiar[pair(account, address)] = now
 }
 
-// familiar reports whether an account was logged in to from an address.
+// familiar reports whether an account has logged in from an address before.
 func (b *backoff) familiar(account, address string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -147,7 +149,7 @@ func (b *backoff) familiar(account, address string) bool {
 
 func pair(account, address string) string { return account + " " + network(address) }
 
-// network is what is counted as one address.
+// network returns the key under which an address is counted.
 func network(address string) string {
 	a, err := netip.ParseAddr(address)
 	if err != nil || a.Unmap().Is4() {

@@ -5,28 +5,28 @@ import (
 	"time"
 )
 
-// How a caller has shown who it is.
+// The ways in which a caller authenticates.
 const (
-	ViaLocal   = "local"   // token file in the data folder
+	ViaLocal   = "local"   // the token file in the data directory
 	ViaToken   = "token"   // API token
 	ViaSession = "session" // cookie of a browser
 )
 
-// Caller is who makes a request. The zero Caller is nobody.
+// Caller identifies who makes a request. The zero Caller is unauthenticated.
 type Caller struct {
 	Name    string // of the user or token
 	Role    Role
 	Via     string // ViaLocal, ViaToken or ViaSession
 	Address string // of the peer, without port
-	// External says that a provider of identities has named the caller, who has no password here.
+	// External is true for a caller who was authenticated by an identity provider and has no local password.
 	External bool
-	CSRF     string // what changing requests of a session have to carry as X-CSRF-Token; empty otherwise
+	CSRF     string // the X-CSRF-Token that a session's changing requests must carry; empty without a session
 
-	key   string    // what ends the caller's streams when it is revoked
-	until time.Time // when session or token end by themselves; zero: never
+	key   string    // identifies the caller's streams, to end them on revocation
+	until time.Time // when the session or token expires; zero means never
 }
 
-// Known reports whether c is somebody.
+// Known reports whether c is authenticated.
 func (c Caller) Known() bool { return c.Role != "" }
 
 type callerKey struct{}
@@ -36,8 +36,7 @@ func With(ctx context.Context, c Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, c)
 }
 
-// From returns who makes the request of ctx: name, role, and for pages the CSRF token. The zero Caller when nobody has
-// logged in.
+// From returns the caller stored in ctx, or the zero Caller if the request is unauthenticated.
 func From(ctx context.Context) Caller {
 	c, _ := ctx.Value(callerKey{}).(Caller)
 	return c

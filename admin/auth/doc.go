@@ -1,16 +1,16 @@
-// Package auth says who calls the admin port and what they may do: users with passwords, API tokens, the token of the
-// local command line, sessions of browsers, roles, and the back-off of those who guess.
+// Package auth authenticates the callers of the admin port and assigns their roles. It handles users with passwords, API tokens, the
+// token of the local command line, browser sessions, and the delays after failed logins.
 //
 // # Roles
 //
-// viewer reads; operator changes volumes, points, disks, groups, and reads content; admin also decides who may do what,
-// about the cluster, and reads the audit log. Each role may do what the ones before it may.
+// A viewer reads state. An operator also changes volumes, recovery points, standby disks and groups, and reads their content. An
+// admin also manages permissions and the cluster, and reads the audit log.
 //
-// # What is kept
+// # Stored data
 //
-// DATA/admin/users.json has users with argon2id hashes of their passwords and API tokens as SHA-256 (they are random,
-// 130 bits); it is replaced as a whole and is on stable storage before a change is answered. Sessions are kept in memory
-// as SHA-256 of their cookie, and end with the process. Nothing here has a secret that could be used as it is.
+// DATA/admin/users.json holds the users, with argon2id hashes of their passwords, and the SHA-256 of each API token (a token has 130
+// random bits). The file is replaced as a whole, and is on stable storage before a change is acknowledged. Sessions are held in
+// memory by the SHA-256 of their cookie, and end with the process. None of this data can be used directly as a credential.
 //
-// A session, a token or a user that ends also ends the streams that it has open.
+// When a session, token or user ends, its open streams end too.
 package auth

@@ -18,14 +18,14 @@ import (
 
 // Options of a Gate.
 type Options struct {
-	Dir      string           // for users and tokens; made when it is not there; required
-	Local    string           // bearer token of the command line on this machine, which may do everything; required
+	Dir      string           // directory for users and tokens, created if necessary; required
+	Local    string           // bearer token of the local command line, which has all rights; required
 	Sessions *Sessions        // required
 	Logger   *slog.Logger     // required
 	Now      func() time.Time // the clock; time.Now when nil
 }
 
-// Gate tells who somebody is. Safe for concurrent use.
+// Gate authenticates callers. It is safe for concurrent use.
 type Gate struct {
 	local    string // SHA-256
 	store    *store
@@ -39,11 +39,11 @@ type Gate struct {
 
 	setup struct {
 		sync.Mutex
-		token string // SHA-256; empty once somebody is set up
+		token string // SHA-256; empty once the first user exists
 	}
 }
 
-// Open reads the users. While there are none, SetupToken makes the first one.
+// Open loads the users. While there are none, SetupToken allows the first one to be created.
 func Open(o Options) (*Gate, error) {
 	if o.Dir == "" || o.Local == "" || o.Sessions == nil || o.Logger == nil {
 		return nil, fmt.Errorf("auth: Dir, Local, Sessions and Logger are required")
@@ -58,8 +58,7 @@ func Open(o Options) (*Gate, error) {
 	return &Gate{local: sum(o.Local), store: st, sessions: o.Sessions, backoff: newBackoff(), turns: newTurns(), log: o.Logger, now: o.Now}, nil
 }
 
-// SetupToken returns a token with which the first user can be made, once; it replaces one that was returned before.
-// Empty when there are users.
+// SetupToken returns a one-time token for creating the first user, and invalidates any earlier one. It returns "" if users exist.
 func (g *Gate) SetupToken() string {
 	if g.HasUsers() {
 		return ""
@@ -71,8 +70,8 @@ func (g *Gate) SetupToken() string {
 	return t
 }
 
-// SetUp makes the first user, an admin, for whoever has the setup token, and begins their session: a login apart from it
-// could have to wait for the failures of others at the same address. api.ErrConflict when there are users.
+// SetUp creates the first user, an admin, for the holder of the setup token. It also starts their session, because a separate login
+// could be delayed by other people's failures from the same address. It returns api.ErrConflict if users exist.
 func (g *Gate) SetUp(ctx context.Context, setupToken, name, password, address string) (cookie string, err error) {
 	if g.HasUsers() {
 		return "", fmt.Errorf("%w: the system is set up already", api.ErrConflict)
@@ -102,10 +101,10 @@ func (g *Gate) SetUp(ctx context.Context, setupToken, name, password, address st
 
 func same(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
-// nobody is compared with when there is no such user, so that an answer takes as long as for one who exists.
+// nobody is the hash that is checked for an unknown user, so that the response time does not reveal which users exist.
 var nobody = sync.OnceValues(func() (string, error) { return hashPassword(context.Background(), rand.Text()) })
 
-// checkLogin compares a password; api.ErrUnauthorized, or a *TooMany.
+// checkLogin verifies a password. It returns api.ErrUnauthorized or a *TooMany on failure.
 func (g *Gate) checkLogin(ctx context.Context, name, password, address string) error {
 	if len(password) > passwordMax || len(name) > 64 {
 		return wrongLogin()
@@ -141,7 +140,7 @@ func (g *Gate) checkLogin(ctx context.Context, name, password, address string) e
 
 func wrongLogin() error { return fmt.Errorf("%w: name or password is wrong", api.ErrUnauthorized) }
 
-// Login begins a session and returns its cookie; api.ErrUnauthorized, or a *TooMany with api.ErrTooMany.
+// Login starts a session and returns its cookie. It returns api.ErrUnauthorized, or a *TooMany that wraps api.ErrTooMany.
 func (g *Gate) Login(ctx context.Context, name, password, address string) (cookie string, err error) {
 	if err := g.checkLogin(ctx, name, password, address); err != nil {
 		return "", err
@@ -149,21 +148,21 @@ func (g *Gate) Login(ctx context.Context, name, password, address string) (cooki
 	return g.enter(name, address), nil
 }
 
-// enter begins a session of a user of our own.
+// enter starts a session for a local user.
 func (g *Gate) enter(name, address string) (cookie string) {
 	g.log.Info("login", "user", name, "from", address)
 	now := g.now()
 	return g.begin(session{user: name, made: now, used: now})
 }
 
-// begin begins a session; those that it takes the place of end with their streams.
+// begin starts a session. Sessions that it evicts are ended, along with their streams.
 func (g *Gate) begin(n session) (cookie string) {
 	cookie, ended := g.sessions.add(n)
 	g.streams.end(ended...)
 	return cookie
 }
 
-// Admit begins a session of somebody whom a provider of identities has named, and returns its cookie.
+// Admit starts a session for a user whom an identity provider has authenticated, and returns its cookie.
 func (g *Gate) Admit(name string, role Role, address string) (cookie string) {
 	g.log.Info("login", "user", name, "role", role, "from", address, "by", "identity provider")
 	now := g.now()
@@ -176,14 +175,14 @@ func (g *Gate) Logout(cookie string) {
 	g.streams.end(g.sessions.remove(func(k string, _ *session) bool { return k == key })...)
 }
 
-// endSessions ends the sessions of a user of our own, except one.
+// endSessions ends all sessions of a local user except one.
 func (g *Gate) endSessions(user, except string) {
 	g.streams.end(g.sessions.remove(func(k string, x *session) bool {
 		return x.user == user && !x.external && k != except
 	})...)
 }
 
-// Bearer returns who a bearer token is of; the zero Caller when it is none.
+// Bearer returns the owner of a bearer token, or the zero Caller if the token is invalid.
 func (g *Gate) Bearer(secret string) Caller {
 	h := sum(secret)
 	if same(h, g.local) {
@@ -197,7 +196,7 @@ func (g *Gate) Bearer(secret string) Caller {
 	return Caller{Name: t.Name, Role: t.Role, Via: ViaToken, key: tokenKey(t.ID), until: t.Expires}
 }
 
-// Cookie returns whose session a cookie is of; the zero Caller when it is none.
+// Cookie returns the owner of a session cookie, or the zero Caller if the cookie is invalid.
 func (g *Gate) Cookie(cookie string) Caller {
 	x, ok := g.sessions.use(cookie, g.now())
 	if !ok {
@@ -214,8 +213,8 @@ func (g *Gate) Cookie(cookie string) Caller {
 	return Caller{Name: x.user, Role: role, Via: ViaSession, External: x.external, CSRF: csrfOf(cookie), key: sessionKey(sum(cookie)), until: x.end()}
 }
 
-// Identify returns who makes a request: by bearer token, else by the cookie called name. A bearer token that is wrong
-// makes it nobody's, whatever the cookie.
+// Identify authenticates a request by its bearer token, or else by the cookie with the given name. A request with an invalid bearer
+// token is unauthenticated even if its cookie is valid.
 func (g *Gate) Identify(r *http.Request, name string) (c Caller) {
 	if h := r.Header.Get("Authorization"); h != "" {
 		if scheme, secret, ok := strings.Cut(h, " "); ok && strings.EqualFold(scheme, "Bearer") {
@@ -237,8 +236,8 @@ func Address(r *http.Request) string {
 	return host
 }
 
-// CheckCSRF refuses a changing request of a session without its CSRF token: as header, or as form field of a page that
-// works without script.
+// CheckCSRF refuses a session's changing request unless it carries the CSRF token, either in the header or, for pages that work
+// without JavaScript, in a form field.
 func (c Caller) CheckCSRF(given string) error {
 	if c.Via != ViaSession || same(given, c.CSRF) {
 		return nil
@@ -246,11 +245,11 @@ func (c Caller) CheckCSRF(given string) error {
 	return api.Advise(fmt.Errorf("%w: the request does not carry the CSRF token of its session", api.ErrForbidden), "load the page again")
 }
 
-// callsMax is how many requests of one user or token run at a time. An open page is one.
+// callsMax limits the concurrent requests of one user or token. An open page counts as one.
 const callsMax = 100
 
-// Enter returns a context that ends when the caller's session, token or user does, by itself or by a change; done has to be
-// called. api.ErrTooMany when the caller has callsMax requests already; the token of the data folder may have any number.
+// Enter returns a context that is cancelled when the caller's session, token or user expires or is removed. The caller must call
+// done. Enter returns api.ErrTooMany if callsMax requests are already running; the local token has no limit.
 func (g *Gate) Enter(ctx context.Context, c Caller) (bound context.Context, done func(), err error) {
 	keys, most := []string{c.key}, callsMax
 	if c.Via == ViaSession {
@@ -271,7 +270,7 @@ func (g *Gate) Enter(ctx context.Context, c Caller) (bound context.Context, done
 	return bound, func() { out(); cancel() }, nil
 }
 
-// withEnd makes a context end after left, besides by cancel.
+// withEnd adds a timeout of left to a cancellable context.
 func withEnd(ctx context.Context, cancel context.CancelFunc, left time.Duration) (context.Context, context.CancelFunc) {
 	ctx, end := context.WithTimeout(ctx, left)
 	return ctx, func() { end(); cancel() }

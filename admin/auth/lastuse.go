@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// lastUse remembers, until the process ends, when each token was used. Safe for concurrent use.
+// lastUse records in memory when each token was last used. It is safe for concurrent use.
 type lastUse struct {
 	m sync.Map // token ID → time.Time
 }

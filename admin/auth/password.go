@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Cost of a new hash: RFC 9106 section 4 with the memory that OWASP names as the least for argon2id.
+// The cost of a new hash follows RFC 9106 section 4, with OWASP's minimum memory for argon2id.
 const (
 	hashTime    = 2
 	hashKiB     = 19 << 10
@@ -23,7 +23,7 @@ const (
 	hashKey     = 32
 )
 
-// Bounds on what a stored hash may ask for, so that a damaged file costs no memory.
+// Limits on the parameters of a stored hash, so that a damaged file cannot exhaust memory.
 const (
 	hashTimeMax = 16
 	hashKiBMax  = 256 << 10
@@ -34,10 +34,10 @@ const (
 	passwordMax = 512
 )
 
-// hashing bounds how many passwords are hashed at a time, and with it memory and processors taken from the frontends.
+// hashing limits concurrent password hashing, and with it the memory and CPU taken from the frontends.
 var hashing = make(chan struct{}, 2)
 
-// checkPassword refuses what is too easy to guess, or not a text.
+// checkPassword refuses a password that is too easy to guess or is not valid text.
 func checkPassword(name, password string) error {
 	switch n := utf8.RuneCountInString(password); {
 	case !utf8.ValidString(password) || strings.ContainsRune(password, 0):

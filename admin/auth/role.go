@@ -7,20 +7,20 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Role is what somebody may do. The zero Role may do nothing.
+// Role is a level of permission. The zero Role permits nothing.
 type Role string
 
-// The roles; each may do what the ones before it may.
+// The roles. Each includes the rights of those before it.
 const (
 	Viewer   Role = "viewer"
 	Operator Role = "operator"
 	Admin    Role = "admin"
 )
 
-// Roles is all of them, the least first.
+// Roles lists all roles, the weakest first.
 var Roles = []Role{Viewer, Operator, Admin}
 
-// ParseRole reads the name of a role; anything else is api.ErrInvalid.
+// ParseRole parses the name of a role. It returns api.ErrInvalid for an unknown name.
 func ParseRole(s string) (Role, error) {
 	if !slices.Contains(Roles, Role(s)) {
 		return "", api.At("role", fmt.Errorf("%w: role %q is none of viewer, operator, admin", api.ErrInvalid, s))
@@ -28,7 +28,7 @@ func ParseRole(s string) (Role, error) {
 	return Role(s), nil
 }
 
-// May reports whether r may do what needs role need.
+// May reports whether r includes the rights of need.
 func (r Role) May(need Role) bool {
 	have, want := slices.Index(Roles, r), slices.Index(Roles, need)
 	return want >= 0 && have >= want

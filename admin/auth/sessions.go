@@ -10,24 +10,24 @@ import (
 )
 
 const (
-	sessionIdle   = 12 * time.Hour     // a session ends when it was not used for so long
-	sessionLife   = 7 * 24 * time.Hour // and in any case after so long
-	externalLife  = 12 * time.Hour     // the same when a provider of identities has named the user: then it is asked again
+	sessionIdle   = 12 * time.Hour     // a session expires after this time without use
+	sessionLife   = 7 * 24 * time.Hour // maximum lifetime of a session
+	externalLife  = 12 * time.Hour     // maximum lifetime after a login through an identity provider
 	sessionsMax   = 10_000
-	sessionsOfOne = 64 // sessions of one user; the oldest ends when there are more
+	sessionsOfOne = 64 // limit per user; the oldest session is evicted
 )
 
 // session is one browser that has logged in.
 type session struct {
 	user     string
-	role     Role // of a login by a provider of identities; users of our own have theirs in the store
+	role     Role // set for logins through an identity provider; a local user's role is in the store
 	external bool
 	made     time.Time
 	used     time.Time
 }
 
-// Sessions are the browsers that have logged in, by SHA-256 of their cookie. They outlive a role that starts anew within
-// the process. Safe for concurrent use.
+// Sessions holds the browser sessions, keyed by the SHA-256 of their cookie. The sessions survive a restart of the daemon's role
+// within the process. It is safe for concurrent use.
 type Sessions struct {
 	mu struct {
 		sync.Mutex
@@ -42,7 +42,7 @@ func NewSessions() *Sessions {
 	return s
 }
 
-// add begins a session and returns its cookie, and the keys of sessions that end for it.
+// add starts a session. It returns the cookie and the keys of the sessions that it evicted.
 func (s *Sessions) add(n session) (cookie string, ended []string) {
 	cookie = rand.Text()
 	s.mu.Lock()
@@ -52,7 +52,7 @@ func (s *Sessions) add(n session) (cookie string, ended []string) {
 	return cookie, ended
 }
 
-// roomLocked drops what has ended, and the oldest where there are too many. It returns the keys of what it drops.
+// roomLocked removes expired sessions, and the oldest ones if there are too many. It returns their keys.
 func (s *Sessions) roomLocked(user string, now time.Time) (dropped []string) {
 	drop := func(h string) {
 		delete(s.mu.byHash, h)
@@ -88,7 +88,7 @@ func (x *session) ended(now time.Time) bool {
 	return now.Sub(x.used) > sessionIdle || now.After(x.end())
 }
 
-// end is when a session ends however much it is used.
+// end returns when the session expires regardless of use.
 func (x *session) end() time.Time {
 	if x.external {
 		return x.made.Add(externalLife)
@@ -113,7 +113,7 @@ func (s *Sessions) use(cookie string, now time.Time) (session, bool) {
 	return *x, true
 }
 
-// remove ends the sessions that drop says, and returns their keys.
+// remove ends the sessions for which drop returns true, and returns their keys.
 func (s *Sessions) remove(drop func(key string, x *session) bool) (keys []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -126,7 +126,7 @@ func (s *Sessions) remove(drop func(key string, x *session) bool) (keys []string
 	return keys
 }
 
-// csrfOf derives the CSRF token of a session from its cookie; nobody can go the other way.
+// csrfOf derives a session's CSRF token from its cookie with a one-way function.
 func csrfOf(cookie string) string {
 	m := hmac.New(sha256.New, []byte(cookie))
 	m.Write([]byte("weir csrf"))

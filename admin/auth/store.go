@@ -21,13 +21,13 @@ const (
 	tokensMax     = 10_000
 )
 
-// user is somebody with a password.
+// user is an account with a password.
 type user struct {
 	Name    string    `json:"name"`
 	Role    Role      `json:"role"`
 	Hash    string    `json:"hash"` // argon2id, PHC string format
 	Created time.Time `json:"created"`
-	Changed time.Time `json:"changed"` // of the password
+	Changed time.Time `json:"changed"` // when the password was last changed
 }
 
 // token is an API token.
@@ -41,11 +41,11 @@ type token struct {
 	Expires time.Time `json:"expires,omitzero"`
 }
 
-// content is the file.
+// content is the content of users.json.
 type content struct {
 	Version int     `json:"version"`
 	Users   []user  `json:"users"`  // by name
-	Tokens  []token `json:"tokens"` // in the order in which they were made
+	Tokens  []token `json:"tokens"` // in order of creation
 }
 
 // store keeps users and tokens in one file. Safe for concurrent use.
@@ -58,7 +58,7 @@ type store struct {
 	}
 }
 
-// openStore reads the file in dir; without one there is nobody yet.
+// openStore loads the file in dir. If there is no file, the store is empty.
 func openStore(dir string) (*store, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("users: %w", err)
@@ -95,7 +95,7 @@ func (s *store) read(look func(c *content)) {
 	look(&s.mu.content)
 }
 
-// change lets edit change a copy of the content, and makes it durable; an error of edit changes nothing.
+// change calls edit on a copy of the content and saves the result durably. If edit fails, nothing changes.
 func (s *store) change(edit func(c *content) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -138,7 +138,7 @@ func (c *content) find(name string) int {
 	return slices.IndexFunc(c.Users, func(u user) bool { return u.Name == name })
 }
 
-// keepsAdmin refuses a change after which nobody with a password is an admin.
+// keepsAdmin refuses a change that would leave no admin with a password.
 func (c *content) keepsAdmin() error {
 	if slices.ContainsFunc(c.Users, func(u user) bool { return u.Role == Admin }) {
 		return nil

@@ -9,7 +9,8 @@ func sessionKey(hash string) string { return "session " + hash }
 func tokenKey(id string) string     { return "token " + id }
 func userKey(name string) string    { return "user " + name }
 
-// streams are the running requests, by the keys of who makes them: what ends a caller ends them. Safe for concurrent use.
+// streams tracks running requests by the keys of their callers, so that revoking a caller cancels them. It is safe for concurrent
+// use.
 type streams struct {
 	mu struct {
 		sync.Mutex
@@ -17,7 +18,7 @@ type streams struct {
 	}
 }
 
-// add registers a running request below keys, unless there are most below one of them already; done takes it out.
+// add registers a request under each of keys, unless one key already has most requests. done unregisters it.
 func (s *streams) add(cancel context.CancelFunc, most int, keys ...string) (done func(), ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -47,7 +48,7 @@ func (s *streams) add(cancel context.CancelFunc, most int, keys ...string) (done
 	}, true
 }
 
-// end cancels the running requests below keys.
+// end cancels the requests that are registered under any of keys.
 func (s *streams) end(keys ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -38,7 +38,7 @@ func (g *Gate) public(t token) api.Token {
 		LastUsed: g.used.at(t.ID)}
 }
 
-// AddToken makes a token. Its secret is in the answer and nowhere else. It is on stable storage on return.
+// AddToken creates a token durably. Its secret is returned once and is not stored.
 func (g *Gate) AddToken(by string, in api.TokenCreate) (api.TokenCreated, error) {
 	role, err := ParseRole(in.Role)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// turns is the queue of logins from addresses that their account was not used from. Each network has one place in it, and one
-// login at a time leaves it, so that a flood neither fills the queue nor takes all hashing. Safe for concurrent use.
+// turns queues the logins that come from addresses which are new for their account. Each network gets one place in the queue, and
+// one login runs at a time, so that a flood can neither fill the queue nor use all hashing capacity. It is safe for concurrent use.
 type turns struct {
 	front chan struct{}
 
@@ -18,7 +18,7 @@ type turns struct {
 	networks map[netip.Prefix]*line
 }
 
-// line is the logins of one network.
+// line holds the waiting logins of one network.
 type line struct {
 	front  chan struct{}
 	logins int
@@ -28,7 +28,7 @@ func newTurns() *turns {
 	return &turns{front: make(chan struct{}, 1), networks: make(map[netip.Prefix]*line)}
 }
 
-// take waits for the turn of a login; unless it fails, done has to be called.
+// take waits until the login may run. If it succeeds, the caller must call done.
 func (t *turns) take(ctx context.Context, address string) (done func(), err error) {
 	l, leave := t.join(siteOf(address))
 	if err := occupy(ctx, l.front); err != nil {
@@ -60,7 +60,7 @@ func (t *turns) join(site netip.Prefix) (l *line, leave func()) {
 	}
 }
 
-// occupy waits for one of some places; they are given in the order of arrival.
+// occupy waits for a free slot. Slots are granted in order of arrival.
 func occupy(ctx context.Context, places chan<- struct{}) error {
 	select {
 	case places <- struct{}{}:
@@ -70,7 +70,8 @@ func occupy(ctx context.Context, places chan<- struct{}) error {
 	}
 }
 
-// siteOf is the network that one party commonly has: a /24, or a /48 of IPv6. All that is no address is one network.
+// siteOf returns the network that one party typically controls: a /24 for IPv4 and a /48 for IPv6. Anything that is not an IP
+// address counts as a single network.
 func siteOf(address string) netip.Prefix {
 	a, _ := netip.ParseAddr(address)
 	if a = a.Unmap(); a.Is4() {

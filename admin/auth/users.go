@@ -20,7 +20,7 @@ func checkName(name string) error {
 	return nil
 }
 
-// HasUsers reports whether anybody has been set up.
+// HasUsers reports whether any user exists.
 func (g *Gate) HasUsers() (any bool) {
 	g.store.read(func(c *content) { any = len(c.Users) > 0 })
 	return any
@@ -40,7 +40,7 @@ func (u user) public() api.User {
 	return api.User{Name: u.Name, Role: string(u.Role), Created: u.Created, PasswordChanged: u.Changed}
 }
 
-// User returns one user; api.ErrNotFound without.
+// User returns one user, or api.ErrNotFound.
 func (g *Gate) User(name string) (api.User, error) {
 	u, ok := g.store.user(name)
 	if !ok {
@@ -51,7 +51,7 @@ func (g *Gate) User(name string) (api.User, error) {
 
 func noUser(name string) error { return fmt.Errorf("%w: user %q", api.ErrNotFound, name) }
 
-// AddUser makes a user; api.ErrConflict when the name is taken. The user is on stable storage on return.
+// AddUser creates a user durably. It returns api.ErrConflict if the name is taken.
 func (g *Gate) AddUser(ctx context.Context, in api.UserCreate) (api.User, error) {
 	return g.addUser(ctx, in, func(*content) error { return nil })
 }
@@ -87,8 +87,7 @@ func (g *Gate) addUser(ctx context.Context, in api.UserCreate, also func(*conten
 	return u.public(), err
 }
 
-// SetRole changes what a user may do, at once; sessions go on with the new role. The last admin stays one
-// (api.ErrConflict).
+// SetRole changes a user's role, with immediate effect on open sessions. It returns api.ErrConflict for demoting the last admin.
 func (g *Gate) SetRole(name, role string) (api.User, error) {
 	r, err := ParseRole(role)
 	if err != nil {
@@ -110,7 +109,7 @@ func (g *Gate) SetRole(name, role string) (api.User, error) {
 	return u.public(), err
 }
 
-// DeleteUser removes a user; their sessions end. The last admin stays (api.ErrConflict).
+// DeleteUser removes a user and ends their sessions. It returns api.ErrConflict for the last admin.
 func (g *Gate) DeleteUser(name string) error {
 	err := g.store.change(func(c *content) error {
 		i := c.find(name)

@@ -1,8 +1,8 @@
 package calls
 
-// Archives of the configuration, and for who helps from afar.
+// Configuration backups and support bundles.
 var (
-	// A POST, though nothing changes: who took the private keys stands in the audit log.
+	// This is a POST although it changes nothing, so that the audit log records who downloaded the private keys.
 	TakeBackup = declare[None, Bytes]("takeBackup", "POST /backup", Spec{
 		Summary: "The configuration as a tar archive, private keys and secrets among it", Role: Admin})
 

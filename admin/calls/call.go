@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Root is what all paths begin with.
+// Root is the prefix of all API paths.
 const Root = "/api/v1"
 
 // The roles, as package auth calls them.
@@ -20,33 +20,33 @@ const (
 	Admin    = "admin"
 )
 
-// Spec is a call, whatever its types. Nobody changes it after the start.
+// Spec describes a call independently of its Go types. It is immutable after initialization.
 type Spec struct {
 	Summary string
-	Role    string // who may; unless it is declared, viewers read and operators change
-	Status  int    // of success; unless it is declared, 200, or 204 for None
-	State   *State // what it changes; PUT, PATCH and DELETE have to say
+	Role    string // the required role; by default viewer for reads and operator for changes
+	Status  int    // the HTTP status on success; by default 200, or 204 for None
+	State   *State // the state that the call changes; required for PUT, PATCH and DELETE
 	Long    bool   // it reports progress, and can run as a job
-	Follows bool   // it answers again and again when server-sent events are asked for
-	Passive bool   // it is no GET and yet changes nothing that stays
+	Follows bool   // it can stream repeated responses as server-sent events
+	Passive bool   // it is not a GET, but changes nothing persistent
 
-	// The rest follows from the declaration.
+	// The remaining fields are derived from the declaration.
 	ID, Method, Path string
 	Params           []Param
 	In               reflect.Type
 	Body, Out        reflect.Type // of the JSON bodies; nil for none
-	Bytes            bool         // it answers with Bytes
+	Bytes            bool         // the response is Bytes
 
 	forAdmins func(in any) bool
 }
 
-// Call is a call that takes In and answers with Out.
+// Call is an API call with input In and response Out.
 type Call[In, Out any] struct{ *Spec }
 
-// None stands for no input, or no answer.
+// None is the type of an empty input or response.
 type None struct{}
 
-// Bytes stands for an answer that is not JSON.
+// Bytes is the type of a response that is not JSON.
 type Bytes struct{}
 
 var declared []*Spec
@@ -106,14 +106,14 @@ func (s *Spec) check() error {
 	return nil
 }
 
-// adminIf keeps some inputs for admins. Those that name a file or device of a machine are among them: the daemon would read or
-// overwrite it with rights that the caller may not have there.
+// adminIf restricts some inputs to admins. This includes inputs that name a file or device, because the daemon would read or
+// overwrite it with rights that the caller may not have on that machine.
 func (c Call[In, Out]) adminIf(is func(In) bool) Call[In, Out] {
 	c.forAdmins = func(in any) bool { return is(in.(In)) }
 	return c
 }
 
-// RoleFor returns who may make the call with this input.
+// RoleFor returns the role that the call requires for this input.
 func (s *Spec) RoleFor(in any) string {
 	if s.forAdmins != nil && s.forAdmins(in) {
 		return Admin
@@ -121,5 +121,5 @@ func (s *Spec) RoleFor(in any) string {
 	return s.Role
 }
 
-// Changes reports whether the audit log keeps the call.
+// Changes reports whether the call is recorded in the audit log.
 func (s *Spec) Changes() bool { return s.Method != http.MethodGet && !s.Passive }

@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Whether the provider has what it should.
+// Calls that check the data at the provider.
 var (
 	WaitVolume = declare[WaitVolumeIn, api.WaitResult]("waitVolume", "POST /volumes/{volume}/wait", Spec{
 		Summary: "Seal the current epoch and wait until what was written before is committed and on every disk", Long: true, Passive: true})

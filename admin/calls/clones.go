@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Points that are served.
+// Clones of recovery points.
 var (
 	ListClones = declare[None, api.CloneList]("listClones", "GET /clones", Spec{
 		Summary: "Points that are served, with what each clone has itself"})

@@ -4,7 +4,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// What volumes contain. Bytes and names of files are for operators: viewers see how things are, not what is stored.
+// The content of volumes. Reading data and file names requires the operator role; viewers see only state.
 var (
 	ListPointRanges = declare[ListPointRangesIn, api.PointRanges]("listPointRanges", "GET /groups/{group}/snapshots/{point}/volumes/{volume}/ranges", Spec{
 		Summary: "Which parts of a volume are not zero at a point"})

@@ -19,7 +19,7 @@ import (
 // secondsMax bounds a duration.
 const secondsMax = 1_000_000
 
-// Decode returns the input that a request has, of the type In; api.ErrInvalid says what is wrong with it.
+// Decode returns the request's input as a value of type In. Invalid input gives api.ErrInvalid.
 func (s *Spec) Decode(r Request) (any, error) {
 	v := reflect.New(s.In).Elem()
 	for _, p := range s.Params {
@@ -57,7 +57,7 @@ func (p Param) read(f reflect.Value, given []string) error {
 	return nil
 }
 
-// parse sets f, or says what it wants.
+// parse sets f from the text, or describes the expected format.
 func (p Param) parse(f reflect.Value, given []string) (want string) {
 	switch to := f.Addr().Interface().(type) {
 	case *string:
@@ -118,7 +118,7 @@ func decodeBody(body []byte, v any) error {
 	return nil
 }
 
-// bodyError says what is wrong with a body in the words of JSON, not in those of this program.
+// bodyError describes an invalid body in terms of JSON instead of Go types.
 func bodyError(err error) error {
 	var wrong *json.UnmarshalTypeError
 	switch {

@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// What happens.
+// Events.
 var (
 	ListEvents = declare[ListEventsIn, api.EventList]("listEvents", "GET /events", Spec{
 		Summary: "The kept events; as server-sent events (Accept: text/event-stream) also all later ones, from Last-Event-ID on, and with ?status the status, at once and every so many seconds",

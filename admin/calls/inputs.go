@@ -25,7 +25,7 @@ type ToVolume[B any] struct {
 	Body   B
 }
 
-// OfPoint names a point of a group, by name or end sequence.
+// OfPoint names a recovery point of a group, by name or by end sequence number.
 type OfPoint struct {
 	Group string `path:"group"`
 	Point string `path:"point"`
@@ -38,7 +38,7 @@ type ToPoint[B any] struct {
 	Body  B
 }
 
-// Page asks for a part of a list that grows.
+// Page selects one page of a list.
 type Page struct {
 	Limit  int    `query:"limit" min:"1" max:"1000" default:"1000" doc:"items of a page"`
 	Cursor string `query:"cursor" doc:"where the page begins: next of the page before"`

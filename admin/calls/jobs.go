@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Long work that goes on by itself.
+// Background jobs.
 var (
 	ListJobs = declare[Page, api.JobList]("listJobs", "GET /jobs", Spec{
 		Summary: "Long work, the newest first; as server-sent events (jobs) again at each change", Follows: true})

@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// The ways of a group's servers between the sites: migration, failover, failback.
+// Moving a group's machines between sites: migration, failover and failback.
 var (
 	GetMigration = declare[OfGroup, api.Migration]("getMigration", "GET /groups/{group}/migration", Spec{
 		Summary: "The group's latest migration and what a cutover would wait for"})

@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// What concerns several groups.
+// Calls that involve several groups.
 var (
 	MoveVolume = declare[ToVolume[api.VolumeMove], api.VolumeMoved]("moveVolume", "POST /volumes/{volume}/move", Spec{
 		Summary: "Move a volume to another group while hosts use it; its earlier points stay where they are", Long: true})

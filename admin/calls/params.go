@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Param is a field of a call's input that travels outside the body.
+// Param is a field of a call's input that is sent outside the body.
 type Param struct {
 	Name string
 	In   string // path, query or header
@@ -20,7 +20,7 @@ type Param struct {
 
 	index               []int
 	required            bool
-	preset, least, most int64 // of an integer; 0: none
+	preset, least, most int64 // default, minimum and maximum of an integer; 0 means none
 }
 
 var kinds = map[reflect.Type]string{
@@ -84,7 +84,7 @@ func (s *Spec) PathWith(value func(name string) string) string {
 	return path
 }
 
-// Limit returns the most items that the call can be asked for; 0 when it has no such parameter.
+// Limit returns the maximum of the call's limit parameter, or 0 if it has none.
 func (s *Spec) Limit() int {
 	for _, p := range s.Params {
 		if p.Name == "limit" {
@@ -94,7 +94,7 @@ func (s *Spec) Limit() int {
 	return 0
 }
 
-// Request is a call's input as it travels.
+// Request is a call's input in its HTTP form.
 type Request struct {
 	Path   map[string]string // unescaped
 	Query  url.Values

@@ -4,7 +4,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// What keeps points, and what bounds them.
+// Retention rules, quotas, locks and pins.
 var (
 	GetRetention = declare[OfGroup, api.RetentionPlan]("getRetention", "GET /groups/{group}/retention", Spec{
 		Summary: "The retention rule of a group"})

@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Users and API tokens. Admins see to everybody; everybody sees to their own password.
+// Users and API tokens. Admins manage all of them, and every user can change their own password.
 var (
 	GetMe = declare[None, api.Me]("getMe", "GET /me", Spec{
 		Summary: "Who the caller is"})

@@ -8,12 +8,12 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Backup copies a backup of the configuration to w, private keys among it.
+// Backup writes a backup of the configuration to w. It includes private keys.
 func (c *Client) Backup(ctx context.Context, w io.Writer) error {
 	return c.copyArchive(ctx, calls.TakeBackup, w, func(r io.Reader) io.Reader { return r })
 }
 
-// SupportBundle copies a support bundle to w; watch sees it come.
+// SupportBundle writes a support bundle to w. watch wraps the download, for example to show progress.
 func (c *Client) SupportBundle(ctx context.Context, w io.Writer, watch func(io.Reader) io.Reader) error {
 	return c.copyArchive(ctx, calls.GetSupportBundle, w, watch)
 }

@@ -27,16 +27,16 @@ import (
 	"github.com/weirstor/weir/admin/shell"
 )
 
-// DefaultAddress is where a daemon listens, and a command looks, unless told otherwise.
+// DefaultAddress is the default address of a daemon's admin port.
 const DefaultAddress = "127.0.0.1:8480"
 
-// answerBytesMax bounds an answer.
+// answerBytesMax limits the size of a response.
 const answerBytesMax = 64 << 20
 
 // Options say how to reach a daemon. All are optional.
 type Options struct {
 	Address     string // HOST:PORT or a URL
-	Data        string // data folder of the daemon, which has its address and token
+	Data        string // the daemon's data directory, which holds its address and token
 	Token       string // bearer token
 	Fingerprint string // SHA-256 of the daemon's certificate, hexadecimal, colons allowed; instead of Certificate
 	Certificate []byte // PEM; of the daemon itself or of an authority to trust, for https addresses
@@ -95,7 +95,7 @@ func New(opt Options) (*Client, error) {
 	return c, nil
 }
 
-// adopt takes from run files what was not given.
+// adopt fills unset options from the daemon's run files.
 func (o *Options) adopt(d runfile.Daemon) {
 	if o.Token == "" {
 		o.Token = d.Token
@@ -126,7 +126,7 @@ func loopback(address string) bool {
 	return host == "localhost" || net.ParseIP(strings.Trim(host, "[]")).IsLoopback()
 }
 
-// trusted returns what is to be trusted: a fingerprint that was given, else a certificate.
+// trusted returns the TLS configuration for the given fingerprint, or else for the certificate.
 func trusted(opt Options) (*tls.Config, error) {
 	if opt.Fingerprint == "" {
 		return trust(opt.Certificate)
@@ -143,7 +143,7 @@ func trusted(opt Options) (*tls.Config, error) {
 	}), nil
 }
 
-// pin returns a configuration that accepts the daemon whose certificate check accepts, under any name.
+// pin returns a TLS configuration that accepts any certificate that check accepts, regardless of the host name.
 func pin(check func(*x509.Certificate) error) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
@@ -157,8 +157,8 @@ func pin(check func(*x509.Certificate) error) *tls.Config {
 	}
 }
 
-// trust returns a configuration that accepts exactly the daemon whose certificate is given, under any name; or, when an
-// authority's certificate is given, whatever it has signed; without any, what the machine trusts.
+// trust returns a TLS configuration for a PEM certificate. A daemon's certificate is accepted under any host name, and an
+// authority's certificate admits whatever it has signed. Without a certificate, the system's roots apply.
 func trust(certificate []byte) (*tls.Config, error) {
 	conf := &tls.Config{MinVersion: tls.VersionTLS13}
 	if len(certificate) == 0 {
@@ -226,7 +226,7 @@ func (c *Client) send(ctx context.Context, method, path string, r calls.Request)
 	return resp, nil
 }
 
-// unreachable says what a person can do when there is no answer.
+// unreachable adds advice to a connection error.
 func (c *Client) unreachable(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("%w: %w", api.ErrTimeout, context.Cause(ctx))
@@ -238,7 +238,7 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 	return err
 }
 
-// rootCause drops the URL that net/http puts before the cause; the address is named already.
+// rootCause removes the URL that net/http adds to an error, because the message already names the address.
 func rootCause(err error) error {
 	var u *url.Error
 	if errors.As(err, &u) {

@@ -12,12 +12,12 @@ func (c *Client) Cluster(ctx context.Context) (api.Cluster, error) {
 	return Do(ctx, c, calls.GetCluster, calls.None{})
 }
 
-// RemoveNode removes a provider from the cluster; forced, also when too few others have what it stores.
+// RemoveNode removes a node from the cluster. With force, it does so even if too few other nodes have its data.
 func (c *Client) RemoveNode(ctx context.Context, name string, force bool) (api.Cluster, error) {
 	return Do(ctx, c, calls.RemoveNode, calls.RemoveNodeIn{Node: name, Force: force})
 }
 
-// ReplaceNode removes a node that does not answer, or any when forced.
+// ReplaceNode removes an unreachable node, or any node with force.
 func (c *Client) ReplaceNode(ctx context.Context, node string, force bool) (api.Placement, error) {
 	return Do(ctx, c, calls.ReplaceNode, calls.ReplaceNodeIn{Node: node, Force: force})
 }
@@ -27,7 +27,7 @@ func (c *Client) TransferLead(ctx context.Context, node string) (api.Cluster, er
 	return Do(ctx, c, calls.TransferLead, calls.TransferLeadIn{Node: node})
 }
 
-// Placement tells which groups are not yet where they should be.
+// Placement lists the groups that are not yet on their assigned nodes.
 func (c *Client) Placement(ctx context.Context) (api.Placement, error) {
 	return Do(ctx, c, calls.GetPlacement, calls.None{})
 }
@@ -57,17 +57,17 @@ func (c *Client) RevokeJoinToken(ctx context.Context, id string) error {
 	return err
 }
 
-// Certificates lists those that the cluster knows.
+// Certificates lists the certificates that the cluster knows.
 func (c *Client) Certificates(ctx context.Context) (api.CertificateList, error) {
 	return Do(ctx, c, calls.ListCertificates, calls.None{})
 }
 
-// Revoke ends the certificates of a name for good.
+// Revoke permanently revokes the certificates of a name.
 func (c *Client) Revoke(ctx context.Context, r api.Revocation) (api.CertificateList, error) {
 	return Do(ctx, c, calls.RevokeCertificates, calls.With[api.Revocation]{Body: r})
 }
 
-// Grant lets a gateway read and take the group of another one, or no longer.
+// Grant gives or withdraws a gateway's right to read and take over another gateway's group.
 func (c *Client) Grant(ctx context.Context, g api.Grant) (api.Granted, error) {
 	return Do(ctx, c, calls.GrantGroup, calls.With[api.Grant]{Body: g})
 }

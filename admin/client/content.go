@@ -8,13 +8,13 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// PointRanges tells which parts of [off, end of the volume) are not zero at a point, as far as one answer goes.
+// PointRanges returns the non-zero ranges of a volume at a recovery point, from off onwards, up to the limit of one response.
 func (c *Client) PointRanges(ctx context.Context, group, point, volume string, off int64) (api.PointRanges, error) {
 	return Do(ctx, c, calls.ListPointRanges, calls.ListPointRangesIn{Group: group, Point: point, Volume: volume, Part: calls.Part{Off: off}})
 }
 
-// PointContent streams n bytes of a volume at a point from off on. The caller closes the reader, which ends with
-// io.ErrUnexpectedEOF when the daemon could not read on.
+// PointContent streams n bytes of a volume at a recovery point, starting at off. The caller must close the reader. It returns
+// io.ErrUnexpectedEOF if the daemon fails partway.
 func (c *Client) PointContent(ctx context.Context, group, point, volume string, off, n int64) (io.ReadCloser, error) {
 	r, _, err := Open(ctx, c, calls.ReadPoint, calls.ReadPointIn{Group: group, Point: point, Volume: volume, Part: calls.Part{Off: off, Len: n}})
 	return r, err
@@ -25,13 +25,13 @@ func (c *Client) PointFiles(ctx context.Context, group, point, volume, path stri
 	return Do(ctx, c, calls.ListPointFiles, calls.ListPointFilesIn{Group: group, Point: point, Volume: volume, Path: path, Limit: limit})
 }
 
-// PointFile streams a file of a volume at a point. The caller closes the reader, which ends with io.ErrUnexpectedEOF when
-// the daemon could not read on. size is that of the file in bytes, -1 when the daemon does not tell.
+// PointFile streams a file from a volume at a recovery point. The caller must close the reader. It returns io.ErrUnexpectedEOF if
+// the daemon fails partway. size is the file's size in bytes, or -1 if it is unknown.
 func (c *Client) PointFile(ctx context.Context, group, point, volume, path string) (content io.ReadCloser, size int64, err error) {
 	return Open(ctx, c, calls.ReadPointFile, calls.ReadPointFileIn{Group: group, Point: point, Volume: volume, Path: path})
 }
 
-// FilePlace says where a file lies on a volume, or on VOLUME@POINT.
+// FilePlace returns the extents of a file on a volume, or on VOLUME@POINT.
 func (c *Client) FilePlace(ctx context.Context, volume, path string) (api.FilePlace, error) {
 	return Do(ctx, c, calls.PlaceFile, calls.PlaceFileIn{Volume: volume, Path: path})
 }

@@ -7,35 +7,34 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Disks lists the disks that follow volumes.
+// Disks lists the standby disks.
 func (c *Client) Disks(ctx context.Context) ([]api.Disk, error) {
 	v, err := Do(ctx, c, calls.ListDisks, calls.None{})
 	return v.Items, err
 }
 
-// AddDisk lets a disk follow a volume.
+// AddDisk adds a standby disk for a volume.
 func (c *Client) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, error) {
 	return Do(ctx, c, calls.AddDisk, calls.With[api.DiskAdd]{Body: in})
 }
 
-// VerifyDisk reads a whole disk and compares it with the point that it shows. report may be nil.
+// VerifyDisk reads a whole standby disk and compares it with its recovery point. report may be nil.
 func (c *Client) VerifyDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskReport, error) {
 	return Follow(ctx, c, calls.VerifyDisk, calls.OfDisk{Disk: id}, report)
 }
 
-// RepairDisk writes the blocks of a disk that differ from the point that it shows, after saving what they have. report
-// may be nil.
+// RepairDisk saves and then rewrites the blocks of a standby disk that differ from its recovery point. report may be nil.
 func (c *Client) RepairDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskRepair, error) {
 	return Follow(ctx, c, calls.RepairDisk, calls.OfDisk{Disk: id}, report)
 }
 
-// DetachDisk stops following. api.ErrConflict when the disk may not have the point that it shows.
+// DetachDisk stops updating a standby disk. It returns api.ErrConflict if the disk may not match its recovery point.
 func (c *Client) DetachDisk(ctx context.Context, id string) error {
 	_, err := Do(ctx, c, calls.DetachDisk, calls.DetachDiskIn{Disk: id})
 	return err
 }
 
-// ForceDetachDisk stops following, whatever the disk has.
+// ForceDetachDisk stops updating a standby disk, whatever its content is.
 func (c *Client) ForceDetachDisk(ctx context.Context, id string) error {
 	_, err := Do(ctx, c, calls.DetachDisk, calls.DetachDiskIn{Disk: id, Force: true})
 	return err

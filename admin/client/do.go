@@ -12,12 +12,12 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Do makes a call and returns its answer.
+// Do makes a call and returns its response.
 func Do[In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out], in In) (Out, error) {
 	return answer[Out](c.call(ctx, call.Spec, in, "Accept", "application/json"))
 }
 
-// Follow is Do, with the progress of a long call told to report, which may be nil.
+// Follow is like Do, and passes the progress of a long call to report, which may be nil.
 func Follow[In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out], in In, report func(api.Progress)) (out Out, err error) {
 	if !call.Long {
 		return Do(ctx, c, call, in)
@@ -44,7 +44,7 @@ func Follow[In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out
 	return out, err
 }
 
-// Start begins a long call as a job, whose result is the call's answer.
+// Start runs a long call as a job. The job's result is the call's response.
 func Start[In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out], in In) (api.Job, error) {
 	if !call.Long {
 		return api.Job{}, fmt.Errorf("%w: %s is no long work", api.ErrInvalid, call.ID)
@@ -52,7 +52,7 @@ func Start[In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out]
 	return answer[api.Job](c.call(ctx, call.Spec, in, "Prefer", "respond-async"))
 }
 
-// Open makes a call that answers with bytes; size is -1 when the daemon does not tell it. The caller closes the reader.
+// Open makes a call that returns bytes. size is -1 if it is unknown. The caller must close the reader.
 func Open[In any](ctx context.Context, c *Client, call calls.Call[In, calls.Bytes], in In) (content io.ReadCloser, size int64, err error) {
 	resp, err := c.call(ctx, call.Spec, in, "Accept", "*/*")
 	if err != nil {

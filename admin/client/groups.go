@@ -18,18 +18,17 @@ func (c *Client) DeleteGroup(ctx context.Context, group string) error {
 	return err
 }
 
-// ChangeGroup changes how a group works; it lasts over restarts.
+// ChangeGroup changes the settings of a group persistently.
 func (c *Client) ChangeGroup(ctx context.Context, group string, change api.GroupChange) (api.Group, error) {
 	return Do(ctx, c, calls.ChangeGroup, calls.ToGroup[api.GroupChange]{Group: group, Body: change})
 }
 
-// DecideGroup decides about a group that is read-only. It is opened anew with the decision: calls about it may
-// fail until it is back.
+// DecideGroup sends a decision about a read-only group. The gateway reopens the group, and calls about it may fail in the meantime.
 func (c *Client) DecideGroup(ctx context.Context, group string, act api.GroupAct) (api.GroupDecision, error) {
 	return Do(ctx, c, calls.DecideGroup, calls.ToGroup[api.GroupAct]{Group: group, Body: act})
 }
 
-// SetGroupMode says whether a flush waits for its commit, and for how long.
+// SetGroupMode sets whether a flush waits for its commit, and for how long.
 func (c *Client) SetGroupMode(ctx context.Context, group string, mode api.GroupMode) (api.GroupMode, error) {
 	return Do(ctx, c, calls.SetGroupMode, calls.ToGroup[api.GroupMode]{Group: group, Body: mode})
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Jobs lists long work, the newest first.
+// Jobs lists the jobs, newest first.
 func (c *Client) Jobs(ctx context.Context) ([]api.Job, error) {
 	return all[api.Job](ctx, c, calls.ListJobs, calls.Page{})
 }
@@ -48,8 +48,8 @@ func (c *Client) WaitJob(ctx context.Context, id string, report func(api.Job)) (
 	return j, err
 }
 
-// Background begins one of the long calls as a job: "verify", "scrub", "fill", "diff", "cutover", "import" or "verify-disk" of
-// something, with the call's query.
+// Background starts a long call as a job: "verify", "scrub", "fill", "diff", "cutover", "import" or "verify-disk", with the call's
+// subject and query parameters.
 func (c *Client) Background(ctx context.Context, what, of string, query url.Values) (api.Job, error) {
 	call := map[string]*calls.Spec{"verify": calls.Verify.Spec, "scrub": calls.Scrub.Spec, "fill": calls.FillClone.Spec, "diff": calls.DiffVolume.Spec,
 		"cutover": calls.Cutover.Spec, "verify-disk": calls.VerifyDisk.Spec, "import": calls.ImportVolume.Spec}[what]

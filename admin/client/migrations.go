@@ -17,7 +17,7 @@ func (c *Client) StartMigration(ctx context.Context, group string, in api.Migrat
 	return Do(ctx, c, calls.StartMigration, calls.ToGroup[api.MigrationStart]{Group: group, Body: in})
 }
 
-// Cutover takes the migration through its steps. report may be nil.
+// Cutover runs the cutover of a migration. report may be nil.
 func (c *Client) Cutover(ctx context.Context, group string, report func(api.Progress)) (api.Migration, error) {
 	return Follow(ctx, c, calls.Cutover, calls.OfGroup{Group: group}, report)
 }
@@ -27,7 +27,7 @@ func (c *Client) AbortMigration(ctx context.Context, group string) (api.Migratio
 	return Do(ctx, c, calls.AbortMigration, calls.OfGroup{Group: group})
 }
 
-// Failovers says of each group what a failover would start, or has.
+// Failovers lists, for each group, the state that a failover would start from or has started from.
 func (c *Client) Failovers(ctx context.Context) ([]api.Failover, error) {
 	v, err := Do(ctx, c, calls.ListFailovers, calls.None{})
 	return v.Items, err
@@ -38,17 +38,17 @@ func (c *Client) Failover(ctx context.Context, in api.FailoverRequest, report fu
 	return Follow(ctx, c, calls.Failover, in, report)
 }
 
-// Failback returns how far the return of a group is.
+// Failback returns the progress of a group's failback.
 func (c *Client) Failback(ctx context.Context, group string) (api.Failback, error) {
 	return Do(ctx, c, calls.GetFailback, calls.OfGroup{Group: group})
 }
 
-// StartFailback begins the return of a group.
+// StartFailback starts the failback of a group.
 func (c *Client) StartFailback(ctx context.Context, group string, in api.FailbackStart) (api.Failback, error) {
 	return Do(ctx, c, calls.StartFailback, calls.ToGroup[api.FailbackStart]{Group: group, Body: in})
 }
 
-// StopFailback ends the return of a group.
+// StopFailback cancels the failback of a group.
 func (c *Client) StopFailback(ctx context.Context, group string) error {
 	_, err := Do(ctx, c, calls.StopFailback, calls.OfGroup{Group: group})
 	return err

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Status returns the whole system.
+// Status returns the state of the whole system.
 func (c *Client) Status(ctx context.Context) (api.Status, error) {
 	return Do(ctx, c, calls.GetStatus, calls.None{})
 }
@@ -21,17 +21,17 @@ func (c *Client) Sessions(ctx context.Context) ([]api.Session, error) {
 	return all[api.Session](ctx, c, calls.ListSessions, calls.Page{})
 }
 
-// Alerts says what is wrong, what is watched and who is told.
+// Alerts returns the alerts, their rules and their receivers.
 func (c *Client) Alerts(ctx context.Context) (api.Alerts, error) {
 	return Do(ctx, c, calls.ListAlerts, calls.None{})
 }
 
-// SilenceAlerts keeps receivers from being told of alerts for a while.
+// SilenceAlerts suppresses alert notifications for a period.
 func (c *Client) SilenceAlerts(ctx context.Context, s api.SilenceCreate) (api.Silence, error) {
 	return Do(ctx, c, calls.SilenceAlerts, calls.With[api.SilenceCreate]{Body: s})
 }
 
-// EndSilence ends a silence before its time.
+// EndSilence ends a silence early.
 func (c *Client) EndSilence(ctx context.Context, id string) error {
 	_, err := Do(ctx, c, calls.EndSilence, calls.OfSilence{Silence: id})
 	return err
@@ -62,8 +62,8 @@ func (c *Client) Audit(ctx context.Context, filter url.Values, limit int) ([]api
 	}
 }
 
-// Events calls event for each kept and each later event, and state, when not nil, for the status once a second. It
-// returns when ctx ends or the daemon goes.
+// Events calls event for each stored event and each new one. If state is not nil, it receives the status once a second. Events
+// returns when ctx ends or the daemon stops.
 func (c *Client) Events(ctx context.Context, event func(api.Event), state func(api.Status)) error {
 	var in calls.ListEventsIn
 	if state != nil {
@@ -90,7 +90,7 @@ func (c *Client) Events(ctx context.Context, event func(api.Event), state func(a
 	})
 }
 
-// Health returns nil error exactly while the frontends are open.
+// Health returns the daemon's health. The error is nil if and only if the frontends are open.
 func (c *Client) Health(ctx context.Context) (api.Health, error) {
 	resp, err := c.send(ctx, http.MethodGet, "/healthz", calls.Request{})
 	if err != nil {

@@ -13,8 +13,8 @@ func (c *Client) Snapshots(ctx context.Context, group string) ([]api.Snapshot, e
 	return all[api.Snapshot](ctx, c, calls.ListSnapshots, calls.ListSnapshotsIn{Group: group})
 }
 
-// SnapshotsBefore returns one page of the points of a group, newest first: at most limit, with numbers below before unless that is 0.
-// more tells that there are older ones.
+// SnapshotsBefore returns one page of a group's recovery points, newest first. It returns at most limit points, numbered below
+// before unless before is 0. more reports that there are older ones.
 func (c *Client) SnapshotsBefore(ctx context.Context, group string, before uint64, limit int) (list []api.Snapshot, more bool, err error) {
 	in := calls.ListSnapshotsIn{Group: group, Page: calls.Page{Limit: min(limit, calls.ListSnapshots.Limit())}}
 	if before != 0 {
@@ -45,12 +45,12 @@ func (c *Client) DeleteSnapshot(ctx context.Context, group, point string) error 
 	return err
 }
 
-// ExportJob begins to write a point into an image at the machine of the daemon, as a job.
+// ExportJob starts a job that writes a recovery point to an image on the daemon's machine.
 func (c *Client) ExportJob(ctx context.Context, group, point string, in api.Export) (api.Job, error) {
 	return Start(ctx, c, calls.ExportSnapshot, calls.ToPoint[api.Export]{Group: group, Point: point, Body: in})
 }
 
-// Revert makes volumes of a group what they were at a point. report may be nil.
+// Revert reverts volumes of a group to a recovery point. report may be nil.
 func (c *Client) Revert(ctx context.Context, group string, in api.RevertRequest, report func(api.Progress)) (api.Revert, error) {
 	return Follow(ctx, c, calls.Revert, calls.RevertIn{Group: group, AllVolumes: in.Volume == "", RevertRequest: in}, report)
 }

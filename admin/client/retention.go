@@ -12,12 +12,12 @@ func (c *Client) Retention(ctx context.Context, group string) (api.RetentionPlan
 	return Do(ctx, c, calls.GetRetention, calls.OfGroup{Group: group})
 }
 
-// SetRetention replaces the rule, or tells what it would drop.
+// SetRetention replaces the retention rule or, in a dry run, lists the points that it would delete.
 func (c *Client) SetRetention(ctx context.Context, group string, in api.RetentionSet) (api.RetentionPlan, error) {
 	return Do(ctx, c, calls.SetRetention, calls.ToGroup[api.RetentionSet]{Group: group, Body: in})
 }
 
-// Quota returns the quota of a group at the provider, and what the group has.
+// Quota returns a group's quota and usage at the provider.
 func (c *Client) Quota(ctx context.Context, group string) (api.Quota, error) {
 	return Do(ctx, c, calls.GetQuota, calls.OfGroup{Group: group})
 }
@@ -37,7 +37,7 @@ func (c *Client) SetLock(ctx context.Context, group string, in api.LockSet) (api
 	return Do(ctx, c, calls.SetLock, calls.ToGroup[api.LockSet]{Group: group, Body: in})
 }
 
-// Pins lists what keeps points from being deleted by retention.
+// Pins lists the pins, which protect recovery points from retention.
 func (c *Client) Pins(ctx context.Context) ([]api.Pin, error) {
 	v, err := Do(ctx, c, calls.ListPins, calls.None{})
 	return v.Items, err

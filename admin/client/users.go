@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Me says who the daemon takes the caller for.
+// Me returns the identity that the daemon has authenticated.
 func (c *Client) Me(ctx context.Context) (api.Me, error) {
 	return Do(ctx, c, calls.GetMe, calls.None{})
 }
@@ -40,7 +40,7 @@ func (c *Client) Tokens(ctx context.Context) ([]api.Token, error) {
 	return v.Items, err
 }
 
-// CreateToken makes an API token; its secret is in the answer and nowhere else.
+// CreateToken creates an API token. Its secret is returned only this once.
 func (c *Client) CreateToken(ctx context.Context, in api.TokenCreate) (api.TokenCreated, error) {
 	return Do(ctx, c, calls.CreateToken, calls.With[api.TokenCreate]{Body: in})
 }

@@ -28,7 +28,7 @@ func (c *Client) ResizeVolume(ctx context.Context, name string, size int64) (api
 	return Do(ctx, c, calls.ResizeVolume, calls.ToVolume[api.VolumeResize]{Volume: name, Body: api.VolumeResize{Size: size}})
 }
 
-// DeleteVolume removes a volume from the gateway; with drop, from under the clients that are attached.
+// DeleteVolume removes a volume from the gateway. With drop, it first disconnects attached clients.
 func (c *Client) DeleteVolume(ctx context.Context, name string, drop bool) error {
 	_, err := Do(ctx, c, calls.DeleteVolume, calls.DeleteVolumeIn{Volume: name, Drop: drop})
 	return err
@@ -50,12 +50,12 @@ func (c *Client) DropSession(ctx context.Context, id string) error {
 	return err
 }
 
-// Writes returns when a plain write to a volume is answered.
+// Writes returns when a write without FUA is acknowledged.
 func (c *Client) Writes(ctx context.Context, volume string) (api.Writes, error) {
 	return Do(ctx, c, calls.GetWrites, calls.OfVolume{Volume: volume})
 }
 
-// SetWrites chooses when a plain write to a volume is answered.
+// SetWrites sets when a write without FUA is acknowledged.
 func (c *Client) SetWrites(ctx context.Context, volume string, w api.Writes) (api.Writes, error) {
 	return Do(ctx, c, calls.SetWrites, calls.ToVolume[api.Writes]{Volume: volume, Body: w})
 }

@@ -26,7 +26,7 @@ type Context struct {
 	TokenFile   string `yaml:"token_file,omitempty" json:"token_file,omitempty"`   // absolute
 }
 
-// Set is the content of the file. It belongs to one goroutine.
+// Set is the content of the contexts file. It is not safe for concurrent use.
 type Set struct {
 	Current  string    `yaml:"current,omitempty"`
 	Contexts []Context `yaml:"contexts"`
@@ -37,7 +37,7 @@ var (
 	validFingerprint = regexp.MustCompile(`^(?i:sha256:?)?([0-9A-Fa-f]{2}:?){31}[0-9A-Fa-f]{2}$`)
 )
 
-// Check refuses what can not be used.
+// Check validates the context.
 func (c Context) Check() error {
 	switch {
 	case !validName.MatchString(c.Name):
@@ -72,7 +72,7 @@ func (c Context) checkAddress() error {
 	return nil
 }
 
-// Get returns the context of a name; ErrUnknown.
+// Get returns the named context, or ErrUnknown.
 func (s *Set) Get(name string) (Context, error) {
 	if i := s.index(name); i >= 0 {
 		return s.Contexts[i], nil
@@ -84,7 +84,7 @@ func (s *Set) index(name string) int {
 	return slices.IndexFunc(s.Contexts, func(c Context) bool { return c.Name == name })
 }
 
-// Add adds a context, or with replace takes it instead of one of its name; ErrTaken.
+// Add adds a context. If the name exists, Add returns ErrTaken unless replace is set.
 func (s *Set) Add(c Context, replace bool) error {
 	if err := c.Check(); err != nil {
 		return err
@@ -101,7 +101,7 @@ func (s *Set) Add(c Context, replace bool) error {
 	return nil
 }
 
-// Use makes a context the current one; "" none. ErrUnknown.
+// Use makes the named context the current one, or returns ErrUnknown. An empty name clears the current context.
 func (s *Set) Use(name string) error {
 	if name != "" && s.index(name) < 0 {
 		return fmt.Errorf("%w: %q", ErrUnknown, name)
@@ -110,7 +110,7 @@ func (s *Set) Use(name string) error {
 	return nil
 }
 
-// Remove forgets a context; when it is the current one there is none then. ErrUnknown.
+// Remove deletes a context, or returns ErrUnknown. If it was the current context, there is none afterwards.
 func (s *Set) Remove(name string) error {
 	i := s.index(name)
 	if i < 0 {

@@ -1,5 +1,5 @@
-// Package contexts keeps the daemons that a person steers from the command line, each under a name: where it is, how its
-// certificate is known, and in which file the token for it is. They are in one file of the person, mode 0600:
+// Package contexts stores named connection settings for the daemons that a user manages from the command line: the address, how to
+// verify the certificate, and the file that holds the token. Each user has one file, with mode 0600:
 //
 //	current: office
 //	contexts:
@@ -8,6 +8,6 @@
 //	    fingerprint: 5f:0c:…            # or ca_file
 //	    token_file: /home/ann/.config/weir/office.token
 //
-// The file has no secret; its mode is checked because whoever can write it decides which daemon the token is sent to.
-// A key that is not known, a name twice, or a current context that is not there is an error with file and line.
+// The file contains no secrets. Its mode is checked because anybody who can write it can redirect the token to another daemon. An
+// unknown key, a duplicate name or a current context that does not exist is an error, reported with file and line.
 package contexts

@@ -17,8 +17,7 @@ import (
 // fileBytesMax bounds the file.
 const fileBytesMax = 1 << 20
 
-// Path returns where the file is: weir/contexts.yaml in the person's configuration folder (XDG_CONFIG_HOME, else
-// ~/.config).
+// Path returns the path of the file: weir/contexts.yaml in the user's configuration directory (XDG_CONFIG_HOME or ~/.config).
 func Path() (string, error) {
 	dir, err := os.UserConfigDir()
 	if err != nil {
@@ -27,7 +26,7 @@ func Path() (string, error) {
 	return filepath.Join(dir, "weir", "contexts.yaml"), nil
 }
 
-// Read reads the file; one that is not there has nothing. ErrInvalid for content or mode that is refused.
+// Read loads the file. A missing file gives an empty Set. Invalid content or an unsafe file mode gives ErrInvalid.
 func Read(path string) (*Set, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -87,13 +86,13 @@ func parse(b []byte) (*Set, error) {
 	return s, nil
 }
 
-// lines says where what was read stands.
+// lines holds the line numbers of the file's entries, for error messages.
 type lines struct {
 	current  int
 	contexts []int
 }
 
-// context is the line of a context; 0 when it is not known, as for one that an alias stands for.
+// context returns the line of a context, or 0 if it is unknown, as for a YAML alias.
 func (l lines) context(i int) int {
 	if i < len(l.contexts) {
 		return l.contexts[i]
@@ -101,7 +100,7 @@ func (l lines) context(i int) int {
 	return 0
 }
 
-// linesOf reads a file that was decoded before.
+// linesOf finds the line numbers in a file that has already been decoded successfully.
 func linesOf(b []byte) (out lines) {
 	var root yaml.Node
 	if yaml.Unmarshal(b, &root) != nil || len(root.Content) == 0 {
@@ -121,8 +120,7 @@ func linesOf(b []byte) (out lines) {
 	return out
 }
 
-// Write replaces the file, mode 0600, and makes its folder when it is not there. Durable on return. Comments in the file
-// are lost.
+// Write replaces the file durably with mode 0600, and creates its directory if necessary. Comments in the file are lost.
 func Write(path string, s *Set) error {
 	b, err := yaml.Marshal(s)
 	if err != nil {

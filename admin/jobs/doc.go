@@ -1,10 +1,9 @@
-// Package jobs runs long work apart from the requests that ask for it: with progress, a log, a result, and a way to
-// cancel it.
+// Package jobs runs long operations independently of the requests that start them. A job has progress, a log and a result, and can
+// be cancelled.
 //
-// A job is one file DATA/admin/jobs/ID.json, on stable storage before the job begins and again when it has ended. One
-// that is found running when the folder is opened was interrupted by the end of the process, and is said to be so; it
-// is not begun again, since only a person knows whether it still makes sense. The latest jobsKept that have ended are
-// kept.
+// Each job is a file, DATA/admin/jobs/ID.json, which is written durably before the job starts and again when it ends. A job that is
+// still marked as running at startup was interrupted, and is reported as such. It is not restarted, because only an operator knows
+// whether it still makes sense. The latest jobsKept finished jobs are kept.
 //
-// The Manager owns the goroutines of its jobs; Close cancels and joins them.
+// The Manager owns the goroutines of its jobs. Close cancels them and waits for them.
 package jobs

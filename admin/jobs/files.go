@@ -25,7 +25,7 @@ type record struct {
 	Job     api.Job `json:"job"`
 }
 
-// files is the folder of the jobs.
+// files is the directory that holds the jobs.
 type files struct{ dir string }
 
 func (f files) path(id uint64) string {
@@ -48,8 +48,8 @@ func (f files) remove(id uint64) error {
 	return nil
 }
 
-// read returns the jobs that are kept. A file that is not understood is named, left where it is, and its ID not given
-// again: a job's record is worth less than a start.
+// read returns the stored jobs. An unreadable file is reported and left in place, and its ID is not reused. It does not cause an
+// error, because a job's record is not worth failing the daemon's start.
 func (f files) read(log *slog.Logger) (map[uint64]api.Job, error) {
 	if err := os.MkdirAll(f.dir, 0o700); err != nil {
 		return nil, fmt.Errorf("jobs: %w", err)

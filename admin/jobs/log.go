@@ -12,7 +12,8 @@ const (
 	logTextsMax = 1 << 10 // bytes of one line
 )
 
-// note adds a line to the log. When there are too many, those in the middle go: how it began and what came last stays.
+// note appends a line to the job's log. If the log is too long, lines in the middle are dropped, so that the beginning and the end
+// remain.
 func (j *job) note(at time.Time, text string) {
 	if len(text) > logTextsMax {
 		text = text[:logTextsMax]
@@ -23,7 +24,7 @@ func (j *job) note(at time.Time, text string) {
 	j.Log = append(j.Log, api.JobLine{Time: at, Text: text})
 }
 
-// copy returns what others may keep.
+// copy returns a copy that the caller may keep.
 func (j *job) copy() api.Job {
 	c := j.Job
 	c.Log = slices.Clone(j.Log)

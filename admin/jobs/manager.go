@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	jobsKept   = 200 // that have ended
+	jobsKept   = 200 // finished jobs that are kept
 	runningMax = 32
 )
 
@@ -24,15 +24,14 @@ var (
 	errClosing   = errors.New("the daemon ends")
 )
 
-// Work does what a job is for. It returns soon after ctx ends. report may be called from any goroutine until Work has
-// returned.
+// Work is the body of a job. It must return soon after ctx ends. report may be called from any goroutine until Work returns.
 type Work func(ctx context.Context, report func(api.Progress)) (result any, err error)
 
 // Options of a Manager.
 type Options struct {
-	Dir    string           // of the files; made when it is not there; required
+	Dir    string           // directory for the job files, created if necessary; required
 	Logger *slog.Logger     // required
-	Event  func(api.Event)  // is told of beginnings and ends; may be nil
+	Event  func(api.Event)  // called when a job starts or ends; may be nil
 	Now    func() time.Time // the clock; time.Now when nil
 }
 
@@ -92,7 +91,7 @@ func Open(o Options) (*Manager, error) {
 	return m, nil
 }
 
-// interrupted says of a job that the process ended while it ran.
+// interrupted marks a job that was running when the process ended.
 func (m *Manager) interrupted(j *job) error {
 	j.State, j.Ended = api.JobInterrupted, m.opt.Now()
 	j.note(j.Ended, "interrupted: the process ended while the job ran")
@@ -100,7 +99,7 @@ func (m *Manager) interrupted(j *job) error {
 	return m.files.write(&j.Job)
 }
 
-// Start begins work as a job. The job is on stable storage on return. api.ErrTooMany when too many run.
+// Start runs work as a job. The job is on stable storage when Start returns. It returns api.ErrTooMany if too many jobs are running.
 func (m *Manager) Start(kind, title, by string, work Work) (api.Job, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -145,7 +144,7 @@ func (m *Manager) run(ctx context.Context, j *job, work Work) {
 	m.end(ctx, j, raw, err)
 }
 
-// guarded makes a panic of the work an error of the job.
+// guarded runs the work and converts a panic into an error.
 func guarded(ctx context.Context, work Work, report func(api.Progress)) (result any, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -165,7 +164,7 @@ func (m *Manager) report(j *job, p api.Progress) {
 	m.tellLocked()
 }
 
-// end notes how the work ended. Work that was done although it was cancelled is done.
+// end records the outcome. Work that completed despite a cancellation counts as done.
 func (m *Manager) end(ctx context.Context, j *job, result json.RawMessage, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -214,7 +213,7 @@ func (m *Manager) pruneLocked() {
 	}
 }
 
-// Cancel asks a job to end; it has ended when its state says so. api.ErrConflict when it has ended already.
+// Cancel asks a job to stop; its state shows when it has. Cancel returns api.ErrConflict if the job has already ended.
 func (m *Manager) Cancel(id string) (api.Job, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -269,7 +268,7 @@ func (m *Manager) List() []api.Job {
 	return out
 }
 
-// Watch returns a channel that gets a value soon after anything has changed; stop has to be called once.
+// Watch returns a channel that is signalled soon after any change. The caller must call stop once.
 func (m *Manager) Watch() (changed <-chan struct{}, stop func()) {
 	c := make(chan struct{}, 1)
 	m.mu.Lock()
@@ -286,12 +285,12 @@ func (m *Manager) tellLocked() {
 	for c := range m.mu.watchers {
 		select {
 		case c <- struct{}{}:
-		default: // the reader has not looked since the last change
+		default: // a signal is already pending
 		}
 	}
 }
 
-// Close ends all jobs, as interrupted, and waits for them.
+// Close cancels all jobs, marks them as interrupted and waits for them.
 func (m *Manager) Close() error {
 	m.mu.Lock()
 	m.cancel(errClosing)

@@ -1,6 +1,5 @@
-// Package login is the pages with which a person gets in: /setup, where the first user is made with the setup token,
-// /login and /logout. They work without script. They set and clear the session cookie; whoever is in is told by
-// admin/auth.
+// Package login serves the pages /setup, where the first user is created with the setup token, /login and /logout. They work without
+// JavaScript. They set and clear the session cookie, which admin/auth verifies.
 //
-// The cookie's name ends in the port, because browsers do not keep the ports of one host apart.
+// The cookie's name ends with the port, because browsers share cookies among all ports of a host.
 package login

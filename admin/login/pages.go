@@ -17,31 +17,31 @@ import (
 //go:embed web
 var files embed.FS
 
-// formBytesMax bounds what a form may carry.
+// formBytesMax limits the size of a form.
 const formBytesMax = 16 << 10
 
 // Pages serves /setup, /login and /logout.
 type Pages struct {
 	gate *auth.Gate
 	tmpl *template.Template
-	sso  SSO // nil without a provider of identities
+	sso  SSO // nil without an identity provider
 	note Note
 }
 
-// SSO is a provider of identities that people may log in by.
+// SSO is an identity provider through which users can log in.
 type SSO interface {
-	// Name is what people call it.
+	// Name returns the display name.
 	Name() string
-	// Begin sends the browser there; next is where it goes after the login.
+	// Begin redirects the browser to the identity provider. next is the page to show after the login.
 	Begin(w http.ResponseWriter, r *http.Request, next string) error
-	// Finish says who has come back, and where to go on.
+	// Finish completes the login and returns the user and the page to continue to.
 	Finish(w http.ResponseWriter, r *http.Request) (name string, role auth.Role, next string, err error)
 }
 
-// Note is told who has got in or out, and who has not: action is setup, login or logout, failed why it did not work.
+// Note receives each login attempt and logout. action is setup, login or logout, and failed is the error, if any.
 type Note func(r *http.Request, action, who string, failed error)
 
-// New returns the pages of a gate. sso is the provider of identities that /login offers at /login/sso, nil for none.
+// New returns the pages for a gate. sso is the identity provider that /login offers at /login/sso, or nil.
 func New(g *auth.Gate, sso SSO, note Note) (*Pages, error) {
 	t, err := template.ParseFS(files, "web/*.html")
 	if err != nil {
@@ -86,7 +86,7 @@ func (p *Pages) show(w http.ResponseWriter, status int, name string, v view) {
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	h.Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_, _ = b.WriteTo(w) // the reader may be gone
+	_, _ = b.WriteTo(w) // the client may have disconnected
 }
 
 func (p *Pages) showLogin(w http.ResponseWriter, r *http.Request) {
@@ -114,7 +114,7 @@ func (p *Pages) login(w http.ResponseWriter, r *http.Request) {
 	p.enter(w, r, session, v.Next)
 }
 
-// enter gives the browser the cookie of a session that has begun, ends the one it had, and sends it on.
+// enter sets the cookie of a new session, ends the browser's previous session and redirects it.
 func (p *Pages) enter(w http.ResponseWriter, r *http.Request, session, next string) {
 	name := CookieName(r)
 	if old, err := r.Cookie(name); err == nil {
@@ -131,7 +131,7 @@ func (p *Pages) ssoName() string {
 	return p.sso.Name()
 }
 
-// begin sends the browser to the provider of identities.
+// begin redirects the browser to the identity provider.
 func (p *Pages) begin(w http.ResponseWriter, r *http.Request) {
 	next := Next(r.URL.Query().Get("next"))
 	if err := p.sso.Begin(w, r, next); err != nil {
@@ -139,7 +139,7 @@ func (p *Pages) begin(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// finish begins a session for whom the provider of identities has sent back.
+// finish starts a session for a user who returns from the identity provider.
 func (p *Pages) finish(w http.ResponseWriter, r *http.Request) {
 	name, role, next, err := p.sso.Finish(w, r)
 	if err != nil {
@@ -152,7 +152,7 @@ func (p *Pages) finish(w http.ResponseWriter, r *http.Request) {
 	p.enter(w, r, session, next)
 }
 
-// refuse shows a form again with what went wrong.
+// refuse shows a form again with an error.
 func (p *Pages) refuse(w http.ResponseWriter, err error, page string, v view) {
 	problem := api.ProblemOf(err)
 	v.Error = problem.Error()

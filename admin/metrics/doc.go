@@ -1,3 +1,3 @@
-// Package metrics turns an api.Status into samples for Prometheus. It counts nothing itself. Dashboards and rules read the metrics by
-// name, so names and labels stay.
+// Package metrics converts an api.Status into Prometheus samples. It counts nothing itself. Dashboards and alert rules depend on the
+// names and labels, so they must not change.
 package metrics

@@ -13,9 +13,9 @@ type metric struct {
 	name, help string
 	kind       string // gauge, counter or histogram
 	labels     []string
-	order      []int  // of the labels, by name: so a sample's text does not depend on how it was declared
+	order      []int  // label indexes sorted by name, so that the output does not depend on the order of declaration
 	head       string // lines before the samples
-	bucket     string // how a bucket of a histogram begins
+	bucket     string // the prefix of a histogram's bucket lines
 }
 
 func gauge(name, help string, labels ...string) *metric {
@@ -37,10 +37,9 @@ func newMetric(name, help, kind string, labels []string) *metric {
 	return m
 }
 
-// exposition gathers the samples of one scrape, by metric, in the text format 0.0.4 of Prometheus. It is written by hand
-// because of its size: a thousand volumes have some 100,000 samples, and the general way of the library takes ten times
-// the processor time (BenchmarkMetrics). It belongs to one goroutine; reset makes it ready for the next scrape, which
-// then needs no memory.
+// exposition collects the samples of one scrape in the Prometheus text format 0.0.4. It is hand-written for speed: a thousand
+// volumes have about 100,000 samples, for which the client library takes ten times the CPU time (BenchmarkMetrics). It is not safe
+// for concurrent use. After reset, the next scrape reuses its buffers.
 type exposition struct {
 	lines map[*metric][]byte
 	rest  []byte // of the last histogram
@@ -78,7 +77,7 @@ func (m *metric) appendLabels(b []byte, values []string) []byte {
 	return b
 }
 
-// appendEscaped escapes what the format wants escaped in the value of a label.
+// appendEscaped appends a label value, escaped as the format requires.
 func appendEscaped(b []byte, s string) []byte {
 	if strings.IndexByte(s, '\\') < 0 && strings.IndexByte(s, '"') < 0 && strings.IndexByte(s, '\n') < 0 {
 		return append(b, s...)
@@ -120,7 +119,7 @@ func (e *exposition) reset() {
 	}
 }
 
-// spare keeps the memory of the latest scrape for the next one. Safe for concurrent use.
+// spare caches the buffers of the last scrape for the next one. It is safe for concurrent use.
 type spare struct {
 	mu   sync.Mutex
 	last *exposition
@@ -138,7 +137,7 @@ func (s *spare) take() *exposition {
 	return e
 }
 
-// put takes back what nobody uses any more.
+// put returns an exposition that is no longer in use.
 func (s *spare) put(e *exposition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

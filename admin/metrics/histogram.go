@@ -19,8 +19,8 @@ func (s samples) latency(v api.Volume) {
 	}
 }
 
-// addHistogram writes the samples of one histogram: how many values are at most each bound, their sum, their number.
-// What samples share is written once: a gateway of a thousand volumes has 75,000 of them.
+// addHistogram writes the cumulative buckets, the sum and the count of a histogram. The text that the samples share is built only
+// once, because a gateway with a thousand volumes has 75,000 of them.
 func (e *exposition) addHistogram(m *metric, h api.Histogram, sum float64, values ...string) {
 	e.rest = m.appendLabels(e.rest[:0], values)
 	b, rest, n := e.lines[m], e.rest, uint64(0)

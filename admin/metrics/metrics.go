@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Handler answers a scrape with what read tells, and with what the runtime tells of the process.
+// Handler serves a scrape with the status from read and the Go runtime's process metrics.
 func Handler(read func() api.Status) http.Handler {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -24,9 +24,9 @@ func Handler(read func() api.Status) http.Handler {
 		defer memory.put(e)
 		expose(e, read())
 		if e.writeTo(w, allMetrics) != nil {
-			return // the reader is gone
+			return // the client has disconnected
 		}
-		families, _ := r.Gather() // what could be gathered
+		families, _ := r.Gather() // on an error, serve the partial result
 		enc := expfmt.NewEncoder(w, format)
 		for _, f := range families {
 			if enc.Encode(f) != nil {
@@ -41,11 +41,11 @@ func Text(st api.Status) []byte {
 	var b bytes.Buffer
 	e := newExposition()
 	expose(e, st)
-	_ = e.writeTo(&b, allMetrics) // into memory
+	_ = e.writeTo(&b, allMetrics) // writing to memory cannot fail
 	return b.Bytes()
 }
 
-// The metrics, in the order in which a write travels. Others read them by name: names and labels stay.
+// The metrics, in the order of the write path. Dashboards and alert rules depend on the names and labels, so they must not change.
 var (
 	infoMetric     = gauge("info", "Always 1; version and role are labels.", "version", "role")
 	healthMetric   = gauge("health", "1 for the present state, 0 for the others.", "state")
@@ -76,7 +76,7 @@ var (
 	nodeMetric     = gauge("node_reachable", "1 while a provider node answers.", "node")
 )
 
-// What says how the system does.
+// Metrics for the health of the system.
 var (
 	stageMetric     = counter("stage_seconds_total", "Time of replication by stage; what waits for a provider counts when it has answered.", "group", "stage")
 	cpuMetric       = counter("packaging_cpu_seconds_total", "Processor time of packaging.", "group")
@@ -137,14 +137,14 @@ func expose(e *exposition, st api.Status) {
 	}
 }
 
-// samples knows which figures of a status are samples of which metric.
+// samples maps the fields of a status to metrics.
 type samples struct{ *exposition }
 
 func (s samples) gauge(m *metric, v float64, labels ...string) { s.add(m, v, labels...) }
 
 func (s samples) counter(m *metric, v uint64, labels ...string) { s.add(m, float64(v), labels...) }
 
-// source adds what a gateway knows of its groups and volumes.
+// source adds a gateway's metrics for its groups and volumes.
 func (s samples) source(groups []api.Glance, volumes []api.Volume) {
 	for _, v := range volumes {
 		s.gauge(volumeNameMetric, 1, v.Name, v.Name)
@@ -158,7 +158,7 @@ func (s samples) source(groups []api.Glance, volumes []api.Volume) {
 	}
 }
 
-// hosts adds what only the gateway of a volume knows.
+// hosts adds the metrics of a volume that only its gateway has.
 func (s samples) hosts(v api.Volume) {
 	if v.FirstSync != nil {
 		s.gauge(firstMetric, float64(v.FirstSync.LeftBytes), v.Name)
@@ -203,7 +203,7 @@ func (s samples) group(g api.Glance) {
 	s.quota(g.Name, g.Quota)
 }
 
-// replication adds what only the gateway of a group knows.
+// replication adds the metrics of a group that only its gateway has.
 func (s samples) replication(g api.Group) {
 	s.gauge(weightMetric, float64(g.Weight), g.Name)
 	s.counter(sealedMetric, g.Sealed, g.Name)
@@ -223,7 +223,7 @@ func (s samples) replication(g api.Group) {
 	}
 	s.add(cpuMetric, g.PackagingCPU, g.Name)
 	now := g.Replication
-	if g.Moved { // as it should be: what fences it was asked for, and rules look for trouble
+	if g.Moved { // the fence is intended, so it must not trigger alert rules
 		now = "moved"
 	}
 	for _, state := range []string{"on", "off", "blocked", "fenced", "stopped", "moved"} {

@@ -8,8 +8,8 @@ var (
 	volumeNameMetric = gauge("volume_name_info", "Always 1; maps the label volume to the volume's plain name.", "volume", "name")
 )
 
-// provider adds what a provider knows of groups and volumes. Those of several gateways meet there, and Prometheus takes only one
-// sample for a set of labels: a name that is shared gives way to a longer one.
+// provider adds a provider's metrics for groups and volumes. Several gateways can use the same name, and Prometheus accepts only one
+// sample for a set of labels, so an ambiguous name is replaced by a longer one.
 func (s samples) provider(groups []api.Glance, volumes []api.Volume) {
 	names, fullNames := make(map[string]int), make(map[string]int)
 	for _, g := range groups {

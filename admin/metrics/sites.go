@@ -6,7 +6,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// What one site knows of the other.
+// Metrics that one site reports about the other.
 var (
 	providerMetric = gauge("provider_reachable", "1 while some node of the provider cluster answers.")
 	silentMetric   = gauge("gateway_silent", "At a provider: 1 while the gateway of a group is silent, or has been stopped for a day; NaN while that is not known.", "gateway", "group", "id")
@@ -14,7 +14,7 @@ var (
 	pointAgeMetric = gauge("point_age_seconds", "At a provider: age of the newest point of a group. It grows too while hosts write nothing.", "gateway", "group", "id")
 )
 
-// outage keeps the series of the nodes when none of them answers: a rule does not fire on a series that is gone.
+// outage keeps the nodes' series while none of them is reachable, because an alert rule does not fire on a missing series.
 func (s samples) outage(st *api.Status) {
 	if st.Cluster != nil || st.Outage != nil {
 		s.gauge(providerMetric, truth(st.Outage == nil || st.Outage.Slow))

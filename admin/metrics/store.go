@@ -2,7 +2,7 @@ package metrics
 
 import "github.com/weirstor/weir/admin/api"
 
-// The metrics of a provider node's data folder.
+// The metrics of a provider node's data directory.
 var (
 	storeBytesMetric = gauge("store_bytes", "Files of the provider node: wire packs, the log of small ones, store packs.", "kind")
 	storePacksMetric = gauge("store_packs", "Packs of the provider node.", "kind")

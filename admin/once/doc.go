@@ -1,5 +1,4 @@
-// Package once remembers the answers of creating calls by their idempotency key
-// (draft-ietf-httpapi-idempotency-key-header), so that a call whose answer was lost can be made again without creating
-// twice. It remembers in memory: after a restart of the process the second call meets what the first has made, as any
-// other.
+// Package once stores the responses of creating calls by idempotency key (draft-ietf-httpapi-idempotency-key-header), so that a
+// client can repeat a call whose response was lost without creating the resource twice. The responses are held in memory. After a
+// restart, a repeated call is treated as a new one and finds the resource that the first call created.
 package once

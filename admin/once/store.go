@@ -14,25 +14,25 @@ const (
 	keptFor     = time.Hour
 	keptMax     = 1000
 	keyBytesMax = 255
-	// BodyBytesMax is the longest answer that is remembered.
+	// BodyBytesMax is the size of the largest response that is stored.
 	BodyBytesMax = 256 << 10
 )
 
-// Answer is what a call was answered.
+// Answer is a stored response.
 type Answer struct {
 	Status int
 	Header http.Header
 	Body   []byte
 }
 
-// call is one key.
+// call is the entry for one idempotency key.
 type call struct {
 	request [sha256.Size]byte
 	at      time.Time
 	answer  *Answer // nil while it runs
 }
 
-// Store remembers answers. Safe for concurrent use.
+// Store holds responses by idempotency key. It is safe for concurrent use.
 type Store struct {
 	now func() time.Time
 	mu  struct {
@@ -48,9 +48,9 @@ func New(now func() time.Time) *Store {
 	return s
 }
 
-// Begin looks key up, of a caller, for a request. It returns the answer of an earlier call with the same request; or nil
-// and finish, which has to be called once: with what was answered, or with nil when the call may be made again.
-// api.ErrKeyReused when the key was used for another request, api.ErrConflict while the first call runs.
+// Begin looks up a caller's idempotency key. If the same request was made before, it returns the stored response. Otherwise it
+// returns finish, which must be called once: with the response, or with nil if the call may be repeated. Begin returns
+// api.ErrKeyReused if the key was used for a different request, and api.ErrConflict while the first call is running.
 func (s *Store) Begin(caller, key string, request []byte) (earlier *Answer, finish func(*Answer), err error) {
 	if err := checkKey(key); err != nil {
 		return nil, nil, err
@@ -94,7 +94,7 @@ func checkKey(key string) error {
 	return nil
 }
 
-// roomLocked drops what is old, and the oldest when there is too much. Calls that run stay.
+// roomLocked removes expired entries, and the oldest ones if there are too many. It keeps the entries of running calls.
 func (s *Store) roomLocked(now time.Time) {
 	if len(s.mu.calls) < keptMax {
 		return

@@ -21,20 +21,20 @@ const (
 	tokenBytesMax = 256
 )
 
-// ErrNoDaemon says that no daemon has left its addresses where they were looked for.
+// ErrNoDaemon reports that no daemon's run files were found.
 var ErrNoDaemon = errors.New("no running daemon found")
 
-// Daemon is where a daemon is reached.
+// Daemon holds the address and credentials of a daemon.
 type Daemon struct {
 	Addresses   api.Addresses
 	Token       string
-	Certificate []byte // PEM; of an admin port with TLS, empty without
+	Certificate []byte // PEM certificate of the admin port; empty without TLS
 }
 
 // NewToken returns a fresh bearer token.
 func NewToken() string { return "weir_" + rand.Text() }
 
-// Announcement is what a daemon has written about itself. Safe for concurrent use.
+// Announcement is the set of run files that a daemon has written. It is safe for concurrent use.
 type Announcement struct {
 	dir     string
 	replace func(path string, b []byte) error
@@ -50,8 +50,8 @@ func (a *Announcement) SetCertificate(pem []byte) error {
 	return a.write(filepath.Join(a.dir, certName), pem)
 }
 
-// Announce writes addresses and token below the data folder, and the pointer to it. A cache folder that can not be
-// written is no failure: commands then need --data.
+// Announce writes the addresses and the token into the data directory, and a pointer to that directory into the user's cache. An
+// unwritable cache is not an error, but commands then need --data.
 //
 // replace writes one file atomically. The daemon passes durable.Replace, which this package does not import because the
 // API client would then link Pebble's file system and its dependencies.
@@ -70,7 +70,7 @@ func Announce(data string, d Daemon, replace func(path string, b []byte) error) 
 	}
 	certificate := filepath.Join(dir, certName)
 	if err := os.Remove(certificate); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("run file: %w", err) // of an earlier start
+		return nil, fmt.Errorf("run file: %w", err) // left over from an earlier start
 	}
 	if len(d.Certificate) > 0 {
 		if err := a.write(certificate, d.Certificate); err != nil {
@@ -87,7 +87,7 @@ func Announce(data string, d Daemon, replace func(path string, b []byte) error) 
 	return a, nil
 }
 
-// point leaves the pointer from the admin address to the data folder.
+// point writes the pointer from the admin address to the data directory.
 func (a *Announcement) point(path, data string) {
 	abs, err := filepath.Abs(data)
 	if err != nil || os.MkdirAll(filepath.Dir(path), 0o700) != nil {
@@ -98,7 +98,7 @@ func (a *Announcement) point(path, data string) {
 	}
 }
 
-// write replaces path as one step; the reader of a running daemon never sees half a file.
+// write replaces path atomically, so that a reader never sees a partial file.
 func (a *Announcement) write(path string, b []byte) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -135,7 +135,7 @@ func pointerPath(address string) (string, error) {
 	return filepath.Join(cache, "weir", "run", name), nil
 }
 
-// InFolder reads what a daemon has written below its data folder.
+// InFolder reads the run files in a daemon's data directory.
 func InFolder(data string) (Daemon, error) {
 	var d Daemon
 	b, err := os.ReadFile(filepath.Join(data, runFolder, addressesName))
@@ -156,7 +156,7 @@ func InFolder(data string) (Daemon, error) {
 	return d, err
 }
 
-// At reads what the daemon of this user that listens at address has written; ErrNoDaemon when there is none.
+// At reads the run files of the current user's daemon that listens on address. It returns ErrNoDaemon if there is none.
 func At(address string) (Daemon, error) {
 	path, err := pointerPath(address)
 	if err != nil {

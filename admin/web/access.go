@@ -8,18 +8,18 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-const accessEvery = 3 * time.Second // between two readings for one reader
+const accessEvery = 3 * time.Second // refresh interval for one viewer
 
-// accessView is who may attach a volume, in words.
+// accessView describes who may attach a volume.
 type accessView struct {
 	Problem  string // why the rules are not known
-	Open     bool   // everybody may
-	Exposed  string // that they may from other machines; empty when they may not
-	Restrict string // the command that ends it
+	Open     bool   // everybody may attach
+	Exposed  string // a warning if remote machines may attach without authentication
+	Restrict string // the command that restricts access
 	ReadOnly bool
 	Sharing  bool
 	Rules    []string
-	Shut     []string // frontends that let nobody in
+	Shut     []string // protocols that admit nobody
 }
 
 func accessOf(ctx context.Context, v *visit, volume string) accessView {
@@ -42,7 +42,7 @@ func accessOf(ctx context.Context, v *visit, volume string) accessView {
 	return out
 }
 
-// rulesOf says each rule in words.
+// rulesOf describes each access rule.
 func rulesOf(a api.Access) (out []string) {
 	add := func(kind, name string, readOnly bool) {
 		if readOnly || a.ReadOnly {

@@ -19,12 +19,12 @@ import (
 //go:embed templates assets
 var files embed.FS
 
-// asset is one file of the folder assets.
+// asset is one file of the assets directory.
 type asset struct {
 	kind        string
 	plain       []byte
-	zip         func() []byte // compressed when somebody asks first: a start does not wait for it
-	fingerprint string        // of the content; a URL that carries it never changes its meaning
+	zip         func() []byte // compresses on first use, so that it does not delay the start
+	fingerprint string        // hash of the content, which makes its URL safe to cache
 }
 
 // assets serves the embedded files.
@@ -46,7 +46,7 @@ func readAssets() (*assets, error) {
 		zip := sync.OnceValue(func() []byte {
 			var z bytes.Buffer
 			w, _ := gzip.NewWriterLevel(&z, gzip.BestCompression) // the level is valid
-			_, _ = w.Write(b)                                     // a buffer takes all
+			_, _ = w.Write(b)                                     // writing to a buffer cannot fail
 			_ = w.Close()
 			return z.Bytes()
 		})

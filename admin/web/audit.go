@@ -14,7 +14,7 @@ import (
 
 const (
 	auditShown = 50
-	auditEvery = 3 * time.Second // between two readings of the log for one reader
+	auditEvery = 3 * time.Second // refresh interval for one viewer
 )
 
 func (s *Site) auditPage() *page {
@@ -29,7 +29,7 @@ func (s *Site) auditPage() *page {
 		}}
 }
 
-// olderAudit is further rows of the audit log.
+// olderAudit returns the fragment with the next rows of the audit log.
 func (s *Site) olderAudit() *page {
 	return &page{path: "/audit/older", file: "olderaudit.html", nav: "events", role: RoleAdmin, fragment: true, open: openAudit}
 }
@@ -47,7 +47,8 @@ func openAudit(_ context.Context, v *visit) error {
 	return err
 }
 
-// changesOf lists what an entry changed, field by field: before and after, or of something new what was asked for.
+// changesOf lists the fields that an entry changed, with their old and new values. For a new resource, it lists the request's
+// fields.
 func changesOf(e api.AuditEntry) (out []string) {
 	before, after, asked := fieldsOf(e.Before), fieldsOf(e.After), fieldsOf(e.Request)
 	if before == nil || after == nil {
@@ -64,7 +65,7 @@ func changesOf(e api.AuditEntry) (out []string) {
 	return out
 }
 
-// fieldsOf are the fields of a JSON object, each as JSON; nil when it is none.
+// fieldsOf returns the fields of a JSON object as raw JSON, or nil if the value is not an object.
 func fieldsOf(object json.RawMessage) map[string]string {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(object, &fields) != nil || fields == nil {

@@ -9,7 +9,7 @@ import (
 const (
 	mapColumns = 64
 	mapRows    = 8
-	mapLook    = 4096 // decisions that the map is made of
+	mapLook    = 4096 // number of encoding decisions that the map is built from
 )
 
 // changeMap shows where on a volume the latest changes fall.
@@ -17,12 +17,12 @@ type changeMap struct {
 	Size   int64
 	Each   int64 // bytes that one cell stands for
 	Cells  []mapCell
-	Chunks int   // that were looked at
-	Bytes  int64 // of them
+	Chunks int   // number of chunks examined
+	Bytes  int64 // their total size
 	Known  bool
 }
 
-// mapCell is a part of the volume in which something changed, with the class of most of it.
+// mapCell is a part of the volume that changed, with the class of most of its changes.
 type mapCell struct {
 	X, Y  int
 	Class string
@@ -31,7 +31,7 @@ type mapCell struct {
 	Heat  int // 1 to 3: how much of the cell
 }
 
-// changeMap asks packaging what it decided last.
+// changeMap builds the map from the latest encoding decisions.
 func (s *Site) changeMap(ctx context.Context, v api.Volume) (changeMap, error) {
 	m := changeMap{Size: v.Size, Each: max((v.Size+mapColumns*mapRows-1)/(mapColumns*mapRows), 1)}
 	list, err := s.opt.Source.Decisions(ctx, v.Name, 0, 0, mapLook)
@@ -79,7 +79,7 @@ func (m *changeMap) fill(list []api.Decision) {
 	}
 }
 
-// heat says how much of a cell was changed: 1 less than a hundredth, 2 less than a third, 3 more.
+// heat grades how much of a cell changed: 1 for less than 1 %, 2 for less than a third, and 3 for more.
 func heat(bytes, each int64) int {
 	switch {
 	case bytes*100 < each:
@@ -96,5 +96,5 @@ func classIndex(name string) int {
 			return i
 		}
 	}
-	return len(classOrder) - 2 // what has no name counts as LargeData
+	return len(classOrder) - 2 // an unknown class counts as LargeData
 }

@@ -18,18 +18,18 @@ func (s *Site) clusterPage() *page {
 		parts: clusterParts}
 }
 
-// clusterFrame is what does not change on the page of the cluster.
+// clusterFrame is the static content of the cluster page.
 type clusterFrame struct {
-	HasNode bool // only a node changes who is a member
+	HasNode bool // only a node can change the membership
 }
 
-// clusterView is what is live on the page of the cluster.
+// clusterView is the live content of the cluster page.
 type clusterView struct {
 	Cluster   *api.Cluster // nil while it is not known
 	Answering int
 	Placement api.Placement
 	Nodes     []nodeRow
-	Work      []api.Job // that checks or repairs what is stored, and runs
+	Work      []api.Job // running jobs that check or repair stored data
 	Store     *api.Store
 	Health    api.Health
 	Volumes   []api.Volume
@@ -38,20 +38,20 @@ type clusterView struct {
 	Role      api.Role
 }
 
-// forecast is when a disk under a node's store will be full.
+// forecast predicts when a node's disk will be full.
 type forecast struct {
 	Known bool
 	Free  uint64
 	Size  uint64
 	Used  float64       // percent
-	Rate  float64       // bytes per second that what it stores has grown by
-	Over  time.Duration // that the rate was measured over
+	Rate  float64       // growth in bytes per second
+	Over  time.Duration // the period over which Rate was measured
 	Left  float64       // seconds at that rate; 0 when it does not grow
 }
 
 const (
 	placementEvery = 5 * time.Second
-	forecastLeast  = time.Minute // that growth is measured over before it says anything
+	forecastLeast  = time.Minute // shortest measurement for a forecast
 )
 
 func clusterParts(ctx context.Context, v *visit) ([]part, error) {
@@ -72,7 +72,7 @@ func clusterParts(ctx context.Context, v *visit) ([]part, error) {
 	return []part{{"nodes", "nodes", view}, {"placement", "placement", view}, {"work", "work", view}, {"store", "store", view}, {"disks", "clusterdisks", view}}, nil
 }
 
-// nodeRow is a node with what its disk comes to.
+// nodeRow is a node with the forecast for its disk.
 type nodeRow struct {
 	api.Node
 	Forecast forecast
@@ -81,7 +81,7 @@ type nodeRow struct {
 // checkingKinds are the jobs that check or repair what is stored.
 var checkingKinds = []string{"scrub", "verify", "verifyDisk", "repairDisk"}
 
-// checking are the jobs of those kinds that run.
+// checking returns the running jobs of checkingKinds.
 func checking(all []api.Job) (out []api.Job) {
 	for _, j := range all {
 		if !j.Over() && slices.Contains(checkingKinds, j.Kind) {
@@ -91,7 +91,7 @@ func checking(all []api.Job) (out []api.Job) {
 	return out
 }
 
-// forecastNode looks at how what lies on a node's disk has grown.
+// forecastNode computes the forecast for a node's disk from its recent growth.
 func (h *history) forecastNode(n api.Node) forecast {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -102,7 +102,7 @@ func (h *history) forecastNode(n api.Node) forecast {
 	return forecastOf(n.DiskBytes, n.FreeBytes, r)
 }
 
-// noteStoresLocked adds what the disks of all nodes have.
+// noteStoresLocked records the disk usage of all nodes.
 func (h *history) noteStoresLocked(st api.Status) {
 	h.mu.stored = st.Now
 	if st.Cluster == nil {
@@ -112,7 +112,7 @@ func (h *history) noteStoresLocked(st api.Status) {
 	for _, n := range st.Cluster.Nodes {
 		there[n.Name] = true
 		if n.DiskBytes == 0 {
-			continue // it does not answer, or does not tell
+			continue // the node is unreachable or does not report its usage
 		}
 		r := h.mu.nodes[n.Name]
 		if r == nil {
@@ -124,7 +124,7 @@ func (h *history) noteStoresLocked(st api.Status) {
 	maps.DeleteFunc(h.mu.nodes, func(name string, _ *ring[storeSample]) bool { return !there[name] })
 }
 
-// forecastOf says when a disk is full to which as much is added as the samples tell.
+// forecastOf extrapolates the samples to the time when the disk is full.
 func forecastOf(size, free uint64, samples *ring[storeSample]) forecast {
 	f := forecast{Known: size > 0, Free: free, Size: size}
 	if f.Known {

@@ -1,19 +1,18 @@
-// Package web is the face of a running Weir for people: the pages that a browser shows, without a build step.
+// Package web serves the web interface of a running Weir. It needs no build step.
 //
-//	pages      one Go file for each (overview.go, volume.go, …): what it reads and the model that its template shows
-//	templates  one HTML file for each page, layout.html around all of them, *parts.html for what several share
-//	assets     style, scripts of our own, and in assets/vendor the two libraries as they were published
+//	pages      one Go file for each (overview.go, volume.go, …), which reads the data and builds the template's model
+//	templates  one HTML file for each page, layout.html around all of them, and *parts.html for shared pieces
+//	assets     the style sheet, Weir's scripts, and two unmodified libraries in assets/vendor
 //
-// A page is a fixed frame with parts in it. A part is a piece of HTML with an id of its own that is replaced when it has
-// changed: the page at a path answers text/html to a reader, and to one that accepts text/event-stream the same path
-// streams the parts that have changed, once a second, rendered by the same templates (live.go, assets/live.js). What a
-// person types into stands in the frame, never in a part. So no page needs a reload to be current, and no page has a
-// second way to render.
+// A page is a static frame that contains parts. A part is a piece of HTML with its own id, which is replaced when it changes. A
+// page's path returns text/html by default. For a client that accepts text/event-stream, the same path streams the changed parts
+// once a second, rendered by the same templates (live.go, assets/live.js). Input fields are always in the frame, never in a part. As
+// a result, no page needs a reload to be current, and each page is rendered in only one way.
 //
-// The package reads through Source, which admin implements with its Backend, and changes nothing: a form names a call of
-// the REST API in data-call, and assets/forms.js makes it, with the CSRF token from <meta name="csrf">. So roles, audit
-// and validation have one place. A page knows who looks at it (Viewer) only to leave out what that person may not do,
-// and to refuse to read content to those who may not.
+// The package reads through Source, which admin implements with its Backend, and changes nothing itself. A form names a REST call in
+// data-call, and assets/forms.js makes that call with the CSRF token from <meta name="csrf">. Roles, auditing and validation are
+// therefore implemented only in the API. A page uses its Viewer only to hide actions that the user may not take, and to refuse
+// content to users who may not read it.
 //
-// Nothing is inline: the content security policy of admin allows scripts and styles from the server itself alone.
+// Nothing is inline, because the content security policy of admin allows only scripts and styles from the server itself.
 package web

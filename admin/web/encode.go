@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// encoder is a response that is compressed if the reader takes that (RFC 9110, section 12.5.3).
+// encoder writes a response, compressed if the client accepts that (RFC 9110, section 12.5.3).
 type encoder struct {
 	http.ResponseWriter
-	zip *gzip.Writer // nil when the reader does not
+	zip *gzip.Writer // nil without compression
 }
 
 func compress(w http.ResponseWriter, r *http.Request) *encoder {
@@ -39,7 +39,7 @@ func (e *encoder) Flush() error {
 	return e.zip.Flush()
 }
 
-// Close ends the compressed data; the connection stays.
+// Close finishes the compressed stream. The connection stays open.
 func (e *encoder) Close() error {
 	if e.zip == nil {
 		return nil

@@ -17,15 +17,16 @@ func (s *Site) failoverPage() *page {
 		}}
 }
 
-// failoverView is what can be done about a group. It has no figures: a form in it is replaced only when there is something else to do.
+// failoverView holds the actions that are available for a group. It contains no changing figures, so that its forms are replaced
+// only when the actions change.
 type failoverView struct {
 	api.Failover
-	Gone    bool // its gateway
+	Gone    bool // the group's gateway is gone
 	Protect string
 	Admin   bool
 }
 
-// Word is a name as one word of a shell: the gateway has chosen it, and may have been broken into.
+// Word quotes a name for a shell. The name comes from the gateway, which may be compromised.
 func (failoverView) Word(name string) string { return shell.Word(name) }
 
 func failoverParts(ctx context.Context, v *visit) ([]part, error) {
@@ -42,7 +43,7 @@ func failoverParts(ctx context.Context, v *visit) ([]part, error) {
 	return []part{groups, {"acts", "failoveracts", views}}, nil
 }
 
-// elsewhereWord says what protects the servers of a group that was moved or failed over.
+// elsewhereWord describes how the machines of a group are protected after a cutover or failover.
 func elsewhereWord(e api.Elsewhere) word {
 	sentence := func(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
 	w := word{"warn", sentence(e.Text()), sentence(e.Action()) + "."}

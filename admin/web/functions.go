@@ -16,7 +16,7 @@ import (
 
 var classOrder = [5]string{"MetadataOnly", "SmallData", "MediumData", "LargeData", "ZeroBlock"}
 
-// functions are what templates may call.
+// functions returns the functions that templates can call.
 func (s *Site) functions() template.FuncMap {
 	return template.FuncMap{
 		"asset":         s.assets.url,
@@ -55,7 +55,8 @@ func (s *Site) functions() template.FuncMap {
 	}
 }
 
-// groupRef names a group in a path. At a provider that takes its ID: groups of several gateways may have one name.
+// groupRef returns the name of a group for use in a path. At a provider it returns the ID, because groups of different gateways can
+// have the same name.
 func groupRef(g api.Group) string {
 	if g.Gateway != nil {
 		return g.ID
@@ -63,7 +64,7 @@ func groupRef(g api.Group) string {
 	return url.PathEscape(g.Name)
 }
 
-// dict makes a map of names and values, for a template that takes several.
+// dict builds a map from names and values, to pass several arguments to a template.
 func dict(pairs ...any) (map[string]any, error) {
 	out := map[string]any{}
 	for i := 0; i+1 < len(pairs); i += 2 {
@@ -102,7 +103,7 @@ func toFloat(n any) float64 {
 
 func rateText(n float64) string { return humanize.IBytes(uint64(max(n, 0))) + "/s" }
 
-// tookText says how long requests took, in seconds, with three digits.
+// tookText formats a latency given in seconds, with three significant digits.
 func tookText(s float64) string {
 	switch {
 	case s < 1e-3:
@@ -120,7 +121,7 @@ func lagText(s float64) string {
 	return spanText(s)
 }
 
-// detailText says what went wrong without the kind of problem that it begins with.
+// detailText returns a problem's detail without the prefix that names its kind.
 func detailText(p *api.Problem) string {
 	if p.Detail == "" {
 		return p.Title
@@ -139,7 +140,7 @@ func classText(class string) string {
 	}[class]
 }
 
-// percentText rounds, but never up to everything.
+// percentText formats a percentage. It never rounds up to 100.
 func percentText(n any) string {
 	if f := toFloat(n); f > 99 && f < 100 {
 		return fmt.Sprintf("%.1f %%", min(f, 99.9))

@@ -12,10 +12,10 @@ import (
 
 const (
 	cardsMax   = 3  // groups that the overview shows in full
-	urgentRows = 12 // of more, those that get a row there; the others are only named
+	urgentRows = 12 // with more groups, the number that get a row; the rest are only named
 )
 
-// fleet is many groups at a glance.
+// fleet is the summary of many groups.
 type fleet struct {
 	All    int
 	Counts []standingCount
@@ -28,7 +28,7 @@ type standingCount struct {
 	Count    int
 }
 
-// Text follows the count.
+// Text returns the label that follows the count.
 func (s standingCount) Text() string {
 	switch {
 	case s.Count != 1 && s.Standing == api.NeedsPerson:
@@ -39,7 +39,7 @@ func (s standingCount) Text() string {
 	return string(s.Standing)
 }
 
-// fleetOf counts all groups, and gives a row to those that row picks.
+// fleetOf counts all groups, and lists those for which row returns true.
 func fleetOf(st api.Status, row func(rank int, g api.Glance) bool) fleet {
 	f, count := fleet{All: len(st.Groups)}, map[api.Standing]int{}
 	for i, g := range st.Glances() {
@@ -59,7 +59,7 @@ func urgent(rank int, g api.Glance) bool {
 	return rank < urgentRows && g.Why != "" && g.Standing != api.MovedAway
 }
 
-// groupFilter is what a reader looks for among the groups.
+// groupFilter is the viewer's search on the groups page.
 type groupFilter struct {
 	Find     string
 	Standing api.Standing

@@ -11,23 +11,24 @@ import (
 const (
 	sampleEvery = time.Second
 	sampleKept  = 300              // five minutes
-	mixEvery    = 10 * time.Second // of classes
+	mixEvery    = 10 * time.Second // interval of the class samples
 	mixKept     = 360              // an hour
-	rateOver    = 5 * time.Second  // that a rate in words is the mean of
+	rateOver    = 5 * time.Second  // the period over which a displayed rate is averaged
 )
 
-// history notes what volumes and groups did over the last minutes: it looks at their counters once a second, whoever looks.
+// history records the recent activity of volumes and groups. It samples their counters once a second, even if nobody has a page
+// open.
 type history struct {
 	mu struct {
 		sync.Mutex
 		volumes map[string]*volumeHistory
 		groups  map[string]*ring[wireSample]
-		nodes   map[string]*ring[storeSample] // what lies on the disk of each node of the cluster
-		stored  time.Time                     // when the latest of both were added
+		nodes   map[string]*ring[storeSample] // disk usage of each node of the cluster
+		stored  time.Time                     // when the last disk usage was sampled
 	}
 }
 
-// sample is what a volume did in one second, each per second.
+// sample is a volume's activity during one second, as rates.
 type sample struct {
 	At                  time.Time
 	Read, Written       float32 // bytes
@@ -35,19 +36,19 @@ type sample struct {
 	ReadWait, WriteWait float32 // mean milliseconds; 0 when there was no operation
 }
 
-// mix is what was packaged of a volume in one step, bytes by class in the order of classOrder.
+// mix is a volume's replicated bytes during one interval, by class in the order of classOrder.
 type mix struct {
 	At    time.Time
 	Bytes [5]float32
 }
 
-// wireSample is a group's counter of the link.
+// wireSample is a sample of a group's counter of sent bytes.
 type wireSample struct {
 	At         time.Time
 	Sent, Host uint64
 }
 
-// storeSample is what a node's disk had.
+// storeSample is a sample of a node's disk usage.
 type storeSample struct {
 	At    time.Time
 	Bytes uint64
@@ -70,7 +71,7 @@ type volumeHistory struct {
 // ring keeps the latest values.
 type ring[T any] struct {
 	kept  int
-	items []T // oldest first once turned by from
+	items []T // the oldest value is at index from
 	from  int
 }
 
@@ -112,7 +113,7 @@ func (h *history) run(ctx context.Context, read func() api.Status) {
 	}
 }
 
-// note adds one status.
+// note records the samples of one status.
 func (h *history) note(st api.Status) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -176,11 +177,11 @@ func sampleOf(was, is api.HostCounters, now time.Time, sec float32) sample {
 	}
 }
 
-// waitOf is the mean time of the operations of a kind that a volume did between two states, in milliseconds.
+// waitOf returns the mean latency of one kind of operation between two states of a volume, in milliseconds.
 func waitOf(was, is api.Volume, operation string) float32 {
 	then, now := latencyOf(was, operation), latencyOf(is, operation)
 	if now.Ops < then.Ops {
-		then = api.Latency{} // counted anew
+		then = api.Latency{} // the counters were reset
 	}
 	if now.Ops == then.Ops {
 		return 0
@@ -188,7 +189,7 @@ func waitOf(was, is api.Volume, operation string) float32 {
 	return float32(max(now.Seconds-then.Seconds, 0) * 1000 / float64(now.Ops-then.Ops))
 }
 
-// latencyOf finds how long the operations of a kind took.
+// latencyOf returns the latency of one kind of operation.
 func latencyOf(v api.Volume, operation string) api.Latency {
 	for _, l := range v.Latency {
 		if l.Operation == operation {
@@ -198,7 +199,7 @@ func latencyOf(v api.Volume, operation string) api.Latency {
 	return api.Latency{}
 }
 
-// since is the growth of a counter; one that began anew has grown by what it says.
+// since returns the increase of a counter. After a reset, the increase is the counter's value.
 func since(was, is uint64) uint64 {
 	if is < was {
 		return is
@@ -217,7 +218,7 @@ func classBytes(chunks []api.ChunkCount) (sum [5]uint64) {
 	return sum
 }
 
-// samples returns what was noted of a volume after a moment.
+// samples returns a volume's samples after the given time.
 func (h *history) samples(volume string, after time.Time) []sample {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -232,7 +233,7 @@ func (h *history) samples(volume string, after time.Time) []sample {
 	return out
 }
 
-// mixes returns what was packaged of a volume after a moment.
+// mixes returns a volume's class samples after the given time.
 func (h *history) mixes(volume string, after time.Time) []mix {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -247,7 +248,7 @@ func (h *history) mixes(volume string, after time.Time) []mix {
 	return out
 }
 
-// linkRate is how many bytes per second a group sent of late.
+// linkRate returns a group's recent send rate in bytes per second.
 func (h *history) linkRate(group string) float64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -268,7 +269,7 @@ func (h *history) linkRate(group string) float64 {
 	return 0
 }
 
-// volumeRate is what a volume did of late.
+// volumeRate returns a volume's recent average activity.
 func (h *history) volumeRate(volume string, now time.Time) (mean sample) {
 	n := float32(0)
 	for _, s := range h.samples(volume, now.Add(-rateOver)) {

@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	liveEvery = time.Second      // between two looks at what has changed
-	livePing  = 15 * time.Second // a comment, so that a reader who is gone is noticed
+	liveEvery = time.Second      // interval between checks for changes
+	livePing  = 15 * time.Second // interval of the keep-alive comment that detects disconnected clients
 )
 
-// follow streams what changes on a page until the reader or the site ends: server-sent events (WHATWG HTML, section
-// 9.2). "parts" carries parts with new content, "page" says that the page has other parts now and is to be fetched
-// again, "samples" is for its charts.
+// follow streams a page's changes as server-sent events (WHATWG HTML, section 9.2) until the client disconnects or the site stops. A
+// "parts" event carries the parts that changed, "page" tells the browser to reload because the set of parts changed, and "samples"
+// carries data for the charts.
 func (v *visit) follow(w http.ResponseWriter) {
 	out := openStream(w, v.http)
 	defer out.close()
@@ -83,7 +83,7 @@ func idsOf(parts []rendered) []string {
 	return out
 }
 
-// stream is an open answer of server-sent events, compressed if the reader takes that.
+// stream is an open response of server-sent events, compressed if the client accepts that.
 type stream struct {
 	w *encoder
 	c *http.ResponseController
@@ -96,7 +96,7 @@ func openStream(w http.ResponseWriter, r *http.Request) *stream {
 	h.Set("X-Accel-Buffering", "no")
 	s := &stream{w: compress(w, r), c: http.NewResponseController(w)}
 	s.w.WriteHeader(http.StatusOK)
-	_ = s.flush() // a reader that is gone is noticed by the next send
+	_ = s.flush() // the next send detects a disconnected client
 	return s
 }
 

@@ -49,7 +49,7 @@ func (m migrationView) Active() bool {
 	return m.Migration != nil && m.Migration.State != "done" && m.Migration.State != "aborted"
 }
 
-// Ready reports whether the destination follows.
+// Ready reports whether the destination has caught up.
 func (m migrationView) Ready() bool { return m.Migration != nil && m.Migration.Sync == nil }
 
 func migrationOf(ctx context.Context, v *visit, g groupView) migrationView {
@@ -77,14 +77,15 @@ func migrationParts(ctx context.Context, v *visit) ([]part, error) {
 	return []part{{"where", "where", m}, {"hint", "hint", m}, {"act", "act", next}, {"steps", "steps", m}}, nil
 }
 
-// act is what a person can do next. It has no figures: a form in it is replaced only when there is something else to do.
+// act holds the actions that are available for a migration. It contains no changing figures, so that its forms are replaced only
+// when the actions change.
 type act struct {
 	Group     string
-	Argument  string   // that names the group in commands
-	Lacking   []string // volumes that no disk follows
+	Argument  string   // the group's name as a command argument
+	Lacking   []string // volumes without a standby disk
 	State     string   // of an active migration; empty when there is none
 	Disks     int
-	Moved     bool // the servers run at the destination
+	Moved     bool // the machines run at the destination
 	Elsewhere *api.Elsewhere
 	Protect   string // command that protects them there
 	Trial     struct{ Volume, Node string }

@@ -29,8 +29,8 @@ type totals struct {
 	Hosts        int // sessions of hosts
 	Role         api.Role
 	WorstLagName string
-	Overflow     bool // more waits than is counted
-	CutOff       bool // what was not sent is not saved
+	Overflow     bool // more data is waiting than is counted
+	CutOff       bool // the provider is unreachable, so unsent bytes do not count as saved
 }
 
 // groupView is a group on the overview.
@@ -42,11 +42,11 @@ type groupView struct {
 	Writing float64  // bytes per second now
 	Saved   float64  // percent of what hosts wrote
 	LogFill float64  // percent
-	Lag     *api.Lag // why it lags; nil when it is not, or on a provider
+	Lag     *api.Lag // why the group lags; nil if it does not, and on a provider
 	Vols    []volumeRow
 	Disks   []api.Disk
-	OwnPage bool   // it is shown on its own page
-	Outage  bool   // nothing is known of disks
+	OwnPage bool   // the group is being shown on its own page
+	Outage  bool   // the state of the standby disks is unknown
 	Unused  string // the first volume, when no host has used any since the start
 }
 
@@ -62,13 +62,13 @@ type barPart struct {
 	Class   string
 	Bytes   uint64
 	Percent float64
-	At      float64 // percent before it
+	At      float64 // start of the piece, in percent
 }
 
 func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 	groups := groupViews(v, v.status.Groups...)
 	parts := []part{{"health", "health", headline(v.status)}, {"alerts", "alerts", besides(v.status.Health, firing(v.site.opt.Source.Alerts().Items))}}
-	if v.status.Role != api.RoleProvider { // it sees neither hosts nor the link
+	if v.status.Role != api.RoleProvider { // a provider sees neither the hosts nor the link
 		parts = append(parts, part{"totals", "totals", totalsOf(v, groups)})
 	}
 	if len(groups) > cardsMax {
@@ -87,7 +87,7 @@ func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 	return append(parts, part{"latest", "latest", newest(v.site.opt.Source.Events(0), 6)}), nil
 }
 
-// headline is the health of the system, which is not called well while one of several groups needs a person.
+// headline returns the system's health. It is not shown as healthy while one of several groups needs an operator.
 func headline(st api.Status) api.Health {
 	if st.Health.State == api.HealthOK && len(st.Groups) > 1 {
 		if g := st.Glances()[0]; g.Standing == api.NeedsPerson {
@@ -150,7 +150,7 @@ func totalsOf(v *visit, groups []groupView) totals {
 	return t
 }
 
-// savedPercent is what did not have to be sent of what hosts wrote; negative when more was sent.
+// savedPercent returns the share of the hosts' writes that did not have to be sent. It is negative if more was sent than written.
 func savedPercent(host, wire uint64) float64 {
 	if host == 0 {
 		return 0
@@ -185,7 +185,7 @@ func newest(events []api.Event, n int) []api.Event {
 	return out
 }
 
-// besides leaves out the one alert that would repeat the headline. A silenced one stays, to say that it is.
+// besides removes the alert that would repeat the headline. It keeps a silenced alert, to show the silence.
 func besides(h api.Health, alerts []api.Alert) []api.Alert {
 	repeats := func(a api.Alert) bool { return h.Action != "" && a.Action == h.Action && a.SilencedUntil.IsZero() }
 	if rest := slices.DeleteFunc(slices.Clone(alerts), repeats); len(rest) == len(alerts)-1 {
@@ -194,7 +194,7 @@ func besides(h api.Health, alerts []api.Alert) []api.Alert {
 	return alerts
 }
 
-// firing are the alerts about what is wrong now.
+// firing returns the alerts that are firing.
 func firing(all []api.Alert) []api.Alert {
 	out := []api.Alert{}
 	for _, a := range all {

@@ -12,20 +12,20 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// page is one kind of page, or a fragment of one that is fetched by itself.
+// page is a kind of page, or a fragment that is fetched separately.
 type page struct {
 	path     string
 	file     string // in templates; defines "content" and the parts
-	nav      string // entry of the navigation that is the page's
-	role     Role   // least role that may see it
-	fragment bool   // "content" alone, for a place in another page
-	// open finds what the page is about and fills title and model of the visit. It is called once.
+	nav      string // the page's navigation entry
+	role     Role   // the required role
+	fragment bool   // render only "content", for insertion into another page
+	// open loads the page's subject and sets the visit's title and model. It is called once.
 	open func(ctx context.Context, v *visit) error
-	// parts lists what is live. It is called once a second; nil for a page that never changes.
+	// parts returns the live parts. It is called once a second, and is nil for a static page.
 	parts func(ctx context.Context, v *visit) ([]part, error)
-	// long does what takes long and returns what "content" shows; progress is told meanwhile. Instead of parts.
+	// long replaces parts for a slow operation. It reports progress and returns the data for "content".
 	long func(ctx context.Context, v *visit, report func(api.Progress)) (any, error)
-	// samples returns what the charts of the page have to add since the last call; nil for none.
+	// samples returns the new chart data since the last call. It is nil for a page without charts.
 	samples func(v *visit) any
 
 	tmpl *template.Template
@@ -44,7 +44,7 @@ type rendered struct {
 	HTML template.HTML `json:"html"`
 }
 
-// visit is one reader of one page. It belongs to one goroutine.
+// visit is one viewer's request for one page. It is not safe for concurrent use.
 type visit struct {
 	site   *Site
 	http   *http.Request
@@ -57,14 +57,14 @@ type visit struct {
 	cursor time.Time // up to which samples were sent
 }
 
-// remembered is the answer of a call that is dearer than a status.
+// remembered is the cached result of a call that costs more than a status.
 type remembered struct {
 	at    time.Time
 	value any
 	err   error
 }
 
-// remember calls read at most once in every, for this reader.
+// remember caches the result of read for this visit, and refreshes it after the interval every.
 func remember[T any](v *visit, key string, every time.Duration, read func() (T, error)) (T, error) {
 	m, ok := v.memory[key]
 	if !ok || time.Since(m.at) >= every {
@@ -76,7 +76,7 @@ func remember[T any](v *visit, key string, every time.Duration, read func() (T, 
 	return value, m.err
 }
 
-// shown is what the layout and the frame of a page are rendered from.
+// shown is the template data for the layout and the page's frame.
 type shown struct {
 	Status api.Status
 	Viewer Viewer
@@ -86,7 +86,7 @@ type shown struct {
 	Parts  []rendered
 }
 
-// Part returns a part by its id, for a frame that puts its parts in places of their own.
+// Part returns a part by its ID, for a frame that positions its parts individually.
 func (s shown) Part(id string) template.HTML {
 	for _, p := range s.Parts {
 		if p.ID == id {
@@ -96,7 +96,7 @@ func (s shown) Part(id string) template.HTML {
 	return ""
 }
 
-// serve answers one page: HTML, or its changes as a stream.
+// serve serves a page as HTML, or its changes as a stream.
 func (s *Site) serve(p *page) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		v := &visit{site: s, http: r, page: p, viewer: s.opt.Viewer(r), status: s.opt.Source.Status(), memory: map[string]remembered{}}
@@ -124,7 +124,7 @@ func (s *Site) serve(p *page) http.Handler {
 	})
 }
 
-// begin checks who looks, and opens the page.
+// begin checks the viewer's role and opens the page.
 func (v *visit) begin(ctx context.Context) error {
 	if v.viewer.Role < v.page.role {
 		return api.Advise(fmt.Errorf("%w: this needs the role %s, and yours is %s", api.ErrForbidden, v.page.role, v.viewer.Role),
@@ -136,7 +136,7 @@ func (v *visit) begin(ctx context.Context) error {
 	return v.page.open(ctx, v)
 }
 
-// show renders the parts and what stands around them.
+// show renders the parts and the frame around them.
 func (v *visit) show(ctx context.Context) (shown, error) {
 	sh := shown{Status: v.status, Viewer: v.viewer, Title: v.title, Nav: v.page.nav, Model: v.model}
 	if v.page.parts == nil {
@@ -181,17 +181,17 @@ func (s *Site) write(w http.ResponseWriter, r *http.Request, t *template.Templat
 	h.Set("Cache-Control", "no-store")
 	z := compress(w, r)
 	z.WriteHeader(status)
-	_, _ = z.Write([]byte(html)) // the reader may be gone
+	_, _ = z.Write([]byte(html)) // the client may have disconnected
 	_ = z.Close()
 }
 
-// Missing answers a browser that asks for a page that there is not.
+// Missing serves the page for an unknown path.
 func (s *Site) Missing(w http.ResponseWriter, r *http.Request) {
 	v := &visit{site: s, http: r, page: new(page), viewer: s.opt.Viewer(r), status: s.opt.Source.Status()}
 	s.explain(w, v, fmt.Errorf("%w: there is no page %s", api.ErrNotFound, r.URL.Path))
 }
 
-// explain answers with what went wrong and what to do about it.
+// explain serves an error page with advice.
 func (s *Site) explain(w http.ResponseWriter, v *visit, err error) {
 	p := api.ProblemOf(err)
 	if p.Status >= http.StatusInternalServerError && !errors.Is(err, api.ErrUnsupported) && !errors.Is(err, api.ErrUnavailable) {

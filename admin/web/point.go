@@ -13,7 +13,7 @@ import (
 
 const (
 	filesShown = 1000
-	pointEvery = 3 * time.Second // between two questions to the cluster for one reader
+	pointEvery = 3 * time.Second // interval between cluster queries for one viewer
 )
 
 func (s *Site) pointPage() *page {
@@ -23,11 +23,11 @@ func (s *Site) pointPage() *page {
 // pointView is one point.
 type pointView struct {
 	api.Snapshot
-	Key    string // by which calls find it: its name, or its end
-	Ref    string // by which they find its group
-	Scope  string // stands before the name of a volume in commands, where that alone may mean another group
+	Key    string // identifies the point in API calls: its name or its end
+	Ref    string // identifies the group in API calls
+	Scope  string // prefix for volume names in commands, where the name alone is ambiguous
 	Rows   []pointVolume
-	Moment []api.Snapshot // with those of other groups; empty when it was made alone
+	Moment []api.Snapshot // the points of the same moment in all groups; empty for a single snapshot
 	Clones []api.Clone
 }
 
@@ -76,7 +76,7 @@ func pointOf(ctx context.Context, v *visit) (pointView, error) {
 	return view, nil
 }
 
-// pointParts lists what may change of a point: why it is kept, whether it was checked, its clones, and that it is gone.
+// pointParts returns the live parts of a point: why it is kept, whether it was verified, its clones, and whether it was deleted.
 func pointParts(ctx context.Context, v *visit) ([]part, error) {
 	view, err := pointOf(ctx, v)
 	out := pointProblem{Key: view.Key}
@@ -88,11 +88,11 @@ func pointParts(ctx context.Context, v *visit) ([]part, error) {
 	default:
 		v.model = view
 	}
-	last, _ := v.model.(pointView) // while the cluster does not answer, what it said before
+	last, _ := v.model.(pointView) // keep the last state while the cluster is unreachable
 	return []part{{"trouble", "pointtrouble", out}, {"about", "pointabout", last}, {"open", "pointclones", last}}, nil
 }
 
-// pointProblem is why a point can not be shown as it is now.
+// pointProblem says why the current state of a point cannot be shown.
 type pointProblem struct {
 	Key     string
 	Gone    bool
@@ -109,10 +109,10 @@ type filesView struct {
 	api.PointFiles
 	Group string
 	Way   []step // from the root to the directory
-	File  string // address of the content of a file; its path is to be added
+	File  string // URL prefix for downloads, to which the file's path is appended
 }
 
-// step is a directory on the way.
+// step is one directory in the breadcrumb trail.
 type step struct{ Name, Path string }
 
 func openFiles(ctx context.Context, v *visit) error {
@@ -127,7 +127,7 @@ func openFiles(ctx context.Context, v *visit) error {
 	return nil
 }
 
-// wayTo splits a path into the directories on the way; one of several file systems is the first of them.
+// wayTo splits a path into breadcrumbs. On a volume with several file systems, the first one is the file system.
 func wayTo(path string) []step {
 	label, rest, labelled := strings.Cut(path, ":/")
 	way := []step{{"/", "/"}}

@@ -12,11 +12,11 @@ import (
 const (
 	pointsShown  = 50 // rows at a time
 	pointsEvery  = 2 * time.Second
-	lineSteps    = 120 // of the time line
+	lineSteps    = 120 // number of intervals in the timeline
 	diffFilesMax = 500
 )
 
-// pointsView is what is live on the page of a group's points.
+// pointsView is the live content of the page of a group's recovery points.
 type pointsView struct {
 	Group    api.Group
 	All      int
@@ -33,7 +33,7 @@ type pointsView struct {
 func pointsParts(ctx context.Context, v *visit, g api.Group) []part {
 	view := pointsView{Group: g, Operator: v.viewer.MayOperate(), Outage: v.status.Outage}
 	points, err := remember(v, "points", pointsEvery, func() (p pointsView, err error) {
-		if o := view.Outage; o.Unreached() { // asking would delay the page
+		if o := view.Outage; o.Unreached() { // a query would delay the page
 			return p, api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, o.Text()), api.OutageAction)
 		}
 		if p.Rows, p.Older, err = v.site.pageOf(ctx, g, 0); err != nil {
@@ -41,7 +41,7 @@ func pointsParts(ctx context.Context, v *visit, g api.Group) []part {
 		}
 		o, err := v.site.opt.Source.PointOutline(ctx, g.ID)
 		p.All, p.Named, p.Line = o.All, o.Named, lineOf(o.Points)
-		for i := range p.Line.Steps { // each point of the outline stands for as many
+		for i := range p.Line.Steps { // each point of the outline represents the same number of points
 			p.Line.Steps[i].Points = p.Line.Steps[i].Points * o.All / len(o.Points)
 		}
 		return p, err
@@ -59,7 +59,7 @@ func pointsParts(ctx context.Context, v *visit, g api.Group) []part {
 	return []part{{"line", "timeline", view}, {"points", "pointlist", view}, {"clones", "clonelist", view}}
 }
 
-// pageOf returns the newest points before a number, 0 for all, and the number from which an older page goes on.
+// pageOf returns the newest points numbered below before (0 for no bound), and the number at which the next page starts.
 func (s *Site) pageOf(ctx context.Context, g api.Group, before uint64) (rows []api.Snapshot, older uint64, err error) {
 	rows, more, err := s.opt.Source.SnapshotsBefore(ctx, g.ID, before, pointsShown)
 	if more {
@@ -68,7 +68,7 @@ func (s *Site) pageOf(ctx context.Context, g api.Group, before uint64) (rows []a
 	return rows, older, err
 }
 
-// olderFragment is further rows of the list of points.
+// olderFragment returns the fragment with the next rows of the list of points.
 func (s *Site) olderFragment() *page {
 	return &page{path: "/groups/{group}/older", file: "older.html", nav: "points", role: RoleViewer, fragment: true,
 		open: func(ctx context.Context, v *visit) error {
@@ -96,7 +96,7 @@ type timeLine struct {
 	Marks    []lineMark
 }
 
-// lineStep is how many points lie in one step of the line.
+// lineStep counts the points in one interval of the timeline.
 type lineStep struct {
 	X, Height float64
 	Points    int
@@ -111,7 +111,7 @@ type lineMark struct {
 	At   time.Time
 }
 
-// lineMarksMax bounds the marks: of more names than can be told apart the newest are shown.
+// lineMarksMax limits the marks to a number that is still readable. The newest are shown.
 const lineMarksMax = 40
 
 // lineOf spreads points, newest first, over a line.
@@ -168,12 +168,12 @@ func (s *Site) diffFragment() *page {
 		}}
 }
 
-// diffView is what two points differ in.
+// diffView is the difference between two points.
 type diffView struct {
 	api.SnapshotDiff
 	Shares   []barPart
 	FromName string
-	ToName   string // empty: as it is now
+	ToName   string // empty for the current state
 }
 
 func barOfBytes(classes []api.ClassBytes) []barPart {

@@ -1,7 +1,7 @@
 package web
 
-// sensitivity is a setting of packaging with what it costs: the wire workload on ext4, 216 MB in 14 steps, of which 13 are
-// compressible (docs/benchmarks.md, "Packaging at each sensitivity").
+// sensitivity is an encoding setting with its measured cost. The figures are for the wire workload on ext4: 216 MB in 14 steps, of
+// which 13 are compressible (docs/benchmarks.md, "Packaging at each sensitivity").
 type sensitivity struct {
 	Name    string
 	For     string

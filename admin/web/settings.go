@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-const settingsEvery = 3 * time.Second // between two questions to the cluster for one reader
+const settingsEvery = 3 * time.Second // interval between cluster queries for one viewer
 
 func (s *Site) settingsPage() *page {
 	return &page{path: "/settings", file: "settings.html", nav: "settings", role: RoleViewer, parts: settingsParts,
@@ -27,14 +27,14 @@ func (s *Site) groupSettingsPage() *page {
 		}}
 }
 
-// settingsView is what can be set.
+// settingsView is the content of the settings page.
 type settingsView struct {
-	OfGroup bool // the page is one group's, without what concerns the system
+	OfGroup bool // the page shows one group and no system settings
 	Volumes []volumeSetting
 	Groups  []groupSetting
-	Locks   bool // are set here
+	Locks   bool // locks can be set at this daemon
 	Alerts  api.Alerts
-	Users   []api.User // for admins, as the tokens
+	Users   []api.User // only for admins, like the tokens
 	Tokens  []api.Token
 }
 
@@ -43,10 +43,11 @@ type volumeSetting struct{ ID, Name, Sensitivity string }
 type groupSetting struct {
 	api.Group
 	Rule  api.Retention
-	Known bool // the rule
+	Known bool // the retention rule is known
 }
 
-// Zone is the time zone that the group's limit was given; "" for the machine's, which comes in words.
+// Zone returns the time zone of the group's bandwidth limit. It returns "" for the machine's zone, which the status describes in
+// words.
 func (g groupSetting) Zone() string {
 	if g.Limit == nil || strings.Contains(g.Limit.Zone, " ") {
 		return ""
@@ -57,7 +58,7 @@ func (g groupSetting) Zone() string {
 func settingsOf(ctx context.Context, v *visit) settingsView {
 	src := v.site.opt.Source
 	view := settingsView{Alerts: src.Alerts(), Locks: v.status.Role != api.RoleGateway}
-	var groups []api.Group // each costs a question to the cluster, so several are never on one page
+	var groups []api.Group // each group costs a cluster query, so a page never shows more than one
 	if view.OfGroup = v.http.PathValue("group") != ""; view.OfGroup {
 		if g, err := v.group(); err == nil {
 			groups = []api.Group{g}
@@ -70,7 +71,7 @@ func settingsOf(ctx context.Context, v *visit) settingsView {
 			continue
 		}
 		p, err := remember(v, "packaging "+x.ID, settingsEvery, func() (api.Packaging, error) { return src.Packaging(ctx, x.Name) })
-		if err == nil { // a provider packages nothing
+		if err == nil { // a provider has no encoding settings
 			view.Volumes = append(view.Volumes, volumeSetting{x.ID, x.Name, p.Sensitivity})
 		}
 	}
@@ -84,9 +85,9 @@ func settingsOf(ctx context.Context, v *visit) settingsView {
 	return view
 }
 
-// settingsParts lists what is set now, beside the forms that set it. A volume or a group more is another page; so is a
-// rule that comes to be known, for then there is a form for it. One that is not known for a while is none: what is
-// typed into its form stays.
+// settingsParts returns the current values, which are shown next to their forms. A new volume or group reloads the page, and so does
+// a retention rule that becomes known, because it gets a form. A rule that is temporarily unknown causes no reload, so that the
+// input in its form is kept.
 func settingsParts(ctx context.Context, v *visit) ([]part, error) {
 	view, had := settingsOf(ctx, v), map[string]bool{}
 	if opened, ok := v.model.(settingsView); ok {

@@ -10,13 +10,13 @@ import (
 	"sync"
 )
 
-// Site is the pages of one process. It has no state of the system but the rates of the last minutes.
+// Site serves the pages of one process. Its only state is the history of recent rates.
 type Site struct {
 	opt     Options
 	assets  *assets
 	history *history
 	pages   []*page
-	problem *template.Template // what a page shows when it can not be made
+	problem *template.Template // the error page
 	ctx     context.Context    // ends the streams and the sampler
 	work    sync.WaitGroup
 }
@@ -27,7 +27,7 @@ type Route struct {
 	Handler http.Handler
 }
 
-// New parses the templates and begins to note rates, until ctx is done; Wait returns when that has ended.
+// New parses the templates and starts the sampler, which runs until ctx is done.
 func New(ctx context.Context, opt Options) (*Site, error) {
 	s := &Site{opt: opt, history: newHistory(), ctx: ctx}
 	var err error

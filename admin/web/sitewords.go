@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// providerWord says how a group is as a provider knows it. It is in step only while its gateway says so.
+// providerWord returns a group's state as a provider sees it. The group counts as up to date only while its gateway reports that.
 func providerWord(g api.Group) word {
 	c := g.Gateway
 	contact := sentence(c.Text())
@@ -49,5 +49,5 @@ func groupLagText(g api.Group) string {
 	return lagText(g.LagSeconds)
 }
 
-// sentence begins a text of our own with a capital.
+// sentence capitalizes one of Weir's own messages.
 func sentence(s string) string { return strings.ToUpper(s[:1]) + s[1:] }

@@ -7,26 +7,26 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Source is what the pages read. Methods may be called from any number of goroutines; errors wrap the sentinels of
-// admin/api, and what a role does not offer answers api.ErrUnsupported.
+// Source provides the data for the pages. Its methods must be safe for concurrent use. Errors wrap the sentinels of admin/api, and a
+// method that the daemon's role does not offer returns api.ErrUnsupported.
 type Source interface {
 	// Status may be some hundred milliseconds old; the caller must not change it.
 	Status() api.Status
-	// Counters is a status with no more than the history notes, which costs little with many groups and volumes.
+	// Counters returns only the fields of the status that the history samples. It is cheap even with many groups and volumes.
 	Counters() api.Status
 	// Events returns the kept events with a number above seq, oldest first.
 	Events(seq uint64) []api.Event
 	Sessions() []api.Session
 	Access(ctx context.Context, volume string) (api.Access, error)
 	Packaging(ctx context.Context, volume string) (api.Packaging, error)
-	// Decisions lists what packaging decided last for [off, off+n) of a volume, at most limit; n = 0 means to the end.
+	// Decisions lists the latest encoding decisions for [off, off+n) of a volume, at most limit. n = 0 means to the end.
 	Decisions(ctx context.Context, volume string, off, n int64, limit int) ([]api.Decision, error)
 	TopFiles(ctx context.Context, volume string, limit int) (api.TopFiles, error)
 	ExplainLag(ctx context.Context, group string) (api.Lag, error)
 
 	// Snapshots lists the kept points of a group, newest first.
 	Snapshots(ctx context.Context, group string) ([]api.Snapshot, error)
-	// SnapshotsBefore lists at most limit of them, with numbers below before unless that is 0; more tells that there are older ones.
+	// SnapshotsBefore lists at most limit points, numbered below before unless before is 0. more reports that there are older ones.
 	SnapshotsBefore(ctx context.Context, group string, before uint64, limit int) (list []api.Snapshot, more bool, err error)
 	PointOutline(ctx context.Context, group string) (api.PointOutline, error)
 	Snapshot(ctx context.Context, group, point string) (api.Snapshot, error)
@@ -47,14 +47,14 @@ type Source interface {
 	PointFiles(ctx context.Context, group, point, volume, path string, limit int) (api.PointFiles, error)
 }
 
-// Viewer is the person who looks at a page.
+// Viewer is the user who requests a page.
 type Viewer struct {
 	Name string // empty when nobody has logged in
 	Role Role
-	CSRF string // what changing calls have to send back
+	CSRF string // the token that changing calls must send
 }
 
-// Role says what a person may do; each includes those before it.
+// Role is a level of permission. Each includes those before it.
 type Role int
 
 // The roles.
@@ -69,7 +69,7 @@ var roleNames = [...]string{"none", "viewer", "operator", "admin"}
 
 func (r Role) String() string { return roleNames[r] }
 
-// MayOperate reports whether the person may make, change and delete, and read content.
+// MayOperate reports whether the user may create, change and delete resources, and read their content.
 func (v Viewer) MayOperate() bool { return v.Role >= RoleOperator }
 
 // MayAdminister reports whether the person may change users and settings.
@@ -79,5 +79,5 @@ func (v Viewer) MayAdminister() bool { return v.Role >= RoleAdmin }
 type Options struct {
 	Source Source                       // required
 	Viewer func(r *http.Request) Viewer // required
-	Fail   func(*http.Request, error)   // told of pages that could not be made; required
+	Fail   func(*http.Request, error)   // called when a page cannot be rendered; required
 }

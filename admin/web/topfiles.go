@@ -8,7 +8,8 @@ import (
 
 const topFilesShown = 20
 
-// topFilesFragment looks up which files of a volume cost the most; that reads its file system, so only when it is asked.
+// topFilesFragment lists the files that cause the most replication traffic. It reads the volume's file system, so it runs only on
+// request.
 func (s *Site) topFilesFragment() *page {
 	return &page{path: "/volumes/{volume}/topfiles", file: "topfiles.html", nav: "volumes", role: RoleOperator, fragment: true,
 		long: func(ctx context.Context, v *visit, _ func(api.Progress)) (any, error) {

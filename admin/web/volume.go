@@ -40,8 +40,8 @@ type volumeFrame struct {
 	api.Volume
 	Attach    attach
 	Packaging api.Packaging
-	New       bool        // no host has used it: how to attach it is unfolded
-	Access    *api.Access // nil where it can not be changed
+	New       bool        // no host has used the volume, so the attach instructions are expanded
+	Access    *api.Access // nil where the rules cannot be changed
 }
 
 func openVolume(ctx context.Context, v *visit) error {
@@ -68,7 +68,7 @@ func findVolume(st api.Status, name string) (api.Volume, error) {
 	return api.Volume{}, api.Advise(fmt.Errorf("%w: volume %q", api.ErrNotFound, name), "the list of volumes says which there are")
 }
 
-// volumeView is what is live on a volume's page.
+// volumeView is the live content of a volume's page.
 type volumeView struct {
 	volumeRow
 	Group    groupView
@@ -82,7 +82,7 @@ func volumeParts(ctx context.Context, v *visit) ([]part, error) {
 	name := v.http.PathValue("volume")
 	x, err := findVolume(v.status, name)
 	if err != nil {
-		return []part{{"gone", "gone", name}}, nil // the reader learns that it was deleted
+		return []part{{"gone", "gone", name}}, nil // shows that the volume was deleted
 	}
 	view := volumeView{volumeRow: volumeRow{x, v.site.history.volumeRate(x.ID, v.status.Now), barOf(x.Chunks)}}
 	for _, g := range v.status.Groups {
@@ -113,13 +113,13 @@ func volumeParts(ctx context.Context, v *visit) ([]part, error) {
 	}, nil
 }
 
-// series is what the charts of a volume get: rows are a time in seconds and the values in the order of the chart.
+// series is the data for a volume's charts. Each row is a time in seconds, followed by the values in the chart's order.
 type series struct {
 	Rate [][7]float64 `json:"rate"` // time, read and written bytes, read and write operations, both waits in ms
 	Mix  [][6]float64 `json:"mix"`  // time, bytes by class
 }
 
-// volumeSamples returns what was noted since the last call: at first everything that is kept.
+// volumeSamples returns the samples since the last call, or all stored samples on the first call.
 func volumeSamples(v *visit) any {
 	out := series{Rate: [][7]float64{}, Mix: [][6]float64{}}
 	x, err := findVolume(v.status, v.http.PathValue("volume"))
@@ -144,7 +144,7 @@ func volumeSamples(v *visit) any {
 
 func seconds(t time.Time) float64 { return float64(t.UnixMilli()) / 1000 }
 
-// attach is how hosts reach a volume, in pieces for commands.
+// attach holds a volume's addresses, split up for use in commands.
 type attach struct {
 	Name      string
 	NBDHost   string
@@ -172,7 +172,7 @@ func attachOf(v api.Volume, a api.Addresses, host string) attach {
 	return out
 }
 
-// reachable splits an address; one of all interfaces becomes the name under which the reader came here.
+// reachable splits an address into host and port. A wildcard host is replaced by the name that the browser used.
 func reachable(address, asked string) (host, port string) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {

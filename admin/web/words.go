@@ -7,14 +7,14 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// word is a state in words, with how urgent it is: ok, busy, warn or bad.
+// word is a state label with its severity: ok, busy, warn or bad.
 type word struct {
 	Mark string
 	Text string
-	Todo string // what a person can do about it; empty when there is nothing
+	Todo string // advice for the operator, or ""
 }
 
-// groupWord says how a group is.
+// groupWord returns the state of a group.
 func groupWord(g api.Group) word {
 	switch {
 	case g.Health.State == api.HealthFailed, g.Health.State == api.HealthStarting && g.Deciding == "":
@@ -59,7 +59,7 @@ func groupWord(g api.Group) word {
 	return followWord(g)
 }
 
-// followWord says how a group that is replicated keeps up.
+// followWord returns how well a replicating group keeps up.
 func followWord(g api.Group) word {
 	switch waiting := g.Pending.Bytes + g.Pending.ActiveBytes; {
 	case g.LagSeconds <= api.InStepSeconds && g.Committed.End == 0 && waiting == 0:
@@ -77,7 +77,7 @@ func followWord(g api.Group) word {
 	return word{"busy", "Sending what waits; how long that takes is not known yet", ""}
 }
 
-// diskWord says how a disk is.
+// diskWord returns the state of a standby disk.
 func diskWord(d api.Disk) word {
 	switch d.State {
 	case "clean":
@@ -95,7 +95,7 @@ func diskWord(d api.Disk) word {
 	return word{"busy", d.State, ""}
 }
 
-// healthWord says how the system is.
+// healthWord returns the state of the system.
 func healthWord(h api.Health) word {
 	switch h.State {
 	case api.HealthOK:
@@ -108,7 +108,7 @@ func healthWord(h api.Health) word {
 	return word{"bad", h.State + ": " + h.Reason, h.Action}
 }
 
-// spanText says a time for people.
+// spanText formats a duration.
 func spanText(sec float64) string {
 	d := time.Duration(sec * float64(time.Second))
 	switch {

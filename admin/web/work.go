@@ -6,8 +6,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// work does what takes long, and streams how far it is and then what it has found: "progress" events, then one "content"
-// with HTML or one "problem".
+// work runs a slow operation and streams "progress" events, followed by one "content" event with HTML or one "problem" event.
 func (v *visit) work(w http.ResponseWriter) {
 	out := openStream(w, v.http)
 	defer out.close()
@@ -29,7 +28,7 @@ func (v *visit) work(w http.ResponseWriter) {
 	for {
 		select {
 		case p := <-reports:
-			_ = out.send("progress", p) // a reader that is gone ends the work through its context
+			_ = out.send("progress", p) // a disconnected client cancels the work through the context
 		case o := <-done:
 			v.finish(out, o.model, o.err)
 			return
@@ -37,7 +36,7 @@ func (v *visit) work(w http.ResponseWriter) {
 	}
 }
 
-// finish sends what the work has found, or why it has not.
+// finish sends the result or the error.
 func (v *visit) finish(out *stream, model any, err error) {
 	if err != nil {
 		_ = out.send("problem", api.ProblemOf(err))

@@ -1,8 +1,8 @@
-// Package sso logs people in by a provider of identities: OpenID Connect Core 1.0, authorization code flow with PKCE
-// (RFC 7636), state and nonce. Groups that the provider names decide about the role; whoever is in none of them does
-// not get in.
+// Package sso logs users in through an identity provider. It uses the authorization code flow of OpenID Connect Core 1.0, with PKCE
+// (RFC 7636), state and nonce. The user's groups at the identity provider determine the role, and a user who is in none of the
+// configured groups is refused.
 //
-// A login that has begun is kept in memory for ten minutes, is bound to its browser by a cookie, and can be finished
-// once. Nothing of the provider's is kept afterwards: a session has name and role, and ends after twelve hours at the
-// latest, when the provider is asked again.
+// A login in progress is held in memory for ten minutes, is bound to its browser by a cookie, and can be completed only once. No
+// token of the identity provider is kept afterwards. A session has only a name and a role, and expires after at most twelve hours,
+// when the user must log in again.
 package sso

@@ -10,19 +10,19 @@ const (
 	flowsMax = 1000
 )
 
-// flow is a login that has begun.
+// flow is a login in progress.
 type flow struct {
 	nonce, verifier, next, redirect string
 	at                              time.Time
 }
 
-// flows are the logins that have begun, by state. Safe for concurrent use.
+// flows holds the logins in progress, keyed by their state parameter. It is safe for concurrent use.
 type flows struct {
 	mu      sync.Mutex
 	byState map[string]flow
 }
 
-// add keeps a flow; the oldest goes when there are too many.
+// add stores a flow, and evicts the oldest if there are too many.
 func (f *flows) add(state string, x flow) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -44,7 +44,7 @@ func (f *flows) add(state string, x flow) {
 	f.byState[state] = x
 }
 
-// take returns the flow of a state, once.
+// take removes and returns the flow for a state.
 func (f *flows) take(state string, now time.Time) (flow, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -14,16 +14,16 @@ import (
 
 // Options of a Provider.
 type Options struct {
-	Name         string // for people, on the login page; required
+	Name         string // shown on the login page; required
 	Issuer       string // URL; https, or http on loopback; required
 	ClientID     string // required
 	ClientSecret string // empty for a public client
-	RedirectURL  string // where the provider sends browsers back to; empty: this system as the browser names it
+	RedirectURL  string // the callback URL; if empty, it is derived from the browser's request
 	Scopes       []string
 	NameClaim    string
 	GroupsClaim  string
 	Roles        map[auth.Role][]string // groups of each role; required
-	HTTP         *http.Client           // to the provider; required
+	HTTP         *http.Client           // client for requests to the identity provider; required
 	Now          func() time.Time       // the clock; time.Now when nil
 }
 
@@ -35,7 +35,7 @@ const (
 	defaultGroupsClaim = "groups"
 )
 
-// fill gives what is empty its default, and refuses what can not work.
+// fill sets the defaults and validates the options.
 func (o *Options) fill() error {
 	if o.Name == "" {
 		o.Name = "your organization"
@@ -75,7 +75,7 @@ func (o *Options) fill() error {
 	return nil
 }
 
-// checkURL refuses what would send tokens over a network in clear text.
+// checkURL refuses a URL that would send tokens over the network in clear text.
 func checkURL(what, s string) error {
 	u, err := url.Parse(s)
 	if err != nil || u.Host == "" || u.Fragment != "" || u.RawQuery != "" {
@@ -89,7 +89,7 @@ func checkURL(what, s string) error {
 	return nil
 }
 
-// roleOf returns the highest role that one of the groups has; empty without.
+// roleOf returns the highest role that any of the groups has, or "" if none has one.
 func (o *Options) roleOf(groups []string) (role auth.Role) {
 	for _, r := range auth.Roles {
 		for _, g := range o.Roles[r] {
@@ -103,7 +103,7 @@ func (o *Options) roleOf(groups []string) (role auth.Role) {
 	return role
 }
 
-// cleanName makes what a provider calls somebody fit for logs and pages, and unlike the name of a user of our own.
+// cleanName makes a name from the identity provider safe for logs and pages, and distinct from the names of local users.
 func cleanName(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if r <= ' ' || r == 0x7f || r > 0xffff || r == 0xfffd || r >= 0x80 && r < 0xa0 || r >= 0x200b && r <= 0x202e || r >= 0x2060 && r <= 0x206f {

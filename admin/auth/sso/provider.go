@@ -23,22 +23,22 @@ const CallbackPath = "/login/sso/callback"
 
 var _ login.SSO = (*Provider)(nil)
 
-// Provider logs people in. Safe for concurrent use.
+// Provider logs users in through one identity provider. It is safe for concurrent use.
 type Provider struct {
 	opt   Options
 	flows flows
 
 	discovery sync.Mutex
-	known     *oidc.Provider // nil until it has answered once
-	failure   error          // why it did not, when it was asked last
+	known     *oidc.Provider // nil until discovery has succeeded
+	failure   error          // the error of the last discovery
 	failed    time.Time
 }
 
-// discoveryPause is how long a provider that did not answer is not asked again: anybody can begin a login, and those who
-// wait for an answer do so one after the other.
+// discoveryPause is the delay before a failed discovery is retried. Anybody can start a login, and logins wait for discovery one at
+// a time.
 const discoveryPause = 5 * time.Second
 
-// New returns a provider. It is asked for its metadata at the first login, so that Weir starts without it.
+// New returns a Provider. Discovery is deferred to the first login, so that Weir can start while the identity provider is down.
 func New(o Options) (*Provider, error) {
 	if err := o.fill(); err != nil {
 		return nil, err
@@ -46,10 +46,10 @@ func New(o Options) (*Provider, error) {
 	return &Provider{opt: o}, nil
 }
 
-// Name is what people call the provider.
+// Name returns the display name of the identity provider.
 func (p *Provider) Name() string { return p.opt.Name }
 
-// metadata asks the provider for its endpoints and keys, once it answers.
+// metadata discovers the identity provider's endpoints and keys, and caches them after the first success.
 func (p *Provider) metadata(ctx context.Context) (*oidc.Provider, error) {
 	p.discovery.Lock()
 	defer p.discovery.Unlock()
@@ -88,7 +88,7 @@ func (p *Provider) Begin(w http.ResponseWriter, r *http.Request, next string) er
 	return nil
 }
 
-// redirect is this system as the browser names it, which the guard has checked, unless it is configured.
+// redirect returns the configured callback URL, or else derives it from the request's Host, which the guard has checked.
 func (p *Provider) redirect(r *http.Request) string {
 	if p.opt.RedirectURL != "" {
 		return p.opt.RedirectURL
@@ -100,8 +100,8 @@ func (p *Provider) redirect(r *http.Request) string {
 	return scheme + r.Host + CallbackPath
 }
 
-// stateCookie binds a login to the browser that has begun it; an empty state clears it. It comes back with the redirect
-// from another site, so it can not be SameSite=Strict.
+// stateCookie binds a login to the browser that started it. An empty state clears the cookie. It cannot be SameSite=Strict, because
+// it must be sent with a redirect from another site.
 func stateCookie(r *http.Request, state string) *http.Cookie {
 	c := &http.Cookie{Name: stateName(r), Value: state, Path: "/", HttpOnly: true, Secure: r.TLS != nil,
 		SameSite: http.SameSiteLaxMode, MaxAge: int(flowLife.Seconds())}
@@ -113,8 +113,8 @@ func stateCookie(r *http.Request, state string) *http.Cookie {
 
 func stateName(r *http.Request) string { return login.CookieName(r) + "-login" }
 
-// Finish says whom the provider has sent back, and where to go on. api.ErrUnauthorized when it is nobody,
-// api.ErrForbidden when it is somebody without a role.
+// Finish completes a login and returns the user and the page to continue to. It returns api.ErrUnauthorized if the login failed, and
+// api.ErrForbidden if the user has no role.
 func (p *Provider) Finish(w http.ResponseWriter, r *http.Request) (name string, role auth.Role, next string, err error) {
 	http.SetCookie(w, stateCookie(r, ""))
 	q := r.URL.Query()
@@ -149,7 +149,7 @@ func again(why string) error {
 	return api.Advise(fmt.Errorf("%w: %s", api.ErrUnauthorized, why), "log in again")
 }
 
-// claims is what a provider says of somebody.
+// claims is what the identity provider asserts about a user.
 type claims struct {
 	name   string
 	groups []string
@@ -187,7 +187,7 @@ func (p *Provider) exchange(ctx context.Context, x flow, code string) (claims, e
 	return p.read(all, id.Subject), nil
 }
 
-// ask adds what the identity does not say and the provider's userinfo endpoint does.
+// ask fills in the claims that the ID token lacks from the userinfo endpoint.
 func (p *Provider) ask(ctx context.Context, known *oidc.Provider, source oauth2.TokenSource, subject string, all map[string]json.RawMessage) error {
 	if known.UserInfoEndpoint() == "" {
 		return nil
@@ -208,7 +208,7 @@ func (p *Provider) ask(ctx context.Context, known *oidc.Provider, source oauth2.
 	return nil
 }
 
-// read takes name and groups from the claims; a group claim may be a list or one text.
+// read extracts the name and groups from the claims. The groups claim may be a list or a single string.
 func (p *Provider) read(all map[string]json.RawMessage, subject string) claims {
 	var name, one string
 	var c claims
