@@ -58,7 +58,7 @@ func TestArrayMembers(t *testing.T) {
 		members = append(members, path)
 		args = append(args, "-drive", "file="+path+",if=virtio,format=raw")
 	}
-	out, err := image.Run(ctx, guest.Config{Script: arraysScript, Args: args})
+	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: arraysScript, Args: args})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,8 @@ func TestArrayMembers(t *testing.T) {
 	}
 	for i, path := range members {
 		version := arrayVersions[i/2]
-		tree, err := origin.Read(context.Background(), fstest.Open(t, path), arrayBytes)
+		view := fstest.Open(t, path) // compared with an empty volume, all its files are new
+		_, tree, err := origin.ReadChanged(context.Background(), origin.Moment{View: view}, origin.Moment{View: view, Size: arrayBytes}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

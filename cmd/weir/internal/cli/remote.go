@@ -1,0 +1,208 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/contexts"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// Remote holds the flags that select a daemon and the output format.
+type Remote struct {
+	context, admin, data, token, ca, fingerprint string
+	JSON                                         bool
+}
+
+// AddFlags adds the connection flags and --json to c and its subcommands.
+func (r *Remote) AddFlags(c *cobra.Command) {
+	p := c.PersistentFlags()
+	p.StringVar(&r.context, "context", "", "the daemon, as a `CONTEXT` among those of weir context (WEIR_CONTEXT)")
+	p.StringVar(&r.admin, "admin", "", "`ADDRESS` of the daemon (WEIR_ADMIN; default "+client.DefaultAddress+")")
+	p.StringVar(&r.data, "data", "", "data `DIR` of the daemon, which knows its address (WEIR_DATA)")
+	p.StringVar(&r.token, "token-file", "", "`FILE` with the daemon's token (or WEIR_TOKEN; found by itself for daemons of the same user)")
+	p.StringVar(&r.ca, "ca", "", "`FILE` with the certificate of the daemon, or of an authority, to trust for https addresses")
+	p.StringVar(&r.fingerprint, "fingerprint", "", "`SHA256` of the daemon's certificate, as it prints it at its start (WEIR_FINGERPRINT); instead of --ca")
+	p.BoolVar(&r.JSON, "json", false, "print JSON")
+}
+
+// Connect returns a client for the daemon. The flags take precedence, then the environment, the current context and the default
+// address.
+func (r *Remote) Connect() (*client.Client, error) {
+	known, err := r.selectedContext()
+	if err != nil {
+		return nil, err
+	}
+	opt := client.Options{Address: r.admin, Data: r.data, Fingerprint: r.fingerprint}
+	if known.Name != "" {
+		opt.Address = known.Admin
+	} else if opt.Address == "" && opt.Data == "" {
+		opt.Address, opt.Data = os.Getenv("WEIR_ADMIN"), os.Getenv("WEIR_DATA")
+	}
+	if opt.Token, err = r.readToken(known.TokenFile); err != nil {
+		return nil, err
+	}
+	if opt.Fingerprint == "" && r.ca == "" {
+		opt.Fingerprint = known.Fingerprint
+	}
+	if file := cmp.Or(r.ca, known.CAFile); file != "" && opt.Fingerprint == "" {
+		if opt.Certificate, err = os.ReadFile(file); err != nil {
+			return nil, fmt.Errorf("%w: certificate: %w", exit.ErrUsage, err)
+		}
+	}
+	if opt.Fingerprint == "" && len(opt.Certificate) == 0 && known.Name == "" {
+		opt.Fingerprint = os.Getenv("WEIR_FINGERPRINT")
+	}
+	return client.New(opt)
+}
+
+// readToken returns the token from --token-file, the context's token file or the environment, in that order, or "" if there is none.
+// The environment's token is therefore never sent to a context that has its own.
+func (r *Remote) readToken(ofContext string) (string, error) {
+	file := cmp.Or(r.token, ofContext)
+	if file == "" {
+		return os.Getenv("WEIR_TOKEN"), nil
+	}
+	b, err := os.ReadFile(file)
+	if err != nil {
+		return "", fmt.Errorf("%w: token: %w", exit.ErrUsage, err)
+	}
+	return strings.TrimSpace(string(b)), nil
+}
+
+// Call returns a command body that connects, runs call and prints the result, as JSON or through show. If show is nil, it prints
+// nothing.
+func Call[T any](r *Remote, call func(c *cobra.Command, d *client.Client, args []string) (T, error), show func(p *output.Printer, v T)) func(*cobra.Command, []string) error {
+	return func(c *cobra.Command, args []string) error {
+		d, err := r.Connect()
+		if err != nil {
+			return err
+		}
+		defer d.Close()
+		v, err := call(c, d, args)
+		if err != nil || show == nil {
+			return err
+		}
+		return r.Print(c, v, func(p *output.Printer) { show(p, v) })
+	}
+}
+
+// Print prints v as JSON if --json is set, and otherwise runs show.
+func (r *Remote) Print(c *cobra.Command, v any, show func(*output.Printer)) error {
+	return output.Print(c, r.JSON, v, show)
+}
+
+// Do connects to the daemon, runs call and closes the connection.
+func (r *Remote) Do(call func(*client.Client) error) error {
+	d, err := r.Connect()
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	return call(d)
+}
+
+// WithRemoteFlags calls r.AddFlags and returns c.
+func WithRemoteFlags(r *Remote, c *cobra.Command) *cobra.Command {
+	r.AddFlags(c)
+	return c
+}
+
+// Other returns the settings for a second daemon, given as a context or an address, with the same credentials flags.
+func (r *Remote) Other(daemon string) *Remote {
+	o := &Remote{token: r.token, ca: r.ca, fingerprint: r.fingerprint, context: daemon}
+	if strings.Contains(daemon, ":") {
+		o.context, o.admin = "", daemon
+	}
+	return o
+}
+
+// selectedContext returns the context named by the command line or the environment, or else the current one. It returns the zero
+// Context if the daemon is selected in another way or not at all.
+func (r *Remote) selectedContext() (contexts.Context, error) {
+	name, current := r.context, false
+	switch {
+	case name != "" && (r.admin != "" || r.data != ""):
+		return contexts.Context{}, fmt.Errorf("%w: --context names a daemon, and so does --admin or --data: give one of them", exit.ErrUsage)
+	case name != "":
+	case r.admin != "" || r.data != "":
+		return contexts.Context{}, nil
+	case os.Getenv("WEIR_CONTEXT") != "":
+		name = os.Getenv("WEIR_CONTEXT")
+	case os.Getenv("WEIR_ADMIN") != "" || os.Getenv("WEIR_DATA") != "":
+		return contexts.Context{}, nil
+	default:
+		current = true
+	}
+	path, err := contexts.Path()
+	if err != nil {
+		if current {
+			return contexts.Context{}, nil // without a configuration directory there are no contexts
+		}
+		return contexts.Context{}, err
+	}
+	s, err := contexts.Read(path)
+	if err != nil {
+		return contexts.Context{}, ContextError(err)
+	}
+	if name = cmp.Or(name, s.Current); name == "" {
+		return contexts.Context{}, nil
+	}
+	c, err := s.Get(name)
+	return c, ContextError(err)
+}
+
+// ContextError adds an exit code and advice to an error from the contexts file.
+func ContextError(err error) error {
+	switch {
+	case errors.Is(err, contexts.ErrUnknown):
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrNotFound, err), "weir context list shows those that are known; weir context add makes one")
+	case errors.Is(err, contexts.ErrTaken):
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "give another name, or --replace")
+	case errors.Is(err, contexts.ErrInvalid):
+		return fmt.Errorf("%w: %w", exit.ErrUsage, err)
+	}
+	return err
+}
+
+// FromCall completes c as a command that makes a single API call. The call's path parameters become the arguments, a long call shows
+// progress, and a GET call gets --watch. c.Use must be only the command's name. in is the input that the command's flags fill, or
+// nil. show is nil for a call without a result.
+func FromCall[In, Out any](r *Remote, call calls.Call[In, Out], in *In, show func(*output.Printer, Out), c *cobra.Command) *cobra.Command {
+	params := call.PathParams()
+	ofGroup := slices.Equal(params, []string{"group"})
+	if c.Args = cobra.ExactArgs(len(params)); ofGroup {
+		c.Use, c.Args = c.Use+" [GROUP]", cobra.MaximumNArgs(1)
+	} else if len(params) > 0 {
+		c.Use += " " + strings.ToUpper(strings.Join(params, " "))
+	}
+	c.Short = cmp.Or(c.Short, call.Summary)
+	c.RunE = Call(r, func(c *cobra.Command, d *client.Client, args []string) (out Out, err error) {
+		if ofGroup {
+			group, err := lookup.Group(c, d, args)
+			if err != nil {
+				return out, err
+			}
+			args = []string{group}
+		}
+		b := output.NewBar(c.ErrOrStderr(), r.JSON)
+		defer b.Close()
+		return client.Follow(c.Context(), d, call, call.At(*cmp.Or(in, new(In)), args), b.Report)
+	}, show)
+	if call.Method == http.MethodGet {
+		AddWatch(c)
+	}
+	return c
+}

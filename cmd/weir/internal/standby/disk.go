@@ -1,0 +1,195 @@
+package standby
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/workflow"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
+)
+
+// DiskCommand returns weir disk.
+func DiskCommand() *cobra.Command {
+	r := &cli.Remote{}
+	c := &cobra.Command{Use: "disk", Short: "Disks that follow volumes: add, list, verify, detach, conflict"}
+	r.AddFlags(c)
+	var in api.DiskAdd
+	add := &cobra.Command{
+		Use: "add VOLUME KIND PLACE", Short: "Let a disk follow a volume; kinds raw, block, nbd", Args: cobra.ExactArgs(3),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Disk, error) {
+			volume, err := lookup.VolumeID(c.Context(), d, args[0])
+			if err != nil {
+				return api.Disk{}, err
+			}
+			in.Volume, in.Kind, in.Place = volume, args[1], args[2]
+			return d.AddDisk(c.Context(), in)
+		}, func(p *output.Printer, d api.Disk) { render.Disks(p, []api.Disk{d}) }),
+	}
+	add.Flags().StringVar(&in.Node, "node", "", "provider `NODE` that writes the disk (default: the one that answers)")
+	add.Flags().StringVar(&in.Policy, "policy", "", "for a disk that does not have what it should: `refuse|resync|overwrite` (default: refuse)")
+	c.AddCommand(add,
+		&cobra.Command{Use: "list", Short: "List disks", Args: cobra.NoArgs,
+			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Disk, error) {
+				return d.Disks(c.Context())
+			}, render.Disks)},
+		&cobra.Command{Use: "verify DISK", Short: "Read a whole disk and compare it with the point that it shows", Args: cobra.ExactArgs(1),
+			RunE: func(c *cobra.Command, args []string) error { return verifyDisk(c, r, args[0]) }},
+		cli.FromCall(r, calls.RepairDisk, nil, func(p *output.Printer, x api.DiskRepair) { showRepairs(p, []api.DiskRepair{x}) }, &cobra.Command{Use: "repair", Short: "Write what differs from the point that a disk shows; what it had there is saved"}),
+		detachDiskCommand(r),
+		conflictCommand(r),
+	)
+	return c
+}
+
+func detachDiskCommand(r *cli.Remote) *cobra.Command {
+	var in calls.DetachDiskIn
+	c := cli.FromCall(r, calls.DetachDisk, &in, nil, &cobra.Command{Use: "detach", Short: "Stop following; the disk keeps the point that it shows"})
+	c.Flags().BoolVar(&in.Force, "force", false, "even though others may have changed what the disk has")
+	detach := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		var changed []api.Disk
+		_ = r.Do(func(d *client.Client) (err error) { // the detach call below reports any error
+			changed, err = workflow.DiskConflicts(c.Context(), d, args[0])
+			return err
+		})
+		if err := detach(c, args); err != nil {
+			return err
+		}
+		for _, x := range changed {
+			fmt.Fprintf(c.ErrOrStderr(), "weir: disk %q was in conflict: it does not hold what the volume had\n", x.Place)
+		}
+		return nil
+	}
+	return c
+}
+
+func verifyDisk(c *cobra.Command, r *cli.Remote, id string) error {
+	b := output.NewBar(c.ErrOrStderr(), r.JSON)
+	var rep api.DiskReport
+	err := r.Do(func(d *client.Client) (err error) {
+		defer b.Close()
+		rep, err = d.VerifyDisk(c.Context(), id, b.Report)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	err = r.Print(c, rep, func(p *output.Printer) { showDiskReport(p, rep) })
+	if !rep.Equal {
+		err = errors.Join(err, fmt.Errorf("%w: disk %s does not have its point", api.ErrDiffers, rep.Disk.Place))
+	}
+	return err
+}
+
+func showDiskReport(p *output.Printer, r api.DiskReport) {
+	verdict := "equal"
+	if !r.Equal {
+		verdict = "DIFFERS"
+	}
+	p.Row("disk "+r.Disk.Place, "point", r.Point.End, verdict, output.Size(r.Checked)+" read", r.Got)
+	if r.Got != r.Want {
+		p.Line("  the commit has state hash %s", r.Want)
+	}
+	showRanges(p, r.Differ)
+}
+
+func showRanges(p *output.Printer, list []api.Range) {
+	const shown = 20
+	for i, d := range list {
+		if i == shown {
+			p.Line("  and %d more ranges", len(list)-shown)
+			return
+		}
+		p.Line("  differs: %d bytes at %d", d.Len, d.Off)
+	}
+}
+
+func showRepairs(p *output.Printer, list []api.DiskRepair) {
+	for _, r := range list {
+		showDiskReport(p, r.Found)
+		switch {
+		case r.After == nil:
+			p.Line("  nothing to repair")
+			continue
+		case r.After.Equal:
+			p.Line("  repaired: equal to point %d", r.After.Point.End)
+		default:
+			p.Line("  STILL DIFFERS after it was written")
+			showRanges(p, r.After.Differ)
+		}
+		if r.Saved != "" {
+			p.Line("  what the disk had there is saved in %s on node %s", r.Saved, r.Found.Disk.Node)
+		}
+	}
+}
+
+// conflictCommand returns weir disk conflict, for standby disks that another writer has changed.
+func conflictCommand(r *cli.Remote) *cobra.Command {
+	c := &cobra.Command{
+		Use: "conflict", Short: "Disks that somebody else has changed: what was changed, and the way out",
+		Long: "A disk that somebody else has changed is left alone until an operator decides whose content stays.",
+	}
+	var keep string
+	resolve := &cobra.Command{
+		Use: "resolve DISK --keep ours|theirs", Short: "Decide whose content of a disk in conflict stays", Args: cobra.ExactArgs(1),
+		Long: "--keep ours reads the whole disk, saves what differs from the point that it shows beside its sidecar, writes the point\n" +
+			"there again, and the disk follows on. --keep theirs leaves the disk as it is; it follows no more.",
+		RunE: func(c *cobra.Command, args []string) error { return resolveConflict(c, r, args[0], keep) },
+	}
+	resolve.Flags().StringVar(&keep, "keep", "", "ours: the point that the disk should show; theirs: what the disk has now")
+	c.AddCommand(
+		&cobra.Command{Use: "show [DISK]", Short: "List disks in conflict, with the ranges that were changed", Args: cobra.MaximumNArgs(1),
+			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) ([]api.Disk, error) {
+				return workflow.DiskConflicts(c.Context(), d, strings.Join(args, ""))
+			}, showConflicts)},
+		resolve,
+	)
+	return c
+}
+
+func showConflicts(p *output.Printer, list []api.Disk) {
+	if len(list) == 0 {
+		p.Line("no disk is in conflict")
+		return
+	}
+	render.Disks(p, list)
+	for _, d := range list {
+		p.Line("%s: %s", d.Place, d.WayOut())
+	}
+}
+
+func resolveConflict(c *cobra.Command, r *cli.Remote, id, keep string) error {
+	if keep != workflow.KeepOurs && keep != workflow.KeepTheirs {
+		return fmt.Errorf("%w: --keep is %q, want ours or theirs", api.ErrInvalid, cmp.Or(keep, "missing"))
+	}
+	b := output.NewBar(c.ErrOrStderr(), r.JSON)
+	var done workflow.Resolution
+	err := r.Do(func(d *client.Client) (err error) {
+		defer b.Close()
+		done, err = workflow.ResolveConflict(c.Context(), d, id, keep, b.Report)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return r.Print(c, done, func(p *output.Printer) { showResolved(p, done) })
+}
+
+func showResolved(p *output.Printer, x workflow.Resolution) {
+	if x.Repair != nil {
+		showRepairs(p, []api.DiskRepair{*x.Repair})
+		return
+	}
+	p.Line("disk %s stays as it is and follows volume %s no more", x.Disk.Place, x.Disk.Volume)
+	p.Line("to let it follow again, saving what is replaced: %s", x.Disk.AddAgain())
+}
