@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
 // Scripts written against any release keep working: each of its commands still exists, with each of its flags. A list has one line
@@ -48,7 +50,7 @@ func checkReleasedCommands(t *testing.T, list string) {
 // Scripts parse the output of weir version, so its shape and its JSON fields are those of the releases.
 func TestReleasedVersionOutput(t *testing.T) {
 	var text, asJSON bytes.Buffer
-	if run([]string{"version"}, &text, io.Discard) != exitOK || run([]string{"version", "--json"}, &asJSON, io.Discard) != exitOK {
+	if run([]string{"version"}, &text, io.Discard) != exit.OK || run([]string{"version", "--json"}, &asJSON, io.Discard) != exit.OK {
 		t.Fatal("weir version failed")
 	}
 	var fields map[string]string
