@@ -1,0 +1,213 @@
+package analyze
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
+)
+
+// ExplainCommand returns weir explain.
+func ExplainCommand() *cobra.Command {
+	r := &cli.Remote{}
+	var part, file string
+	var top int
+	ranged, topped := explainRange(r, &part, &file), explainTop(r, &top)
+	c := &cobra.Command{
+		Use: "explain VOLUME[@POINT]", Short: "Say what a range of a volume is, and how its changes were classified and sent", Args: cobra.ExactArgs(1),
+		Long: "Says which parts of which file system lie in the range, which blocks the newest point, or the one given by name or\n" +
+			"end, changed there and of what class they are, and what the latest epochs cost.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if c.Flags().Changed("top") {
+				return topped(c, args)
+			}
+			return ranged(c, args)
+		},
+	}
+	r.AddFlags(c)
+	c.Flags().StringVar(&part, "range", "", "bytes to look at, as `OFF+LEN`, for example 1G+64K (default: the whole volume)")
+	c.Flags().StringVar(&file, "file", "", "`PATH` of a file on the volume to look at instead")
+	c.Flags().IntVar(&top, "top", 0, "instead list the `N` files that cost the most bytes on the wire since the gateway's start")
+	c.MarkFlagsMutuallyExclusive("range", "file", "top")
+	return c
+}
+
+// explainRange runs explain for a range or a file.
+func explainRange(r *cli.Remote, part, file *string) func(*cobra.Command, []string) error {
+	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Explanation, error) {
+		volume, err := lookup.VolumeID(c.Context(), d, args[0])
+		if err != nil {
+			return api.Explanation{}, err
+		}
+		if *file != "" {
+			return explainFile(c.Context(), d, volume, *file)
+		}
+		off, n, err := parseRange(*part)
+		if err != nil {
+			return api.Explanation{}, err
+		}
+		return d.Explain(c.Context(), volume, off, n)
+	}, showExplanation)
+}
+
+// parseRange parses OFF+LEN. An empty string means the whole volume.
+func parseRange(s string) (off, n int64, err error) {
+	if s == "" {
+		return 0, 0, nil
+	}
+	first, length, ok := strings.Cut(s, "+")
+	if !ok {
+		return 0, 0, fmt.Errorf("%w: range %q is not OFF+LEN", exit.ErrUsage, s)
+	}
+	if off, err = cli.ParseSize(first); err != nil {
+		return 0, 0, err
+	}
+	if n, err = cli.ParseSize(length); err == nil && n == 0 {
+		err = fmt.Errorf("%w: range %q is empty", exit.ErrUsage, s)
+	}
+	return off, n, err
+}
+
+func showExplanation(p *output.Printer, e api.Explanation) {
+	p.Line("volume %s, %s at %d", e.Volume, output.Size(e.Range.Len), e.Range.Off)
+	for _, n := range e.Notes {
+		p.Line("  %s", n)
+	}
+	if len(e.Parts) > 0 {
+		p.Line("")
+		p.Row("FROM", "BYTES", "WHAT", "FILE")
+		for _, x := range e.Parts {
+			p.Row(x.Range.Off, x.Range.Len, x.Region, output.OrDash(x.Path))
+		}
+	}
+	if e.Changes != nil {
+		showChanges(p, e.Changes)
+	}
+	showDecisions(p, e.Decisions)
+	for _, x := range e.Epochs {
+		name := ""
+		if x.Name != "" {
+			name = " (" + x.Name + ")"
+		}
+		p.Line("\nepoch that ends at %d%s: hosts wrote %s, packs %s", x.Point.End, name, output.Size(x.HostBytes), output.Size(x.WireBytes))
+		if len(x.Chunks) > 0 {
+			render.Chunks(p, x.Chunks)
+		}
+	}
+	if len(e.Chunks) > 0 {
+		p.Line("\nsince the start:")
+		render.Chunks(p, e.Chunks)
+	}
+}
+
+func showChanges(p *output.Printer, c *api.ExplainChanges) {
+	const shown = 40
+	p.Line("\npoint that ends at %d changed:", c.Point.End)
+	switch {
+	case !c.Complete && c.Since != nil:
+		p.Line("  the point before is not kept: everything since the one that ends at %d is listed", c.Since.End)
+	case !c.Complete:
+		p.Line("  no earlier point is kept: everything that the volume has is listed")
+	}
+	if len(c.Totals) == 0 {
+		p.Line("  nothing in the range")
+		return
+	}
+	p.Row("CLASS", "CHUNKS", "CONTENT")
+	for _, t := range c.Totals {
+		p.Row(t.Class, t.Chunks, output.USize(t.Bytes))
+	}
+	p.Line("")
+	p.Row("FROM", "BYTES", "CLASS", "")
+	for _, x := range c.Chunks[:min(shown, len(c.Chunks))] {
+		zero := ""
+		if x.Zero {
+			zero = "zeroes"
+		}
+		p.Row(x.Offset, x.Length, x.Class, zero)
+	}
+	if more := uint64(max(len(c.Chunks)-shown, 0)) + c.Omitted; more > 0 {
+		p.Line("  and %d more; --range narrows it, --json lists up to %d", more, len(c.Chunks))
+	}
+}
+
+// explainFile explains the range of a volume that a file spans, and removes the parts that belong to other files.
+func explainFile(ctx context.Context, d *client.Client, volume, path string) (api.Explanation, error) {
+	f, err := d.FilePlace(ctx, volume, path)
+	if err != nil {
+		return api.Explanation{}, err
+	}
+	if len(f.Runs) == 0 {
+		return api.Explanation{Volume: f.Volume, Notes: []string{fmt.Sprintf("%s, inode %d, %d bytes, has no blocks of its own", f.Path, f.Inode, f.Size)}}, nil
+	}
+	last := f.Runs[len(f.Runs)-1].Range
+	e, err := d.Explain(ctx, volume, f.Runs[0].Range.Off, last.Off+last.Len-f.Runs[0].Range.Off)
+	if err != nil {
+		return e, err
+	}
+	e.Notes = append(e.Notes, fmt.Sprintf("%s: inode %d, %d bytes in %d pieces", f.Path, f.Inode, f.Size, len(f.Runs)))
+	e.Parts = slices.DeleteFunc(e.Parts, func(p api.ExplainPart) bool { return p.Inode != f.Inode })
+	if e.Changes != nil {
+		e.Changes.Chunks = slices.DeleteFunc(e.Changes.Chunks, func(c api.ExplainChunk) bool { return !overlapsFile(f, c.Offset, c.Length) })
+		e.Changes.Totals = nil // the totals include the other files between the extents
+	}
+	return e, nil
+}
+
+// overlapsFile reports whether a range touches the file.
+func overlapsFile(f api.FilePlace, off, n int64) bool {
+	return slices.ContainsFunc(f.Runs, func(r api.FileRun) bool { return off < r.Range.Off+r.Range.Len && r.Range.Off < off+n })
+}
+
+// explainTop runs explain with --top, which lists the files that cause the most replication traffic.
+func explainTop(r *cli.Remote, limit *int) func(*cobra.Command, []string) error {
+	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.TopFiles, error) {
+		switch {
+		case *limit <= 0:
+			return api.TopFiles{}, fmt.Errorf("%w: --top is the number of files to list, at least 1", exit.ErrUsage)
+		case strings.Contains(args[0], "@"):
+			return api.TopFiles{}, fmt.Errorf("%w: --top counts since the gateway's start: name a volume, not a point", exit.ErrUsage)
+		}
+		return d.TopFiles(c.Context(), args[0], *limit)
+	}, showTopFiles)
+}
+
+func showTopFiles(p *output.Printer, t api.TopFiles) {
+	p.Line("volume %s, since %s: %s changed, %s on the wire", t.Volume, t.Since.Local().Format("2006-01-02 15:04:05"), output.Size(t.Changed), output.Size(t.Wire))
+	for _, n := range t.Notes {
+		p.Line("  %s", n)
+	}
+	p.Line("")
+	p.Row("WIRE", "CHANGED", "CLASSES", "INODE", "FILE")
+	for _, f := range t.Files {
+		p.Row(output.Size(f.Wire), output.Size(f.Changed), classMix(f.Classes), f.Inode, f.Path)
+	}
+	for _, r := range t.Elsewhere {
+		p.Row(output.Size(r.Wire), output.Size(r.Changed), classMix(r.Classes), "-", "("+r.Region+")")
+	}
+	if t.Omitted > 0 {
+		p.Row("", "", "", "", fmt.Sprintf("and %d files more", t.Omitted))
+	}
+	if t.Forgotten > 0 {
+		p.Row(output.Size(t.Forgotten), "", "", "-", "(cheap ranges that are no longer told apart)")
+	}
+}
+
+// classMix formats changed bytes by class on one line.
+func classMix(list []api.ClassBytes) string {
+	var out []string
+	for _, c := range list {
+		out = append(out, fmt.Sprintf("%s %s", c.Class, output.Size(c.Bytes)))
+	}
+	return strings.Join(out, ", ")
+}

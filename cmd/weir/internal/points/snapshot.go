@@ -1,0 +1,189 @@
+package points
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// SnapshotCommand returns weir snapshot.
+func SnapshotCommand() *cobra.Command {
+	r := &cli.Remote{}
+	c := &cobra.Command{
+		Use: "snapshot", Short: "Points of a volume's group: create, list, serve, export, delete, retention",
+		Long: "A snapshot is a named point of the whole consistency group that the volume belongs to. It is served,\n" +
+			"read-only, as the NBD export and iSCSI target VOLUME@NAME; unnamed points as VOLUME@END.\n\n" +
+			"Where several gateways have a volume of one name, write GATEWAY/VOLUME; for a point of a group that the volume has left, GROUP/VOLUME.",
+	}
+	r.AddFlags(c)
+	c.AddCommand(diffCommand(r), listFilesCommand(r), getFileCommand(r),
+		createSnapshotCommand(r),
+		listSnapshotsCommand(r),
+		serveCommand(r),
+		exportCommand(r),
+		retentionCommand(r),
+		withMomentForm(&cobra.Command{Use: "delete VOLUME@POINT", Short: "Drop a point, by name or end", Args: cobra.ExactArgs(1),
+			RunE: func(c *cobra.Command, args []string) error {
+				return r.Do(func(d *client.Client) error {
+					at, err := lookup.Point(c.Context(), d, args[0])
+					if err != nil {
+						return err
+					}
+					return d.DeleteSnapshot(c.Context(), at.Group, at.Point)
+				})
+			}}, "with a NAME for VOLUME@POINT: drop the moment of these `GROUPS`, such as shop,billing", deleteMoment(r)),
+	)
+	return c
+}
+
+func createSnapshotCommand(r *cli.Remote) *cobra.Command {
+	consistent := false
+	c := &cobra.Command{Use: "create VOLUME@NAME", Short: "Name the content as it is now; returns when it is committed", Args: cobra.ExactArgs(1),
+		Long: "With --consistent the programs DATA/hooks/freeze and DATA/hooks/thaw of the gateway run before and after, which bring\n" +
+			"the applications of the source to rest for the moment that it takes.",
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Snapshot, error) {
+			at, err := lookup.Point(c.Context(), d, args[0])
+			if err != nil {
+				return api.Snapshot{}, err
+			}
+			b := output.NewBar(c.ErrOrStderr(), r.JSON)
+			defer b.Close()
+			defer showCommitProgress(c.Context(), d, at.Group, b)()
+			if consistent {
+				return d.ConsistentSnapshot(c.Context(), at.Group, at.Point)
+			}
+			return d.CreateSnapshot(c.Context(), at.Group, at.Point)
+		}, func(p *output.Printer, s api.Snapshot) { showSnapshots(p, []api.Snapshot{s}) })}
+	c.Flags().BoolVar(&consistent, "consistent", false, "let the hooks freeze and thaw bring the source's applications to rest meanwhile")
+	c.Example = "  weir snapshot create web@noon\n  weir snapshot create --group shop,billing noon"
+	return withMomentForm(c, "with a NAME for VOLUME@NAME: one moment of these `GROUPS`, such as shop,billing", createMoment(r, &consistent))
+}
+
+func showSnapshots(p *output.Printer, list []api.Snapshot) {
+	if len(list) == 0 {
+		p.Line("no point yet; points appear as epochs are committed")
+		return
+	}
+	p.Row("GROUP", "NAME", "END", "TIME", "KEPT BY", "VOLUMES")
+	for _, s := range list {
+		name := s.Name
+		if name == "" {
+			name = "-"
+		}
+		var volumes []string
+		for _, v := range s.Volumes {
+			volumes = append(volumes, v.Name)
+		}
+		p.Row(s.Group, name, s.Point.End, output.Time(s.Time), keptBy(s), strings.Join(volumes, ", "))
+	}
+}
+
+// keptBy returns the reason why a point is retained.
+func keptBy(s api.Snapshot) string {
+	if s.LockedUntil.IsZero() {
+		return s.KeptBy
+	}
+	return "lock, until about " + s.LockedUntil.Local().Format("2006-01-02 15:04")
+}
+
+// listFlags holds the flags of weir snapshot list.
+type listFlags struct {
+	limit  uint32
+	before uint64
+}
+
+func listSnapshotsCommand(r *cli.Remote) *cobra.Command {
+	l := &listFlags{}
+	c := &cobra.Command{Use: "list [VOLUME]", Short: "List points, newest first", Args: cobra.MaximumNArgs(1), RunE: cli.Call(r, l.run, showSnapshots),
+		Long: "Without --limit the list of a group ends at about 250,000 points times volumes. The standard error then says how to go on."}
+	c.Flags().Uint32Var(&l.limit, "limit", 0, "at most `N` points of a group")
+	c.Flags().Uint64Var(&l.before, "before", 0, "go on with the points before the one with this `NUMBER`")
+	return withMomentForm(c, "points of these `GROUPS`; with a NAME for VOLUME, all points of that moment", listMoment(r, l))
+}
+
+// run lists the points of a volume's group, or of all groups.
+func (l *listFlags) run(c *cobra.Command, d *client.Client, args []string) (all []api.Snapshot, err error) {
+	groups, err := groupsToList(c, d, args)
+	if err != nil {
+		return nil, err
+	}
+	return l.ofGroups(c, d, groups)
+}
+
+func (l *listFlags) ofGroups(c *cobra.Command, d *client.Client, groups []string) (all []api.Snapshot, err error) {
+	for _, group := range groups {
+		list, more, err := lookup.PointQuery{Limit: l.limit, Before: l.before, Budget: lookup.DefaultBudget}.Fetch(c.Context(), d, group)
+		if err != nil {
+			return nil, err
+		}
+		if all = append(all, list...); more {
+			last := list[len(list)-1]
+			fmt.Fprintf(c.ErrOrStderr(), "group %s has older points: go on with --before %d\n", last.Group, last.Number)
+		}
+	}
+	return all, nil
+}
+
+func groupsToList(c *cobra.Command, d *client.Client, args []string) (groups []string, err error) {
+	if len(args) == 1 {
+		group, err := lookup.GroupByVolume(c, d, args)
+		return []string{group}, err
+	}
+	st, err := d.Status(c.Context())
+	for _, g := range st.Groups {
+		groups = append(groups, g.ID)
+	}
+	return groups, err
+}
+
+const commitPoll = 500 * time.Millisecond
+
+// showCommitProgress shows the group's uncommitted bytes on b until stop is called. stop waits for the last update.
+func showCommitProgress(ctx context.Context, d *client.Client, group string, b *output.Bar) (stop func()) {
+	if !b.Visible() {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		tick := time.NewTicker(commitPoll)
+		defer tick.Stop()
+		most := int64(0)
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick.C:
+			}
+			if left, ok := pendingBytes(ctx, d, group); ok {
+				most = max(most, left)
+				b.Report(api.Progress{What: "committing", Done: most - left, Total: most, Unit: "bytes"})
+			}
+		}
+	}()
+	return func() { cancel(); <-done }
+}
+
+// pendingBytes returns the number of bytes that a group has not committed yet.
+func pendingBytes(ctx context.Context, d *client.Client, group string) (bytes int64, ok bool) {
+	st, err := d.Status(ctx)
+	if err != nil {
+		return 0, false // the command's own call reports the error
+	}
+	for _, g := range st.Groups {
+		if g.Name == group || g.ID == group {
+			return g.Pending.Bytes, true
+		}
+	}
+	return 0, false
+}
