@@ -365,13 +365,7 @@ func (s *Set) BucketErr() error {
 	if s.bucket == nil {
 		return nil
 	}
-	s.bucket.mu.Lock()
-	defer s.bucket.mu.Unlock()
-	var errs []error
-	for _, what := range slices.Sorted(maps.Keys(s.bucket.err)) {
-		errs = append(errs, fmt.Errorf("%s: %w", what, s.bucket.err[what]))
-	}
-	return errors.Join(errs...)
+	return s.bucket.failures()
 }
 
 // LocalBytes is the size of the store packs on this node that wait for the bucket, bytes.
@@ -452,4 +446,50 @@ func (h *bucketView) noteIndexed(o BucketObject, nonce storepack.Nonce) {
 	delete(h.catalogues, o.ID)
 	close(h.news)
 	h.news = make(chan struct{})
+}
+
+// failures returns the errors that currently keep this node from using the bucket, or nil.
+func (h *bucketView) failures() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var errs []error
+	for _, what := range slices.Sorted(maps.Keys(h.err)) {
+		errs = append(errs, fmt.Errorf("%s: %w", what, h.err[what]))
+	}
+	return errors.Join(errs...)
+}
+
+// numbers returns the pack numbers of all objects in ascending order.
+func (h *bucketView) numbers() []uint32 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Sorted(maps.Keys(h.objects))
+}
+
+// cacheCatalogue keeps the catalogue of an uploaded object until the object is indexed, which saves downloading it.
+func (h *bucketView) cacheCatalogue(id pack.ID, c *storepack.Catalogue) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.catalogues[id] = c
+}
+
+func (h *bucketView) dropCatalogue(id pack.ID) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delete(h.catalogues, id)
+}
+
+// mostlyDead lists the objects that are worth rewriting. It skips an object whose live block count still equals the one in tried.
+func (h *bucketView) mostlyDead(tried map[uint32]int64) []BucketObject {
+	usage := h.s.index.Packs.All()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var victims []BucketObject
+	for no, o := range h.objects {
+		u := usage[no]
+		if o.indexed && !o.Condemned && u.Live > 0 && u.Live*compactDivisor <= u.Total && tried[no] != u.Live {
+			victims = append(victims, o.BucketObject)
+		}
+	}
+	return victims
 }

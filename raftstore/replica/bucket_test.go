@@ -129,9 +129,7 @@ func (n *node) mustLift() {
 func (p *pool) indexed(n *node) {
 	p.tb.Helper()
 	testenv.Until(p.tb, "all objects are indexed", func() bool {
-		n.bucket.mu.Lock()
-		defer n.bucket.mu.Unlock()
-		return len(n.bucket.unindexed) == 0
+		return len(n.bucket.toIndex()) == 0
 	})
 }
 
@@ -191,8 +189,8 @@ func TestLift(t *testing.T) {
 	for _, q := range src.points {
 		b.check(q)
 	}
-	if len(b.bucket.unindexed) != 0 {
-		t.Errorf("%d objects are not known to be indexed after a restart", len(b.bucket.unindexed))
+	if len(b.bucket.toIndex()) != 0 {
+		t.Errorf("%d objects are not known to be indexed after a restart", len(b.bucket.toIndex()))
 	}
 	if r := mustScrub(t, b); len(r.Damages) != 0 || r.Packs == 0 {
 		t.Errorf("scrub of a sound bucket: %+v", r)

@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"errors"
-	"slices"
 )
 
 // catchUp copies a point from a peer in place of the next one, which can not be decoded for a reason: the oldest that waits, is kept, and
@@ -47,22 +46,4 @@ func (in *ingester) firstStored(ctx context.Context, entries []Entry) (int, erro
 		}
 	}
 	return 0, errors.Join(errors.New("no point that waits can be copied"), oldest)
-}
-
-// wanted returns the entries of the queue whose points are kept.
-func (g *group) wanted() []Entry {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.wantedLocked()
-}
-
-func (g *group) wantedLocked() []Entry {
-	return slices.DeleteFunc(slices.Clone(g.queue), func(e Entry) bool { return g.goneLocked(e.Number) })
-}
-
-// copies notes which point is being copied.
-func (g *group) copies(number uint64) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.copying = number
 }

@@ -148,14 +148,14 @@ func TestSilentPeerMakesNoGap(t *testing.T) {
 		}}
 	})
 	b.Reconcile(src.group, entriesOf(all))
-	_ = b.failing(src, errSilent)
+	failure := b.failing(src, errSilent)
 	g, err := b.groups.get(src.group)
 	if err != nil {
 		t.Fatal(err)
 	}
-	g.mu.Lock()
-	g.wait = retryMax // as after a minute
-	g.mu.Unlock()
+	for range 20 { // enough failures to reach the longest wait, as after a minute
+		g.failed(all[0].entry, failure)
+	}
 	if l := b.Lack(src.group); l.Behind != 3 || !errors.Is(l.Err, errSilent) {
 		t.Errorf("a node that keeps failing tells %+v", l)
 	}

@@ -137,7 +137,8 @@ func (c *compactor) empty(ctx context.Context, o *owners, no uint32) error {
 		if err != nil {
 			return err
 		}
-		if err := c.emptyGroup(g, o.numbers[id], list); err != nil {
+		g.exclusive(func() { err = c.emptyGroup(g, o.numbers[id], list) })
+		if err != nil {
 			return fmt.Errorf("store pack %d, group %s: %w", no, id, err)
 		}
 	}
@@ -145,8 +146,6 @@ func (c *compactor) empty(ctx context.Context, o *owners, no uint32) error {
 }
 
 func (c *compactor) emptyGroup(g *group, numbers map[uint32][]uint32, frames []frameAt) error {
-	g.work.Lock()
-	defer g.work.Unlock()
 	encrypter, err := c.s.opt.Keys.Encrypter(c.s.ctx, g.id)
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
@@ -82,9 +83,8 @@ func (c *counter) count(id ident.GroupID) error {
 	if err != nil {
 		return err
 	}
-	g.work.Lock()
-	count, err := c.s.index.BeginCount(id)
-	g.work.Unlock()
+	var count *index.Count
+	g.exclusive(func() { count, err = c.s.index.BeginCount(id) })
 	if err != nil {
 		return err
 	}

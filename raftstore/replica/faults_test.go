@@ -66,9 +66,7 @@ func (n *node) failing(src *source, want error) error {
 		n.tb.Fatal(err)
 	}
 	for {
-		g.mu.Lock()
-		err, news := g.err, g.news
-		g.mu.Unlock()
+		news, err := g.watch()
 		if errors.Is(err, want) {
 			return err
 		}

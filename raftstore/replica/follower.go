@@ -107,7 +107,6 @@ func (f *follower) within(ctx context.Context) (context.Context, context.CancelF
 // follows reports whether the disk's volume is part of the group's newest point, and all of it. One that is not stays as
 // it is.
 func (f *follower) follows() bool {
-	f.g.mu.Lock()
-	defer f.g.mu.Unlock()
-	return f.g.newest != nil && f.g.newest.complete(f.d.Spec().Volume)
+	newest := f.g.latest()
+	return newest != nil && newest.complete(f.d.Spec().Volume)
 }

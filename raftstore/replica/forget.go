@@ -1,9 +1,6 @@
 package replica
 
-import (
-	"errors"
-	"slices"
-)
+import "errors"
 
 // forgetter removes the points that are not kept from the index. The workers own it, and call it with the work of the group locked,
 // which has all of its state. Blocks die by that, so it calls the compactor and the deleter.
@@ -19,10 +16,7 @@ func (f *forgetter) step(g *group) error {
 	if !f.disksKnown(g) {
 		return nil
 	}
-	g.mu.Lock()
-	todo, recheck, left := g.unkept, g.recheck && g.kept != nil, g.left
-	g.unkept, g.recheck = nil, g.recheck && !recheck
-	g.mu.Unlock()
+	todo, recheck, left := g.takeUnkept()
 	var failed error
 	if recheck && left { // no next point comes to remove what a crash has left of one
 		if failed = f.s.index.ForgetUnfinished(g.id); failed == nil {
@@ -35,9 +29,7 @@ func (f *forgetter) step(g *group) error {
 			if !forgetting {
 				have = append(have, n)
 			}
-			g.mu.Lock()
-			defer g.mu.Unlock()
-			if g.goneLocked(n) || forgetting && g.newest != nil && n <= g.newest.Number { // one above is removed before the next point
+			if g.shouldForget(n, forgetting) {
 				todo = append(todo, n)
 			}
 			return nil
@@ -69,9 +61,7 @@ func (f *forgetter) forget(g *group, numbers []uint64) error {
 		}
 		forgot++
 	}
-	g.mu.Lock()
-	g.unkept = slices.Concat(later, numbers, g.unkept)
-	g.mu.Unlock()
+	g.returnUnkept(append(later, numbers...))
 	if forgot == 0 || err != nil {
 		return err
 	}
@@ -88,16 +78,11 @@ func (f *forgetter) free() error {
 }
 
 func (f *forgetter) forgetOne(g *group, number uint64) error {
-	g.mu.Lock()
 	forget := f.s.index.Forget
-	if g.newest == nil || g.newest.Number <= number {
+	if g.beginForget(number) {
 		forget = f.s.index.ForgetLast
 	}
-	if g.newest != nil && g.newest.Number == number {
-		g.newest = nil
-	}
-	g.mu.Unlock()
-	if err := forget(g.id, number, func() { g.forgets.Add(1) }); err != nil && !isNoPoint(err) {
+	if err := forget(g.id, number, g.countForget); err != nil && !isNoPoint(err) {
 		return err
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -64,7 +65,6 @@ type group struct {
 	// work is locked by whoever writes entries of the group's volumes: one worker at a time, or the compactor. It is taken
 	// before mu.
 	work sync.Mutex
-	book *bucketBook // of points that are copied from a peer; used with work locked
 
 	mu      sync.Mutex
 	queue   []Entry                 // not taken in, in order of number
@@ -204,19 +204,6 @@ func mapped(err error) error {
 // schedule has a worker look at the group soon.
 func (g *group) schedule() { g.sched.add(g) }
 
-// pin keeps the points that a disk needs.
-func (g *group) pin(id ident.UUID, needs []uint64) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.pins[id] = needs
-}
-
-func (g *group) unpin(id ident.UUID) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	delete(g.pins, id)
-}
-
 // lags reports whether points come faster than they are taken in.
 func (g *group) lags() bool {
 	g.mu.Lock()
@@ -229,4 +216,76 @@ func (g *group) cramped() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return errors.Is(g.err, storepack.ErrFull)
+}
+
+// wanted returns the entries of the queue whose points are kept.
+func (g *group) wanted() []Entry {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.wantedLocked()
+}
+
+func (g *group) wantedLocked() []Entry {
+	return slices.DeleteFunc(slices.Clone(g.queue), func(e Entry) bool { return g.goneLocked(e.Number) })
+}
+
+// copies notes which point is being copied.
+func (g *group) copies(number uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.copying = number
+}
+
+// exclusive runs f with the work lock held. Everything that writes index entries of the group's volumes runs inside it, so that no
+// writer sees a block that another one moves. f may call the group's other methods, but not this one.
+func (g *group) exclusive(f func()) {
+	g.work.Lock()
+	defer g.work.Unlock()
+	f()
+}
+
+// latest returns the newest ingested point, or nil if there is none.
+func (g *group) latest() *stored {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.newest
+}
+
+// latestIfStored returns the newest ingested point, or nil if there is none or the node no longer stores the group.
+func (g *group) latestIfStored() *stored {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.left {
+		return nil
+	}
+	return g.newest
+}
+
+// watch returns a channel that is closed at the next change of the group, and the error that currently blocks ingestion.
+func (g *group) watch() (changed <-chan struct{}, err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.news, g.err
+}
+
+// queueState says whether a group has an entry to ingest.
+type queueState int
+
+const (
+	queueEmpty      queueState = iota // there is nothing to ingest
+	queueBackingOff                   // the first entry has failed and waits for its retry
+	queueReady                        // the first entry can be ingested now
+)
+
+// next returns the first entry of the queue and the newest point, if the state is ready. The entry stays queued.
+func (g *group) next() (e Entry, newest *stored, state queueState) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch {
+	case len(g.queue) == 0:
+		return Entry{}, nil, queueEmpty
+	case g.timer != nil:
+		return Entry{}, nil, queueBackingOff
+	}
+	return g.queue[0], g.newest, queueReady
 }

@@ -63,11 +63,9 @@ func (t *groups) newestOf(groups []ident.GroupID) []*stored {
 		if g == nil {
 			continue
 		}
-		g.mu.Lock()
-		if g.newest != nil && !g.left {
-			out = append(out, g.newest)
+		if newest := g.latestIfStored(); newest != nil {
+			out = append(out, newest)
 		}
-		g.mu.Unlock()
 	}
 	return out
 }
@@ -80,9 +78,8 @@ func (t *groups) upTo(id ident.GroupID, number uint64) (*group, bool) {
 	if g == nil {
 		return nil, false
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g, !g.left && g.newest != nil && g.newest.Number >= number
+	newest := g.latestIfStored()
+	return g, newest != nil && newest.Number >= number
 }
 
 // close refuses all groups from now on, and reports whether it is the first to do so.

@@ -130,10 +130,7 @@ func (t *historian) upTo(groups []*group, now time.Time) time.Time {
 		if k == nil {
 			k = &telling{}
 		}
-		g.mu.Lock()
-		news := g.newest != nil && g.newest.Number != k.number
-		g.mu.Unlock()
-		if news && k.upTo.Before(now) {
+		if newest := g.latest(); newest != nil && newest.Number != k.number && k.upTo.Before(now) {
 			now = k.upTo
 		}
 	}
@@ -144,14 +141,11 @@ func (t *historian) upTo(groups []*group, now time.Time) time.Time {
 func (t *historian) pick(g *group, k *telling, now time.Time) bool {
 	k.wait = now.Add(t.h.s.opt.LiftAfter)
 	same := !t.h.pastHasDead(g.id) && t.sameAbout(g.id, k)
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.newest == nil || g.left || same && g.newest.Number == k.number {
-		return false
+	number, ok := g.pinNewestIfChanged(pastPin, k.number, !same)
+	if ok {
+		k.next, k.picked = number, now
 	}
-	k.next, k.picked = g.newest.Number, now
-	g.pins[pastPin] = []uint64{k.next}
-	return true
+	return ok
 }
 
 func (t *historian) sameAbout(id ident.GroupID, k *telling) bool {
@@ -278,9 +272,7 @@ func (s *Set) Told(id ident.GroupID) uint64 {
 	if s.bucket == nil {
 		return 0
 	}
-	s.bucket.mu.Lock()
-	defer s.bucket.mu.Unlock()
-	return s.bucket.told[id]
+	return s.bucket.toldOf(id)
 }
 
 // Untold is how many groups of which this node tells the bucket have a newer point than the newest that the bucket knows of.
@@ -289,9 +281,7 @@ func (s *Set) Untold() (groups int) {
 		return 0
 	}
 	for _, g := range s.groups.all() {
-		g.mu.Lock()
-		newest := g.newest
-		g.mu.Unlock()
+		newest := g.latest()
 		if newest != nil && newest.Number != s.Told(g.id) && s.bucket.via.Rank(g.id) == 0 {
 			groups++
 		}
@@ -312,4 +302,11 @@ func (h *bucketView) pastHasDead(id ident.GroupID) bool {
 		}
 	}
 	return false
+}
+
+// toldOf returns the number of the newest point in a manifest that this node has written for the group since Open, or 0.
+func (h *bucketView) toldOf(id ident.GroupID) uint64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.told[id]
 }

@@ -18,15 +18,12 @@ type volume struct{ f *follower }
 var _ disk.Volume = (*volume)(nil)
 
 func (v *volume) Newest(needs ...uint64) (disk.Content, error) {
-	g := v.f.g
-	g.mu.Lock()
-	defer g.mu.Unlock()
 	spec := v.f.d.Spec()
-	if g.newest == nil || !g.newest.complete(spec.Volume) {
+	newest := v.f.g.pinNewestComplete(spec.ID, spec.Volume, needs)
+	if newest == nil {
 		return nil, nil
 	}
-	g.pins[spec.ID] = append(needs, g.newest.Number)
-	return v.content(g.newest), nil
+	return v.content(newest), nil
 }
 
 func (v *volume) content(h *stored) *content {

@@ -149,7 +149,9 @@ func (x *indexer) move(ctx context.Context, g *group, all map[slotOf]*offers) er
 			return err
 		}
 		n := min(len(slots), indexBatch)
-		if err := x.moveSome(g, slots[:n], all); err != nil {
+		var err error
+		g.exclusive(func() { err = x.moveSome(g, slots[:n], all) })
+		if err != nil {
 			return err
 		}
 		slots = slots[n:]
@@ -158,8 +160,6 @@ func (x *indexer) move(ctx context.Context, g *group, all map[slotOf]*offers) er
 }
 
 func (x *indexer) moveSome(g *group, slots []slotOf, all map[slotOf]*offers) error {
-	g.work.Lock()
-	defer g.work.Unlock()
 	_, numbers, err := x.s.volumesOf(g.id)
 	if err != nil {
 		return err

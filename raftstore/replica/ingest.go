@@ -24,6 +24,7 @@ type ingester struct {
 	s      *stores
 	bucket *bucketView // nil: there is no bucket
 	crew   *crew
+	books  *books
 }
 
 // A point is small up to so many bytes of wire packs, and of changes.

@@ -7,17 +7,29 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// Reconcile tells which points of the group are kept, by number ascending: at start, after SetDisks, and whenever points
-// were deleted. Newer entries that are not taken in yet are taken in; points that are not kept are forgotten by a worker,
-// except the newest one, those that a disk of this node needs, and those above the last kept one: the newest point of a group is
-// never deleted, so the caller did not know of them. Without any kept point the group is none of this node's any more: what
-// is queued is dropped, and the newest point goes too.
-func (s *Set) Reconcile(id ident.GroupID, kept []Entry) {
-	g, err := s.groups.get(id)
-	if err != nil {
-		s.stores.opt.Logger.Error("replica: reconcile", "group", id, "err", err)
-		return
+// goneLocked reports whether the point is not kept, by the last Reconcile.
+func (g *group) goneLocked(number uint64) bool {
+	return g.kept != nil && !g.kept[number] && number <= g.told
+}
+
+// needed reports whether the point must stay, and why for the time being only: it is the newest, or a disk needs it.
+func (g *group) needed(number uint64) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.left && (g.newest == nil || number >= g.newest.Number) {
+		return true
 	}
+	for _, pins := range g.pins {
+		if slices.Contains(pins, number) {
+			return true
+		}
+	}
+	return false
+}
+
+// reconcile replaces the set of retained points with kept, which is in ascending order, and queues those that are not ingested yet.
+// An empty list means that the node no longer stores the group.
+func (g *group) reconcile(kept []Entry) {
 	numbers := make(map[uint64]bool, len(kept))
 	for _, e := range kept {
 		numbers[e.Number] = true
@@ -38,22 +50,8 @@ func (s *Set) Reconcile(id ident.GroupID, kept []Entry) {
 	g.schedule()
 }
 
-// Groups returns the groups of which the set has something.
-func (s *Set) Groups() []ident.GroupID {
-	var out []ident.GroupID
-	for _, g := range s.groups.all() {
-		out = append(out, g.id)
-	}
-	return out
-}
-
-// Forget tells that single points, by number, are not kept any more. It is Reconcile for those who know what changed.
-func (s *Set) Forget(id ident.GroupID, numbers ...uint64) {
-	g, err := s.groups.get(id)
-	if err != nil {
-		s.stores.opt.Logger.Error("replica: forget", "group", id, "err", err)
-		return
-	}
+// forget removes points from the set of retained points.
+func (g *group) forget(numbers []uint64) {
 	g.mu.Lock()
 	g.unkept = append(g.unkept, numbers...)
 	for _, n := range numbers {
@@ -63,22 +61,82 @@ func (s *Set) Forget(id ident.GroupID, numbers ...uint64) {
 	g.schedule()
 }
 
-// goneLocked reports whether the point is not kept, by the last Reconcile.
-func (g *group) goneLocked(number uint64) bool {
-	return g.kept != nil && !g.kept[number] && number <= g.told
-}
-
-// needed reports whether the point must stay, and why for the time being only: it is the newest, or a disk needs it.
-func (g *group) needed(number uint64) bool {
+// takeUnkept hands over the points that wait to be forgotten. recheck asks the caller to search the index for more, and left reports
+// that the node no longer stores the group.
+func (g *group) takeUnkept() (numbers []uint64, recheck, left bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.left && (g.newest == nil || number >= g.newest.Number) {
-		return true
+	numbers, recheck = g.unkept, g.recheck && g.kept != nil
+	g.unkept, g.recheck = nil, g.recheck && !recheck
+	return numbers, recheck, g.left
+}
+
+// returnUnkept puts points that could not be forgotten yet back at the front of the list.
+func (g *group) returnUnkept(numbers []uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.unkept = slices.Concat(numbers, g.unkept)
+}
+
+// shouldForget reports whether a point in the index is to be forgotten. forgetting means that its removal has already begun. Such a
+// point above the newest one is excluded, because the index removes it before the next point is written.
+func (g *group) shouldForget(number uint64, forgetting bool) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.goneLocked(number) || forgetting && g.newest != nil && number <= g.newest.Number
+}
+
+// beginForget must be called before a point is removed from the index. It stops serving the point as the newest one, and reports
+// whether the group has no later point.
+func (g *group) beginForget(number uint64) (last bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	last = g.newest == nil || g.newest.Number <= number
+	if g.newest != nil && g.newest.Number == number {
+		g.newest = nil
 	}
-	for _, pins := range g.pins {
-		if slices.Contains(pins, number) {
-			return true
-		}
+	return last
+}
+
+// countForget must be called after a point is hidden in the index and before its entries are removed.
+func (g *group) countForget() { g.forgets.Add(1) }
+
+// forgetCount returns the number of points hidden so far. A reader that sees it change must check that its point still exists.
+func (g *group) forgetCount() uint64 { return g.forgets.Load() }
+
+// pin keeps the points that a disk needs.
+func (g *group) pin(id ident.UUID, needs []uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.pins[id] = needs
+}
+
+func (g *group) unpin(id ident.UUID) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.pins, id)
+}
+
+// pinNewestComplete pins the newest point, and the points in needs, for owner and returns the newest point. If that point does not
+// contain the whole volume, it returns nil and leaves the pins unchanged.
+func (g *group) pinNewestComplete(owner ident.UUID, v ident.VolumeID, needs []uint64) *stored {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.newest == nil || !g.newest.complete(v) {
+		return nil
 	}
-	return false
+	g.pins[owner] = append(needs, g.newest.Number)
+	return g.newest
+}
+
+// pinNewestIfChanged pins the newest point for owner and returns its number. It does nothing if there is no point, if the node no
+// longer stores the group, or if the newest point is still the one numbered known and force is false.
+func (g *group) pinNewestIfChanged(owner ident.UUID, known uint64, force bool) (number uint64, ok bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.newest == nil || g.left || !force && g.newest.Number == known {
+		return 0, false
+	}
+	g.pins[owner] = []uint64{g.newest.Number}
+	return g.newest.Number, true
 }

@@ -3,8 +3,6 @@ package replica
 import (
 	"maps"
 	"slices"
-
-	"github.com/weirstor/weir/intercept/ident"
 )
 
 // Lack is what a node lacks of a group, beside the points that it is taking in as usual.
@@ -22,12 +20,25 @@ type Lack struct {
 // their numbers, so a gap stays as long as its points do.
 type Gap struct{ First, Last uint64 }
 
-// Lack returns what the node lacks of a group.
-func (s *Set) Lack(id ident.GroupID) Lack {
-	g, err := s.groups.get(id)
-	if err != nil {
-		return Lack{}
+// findGaps compares what is kept with the numbers of the points that the node has, ascending. The group's work is locked.
+func (g *group) findGaps(have []uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.gaps = nil
+	before := -1 // of have, the index of the point after the last gap
+	for _, n := range slices.Sorted(maps.Keys(g.kept)) {
+		switch i, found := slices.BinarySearch(have, n); {
+		case found || g.newest == nil || n >= g.newest.Number:
+		case i == before:
+			g.gaps[len(g.gaps)-1].Last = n
+		default:
+			g.gaps, before = append(g.gaps, Gap{n, n}), i
+		}
 	}
+}
+
+// lack returns what the node is missing of the group.
+func (g *group) lack() Lack {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	l := Lack{Gaps: slices.Clone(g.gaps)}
@@ -46,21 +57,4 @@ func (s *Set) Lack(id ident.GroupID) Lack {
 		l.Behind = len(g.wantedLocked())
 	}
 	return l
-}
-
-// findGaps compares what is kept with the numbers of the points that the node has, ascending. The group's work is locked.
-func (g *group) findGaps(have []uint64) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.gaps = nil
-	before := -1 // of have, the index of the point after the last gap
-	for _, n := range slices.Sorted(maps.Keys(g.kept)) {
-		switch i, found := slices.BinarySearch(have, n); {
-		case found || g.newest == nil || n >= g.newest.Number:
-		case i == before:
-			g.gaps[len(g.gaps)-1].Last = n
-		default:
-			g.gaps, before = append(g.gaps, Gap{n, n}), i
-		}
-	}
 }

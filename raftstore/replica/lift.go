@@ -190,11 +190,16 @@ type made struct {
 
 // gather builds an object of what is needed of frames, as many as fit, and returns how many they were; nil if nothing of
 // them is. The first that is damaged goes to bad.
-func (l *lifter) gather(g *group, frames []frameAt, bad *error) (*made, int, error) {
-	if !storepack.IsShared(frames[0].ref.Pack) { // else nothing moves them but this, and the bucket must not delay new points
-		g.work.Lock()
-		defer g.work.Unlock()
+func (l *lifter) gather(g *group, frames []frameAt, bad *error) (o *made, n int, err error) {
+	if storepack.IsShared(frames[0].ref.Pack) {
+		// Only this goroutine moves blocks out of objects, and reading from the bucket must not delay new points.
+		return l.build(g, frames, bad)
 	}
+	g.exclusive(func() { o, n, err = l.build(g, frames, bad) })
+	return o, n, err
+}
+
+func (l *lifter) build(g *group, frames []frameAt, bad *error) (*made, int, error) {
 	volumes, numbers, err := l.h.s.volumesOf(g.id)
 	if err != nil {
 		return nil, 0, err
@@ -344,18 +349,14 @@ func (l *lifter) store(ctx context.Context, id ident.GroupID, o *made) (err erro
 	if o.ID, err = h.via.Put(ctx, o.content); err != nil {
 		return err
 	}
-	h.mu.Lock()
-	h.catalogues[o.ID] = o.catalogue
-	h.mu.Unlock()
+	h.cacheCatalogue(o.ID, o.catalogue)
 	for i := range o.catalogue.Frames {
 		f := &o.catalogue.Frames[i]
 		h.via.Keep(o.ID, f.At, o.content[f.At:f.At+f.Len])
 	}
 	no, err := h.via.Add(ctx, id, o.Object)
 	if err != nil {
-		h.mu.Lock()
-		delete(h.catalogues, o.ID)
-		h.mu.Unlock()
+		h.dropCatalogue(o.ID)
 		return err
 	}
 	return h.wait(ctx, no)
@@ -365,17 +366,7 @@ func (l *lifter) store(ctx context.Context, id ident.GroupID, o *made) (err erro
 func (l *lifter) refresh(ctx context.Context) error {
 	h := l.h
 	var bad error
-	usage := h.s.index.Packs.All()
-	h.mu.Lock()
-	var victims []BucketObject
-	for no, o := range h.objects {
-		u := usage[no]
-		if o.indexed && !o.Condemned && u.Live > 0 && u.Live*compactDivisor <= u.Total && l.tried[no] != u.Live {
-			victims = append(victims, o.BucketObject)
-		}
-	}
-	h.mu.Unlock()
-	for _, o := range victims {
+	for _, o := range h.mostlyDead(l.tried) {
 		if h.via.Rank(o.Group) != 0 {
 			continue
 		}

@@ -77,9 +77,9 @@ func (k *scrub) mendSlot(g *group, numbers []uint32, off int64, content []byte) 
 		return err
 	})
 	if err == nil && len(fixes) > 0 {
-		g.work.Lock()
-		err = k.with(func(m *index.Mover) error { return k.storeFixes(m, g.id, numbers, slot, fixes) })
-		g.work.Unlock()
+		g.exclusive(func() {
+			err = k.with(func(m *index.Mover) error { return k.storeFixes(m, g.id, numbers, slot, fixes) })
+		})
 	}
 	if err == nil {
 		err = k.with(func(m *index.Mover) error {

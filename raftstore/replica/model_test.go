@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -223,10 +224,11 @@ func stateOf(v ident.VolumeID, content []byte) leaf.State {
 
 // node is a Set on a file system in memory.
 type node struct {
-	tb  testing.TB
-	fs  vfs.FS
-	dir string
-	opt Options
+	tb    testing.TB
+	fs    vfs.FS
+	dir   string
+	opt   Options
+	specs []DiskSpec // from the last SetDisks
 	*Set
 }
 
@@ -266,6 +268,7 @@ func (n *node) open() {
 // openWithoutDisks leaves the node without a word on which disks there are, as it is when it has just started.
 func (n *node) openWithoutDisks() {
 	n.tb.Helper()
+	n.specs = nil
 	var err error
 	if n.opt.Packs, err = packs.Open(n.fs.PathJoin(n.dir, "packs"), packs.Options{FS: n.fs, Keys: n.opt.Keys}); err != nil {
 		n.tb.Fatal(err)
@@ -273,6 +276,11 @@ func (n *node) openWithoutDisks() {
 	if n.Set, err = Open(n.opt); err != nil {
 		n.tb.Fatal(err)
 	}
+}
+
+func (n *node) SetDisks(specs []DiskSpec) {
+	n.specs = slices.Clone(specs)
+	n.Set.SetDisks(specs)
 }
 
 func (n *node) close() {
@@ -290,11 +298,9 @@ func (n *node) wait(p *sourcePoint, disks bool) {
 	defer cancel()
 	var ids []ident.UUID
 	if disks {
-		n.Set.disks.mu.Lock()
-		for _, spec := range n.Set.disks.specs {
+		for _, spec := range n.specs {
 			ids = append(ids, spec.ID)
 		}
-		n.Set.disks.mu.Unlock()
 	}
 	if err := n.WaitApplied(ctx, p.point, ids...); err != nil {
 		n.tb.Fatalf("point %d: %v", p.entry.Number, err)

@@ -99,9 +99,7 @@ func TestLastPointGoesWithItsDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g.mu.Lock()
-	news := g.news
-	g.mu.Unlock()
+	news, _ := g.watch()
 	n.SetDisks(nil)
 	<-news
 	n.Reconcile(src.group, nil)

@@ -29,10 +29,8 @@ func (t *groups) point(p ident.Point) (*Point, error) {
 	if err != nil {
 		return nil, err
 	}
-	forgets := g.forgets.Load()
-	g.mu.Lock()
-	newest := g.newest
-	g.mu.Unlock()
+	forgets := g.forgetCount()
+	newest := g.latest()
 	if newest == nil || newest.Point.Point != p {
 		rec, err := t.s.index.Points.Lookup(p)
 		if err != nil {
@@ -51,7 +49,7 @@ func (t *groups) point(p ident.Point) (*Point, error) {
 // hidden first, then counted in g.forgets, then its entries are removed; so whoever has read a removed entry finds the
 // count changed and the point hidden.
 func (p *Point) check() error {
-	now := p.g.forgets.Load()
+	now := p.g.forgetCount()
 	if now == p.forgets.Load() {
 		return nil
 	}

@@ -33,11 +33,8 @@ func (n *node) awaitIdle() {
 	for !n.Set.disks.knownOf(nil) {
 		runtime.Gosched()
 	}
-	q := n.Set.sched
 	for idle := false; !idle; time.Sleep(100 * time.Microsecond) {
-		q.mu.Lock()
-		idle = len(q.queued)+len(q.busy) == 0
-		q.mu.Unlock()
+		idle = n.sched.idle()
 	}
 }
 

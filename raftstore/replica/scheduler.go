@@ -85,3 +85,10 @@ func (q *scheduler) close() {
 		q.wake[l].Broadcast()
 	}
 }
+
+// idle reports whether no group is queued or being worked on. Tests wait for this state.
+func (q *scheduler) idle() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.queued)+len(q.busy) == 0
+}

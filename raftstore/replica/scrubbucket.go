@@ -3,8 +3,6 @@ package replica
 import (
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/bucket"
@@ -19,10 +17,7 @@ func (k *scrub) readObjects() error {
 	if h == nil {
 		return nil
 	}
-	h.mu.Lock()
-	all := slices.Sorted(maps.Keys(h.objects))
-	h.mu.Unlock()
-	for _, no := range all {
+	for _, no := range h.numbers() {
 		if k.local {
 			k.bad[no] = false
 			continue

@@ -20,6 +20,7 @@ type Set struct {
 	deleter   *deleter
 	compactor *compactor
 	counter   *counter
+	books     *books
 	bucket    *bucketView // nil: store packs stay on this node
 
 	cancel context.CancelFunc
@@ -52,7 +53,7 @@ func Open(opt Options) (*Set, error) {
 
 // newSet makes the parts, each after those that it calls.
 func newSet(opt Options) *Set {
-	s := &Set{stores: &stores{opt: opt}, sched: newScheduler()}
+	s := &Set{stores: &stores{opt: opt}, sched: newScheduler(), books: &books{byGroup: map[*group]*bucketBook{}}}
 	s.stores.ctx, s.cancel = context.WithCancel(context.Background())
 	if opt.Bucket != nil {
 		s.bucket = newBucketView(s.stores, opt.Bucket)
@@ -104,7 +105,7 @@ func (s *Set) start() {
 		})
 	}
 	w := &workers{s: s.stores, sched: s.sched, turns: make(chan struct{}, opt.smallPoints), ingested: s.disks.wake,
-		ingester: &ingester{s: s.stores, bucket: s.bucket, crew: c}, compactor: s.compactor,
+		ingester: &ingester{s: s.stores, bucket: s.bucket, crew: c, books: s.books}, compactor: s.compactor,
 		forgetter: &forgetter{s: s.stores, disksKnown: s.disks.knownOf, compactor: s.compactor, deleter: s.deleter}}
 	for range opt.smallPoints * waitersPerWorker {
 		s.wg.Go(func() { w.work(small) })
@@ -141,7 +142,7 @@ func (s *Set) Close() error {
 	}
 	s.wg.Wait()
 	for _, g := range groups {
-		g.closeBook()
+		s.books.close(g)
 	}
 	return errors.Join(s.disks.close(), s.stores.close())
 }
@@ -149,10 +150,7 @@ func (s *Set) Close() error {
 // Empty reports whether no point was ever taken in here, or none is left.
 func (s *Set) Empty() bool {
 	for _, g := range s.groups.all() {
-		g.mu.Lock()
-		has := g.newest != nil
-		g.mu.Unlock()
-		if has {
+		if g.latest() != nil {
 			return false
 		}
 	}
@@ -176,12 +174,11 @@ func (s *Set) Verified(id ident.GroupID) ident.Point {
 	if err != nil {
 		return ident.Point{}
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.newest == nil {
+	newest := g.latest()
+	if newest == nil {
 		return ident.Point{}
 	}
-	return g.newest.Point.Point
+	return newest.Point.Point
 }
 
 // Err returns what keeps the group from taking in its next point; nil if nothing does.
@@ -190,9 +187,8 @@ func (s *Set) Err(id ident.GroupID) error {
 	if err != nil {
 		return err
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.err
+	_, err = g.watch()
+	return err
 }
 
 // Retry has a group that Err speaks of try again at once rather than at its next turn.
@@ -221,4 +217,46 @@ func (s *Set) Usage() Usage {
 	sum := s.stores.index.Packs.Sum()
 	u.BlocksLive, u.BlocksTotal = sum.Live, sum.Total
 	return u
+}
+
+// Reconcile tells which points of the group are kept, by number ascending: at start, after SetDisks, and whenever points
+// were deleted. Newer entries that are not taken in yet are taken in; points that are not kept are forgotten by a worker,
+// except the newest one, those that a disk of this node needs, and those above the last kept one: the newest point of a group is
+// never deleted, so the caller did not know of them. Without any kept point the group is none of this node's any more: what
+// is queued is dropped, and the newest point goes too.
+func (s *Set) Reconcile(id ident.GroupID, kept []Entry) {
+	g, err := s.groups.get(id)
+	if err != nil {
+		s.stores.opt.Logger.Error("replica: reconcile", "group", id, "err", err)
+		return
+	}
+	g.reconcile(kept)
+}
+
+// Groups returns the groups of which the set has something.
+func (s *Set) Groups() []ident.GroupID {
+	var out []ident.GroupID
+	for _, g := range s.groups.all() {
+		out = append(out, g.id)
+	}
+	return out
+}
+
+// Forget tells that single points, by number, are not kept any more. It is Reconcile for those who know what changed.
+func (s *Set) Forget(id ident.GroupID, numbers ...uint64) {
+	g, err := s.groups.get(id)
+	if err != nil {
+		s.stores.opt.Logger.Error("replica: forget", "group", id, "err", err)
+		return
+	}
+	g.forget(numbers)
+}
+
+// Lack returns what the node lacks of a group.
+func (s *Set) Lack(id ident.GroupID) Lack {
+	g, err := s.groups.get(id)
+	if err != nil {
+		return Lack{}
+	}
+	return g.lack()
 }

@@ -18,9 +18,7 @@ func (s *Set) WaitApplied(ctx context.Context, p ident.Point, disks ...ident.UUI
 		return err
 	}
 	for {
-		g.mu.Lock()
-		news, latched := g.news, g.err
-		g.mu.Unlock()
+		news, latched := g.watch()
 		done, err := s.applied(g, p, disks)
 		if done || err != nil {
 			return err
@@ -51,9 +49,7 @@ func (t *disks) hurry(ctx context.Context, disks []ident.UUID, news <-chan struc
 }
 
 func (s *Set) applied(g *group, p ident.Point, disks []ident.UUID) (bool, error) {
-	g.mu.Lock()
-	newest := g.newest
-	g.mu.Unlock()
+	newest := g.latest()
 	number, err := s.stores.reached(newest, p)
 	if err != nil || number == 0 {
 		return false, err

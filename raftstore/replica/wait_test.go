@@ -19,9 +19,7 @@ func TestPointBeingTakenIn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		g.mu.Lock()
-		newest = append(newest, g.newest)
-		g.mu.Unlock()
+		newest = append(newest, g.latest())
 		points = append(points, p)
 	}
 	for _, c := range []struct {

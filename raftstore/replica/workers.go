@@ -23,7 +23,9 @@ func (w *workers) work(l lane) {
 	w.s.opt.lowerPriority()
 	for g := w.sched.next(l); g != nil; g = w.sched.next(l) {
 		t := w.takeTurn(l)
-		more, next := w.step(g, t)
+		var more bool
+		var next lane
+		g.exclusive(func() { more, next = w.step(g, t) })
 		t.leave()
 		w.sched.done(g, more, next)
 	}
@@ -32,32 +34,26 @@ func (w *workers) work(l lane) {
 // step does one piece of work, for which it has the turn t, and reports whether there is more, and in which lane. One worker at a time is
 // in it.
 func (w *workers) step(g *group, t *turn) (more bool, next lane) {
-	g.work.Lock()
-	defer g.work.Unlock()
 	if w.s.ctx.Err() != nil {
 		return false, small
 	}
 	if err := w.forgetter.step(g); err != nil {
 		w.s.opt.Logger.Error("replica: forget points", "group", g.id, "err", err)
 	}
-	g.mu.Lock()
-	if len(g.queue) == 0 || g.timer != nil {
-		idle := len(g.queue) == 0
-		g.mu.Unlock()
-		if idle {
-			g.closeBook()
+	e, base, state := g.next()
+	if state != queueReady {
+		if state == queueEmpty {
+			w.ingester.books.close(g)
 		}
 		return false, small
 	}
-	e, base := g.queue[0], g.newest
-	g.mu.Unlock()
 	p, err := w.ingester.ingest(w.s.ctx, g, t, e, base)
 	if errors.Is(err, errLarge) {
 		return true, large
 	}
 	if err == nil {
 		if more = g.ingested(e, p); !more {
-			g.closeBook()
+			w.ingester.books.close(g)
 		}
 		if p != nil {
 			w.s.noteIndexUsed()
@@ -68,7 +64,7 @@ func (w *workers) step(g *group, t *turn) (more bool, next lane) {
 		}
 		return more, small
 	}
-	g.leaveLostBook()
+	w.ingester.books.closeIfLost(g)
 	if w.s.ctx.Err() == nil {
 		g.failed(e, err)
 	}

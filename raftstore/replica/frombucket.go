@@ -1,0 +1,103 @@
+package replica
+
+import (
+	"context"
+	"sync"
+
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/index"
+)
+
+// books holds the open locator of each group that is being copied from a peer. The mutex guards only the map. A locator is used
+// with its group's work lock held, or after the workers have stopped.
+type books struct {
+	mu      sync.Mutex
+	byGroup map[*group]*bucketBook
+}
+
+func (b *books) get(g *group) *bucketBook {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.byGroup[g]
+}
+
+// put sets the group's locator, or removes it if l is nil.
+func (b *books) put(g *group, l *bucketBook) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if l == nil {
+		delete(b.byGroup, g)
+	} else {
+		b.byGroup[g] = l
+	}
+}
+
+// close closes the group's locator, if it has one.
+func (b *books) close(g *group) {
+	if l := b.get(g); l != nil {
+		l.close()
+		b.put(g, nil)
+	}
+}
+
+// closeIfLost closes the group's locator if it ran out of disk space.
+func (b *books) closeIfLost(g *group) {
+	if l := b.get(g); l != nil && l.lost() {
+		b.close(g)
+	}
+}
+
+// bookOf returns the group's book, which it makes for a group of which this node has nothing yet; nil: there is none, and content
+// is copied. The group's work is locked.
+func (in *ingester) bookOf(ctx context.Context, g *group, newest *stored) (*bucketBook, error) {
+	if book := in.books.get(g); book != nil || in.bucket == nil || newest != nil {
+		return book, nil
+	}
+	book, err := in.bucket.openBook(ctx, g.id)
+	if book != nil {
+		in.books.put(g, book)
+	}
+	return book, err
+}
+
+// refer takes the blocks of a run that the bucket has, so that they need not be read from the peer, and returns which it has.
+func (a *assembly) refer(v *newVolume, first uint64, theirs, mine []leaf.Leaf) ([]bool, error) {
+	found := make([]bool, len(theirs))
+	if a.book == nil {
+		return found, nil
+	}
+	for i := 0; i < len(theirs); {
+		slot := (first + uint64(i)) / index.SlotBlocks
+		n := min(len(theirs)-i, int((slot+1)*index.SlotBlocks-first-uint64(i)))
+		var want [index.SlotBlocks]leaf.Leaf
+		any := false
+		for k := i; k < i+n; k++ {
+			if theirs[k] != mine[k] {
+				want[(first+uint64(k))%index.SlotBlocks], any = theirs[k], any || theirs[k] != 0
+			}
+		}
+		if any {
+			have, err := a.book.find(v.id, slot, &want)
+			if err != nil {
+				return nil, err
+			}
+			for k := i; k < i+n; k++ {
+				if at := have[(first+uint64(k))%index.SlotBlocks]; !at.IsZero() {
+					found[k] = true
+					a.put(v, first+uint64(k), at)
+				}
+			}
+		}
+		i += n
+	}
+	return found, a.relieve()
+}
+
+// put makes a block of the assembly one that is in the bucket.
+func (a *assembly) put(v *newVolume, i uint64, at index.Block) {
+	if b := v.blocks[i]; b != nil {
+		a.release(b)
+	}
+	v.blocks[i] = &newBlock{class: at.Class, there: &at}
+	a.bytes += blockCost
+}
