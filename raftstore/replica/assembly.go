@@ -26,6 +26,8 @@ var blocks = sync.Pool{New: func() any { return new([leaf.BlockSize]byte) }}
 // goes on empty. Not safe for concurrent use.
 type assembly struct {
 	s      *stores
+	opt    *ingestOptions
+	haste  *haste
 	e      Entry
 	point  ident.Point
 	base   *stored // nil: the empty group
@@ -70,7 +72,8 @@ type newBlock struct {
 
 // newAssembly begins the intake of a point on top of base; newest is the group's newest point.
 func (in *ingester) newAssembly(l lane, e Entry, p ident.Point, base, newest *stored) (*assembly, error) {
-	a := &assembly{s: in.s, lane: l, e: e, point: p, base: base, volumes: map[ident.VolumeID]*newVolume{}}
+	a := &assembly{s: in.s, opt: in.opt, haste: in.haste, lane: l, e: e, point: p, base: base,
+		volumes: map[ident.VolumeID]*newVolume{}}
 	if l == large {
 		a.crew = in.crew
 	}
@@ -105,7 +108,7 @@ func (a *assembly) addVolumes(newest *stored) error {
 		if a.base != nil {
 			if old := a.base.Find(c.Volume); old != nil {
 				v.number, v.oldSize, v.state = old.Number, old.Size, a.base.state(c.Volume).State
-				v.old = &view{s: a.s, group: a.point.Group, volume: old.Number, number: a.base.Number, size: old.Size}
+				v.old = a.s.viewOf(old, a.base.Number)
 			}
 		}
 		if v.size < v.oldSize {
@@ -145,7 +148,7 @@ func (a *assembly) growTails() error {
 func (a *assembly) old(id ident.VolumeID) codec.View {
 	if a.base != nil {
 		if old := a.base.Find(id); old != nil { // a deleted volume may still be copied from
-			return &baseView{a: a, view: view{s: a.s, group: a.point.Group, volume: old.Number, number: a.base.Number, size: old.Size}}
+			return &baseView{a: a, view: a.s.viewOf(old, a.base.Number)}
 		}
 	}
 	return nil
@@ -198,7 +201,7 @@ func (a *assembly) emit(c codec.Chunk) error {
 
 // relieve writes the assembly out when it has enough.
 func (a *assembly) relieve() error {
-	if a.bytes < a.s.opt.assemblyBytes {
+	if a.bytes < a.opt.AssemblyBytes {
 		return nil
 	}
 	if err := a.write(); err != nil {

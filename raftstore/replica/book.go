@@ -11,9 +11,6 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// bookFolder has the book of a group while that is taken in from a peer.
-const bookFolder = "book."
-
 // bucketBook finds blocks of a group in the bucket for points that are copied from a peer. It is used by the group's worker, from the
 // first such point until nothing waits to be taken in.
 type bucketBook struct {
@@ -95,17 +92,6 @@ func (b *bucketBook) release() {
 		}
 	}
 	clear(b.pinned)
-}
-
-// removeBooks removes what a process that was killed has left.
-func (s *stores) removeBooks() error {
-	names, err := s.opt.FS.List(s.opt.Dir)
-	for _, name := range names {
-		if len(name) > len(bookFolder) && name[:len(bookFolder)] == bookFolder {
-			err = errors.Join(err, s.opt.FS.RemoveAll(s.path(name)))
-		}
-	}
-	return err
 }
 
 // lost reports whether the database was given up because the disk was full.

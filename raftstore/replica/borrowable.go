@@ -19,7 +19,7 @@ type borrowable struct {
 	taken map[[3]uint64]bool // slots that are in it: volume, number, slot
 }
 
-func (s *stores) newBorrowable(own ident.GroupID, heads []*stored) (*borrowable, error) {
+func newBorrowable(s *stores, own ident.GroupID, heads []*stored) (*borrowable, error) {
 	b := &borrowable{own: map[uint32]uint64{}, at: map[leaf.Leaf]pack.Location{}, leaf: map[pack.Location]leaf.Leaf{}, taken: map[[3]uint64]bool{}}
 	for _, h := range heads {
 		if h.Group == own {
@@ -90,7 +90,7 @@ func (l *Lender) Read(groups []ident.GroupID, from pack.Location, p []byte) erro
 			if v.Number != from.Volume || from.Number > h.Number {
 				continue
 			}
-			w := &view{s: l.s, group: h.Group, volume: v.Number, number: from.Number, size: v.Size}
+			w := l.s.viewOf(&v, from.Number)
 			return w.ReadAt(p, int64(from.Block)*leaf.BlockSize)
 		}
 	}

@@ -16,7 +16,7 @@ func (a *assembly) branch(newest *stored) error {
 		switch {
 		case v.old == nil:
 			continue
-		case v.old.volume == v.number:
+		case v.old.Volume() == v.number:
 			err = a.revert(v, newest.Number)
 		default:
 			err = a.adopt(v)
@@ -56,8 +56,8 @@ func (a *assembly) revert(v *newVolume, newest uint64) error {
 // adopt writes the slots of a volume that the newest point lacks under its new number.
 func (a *assembly) adopt(v *newVolume) error {
 	var none, s index.Slot
-	slot, ok, err := a.reader.Next(v.old.volume, 0, a.base.Number, &s)
-	for ; ok && err == nil; slot, ok, err = a.reader.Next(v.old.volume, slot+1, a.base.Number, &s) {
+	slot, ok, err := a.reader.Next(v.old.Volume(), 0, a.base.Number, &s)
+	for ; ok && err == nil; slot, ok, err = a.reader.Next(v.old.Volume(), slot+1, a.base.Number, &s) {
 		if s == none {
 			continue
 		}

@@ -58,8 +58,9 @@ type BucketObject struct {
 // bucketView is what a Set knows of the objects in the bucket, and reads them for the store. The Set owns it; lifter, indexer and
 // historian work by it. It calls the bucket and the stores, and guards the table of objects and the data keys.
 type bucketView struct {
-	s   *stores
-	via Bucket
+	s         *stores
+	via       Bucket
+	liftAfter time.Duration // see replica.Options.LiftAfter
 
 	atOpen map[uint32]storepack.Nonce // objects that were indexed when the set was opened
 
@@ -92,8 +93,10 @@ type object struct {
 
 var _ storepack.Remote = (*bucketView)(nil)
 
-func newBucketView(s *stores, via Bucket) *bucketView {
-	return &bucketView{s: s, via: via, wake: make(chan struct{}, 1), objects: map[uint32]*object{}, unindexed: map[uint32]bool{},
+// newBucketView returns an empty table of the objects in the bucket via.
+func newBucketView(s *stores, via Bucket, uploadAfter time.Duration) *bucketView {
+	return &bucketView{s: s, via: via, liftAfter: uploadAfter, wake: make(chan struct{}, 1),
+		objects: map[uint32]*object{}, unindexed: map[uint32]bool{},
 		catalogues: map[pack.ID]*storepack.Catalogue{}, news: make(chan struct{}), err: map[string]error{}, published: map[keys.ID]bool{},
 		pasts: map[ident.GroupID]*roaring64.Bitmap{}, told: map[ident.GroupID]uint64{}}
 }
@@ -165,13 +168,6 @@ func named(o BucketObject, err error) error {
 	return fmt.Errorf("%w: object %d (%s): %w", kind, o.Pack&^storepack.Shared, o.ID, err)
 }
 
-// SetObjects tells which objects there are, all of them.
-func (s *Set) SetObjects(all []BucketObject) {
-	if s.bucket != nil {
-		s.bucket.set(all)
-	}
-}
-
 func (h *bucketView) set(all []BucketObject) {
 	there := make(map[uint32]bool, len(all))
 	for _, o := range all {
@@ -186,13 +182,6 @@ func (h *bucketView) set(all []BucketObject) {
 	}
 	h.mu.Unlock()
 	h.change(all, gone)
-}
-
-// ChangeObjects tells of objects that are new or condemned or spared, and of such as are deleted.
-func (s *Set) ChangeObjects(changed []BucketObject, gone []uint32) {
-	if s.bucket != nil {
-		s.bucket.change(changed, gone)
-	}
 }
 
 func (h *bucketView) change(changed []BucketObject, gone []uint32) {
@@ -252,15 +241,6 @@ type Objects struct {
 	Confirmed []uint32 // condemned: nothing refers to them, on stable storage, and nothing will while they are
 	Needed    []uint32 // condemned, and yet something does
 	Past      int      // referred to by nothing but the past of their group, until there is a newer one
-}
-
-// ObjectUse looks at the objects of the groups for which follows is true, at most limit of each kind. While the disk of the
-// index is full it confirms only what it has confirmed before.
-func (s *Set) ObjectUse(follows func(ident.GroupID) bool, limit int) (Objects, error) {
-	if s.bucket == nil {
-		return Objects{}, nil
-	}
-	return s.bucket.confirmedUse(follows, limit)
 }
 
 func (h *bucketView) confirmedUse(follows func(ident.GroupID) bool, limit int) (Objects, error) {
@@ -358,20 +338,6 @@ func (h *bucketView) fail(what string, err error) {
 		h.s.opt.Logger.Error("replica: "+what, "err", err)
 	}
 	h.err[what] = err
-}
-
-// BucketErr returns what keeps this node from using the bucket; nil if nothing does.
-func (s *Set) BucketErr() error {
-	if s.bucket == nil {
-		return nil
-	}
-	return s.bucket.failures()
-}
-
-// LocalBytes is the size of the store packs on this node that wait for the bucket, bytes.
-func (s *Set) LocalBytes() int64 {
-	_, n := s.stores.store.Usage()
-	return n - s.deleter.lingeringBytes()
 }
 
 // catalogue returns what is in an object.
@@ -492,4 +458,20 @@ func (h *bucketView) mostlyDead(tried map[uint32]int64) []BucketObject {
 		}
 	}
 	return victims
+}
+
+// rank returns Bucket.Rank for the group.
+func (h *bucketView) rank(id ident.GroupID) int { return h.via.Rank(id) }
+
+// verify downloads an object and checks it against its name.
+func (h *bucketView) verify(ctx context.Context, o BucketObject) error {
+	return h.via.Check(ctx, o.ID, o.Size)
+}
+
+// packDeleter deletes the local store packs whose blocks have moved to the bucket.
+type packDeleter interface {
+	// deleteDead deletes the packs that have no live block.
+	deleteDead() error
+	// endLingering deletes the dead packs that were kept only for points which are in a manifest as of the given time.
+	endLingering(time.Time)
 }

@@ -24,7 +24,7 @@ func (in *ingester) catchUp(ctx context.Context, g *group, t *turn, newest *stor
 	in.s.opt.Logger.Info("replica: copying a point from a peer", "point", e.Commit.Point(), "because", reason)
 	p, err := in.copyPoint(ctx, g, t, e, newest, errors.Is(reason, errGone))
 	if err == nil && i > 0 {
-		in.s.opt.Logger.Error("replica: kept points are stored by no replica", "group", g.id, "points", i, "from", wanted[0].Number)
+		in.s.opt.Logger.Error("replica: kept points are stored by no replica", "group", g.groupID(), "points", i, "from", wanted[0].Number)
 	}
 	return p, err
 }
@@ -36,7 +36,7 @@ func (in *ingester) firstStored(ctx context.Context, entries []Entry) (int, erro
 		e, err := e.withCommit()
 		if err == nil && len(e.Commit.Volumes) > 0 {
 			v := &e.Commit.Volumes[0]
-			_, err = in.s.opt.Peer.Extents(ctx, e.Commit.Point(), v.Volume, 0, min(v.Size, 1))
+			_, err = in.opt.Peer.Extents(ctx, e.Commit.Point(), v.Volume, 0, min(v.Size, 1))
 		}
 		if !errors.Is(err, ErrNowhere) {
 			return i, err

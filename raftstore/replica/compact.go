@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/bits"
 	"slices"
 	"time"
 
@@ -14,23 +13,23 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// A store pack with at most one block in compactDivisor live is rewritten: what it still has goes to a new pack, and
-// the file goes. So a block is written at most once more for each time that as many blocks beside it have died.
-const compactDivisor = 2
-
 // compactor rewrites store packs that are mostly dead. It works on one group at a time, under the group's lock, so that
 // a point being taken in or forgotten never sees a block that moves; readers look up again what has moved. The Set owns it and its
 // goroutine, which alone has its state.
 type compactor struct {
 	s       *stores
+	opt     gcOptions
+	haste   *haste
 	groups  *groups
 	deleter *deleter
 	wake    chan struct{}    // buffers one: something died
 	left    map[uint32]int64 // live blocks of packs that could not be emptied, when that was tried
 }
 
-func newCompactor(s *stores, groups *groups, deleter *deleter) *compactor {
-	return &compactor{s: s, groups: groups, deleter: deleter, wake: make(chan struct{}, 1), left: map[uint32]int64{}}
+// newCompactor returns a Compactor that uses the options of deleter.
+func newCompactor(s *stores, groups *groups, deleter *deleter, policy *haste) *compactor {
+	return &compactor{s: s, opt: deleter.opt, haste: policy, groups: groups, deleter: deleter,
+		wake: make(chan struct{}, 1), left: map[uint32]int64{}}
 }
 
 // signal has the compactor look for packs soon. It never blocks.
@@ -43,7 +42,7 @@ func (c *compactor) signal() {
 
 // run works until the set is closed.
 func (c *compactor) run() {
-	c.s.opt.lowerPriority()
+	c.s.lowerPriority()
 	var again <-chan time.Time
 	for {
 		select {
@@ -87,7 +86,7 @@ func (c *compactor) emptyAll(ctx context.Context, victims []uint32, goOn func() 
 			c.left[no] = live
 		}
 		errs = append(errs, c.deleter.deleteDead())
-		if !pause(ctx, sizes[no], c.s.opt.CompactBytesPerSec) || !goOn() {
+		if !pause(ctx, sizes[no], c.opt.CompactBytesPerSec) || !goOn() {
 			break
 		}
 	}
@@ -146,7 +145,7 @@ func (c *compactor) empty(ctx context.Context, o *owners, no uint32) error {
 }
 
 func (c *compactor) emptyGroup(g *group, numbers map[uint32][]uint32, frames []frameAt) error {
-	encrypter, err := c.s.opt.Keys.Encrypter(c.s.ctx, g.id)
+	encrypter, err := c.s.opt.Keys.Encrypter(c.s.ctx, g.groupID())
 	if err != nil {
 		return err
 	}
@@ -154,7 +153,7 @@ func (c *compactor) emptyGroup(g *group, numbers map[uint32][]uint32, frames []f
 	if err != nil {
 		return err
 	}
-	e := &emptying{s: c.s, group: g.id, m: m, numbers: numbers}
+	e := &emptying{s: c.s, group: g.groupID(), m: m, numbers: numbers}
 	e.builder.Encrypter, e.builder.Frees, e.builder.Bulk = encrypter, true, true
 	for i := range frames {
 		if err = e.frame(&frames[i]); err != nil {
@@ -191,12 +190,6 @@ type slotMove struct {
 	position storepack.Position
 }
 
-// needed is what of a slot in a frame some point still needs.
-type needed struct {
-	data uint16 // blocks whose content is in the frame
-	zero uint16 // blocks that the frame says became zero
-}
-
 // frame adds what is live of a frame to the builder.
 func (e *emptying) frame(f *frameAt) error {
 	need := make([]needed, len(f.head.Slots))
@@ -204,7 +197,7 @@ func (e *emptying) frame(f *frameAt) error {
 	first := uint8(0)
 	for i, c := range f.head.Slots {
 		var err error
-		if need[i], err = e.needed(f, c, first); err != nil {
+		if need[i], err = liveBlocks(e.m, e.numbers, f, c, first); err != nil {
 			return err
 		}
 		live = live || need[i].data != 0
@@ -230,43 +223,6 @@ func (e *emptying) frame(f *frameAt) error {
 		return e.flush()
 	}
 	return nil
-}
-
-// needed looks through the histories of the slot under all numbers of its volume.
-func (e *emptying) needed(f *frameAt, c storepack.SlotChange, first uint8) (needed, error) {
-	var n needed
-	for _, volume := range e.numbers[f.head.Volume] {
-		entries, err := e.m.Entries(volume, c.Slot)
-		if err != nil {
-			return n, err
-		}
-		for k := range entries {
-			block := first
-			for m := c.Data; m != 0; m &= m - 1 {
-				i := bits.TrailingZeros16(m)
-				if at := entries[k].Slot[i].Loc; at.Ref == f.ref && at.Block == block {
-					n.data |= 1 << i
-				}
-				block++
-			}
-		}
-		if volume == f.head.Volume {
-			n.zero = c.Zero &^ shown(entries, f.head.Point)
-		}
-	}
-	return n, nil
-}
-
-// shown returns the blocks that are not zero at the oldest point from number on; all of them if there is none.
-func shown(entries []index.Entry, number uint64) uint16 {
-	mask := ^uint16(0)
-	for k := range entries {
-		if entries[k].Number < number {
-			break
-		}
-		mask = entries[k].Slot.Mask()
-	}
-	return mask
 }
 
 // add puts what is needed of a slot into the builder.

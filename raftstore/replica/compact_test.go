@@ -33,7 +33,7 @@ func (n *node) seal() {
 // compact does what the node's compactor may be doing at the same time, now.
 func (n *node) compact() {
 	n.tb.Helper()
-	if err := newCompactor(n.stores, n.groups, n.deleter).round(context.Background()); err != nil {
+	if err := newCompactor(n.stores, n.groups, n.deleter, n.haste).round(context.Background()); err != nil {
 		n.tb.Fatal(err)
 	}
 }
@@ -182,7 +182,7 @@ func TestCompactUnderReaders(t *testing.T) {
 	// Whatever is in a closed pack moves, mostly dead or not.
 	for range 8 {
 		for no := range n.stores.index.Packs.All() {
-			c := newCompactor(n.stores, n.groups, n.deleter)
+			c := newCompactor(n.stores, n.groups, n.deleter, n.haste)
 			if !n.stores.store.Closed(no) {
 				continue
 			}
@@ -262,7 +262,7 @@ func TestCompactDamaged(t *testing.T) {
 	if _, err := f.WriteAt([]byte("spoiled"), 100<<10); err != nil {
 		t.Fatal(err)
 	}
-	c := newCompactor(n.stores, n.groups, n.deleter)
+	c := newCompactor(n.stores, n.groups, n.deleter, n.haste)
 	o, err := n.stores.owners()
 	if err := errors.Join(err, c.empty(context.Background(), o, 1), n.deleter.deleteDead()); err != nil && !errors.Is(err, storepack.ErrDamaged) {
 		t.Fatal(err)

@@ -86,7 +86,7 @@ func (c *comparison) flush(ctx context.Context) error {
 
 func (c *comparison) compareRanges(ctx context.Context) error {
 	calls, err := c.ranges.ask(ctx, func(ctx context.Context, k *call) (err error) {
-		k.leaves, err = c.a.s.opt.Peer.Leaves(ctx, c.a.point, c.v.id, k.first, k.count)
+		k.leaves, err = c.a.opt.Peer.Leaves(ctx, c.a.point, c.v.id, k.first, k.count)
 		if err == nil && len(k.leaves) != k.count {
 			err = fmt.Errorf("%w: %d leaves, asked for %d", target.ErrOutOfRange, len(k.leaves), k.count)
 		}
@@ -164,7 +164,7 @@ func (c *comparison) readRuns(ctx context.Context) error {
 func (c *comparison) read(ctx context.Context, k *call) error {
 	off := int64(k.first) * leaf.BlockSize
 	n := min(int64(k.count)*leaf.BlockSize, c.v.size-off)
-	b, err := c.a.s.opt.Peer.ReadPoint(ctx, c.a.point, c.v.id, off, int(n))
+	b, err := c.a.opt.Peer.ReadPoint(ctx, c.a.point, c.v.id, off, int(n))
 	if err != nil {
 		return err
 	}

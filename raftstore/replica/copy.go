@@ -66,7 +66,7 @@ func shrunk(older *stored, c *chain.Commit) bool {
 func (a *assembly) copyVolume(ctx context.Context, v *newVolume, sound bool) (err error) {
 	c := &comparison{a: a, v: v}
 	off := int64(0)
-	if peer, ok := a.s.opt.Peer.(ChangeLister); ok && sound && v.old != nil {
+	if peer, ok := a.opt.Peer.(ChangeLister); ok && sound && v.old != nil {
 		off, err = c.changes(ctx, peer)
 	}
 	if err == nil {
@@ -114,7 +114,7 @@ func (c *comparison) changes(ctx context.Context, peer ChangeLister) (int64, err
 func (c *comparison) content(ctx context.Context, off int64) error {
 	for step := int64(copyRange); off < c.v.size; {
 		end := min(off+step, c.v.size)
-		extents, err := c.a.s.opt.Peer.Extents(ctx, c.a.point, c.v.id, off, end-off)
+		extents, err := c.a.opt.Peer.Extents(ctx, c.a.point, c.v.id, off, end-off)
 		if err != nil {
 			return err
 		}

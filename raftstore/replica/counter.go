@@ -60,7 +60,7 @@ func (c *counter) take() map[ident.GroupID]bool {
 
 // run works until the set is closed.
 func (c *counter) run() {
-	c.s.opt.lowerPriority()
+	c.s.lowerPriority()
 	for {
 		select {
 		case <-c.s.ctx.Done():

@@ -10,14 +10,25 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
+// gcOptions configure garbage collection. The fields have the meaning that they have in replica.Options.
+type gcOptions struct {
+	CompactBytesPerSec int64
+	RepackAfter        time.Duration
+	LingerBytes        int64
+}
+
 // deleter deletes the store packs that have no live block. The Set owns it; whoever has made blocks die or move calls it. It calls
 // nothing but the stores, and guards the packs that linger.
 type deleter struct {
-	s *stores
+	s   *stores
+	opt gcOptions
 
 	mu        sync.Mutex
 	lingering lingering
 }
+
+// newDeleter returns a Deleter for the packs of s.
+func newDeleter(s *stores, opt gcOptions) *deleter { return &deleter{s: s, opt: opt} }
 
 // deleteDead deletes store packs without a live block. What the packs were deleted for is made durable before. After an error the next
 // call tries those again that are left.
@@ -46,7 +57,7 @@ func (d *deleter) deleteIfDead(no uint32) error {
 	if d.s.index.Packs.Usage(no).Live > 0 { // what was appended to it last has come into the index since it was taken for dead
 		return nil
 	}
-	if d.s.opt.Bucket != nil {
+	if d.s.opt.HasBucket {
 		if d.s.store.Closed(no) && d.linger(no, d.s.store.Size(no)) {
 			return nil
 		}
@@ -79,7 +90,7 @@ const notesEvery = 6 * time.Hour
 
 // run looks at such packs, at the pace of compaction, until the set is closed: no count tells when their points are forgotten.
 func (d *deleter) run() {
-	d.s.opt.lowerPriority()
+	d.s.lowerPriority()
 	for wait := time.Minute; backoff.Sleep(d.s.ctx, wait) == nil; wait = notesEvery {
 		if err := d.deleteNotes(); err != nil && d.s.ctx.Err() == nil {
 			d.s.opt.Logger.Error("replica: delete store packs without content", "err", err)
@@ -93,7 +104,7 @@ func (d *deleter) deleteNotes() error {
 			continue
 		}
 		d.s.index.Packs.PutDead(no)
-		if err := d.deleteDead(); err != nil || !pause(d.s.ctx, bytes, d.s.opt.CompactBytesPerSec) {
+		if err := d.deleteDead(); err != nil || !pause(d.s.ctx, bytes, d.opt.CompactBytesPerSec) {
 			return err
 		}
 	}

@@ -16,31 +16,27 @@ import (
 // disks are the standby disks of a node. The Set owns them; they own a follower for each disk. They read points from the stores, have
 // groups keep the points that disks need, and guard which disks there are.
 type disks struct {
-	s          *stores
-	groups     *groups
-	precedence disk.Precedence
-	respecs    chan struct{} // buffers one: specs has changed
+	s           *stores
+	groups      *groups
+	openBacking disk.OpenBackingFunc
+	precedence  disk.Precedence
+	respecs     chan struct{} // buffers one: specs has changed
 
 	mu      sync.Mutex
 	byID    map[ident.UUID]*follower
-	parting map[*follower]bool        // that are being let go
-	torn    map[ident.UUID]DiskStatus // disks that were left between two points
-	specs   []DiskSpec                // by the last SetDisks
-	known   bool                      // the disks of a SetDisks were looked at: points that they need can be told from others
+	parting map[*follower]bool         // that are being let go
+	torn    map[ident.UUID]disk.Status // disks that were left between two points
+	specs   []disk.Spec                // by the last SetDisks
+	known   bool                       // the disks of a SetDisks were looked at: points that they need can be told from others
 }
 
-func newDisks(s *stores, groups *groups) *disks {
-	return &disks{s: s, groups: groups, respecs: make(chan struct{}, 1), byID: map[ident.UUID]*follower{},
-		parting: map[*follower]bool{}, torn: map[ident.UUID]DiskStatus{}}
+// newDisks returns a Manager without disks.
+func newDisks(s *stores, groups *groups, open disk.OpenBackingFunc) *disks {
+	return &disks{s: s, groups: groups, openBacking: open, respecs: make(chan struct{}, 1), byID: map[ident.UUID]*follower{},
+		parting: map[*follower]bool{}, torn: map[ident.UUID]disk.Status{}}
 }
 
-// SetDisks tells which disks this node keeps. New ones begin to follow, those that are not listed any more are let go
-// with what they show, and one whose description has changed is let go and begun again. It must be called once, even
-// without disks, before anything is forgotten, since a disk may need it. It never blocks: the change is made by a
-// goroutine of the set, in the order of the calls; a description that is not valid is logged and left out.
-func (s *Set) SetDisks(specs []DiskSpec) { s.disks.set(specs) }
-
-func (t *disks) set(specs []DiskSpec) {
+func (t *disks) set(specs []disk.Spec) {
 	t.mu.Lock()
 	t.specs = slices.Clone(specs)
 	t.mu.Unlock()
@@ -72,8 +68,8 @@ func (t *disks) run() {
 	}
 }
 
-func (t *disks) change(specs []DiskSpec) {
-	wanted := map[ident.UUID]DiskSpec{}
+func (t *disks) change(specs []disk.Spec) {
+	wanted := map[ident.UUID]disk.Spec{}
 	for _, spec := range specs {
 		if spec.Policy == "" {
 			spec.Policy = disk.Refuse
@@ -105,7 +101,7 @@ func (t *disks) knownOf(g *group) bool {
 }
 
 // letGo lets go of the disks that are not wanted as they are. It does not wait for any of them.
-func (t *disks) letGo(wanted map[ident.UUID]DiskSpec) {
+func (t *disks) letGo(wanted map[ident.UUID]disk.Spec) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, f := range t.byID {
@@ -125,12 +121,12 @@ func (t *disks) letGo(wanted map[ident.UUID]DiskSpec) {
 }
 
 // add begins to follow a disk, unless that is done already. It waits for no disk.
-func (t *disks) add(spec DiskSpec) error {
+func (t *disks) add(spec disk.Spec) error {
 	g, err := t.groups.get(spec.Group)
 	if err != nil {
 		return err
 	}
-	d, err := disk.New(spec, disk.Options{Dir: t.s.path("disks"), FS: t.s.opt.FS, OpenBacking: t.s.opt.OpenBacking,
+	d, err := disk.New(spec, disk.Options{Dir: t.s.path("disks"), FS: t.s.opt.FS, OpenBacking: t.openBacking,
 		Precedence: &t.precedence, Logger: t.s.opt.Logger})
 	if err != nil {
 		return err
@@ -159,18 +155,14 @@ func (t *disks) wake(id ident.GroupID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, f := range t.byID {
-		if f.g.id != id {
+		if f.g.groupID() != id {
 			continue
 		}
 		f.nudge()
 	}
 }
 
-// Disks returns the condition of every disk of this node, by ID, after a look at each. Those that are being let go are among them, and
-// those that were left between two points.
-func (s *Set) Disks() []DiskStatus { return s.disks.list() }
-
-func (t *disks) list() []DiskStatus {
+func (t *disks) list() []disk.Status {
 	t.mu.Lock()
 	all := slices.AppendSeq(slices.Collect(maps.Values(t.byID)), maps.Keys(t.parting))
 	list := slices.Collect(maps.Values(t.torn))
@@ -179,26 +171,8 @@ func (t *disks) list() []DiskStatus {
 	for _, f := range all {
 		list = append(list, f.d.Status())
 	}
-	slices.SortFunc(list, func(a, b DiskStatus) int { return slices.Compare(a.Spec.ID[:], b.Spec.ID[:]) })
+	slices.SortFunc(list, func(a, b disk.Status) int { return slices.Compare(a.Spec.ID[:], b.Spec.ID[:]) })
 	return list
-}
-
-// VerifyDisk compares every block of a disk with the point that it shows, and its state hash with the commit's.
-func (s *Set) VerifyDisk(ctx context.Context, id ident.UUID) (r Report, err error) {
-	err = s.disks.at(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
-		r, err = d.Verify(ctx, v)
-		return err
-	})
-	return r, err
-}
-
-// VerifyUnlessKnown is VerifyDisk, unless nobody else can have written to the disk since that was last done; known says so.
-func (s *Set) VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r Report, known bool, err error) {
-	err = s.disks.at(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
-		r, known, err = d.VerifyUnlessKnown(ctx, v)
-		return err
-	})
-	return r, known, err
 }
 
 // at calls do for a disk that follows. It ends early when the disk is let go.
@@ -213,16 +187,6 @@ func (t *disks) at(ctx context.Context, id ident.UUID, do func(context.Context, 
 	ctx, cancel := f.within(ctx)
 	defer cancel()
 	return do(ctx, f.d, &volume{f: f})
-}
-
-// RepairDisk writes the blocks of a disk that differ from the point that it shows, and has it follow on. It ends early when
-// the disk is let go.
-func (s *Set) RepairDisk(ctx context.Context, id ident.UUID) (r disk.Repair, err error) {
-	err = s.disks.at(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
-		r, err = d.Repair(ctx, v)
-		return err
-	})
-	return r, err
 }
 
 // reached reports whether each of the disks is there and shows the point with the number or a later one.
@@ -281,5 +245,24 @@ func (t *disks) look(all []*follower) {
 	select {
 	case <-looked:
 	case <-enough.C:
+	}
+}
+
+// hurry returns when there is news of a group. Until then its disks go before others.
+func (t *disks) hurry(ctx context.Context, disks []ident.UUID, news <-chan struct{}) error {
+	t.mu.Lock()
+	for _, id := range disks {
+		if f := t.byID[id]; f != nil {
+			defer f.d.Hurry()()
+		}
+	}
+	t.mu.Unlock()
+	select {
+	case <-news:
+		return nil
+	case <-t.s.ctx.Done():
+		return ErrClosed
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }

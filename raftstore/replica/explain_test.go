@@ -134,13 +134,9 @@ func TestExplainLimits(t *testing.T) {
 	if err != nil || len(x.Changes) != 2 || x.Omitted != 4 || x.End != 4<<20 || !x.Complete || !x.Since.IsZero() {
 		t.Errorf("explained %+v, %v; want 2 changes and 4 omitted", x, err)
 	}
-	w, err := q.view(v.id)
-	if err != nil {
-		t.Fatal(err)
-	}
-	e := explainer{to: w, limit: 9, slotsMax: 2, out: Explanation{End: 4 << 20}}
-	if err := e.run(t.Context(), 0, 4<<20); err != nil || len(e.out.Changes) != 2 || e.out.End != 2<<19 {
-		t.Errorf("explained %+v, %v; want to stop before the third change at %d", e.out, err, 2<<19)
+	x, err = diffViews(t.Context(), nil, n.viewAt(first, v.id), 0, 4<<20, 9, 2)
+	if err != nil || len(x.Changes) != 2 || x.End != 2<<19 {
+		t.Errorf("explained %+v, %v; want to stop before the third change at %d", x, err, 2<<19)
 	}
 	if q, err = n.Point(second.point); err != nil {
 		t.Fatal(err)

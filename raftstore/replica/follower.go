@@ -10,6 +10,9 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
+// followRetry sets the pauses between attempts to update a disk that fails.
+var followRetry = backoff.Policy{First: 100 * time.Millisecond, Max: 30 * time.Second}
+
 // follower runs one disk of this node: one goroutine that brings it on whenever its group has a newer point.
 type follower struct {
 	s      *stores
@@ -30,11 +33,11 @@ type follower struct {
 // run follows until it is cancelled.
 func (f *follower) run(ctx context.Context) {
 	defer close(f.done)
-	f.s.opt.lowerPriority()
+	f.s.lowerPriority()
 	if !f.begin(ctx) {
 		return
 	}
-	wait := retryMin
+	wait := followRetry.First
 	var again <-chan time.Time
 	for {
 		select {
@@ -59,11 +62,11 @@ func (f *follower) run(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case err == nil || errors.Is(err, disk.ErrConflict):
-			wait = retryMin
+			wait = followRetry.First
 		default:
 			f.s.opt.Logger.Error("replica: disk does not follow", "again_in", wait, "err", err)
 			again = time.After(wait)
-			wait = backoff.Policy{First: retryMin, Max: retryMax}.Next(wait)
+			wait = followRetry.Next(wait)
 		}
 	}
 }

@@ -11,6 +11,11 @@ type forgetter struct {
 	deleter    *deleter
 }
 
+// newForgetter returns a Forgetter. disksKnown reports whether the standby disks of a group have pinned the points that they need.
+func newForgetter(s *stores, c *compactor, d *deleter, disksKnown func(*group) bool) *forgetter {
+	return &forgetter{s: s, disksKnown: disksKnown, compactor: c, deleter: d}
+}
+
 // step forgets what Reconcile and Forget have asked for, as far as it is not needed.
 func (f *forgetter) step(g *group) error {
 	if !f.disksKnown(g) {
@@ -19,13 +24,13 @@ func (f *forgetter) step(g *group) error {
 	todo, recheck, left := g.takeUnkept()
 	var failed error
 	if recheck && left { // no next point comes to remove what a crash has left of one
-		if failed = f.s.index.ForgetUnfinished(g.id); failed == nil {
+		if failed = f.s.index.ForgetUnfinished(g.groupID()); failed == nil {
 			failed = f.free()
 		}
 	}
 	if recheck {
 		var have []uint64
-		err := f.s.index.Points.Numbers(g.id, func(n uint64, forgetting bool) error {
+		err := f.s.index.Points.Numbers(g.groupID(), func(n uint64, forgetting bool) error {
 			if !forgetting {
 				have = append(have, n)
 			}
@@ -82,7 +87,7 @@ func (f *forgetter) forgetOne(g *group, number uint64) error {
 	if g.beginForget(number) {
 		forget = f.s.index.ForgetLast
 	}
-	if err := forget(g.id, number, g.countForget); err != nil && !isNoPoint(err) {
+	if err := forget(g.groupID(), number, g.countForget); err != nil && !isNoPoint(err) {
 		return err
 	}
 	return nil

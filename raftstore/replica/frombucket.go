@@ -53,7 +53,7 @@ func (in *ingester) bookOf(ctx context.Context, g *group, newest *stored) (*buck
 	if book := in.books.get(g); book != nil || in.bucket == nil || newest != nil {
 		return book, nil
 	}
-	book, err := in.bucket.openBook(ctx, g.id)
+	book, err := in.bucket.openBook(ctx, g.groupID())
 	if book != nil {
 		in.books.put(g, book)
 	}

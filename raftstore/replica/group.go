@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/target/backoff"
@@ -22,36 +21,6 @@ const (
 	retryMax = 30 * time.Second
 	roomWait = 2 * time.Second // at most, when the disk is full
 )
-
-// stored is a point of this node with its commit.
-type stored struct {
-	*index.Point
-	commit *chain.Commit
-}
-
-func newStored(p *index.Point) (*stored, error) {
-	c, err := chain.DecodeCommit(p.Commit)
-	if err != nil {
-		return nil, fmt.Errorf("%w: commit of point %d: %w", index.ErrDamaged, p.Number, err)
-	}
-	return &stored{Point: p, commit: c}, nil
-}
-
-// state returns the volume's entry in the commit, nil if it is not part of the point.
-func (h *stored) state(v ident.VolumeID) *chain.VolumeState {
-	for i := range h.commit.Volumes {
-		if h.commit.Volumes[i].Volume == v {
-			return &h.commit.Volumes[i]
-		}
-	}
-	return nil
-}
-
-// complete reports whether the volume is part of the point, and its first sync was through.
-func (h *stored) complete(v ident.VolumeID) bool {
-	st := h.state(v)
-	return st != nil && !st.Partial && h.Find(v) != nil
-}
 
 // group is the state of one group on this node: what waits to be taken in, its newest point, and what may be forgotten. It does no
 // work; it tells the scheduler when there is some.
@@ -193,14 +162,6 @@ func (g *group) failed(e Entry, err error) {
 	g.log.Error("replica: point not taken in", "group", g.id, "number", e.Number, "again_in", g.wait, "err", err)
 }
 
-// mapped turns the index's way of saying that a point is not there into this package's.
-func mapped(err error) error {
-	if errors.Is(err, index.ErrNoPoint) {
-		return fmt.Errorf("%w: %w", ErrNotIngested, err)
-	}
-	return err
-}
-
 // schedule has a worker look at the group soon.
 func (g *group) schedule() { g.sched.add(g) }
 
@@ -289,3 +250,27 @@ func (g *group) next() (e Entry, newest *stored, state queueState) {
 	}
 	return g.queue[0], g.newest, queueReady
 }
+
+// Entry is one committed point of a group. Number grows by commit within the group, on all timelines; neither it nor
+// the commit ever changes.
+type Entry struct {
+	Number uint64
+	Commit *chain.Commit
+	From   Commits // for Reconcile, in place of Commit: it is asked when the point is to be taken in
+}
+
+// withCommit returns e with its Commit.
+func (e Entry) withCommit() (_ Entry, err error) {
+	if e.Commit == nil {
+		e.Commit, err = e.From.Commit(e.Number)
+	}
+	return e, err
+}
+
+// Commits has the commits of a group's points, by number.
+type Commits interface {
+	Commit(number uint64) (*chain.Commit, error)
+}
+
+// groupID returns the identity of the group.
+func (g *group) groupID() ident.GroupID { return g.id }

@@ -21,6 +21,11 @@ type groups struct {
 	closed bool
 }
 
+// newGroups returns an empty table.
+func newGroups(s *stores, sched *scheduler) *groups {
+	return &groups{s: s, sched: sched, byID: map[ident.GroupID]*group{}}
+}
+
 // get returns the state of a group, which it loads when it is asked for the first time.
 func (t *groups) get(id ident.GroupID) (*group, error) {
 	t.mu.Lock()

@@ -3,8 +3,6 @@ package replica
 import (
 	"sync"
 	"time"
-
-	"github.com/weirstor/weir/intercept/ident"
 )
 
 const (
@@ -93,15 +91,9 @@ func (h *haste) madeUp() {
 	h.owed = 0
 }
 
-// freeFor returns how much of the disk is free, as far as bare content of the group may count on it: not at all where a quota or a
-// bucket's local limit counts bytes.
-func (s *stores) freeFor(group ident.GroupID) int64 {
-	if s.opt.Bucket != nil || s.opt.HasQuota != nil && s.opt.HasQuota(group) {
-		return 0
-	}
-	usage, err := s.opt.FS.GetDiskUsage(s.opt.Dir)
-	if err != nil {
-		return 0
-	}
-	return int64(min(usage.AvailBytes, 1<<62))
+// backlog returns the number of compressible bytes that were stored uncompressed and wait to be compressed.
+func (h *haste) backlog() int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.owed
 }

@@ -26,53 +26,6 @@ func (r roomy) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{AvailBytes: r.free}, nil
 }
 
-// TestHasteTakesTheFasterWay has the disk become slow and fast again.
-func TestHasteTakesTheFasterWay(t *testing.T) {
-	var h haste
-	for _, c := range []struct {
-		what        string
-		bare, loose time.Duration
-		want        int // bare stretches of otherEvery
-	}{
-		{"a fast disk", time.Second, 3 * time.Second, otherEvery - 1},
-		{"a slow disk", 10 * time.Second, 5 * time.Second, 1},
-		{"a fast disk again", time.Second, 3 * time.Second, otherEvery - 1},
-	} {
-		bare := 0
-		for i := range 8 * otherEvery {
-			s := h.begin(1 << 50)
-			if s.bytes, s.took = stretchBytes, c.loose; s.bare {
-				s.took = c.bare
-			}
-			if h.end(s); s.bare && i >= 7*otherEvery {
-				bare++
-			}
-		}
-		if bare != c.want {
-			t.Errorf("%s: %d of the last %d stretches are bare, want %d", c.what, bare, otherEvery, c.want)
-		}
-	}
-}
-
-// TestBareTakesAPartOfWhatIsFree stores bare until that has taken its part, and again when all has been compressed.
-func TestBareTakesAPartOfWhatIsFree(t *testing.T) {
-	var h haste
-	for range 2 {
-		bare := 0
-		for range 100 {
-			s := h.begin(20 * owedDivisor * stretchBytes)
-			if s.bytes, s.owed, s.took = stretchBytes, stretchBytes, time.Second; s.bare {
-				bare++
-			}
-			h.end(s)
-		}
-		if bare != 20 {
-			t.Errorf("%d stretches are bare, want 20", bare)
-		}
-		h.madeUp()
-	}
-}
-
 // TestBare stores a large point bare where there is room for that. It reads the same before and after it is compressed, which an index that
 // was made anew does not forget. What does not compress is not written again.
 func TestBare(t *testing.T) {
@@ -137,12 +90,8 @@ func TestCompressingPaysTheDebt(t *testing.T) {
 	n := newNode(t, roomy{vfs.NewMem(), 1 << 40}, src, inHurry)
 	n.Advance(p.entry)
 	n.wait(p, false)
-	h := &n.stores.haste
-	owed := func() int64 {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		return h.owed
-	}
+	h := n.haste
+	owed := h.backlog
 	if got := owed(); got < 4<<20 {
 		t.Errorf("%d bytes are owed", got)
 	}
@@ -167,7 +116,7 @@ func TestFullDiskIsNoHurry(t *testing.T) {
 	v.write(0, src.words(5<<20))
 	n.Advance(src.seal().entry)
 	testenv.Until(t, "the point finds no room", func() bool { return errors.Is(n.Err(src.group), storepack.ErrFull) })
-	n.stores.haste.note(time.Time{})
+	n.haste.note(time.Time{})
 	before := tries.Load()
 	testenv.Until(t, "it is tried again", func() bool { return tries.Load() > before })
 	if wait := n.compactor.untilCalm(); wait > 0 {

@@ -29,7 +29,7 @@ var pastPin = ident.UUID{'p', 'a', 's', 't'}
 type historian struct {
 	h       *bucketView
 	groups  *groups
-	deleter *deleter
+	deleter packDeleter
 	told    map[ident.GroupID]*telling
 	others  map[ident.GroupID]bool   // groups of which another node tells
 	before  map[ident.GroupID]string // the past that was there when another node began to tell
@@ -45,7 +45,7 @@ type telling struct {
 	wait   time.Time         // until then nothing is done
 }
 
-func newHistorian(h *bucketView, groups *groups, deleter *deleter) *historian {
+func newHistorian(h *bucketView, groups *groups, deleter packDeleter) *historian {
 	return &historian{h: h, groups: groups, deleter: deleter,
 		told: map[ident.GroupID]*telling{}, others: map[ident.GroupID]bool{}, before: map[ident.GroupID]string{}}
 }
@@ -55,24 +55,24 @@ func (t *historian) round(ctx context.Context, now time.Time) error {
 	var errs []error
 	groups := t.groups.all()
 	for _, g := range groups {
-		rank := t.h.via.Rank(g.id)
-		if t.others[g.id] = rank > 0; rank > 0 {
+		rank := t.h.via.Rank(g.groupID())
+		if t.others[g.groupID()] = rank > 0; rank > 0 {
 			errs = append(errs, t.handOver(ctx, g))
 		}
 		if rank != 0 { // below 0: what the cluster has agreed on may not be known yet
 			continue
 		}
-		delete(t.before, g.id)
-		k := t.told[g.id]
+		delete(t.before, g.groupID())
+		k := t.told[g.groupID()]
 		if k == nil {
 			k = &telling{}
-			t.told[g.id] = k
+			t.told[g.groupID()] = k
 		}
 		if now.Before(k.wait) || k.next == 0 && !t.pick(g, k, now) {
 			continue
 		}
 		if err := t.tell(ctx, g, k, now); err != nil && !errors.Is(err, index.ErrLocal) {
-			errs = append(errs, fmt.Errorf("group %s: %w", g.id, err))
+			errs = append(errs, fmt.Errorf("group %s: %w", g.groupID(), err))
 		}
 		if ctx.Err() != nil {
 			break
@@ -82,23 +82,31 @@ func (t *historian) round(ctx context.Context, now time.Time) error {
 	return errors.Join(errs...)
 }
 
+// writeNow writes all pending manifests without the usual pause between two of them. Tests use it in place of the Uploader's loop.
+func (t *historian) writeNow(ctx context.Context) error {
+	for _, k := range t.told {
+		k.wait = time.Time{}
+	}
+	return t.round(ctx, time.Now())
+}
+
 // handOver ends what this node does for the past of a group that another one tells now. Objects stay for the past that this node has
 // written until the other's has taken its place.
 func (t *historian) handOver(ctx context.Context, g *group) error {
-	if k := t.told[g.id]; k != nil && k.next != 0 {
+	if k := t.told[g.groupID()]; k != nil && k.next != 0 {
 		g.unpin(pastPin)
 		g.schedule()
 	}
-	delete(t.told, g.id)
-	if !t.h.keepsPast(g.id) {
+	delete(t.told, g.groupID())
+	if !t.h.keepsPast(g.groupID()) {
 		return nil
 	}
-	all, err := past.All(ctx, t.h.via, g.id)
-	if err != nil || t.tellsStill(g.id, all) {
+	all, err := past.All(ctx, t.h.via, g.groupID())
+	if err != nil || t.tellsStill(g.groupID(), all) {
 		return err
 	}
-	delete(t.before, g.id)
-	return t.h.forgetPast(g.id)
+	delete(t.before, g.groupID())
+	return t.h.forgetPast(g.groupID())
 }
 
 // tellsStill reports whether one of the pasts of a group may be this node's, all that the bucket has. Who has written one of an earlier build
@@ -123,10 +131,10 @@ func (t *historian) tellsStill(g ident.GroupID, all []past.Made) bool {
 // upTo is a time up to which the bucket was told of all points that this node has to tell of.
 func (t *historian) upTo(groups []*group, now time.Time) time.Time {
 	for _, g := range groups {
-		if t.others[g.id] {
+		if t.others[g.groupID()] {
 			continue
 		}
-		k := t.told[g.id]
+		k := t.told[g.groupID()]
 		if k == nil {
 			k = &telling{}
 		}
@@ -139,8 +147,8 @@ func (t *historian) upTo(groups []*group, now time.Time) time.Time {
 
 // pick keeps the newest point of the group if there is something new to tell.
 func (t *historian) pick(g *group, k *telling, now time.Time) bool {
-	k.wait = now.Add(t.h.s.opt.LiftAfter)
-	same := !t.h.pastHasDead(g.id) && t.sameAbout(g.id, k)
+	k.wait = now.Add(t.h.liftAfter)
+	same := !t.h.pastHasDead(g.groupID()) && t.sameAbout(g.groupID(), k)
 	number, ok := g.pinNewestIfChanged(pastPin, k.number, !same)
 	if ok {
 		k.next, k.picked = number, now
@@ -163,7 +171,7 @@ func (t *historian) tell(ctx context.Context, g *group, k *telling, now time.Tim
 		return err
 	}
 	k.number, k.upTo, k.next, k.about = k.next, k.picked, 0, sha256.Sum256(about)
-	t.h.noteTold(g.id, k.number)
+	t.h.noteTold(g.groupID(), k.number)
 	k.wait = later(k.wait, now.Add(pastDivisor*took))
 	g.unpin(pastPin)
 	g.schedule()
@@ -180,7 +188,7 @@ func later(a, b time.Time) time.Time {
 // write returns how the group was described.
 func (t *historian) write(ctx context.Context, g *group, upTo uint64) (about []byte, err error) {
 	h := t.h
-	encrypter, err := h.s.opt.Keys.Encrypter(ctx, g.id)
+	encrypter, err := h.s.opt.Keys.Encrypter(ctx, g.groupID())
 	if err != nil {
 		return nil, err
 	}
@@ -189,16 +197,16 @@ func (t *historian) write(ctx context.Context, g *group, upTo uint64) (about []b
 			return nil, err
 		}
 	}
-	w, err := past.NewWriter(ctx, h.via, g.id, h.via.Self(), encrypter)
+	w, err := past.NewWriter(ctx, h.via, g.groupID(), h.via.Self(), encrypter)
 	if err != nil {
 		return nil, err
 	}
-	objects, err := h.s.index.WritePast(w, g.id, upTo)
+	objects, err := h.s.index.WritePast(w, g.groupID(), upTo)
 	if err == nil {
-		err = h.keepPast(g.id, objects)
+		err = h.keepPast(g.groupID(), objects)
 	}
 	if err == nil {
-		about, err = h.via.About(g.id) // now, so that it knows the objects
+		about, err = h.via.About(g.groupID()) // now, so that it knows the objects
 	}
 	if err != nil {
 		return nil, errors.Join(err, w.Abandon())
@@ -206,7 +214,7 @@ func (t *historian) write(ctx context.Context, g *group, upTo uint64) (about []b
 	if err := w.Finish(about); err != nil {
 		return nil, err // which of the two is there is not known: the objects of both stay
 	}
-	return about, h.setPast(g.id, objects)
+	return about, h.setPast(g.groupID(), objects)
 }
 
 // keepPast has objects stay beside those that the past of the group named before.
@@ -265,28 +273,6 @@ func (h *bucketView) noteTold(id ident.GroupID, number uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.told[id] = number
-}
-
-// Told returns the number of the newest point of a group of which this node has told the bucket since it was opened; 0: none.
-func (s *Set) Told(id ident.GroupID) uint64 {
-	if s.bucket == nil {
-		return 0
-	}
-	return s.bucket.toldOf(id)
-}
-
-// Untold is how many groups of which this node tells the bucket have a newer point than the newest that the bucket knows of.
-func (s *Set) Untold() (groups int) {
-	if s.bucket == nil {
-		return 0
-	}
-	for _, g := range s.groups.all() {
-		newest := g.latest()
-		if newest != nil && newest.Number != s.Told(g.id) && s.bucket.via.Rank(g.id) == 0 {
-			groups++
-		}
-	}
-	return groups
 }
 
 // pastHasDead reports whether the past of a group keeps objects that no entry refers to.

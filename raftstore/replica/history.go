@@ -1,10 +1,7 @@
 package replica
 
 import (
-	"errors"
 	"fmt"
-
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -28,7 +25,7 @@ func (v *volume) Newest(needs ...uint64) (disk.Content, error) {
 
 func (v *volume) content(h *stored) *content {
 	rec := h.Find(v.f.d.Spec().Volume)
-	return &content{h: h, view: view{s: v.f.s, group: h.Group, volume: rec.Number, number: h.Number, size: rec.Size}}
+	return &content{h: h, view: v.f.s.viewOf(rec, h.Number)}
 }
 
 func (v *volume) At(p ident.Point) (disk.Content, error) {
@@ -50,50 +47,28 @@ func (v *volume) At(p ident.Point) (disk.Content, error) {
 }
 
 func (v *volume) Changed(from, to disk.Content, f func(first, count uint64) error) error {
-	t := to.(*content)
-	o, _ := from.(*content)
-	if o == nil {
-		return t.view.runs(f)
+	var old *view
+	if o, _ := from.(*content); o != nil {
+		old = o.view
 	}
-	slots, err := t.view.differing(&o.view)
-	if err != nil {
-		return err
-	}
-	first, count := uint64(0), uint64(0)
-	for it := slots.Iterator(); it.HasNext(); {
-		slot := it.Next()
-		if count > 0 && slot == first+count {
-			count++
-			continue
-		}
-		if count > 0 {
-			if err := f(first*index.SlotBlocks, count*index.SlotBlocks); err != nil {
-				return err
-			}
-		}
-		first, count = slot, 1
-	}
-	if count == 0 {
-		return nil
-	}
-	return f(first*index.SlotBlocks, count*index.SlotBlocks)
+	return to.(*content).view.changedSince(old, f)
 }
 
 // content is a volume at one point, for package disk. The point is kept while the disk needs it.
 type content struct {
 	h    *stored
-	view view
+	view *view
 }
 
 func (c *content) Point() ident.Point { return c.h.Point.Point }
 
 func (c *content) Number() uint64 { return c.h.Number }
 
-func (c *content) Size() int64 { return c.view.size }
+func (c *content) Size() int64 { return c.view.Size() }
 
 func (c *content) State() leaf.State {
 	for i := range c.h.Volumes {
-		if c.h.Volumes[i].Number == c.view.volume {
+		if c.h.Volumes[i].Number == c.view.Volume() {
 			return c.h.state(c.h.Volumes[i].ID).State
 		}
 	}
@@ -111,18 +86,4 @@ func (c *content) Blocks(first uint64, out []disk.BlockInfo) error {
 		out[i] = disk.BlockInfo{Leaf: b[i].Leaf, Class: b[i].Class}
 	}
 	return nil
-}
-
-// differing returns slots outside of which w is what it was at from. Where no list of changes leads from there, as when the volume has
-// left its group and come back, these are all that have content in either.
-func (w *view) differing(from *view) (*roaring64.Bitmap, error) {
-	if from.volume == w.volume && from.number <= w.number {
-		return w.s.index.Changed(w.volume, from.number, w.number)
-	}
-	slots := roaring64.New()
-	add := func(first, count uint64) error {
-		slots.AddRange(first/index.SlotBlocks, (first+count)/index.SlotBlocks)
-		return nil
-	}
-	return slots, errors.Join(from.runs(add), w.runs(add))
 }

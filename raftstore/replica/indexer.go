@@ -23,16 +23,21 @@ const indexBatch = 1024
 // indexer has entries refer to the objects that the cluster has agreed on, in place of store packs of this node, which it then has
 // compacted and deleted. The Set owns it and its goroutine; it writes entries with the work of their group locked.
 type indexer struct {
-	s         *stores
-	h         *bucketView
-	groups    *groups
-	compactor *compactor
-	deleter   *deleter
+	s       *stores
+	h       *bucketView
+	groups  *groups
+	compact func() // wakes the compactor
+	deleter packDeleter
+}
+
+// newIndexer returns an Indexer. It calls compact after it has moved blocks out of local packs.
+func newIndexer(h *bucketView, groups *groups, deleter packDeleter, compact func()) *indexer {
+	return &indexer{s: h.s, h: h, groups: groups, deleter: deleter, compact: compact}
 }
 
 // run indexes objects until the set is closed.
 func (x *indexer) run() {
-	x.s.opt.lowerPriority()
+	x.s.lowerPriority()
 	timer := time.NewTimer(indexRetry)
 	defer timer.Stop()
 	for {
@@ -76,7 +81,7 @@ func (x *indexer) round(ctx context.Context) error {
 	if !did {
 		return failed
 	}
-	x.compactor.signal()
+	x.compact()
 	return errors.Join(failed, x.deleter.deleteDead())
 }
 
@@ -160,7 +165,7 @@ func (x *indexer) move(ctx context.Context, g *group, all map[slotOf]*offers) er
 }
 
 func (x *indexer) moveSome(g *group, slots []slotOf, all map[slotOf]*offers) error {
-	_, numbers, err := x.s.volumesOf(g.id)
+	_, numbers, err := x.s.volumesOf(g.groupID())
 	if err != nil {
 		return err
 	}

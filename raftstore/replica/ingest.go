@@ -22,6 +22,8 @@ import (
 // locked. What belongs to one point is in its assembly.
 type ingester struct {
 	s      *stores
+	opt    *ingestOptions
+	haste  *haste
 	bucket *bucketView // nil: there is no bucket
 	crew   *crew
 	books  *books
@@ -66,7 +68,7 @@ func (in *ingester) ingest(ctx context.Context, g *group, t *turn, e Entry, newe
 			return h, nil
 		}
 	}
-	if in.s.opt.Peer == nil || ctx.Err() != nil || !repairable(err) {
+	if in.opt.Peer == nil || ctx.Err() != nil || !repairable(err) {
 		return nil, err
 	}
 	if t.lane == small {
@@ -125,7 +127,7 @@ func (in *ingester) decode(ctx context.Context, g *group, t *turn, e Entry, p id
 	if err != nil {
 		return nil, err
 	}
-	a.hurry = wire >= cmp.Or(in.s.opt.hurryWireBytes, hurryWireBytes) || wire >= lagWireBytes && g.lags()
+	a.hurry = wire >= cmp.Or(in.opt.FastWireBytes, hurryWireBytes) || wire >= lagWireBytes && g.lags()
 	a.cramped = g.cramped()
 	read := func(i int) ([]byte, error) {
 		if i >= len(e.Commit.Packs) {
@@ -133,7 +135,7 @@ func (in *ingester) decode(ctx context.Context, g *group, t *turn, e Entry, p id
 		}
 		return in.wirePack(ctx, buf, p.Group, e.Commit.Packs[i].ID)
 	}
-	err = in.s.opt.Decode(ctx, read, codec.Target{Old: a.old, Size: a.size, Volumes: e.Commit.VolumeIDs(), Emit: a.emit, Parallel: a.crew})
+	err = in.opt.Decode(ctx, read, codec.Target{Old: a.old, Size: a.size, Volumes: e.Commit.VolumeIDs(), Emit: a.emit, Parallel: a.crew})
 	if err == nil {
 		err = a.write()
 	}
@@ -148,22 +150,22 @@ func (in *ingester) decode(ctx context.Context, g *group, t *turn, e Entry, p id
 
 // wirePack returns a wire pack from the node's store or, after fetching and keeping it, from elsewhere. It may use buf.
 func (in *ingester) wirePack(ctx context.Context, buf []byte, g ident.GroupID, id pack.ID) ([]byte, error) {
-	b, err := in.s.opt.Packs.Read(buf, id)
+	b, err := in.opt.Packs.Read(buf, id)
 	if err == nil {
 		return b, nil
 	}
 	if !errors.Is(err, packs.ErrNotFound) && !errors.Is(err, packs.ErrDamaged) {
 		return nil, err
 	}
-	if in.s.opt.Fetch == nil {
+	if in.opt.Fetch == nil {
 		return nil, fmt.Errorf("wire pack %w: %w", errGone, err)
 	}
-	b, fetchErr := in.s.opt.Fetch(ctx, g, id)
+	b, fetchErr := in.opt.Fetch(ctx, g, id)
 	if errors.Is(fetchErr, packs.ErrNotFound) {
 		return nil, fmt.Errorf("wire pack %w: %w", errGone, fetchErr)
 	}
 	if fetchErr != nil {
 		return nil, fmt.Errorf("fetch wire pack %s: %w", id, fetchErr)
 	}
-	return b, in.s.opt.Packs.Put(g, id, b)
+	return b, in.opt.Packs.Put(g, id, b)
 }

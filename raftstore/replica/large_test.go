@@ -88,7 +88,7 @@ func TestHurry(t *testing.T) {
 		if stored(); encrypted {
 			rebuild()
 		} else {
-			n.stores.haste.note(time.Time{})
+			n.haste.note(time.Time{})
 			n.compactor.signal()
 		}
 		testenv.Until(t, "the loose pack is gone", func() bool { return n.stores.store.Size(1) == 0 })
@@ -157,19 +157,8 @@ func TestVolumeComesBack(t *testing.T) {
 		n.Advance(p.entry)
 	}
 	n.wait(last, false)
-	at := func(p *sourcePoint) *content {
-		q, err := n.Point(p.point)
-		if err != nil {
-			t.Fatal(err)
-		}
-		w, err := q.view(v.id)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return &content{view: *w}
-	}
 	var got []uint64
-	err := new(volume).Changed(at(first), at(last), func(first, count uint64) error {
+	err := n.viewAt(last, v.id).changedSince(n.viewAt(first, v.id), func(first, count uint64) error {
 		got = append(got, first, count)
 		return nil
 	})

@@ -51,9 +51,9 @@ type progress struct {
 	next   uint64
 }
 
-// NewLender returns a Lender that knows nothing yet.
-func (s *Set) NewLender() *Lender {
-	return &Lender{s: s.stores, groups: s.groups, max: hooksMax, mask: hookMask, hooks: map[leaf.Leaf]hook{}, seen: map[uint32]*progress{}}
+// newLender returns a Lender that knows nothing yet.
+func newLender(s *stores, groups *groups) *Lender {
+	return &Lender{s: s, groups: groups, max: hooksMax, mask: hookMask, hooks: map[leaf.Leaf]hook{}, seen: map[uint32]*progress{}}
 }
 
 // Share makes l one of n Lenders that share the memory of hooks.
@@ -77,7 +77,7 @@ func (l *Lender) Find(ctx context.Context, own ident.GroupID, groups []ident.Gro
 	if err != nil {
 		return nil, err
 	}
-	b, err := l.s.newBorrowable(own, heads)
+	b, err := newBorrowable(l.s, own, heads)
 	if err != nil {
 		return nil, err
 	}
@@ -157,7 +157,7 @@ func (l *Lender) learnVolume(ctx context.Context, volume uint32, number uint64, 
 	if p.number == 0 {
 		err = l.s.index.Each(volume, p.next, each)
 	} else {
-		err = l.s.eachChanged(volume, p.number, number, p.next, each)
+		err = eachChanged(l.s, volume, p.number, number, p.next, each)
 	}
 	if err == nil && done {
 		*p = progress{number: number}
@@ -166,7 +166,7 @@ func (l *Lender) learnVolume(ctx context.Context, volume uint32, number uint64, 
 }
 
 // eachChanged calls f with the slots of a volume that changed between two points, as they are at the later one.
-func (s *stores) eachChanged(volume uint32, from, to, next uint64, f func(slot, number uint64, s *index.Slot) bool) error {
+func eachChanged(s *stores, volume uint32, from, to, next uint64, f func(slot, number uint64, s *index.Slot) bool) error {
 	changed, err := s.index.Changed(volume, from, to)
 	if err != nil {
 		return err

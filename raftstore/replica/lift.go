@@ -31,13 +31,13 @@ const (
 type lifter struct {
 	h       *bucketView
 	groups  *groups
-	deleter *deleter
+	deleter packDeleter
 	seen    map[uint32]time.Time              // when a pack was first seen
 	of      map[uint32]map[ident.GroupID]bool // whose blocks are in a closed pack
 	tried   map[uint32]int64                  // live blocks of objects that could not be emptied
 }
 
-func newLifter(h *bucketView, groups *groups, deleter *deleter) *lifter {
+func newLifter(h *bucketView, groups *groups, deleter packDeleter) *lifter {
 	return &lifter{h: h, groups: groups, deleter: deleter,
 		seen: map[uint32]time.Time{}, of: map[uint32]map[ident.GroupID]bool{}, tried: map[uint32]int64{}}
 }
@@ -45,9 +45,9 @@ func newLifter(h *bucketView, groups *groups, deleter *deleter) *lifter {
 // run works until the set is closed.
 func (l *lifter) run() {
 	s := l.h.s
-	s.opt.lowerPriority()
+	s.lowerPriority()
 	t := newHistorian(l.h, l.groups, l.deleter)
-	for backoff.Sleep(s.ctx, min(s.opt.LiftAfter/2, liftLookMax)) == nil {
+	for backoff.Sleep(s.ctx, min(l.h.liftAfter/2, liftLookMax)) == nil {
 		err := errors.Join(l.round(s.ctx, time.Now()), l.refresh(s.ctx))
 		told := t.round(s.ctx, time.Now())
 		if s.ctx.Err() != nil {
@@ -70,7 +70,7 @@ func (l *lifter) round(ctx context.Context, now time.Time) error {
 		if _, known := l.seen[no]; !known {
 			l.seen[no] = now
 		}
-		if !s.store.Closed(no) && now.Sub(l.seen[no]) >= s.opt.LiftAfter {
+		if !s.store.Closed(no) && now.Sub(l.seen[no]) >= l.h.liftAfter {
 			errs = append(errs, s.store.FinishPack())
 		}
 		if s.store.Closed(no) && s.index.Packs.Usage(no).Live == 0 {
@@ -132,7 +132,7 @@ func (l *lifter) due(now time.Time) (map[ident.GroupID][]frameAt, error) {
 
 func (l *lifter) isDue(id ident.GroupID, no uint32, now time.Time) bool {
 	rank := l.h.via.Rank(id)
-	return rank >= 0 && now.Sub(l.seen[no]) >= time.Duration(rank*rankPatience)*l.h.s.opt.LiftAfter
+	return rank >= 0 && now.Sub(l.seen[no]) >= time.Duration(rank*rankPatience)*l.h.liftAfter
 }
 
 // anyDue reports whether a pack may have frames that are due.
@@ -200,11 +200,11 @@ func (l *lifter) gather(g *group, frames []frameAt, bad *error) (o *made, n int,
 }
 
 func (l *lifter) build(g *group, frames []frameAt, bad *error) (*made, int, error) {
-	volumes, numbers, err := l.h.s.volumesOf(g.id)
+	volumes, numbers, err := l.h.s.volumesOf(g.groupID())
 	if err != nil {
 		return nil, 0, err
 	}
-	encrypter, err := l.h.s.opt.Keys.Encrypter(l.h.s.ctx, g.id)
+	encrypter, err := l.h.s.opt.Keys.Encrypter(l.h.s.ctx, g.groupID())
 	if err != nil {
 		return nil, 0, err
 	}
@@ -212,11 +212,11 @@ func (l *lifter) build(g *group, frames []frameAt, bad *error) (*made, int, erro
 	if err != nil {
 		return nil, 0, err
 	}
-	b := gathering{bad: bad, emptying: emptying{s: l.h.s, m: m, numbers: map[uint32][]uint32{}}, volumes: volumes, positions: map[ident.VolumeID]uint32{}}
+	b := gathering{bad: bad, s: l.h.s, m: m, numbers: map[uint32][]uint32{}, volumes: volumes, positions: map[ident.VolumeID]uint32{}}
 	for n, id := range volumes {
 		b.numbers[n] = numbers[id]
 	}
-	b.catalogue.Group = g.id
+	b.catalogue.Group = g.groupID()
 	if _, err := rand.Read(b.catalogue.Nonce[:]); err != nil {
 		return nil, 0, errors.Join(err, m.Close())
 	}
@@ -242,7 +242,16 @@ func (l *lifter) build(g *group, frames []frameAt, bad *error) (*made, int, erro
 
 // gathering collects the blocks of an object. Of an emptying it uses what finds out which blocks are needed.
 type gathering struct {
-	emptying
+	s       *stores
+	m       *index.Mover
+	numbers map[uint32][]uint32 // all numbers of a volume, by each of them
+	builder storepack.Builder
+
+	// The volume, point and last slot of the frame that is being built.
+	volume uint32
+	point  uint64
+	slot   uint64
+
 	volumes   map[uint32]ident.VolumeID
 	positions map[ident.VolumeID]uint32
 	catalogue storepack.Catalogue
@@ -261,7 +270,7 @@ func (b *gathering) frame(f *frameAt) error {
 	first := uint8(0)
 	for i, c := range f.head.Slots {
 		var err error
-		if need[i], err = b.needed(f, c, first); err != nil {
+		if need[i], err = liveBlocks(b.m, b.numbers, f, c, first); err != nil {
 			return err
 		}
 		all.data, all.zero = all.data|need[i].data, all.zero|need[i].zero

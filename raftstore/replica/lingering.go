@@ -20,7 +20,7 @@ func (d *deleter) linger(no uint32, bytes int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r := &d.lingering
-	if _, known := r.since[no]; known || d.s.opt.LingerBytes <= 0 {
+	if _, known := r.since[no]; known || d.opt.LingerBytes <= 0 {
 		return known
 	}
 	if r.since == nil {
@@ -38,7 +38,7 @@ func (d *deleter) endLingering(told time.Time) {
 	order := slices.SortedFunc(maps.Keys(r.since), func(a, b uint32) int { return cmp.Or(r.since[a].Compare(r.since[b]), cmp.Compare(a, b)) })
 	var out []uint32
 	for _, no := range order {
-		if !r.since[no].Before(told) && r.sum <= d.s.opt.LingerBytes {
+		if !r.since[no].Before(told) && r.sum <= d.opt.LingerBytes {
 			break
 		}
 		r.sum -= r.bytes[no]

@@ -16,12 +16,9 @@ import (
 // MendBytesMax bounds the content of one Mend.
 const MendBytesMax = 4 << 20
 
-// Mend takes content for the range of a volume from off on, which somebody else has, and stores those of its blocks anew that this
-// node can not read any more, at whatever points, and that have the leaf which the index has for them. Everything else stays
-// as it is. off is a multiple of leaf.BlockSize; a last block may be short. It returns how many bytes can be read again, durably,
-// and what of the range still can not. Mend may run beside everything else.
-func (s *Set) Mend(ctx context.Context, id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []Damage, error) {
-	k := &scrub{s: s.stores, groups: s.groups, ctx: ctx}
+// offer repairs unreadable blocks from content that the caller supplies. replica.Set.Mend documents the contract.
+func (s *scrubber) offer(ctx context.Context, id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []Damage, error) {
+	k := &scrub{s: s.s, groups: s.groups, ctx: ctx}
 	n, err := k.mend(id, v, off, content)
 	if err == nil {
 		err = k.name(false)
@@ -78,7 +75,7 @@ func (k *scrub) mendSlot(g *group, numbers []uint32, off int64, content []byte) 
 	})
 	if err == nil && len(fixes) > 0 {
 		g.exclusive(func() {
-			err = k.with(func(m *index.Mover) error { return k.storeFixes(m, g.id, numbers, slot, fixes) })
+			err = k.with(func(m *index.Mover) error { return k.storeFixes(m, g.groupID(), numbers, slot, fixes) })
 		})
 	}
 	if err == nil {
@@ -155,11 +152,6 @@ func (k *scrub) suspects(m *index.Mover, numbers []uint32, slot uint64, first, c
 		}
 	}
 	return nil
-}
-
-// isDamage reports whether err says that content is gone, rather than that it can not be reached or opened now.
-func isDamage(err error) bool {
-	return errors.Is(err, storepack.ErrDamaged) || errors.Is(err, storepack.ErrNotFound)
 }
 
 // storeFixes stores the blocks and has every point read them there.

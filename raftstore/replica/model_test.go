@@ -379,3 +379,13 @@ func (n *node) gone(p *sourcePoint) {
 		n.tb.Fatalf("point %d: %v, want ErrNotIngested", p.entry.Number, err)
 	}
 }
+
+// viewAt returns a volume at a point that the node has.
+func (n *node) viewAt(p *sourcePoint, v ident.VolumeID) *view {
+	n.tb.Helper()
+	rec, err := n.stores.index.Points.Lookup(p.point)
+	if err != nil {
+		n.tb.Fatal(err)
+	}
+	return n.stores.viewOf(rec.Find(v), rec.Number)
+}

@@ -2,13 +2,11 @@ package replica
 
 import (
 	"cmp"
-	"context"
 	"log/slog"
 	"runtime"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
@@ -16,9 +14,6 @@ import (
 	"github.com/weirstor/weir/raftstore/packs"
 	"github.com/weirstor/weir/replicate/codec"
 )
-
-// DecodeFunc turns wire packs into chunks; it is codec.Decode.
-type DecodeFunc func(ctx context.Context, read func(i int) ([]byte, error), to codec.Target) error
 
 // Options configure a Set. Dir and Packs are needed.
 type Options struct {
@@ -84,14 +79,17 @@ func (o *Options) fill() {
 	o.RepackAfter = cmp.Or(o.RepackAfter, 30*time.Second)
 }
 
-// lowerPriority gives the goroutine a thread with the niceness of the options. The thread ends with the goroutine, so
-// nobody inherits it.
-func (o *Options) lowerPriority() {
-	if o.Nice <= 0 {
-		return
-	}
-	runtime.LockOSThread()
-	if err := unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), o.Nice); err != nil {
-		o.Logger.Warn("replica: lower the priority of a worker", "err", err)
-	}
+func (o *Options) forStore() storeOptions {
+	return storeOptions{Dir: o.Dir, FS: o.FS, Keys: o.Keys, Logger: o.Logger, Nice: o.Nice, ReserveBytes: o.ReserveBytes,
+		HasBucket: o.Bucket != nil, FrameCacheBytes: o.frameCacheBytes, IndexCacheBytes: o.indexCacheBytes, MemTableBytes: o.memTableBytes}
+}
+
+func (o *Options) forGC() gcOptions {
+	return gcOptions{CompactBytesPerSec: o.CompactBytesPerSec, RepackAfter: o.RepackAfter, LingerBytes: o.LingerBytes}
+}
+
+func (o *Options) forIngest() ingestOptions {
+	return ingestOptions{Packs: o.Packs, Fetch: o.Fetch, Peer: o.Peer, Decode: o.Decode, HasQuota: o.HasQuota,
+		SmallPoints: o.smallPoints, LargePoints: o.largePoints, PoolSize: o.crew, AssemblyBytes: o.assemblyBytes,
+		FastWireBytes: o.hurryWireBytes}
 }

@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"errors"
+	"math/bits"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/index"
@@ -28,7 +29,7 @@ func (s *stores) owners() (*owners, error) {
 	err := s.index.Volumes.All(func(g ident.GroupID, v index.Volume, entries bool) {
 		// All blocks go to the bucket. Without one, frames under numbers that no point has stay where they are: to make the index anew
 		// takes the records beside them.
-		if entries || s.opt.Bucket != nil {
+		if entries || s.opt.HasBucket {
 			of := volumeOf{g, v.ID}
 			o.volumes[v.Number] = of
 			same[of] = append(same[of], v.Number)
@@ -88,4 +89,57 @@ func (s *stores) volumesOf(g ident.GroupID) (map[uint32]ident.VolumeID, map[iden
 		}
 	})
 	return volumes, numbers, err
+}
+
+// A store pack with at most one block in compactDivisor live is rewritten: what it still has goes to a new pack, and
+// the file goes. So a block is written at most once more for each time that as many blocks beside it have died.
+const compactDivisor = 2
+
+// Frames are appended to store packs in batches of about this many bytes, or for this many slots.
+const (
+	batchBytes = 1 << 20
+	batchSlots = 2048
+)
+
+// needed is what of a slot in a frame some point still needs.
+type needed struct {
+	data uint16 // blocks whose content is in the frame
+	zero uint16 // blocks that the frame says became zero
+}
+
+// liveBlocks looks through the histories of the slot under all numbers of its volume.
+func liveBlocks(mover *index.Mover, numbers map[uint32][]uint32, f *frameAt, c storepack.SlotChange, first uint8) (needed, error) {
+	var n needed
+	for _, volume := range numbers[f.head.Volume] {
+		entries, err := mover.Entries(volume, c.Slot)
+		if err != nil {
+			return n, err
+		}
+		for k := range entries {
+			block := first
+			for m := c.Data; m != 0; m &= m - 1 {
+				i := bits.TrailingZeros16(m)
+				if at := entries[k].Slot[i].Loc; at.Ref == f.ref && at.Block == block {
+					n.data |= 1 << i
+				}
+				block++
+			}
+		}
+		if volume == f.head.Volume {
+			n.zero = c.Zero &^ shown(entries, f.head.Point)
+		}
+	}
+	return n, nil
+}
+
+// shown returns the blocks that are not zero at the oldest point from number on; all of them if there is none.
+func shown(entries []index.Entry, number uint64) uint16 {
+	mask := ^uint16(0)
+	for k := range entries {
+		if entries[k].Number < number {
+			break
+		}
+		mask = entries[k].Slot.Mask()
+	}
+	return mask
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -20,10 +19,7 @@ import (
 // tell has a node tell the past of its groups now.
 func (n *node) tell(t *historian) {
 	n.tb.Helper()
-	for _, k := range t.told {
-		k.wait = time.Time{}
-	}
-	if err := t.round(context.Background(), time.Now()); err != nil {
+	if err := t.writeNow(context.Background()); err != nil {
 		n.tb.Fatal(err)
 	}
 }
@@ -117,7 +113,7 @@ func TestPastOfNode(t *testing.T) {
 						return n.local() == 0
 					})
 					n.tell(historian)
-					if got := historian.told[src.group].number; got != q.entry.Number {
+					if got := n.Told(src.group); got != q.entry.Number {
 						t.Fatalf("told up to %d of %d: %d blocks are local", got, q.entry.Number, n.local())
 					}
 				}
@@ -125,7 +121,7 @@ func TestPastOfNode(t *testing.T) {
 				if i%8 != 4 && i%8 != 6 {
 					continue
 				}
-				told := historian.told[src.group].number
+				told := n.Told(src.group)
 				all := i%8 == 6
 				out := p.remake(n, src, all)
 				historian = newHistorian(n.bucket, n.groups, n.deleter)

@@ -14,6 +14,7 @@ import (
 // Point reads a recovery point. It needs no closing. A point that is forgotten while it is in use answers
 // ErrNotIngested from then on, never wrong content. Safe for concurrent use.
 type Point struct {
+	s      *stores
 	groups *groups
 	g      *group
 	h      *stored
@@ -21,10 +22,8 @@ type Point struct {
 	forgets atomic.Uint64 // value of g.forgets at which the point was last seen in the index
 }
 
-// Point returns a reader of p, or ErrNotIngested.
-func (s *Set) Point(p ident.Point) (*Point, error) { return s.groups.point(p) }
-
-func (t *groups) point(p ident.Point) (*Point, error) {
+// openPoint returns a reader of the point p, or ErrNotIngested.
+func openPoint(s *stores, t *groups, p ident.Point) (*Point, error) {
 	g, err := t.get(p.Group)
 	if err != nil {
 		return nil, err
@@ -32,7 +31,7 @@ func (t *groups) point(p ident.Point) (*Point, error) {
 	forgets := g.forgetCount()
 	newest := g.latest()
 	if newest == nil || newest.Point.Point != p {
-		rec, err := t.s.index.Points.Lookup(p)
+		rec, err := s.index.Points.Lookup(p)
 		if err != nil {
 			return nil, mapped(err)
 		}
@@ -40,7 +39,7 @@ func (t *groups) point(p ident.Point) (*Point, error) {
 			return nil, err
 		}
 	}
-	q := &Point{groups: t, g: g, h: newest}
+	q := &Point{s: s, groups: t, g: g, h: newest}
 	q.forgets.Store(forgets)
 	return q, q.check()
 }
@@ -53,7 +52,7 @@ func (p *Point) check() error {
 	if now == p.forgets.Load() {
 		return nil
 	}
-	if _, err := p.groups.s.index.Points.Point(p.h.Group, p.h.Number); err != nil {
+	if _, err := p.s.index.Points.Point(p.h.Group, p.h.Number); err != nil {
 		return mapped(err)
 	}
 	p.forgets.Store(now)
@@ -77,7 +76,7 @@ func (p *Point) view(v ident.VolumeID) (*view, error) {
 	if rec == nil {
 		return nil, fmt.Errorf("%w: %s, point %v", ErrNoVolume, v, p.h.Point.Point)
 	}
-	return &view{s: p.groups.s, group: p.h.Group, volume: rec.Number, number: p.h.Number, size: rec.Size}, nil
+	return p.s.viewOf(rec, p.h.Number), nil
 }
 
 // in is view after checking that a range lies within the volume.
@@ -86,7 +85,7 @@ func (p *Point) in(v ident.VolumeID, off, n int64) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	return w, target.CheckRange(off, n, w.size)
+	return w, target.CheckRange(off, n, w.Size())
 }
 
 // ReadAt fills b with the volume's content at off. Damage is a *target.MediumError.
@@ -119,7 +118,7 @@ func (p *Point) blocks(v ident.VolumeID, first uint64, count int) ([]index.Block
 	if err != nil {
 		return nil, err
 	}
-	if total := blockCount(w.size); count < 0 || first > total || uint64(count) > total-first {
+	if total := blockCount(w.Size()); count < 0 || first > total || uint64(count) > total-first {
 		return nil, fmt.Errorf("%w: blocks %d+%d of %d", target.ErrOutOfRange, first, count, total)
 	}
 	out := make([]index.Block, count)
@@ -128,9 +127,6 @@ func (p *Point) blocks(v ident.VolumeID, first uint64, count int) ([]index.Block
 	}
 	return out, p.check()
 }
-
-// blockCount is the number of blocks of a volume of size bytes, a short last one included.
-func blockCount(size int64) uint64 { return uint64((size + leaf.BlockSize - 1) / leaf.BlockSize) }
 
 // Extents describes [off, off+n) of the volume as data and holes, in address order, covering the range exactly.
 func (p *Point) Extents(v ident.VolumeID, off, n int64) ([]target.Extent, error) {

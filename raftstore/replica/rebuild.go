@@ -26,13 +26,8 @@ const StoreBefore = "store.before"
 // indexMade is an index that was made anew, is durable, and is to take the place of the one that is there.
 const indexMade = "index.made"
 
-// RebuildIndex makes the snapshot index of a node anew from its store packs and from what a bucket tells, if there is one; no Set may be
-// open on opt.Dir. The index that was there is moved to IndexBefore, once the new one is durable: after a call that fails, or is cut
-// off, the one or the other is there. When points are left out the packs are kept in StoreBefore too; nothing but who looks after the
-// node removes that, and a call refuses to go on beside it unless again says that it is of the same attempt. Dir, FS, Keys and Logger
-// of opt count. report is called with the bytes of packs read so far and of all.
-func RebuildIndex(ctx context.Context, opt Options, pasts []index.Past, again bool, report func(done, of int64)) (index.Rebuilt, error) {
-	opt.fill()
+// rebuildIndex implements replica.RebuildIndex, which documents the contract.
+func rebuildIndex(ctx context.Context, opt storeOptions, pasts []index.Past, again bool, report func(done, of int64)) (index.Rebuilt, error) {
 	fs := opt.FS
 	path := func(name string) string { return fs.PathJoin(opt.Dir, name) }
 	if _, err := fs.Stat(path("store")); err != nil && len(pasts) == 0 {

@@ -13,7 +13,7 @@ const repackPacks = 64
 // Options.RepackAfter. It returns when it is to be called again; 0: nothing is left. Blocks that go to a bucket are compressed again
 // on their way.
 func (c *compactor) repack(ctx context.Context) (again time.Duration, err error) {
-	if c.s.opt.Bucket != nil {
+	if c.s.opt.HasBucket {
 		return 0, nil
 	}
 	if wait := c.untilCalm(); wait > 0 {
@@ -30,24 +30,24 @@ func (c *compactor) repack(ctx context.Context) (again time.Duration, err error)
 			continue
 		}
 		if !c.s.store.Closed(no) {
-			err, again = errors.Join(err, c.s.store.Finish(no)), c.s.opt.RepackAfter
+			err, again = errors.Join(err, c.s.store.Finish(no)), c.opt.RepackAfter
 		}
 		if c.s.store.Closed(no) {
 			due = append(due, no)
 		}
 	}
 	if err = errors.Join(err, c.emptyAll(ctx, due, func() bool { return c.untilCalm() <= 0 })); err != nil {
-		return c.s.opt.RepackAfter, err
+		return c.opt.RepackAfter, err
 	}
 	if len(due) > 0 {
 		again = time.Millisecond
 	} else if again == 0 {
-		c.s.haste.madeUp()
+		c.haste.madeUp()
 	}
 	return again, nil
 }
 
 // untilCalm is what is left of Options.RepackAfter.
 func (c *compactor) untilCalm() time.Duration {
-	return c.s.opt.RepackAfter - c.s.haste.since()
+	return c.opt.RepackAfter - c.haste.since()
 }

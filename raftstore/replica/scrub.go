@@ -43,21 +43,27 @@ type ScrubReport struct {
 	Locked []error
 }
 
-// Scrub reads every store pack and the whole index of this node, at most bytesPerSecond of packs (0: as fast as it can), and
-// names what is damaged and can not be read from another replica either: what can be is stored anew. What a point has
-// stopped to need meanwhile is not damage.
-func (s *Set) Scrub(ctx context.Context, bytesPerSecond int64) (ScrubReport, error) {
-	return s.scrub(ctx, bytesPerSecond, false)
+// scrubPeer reads points from another replica.
+type scrubPeer interface {
+	ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error)
 }
 
-// ScrubLocal is Scrub without the objects of the bucket, which are taken as sound: each byte that is read there may cost, and every
-// node would read them all.
-func (s *Set) ScrubLocal(ctx context.Context, bytesPerSecond int64) (ScrubReport, error) {
-	return s.scrub(ctx, bytesPerSecond, true)
+// scrubber finds and repairs damage. It keeps no state between calls and is safe for concurrent use.
+type scrubber struct {
+	s      *stores
+	groups *groups
+	bucket *bucketView
+	peer   scrubPeer
 }
 
-func (s *Set) scrub(ctx context.Context, bytesPerSecond int64, local bool) (ScrubReport, error) {
-	k := &scrub{s: s.stores, groups: s.groups, bucket: s.bucket, ctx: ctx, local: local,
+// newScrubber returns a Scrubber. bucket and peer are nil if there is no bucket or no other replica.
+func newScrubber(s *stores, groups *groups, bucket *bucketView, peer scrubPeer) *scrubber {
+	return &scrubber{s: s, groups: groups, bucket: bucket, peer: peer}
+}
+
+// scrubAll checks all stored data, repairs what it can and reports the rest. With local, it does not read the bucket's objects.
+func (s *scrubber) scrubAll(ctx context.Context, bytesPerSecond int64, local bool) (ScrubReport, error) {
+	k := &scrub{s: s.s, groups: s.groups, bucket: s.bucket, peer: s.peer, ctx: ctx, local: local,
 		pace: pace{rate: bytesPerSecond}, bad: map[uint32]bool{}, known: map[storepack.Ref]error{}}
 	if err := k.readPacks(); err != nil {
 		return k.report, err
@@ -76,6 +82,7 @@ type scrub struct {
 	s      *stores
 	groups *groups
 	bucket *bucketView // nil: there is no bucket
+	peer   scrubPeer   // nil if there is no other replica
 	ctx    context.Context
 	local  bool // objects of the bucket are not read
 	pace   pace
@@ -212,7 +219,7 @@ func (k *scrub) name(repair bool) error {
 	if len(k.found) == 0 {
 		return nil
 	}
-	volumes, err := k.s.scrubVolumes()
+	volumes, err := scrubVolumes(k.s)
 	if err != nil {
 		return err
 	}
@@ -298,7 +305,7 @@ type scrubVolume struct {
 	points []*index.Point // that have it, oldest first
 }
 
-func (s *stores) scrubVolumes() (map[uint32]*scrubVolume, error) {
+func scrubVolumes(s *stores) (map[uint32]*scrubVolume, error) {
 	groups, err := s.index.Points.Groups()
 	if err != nil {
 		return nil, err
@@ -331,12 +338,4 @@ func (s *stores) scrubVolumes() (map[uint32]*scrubVolume, error) {
 		}
 	}
 	return out, nil
-}
-
-// ignoreNoPoint makes nothing of a point that was forgotten meanwhile.
-func ignoreNoPoint(err error) error {
-	if isNoPoint(err) {
-		return nil
-	}
-	return err
 }

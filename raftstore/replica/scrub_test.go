@@ -1,11 +1,9 @@
 package replica
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -102,19 +100,6 @@ func TestScrubNamesPointsAndRanges(t *testing.T) {
 	}
 	if lost != 64<<10+64<<10+4096 {
 		t.Errorf("%d bytes are lost, scrub names %d: %+v", 132<<10, lost, r.Damages)
-	}
-}
-
-func TestScrubKeepsItsPace(t *testing.T) {
-	p := pace{rate: 1}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-	defer cancel()
-	if err := p.spend(ctx, 1<<40); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("a terabyte at a byte a second: %v", err)
-	}
-	fast := pace{}
-	if err := fast.spend(t.Context(), 1<<40); err != nil {
-		t.Errorf("without a limit: %v", err)
 	}
 }
 

@@ -29,7 +29,7 @@ func (k *scrub) readObjects() error {
 		if err := k.pace.spend(k.ctx, int64(o.Size)); err != nil {
 			return fmt.Errorf("scrub: %w", err)
 		}
-		err = h.via.Check(k.ctx, o.ID, o.Size)
+		err = h.verify(k.ctx, o)
 		switch {
 		case err == nil:
 		case errors.Is(err, bucket.ErrNotFound), errors.Is(err, bucket.ErrDamaged):

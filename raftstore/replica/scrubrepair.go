@@ -21,7 +21,7 @@ func (k *scrub) repair(x suspect, v *scrubVolume, p *index.Point) error {
 	if cached := k.cached(x); cached != nil {
 		return k.restore(x, v, off, cached)
 	}
-	if k.s.opt.Peer == nil {
+	if k.peer == nil {
 		return errors.New("no other replica to repair from")
 	}
 	rec := p.Find(v.id)
@@ -31,7 +31,7 @@ func (k *scrub) repair(x suspect, v *scrubVolume, p *index.Point) error {
 	n := min(int64(x.count)*leaf.BlockSize, rec.Size-off)
 	ctx, cancel := context.WithTimeout(k.ctx, repairTimeout)
 	defer cancel()
-	b, err := k.s.opt.Peer.ReadPoint(ctx, p.Point, v.id, off, int(n))
+	b, err := k.peer.ReadPoint(ctx, p.Point, v.id, off, int(n))
 	if err != nil {
 		return err
 	}

@@ -20,7 +20,9 @@ type Set struct {
 	deleter   *deleter
 	compactor *compactor
 	counter   *counter
-	books     *books
+	haste     *haste
+	workers   *workers
+	scrubber  *scrubber
 	bucket    *bucketView // nil: store packs stay on this node
 
 	cancel context.CancelFunc
@@ -53,16 +55,20 @@ func Open(opt Options) (*Set, error) {
 
 // newSet makes the parts, each after those that it calls.
 func newSet(opt Options) *Set {
-	s := &Set{stores: &stores{opt: opt}, sched: newScheduler(), books: &books{byGroup: map[*group]*bucketBook{}}}
-	s.stores.ctx, s.cancel = context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.Background())
+	s := &Set{stores: newStores(ctx, opt.forStore()), sched: newScheduler(), haste: new(haste), cancel: cancel}
 	if opt.Bucket != nil {
-		s.bucket = newBucketView(s.stores, opt.Bucket)
+		s.bucket = newBucketView(s.stores, opt.Bucket, opt.LiftAfter)
 	}
-	s.groups = &groups{s: s.stores, sched: s.sched, byID: map[ident.GroupID]*group{}}
-	s.disks = newDisks(s.stores, s.groups)
-	s.deleter = &deleter{s: s.stores}
-	s.compactor = newCompactor(s.stores, s.groups, s.deleter)
+	s.groups = newGroups(s.stores, s.sched)
+	s.disks = newDisks(s.stores, s.groups, opt.OpenBacking)
+	s.deleter = newDeleter(s.stores, opt.forGC())
+	s.compactor = newCompactor(s.stores, s.groups, s.deleter, s.haste)
 	s.counter = newCounter(s.stores, s.groups, s.bucket)
+	s.scrubber = newScrubber(s.stores, s.groups, s.bucket, opt.Peer)
+	forgetter := newForgetter(s.stores, s.compactor, s.deleter, s.disks.knownOf)
+	s.workers = newWorkers(s.stores, s.sched, s.bucket, s.haste, opt.forIngest(),
+		ingestHooks{Forget: forgetter.step, Ingested: s.disks.wake, Compact: s.compactor.signal})
 	return s
 }
 
@@ -96,30 +102,14 @@ func (s *Set) load() error {
 
 // start begins the goroutines of the parts.
 func (s *Set) start() {
-	opt := &s.stores.opt
-	c := &crew{size: opt.crew, jobs: make(chan func())}
-	for range c.size - 1 {
-		s.wg.Go(func() {
-			opt.lowerPriority()
-			c.help(s.stores.ctx)
-		})
-	}
-	w := &workers{s: s.stores, sched: s.sched, turns: make(chan struct{}, opt.smallPoints), ingested: s.disks.wake,
-		ingester: &ingester{s: s.stores, bucket: s.bucket, crew: c, books: s.books}, compactor: s.compactor,
-		forgetter: &forgetter{s: s.stores, disksKnown: s.disks.knownOf, compactor: s.compactor, deleter: s.deleter}}
-	for range opt.smallPoints * waitersPerWorker {
-		s.wg.Go(func() { w.work(small) })
-	}
-	for range opt.largePoints {
-		s.wg.Go(func() { w.work(large) })
-	}
+	s.workers.start(&s.wg)
 	s.wg.Go(s.compactor.run)
 	s.wg.Go(s.counter.run)
 	s.wg.Go(s.deleter.run)
 	s.wg.Go(s.disks.run)
 	s.wg.Go(s.disks.watch)
 	if s.bucket != nil {
-		s.wg.Go((&indexer{s: s.stores, h: s.bucket, groups: s.groups, compactor: s.compactor, deleter: s.deleter}).run)
+		s.wg.Go(newIndexer(s.bucket, s.groups, s.deleter, s.compactor.signal).run)
 		s.wg.Go(newLifter(s.bucket, s.groups, s.deleter).run)
 	}
 }
@@ -141,9 +131,7 @@ func (s *Set) Close() error {
 		g.stopTimer()
 	}
 	s.wg.Wait()
-	for _, g := range groups {
-		s.books.close(g)
-	}
+	s.workers.release(groups)
 	return errors.Join(s.disks.close(), s.stores.close())
 }
 
@@ -237,7 +225,7 @@ func (s *Set) Reconcile(id ident.GroupID, kept []Entry) {
 func (s *Set) Groups() []ident.GroupID {
 	var out []ident.GroupID
 	for _, g := range s.groups.all() {
-		out = append(out, g.id)
+		out = append(out, g.groupID())
 	}
 	return out
 }

@@ -4,28 +4,52 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"runtime"
 	"sync"
 	"sync/atomic"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sys/unix"
+
 	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
+// storeOptions configure a Store. The fields have the meaning that they have in replica.Options.
+type storeOptions struct {
+	Dir          string
+	FS           vfs.FS
+	Keys         *keys.Ring
+	Logger       *slog.Logger
+	Nice         int
+	ReserveBytes int64
+	HasBucket    bool // store packs are uploaded to a bucket
+
+	FrameCacheBytes int64
+	IndexCacheBytes int64
+	MemTableBytes   int64
+}
+
 // stores are the snapshot index and the store packs of a node, and read blocks by way of both. The Set owns them; every other part
 // stands on them, and they know none of those. Index and store have locks of their own.
 type stores struct {
-	opt   Options
+	opt   storeOptions
 	ctx   context.Context // ends with Set.Close
 	index *index.DB
 	store *storepack.Store
 
 	written   atomic.Int64 // bytes of frames of new points, since Open
 	rewritten atomic.Int64 // bytes of frames that were written again, since Open
-	haste     haste
-	used      sync.Once // noteIndexUsed
+	used      sync.Once    // noteIndexUsed
 }
 
+// newStores returns a Store that is not open yet, so that the reader of the bucket, which Open needs, can be built on it.
+func newStores(ctx context.Context, opt storeOptions) *stores { return &stores{opt: opt, ctx: ctx} }
+
+// path returns a path below the directory of the store.
 func (s *stores) path(elem ...string) string {
 	return s.opt.FS.PathJoin(append([]string{s.opt.Dir}, elem...)...)
 }
@@ -40,13 +64,13 @@ func (s *stores) open(remote storepack.Remote) error {
 	}
 	var err error
 	s.store, err = storepack.Open(s.path("store"), storepack.Options{
-		FS: s.opt.FS, CacheBytes: s.opt.frameCacheBytes, Keys: s.opt.Keys, ReserveBytes: s.opt.ReserveBytes, Logger: s.opt.Logger,
+		FS: s.opt.FS, CacheBytes: s.opt.FrameCacheBytes, Keys: s.opt.Keys, ReserveBytes: s.opt.ReserveBytes, Logger: s.opt.Logger,
 		Remote: remote})
 	if err != nil {
 		return err
 	}
 	s.index, err = index.Open(s.path("index"), index.Options{
-		FS: s.opt.FS, CacheBytes: s.opt.indexCacheBytes, MemTableBytes: s.opt.memTableBytes,
+		FS: s.opt.FS, CacheBytes: s.opt.IndexCacheBytes, MemTableBytes: s.opt.MemTableBytes,
 		SpareBytes: spareOf(s.opt.ReserveBytes), Logger: s.opt.Logger})
 	if err != nil {
 		if !errors.Is(err, storepack.ErrFull) {
@@ -91,4 +115,30 @@ func (s *stores) compare(groups int) error {
 		}
 	}
 	return nil
+}
+
+// lowerPriority gives the goroutine a thread with the niceness of the options. The thread ends with the goroutine, so
+// nobody inherits it.
+func (s *stores) lowerPriority() {
+	if s.opt.Nice <= 0 {
+		return
+	}
+	runtime.LockOSThread()
+	if err := unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), s.opt.Nice); err != nil {
+		s.opt.Logger.Warn("replica: lower the priority of a worker", "err", err)
+	}
+}
+
+// bookFolder has the book of a group while that is taken in from a peer.
+const bookFolder = "book."
+
+// removeBooks removes what a process that was killed has left.
+func (s *stores) removeBooks() error {
+	names, err := s.opt.FS.List(s.opt.Dir)
+	for _, name := range names {
+		if len(name) > len(bookFolder) && name[:len(bookFolder)] == bookFolder {
+			err = errors.Join(err, s.opt.FS.RemoveAll(s.path(name)))
+		}
+	}
+	return err
 }

@@ -4,22 +4,11 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
-	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/target"
 )
-
-// medium says that n bytes at off can not be read. That a key is missing, or the bucket away, is no damage, and nothing
-// that a copy mends.
-func medium(off, n int64, err error) error {
-	if errors.Is(err, keys.ErrKey) || errors.Is(err, storepack.ErrUnreachable) {
-		return fmt.Errorf("%d bytes at %d: %w", n, off, err)
-	}
-	return &target.MediumError{Off: off, Len: n, Err: err}
-}
 
 // blockData returns the content of a block that is not zero, leaf.BlockSize bytes, not to be changed.
 func (s *stores) blockData(k *index.Block) ([]byte, error) {
@@ -43,11 +32,21 @@ func frameBlock(f *storepack.Frame, k *index.Block) ([]byte, error) {
 // view is the content of one volume at one point. Safe for concurrent use.
 type view struct {
 	s      *stores
-	group  ident.GroupID
 	volume uint32
 	number uint64
 	size   int64 // bytes at the point
 }
+
+// viewOf returns the content of a volume at the point with the given number.
+func (s *stores) viewOf(v *index.Volume, number uint64) *view {
+	return &view{s: s, volume: v.Number, number: number, size: v.Size}
+}
+
+// Size returns the size of the volume at the point, in bytes.
+func (w *view) Size() int64 { return w.size }
+
+// Volume returns the number of the volume in the index.
+func (w *view) Volume() uint32 { return w.volume }
 
 // ReadAt fills p with the content at off; what lies beyond the size of the volume reads as zeroes. Damage is a
 // *target.MediumError.
@@ -257,3 +256,6 @@ func (w *view) runs(f func(first, count uint64) error) error {
 	}
 	return errors.Join(err, r.Close())
 }
+
+// blockCount is the number of blocks of a volume of size bytes, a short last one included.
+func blockCount(size int64) uint64 { return uint64((size + leaf.BlockSize - 1) / leaf.BlockSize) }

@@ -2,25 +2,53 @@ package replica
 
 import (
 	"errors"
-
-	"github.com/weirstor/weir/intercept/ident"
+	"sync"
 )
 
 // workers take groups from the scheduler, and have the forgetter and the ingester do one step for each. The Set owns them and their
 // goroutines. They guard nothing: a step runs with the work of its group locked.
 type workers struct {
-	s         *stores
-	sched     *scheduler
-	turns     chan struct{} // has one for each group that is worked on in the small lane
-	ingester  *ingester
-	forgetter *forgetter
-	compactor *compactor
-	ingested  func(ident.GroupID) // tells the disks of a newer point
+	s        *stores
+	sched    *scheduler
+	turns    chan struct{} // has one for each group that is worked on in the small lane
+	ingester *ingester
+	hooks    ingestHooks
+}
+
+// newWorkers returns Workers that are not started yet. bucket is nil if there is no bucket.
+func newWorkers(s *stores, sched *scheduler, bucket *bucketView, policy *haste, opt ingestOptions, hooks ingestHooks) *workers {
+	in := &ingester{s: s, opt: &opt, haste: policy, bucket: bucket, crew: &crew{size: opt.PoolSize, jobs: make(chan func())},
+		books: &books{byGroup: map[*group]*bucketBook{}}}
+	return &workers{s: s, sched: sched, turns: make(chan struct{}, opt.SmallPoints), ingester: in, hooks: hooks}
+}
+
+// start starts the goroutines in wg. They end when the store's context is cancelled and the scheduler is closed.
+func (w *workers) start(wg *sync.WaitGroup) {
+	in := w.ingester
+	for range in.crew.size - 1 {
+		wg.Go(func() {
+			w.s.lowerPriority()
+			in.crew.help(w.s.ctx)
+		})
+	}
+	for range in.opt.SmallPoints * waitersPerWorker {
+		wg.Go(func() { w.work(small) })
+	}
+	for range in.opt.LargePoints {
+		wg.Go(func() { w.work(large) })
+	}
+}
+
+// release frees what unfinished copies from a peer still hold. It must be called after the goroutines have ended.
+func (w *workers) release(groups []*group) {
+	for _, g := range groups {
+		w.ingester.books.close(g)
+	}
 }
 
 // work takes the groups of a lane in turn until the set is closed.
 func (w *workers) work(l lane) {
-	w.s.opt.lowerPriority()
+	w.s.lowerPriority()
 	for g := w.sched.next(l); g != nil; g = w.sched.next(l) {
 		t := w.takeTurn(l)
 		var more bool
@@ -37,8 +65,8 @@ func (w *workers) step(g *group, t *turn) (more bool, next lane) {
 	if w.s.ctx.Err() != nil {
 		return false, small
 	}
-	if err := w.forgetter.step(g); err != nil {
-		w.s.opt.Logger.Error("replica: forget points", "group", g.id, "err", err)
+	if err := w.hooks.Forget(g); err != nil {
+		w.s.opt.Logger.Error("replica: forget points", "group", g.groupID(), "err", err)
 	}
 	e, base, state := g.next()
 	if state != queueReady {
@@ -57,9 +85,9 @@ func (w *workers) step(g *group, t *turn) (more bool, next lane) {
 		}
 		if p != nil {
 			w.s.noteIndexUsed()
-			w.ingested(g.id)
+			w.hooks.Ingested(g.groupID())
 			if t.lane == large {
-				w.compactor.signal() // it may have been stored in a hurry
+				w.hooks.Compact() // it may have been stored in a hurry
 			}
 		}
 		return more, small

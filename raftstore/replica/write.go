@@ -12,12 +12,6 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// Frames are appended to store packs in batches of about this many bytes, or for this many slots.
-const (
-	batchBytes = 1 << 20
-	batchSlots = 2048
-)
-
 // write moves all blocks of the assembly to store packs and their entries to the intake.
 func (a *assembly) write() error {
 	for _, v := range a.order {
@@ -176,11 +170,11 @@ func (a *assembly) storeParcels() (err error) {
 // chooseWay says whether the parcels are stored bare.
 func (a *assembly) chooseWay() {
 	if !a.cramped { // try after try would keep the compactor from making room
-		a.s.haste.note(time.Now())
+		a.haste.note(time.Now())
 	}
 	if a.stretch.bytes == 0 || a.stretch.bytes >= stretchBytes {
-		a.s.haste.end(a.stretch)
-		a.stretch = a.s.haste.begin(a.s.freeFor(a.point.Group))
+		a.haste.end(a.stretch)
+		a.stretch = a.haste.begin(a.freeFor())
 	}
 	for _, p := range a.parcels {
 		p.builder.Bare = a.stretch.bare
@@ -233,7 +227,7 @@ func (a *assembly) commit(t *turn) (*stored, error) {
 	if err != nil {
 		return nil, errors.Join(err, a.abort())
 	}
-	a.s.haste.end(a.stretch)
+	a.haste.end(a.stretch)
 	if err = a.intake.Commit(p); err == nil {
 		err = a.s.index.Packs.Know(batch.Pack())
 	}
@@ -242,4 +236,17 @@ func (a *assembly) commit(t *turn) (*stored, error) {
 		return nil, fmt.Errorf("point %v: %w", a.point, err)
 	}
 	return &stored{Point: p, commit: a.e.Commit}, nil
+}
+
+// freeFor returns how much of the disk is free, as far as bare content of the group may count on it: not at all where a quota or a
+// bucket's local limit counts bytes.
+func (a *assembly) freeFor() int64 {
+	if a.s.opt.HasBucket || a.opt.HasQuota != nil && a.opt.HasQuota(a.point.Group) {
+		return 0
+	}
+	usage, err := a.s.opt.FS.GetDiskUsage(a.s.opt.Dir)
+	if err != nil {
+		return 0
+	}
+	return int64(min(usage.AvailBytes, 1<<62))
 }

@@ -1,0 +1,53 @@
+package replica
+
+import (
+	"testing"
+	"time"
+)
+
+// TestHasteTakesTheFasterWay has the disk become slow and fast again.
+func TestHasteTakesTheFasterWay(t *testing.T) {
+	var h haste
+	for _, c := range []struct {
+		what        string
+		bare, loose time.Duration
+		want        int // bare stretches of otherEvery
+	}{
+		{"a fast disk", time.Second, 3 * time.Second, otherEvery - 1},
+		{"a slow disk", 10 * time.Second, 5 * time.Second, 1},
+		{"a fast disk again", time.Second, 3 * time.Second, otherEvery - 1},
+	} {
+		bare := 0
+		for i := range 8 * otherEvery {
+			s := h.begin(1 << 50)
+			if s.bytes, s.took = stretchBytes, c.loose; s.bare {
+				s.took = c.bare
+			}
+			if h.end(s); s.bare && i >= 7*otherEvery {
+				bare++
+			}
+		}
+		if bare != c.want {
+			t.Errorf("%s: %d of the last %d stretches are bare, want %d", c.what, bare, otherEvery, c.want)
+		}
+	}
+}
+
+// TestBareTakesAPartOfWhatIsFree stores bare until that has taken its part, and again when all has been compressed.
+func TestBareTakesAPartOfWhatIsFree(t *testing.T) {
+	var h haste
+	for range 2 {
+		bare := 0
+		for range 100 {
+			s := h.begin(20 * owedDivisor * stretchBytes)
+			if s.bytes, s.owed, s.took = stretchBytes, stretchBytes, time.Second; s.bare {
+				bare++
+			}
+			h.end(s)
+		}
+		if bare != 20 {
+			t.Errorf("%d stretches are bare, want 20", bare)
+		}
+		h.madeUp()
+	}
+}
