@@ -27,7 +27,7 @@ var blocks = sync.Pool{New: func() any { return new([leaf.BlockSize]byte) }}
 type assembly struct {
 	s      *stores
 	opt    *ingestOptions
-	haste  *haste
+	policy *haste
 	e      Entry
 	point  ident.Point
 	base   *stored // nil: the empty group
@@ -38,16 +38,16 @@ type assembly struct {
 	order   []*newVolume // by number
 	bytes   int64        // of changed blocks in memory
 
-	book      *bucketBook // what the bucket has already; nil: nothing is known of it
-	lane      lane
-	changes   int64   // bytes of chunks so far
-	crew      *crew   // nil in the small lane
-	hurry     bool    // frames are compressed loosely, or not at all
-	cramped   bool    // the try before found no room
-	stretch   stretch // of a hurry, that is being stored
-	encrypter *keys.Encrypter
-	parcels   []*parcel // not stored yet; the last one is being filled
-	batches   []storepack.Batch
+	locator    *bucketBook // what the bucket has already; nil: nothing is known of it
+	lane       lane
+	changes    int64   // bytes of chunks so far
+	pool       *crew   // nil in the small lane
+	fast       bool    // frames are compressed loosely, or not at all
+	outOfSpace bool    // the try before found no room
+	segment    stretch // of a hurry, that is being stored
+	encrypter  *keys.Encrypter
+	batches    []*parcel // not stored yet; the last one is being filled
+	appended   []storepack.Batch
 }
 
 // newVolume is one volume of the point.
@@ -65,30 +65,30 @@ type newVolume struct {
 
 // newBlock is one block as the new point has it.
 type newBlock struct {
-	data  *[leaf.BlockSize]byte // nil: zero
-	class classify.Class
-	there *index.Block // not nil: it is in the bucket, there; data is nil
+	data   *[leaf.BlockSize]byte // nil: zero
+	class  classify.Class
+	remote *index.Block // not nil: it is in the bucket, there; data is nil
 }
 
 // newAssembly begins the intake of a point on top of base; newest is the group's newest point.
 func (in *ingester) newAssembly(l lane, e Entry, p ident.Point, base, newest *stored) (*assembly, error) {
-	a := &assembly{s: in.s, opt: in.opt, haste: in.haste, lane: l, e: e, point: p, base: base,
+	a := &assembly{s: in.s, opt: in.opt, policy: in.policy, lane: l, e: e, point: p, base: base,
 		volumes: map[ident.VolumeID]*newVolume{}}
 	if l == large {
-		a.crew = in.crew
+		a.pool = in.pool
 	}
 	var err error
-	if a.encrypter, err = in.s.opt.Keys.Encrypter(in.s.ctx, p.Group); err != nil {
+	if a.encrypter, err = in.s.Opt.Keys.Encrypter(in.s.Ctx, p.Group); err != nil {
 		return nil, err
 	}
-	if a.intake, err = in.s.index.Begin(p.Group, e.Number); err != nil {
+	if a.intake, err = in.s.Index.Begin(p.Group, e.Number); err != nil {
 		return nil, err
 	}
 	if err = a.addVolumes(newest); err == nil {
 		err = a.branch(newest)
 	}
 	if err == nil && a.reader == nil {
-		a.reader, err = in.s.index.NewReader()
+		a.reader, err = in.s.Index.NewReader()
 	}
 	if err == nil {
 		err = a.growTails()
@@ -107,8 +107,8 @@ func (a *assembly) addVolumes(newest *stored) error {
 		v := &newVolume{id: c.Volume, size: c.Size, want: c.State, blocks: map[uint64]*newBlock{}}
 		if a.base != nil {
 			if old := a.base.Find(c.Volume); old != nil {
-				v.number, v.oldSize, v.state = old.Number, old.Size, a.base.state(c.Volume).State
-				v.old = a.s.viewOf(old, a.base.Number)
+				v.number, v.oldSize, v.state = old.Number, old.Size, a.base.State(c.Volume).State
+				v.old = a.s.View(old, a.base.Number)
 			}
 		}
 		if v.size < v.oldSize {
@@ -116,7 +116,7 @@ func (a *assembly) addVolumes(newest *stored) error {
 				v.oldSize, v.size)
 		}
 		if v.old == nil || newest.Find(v.id) == nil || newest.Find(v.id).Number != v.number {
-			n, err := a.s.index.Volumes.NewNumber()
+			n, err := a.s.Index.Volumes.NewNumber()
 			if err != nil {
 				return err
 			}
@@ -148,7 +148,7 @@ func (a *assembly) growTails() error {
 func (a *assembly) old(id ident.VolumeID) codec.View {
 	if a.base != nil {
 		if old := a.base.Find(id); old != nil { // a deleted volume may still be copied from
-			return &baseView{a: a, view: a.s.viewOf(old, a.base.Number)}
+			return &baseView{a: a, view: a.s.View(old, a.base.Number)}
 		}
 	}
 	return nil
@@ -196,11 +196,11 @@ func (a *assembly) emit(c codec.Chunk) error {
 		b.class = max(b.class, c.Class)
 		off, data = off+int64(n), data[n:]
 	}
-	return a.relieve()
+	return a.flushIfFull()
 }
 
-// relieve writes the assembly out when it has enough.
-func (a *assembly) relieve() error {
+// flushIfFull writes the assembly out when it has enough.
+func (a *assembly) flushIfFull() error {
 	if a.bytes < a.opt.AssemblyBytes {
 		return nil
 	}
@@ -235,7 +235,7 @@ func (a *assembly) block(v *newVolume, i uint64, fresh bool) (*newBlock, error) 
 		}
 		if k := int(i % index.SlotBlocks); !s[k].IsZero() {
 			a.fill(b, true)
-			if err := a.s.readSlot(&s, b.data[:], k*leaf.BlockSize, int64(i)*leaf.BlockSize); err != nil {
+			if err := a.s.ReadSlot(&s, b.data[:], k*leaf.BlockSize, int64(i)*leaf.BlockSize); err != nil {
 				return nil, err
 			}
 		}
@@ -309,14 +309,14 @@ func (a *assembly) zeroBlocks(v *newVolume, first, last uint64) error {
 				a.bytes += blockCost
 			}
 		}
-		if err := a.relieve(); err != nil {
+		if err := a.flushIfFull(); err != nil {
 			return err
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return a.relieve()
+	return a.flushIfFull()
 }
 
 // clear makes a block of the assembly, or nil, zero.
@@ -337,15 +337,15 @@ func (a *assembly) flush() error {
 		return err
 	}
 	var err error
-	a.reader, err = a.s.index.NewReader()
+	a.reader, err = a.s.Index.NewReader()
 	return err
 }
 
 // abort removes what was written of the point. A pack that has nothing else is deleted with the next ones: if it stayed, the next
 // start would find a whole point in it that the index does not have there.
 func (a *assembly) abort() error {
-	for _, b := range a.batches {
-		a.s.index.Packs.PutDead(b.Pack())
+	for _, b := range a.appended {
+		a.s.Index.Packs.PutDead(b.Pack())
 	}
 	a.end()
 	err := a.intake.Abort()
@@ -360,10 +360,10 @@ func (a *assembly) abort() error {
 
 // end ends the use of what was appended to store packs.
 func (a *assembly) end() {
-	for _, b := range a.batches {
+	for _, b := range a.appended {
 		b.Release()
 	}
-	a.batches = nil
+	a.appended = nil
 	for _, v := range a.order {
 		for b := range maps.Values(v.blocks) {
 			if b.data != nil {
@@ -376,7 +376,7 @@ func (a *assembly) end() {
 
 // sameContent reports whether the block that the index has has data.
 func (a *assembly) sameContent(k *index.Block, data []byte) (bool, error) {
-	old, err := a.s.blockData(k)
+	old, err := a.s.BlockData(k)
 	if err != nil {
 		return false, err
 	}

@@ -29,7 +29,7 @@ func (w *baseView) ReadAt(p []byte, off int64) error {
 func (w *baseView) Waited() bool { return w.waited }
 
 func (w *baseView) Leaves(first uint64, out []leaf.Leaf) error {
-	return w.view.slots(w.a.reader, first, uint64(len(out)), func(blocks []index.Block) {
+	return w.view.Slots(w.a.reader, first, uint64(len(out)), func(blocks []index.Block) {
 		for i := range blocks {
 			out[i] = blocks[i].Leaf
 		}
@@ -41,10 +41,10 @@ func (w *baseView) Prefetch(off, n int64) {
 	if n > vfs.PrefetchMost {
 		return
 	}
-	_ = w.view.slots(w.a.reader, uint64(off/leaf.BlockSize), uint64(n/leaf.BlockSize), func(blocks []index.Block) { // an error comes again with the read
+	_ = w.view.Slots(w.a.reader, uint64(off/leaf.BlockSize), uint64(n/leaf.BlockSize), func(blocks []index.Block) { // an error comes again with the read
 		for _, k := range blocks {
 			if !k.IsZero() {
-				w.a.s.store.Prefetch(k.Loc.Ref, int(k.Loc.Block))
+				w.a.s.Packs.Prefetch(k.Loc.Ref, int(k.Loc.Block))
 			}
 		}
 	})

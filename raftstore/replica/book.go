@@ -20,20 +20,20 @@ type bucketBook struct {
 	pinned map[uint32]bool // whether entries may refer to an object: asked once for each point
 }
 
-// openBook reads the catalogues of the group's objects into a temporary database. It returns nil if the bucket has no such object.
-func (h *bucketView) openBook(ctx context.Context, id ident.GroupID) (*bucketBook, error) {
+// OpenLocator reads the catalogues of the group's objects into a temporary database. It returns nil if the bucket has no such object.
+func (h *bucketView) OpenLocator(ctx context.Context, id ident.GroupID) (*bucketBook, error) {
 	objects := h.objectsOf(id)
 	if len(objects) == 0 {
 		return nil, nil
 	}
-	book, err := index.OpenBook(h.s.opt.FS, h.s.path(bookFolder+id.String()), h.s.opt.ReserveBytes, h.s.opt.Logger)
+	book, err := index.OpenBook(h.s.Opt.FS, h.s.Path(bookFolder+id.String()), h.s.Opt.ReserveBytes, h.s.Opt.Logger)
 	if err != nil {
 		return nil, err
 	}
 	for _, o := range objects {
 		c, err := h.catalogue(ctx, o)
 		if isDamage(err) {
-			h.s.opt.Logger.Warn("replica: an object of the bucket is passed over", "object", o.ID, "err", err)
+			h.s.Opt.Logger.Warn("replica: an object of the bucket is passed over", "object", o.ID, "err", err)
 			continue
 		}
 		if err == nil {
@@ -44,7 +44,7 @@ func (h *bucketView) openBook(ctx context.Context, id ident.GroupID) (*bucketBoo
 			return nil, errors.Join(fmt.Errorf("find out what the bucket has of the group: %w", err), book.Close())
 		}
 	}
-	h.s.opt.Logger.Info("replica: a group is taken in from the bucket's catalogues", "group", id, "objects", len(objects))
+	h.s.Opt.Logger.Info("replica: a group is taken in from the bucket's catalogues", "group", id, "objects", len(objects))
 	return &bucketBook{h: h, group: id, book: book, pinned: map[uint32]bool{}}, nil
 }
 
@@ -69,20 +69,20 @@ func (h *bucketView) noteNonce(no uint32, nonce storepack.Nonce) {
 	}
 }
 
-// find returns the blocks of a slot with the leaves in want that are in the bucket. Their objects are pinned until release.
-func (b *bucketBook) find(v ident.VolumeID, slot uint64, want *[index.SlotBlocks]leaf.Leaf) (index.Slot, error) {
+// Find returns the blocks of a slot with the leaves in want that are in the bucket. Their objects are pinned until release.
+func (b *bucketBook) Find(v ident.VolumeID, slot uint64, want *[index.SlotBlocks]leaf.Leaf) (index.Slot, error) {
 	return b.book.Find(v, slot, want, func(no uint32) bool {
 		may, asked := b.pinned[no]
 		if !asked {
-			may = b.h.pin(no)
+			may = b.h.Pin(no)
 			b.pinned[no] = may
 		}
 		return may
 	})
 }
 
-// release lets objects go: the entries of a point that refer to them are written, or never will be.
-func (b *bucketBook) release() {
+// Release lets objects go: the entries of a point that refer to them are written, or never will be.
+func (b *bucketBook) Release() {
 	if b == nil {
 		return
 	}
@@ -94,13 +94,13 @@ func (b *bucketBook) release() {
 	clear(b.pinned)
 }
 
-// lost reports whether the database was given up because the disk was full.
-func (b *bucketBook) lost() bool { return b.book.Lost() }
+// Lost reports whether the database was given up because the disk was full.
+func (b *bucketBook) Lost() bool { return b.book.Lost() }
 
-// close unpins the objects and removes the database.
-func (b *bucketBook) close() {
-	b.release()
+// Close unpins the objects and removes the database.
+func (b *bucketBook) Close() {
+	b.Release()
 	if err := b.book.Close(); err != nil {
-		b.h.s.opt.Logger.Warn("replica: the book of a group's objects is not removed", "group", b.group, "err", err)
+		b.h.s.Opt.Logger.Warn("replica: the book of a group's objects is not removed", "group", b.group, "err", err)
 	}
 }

@@ -89,7 +89,7 @@ func TestJoinFromBucket(t *testing.T) {
 		b := p.node(src, 1, func(o *Options) { o.Peer, o.assemblyBytes = from, assembly })
 		p.join(b)
 		b.takeIn(src)
-		held := b.stores.index.Packs.Sum().Live * leaf.BlockSize
+		held := b.store.Index.Packs.Sum().Live * leaf.BlockSize
 		local := b.local() * leaf.BlockSize
 		read := b.opt.Bucket.(*member).Stats().Read
 		whole := &countedPeer{peer: peer{a}}
@@ -145,7 +145,7 @@ func TestJoinBesideCondemned(t *testing.T) {
 	}
 	b := p.node(src, 1, func(o *Options) { o.Peer = &peer{a} })
 	b.join(p, src)
-	for no, u := range b.stores.index.Packs.All() {
+	for no, u := range b.store.Index.Packs.All() {
 		if _, there := p.all[no]; there && u.Live > 0 {
 			t.Errorf("entries began to refer to object %d, which is condemned", no)
 		}

@@ -29,7 +29,7 @@ func newBorrowable(s *stores, own ident.GroupID, heads []*stored) (*borrowable, 
 		}
 	}
 	var err error
-	b.r, err = s.index.NewReader()
+	b.r, err = s.Index.NewReader()
 	return b, err
 }
 
@@ -85,12 +85,12 @@ func (b *borrowable) places(leaves []leaf.Leaf) []pack.Location {
 // Read fills p with the blocks from a place on that Find has told of, if a group of groups still has them there; what it
 // brings is whatever is there now.
 func (l *Lender) Read(groups []ident.GroupID, from pack.Location, p []byte) error {
-	for _, h := range l.groups.newestOf(groups) {
+	for _, h := range l.groups.NewestOf(groups) {
 		for _, v := range h.Volumes {
 			if v.Number != from.Volume || from.Number > h.Number {
 				continue
 			}
-			w := l.s.viewOf(&v, from.Number)
+			w := l.s.View(&v, from.Number)
 			return w.ReadAt(p, int64(from.Block)*leaf.BlockSize)
 		}
 	}

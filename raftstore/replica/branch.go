@@ -9,7 +9,7 @@ func (a *assembly) branch(newest *stored) error {
 		return nil
 	}
 	var err error
-	if a.reader, err = a.s.index.NewReader(); err != nil {
+	if a.reader, err = a.s.Index.NewReader(); err != nil {
 		return err
 	}
 	for _, v := range a.order {
@@ -30,7 +30,7 @@ func (a *assembly) branch(newest *stored) error {
 
 // revert writes the slots that points after base have changed as they were at base.
 func (a *assembly) revert(v *newVolume, newest uint64) error {
-	slots, err := a.s.index.Changed(v.number, a.base.Number, newest)
+	slots, err := a.s.Index.Changed(v.number, a.base.Number, newest)
 	if err != nil {
 		return err
 	}

@@ -58,27 +58,27 @@ type BucketObject struct {
 // bucketView is what a Set knows of the objects in the bucket, and reads them for the store. The Set owns it; lifter, indexer and
 // historian work by it. It calls the bucket and the stores, and guards the table of objects and the data keys.
 type bucketView struct {
-	s         *stores
-	via       Bucket
-	liftAfter time.Duration // see replica.Options.LiftAfter
+	s           *stores
+	bucket      Bucket
+	uploadAfter time.Duration // see replica.Options.LiftAfter
 
 	atOpen map[uint32]storepack.Nonce // objects that were indexed when the set was opened
 
 	wake chan struct{} // buffers one: an object may be indexed
 
-	keying    sync.Mutex       // guards the two below, over calls to the bucket
-	tended    bool             // all data keys of the bucket were taken over
-	published map[keys.ID]bool // data keys that are in the bucket
+	keyMu      sync.Mutex       // guards the two below, over calls to the bucket
+	keysSynced bool             // all data keys of the bucket were taken over
+	published  map[keys.ID]bool // data keys that are in the bucket
 
-	mu         sync.Mutex
-	objects    map[uint32]*object
-	unindexed  map[uint32]bool
-	catalogues map[pack.ID]*storepack.Catalogue // of objects that this node has put, until they are indexed
-	news       chan struct{}                    // closed when an object was indexed
-	err        map[string]error                 // what does not work now, by what it is
+	mu          sync.Mutex
+	objects     map[uint32]*object
+	toBeIndexed map[uint32]bool
+	catalogues  map[pack.ID]*storepack.Catalogue // of objects that this node has put, until they are indexed
+	indexedOne  chan struct{}                    // closed when an object was indexed
+	err         map[string]error                 // what does not work now, by what it is
 
-	told  map[ident.GroupID]uint64            // see Told
-	pasts map[ident.GroupID]*roaring64.Bitmap // objects that the past of a group names, as this node has told it; replaced, never changed
+	manifestPoint map[ident.GroupID]uint64            // see Told
+	manifests     map[ident.GroupID]*roaring64.Bitmap // objects that the past of a group names, as this node has told it; replaced, never changed
 }
 
 // object is one object, and this node's use of it.
@@ -95,10 +95,10 @@ var _ storepack.Remote = (*bucketView)(nil)
 
 // newBucketView returns an empty table of the objects in the bucket via.
 func newBucketView(s *stores, via Bucket, uploadAfter time.Duration) *bucketView {
-	return &bucketView{s: s, via: via, liftAfter: uploadAfter, wake: make(chan struct{}, 1),
-		objects: map[uint32]*object{}, unindexed: map[uint32]bool{},
-		catalogues: map[pack.ID]*storepack.Catalogue{}, news: make(chan struct{}), err: map[string]error{}, published: map[keys.ID]bool{},
-		pasts: map[ident.GroupID]*roaring64.Bitmap{}, told: map[ident.GroupID]uint64{}}
+	return &bucketView{s: s, bucket: via, uploadAfter: uploadAfter, wake: make(chan struct{}, 1),
+		objects: map[uint32]*object{}, toBeIndexed: map[uint32]bool{},
+		catalogues: map[pack.ID]*storepack.Catalogue{}, indexedOne: make(chan struct{}), err: map[string]error{}, published: map[keys.ID]bool{},
+		manifests: map[ident.GroupID]*roaring64.Bitmap{}, manifestPoint: map[ident.GroupID]uint64{}}
 }
 
 func (h *bucketView) signal() {
@@ -108,7 +108,7 @@ func (h *bucketView) signal() {
 	}
 }
 
-func (h *bucketView) find(no uint32) (BucketObject, error) {
+func (h *bucketView) Find(no uint32) (BucketObject, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if o := h.objects[no]; o != nil {
@@ -119,33 +119,33 @@ func (h *bucketView) find(no uint32) (BucketObject, error) {
 
 // Cached implements storepack.Remote.
 func (h *bucketView) Cached(no uint32, off, n uint32) []byte {
-	o, err := h.find(no)
+	o, err := h.Find(no)
 	if err != nil {
 		return nil
 	}
-	return h.via.Cached(o.ID, off, n)
+	return h.bucket.Cached(o.ID, off, n)
 }
 
 // Keep implements storepack.Remote.
 func (h *bucketView) Keep(no uint32, off uint32, content []byte) {
-	if o, err := h.find(no); err == nil {
-		h.via.Keep(o.ID, off, content)
+	if o, err := h.Find(no); err == nil {
+		h.bucket.Keep(o.ID, off, content)
 	}
 }
 
 // Fetch implements storepack.Remote.
 func (h *bucketView) Fetch(no uint32, off, n uint32) ([]byte, error) {
-	o, err := h.find(no)
+	o, err := h.Find(no)
 	if err != nil {
 		return nil, err
 	}
-	b, err := h.via.Fetch(h.s.ctx, o.ID, off, n)
+	b, err := h.bucket.Fetch(h.s.Ctx, o.ID, off, n)
 	return b, named(o, err)
 }
 
 // End implements storepack.Remote.
 func (h *bucketView) End(no uint32) uint32 {
-	o, err := h.find(no)
+	o, err := h.Find(no)
 	if err != nil {
 		return 0
 	}
@@ -168,7 +168,7 @@ func named(o BucketObject, err error) error {
 	return fmt.Errorf("%w: object %d (%s): %w", kind, o.Pack&^storepack.Shared, o.ID, err)
 }
 
-func (h *bucketView) set(all []BucketObject) {
+func (h *bucketView) Set(all []BucketObject) {
 	there := make(map[uint32]bool, len(all))
 	for _, o := range all {
 		there[o.Pack] = true
@@ -181,10 +181,10 @@ func (h *bucketView) set(all []BucketObject) {
 		}
 	}
 	h.mu.Unlock()
-	h.change(all, gone)
+	h.Change(all, gone)
 }
 
-func (h *bucketView) change(changed []BucketObject, gone []uint32) {
+func (h *bucketView) Change(changed []BucketObject, gone []uint32) {
 	h.mu.Lock()
 	for _, c := range changed {
 		if o := h.objects[c.Pack]; o != nil {
@@ -196,25 +196,25 @@ func (h *bucketView) change(changed []BucketObject, gone []uint32) {
 		o.nonce, o.indexed = h.atOpen[c.Pack]
 		h.objects[c.Pack] = o
 		if !o.indexed {
-			h.unindexed[c.Pack] = true
+			h.toBeIndexed[c.Pack] = true
 		}
 	}
 	for _, no := range gone {
 		delete(h.objects, no)
-		delete(h.unindexed, no)
+		delete(h.toBeIndexed, no)
 	}
 	h.mu.Unlock()
 	for _, no := range gone {
-		h.s.store.Forget(no)
-		if err := h.s.index.ForgetObject(no); err != nil {
-			h.s.opt.Logger.Error("replica: forget an object of the bucket", "object", no&^storepack.Shared, "err", err)
+		h.s.Packs.Forget(no)
+		if err := h.s.Index.ForgetObject(no); err != nil {
+			h.s.Opt.Logger.Error("replica: forget an object of the bucket", "object", no&^storepack.Shared, "err", err)
 		}
 	}
 	h.signal()
 }
 
-// pin keeps an object from being deleted while entries that refer to it are written; false: it is condemned or gone.
-func (h *bucketView) pin(no uint32) bool {
+// Pin keeps an object from being deleted while entries that refer to it are written; false: it is condemned or gone.
+func (h *bucketView) Pin(no uint32) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	o := h.objects[no]
@@ -243,22 +243,22 @@ type Objects struct {
 	Past      int      // referred to by nothing but the past of their group, until there is a newer one
 }
 
-func (h *bucketView) confirmedUse(follows func(ident.GroupID) bool, limit int) (Objects, error) {
+func (h *bucketView) Unused(follows func(ident.GroupID) bool, limit int) (Objects, error) {
 	u, fresh := h.use(follows, limit)
 	if len(fresh) == 0 {
 		return u, nil
 	}
-	if h.s.index.Full() != nil {
+	if h.s.Index.Full() != nil {
 		return u, nil
 	}
 	// Indexed for good: not even a node that lives through the agreement again will begin to refer to them. No lock is taken:
 	// a disk that runs full now must not delay those who read.
 	for _, f := range fresh {
-		if err := h.s.index.Objects.PutIndexed(f.no, f.nonce); err != nil {
+		if err := h.s.Index.Objects.PutIndexed(f.no, f.nonce); err != nil {
 			return Objects{}, err
 		}
 	}
-	if err := h.s.index.Sync(); err != nil {
+	if err := h.s.Index.Sync(); err != nil {
 		return Objects{}, err
 	}
 	u.Confirmed = append(u.Confirmed, h.confirm(fresh)...)
@@ -284,7 +284,7 @@ func (h *bucketView) use(follows func(ident.GroupID) bool, limit int) (u Objects
 			continue
 		}
 		used := h.usedLocked(o)
-		if used && o.pins == 0 && h.s.index.Packs.Usage(no).Live == 0 {
+		if used && o.pins == 0 && h.s.Index.Packs.Usage(no).Live == 0 {
 			u.Past++
 		}
 		switch {
@@ -304,8 +304,8 @@ func (h *bucketView) use(follows func(ident.GroupID) bool, limit int) (u Objects
 }
 
 func (h *bucketView) usedLocked(o *object) bool {
-	told := h.pasts[o.Group]
-	return o.pins > 0 || h.s.index.Packs.Usage(o.Pack).Live > 0 || told != nil && told.Contains(uint64(o.Pack))
+	told := h.manifests[o.Group]
+	return o.pins > 0 || h.s.Index.Packs.Usage(o.Pack).Live > 0 || told != nil && told.Contains(uint64(o.Pack))
 }
 
 // confirm takes note that nothing refers to the objects, on stable storage, and returns those of which that is true: none that
@@ -320,14 +320,14 @@ func (h *bucketView) confirm(fresh []unreferred) []uint32 {
 			continue
 		}
 		o.indexed, o.synced = true, true
-		delete(h.unindexed, f.no)
+		delete(h.toBeIndexed, f.no)
 		out = append(out, f.no)
 	}
 	return out
 }
 
-// fail notes what does not work, or with nil that it does.
-func (h *bucketView) fail(what string, err error) {
+// setError notes what does not work, or with nil that it does.
+func (h *bucketView) setError(what string, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if err == nil {
@@ -335,7 +335,7 @@ func (h *bucketView) fail(what string, err error) {
 		return
 	}
 	if h.err[what] == nil {
-		h.s.opt.Logger.Error("replica: "+what, "err", err)
+		h.s.Opt.Logger.Error("replica: "+what, "err", err)
 	}
 	h.err[what] = err
 }
@@ -348,7 +348,7 @@ func (h *bucketView) catalogue(ctx context.Context, o BucketObject) (*storepack.
 	if c != nil {
 		return c, nil
 	}
-	b, err := h.via.Fetch(ctx, o.ID, o.Catalogue, o.Size-o.Catalogue)
+	b, err := h.bucket.Fetch(ctx, o.ID, o.Catalogue, o.Size-o.Catalogue)
 	if err == nil {
 		c, err = storepack.ParseCatalogue(b, o.Catalogue, h)
 	}
@@ -361,14 +361,14 @@ func (h *bucketView) catalogue(ctx context.Context, o BucketObject) (*storepack.
 	return c, nil
 }
 
-// wait returns when an object is indexed here, or is gone, or that takes too long.
-func (h *bucketView) wait(ctx context.Context, no uint32) error {
+// waitIndexed returns when an object is indexed here, or is gone, or that takes too long.
+func (h *bucketView) waitIndexed(ctx context.Context, no uint32) error {
 	timer := time.NewTimer(indexWait)
 	defer timer.Stop()
 	known := false
 	for {
 		h.mu.Lock()
-		o, news := h.objects[no], h.news
+		o, news := h.objects[no], h.indexedOne
 		done := known && o == nil || o != nil && o.indexed
 		known = known || o != nil
 		h.mu.Unlock()
@@ -386,19 +386,19 @@ func (h *bucketView) wait(ctx context.Context, no uint32) error {
 	}
 }
 
-// load reads what the index has noted of the bucket.
-func (h *bucketView) load() (err error) {
-	if h.atOpen, err = h.s.index.Objects.Indexed(); err == nil {
-		h.pasts, err = h.s.index.Objects.Pasts()
+// Load reads what the index has noted of the bucket.
+func (h *bucketView) Load() (err error) {
+	if h.atOpen, err = h.s.Index.Objects.Indexed(); err == nil {
+		h.manifests, err = h.s.Index.Objects.Pasts()
 	}
 	return err
 }
 
-// toIndex lists the objects that entries do not refer to yet.
-func (h *bucketView) toIndex() []uint32 {
+// Unindexed lists the objects that entries do not refer to yet.
+func (h *bucketView) Unindexed() []uint32 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return slices.Sorted(maps.Keys(h.unindexed))
+	return slices.Sorted(maps.Keys(h.toBeIndexed))
 }
 
 // noteIndexed takes note that entries refer to an object wherever they can.
@@ -408,14 +408,14 @@ func (h *bucketView) noteIndexed(o BucketObject, nonce storepack.Nonce) {
 	if known := h.objects[o.Pack]; known != nil {
 		known.indexed, known.nonce = true, nonce
 	}
-	delete(h.unindexed, o.Pack)
+	delete(h.toBeIndexed, o.Pack)
 	delete(h.catalogues, o.ID)
-	close(h.news)
-	h.news = make(chan struct{})
+	close(h.indexedOne)
+	h.indexedOne = make(chan struct{})
 }
 
-// failures returns the errors that currently keep this node from using the bucket, or nil.
-func (h *bucketView) failures() error {
+// Err returns the errors that currently keep this node from using the bucket, or nil.
+func (h *bucketView) Err() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var errs []error
@@ -425,8 +425,8 @@ func (h *bucketView) failures() error {
 	return errors.Join(errs...)
 }
 
-// numbers returns the pack numbers of all objects in ascending order.
-func (h *bucketView) numbers() []uint32 {
+// Numbers returns the pack numbers of all objects in ascending order.
+func (h *bucketView) Numbers() []uint32 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Sorted(maps.Keys(h.objects))
@@ -447,7 +447,7 @@ func (h *bucketView) dropCatalogue(id pack.ID) {
 
 // mostlyDead lists the objects that are worth rewriting. It skips an object whose live block count still equals the one in tried.
 func (h *bucketView) mostlyDead(tried map[uint32]int64) []BucketObject {
-	usage := h.s.index.Packs.All()
+	usage := h.s.Index.Packs.All()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var victims []BucketObject
@@ -460,18 +460,18 @@ func (h *bucketView) mostlyDead(tried map[uint32]int64) []BucketObject {
 	return victims
 }
 
-// rank returns Bucket.Rank for the group.
-func (h *bucketView) rank(id ident.GroupID) int { return h.via.Rank(id) }
+// Rank returns Bucket.Rank for the group.
+func (h *bucketView) Rank(id ident.GroupID) int { return h.bucket.Rank(id) }
 
-// verify downloads an object and checks it against its name.
-func (h *bucketView) verify(ctx context.Context, o BucketObject) error {
-	return h.via.Check(ctx, o.ID, o.Size)
+// Verify downloads an object and checks it against its name.
+func (h *bucketView) Verify(ctx context.Context, o BucketObject) error {
+	return h.bucket.Check(ctx, o.ID, o.Size)
 }
 
 // packDeleter deletes the local store packs whose blocks have moved to the bucket.
 type packDeleter interface {
-	// deleteDead deletes the packs that have no live block.
-	deleteDead() error
-	// endLingering deletes the dead packs that were kept only for points which are in a manifest as of the given time.
-	endLingering(time.Time)
+	// DeleteDead deletes the packs that have no live block.
+	DeleteDead() error
+	// EndLingering deletes the dead packs that were kept only for points which are in a manifest as of the given time.
+	EndLingering(time.Time)
 }

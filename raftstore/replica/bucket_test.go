@@ -115,7 +115,7 @@ func (n *node) lift() error {
 	n.tb.Helper()
 	n.seal()
 	n.awaitIdle()
-	return newLifter(n.bucket, n.groups, n.deleter).round(context.Background(), time.Now())
+	return newLifter(n.bucket, n.groups, n.deleter).Round(context.Background(), time.Now())
 }
 
 func (n *node) mustLift() {
@@ -129,13 +129,13 @@ func (n *node) mustLift() {
 func (p *pool) indexed(n *node) {
 	p.tb.Helper()
 	testenv.Until(p.tb, "all objects are indexed", func() bool {
-		return len(n.bucket.toIndex()) == 0
+		return len(n.bucket.Unindexed()) == 0
 	})
 }
 
 // local returns how many blocks entries find in packs of the node itself.
 func (n *node) local() (blocks int64) {
-	for no, u := range n.stores.index.Packs.All() {
+	for no, u := range n.store.Index.Packs.All() {
 		if !storepack.IsShared(no) {
 			blocks += u.Live
 		}
@@ -179,8 +179,8 @@ func TestLift(t *testing.T) {
 		}
 	}
 	testenv.Until(t, "packs of the nodes are deleted", func() bool {
-		x, _ := a.stores.store.Usage()
-		y, _ := b.stores.store.Usage()
+		x, _ := a.store.Packs.Usage()
+		y, _ := b.store.Packs.Usage()
 		return x+y == 0
 	})
 	b.close()
@@ -189,8 +189,8 @@ func TestLift(t *testing.T) {
 	for _, q := range src.points {
 		b.check(q)
 	}
-	if len(b.bucket.toIndex()) != 0 {
-		t.Errorf("%d objects are not known to be indexed after a restart", len(b.bucket.toIndex()))
+	if len(b.bucket.Unindexed()) != 0 {
+		t.Errorf("%d objects are not known to be indexed after a restart", len(b.bucket.Unindexed()))
 	}
 	if r := mustScrub(t, b); len(r.Damages) != 0 || r.Packs == 0 {
 		t.Errorf("scrub of a sound bucket: %+v", r)
@@ -471,7 +471,7 @@ func TestObjectUse(t *testing.T) {
 	if u := use(); !slices.Equal(u.Confirmed, []uint32{no}) {
 		t.Fatalf("a condemned object: %+v", u)
 	}
-	if n.bucket.pin(no) {
+	if n.bucket.Pin(no) {
 		t.Error("a condemned object is referred to")
 	}
 	n.ChangeObjects(nil, []uint32{no})
@@ -492,12 +492,12 @@ func TestRefresh(t *testing.T) {
 	n.wait(q, false)
 	n.mustLift()
 	n.Reconcile(src.group, []Entry{q.entry})
-	testenv.Until(t, "the point is forgotten", func() bool { return n.stores.index.Packs.Usage(1|storepack.Shared).Live == 8 })
-	if err := newLifter(n.bucket, n.groups, n.deleter).refresh(t.Context()); err != nil {
+	testenv.Until(t, "the point is forgotten", func() bool { return n.store.Index.Packs.Usage(1|storepack.Shared).Live == 8 })
+	if err := newLifter(n.bucket, n.groups, n.deleter).RewriteSparse(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	p.indexed(n)
-	if u := n.stores.index.Packs.Usage(1 | storepack.Shared); u.Live != 0 {
+	if u := n.store.Index.Packs.Usage(1 | storepack.Shared); u.Live != 0 {
 		t.Errorf("%d blocks are left in the old object", u.Live)
 	}
 	n.check(q)

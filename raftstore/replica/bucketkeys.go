@@ -10,36 +10,36 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// tendKeys takes all data keys of the bucket into this node's ring, once after Open, and puts those back, wrapped anew, that the
+// syncKeys takes all data keys of the bucket into this node's ring, once after Open, and puts those back, wrapped anew, that the
 // wrapping key of today can not unwrap. Nothing is put into the bucket before that has been done: what a node encrypts must be
 // readable to the others, and what others have encrypted to it.
-func (h *bucketView) tendKeys(ctx context.Context) error {
-	h.keying.Lock()
-	defer h.keying.Unlock()
-	if h.tended {
+func (h *bucketView) syncKeys(ctx context.Context) error {
+	h.keyMu.Lock()
+	defer h.keyMu.Unlock()
+	if h.keysSynced {
 		return nil
 	}
-	all, err := h.via.Keys(ctx)
+	all, err := h.bucket.Keys(ctx)
 	if err != nil {
 		return fmt.Errorf("data keys of the bucket: %w", err)
 	}
-	if len(all) > 0 && h.s.opt.Keys == nil { // it must not put anything beside what others have encrypted
+	if len(all) > 0 && h.s.Opt.Keys == nil { // it must not put anything beside what others have encrypted
 		return fmt.Errorf("%w: what is in the bucket is encrypted, and no encryption is configured here: give this node the "+
 			"encryption settings of the others (with new_packs: off if new packs are to be in the clear)", keys.ErrKey)
 	}
 	for _, id := range all {
-		if err := h.take(ctx, id); err != nil {
+		if err := h.importKey(ctx, id); err != nil {
 			return err
 		}
 	}
-	h.tended = true
+	h.keysSynced = true
 	return nil
 }
 
-// take takes one data key of the bucket into the ring.
-func (h *bucketView) take(ctx context.Context, id keys.ID) error {
-	ring := h.s.opt.Keys
-	b, err := h.via.Key(ctx, id)
+// importKey takes one data key of the bucket into the ring.
+func (h *bucketView) importKey(ctx context.Context, id keys.ID) error {
+	ring := h.s.Opt.Keys
+	b, err := h.bucket.Key(ctx, id)
 	if errors.Is(err, bucket.ErrNotFound) {
 		return fmt.Errorf("%w: key %s is not in the bucket any more, and what is encrypted with it can not be read: bring CLUSTER/keys/%s back",
 			keys.ErrKey, id, id)
@@ -55,25 +55,25 @@ func (h *bucketView) take(ctx context.Context, id keys.ID) error {
 		return nil
 	}
 	if b, err = ring.Export(id); err == nil {
-		err = h.via.PutKey(ctx, id, b, false)
+		err = h.bucket.PutKey(ctx, id, b, false)
 	}
 	if err != nil {
 		return fmt.Errorf("key %s of the bucket: wrap anew: %w", id, err)
 	}
-	h.s.opt.Logger.Info("replica: a data key of the bucket is wrapped anew", "key", id)
+	h.s.Opt.Logger.Info("replica: a data key of the bucket is wrapped anew", "key", id)
 	return nil
 }
 
-// publish puts a data key of this node into the bucket, before anything that is encrypted with it.
-func (h *bucketView) publish(ctx context.Context, id keys.ID) error {
-	h.keying.Lock()
-	defer h.keying.Unlock()
+// publishKey puts a data key of this node into the bucket, before anything that is encrypted with it.
+func (h *bucketView) publishKey(ctx context.Context, id keys.ID) error {
+	h.keyMu.Lock()
+	defer h.keyMu.Unlock()
 	if h.published[id] {
 		return nil
 	}
-	b, err := h.s.opt.Keys.Export(id)
+	b, err := h.s.Opt.Keys.Export(id)
 	if err == nil {
-		err = h.via.PutKey(ctx, id, b, true)
+		err = h.bucket.PutKey(ctx, id, b, true)
 	}
 	if err != nil {
 		return fmt.Errorf("store the data key of objects: %w", err)
@@ -84,11 +84,11 @@ func (h *bucketView) publish(ctx context.Context, id keys.ID) error {
 
 // Open implements storepack.Remote: a key that the ring does not have yet is looked for in the bucket.
 func (h *bucketView) Open(encrypted, with []byte) ([]byte, error) {
-	ring := h.s.opt.Keys
+	ring := h.s.Opt.Keys
 	if ring.Has(encrypted) != nil {
 		_, id, err := keys.Owner(encrypted)
 		if err == nil {
-			err = h.take(h.s.ctx, id)
+			err = h.importKey(h.s.Ctx, id)
 		}
 		if err != nil {
 			return nil, err
@@ -108,11 +108,11 @@ func (h *bucketView) Nonce(no uint32) (storepack.Nonce, error) {
 	if nonce != (storepack.Nonce{}) {
 		return nonce, nil
 	}
-	o, err := h.find(no)
+	o, err := h.Find(no)
 	if err != nil {
 		return nonce, err
 	}
-	c, err := h.catalogue(h.s.ctx, o)
+	c, err := h.catalogue(h.s.Ctx, o)
 	if err != nil {
 		return nonce, err
 	}

@@ -8,7 +8,7 @@ import (
 // catchUp copies a point from a peer in place of the next one, which can not be decoded for a reason: the oldest that waits, is kept, and
 // is stored by somebody. Those before it are given up only once it is here, so that a node without peers can still be mended.
 func (in *ingester) catchUp(ctx context.Context, g *group, t *turn, newest *stored, reason error) (*stored, error) {
-	wanted := g.wanted()
+	wanted := g.Pending()
 	i, err := in.firstStored(ctx, wanted)
 	if err == nil && i > 0 { // a peer may have taken in all of them between two questions
 		i, err = in.firstStored(ctx, wanted[:i+1])
@@ -16,15 +16,15 @@ func (in *ingester) catchUp(ctx context.Context, g *group, t *turn, newest *stor
 	if err != nil {
 		return nil, err
 	}
-	e, err := wanted[i].withCommit()
+	e, err := wanted[i].WithCommit()
 	if err != nil {
 		return nil, err
 	}
-	g.copies(e.Number)
-	in.s.opt.Logger.Info("replica: copying a point from a peer", "point", e.Commit.Point(), "because", reason)
+	g.MarkCopying(e.Number)
+	in.s.Opt.Logger.Info("replica: copying a point from a peer", "point", e.Commit.Point(), "because", reason)
 	p, err := in.copyPoint(ctx, g, t, e, newest, errors.Is(reason, errGone))
 	if err == nil && i > 0 {
-		in.s.opt.Logger.Error("replica: kept points are stored by no replica", "group", g.groupID(), "points", i, "from", wanted[0].Number)
+		in.s.Opt.Logger.Error("replica: kept points are stored by no replica", "group", g.ID(), "points", i, "from", wanted[0].Number)
 	}
 	return p, err
 }
@@ -33,7 +33,7 @@ func (in *ingester) catchUp(ctx context.Context, g *group, t *turn, newest *stor
 func (in *ingester) firstStored(ctx context.Context, entries []Entry) (int, error) {
 	var oldest error
 	for i, e := range entries {
-		e, err := e.withCommit()
+		e, err := e.WithCommit()
 		if err == nil && len(e.Commit.Volumes) > 0 {
 			v := &e.Commit.Volumes[0]
 			_, err = in.opt.Peer.Extents(ctx, e.Commit.Point(), v.Volume, 0, min(v.Size, 1))

@@ -149,12 +149,12 @@ func TestSilentPeerMakesNoGap(t *testing.T) {
 	})
 	b.Reconcile(src.group, entriesOf(all))
 	failure := b.failing(src, errSilent)
-	g, err := b.groups.get(src.group)
+	g, err := b.groups.Get(src.group)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 20 { // enough failures to reach the longest wait, as after a minute
-		g.failed(all[0].entry, failure)
+		g.MarkFailed(all[0].entry, failure)
 	}
 	if l := b.Lack(src.group); l.Behind != 3 || !errors.Is(l.Err, errSilent) {
 		t.Errorf("a node that keeps failing tells %+v", l)

@@ -18,11 +18,11 @@ import (
 // check.
 func (s *stores) checkUnknown(usage map[uint32]index.Usage) error {
 	c := census{s: s, wrote: map[written]bool{}, whole: map[ident.GroupID]uint64{}}
-	for _, no := range slices.Sorted(maps.Keys(s.store.Packs())) {
+	for _, no := range slices.Sorted(maps.Keys(s.Packs.Packs())) {
 		if _, known := usage[no]; known {
 			continue
 		}
-		err := s.store.Survey(no, c.frame, func(storepack.Ref, error) {}) // a crash cuts off the last frame
+		err := s.Packs.Survey(no, c.frame, func(storepack.Ref, error) {}) // a crash cuts off the last frame
 		if err != nil && !errors.Is(err, keys.ErrKey) {
 			return err
 		}
@@ -63,7 +63,7 @@ func (c *census) point(ref storepack.Ref, p *index.Point) error {
 	if !slices.ContainsFunc(p.Volumes, func(v index.Volume) bool { return c.wrote[written{v.Number, p.Number}] }) {
 		return nil
 	}
-	newest, err := c.s.index.Points.Newest(p.Group)
+	newest, err := c.s.Index.Points.Newest(p.Group)
 	if err != nil && !errors.Is(err, index.ErrNoPoint) {
 		return err
 	}

@@ -19,73 +19,73 @@ import (
 type compactor struct {
 	s       *stores
 	opt     gcOptions
-	haste   *haste
+	policy  *haste
 	groups  *groups
 	deleter *deleter
 	wake    chan struct{}    // buffers one: something died
-	left    map[uint32]int64 // live blocks of packs that could not be emptied, when that was tried
+	stuck   map[uint32]int64 // live blocks of packs that could not be emptied, when that was tried
 }
 
 // newCompactor returns a Compactor that uses the options of deleter.
 func newCompactor(s *stores, groups *groups, deleter *deleter, policy *haste) *compactor {
-	return &compactor{s: s, opt: deleter.opt, haste: policy, groups: groups, deleter: deleter,
-		wake: make(chan struct{}, 1), left: map[uint32]int64{}}
+	return &compactor{s: s, opt: deleter.opt, policy: policy, groups: groups, deleter: deleter,
+		wake: make(chan struct{}, 1), stuck: map[uint32]int64{}}
 }
 
-// signal has the compactor look for packs soon. It never blocks.
-func (c *compactor) signal() {
+// Signal has the compactor look for packs soon. It never blocks.
+func (c *compactor) Signal() {
 	select {
 	case c.wake <- struct{}{}:
 	default:
 	}
 }
 
-// run works until the set is closed.
-func (c *compactor) run() {
-	c.s.lowerPriority()
+// Run works until the set is closed.
+func (c *compactor) Run() {
+	c.s.LowerPriority()
 	var again <-chan time.Time
 	for {
 		select {
-		case <-c.s.ctx.Done():
+		case <-c.s.Ctx.Done():
 			return
 		case <-c.wake:
 		case <-again:
 		}
-		err := c.round(c.s.ctx)
-		wait, repackErr := c.repack(c.s.ctx)
+		err := c.Round(c.s.Ctx)
+		wait, repackErr := c.repack(c.s.Ctx)
 		if again = nil; wait > 0 {
 			again = time.After(wait)
 		}
-		if err = errors.Join(err, repackErr); err != nil && c.s.ctx.Err() == nil {
-			c.s.opt.Logger.Error("replica: compact store packs", "err", err)
+		if err = errors.Join(err, repackErr); err != nil && c.s.Ctx.Err() == nil {
+			c.s.Opt.Logger.Error("replica: compact store packs", "err", err)
 		}
 	}
 }
 
-// round empties every pack that is mostly dead, at the pace of Options.CompactBytesPerSec.
-func (c *compactor) round(ctx context.Context) error {
-	return c.emptyAll(ctx, c.victims(), func() bool { return true })
+// Round empties every pack that is mostly dead, at the pace of Options.CompactBytesPerSec.
+func (c *compactor) Round(ctx context.Context) error {
+	return c.compactAll(ctx, c.victims(), func() bool { return true })
 }
 
-// emptyAll empties packs as long as goOn says so.
-func (c *compactor) emptyAll(ctx context.Context, victims []uint32, goOn func() bool) error {
+// compactAll empties packs as long as goOn says so.
+func (c *compactor) compactAll(ctx context.Context, victims []uint32, goOn func() bool) error {
 	if len(victims) == 0 {
 		return nil
 	}
-	o, err := c.s.owners()
+	o, err := c.s.Owners()
 	if err != nil {
 		return err
 	}
 	var errs []error
-	sizes := c.s.store.Packs()
+	sizes := c.s.Packs.Packs()
 	for _, no := range victims {
-		if err := c.empty(ctx, o, no); err != nil {
+		if err := c.CompactPack(ctx, o, no); err != nil {
 			errs = append(errs, err)
 		}
-		if live := c.s.index.Packs.Usage(no).Live; live > 0 {
-			c.left[no] = live
+		if live := c.s.Index.Packs.Usage(no).Live; live > 0 {
+			c.stuck[no] = live
 		}
-		errs = append(errs, c.deleter.deleteDead())
+		errs = append(errs, c.deleter.DeleteDead())
 		if !pause(ctx, sizes[no], c.opt.CompactBytesPerSec) || !goOn() {
 			break
 		}
@@ -100,43 +100,43 @@ func pause(ctx context.Context, n, perSec int64) bool {
 
 // victims lists the packs to empty, those with the fewest live blocks first.
 func (c *compactor) victims() []uint32 {
-	usage := c.s.index.Packs.All()
+	usage := c.s.Index.Packs.All()
 	var out []uint32
 	for no, u := range usage {
-		if u.Live <= 0 || u.Live*compactDivisor > u.Total || !c.s.store.Closed(no) {
+		if u.Live <= 0 || u.Live*compactDivisor > u.Total || !c.s.Packs.Closed(no) {
 			continue
 		}
-		if live, tried := c.left[no]; !tried || live != u.Live {
+		if live, tried := c.stuck[no]; !tried || live != u.Live {
 			out = append(out, no)
 		}
 	}
-	for no := range c.left {
+	for no := range c.stuck {
 		if _, there := usage[no]; !there {
-			delete(c.left, no)
+			delete(c.stuck, no)
 		}
 	}
 	slices.SortFunc(out, func(a, b uint32) int { return int(usage[a].Live - usage[b].Live) })
 	return out
 }
 
-// empty moves what is live in a pack to another one.
-func (c *compactor) empty(ctx context.Context, o *owners, no uint32) error {
-	frames, bad, err := o.survey(no)
+// CompactPack moves what is live in a pack to another one.
+func (c *compactor) CompactPack(ctx context.Context, o *owners, no uint32) error {
+	frames, bad, err := o.Survey(no)
 	if err != nil {
 		return err
 	}
 	if bad != nil {
-		c.s.opt.Logger.Warn("replica: some of a store pack can not be read", "pack", no, "err", bad)
+		c.s.Opt.Logger.Warn("replica: some of a store pack can not be read", "pack", no, "err", bad)
 	}
 	for id, list := range frames {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		g, err := c.groups.get(id)
+		g, err := c.groups.Get(id)
 		if err != nil {
 			return err
 		}
-		g.exclusive(func() { err = c.emptyGroup(g, o.numbers[id], list) })
+		g.Exclusive(func() { err = c.compactGroup(g, o.Numbers[id], list) })
 		if err != nil {
 			return fmt.Errorf("store pack %d, group %s: %w", no, id, err)
 		}
@@ -144,16 +144,16 @@ func (c *compactor) empty(ctx context.Context, o *owners, no uint32) error {
 	return nil
 }
 
-func (c *compactor) emptyGroup(g *group, numbers map[uint32][]uint32, frames []frameAt) error {
-	encrypter, err := c.s.opt.Keys.Encrypter(c.s.ctx, g.groupID())
+func (c *compactor) compactGroup(g *group, numbers map[uint32][]uint32, frames []frameAt) error {
+	encrypter, err := c.s.Opt.Keys.Encrypter(c.s.Ctx, g.ID())
 	if err != nil {
 		return err
 	}
-	m, err := c.s.index.NewMover()
+	m, err := c.s.Index.NewMover()
 	if err != nil {
 		return err
 	}
-	e := &emptying{s: c.s, group: g.groupID(), m: m, numbers: numbers}
+	e := &emptying{s: c.s, group: g.ID(), m: m, numbers: numbers}
 	e.builder.Encrypter, e.builder.Frees, e.builder.Bulk = encrypter, true, true
 	for i := range frames {
 		if err = e.frame(&frames[i]); err != nil {
@@ -192,30 +192,30 @@ type slotMove struct {
 
 // frame adds what is live of a frame to the builder.
 func (e *emptying) frame(f *frameAt) error {
-	need := make([]needed, len(f.head.Slots))
+	need := make([]needed, len(f.Head.Slots))
 	live := false
 	first := uint8(0)
-	for i, c := range f.head.Slots {
+	for i, c := range f.Head.Slots {
 		var err error
 		if need[i], err = liveBlocks(e.m, e.numbers, f, c, first); err != nil {
 			return err
 		}
-		live = live || need[i].data != 0
+		live = live || need[i].Data != 0
 		first += uint8(c.DataBlocks())
 	}
 	var content *storepack.Frame
 	if live {
 		var err error
-		if content, err = e.s.store.Read(f.ref); err != nil {
+		if content, err = e.s.Packs.Read(f.Ref); err != nil {
 			return err
 		}
 	}
-	if e.volume != f.head.Volume || e.point != f.head.Point || f.head.Slots[0].Slot <= e.slot {
-		e.volume, e.point = f.head.Volume, f.head.Point
+	if e.volume != f.Head.Volume || e.point != f.Head.Point || f.Head.Slots[0].Slot <= e.slot {
+		e.volume, e.point = f.Head.Volume, f.Head.Point
 		e.builder.Start(e.volume, e.point)
 	}
 	first = 0
-	for i, c := range f.head.Slots {
+	for i, c := range f.Head.Slots {
 		e.add(f, c, first, need[i], content)
 		first += uint8(c.DataBlocks())
 	}
@@ -227,20 +227,20 @@ func (e *emptying) frame(f *frameAt) error {
 
 // add puts what is needed of a slot into the builder.
 func (e *emptying) add(f *frameAt, c storepack.SlotChange, first uint8, n needed, content *storepack.Frame) {
-	if n.data|n.zero == 0 {
+	if n.Data|n.Zero == 0 {
 		return
 	}
-	move := slotMove{volume: f.head.Volume, slot: c.Slot, from: f.ref}
+	move := slotMove{volume: f.Head.Volume, slot: c.Slot, from: f.Ref}
 	var blocks []storepack.Block
 	at := first
 	for i := range uint8(index.SlotBlocks) {
 		bit := uint16(1) << i
 		switch {
-		case n.data&bit != 0:
-			h := f.head.Blocks[at]
+		case n.Data&bit != 0:
+			h := f.Head.Blocks[at]
 			blocks = append(blocks, storepack.Block{Index: i, Class: h.Class, Leaf: h.Leaf, Data: content.Block(int(at))})
 			move.blocks = append(move.blocks, at)
-		case n.zero&bit != 0:
+		case n.Zero&bit != 0:
 			blocks = append(blocks, storepack.Block{Index: i})
 		}
 		if c.Data&bit != 0 {
@@ -249,7 +249,7 @@ func (e *emptying) add(f *frameAt, c storepack.SlotChange, first uint8, n needed
 	}
 	move.position = e.builder.Add(c.Slot, blocks)
 	e.slot = c.Slot
-	e.took += int64(f.ref.Len) * int64(len(move.blocks)) / int64(max(1, len(f.head.Blocks)))
+	e.took += int64(f.Ref.Len) * int64(len(move.blocks)) / int64(max(1, len(f.Head.Blocks)))
 	e.moves = append(e.moves, move)
 }
 
@@ -258,7 +258,7 @@ func (e *emptying) flush() error {
 	if e.builder.Empty() {
 		return nil
 	}
-	refs, batch, err := e.s.store.Append(&e.builder)
+	refs, batch, err := e.s.Packs.Append(&e.builder)
 	if err != nil {
 		return err
 	}
@@ -289,13 +289,13 @@ func (e *emptying) flush() error {
 	}
 	e.moves = e.moves[:0]
 	for _, r := range refs {
-		e.s.rewritten.Add(int64(r.Len))
+		e.s.Rewritten.Add(int64(r.Len))
 		e.took -= int64(r.Len)
 	}
 	if err := e.m.Commit(); err != nil {
 		return err
 	}
-	e.s.index.Sizes.Shrunk(e.group, max(0, e.took))
+	e.s.Index.Sizes.Shrunk(e.group, max(0, e.took))
 	e.took = 0
 	return nil
 }

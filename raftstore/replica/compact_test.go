@@ -25,7 +25,7 @@ import (
 // seal closes the active store pack, so that packs stay small and can be emptied.
 func (n *node) seal() {
 	n.tb.Helper()
-	if err := n.stores.store.FinishPack(); err != nil {
+	if err := n.store.Packs.FinishPack(); err != nil {
 		n.tb.Fatal(err)
 	}
 }
@@ -33,7 +33,7 @@ func (n *node) seal() {
 // compact does what the node's compactor may be doing at the same time, now.
 func (n *node) compact() {
 	n.tb.Helper()
-	if err := newCompactor(n.stores, n.groups, n.deleter, n.haste).round(context.Background()); err != nil {
+	if err := newCompactor(n.store, n.groups, n.deleter, n.policy).Round(context.Background()); err != nil {
 		n.tb.Fatal(err)
 	}
 }
@@ -50,7 +50,7 @@ func (n *node) checkCounts(volumes uint32) {
 func (n *node) countsDiffer(volumes uint32) string {
 	n.tb.Helper()
 	n.awaitIdle()
-	m, err := n.stores.index.NewMover()
+	m, err := n.store.Index.NewMover()
 	if err != nil {
 		n.tb.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func (n *node) countsDiffer(volumes uint32) string {
 			}
 		}
 	}
-	for no, u := range n.stores.index.Packs.All() {
+	for no, u := range n.store.Index.Packs.All() {
 		if u.Live != want[no] {
 			return fmt.Sprintf("pack %d has %d live blocks, %d are referred to", no, u.Live, want[no])
 		}
@@ -116,8 +116,8 @@ func TestCompactRandom(t *testing.T) {
 			}
 			n.compact()
 			n.checkCounts(64 * 16)
-			for no, u := range n.stores.index.Packs.All() {
-				if u.Live > 0 && u.Live*compactDivisor <= u.Total && n.stores.store.Closed(no) {
+			for no, u := range n.store.Index.Packs.All() {
+				if u.Live > 0 && u.Live*compactDivisor <= u.Total && n.store.Packs.Closed(no) {
 					t.Errorf("pack %d has %d live blocks of %d", no, u.Live, u.Total)
 				}
 			}
@@ -181,16 +181,16 @@ func TestCompactUnderReaders(t *testing.T) {
 	}
 	// Whatever is in a closed pack moves, mostly dead or not.
 	for range 8 {
-		for no := range n.stores.index.Packs.All() {
-			c := newCompactor(n.stores, n.groups, n.deleter, n.haste)
-			if !n.stores.store.Closed(no) {
+		for no := range n.store.Index.Packs.All() {
+			c := newCompactor(n.store, n.groups, n.deleter, n.policy)
+			if !n.store.Packs.Closed(no) {
 				continue
 			}
-			o, err := n.stores.owners()
-			if err := errors.Join(err, c.empty(context.Background(), o, no), n.deleter.deleteDead()); err != nil {
+			o, err := n.store.Owners()
+			if err := errors.Join(err, c.CompactPack(context.Background(), o, no), n.deleter.DeleteDead()); err != nil {
 				t.Error(err)
 			}
-			if u := n.stores.index.Packs.Usage(no); u.Live != 0 {
+			if u := n.store.Index.Packs.Usage(no); u.Live != 0 {
 				t.Errorf("%d blocks stay in pack %d", u.Live, no)
 			}
 		}
@@ -262,12 +262,12 @@ func TestCompactDamaged(t *testing.T) {
 	if _, err := f.WriteAt([]byte("spoiled"), 100<<10); err != nil {
 		t.Fatal(err)
 	}
-	c := newCompactor(n.stores, n.groups, n.deleter, n.haste)
-	o, err := n.stores.owners()
-	if err := errors.Join(err, c.empty(context.Background(), o, 1), n.deleter.deleteDead()); err != nil && !errors.Is(err, storepack.ErrDamaged) {
+	c := newCompactor(n.store, n.groups, n.deleter, n.policy)
+	o, err := n.store.Owners()
+	if err := errors.Join(err, c.CompactPack(context.Background(), o, 1), n.deleter.DeleteDead()); err != nil && !errors.Is(err, storepack.ErrDamaged) {
 		t.Fatal(err)
 	}
-	if n.stores.index.Packs.Usage(1).Live == 0 {
+	if n.store.Index.Packs.Usage(1).Live == 0 {
 		t.Error("nothing refers to the damaged pack any more")
 	}
 	if _, err := n.fs.Stat(name); errors.Is(err, fs.ErrNotExist) {

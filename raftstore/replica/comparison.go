@@ -100,11 +100,11 @@ func (c *comparison) compareRanges(ctx context.Context) error {
 
 // differing has the runs of blocks read whose leaves are not the ones that this node has. Those that are zero came by add.
 func (c *comparison) differing(ctx context.Context, first uint64, theirs []leaf.Leaf) error {
-	mine, err := c.mine(first, len(theirs))
+	mine, err := c.localLeaves(first, len(theirs))
 	if err != nil {
 		return err
 	}
-	there, err := c.a.refer(c.v, first, theirs, mine)
+	there, err := c.a.referenceBucket(c.v, first, theirs, mine)
 	if err != nil {
 		return err
 	}
@@ -130,8 +130,8 @@ func (c *comparison) differing(ctx context.Context, first uint64, theirs []leaf.
 	return nil
 }
 
-// mine returns this node's leaves, as if the volume had its new size.
-func (c *comparison) mine(first uint64, n int) ([]leaf.Leaf, error) {
+// localLeaves returns this node's leaves, as if the volume had its new size.
+func (c *comparison) localLeaves(first uint64, n int) ([]leaf.Leaf, error) {
 	v, out := c.v, make([]leaf.Leaf, n)
 	if v.old == nil {
 		return out, nil
@@ -144,7 +144,7 @@ func (c *comparison) mine(first uint64, n int) ([]leaf.Leaf, error) {
 		return out, nil
 	}
 	known := make([]index.Block, min(uint64(n), have-first))
-	err := v.old.leaves(first, known)
+	err := v.old.Blocks(first, known)
 	for i := range known {
 		out[i] = known[i].Leaf
 	}

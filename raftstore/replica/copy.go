@@ -22,11 +22,11 @@ const (
 // differ are read. The points in between are never stored here. With sound, nothing speaks against this node's newest point, and only what
 // the peer lists as changed since then is compared.
 func (in *ingester) copyPoint(ctx context.Context, g *group, t *turn, e Entry, newest *stored, sound bool) (*stored, error) {
-	book, err := in.bookOf(ctx, g, newest)
+	book, err := in.locatorOf(ctx, g, newest)
 	if err != nil {
 		return nil, err
 	}
-	defer book.release()
+	defer book.Release()
 	base := newest
 	if newest != nil && shrunk(newest, e.Commit) {
 		base = nil
@@ -35,7 +35,7 @@ func (in *ingester) copyPoint(ctx context.Context, g *group, t *turn, e Entry, n
 	if err != nil {
 		return nil, err
 	}
-	a.book = book
+	a.locator = book
 	for _, v := range a.order {
 		if err = a.copyVolume(ctx, v, sound); err != nil {
 			err = fmt.Errorf("copy volume %s of point %v: %w", v.id, a.point, err)
@@ -85,7 +85,7 @@ func (c *comparison) changes(ctx context.Context, peer ChangeLister) (int64, err
 		end := min(off+step, c.v.size)
 		x, err := peer.Changes(ctx, c.a.point, c.a.base.Point.Point, c.v.id, off, end-off)
 		if err != nil {
-			c.a.s.opt.Logger.Info("replica: no peer lists the changes of a point; all of it is compared", "point", c.a.point, "err", err)
+			c.a.s.Opt.Logger.Info("replica: no peer lists the changes of a point; all of it is compared", "point", c.a.point, "err", err)
 			break
 		}
 		at := off

@@ -16,7 +16,7 @@ import (
 //
 // What is live counts, not what waits to be compacted; see index.Size for how exact that is.
 func (s *Set) StoredBytes(id ident.GroupID) (bytes int64, ok bool) {
-	if h, ok := s.stores.index.Sizes.Of(id); ok {
+	if h, ok := s.store.Index.Sizes.Of(id); ok {
 		return h.Bytes, true
 	}
 	s.counter.ask(id)
@@ -60,35 +60,35 @@ func (c *counter) take() map[ident.GroupID]bool {
 
 // run works until the set is closed.
 func (c *counter) run() {
-	c.s.lowerPriority()
+	c.s.LowerPriority()
 	for {
 		select {
-		case <-c.s.ctx.Done():
+		case <-c.s.Ctx.Done():
 			return
 		case <-c.wake:
 		}
 		for id := range c.take() {
-			if _, known := c.s.index.Sizes.Of(id); known || c.s.ctx.Err() != nil {
+			if _, known := c.s.Index.Sizes.Of(id); known || c.s.Ctx.Err() != nil {
 				continue
 			}
-			if err := c.count(id); err != nil && c.s.ctx.Err() == nil && !errors.Is(err, ErrClosed) {
-				c.s.opt.Logger.Error("replica: count what a group stores", "group", id, "err", err)
+			if err := c.count(id); err != nil && c.s.Ctx.Err() == nil && !errors.Is(err, ErrClosed) {
+				c.s.Opt.Logger.Error("replica: count what a group stores", "group", id, "err", err)
 			}
 		}
 	}
 }
 
 func (c *counter) count(id ident.GroupID) error {
-	g, err := c.groups.get(id)
+	g, err := c.groups.Get(id)
 	if err != nil {
 		return err
 	}
 	var count *index.Count
-	g.exclusive(func() { count, err = c.s.index.BeginCount(id) })
+	g.Exclusive(func() { count, err = c.s.Index.BeginCount(id) })
 	if err != nil {
 		return err
 	}
-	return count.Run(c.s.ctx, c.blockBytes())
+	return count.Run(c.s.Ctx, c.blockBytes())
 }
 
 // blockBytes returns what a block takes, on the mean, of a pack: of its size, what all blocks that were written to it have in equal
@@ -101,10 +101,10 @@ func (c *counter) blockBytes() func(pack uint32) float64 {
 		if ok {
 			return each
 		}
-		total := c.s.index.Packs.Usage(pack).Total
-		size := c.s.store.Size(pack)
+		total := c.s.Index.Packs.Usage(pack).Total
+		size := c.s.Packs.Size(pack)
 		if storepack.IsShared(pack) && c.bucket != nil {
-			if o, err := c.bucket.find(pack); err == nil {
+			if o, err := c.bucket.Find(pack); err == nil {
 				size = int64(o.Size)
 			}
 		}

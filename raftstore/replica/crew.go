@@ -13,8 +13,8 @@ type crew struct {
 	jobs chan func()
 }
 
-// help is one of the goroutines. It ends with ctx.
-func (c *crew) help(ctx context.Context) {
+// serve is one of the goroutines. It ends with ctx.
+func (c *crew) serve(ctx context.Context) {
 	for {
 		select {
 		case job := <-c.jobs:

@@ -30,17 +30,17 @@ type deleter struct {
 // newDeleter returns a Deleter for the packs of s.
 func newDeleter(s *stores, opt gcOptions) *deleter { return &deleter{s: s, opt: opt} }
 
-// deleteDead deletes store packs without a live block. What the packs were deleted for is made durable before. After an error the next
+// DeleteDead deletes store packs without a live block. What the packs were deleted for is made durable before. After an error the next
 // call tries those again that are left.
-func (d *deleter) deleteDead() error {
-	dead := slices.DeleteFunc(d.s.index.Packs.TakeDead(), storepack.IsShared) // those are the cluster's to delete
+func (d *deleter) DeleteDead() error {
+	dead := slices.DeleteFunc(d.s.Index.Packs.TakeDead(), storepack.IsShared) // those are the cluster's to delete
 	if len(dead) == 0 {
 		return nil
 	}
-	err := d.s.index.Sync()
+	err := d.s.Index.Sync()
 	for _, no := range dead {
 		if err != nil {
-			d.s.index.Packs.PutDead(no)
+			d.s.Index.Packs.PutDead(no)
 			continue
 		}
 		err = d.deleteIfDead(no)
@@ -50,22 +50,22 @@ func (d *deleter) deleteDead() error {
 
 // deleteIfDead deletes a store pack if it has no live block and is not written to any more.
 func (d *deleter) deleteIfDead(no uint32) error {
-	if d.s.store.Size(no) > 0 && !d.s.store.Closed(no) {
-		d.s.index.Packs.PutDead(no)
+	if d.s.Packs.Size(no) > 0 && !d.s.Packs.Closed(no) {
+		d.s.Index.Packs.PutDead(no)
 		return nil
 	}
-	if d.s.index.Packs.Usage(no).Live > 0 { // what was appended to it last has come into the index since it was taken for dead
+	if d.s.Index.Packs.Usage(no).Live > 0 { // what was appended to it last has come into the index since it was taken for dead
 		return nil
 	}
-	if d.s.opt.HasBucket {
-		if d.s.store.Closed(no) && d.linger(no, d.s.store.Size(no)) {
+	if d.s.Opt.HasBucket {
+		if d.s.Packs.Closed(no) && d.linger(no, d.s.Packs.Size(no)) {
 			return nil
 		}
-	} else if d.s.store.Closed(no) {
-		if stays, err := d.s.saveNotes(no); stays {
+	} else if d.s.Packs.Closed(no) {
+		if stays, err := d.s.SaveNotes(no); stays {
 			return nil
 		} else if err != nil {
-			d.s.opt.Logger.Warn("replica: notes of a store pack are not kept; the index can not be made anew for all points", "pack", no, "err", err)
+			d.s.Opt.Logger.Warn("replica: notes of a store pack are not kept; the index can not be made anew for all points", "pack", no, "err", err)
 		}
 	}
 	return d.delete(no)
@@ -73,11 +73,11 @@ func (d *deleter) deleteIfDead(no uint32) error {
 
 // delete deletes a store pack without a live block, or has that tried again.
 func (d *deleter) delete(no uint32) error {
-	gone, err := d.s.store.Delete(no)
+	gone, err := d.s.Packs.Delete(no)
 	if err == nil && gone {
-		err = d.s.index.Packs.Forget(no)
+		err = d.s.Index.Packs.Forget(no)
 	} else {
-		d.s.index.Packs.PutDead(no)
+		d.s.Index.Packs.PutDead(no)
 	}
 	if err != nil {
 		return fmt.Errorf("replica: delete store pack %d: %w", no, err)
@@ -88,23 +88,23 @@ func (d *deleter) delete(no uint32) error {
 // notesEvery is between two looks at the packs that have nothing but notes.
 const notesEvery = 6 * time.Hour
 
-// run looks at such packs, at the pace of compaction, until the set is closed: no count tells when their points are forgotten.
-func (d *deleter) run() {
-	d.s.lowerPriority()
-	for wait := time.Minute; backoff.Sleep(d.s.ctx, wait) == nil; wait = notesEvery {
-		if err := d.deleteNotes(); err != nil && d.s.ctx.Err() == nil {
-			d.s.opt.Logger.Error("replica: delete store packs without content", "err", err)
+// Run looks at such packs, at the pace of compaction, until the set is closed: no count tells when their points are forgotten.
+func (d *deleter) Run() {
+	d.s.LowerPriority()
+	for wait := time.Minute; backoff.Sleep(d.s.Ctx, wait) == nil; wait = notesEvery {
+		if err := d.DeleteNotes(); err != nil && d.s.Ctx.Err() == nil {
+			d.s.Opt.Logger.Error("replica: delete store packs without content", "err", err)
 		}
 	}
 }
 
-func (d *deleter) deleteNotes() error {
-	for no, bytes := range d.s.store.Packs() {
-		if !d.s.index.Packs.OnlyNotes(no) || !d.s.store.Closed(no) {
+func (d *deleter) DeleteNotes() error {
+	for no, bytes := range d.s.Packs.Packs() {
+		if !d.s.Index.Packs.OnlyNotes(no) || !d.s.Packs.Closed(no) {
 			continue
 		}
-		d.s.index.Packs.PutDead(no)
-		if err := d.deleteDead(); err != nil || !pause(d.s.ctx, bytes, d.opt.CompactBytesPerSec) {
+		d.s.Index.Packs.PutDead(no)
+		if err := d.DeleteDead(); err != nil || !pause(d.s.Ctx, bytes, d.opt.CompactBytesPerSec) {
 			return err
 		}
 	}

@@ -56,7 +56,7 @@ type explainer struct {
 }
 
 func (e *explainer) run(ctx context.Context, off, end int64) error {
-	r, err := e.to.s.index.NewReader()
+	r, err := e.to.s.Index.NewReader()
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (e *explainer) slots(r *index.Reader) (func(uint64) (uint64, bool, error), 
 		return to, nil
 	}
 	if e.from.volume == e.to.volume {
-		changed, err := e.to.s.index.Changed(e.to.volume, e.from.number, e.to.number)
+		changed, err := e.to.s.Index.Changed(e.to.volume, e.from.number, e.to.number)
 		if err != nil {
 			return nil, err
 		}
@@ -160,8 +160,8 @@ func (e *explainer) flush() {
 	e.last = Change{}
 }
 
-// changedSince calls f with runs of blocks outside of which w equals from. A nil from stands for a volume of zeroes.
-func (w *view) changedSince(from *view, f func(first, count uint64) error) error {
+// ChangedSince calls f with runs of blocks outside of which w equals from. A nil from stands for a volume of zeroes.
+func (w *view) ChangedSince(from *view, f func(first, count uint64) error) error {
 	if from == nil {
 		return w.runs(f)
 	}
@@ -193,7 +193,7 @@ func (w *view) changedSince(from *view, f func(first, count uint64) error) error
 // left its group and come back, these are all that have content in either.
 func (w *view) differing(from *view) (*roaring64.Bitmap, error) {
 	if from.volume == w.volume && from.number <= w.number {
-		return w.s.index.Changed(w.volume, from.number, w.number)
+		return w.s.Index.Changed(w.volume, from.number, w.number)
 	}
 	slots := roaring64.New()
 	add := func(first, count uint64) error {

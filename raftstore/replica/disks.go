@@ -16,43 +16,43 @@ import (
 // disks are the standby disks of a node. The Set owns them; they own a follower for each disk. They read points from the stores, have
 // groups keep the points that disks need, and guard which disks there are.
 type disks struct {
-	s           *stores
-	groups      *groups
-	openBacking disk.OpenBackingFunc
-	precedence  disk.Precedence
-	respecs     chan struct{} // buffers one: specs has changed
+	s            *stores
+	groups       *groups
+	openBacking  disk.OpenBackingFunc
+	precedence   disk.Precedence
+	specsChanged chan struct{} // buffers one: specs has changed
 
-	mu      sync.Mutex
-	byID    map[ident.UUID]*follower
-	parting map[*follower]bool         // that are being let go
-	torn    map[ident.UUID]disk.Status // disks that were left between two points
-	specs   []disk.Spec                // by the last SetDisks
-	known   bool                       // the disks of a SetDisks were looked at: points that they need can be told from others
+	mu        sync.Mutex
+	byID      map[ident.UUID]*follower
+	detaching map[*follower]bool         // that are being let go
+	torn      map[ident.UUID]disk.Status // disks that were left between two points
+	specs     []disk.Spec                // by the last SetDisks
+	known     bool                       // the disks of a SetDisks were looked at: points that they need can be told from others
 }
 
 // newDisks returns a Manager without disks.
 func newDisks(s *stores, groups *groups, open disk.OpenBackingFunc) *disks {
-	return &disks{s: s, groups: groups, openBacking: open, respecs: make(chan struct{}, 1), byID: map[ident.UUID]*follower{},
-		parting: map[*follower]bool{}, torn: map[ident.UUID]disk.Status{}}
+	return &disks{s: s, groups: groups, openBacking: open, specsChanged: make(chan struct{}, 1), byID: map[ident.UUID]*follower{},
+		detaching: map[*follower]bool{}, torn: map[ident.UUID]disk.Status{}}
 }
 
-func (t *disks) set(specs []disk.Spec) {
+func (t *disks) Set(specs []disk.Spec) {
 	t.mu.Lock()
 	t.specs = slices.Clone(specs)
 	t.mu.Unlock()
 	select {
-	case t.respecs <- struct{}{}:
+	case t.specsChanged <- struct{}{}:
 	default:
 	}
 }
 
-// run makes the changes that SetDisks asks for until the set is closed.
-func (t *disks) run() {
+// Run makes the changes that SetDisks asks for until the set is closed.
+func (t *disks) Run() {
 	for {
 		select {
-		case <-t.s.ctx.Done():
+		case <-t.s.Ctx.Done():
 			return
-		case <-t.respecs:
+		case <-t.specsChanged:
 		}
 		t.mu.Lock()
 		specs := t.specs
@@ -61,9 +61,9 @@ func (t *disks) run() {
 		t.mu.Lock()
 		t.known = true
 		t.mu.Unlock()
-		for _, g := range t.groups.all() {
-			g.tell()
-			g.schedule()
+		for _, g := range t.groups.All() {
+			g.Notify()
+			g.Schedule()
 		}
 	}
 }
@@ -75,21 +75,21 @@ func (t *disks) change(specs []disk.Spec) {
 			spec.Policy = disk.Refuse
 		}
 		if err := spec.Valid(); err != nil {
-			t.s.opt.Logger.Error("replica: disk is left out", "disk", spec.ID, "place", spec.Place, "err", err)
+			t.s.Opt.Logger.Error("replica: disk is left out", "disk", spec.ID, "place", spec.Place, "err", err)
 			continue
 		}
 		wanted[spec.ID] = spec
 	}
-	t.letGo(wanted)
+	t.detachUnwanted(wanted)
 	for _, spec := range wanted {
 		if err := t.add(spec); err != nil {
-			t.s.opt.Logger.Error("replica: disk is left out", "disk", spec.ID, "place", spec.Place, "err", err)
+			t.s.Opt.Logger.Error("replica: disk is left out", "disk", spec.ID, "place", spec.Place, "err", err)
 		}
 	}
 }
 
-// knownOf reports whether the disks of a group, nil for all, are known, and the points that they need.
-func (t *disks) knownOf(g *group) bool {
+// PinsKnown reports whether the disks of a group, nil for all, are known, and the points that they need.
+func (t *disks) PinsKnown(g *group) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, f := range t.byID {
@@ -100,8 +100,8 @@ func (t *disks) knownOf(g *group) bool {
 	return t.known
 }
 
-// letGo lets go of the disks that are not wanted as they are. It does not wait for any of them.
-func (t *disks) letGo(wanted map[ident.UUID]disk.Spec) {
+// detachUnwanted lets go of the disks that are not wanted as they are. It does not wait for any of them.
+func (t *disks) detachUnwanted(wanted map[ident.UUID]disk.Spec) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, f := range t.byID {
@@ -110,64 +110,64 @@ func (t *disks) letGo(wanted map[ident.UUID]disk.Spec) {
 			continue
 		}
 		delete(t.byID, id)
-		t.parting[f] = true
+		t.detaching[f] = true
 		go func() {
 			if follows && spec.Group != f.d.Spec().Group { // the new group has neither of the points that the disk may be between
 				f.stayAtPoint()
 			}
-			f.part(!follows)
+			f.detach(!follows)
 		}()
 	}
 }
 
 // add begins to follow a disk, unless that is done already. It waits for no disk.
 func (t *disks) add(spec disk.Spec) error {
-	g, err := t.groups.get(spec.Group)
+	g, err := t.groups.Get(spec.Group)
 	if err != nil {
 		return err
 	}
-	d, err := disk.New(spec, disk.Options{Dir: t.s.path("disks"), FS: t.s.opt.FS, OpenBacking: t.openBacking,
-		Precedence: &t.precedence, Logger: t.s.opt.Logger})
+	d, err := disk.New(spec, disk.Options{Dir: t.s.Path("disks"), FS: t.s.Opt.FS, OpenBacking: t.openBacking,
+		Precedence: &t.precedence, Logger: t.s.Opt.Logger})
 	if err != nil {
 		return err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.s.ctx.Err() != nil || t.byID[spec.ID] != nil {
+	if t.s.Ctx.Err() != nil || t.byID[spec.ID] != nil {
 		return nil
 	}
-	f := &follower{s: t.s, of: t, d: d, g: g, wake: make(chan struct{}, 1), leaving: make(chan struct{}), done: make(chan struct{}), gone: make(chan struct{})}
-	f.ctx, f.cancel = context.WithCancel(t.s.ctx)
-	for o := range t.parting {
+	f := &follower{s: t.s, manager: t, d: d, g: g, wake: make(chan struct{}, 1), leaving: make(chan struct{}), done: make(chan struct{}), gone: make(chan struct{})}
+	f.ctx, f.cancel = context.WithCancel(t.s.Ctx)
+	for o := range t.detaching {
 		if was := o.d.Spec(); was.ID == spec.ID || was.Kind == spec.Kind && was.Place == spec.Place {
 			f.after = append(f.after, o)
 		}
 	}
 	delete(t.torn, spec.ID)
 	t.byID[spec.ID] = f
-	f.nudge() // a new point may have done so already
+	f.signal() // a new point may have done so already
 	go f.run(f.ctx)
 	return nil
 }
 
-// wake tells the disks of a group that there is a newer point.
-func (t *disks) wake(id ident.GroupID) {
+// Wake tells the disks of a group that there is a newer point.
+func (t *disks) Wake(id ident.GroupID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, f := range t.byID {
-		if f.g.groupID() != id {
+		if f.g.ID() != id {
 			continue
 		}
-		f.nudge()
+		f.signal()
 	}
 }
 
-func (t *disks) list() []disk.Status {
+func (t *disks) List() []disk.Status {
 	t.mu.Lock()
-	all := slices.AppendSeq(slices.Collect(maps.Values(t.byID)), maps.Keys(t.parting))
+	all := slices.AppendSeq(slices.Collect(maps.Values(t.byID)), maps.Keys(t.detaching))
 	list := slices.Collect(maps.Values(t.torn))
 	t.mu.Unlock()
-	t.look(all)
+	t.probe(all)
 	for _, f := range all {
 		list = append(list, f.d.Status())
 	}
@@ -175,22 +175,22 @@ func (t *disks) list() []disk.Status {
 	return list
 }
 
-// at calls do for a disk that follows. It ends early when the disk is let go.
-func (t *disks) at(ctx context.Context, id ident.UUID, do func(context.Context, *disk.Disk, disk.Volume) error) error {
+// With calls do for a disk that follows. It ends early when the disk is let go.
+func (t *disks) With(ctx context.Context, id ident.UUID, do func(context.Context, *disk.Disk, disk.Volume) error) error {
 	t.mu.Lock()
 	f := t.byID[id]
 	t.mu.Unlock()
 	if f == nil {
 		return fmt.Errorf("%w: %s", ErrNoDisk, id)
 	}
-	defer f.nudge() // what it found may be something to do
+	defer f.signal() // what it found may be something to do
 	ctx, cancel := f.within(ctx)
 	defer cancel()
 	return do(ctx, f.d, &volume{f: f})
 }
 
-// reached reports whether each of the disks is there and shows the point with the number or a later one.
-func (t *disks) reached(g *group, disks []ident.UUID, number uint64) (bool, error) {
+// Reached reports whether each of the disks is there and shows the point with the number or a later one.
+func (t *disks) Reached(g *group, disks []ident.UUID, number uint64) (bool, error) {
 	list := make([]*follower, len(disks))
 	t.mu.Lock()
 	for i, id := range disks {
@@ -215,23 +215,23 @@ func (t *disks) reached(g *group, disks []ident.UUID, number uint64) (bool, erro
 // lookEvery is between two looks whether a disk is still what it was.
 const lookEvery = 2 * time.Second
 
-// watch looks at all disks now and then, until the set is closed. A follower sleeps as long as its disk has nothing to do.
-func (t *disks) watch() {
-	for backoff.Sleep(t.s.ctx, lookEvery) == nil {
+// Watch looks at all disks now and then, until the set is closed. A follower sleeps as long as its disk has nothing to do.
+func (t *disks) Watch() {
+	for backoff.Sleep(t.s.Ctx, lookEvery) == nil {
 		t.mu.Lock()
 		all := slices.Collect(maps.Values(t.byID))
 		t.mu.Unlock()
-		t.look(all)
+		t.probe(all)
 	}
 }
 
-// look has disks looked at side by side. One whose file system does not answer is left behind.
-func (t *disks) look(all []*follower) {
+// probe has disks looked at side by side. One whose file system does not answer is left behind.
+func (t *disks) probe(all []*follower) {
 	var wg sync.WaitGroup
 	for _, f := range all {
 		wg.Go(func() {
 			if f.d.Look() {
-				f.nudge()
+				f.signal()
 			}
 		})
 	}
@@ -248,8 +248,8 @@ func (t *disks) look(all []*follower) {
 	}
 }
 
-// hurry returns when there is news of a group. Until then its disks go before others.
-func (t *disks) hurry(ctx context.Context, disks []ident.UUID, news <-chan struct{}) error {
+// Prioritize returns when there is news of a group. Until then its disks go before others.
+func (t *disks) Prioritize(ctx context.Context, disks []ident.UUID, news <-chan struct{}) error {
 	t.mu.Lock()
 	for _, id := range disks {
 		if f := t.byID[id]; f != nil {
@@ -260,7 +260,7 @@ func (t *disks) hurry(ctx context.Context, disks []ident.UUID, news <-chan struc
 	select {
 	case <-news:
 		return nil
-	case <-t.s.ctx.Done():
+	case <-t.s.Ctx.Done():
 		return ErrClosed
 	case <-ctx.Done():
 		return ctx.Err()

@@ -120,7 +120,7 @@ func (p *Point) explain(ctx context.Context, v ident.VolumeID, to *view, off, en
 // before returns the point that p is to be compared with: the one that p's epoch was built on, or, complete being false,
 // the nearest that is stored. It is nil for the first point, and when nothing before p is stored.
 func (p *Point) before() (since *Point, complete bool, err error) {
-	previous := p.h.commit.Previous
+	previous := p.h.Decoded.Previous
 	if previous.IsZero() {
 		return nil, true, nil
 	}
@@ -128,7 +128,7 @@ func (p *Point) before() (since *Point, complete bool, err error) {
 	if !errors.Is(err, ErrNotIngested) {
 		return since, true, err
 	}
-	rec, err := p.s.index.Points.Before(p.h.Group, p.h.Number)
+	rec, err := p.s.Index.Points.Before(p.h.Group, p.h.Number)
 	if isNoPoint(err) {
 		return nil, false, nil
 	}

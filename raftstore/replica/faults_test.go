@@ -61,12 +61,12 @@ func (n *node) failing(src *source, want error) error {
 	n.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
-	g, err := n.groups.get(src.group)
+	g, err := n.groups.Get(src.group)
 	if err != nil {
 		n.tb.Fatal(err)
 	}
 	for {
-		news, err := g.watch()
+		news, err := g.Watch()
 		if errors.Is(err, want) {
 			return err
 		}

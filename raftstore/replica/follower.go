@@ -15,13 +15,13 @@ var followRetry = backoff.Policy{First: 100 * time.Millisecond, Max: 30 * time.S
 
 // follower runs one disk of this node: one goroutine that brings it on whenever its group has a newer point.
 type follower struct {
-	s      *stores
-	of     *disks
-	d      *disk.Disk
-	g      *group
-	wake   chan struct{}   // buffers one
-	ctx    context.Context // ends when the disk is let go
-	cancel context.CancelFunc
+	s       *stores
+	manager *disks
+	d       *disk.Disk
+	g       *group
+	wake    chan struct{}   // buffers one
+	ctx     context.Context // ends when the disk is let go
+	cancel  context.CancelFunc
 
 	after   []*follower   // of the same disk or place, to be gone before this one begins
 	leaving chan struct{} // closed when no other change is to begin
@@ -33,7 +33,7 @@ type follower struct {
 // run follows until it is cancelled.
 func (f *follower) run(ctx context.Context) {
 	defer close(f.done)
-	f.s.lowerPriority()
+	f.s.LowerPriority()
 	if !f.begin(ctx) {
 		return
 	}
@@ -49,9 +49,9 @@ func (f *follower) run(ctx context.Context) {
 		case <-again:
 		}
 		err := f.d.Follow(ctx, &volume{f: f})
-		f.g.pin(f.d.Spec().ID, f.d.Needs())
-		f.g.tell()
-		f.g.schedule() // points that the disk needed may be forgotten now
+		f.g.Pin(f.d.Spec().ID, f.d.Needs())
+		f.g.Notify()
+		f.g.Schedule() // points that the disk needed may be forgotten now
 		select {
 		case <-f.leaving: // which has cut Follow short: that is no failure
 			return
@@ -64,7 +64,7 @@ func (f *follower) run(ctx context.Context) {
 		case err == nil || errors.Is(err, disk.ErrConflict):
 			wait = followRetry.First
 		default:
-			f.s.opt.Logger.Error("replica: disk does not follow", "again_in", wait, "err", err)
+			f.s.Opt.Logger.Error("replica: disk does not follow", "again_in", wait, "err", err)
 			again = time.After(wait)
 			wait = followRetry.Next(wait)
 		}
@@ -82,14 +82,14 @@ func (f *follower) begin(ctx context.Context) bool {
 		}
 	}
 	f.after = nil
-	f.g.pin(f.d.Spec().ID, f.d.Remember())
+	f.g.Pin(f.d.Spec().ID, f.d.Remember())
 	f.pinned.Store(true)
-	f.g.schedule()
+	f.g.Schedule()
 	return true
 }
 
-// nudge has the follower look for a newer point; it never blocks.
-func (f *follower) nudge() {
+// signal has the follower look for a newer point; it never blocks.
+func (f *follower) signal() {
 	select {
 	case f.wake <- struct{}{}:
 	default:
@@ -110,6 +110,6 @@ func (f *follower) within(ctx context.Context) (context.Context, context.CancelF
 // follows reports whether the disk's volume is part of the group's newest point, and all of it. One that is not stays as
 // it is.
 func (f *follower) follows() bool {
-	newest := f.g.latest()
-	return newest != nil && newest.complete(f.d.Spec().Volume)
+	newest := f.g.Newest()
+	return newest != nil && newest.Complete(f.d.Spec().Volume)
 }

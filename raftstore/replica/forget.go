@@ -16,25 +16,25 @@ func newForgetter(s *stores, c *compactor, d *deleter, disksKnown func(*group) b
 	return &forgetter{s: s, disksKnown: disksKnown, compactor: c, deleter: d}
 }
 
-// step forgets what Reconcile and Forget have asked for, as far as it is not needed.
-func (f *forgetter) step(g *group) error {
+// Step forgets what Reconcile and Forget have asked for, as far as it is not needed.
+func (f *forgetter) Step(g *group) error {
 	if !f.disksKnown(g) {
 		return nil
 	}
-	todo, recheck, left := g.takeUnkept()
+	todo, recheck, left := g.TakeExpired()
 	var failed error
 	if recheck && left { // no next point comes to remove what a crash has left of one
-		if failed = f.s.index.ForgetUnfinished(g.groupID()); failed == nil {
+		if failed = f.s.Index.ForgetUnfinished(g.ID()); failed == nil {
 			failed = f.free()
 		}
 	}
 	if recheck {
 		var have []uint64
-		err := f.s.index.Points.Numbers(g.groupID(), func(n uint64, forgetting bool) error {
+		err := f.s.Index.Points.Numbers(g.ID(), func(n uint64, forgetting bool) error {
 			if !forgetting {
 				have = append(have, n)
 			}
-			if g.shouldForget(n, forgetting) {
+			if g.ShouldForget(n, forgetting) {
 				todo = append(todo, n)
 			}
 			return nil
@@ -42,7 +42,7 @@ func (f *forgetter) step(g *group) error {
 		if err != nil {
 			return errors.Join(failed, err)
 		}
-		g.findGaps(have)
+		g.FindGaps(have)
 	}
 	return errors.Join(failed, f.forget(g, todo))
 }
@@ -55,9 +55,9 @@ func (f *forgetter) forget(g *group, numbers []uint64) error {
 	var later []uint64
 	forgot := 0
 	var err error
-	for ; len(numbers) > 0 && forgot < forgetsMax && err == nil && f.s.ctx.Err() == nil; numbers = numbers[1:] {
+	for ; len(numbers) > 0 && forgot < forgetsMax && err == nil && f.s.Ctx.Err() == nil; numbers = numbers[1:] {
 		n := numbers[0]
-		if g.needed(n) {
+		if g.Needed(n) {
 			later = append(later, n)
 			continue
 		}
@@ -66,28 +66,28 @@ func (f *forgetter) forget(g *group, numbers []uint64) error {
 		}
 		forgot++
 	}
-	g.returnUnkept(append(later, numbers...))
+	g.ReturnExpired(append(later, numbers...))
 	if forgot == 0 || err != nil {
 		return err
 	}
 	if len(numbers) > 0 {
-		g.schedule()
+		g.Schedule()
 	}
 	return f.free()
 }
 
 // free gives back the room of blocks that have died.
 func (f *forgetter) free() error {
-	f.compactor.signal()
-	return f.deleter.deleteDead()
+	f.compactor.Signal()
+	return f.deleter.DeleteDead()
 }
 
 func (f *forgetter) forgetOne(g *group, number uint64) error {
-	forget := f.s.index.Forget
-	if g.beginForget(number) {
-		forget = f.s.index.ForgetLast
+	forget := f.s.Index.Forget
+	if g.BeginForget(number) {
+		forget = f.s.Index.ForgetLast
 	}
-	if err := forget(g.groupID(), number, g.countForget); err != nil && !isNoPoint(err) {
+	if err := forget(g.ID(), number, g.CountForget); err != nil && !isNoPoint(err) {
 		return err
 	}
 	return nil

@@ -35,35 +35,35 @@ func (b *books) put(g *group, l *bucketBook) {
 // close closes the group's locator, if it has one.
 func (b *books) close(g *group) {
 	if l := b.get(g); l != nil {
-		l.close()
+		l.Close()
 		b.put(g, nil)
 	}
 }
 
 // closeIfLost closes the group's locator if it ran out of disk space.
 func (b *books) closeIfLost(g *group) {
-	if l := b.get(g); l != nil && l.lost() {
+	if l := b.get(g); l != nil && l.Lost() {
 		b.close(g)
 	}
 }
 
-// bookOf returns the group's book, which it makes for a group of which this node has nothing yet; nil: there is none, and content
+// locatorOf returns the group's book, which it makes for a group of which this node has nothing yet; nil: there is none, and content
 // is copied. The group's work is locked.
-func (in *ingester) bookOf(ctx context.Context, g *group, newest *stored) (*bucketBook, error) {
-	if book := in.books.get(g); book != nil || in.bucket == nil || newest != nil {
+func (in *ingester) locatorOf(ctx context.Context, g *group, newest *stored) (*bucketBook, error) {
+	if book := in.locators.get(g); book != nil || in.bucket == nil || newest != nil {
 		return book, nil
 	}
-	book, err := in.bucket.openBook(ctx, g.groupID())
+	book, err := in.bucket.OpenLocator(ctx, g.ID())
 	if book != nil {
-		in.books.put(g, book)
+		in.locators.put(g, book)
 	}
 	return book, err
 }
 
-// refer takes the blocks of a run that the bucket has, so that they need not be read from the peer, and returns which it has.
-func (a *assembly) refer(v *newVolume, first uint64, theirs, mine []leaf.Leaf) ([]bool, error) {
+// referenceBucket takes the blocks of a run that the bucket has, so that they need not be read from the peer, and returns which it has.
+func (a *assembly) referenceBucket(v *newVolume, first uint64, theirs, mine []leaf.Leaf) ([]bool, error) {
 	found := make([]bool, len(theirs))
-	if a.book == nil {
+	if a.locator == nil {
 		return found, nil
 	}
 	for i := 0; i < len(theirs); {
@@ -77,7 +77,7 @@ func (a *assembly) refer(v *newVolume, first uint64, theirs, mine []leaf.Leaf) (
 			}
 		}
 		if any {
-			have, err := a.book.find(v.id, slot, &want)
+			have, err := a.locator.Find(v.id, slot, &want)
 			if err != nil {
 				return nil, err
 			}
@@ -90,7 +90,7 @@ func (a *assembly) refer(v *newVolume, first uint64, theirs, mine []leaf.Leaf) (
 		}
 		i += n
 	}
-	return found, a.relieve()
+	return found, a.flushIfFull()
 }
 
 // put makes a block of the assembly one that is in the bucket.
@@ -98,6 +98,6 @@ func (a *assembly) put(v *newVolume, i uint64, at index.Block) {
 	if b := v.blocks[i]; b != nil {
 		a.release(b)
 	}
-	v.blocks[i] = &newBlock{class: at.Class, there: &at}
+	v.blocks[i] = &newBlock{class: at.Class, remote: &at}
 	a.bytes += blockCost
 }

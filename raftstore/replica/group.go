@@ -35,42 +35,42 @@ type group struct {
 	// before mu.
 	work sync.Mutex
 
-	mu      sync.Mutex
-	queue   []Entry                 // not taken in, in order of number
-	waited  bool                    // queue[0] has had to wait for the point before it
-	copying uint64                  // number of the point that is being copied from a peer, or has just been; 0: none
-	gaps    []Gap                   // as of the last recheck
-	newest  *stored                 // nil: nothing taken in yet
-	err     error                   // what keeps queue[0] from being taken in
-	wait    time.Duration           // until the next try, while err is set
-	timer   *time.Timer             // nil: no try is due
-	news    chan struct{}           // closed and replaced whenever something above changes
-	kept    map[uint64]bool         // numbers to keep, by the last Reconcile and Advance; nil: no Reconcile came yet
-	told    uint64                  // the last point that the last Reconcile knew of
-	recheck bool                    // numbers that are not kept may be in the index
-	left    bool                    // the last Reconcile kept nothing: the group is none of this node's
-	unkept  []uint64                // numbers to forget as soon as nothing needs them
-	pins    map[ident.UUID][]uint64 // numbers of the points that a disk needs, by disk
+	mu         sync.Mutex
+	queue      []Entry                 // not taken in, in order of number
+	waited     bool                    // queue[0] has had to wait for the point before it
+	copying    uint64                  // number of the point that is being copied from a peer, or has just been; 0: none
+	gaps       []Gap                   // as of the last recheck
+	newest     *stored                 // nil: nothing taken in yet
+	err        error                   // what keeps queue[0] from being taken in
+	retryDelay time.Duration           // until the next try, while err is set
+	timer      *time.Timer             // nil: no try is due
+	changed    chan struct{}           // closed and replaced whenever something above changes
+	retained   map[uint64]bool         // numbers to keep, by the last Reconcile and Advance; nil: no Reconcile came yet
+	knownUpTo  uint64                  // the last point that the last Reconcile knew of
+	recheck    bool                    // numbers that are not kept may be in the index
+	left       bool                    // the last Reconcile kept nothing: the group is none of this node's
+	expired    []uint64                // numbers to forget as soon as nothing needs them
+	pins       map[ident.UUID][]uint64 // numbers of the points that a disk needs, by disk
 }
 
 func newGroup(id ident.GroupID, sched *scheduler, log *slog.Logger) *group {
-	return &group{sched: sched, log: log, id: id, news: make(chan struct{}), pins: map[ident.UUID][]uint64{}}
+	return &group{sched: sched, log: log, id: id, changed: make(chan struct{}), pins: map[ident.UUID][]uint64{}}
 }
 
-// tell wakes all who wait for news.
-func (g *group) tell() {
+// Notify wakes all who wait for news.
+func (g *group) Notify() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.tellLocked()
+	g.notifyLocked()
 }
 
-// tellLocked wakes all who wait for news.
-func (g *group) tellLocked() {
-	close(g.news)
-	g.news = make(chan struct{})
+// notifyLocked wakes all who wait for news.
+func (g *group) notifyLocked() {
+	close(g.changed)
+	g.changed = make(chan struct{})
 }
 
-func (g *group) advance(e Entry) {
+func (g *group) Enqueue(e Entry) {
 	g.mu.Lock()
 	last := uint64(0)
 	if g.newest != nil {
@@ -84,22 +84,22 @@ func (g *group) advance(e Entry) {
 		return
 	}
 	g.queue, g.left = append(g.queue, e), false
-	if g.kept != nil {
-		g.kept[e.Number] = true // the last Reconcile may not have known of it
+	if g.retained != nil {
+		g.retained[e.Number] = true // the last Reconcile may not have known of it
 	}
 	g.mu.Unlock()
-	g.schedule()
+	g.Schedule()
 }
 
-func (g *group) retry() {
+func (g *group) Retry() {
 	g.mu.Lock()
-	g.wait = 0
+	g.retryDelay = 0
 	g.stopTimerLocked()
 	g.mu.Unlock()
-	g.schedule()
+	g.Schedule()
 }
 
-func (g *group) stopTimer() {
+func (g *group) StopTimer() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.stopTimerLocked()
@@ -112,18 +112,18 @@ func (g *group) stopTimerLocked() {
 	}
 }
 
-// ingested makes p the newest point, that of e or a later one; nil says that e's was there already.
-func (g *group) ingested(e Entry, p *stored) (more bool) {
+// MarkIngested makes p the newest point, that of e or a later one; nil says that e's was there already.
+func (g *group) MarkIngested(e Entry, p *stored) (more bool) {
 	g.mu.Lock()
 	number := e.Number
 	if p != nil {
 		g.newest, number = p, p.Number
-		if g.goneLocked(number) { // what builds on it is taken in now, or the node stores the group no more
-			g.unkept = append(g.unkept, number)
+		if g.expiredLocked(number) { // what builds on it is taken in now, or the node stores the group no more
+			g.expired = append(g.expired, number)
 		}
 	}
 	for ; len(g.queue) > 0 && g.queue[0].Number <= number; g.queue = g.queue[1:] {
-		if passed := g.queue[0].Number; passed < number && !g.goneLocked(passed) {
+		if passed := g.queue[0].Number; passed < number && !g.expiredLocked(passed) {
 			g.recheck = true // it is a gap now
 		}
 	}
@@ -133,87 +133,87 @@ func (g *group) ingested(e Entry, p *stored) (more bool) {
 	if len(g.queue) == 0 {
 		g.queue = nil
 	}
-	g.err, g.wait, g.waited = nil, 0, len(g.queue) > 0
-	g.tellLocked()
-	more = len(g.queue) > 0 || len(g.unkept) > 0 || g.recheck && number > e.Number
+	g.err, g.retryDelay, g.waited = nil, 0, len(g.queue) > 0
+	g.notifyLocked()
+	more = len(g.queue) > 0 || len(g.expired) > 0 || g.recheck && number > e.Number
 	g.mu.Unlock()
 	return more
 }
 
-// failed latches err and has the entry tried again later.
-func (g *group) failed(e Entry, err error) {
+// MarkFailed latches err and has the entry tried again later.
+func (g *group) MarkFailed(e Entry, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if len(g.queue) == 0 { // the node has left the group meanwhile: no later point would clear the error
 		return
 	}
 	g.err = fmt.Errorf("group %s: point %d is not taken in: %w", g.id, e.Number, err)
-	g.wait = backoff.Policy{First: retryMin, Max: retryMax}.Next(g.wait)
+	g.retryDelay = backoff.Policy{First: retryMin, Max: retryMax}.Next(g.retryDelay)
 	if errors.Is(err, storepack.ErrFull) {
-		g.wait = min(g.wait, roomWait)
+		g.retryDelay = min(g.retryDelay, roomWait)
 	}
-	g.timer = time.AfterFunc(g.wait, func() {
+	g.timer = time.AfterFunc(g.retryDelay, func() {
 		g.mu.Lock()
 		g.timer = nil
 		g.mu.Unlock()
-		g.schedule()
+		g.Schedule()
 	})
-	g.tellLocked()
-	g.log.Error("replica: point not taken in", "group", g.id, "number", e.Number, "again_in", g.wait, "err", err)
+	g.notifyLocked()
+	g.log.Error("replica: point not taken in", "group", g.id, "number", e.Number, "again_in", g.retryDelay, "err", err)
 }
 
-// schedule has a worker look at the group soon.
-func (g *group) schedule() { g.sched.add(g) }
+// Schedule has a worker look at the group soon.
+func (g *group) Schedule() { g.sched.add(g) }
 
-// lags reports whether points come faster than they are taken in.
-func (g *group) lags() bool {
+// Lagging reports whether points come faster than they are taken in.
+func (g *group) Lagging() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.waited || len(g.queue) > 1
 }
 
-// cramped reports whether the next point has found no room.
-func (g *group) cramped() bool {
+// OutOfSpace reports whether the next point has found no room.
+func (g *group) OutOfSpace() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return errors.Is(g.err, storepack.ErrFull)
 }
 
-// wanted returns the entries of the queue whose points are kept.
-func (g *group) wanted() []Entry {
+// Pending returns the entries of the queue whose points are kept.
+func (g *group) Pending() []Entry {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.wantedLocked()
+	return g.pendingLocked()
 }
 
-func (g *group) wantedLocked() []Entry {
-	return slices.DeleteFunc(slices.Clone(g.queue), func(e Entry) bool { return g.goneLocked(e.Number) })
+func (g *group) pendingLocked() []Entry {
+	return slices.DeleteFunc(slices.Clone(g.queue), func(e Entry) bool { return g.expiredLocked(e.Number) })
 }
 
-// copies notes which point is being copied.
-func (g *group) copies(number uint64) {
+// MarkCopying notes which point is being copied.
+func (g *group) MarkCopying(number uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.copying = number
 }
 
-// exclusive runs f with the work lock held. Everything that writes index entries of the group's volumes runs inside it, so that no
+// Exclusive runs f with the work lock held. Everything that writes index entries of the group's volumes runs inside it, so that no
 // writer sees a block that another one moves. f may call the group's other methods, but not this one.
-func (g *group) exclusive(f func()) {
+func (g *group) Exclusive(f func()) {
 	g.work.Lock()
 	defer g.work.Unlock()
 	f()
 }
 
-// latest returns the newest ingested point, or nil if there is none.
-func (g *group) latest() *stored {
+// Newest returns the newest ingested point, or nil if there is none.
+func (g *group) Newest() *stored {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.newest
 }
 
-// latestIfStored returns the newest ingested point, or nil if there is none or the node no longer stores the group.
-func (g *group) latestIfStored() *stored {
+// NewestIfStored returns the newest ingested point, or nil if there is none or the node no longer stores the group.
+func (g *group) NewestIfStored() *stored {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.left {
@@ -222,11 +222,11 @@ func (g *group) latestIfStored() *stored {
 	return g.newest
 }
 
-// watch returns a channel that is closed at the next change of the group, and the error that currently blocks ingestion.
-func (g *group) watch() (changed <-chan struct{}, err error) {
+// Watch returns a channel that is closed at the next change of the group, and the error that currently blocks ingestion.
+func (g *group) Watch() (changed <-chan struct{}, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.news, g.err
+	return g.changed, g.err
 }
 
 // queueState says whether a group has an entry to ingest.
@@ -238,8 +238,8 @@ const (
 	queueReady                        // the first entry can be ingested now
 )
 
-// next returns the first entry of the queue and the newest point, if the state is ready. The entry stays queued.
-func (g *group) next() (e Entry, newest *stored, state queueState) {
+// Next returns the first entry of the queue and the newest point, if the state is ready. The entry stays queued.
+func (g *group) Next() (e Entry, newest *stored, state queueState) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -259,8 +259,8 @@ type Entry struct {
 	From   Commits // for Reconcile, in place of Commit: it is asked when the point is to be taken in
 }
 
-// withCommit returns e with its Commit.
-func (e Entry) withCommit() (_ Entry, err error) {
+// WithCommit returns e with its Commit.
+func (e Entry) WithCommit() (_ Entry, err error) {
 	if e.Commit == nil {
 		e.Commit, err = e.From.Commit(e.Number)
 	}
@@ -272,5 +272,5 @@ type Commits interface {
 	Commit(number uint64) (*chain.Commit, error)
 }
 
-// groupID returns the identity of the group.
-func (g *group) groupID() ident.GroupID { return g.id }
+// ID returns the identity of the group.
+func (g *group) ID() ident.GroupID { return g.id }

@@ -26,8 +26,8 @@ func newGroups(s *stores, sched *scheduler) *groups {
 	return &groups{s: s, sched: sched, byID: map[ident.GroupID]*group{}}
 }
 
-// get returns the state of a group, which it loads when it is asked for the first time.
-func (t *groups) get(id ident.GroupID) (*group, error) {
+// Get returns the state of a group, which it loads when it is asked for the first time.
+func (t *groups) Get(id ident.GroupID) (*group, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
@@ -36,8 +36,8 @@ func (t *groups) get(id ident.GroupID) (*group, error) {
 	if g := t.byID[id]; g != nil {
 		return g, nil
 	}
-	g := newGroup(id, t.sched, t.s.opt.Logger)
-	p, err := t.s.index.Points.Before(id, math.MaxUint64) // a later one was being forgotten, when the node stored the group no more
+	g := newGroup(id, t.sched, t.s.Opt.Logger)
+	p, err := t.s.Index.Points.Before(id, math.MaxUint64) // a later one was being forgotten, when the node stored the group no more
 	if err == nil {
 		g.newest, err = newStored(p)
 	}
@@ -48,7 +48,7 @@ func (t *groups) get(id ident.GroupID) (*group, error) {
 	return g, nil
 }
 
-func (t *groups) all() []*group {
+func (t *groups) All() []*group {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	out := make([]*group, 0, len(t.byID))
@@ -58,8 +58,8 @@ func (t *groups) all() []*group {
 	return out
 }
 
-// newestOf is the newest point of each of the groups that this node stores.
-func (t *groups) newestOf(groups []ident.GroupID) []*stored {
+// NewestOf is the newest point of each of the groups that this node stores.
+func (t *groups) NewestOf(groups []ident.GroupID) []*stored {
 	var out []*stored
 	for _, id := range groups {
 		t.mu.Lock()
@@ -68,27 +68,27 @@ func (t *groups) newestOf(groups []ident.GroupID) []*stored {
 		if g == nil {
 			continue
 		}
-		if newest := g.latestIfStored(); newest != nil {
+		if newest := g.NewestIfStored(); newest != nil {
 			out = append(out, newest)
 		}
 	}
 	return out
 }
 
-// upTo returns a group if the node has taken it in up to a point.
-func (t *groups) upTo(id ident.GroupID, number uint64) (*group, bool) {
+// IngestedUpTo returns a group if the node has taken it in up to a point.
+func (t *groups) IngestedUpTo(id ident.GroupID, number uint64) (*group, bool) {
 	t.mu.Lock()
 	g := t.byID[id]
 	t.mu.Unlock()
 	if g == nil {
 		return nil, false
 	}
-	newest := g.latestIfStored()
+	newest := g.NewestIfStored()
 	return g, newest != nil && newest.Number >= number
 }
 
-// close refuses all groups from now on, and reports whether it is the first to do so.
-func (t *groups) close() bool {
+// Close refuses all groups from now on, and reports whether it is the first to do so.
+func (t *groups) Close() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	was := t.closed

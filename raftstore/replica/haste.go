@@ -15,11 +15,11 @@ const (
 // haste chooses how points are stored in a hurry: loosely compressed, or bare, which spares a node that is short of processors the
 // second packing and costs one with a slow disk twice the writes. It takes whichever has been faster of late. Safe for concurrent use.
 type haste struct {
-	mu          sync.Mutex
-	last        time.Time // when frames were stored in a hurry
-	loose, bare effort
-	stretches   int
-	owed        int64 // bytes that compress and were stored bare, since all was last compressed again
+	mu         sync.Mutex
+	last       time.Time // when frames were stored in a hurry
+	light, raw effort
+	segments   int
+	pending    int64 // bytes that compress and were stored bare, since all was last compressed again
 }
 
 // effort is what storing in one way has taken of late.
@@ -27,7 +27,7 @@ type effort struct{ seconds, bytes float64 }
 
 func (e *effort) add(s stretch) {
 	const kept = 0.75
-	e.seconds, e.bytes = e.seconds*kept+s.took.Seconds(), e.bytes*kept+float64(s.bytes)
+	e.seconds, e.bytes = e.seconds*kept+s.Took.Seconds(), e.bytes*kept+float64(s.Bytes)
 }
 
 // perByte is 0 for a way that was not tried, which therefore is.
@@ -35,65 +35,65 @@ func (e *effort) perByte() float64 { return e.seconds / max(e.bytes, 1) }
 
 // stretch is a part of a point that is stored in one way.
 type stretch struct {
-	bare  bool
-	bytes int64 // of content; 0: it has not begun
-	owed  int64 // bytes of its frames that are to be compressed again
-	took  time.Duration
+	Raw     bool
+	Bytes   int64 // of content; 0: it has not begun
+	Backlog int64 // bytes of its frames that are to be compressed again
+	Took    time.Duration
 }
 
-// begin chooses the way of the next stretch, on a disk with so many free bytes.
-func (h *haste) begin(free int64) stretch {
+// Begin chooses the way of the next stretch, on a disk with so many free bytes.
+func (h *haste) Begin(free int64) stretch {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.owed+stretchBytes > free/owedDivisor {
+	if h.pending+stretchBytes > free/owedDivisor {
 		return stretch{}
 	}
-	bare := h.bare.perByte() <= looseTimes*h.loose.perByte()
-	if h.stretches++; h.stretches%otherEvery == 0 {
+	bare := h.raw.perByte() <= looseTimes*h.light.perByte()
+	if h.segments++; h.segments%otherEvery == 0 {
 		bare = !bare
 	}
-	return stretch{bare: bare}
+	return stretch{Raw: bare}
 }
 
-// end learns from s.
-func (h *haste) end(s stretch) {
-	if s.bytes == 0 {
+// End learns from s.
+func (h *haste) End(s stretch) {
+	if s.Bytes == 0 {
 		return
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if s.bare {
-		h.bare.add(s)
-		h.owed += s.owed
+	if s.Raw {
+		h.raw.add(s)
+		h.pending += s.Backlog
 	} else {
-		h.loose.add(s)
+		h.light.add(s)
 	}
 }
 
-// note says that frames are stored in a hurry.
-func (h *haste) note(now time.Time) {
+// NoteActivity says that frames are stored in a hurry.
+func (h *haste) NoteActivity(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.last = now
 }
 
-// since returns how long there has been no hurry.
-func (h *haste) since() time.Duration {
+// IdleFor returns how long there has been no hurry.
+func (h *haste) IdleFor() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return time.Since(h.last)
 }
 
-// madeUp notes that all has been compressed again.
-func (h *haste) madeUp() {
+// ClearBacklog notes that all has been compressed again.
+func (h *haste) ClearBacklog() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.owed = 0
+	h.pending = 0
 }
 
-// backlog returns the number of compressible bytes that were stored uncompressed and wait to be compressed.
-func (h *haste) backlog() int64 {
+// Backlog returns the number of compressible bytes that were stored uncompressed and wait to be compressed.
+func (h *haste) Backlog() int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.owed
+	return h.pending
 }

@@ -62,7 +62,7 @@ func TestBare(t *testing.T) {
 			if raw, loose := n.framesOfType(storepack.TypeRaw), n.framesOfType(storepack.TypeLoose); raw > 10*loose != c.bare {
 				t.Fatalf("%d raw frames and %d loose ones", raw, loose)
 			}
-			if loose, err := n.stores.index.Packs.Loose(); err != nil || len(loose) == 0 != c.random {
+			if loose, err := n.store.Index.Packs.Loose(); err != nil || len(loose) == 0 != c.random {
 				t.Fatalf("packs to be compressed again: %v, %v", loose, err)
 			}
 			if c.random {
@@ -73,7 +73,7 @@ func TestBare(t *testing.T) {
 				t.Fatal(err)
 			}
 			n.open()
-			testenv.Until(t, "the pack is gone", func() bool { return n.stores.store.Size(1) == 0 })
+			testenv.Until(t, "the pack is gone", func() bool { return n.store.Packs.Size(1) == 0 })
 			if got := n.Usage().PackBytes; got > size*3/4 {
 				t.Errorf("%d bytes are stored for %d", got, size)
 			}
@@ -90,13 +90,13 @@ func TestCompressingPaysTheDebt(t *testing.T) {
 	n := newNode(t, roomy{vfs.NewMem(), 1 << 40}, src, inHurry)
 	n.Advance(p.entry)
 	n.wait(p, false)
-	h := n.haste
-	owed := h.backlog
+	h := n.policy
+	owed := h.Backlog
 	if got := owed(); got < 4<<20 {
 		t.Errorf("%d bytes are owed", got)
 	}
-	h.note(time.Time{})
-	n.compactor.signal()
+	h.NoteActivity(time.Time{})
+	n.compactor.Signal()
 	testenv.Until(t, "nothing is owed", func() bool { return owed() == 0 })
 }
 
@@ -116,10 +116,10 @@ func TestFullDiskIsNoHurry(t *testing.T) {
 	v.write(0, src.words(5<<20))
 	n.Advance(src.seal().entry)
 	testenv.Until(t, "the point finds no room", func() bool { return errors.Is(n.Err(src.group), storepack.ErrFull) })
-	n.haste.note(time.Time{})
+	n.policy.NoteActivity(time.Time{})
 	before := tries.Load()
 	testenv.Until(t, "it is tried again", func() bool { return tries.Load() > before })
-	if wait := n.compactor.untilCalm(); wait > 0 {
+	if wait := n.compactor.UntilIdle(); wait > 0 {
 		t.Errorf("compressing waits for %v", wait)
 	}
 }

@@ -16,7 +16,7 @@ var _ disk.Volume = (*volume)(nil)
 
 func (v *volume) Newest(needs ...uint64) (disk.Content, error) {
 	spec := v.f.d.Spec()
-	newest := v.f.g.pinNewestComplete(spec.ID, spec.Volume, needs)
+	newest := v.f.g.PinNewestComplete(spec.ID, spec.Volume, needs)
 	if newest == nil {
 		return nil, nil
 	}
@@ -25,11 +25,11 @@ func (v *volume) Newest(needs ...uint64) (disk.Content, error) {
 
 func (v *volume) content(h *stored) *content {
 	rec := h.Find(v.f.d.Spec().Volume)
-	return &content{h: h, view: v.f.s.viewOf(rec, h.Number)}
+	return &content{h: h, view: v.f.s.View(rec, h.Number)}
 }
 
 func (v *volume) At(p ident.Point) (disk.Content, error) {
-	rec, err := v.f.s.index.Points.Lookup(p)
+	rec, err := v.f.s.Index.Points.Lookup(p)
 	if isNoPoint(err) {
 		return nil, fmt.Errorf("%w: %w", disk.ErrGone, err)
 	}
@@ -51,7 +51,7 @@ func (v *volume) Changed(from, to disk.Content, f func(first, count uint64) erro
 	if o, _ := from.(*content); o != nil {
 		old = o.view
 	}
-	return to.(*content).view.changedSince(old, f)
+	return to.(*content).view.ChangedSince(old, f)
 }
 
 // content is a volume at one point, for package disk. The point is kept while the disk needs it.
@@ -69,7 +69,7 @@ func (c *content) Size() int64 { return c.view.Size() }
 func (c *content) State() leaf.State {
 	for i := range c.h.Volumes {
 		if c.h.Volumes[i].Number == c.view.Volume() {
-			return c.h.state(c.h.Volumes[i].ID).State
+			return c.h.State(c.h.Volumes[i].ID).State
 		}
 	}
 	return leaf.State{}
@@ -79,7 +79,7 @@ func (c *content) ReadAt(p []byte, off int64) error { return c.view.ReadAt(p, of
 
 func (c *content) Blocks(first uint64, out []disk.BlockInfo) error {
 	b := make([]index.Block, len(out))
-	if err := c.view.leaves(first, b); err != nil {
+	if err := c.view.Blocks(first, b); err != nil {
 		return err
 	}
 	for i := range b {

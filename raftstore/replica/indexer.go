@@ -35,38 +35,38 @@ func newIndexer(h *bucketView, groups *groups, deleter packDeleter, compact func
 	return &indexer{s: h.s, h: h, groups: groups, deleter: deleter, compact: compact}
 }
 
-// run indexes objects until the set is closed.
-func (x *indexer) run() {
-	x.s.lowerPriority()
+// Run indexes objects until the set is closed.
+func (x *indexer) Run() {
+	x.s.LowerPriority()
 	timer := time.NewTimer(indexRetry)
 	defer timer.Stop()
 	for {
 		select {
-		case <-x.s.ctx.Done():
+		case <-x.s.Ctx.Done():
 			return
 		case <-x.h.wake:
 		case <-timer.C:
 		}
-		err := x.round(x.s.ctx)
-		if x.s.ctx.Err() != nil {
+		err := x.round(x.s.Ctx)
+		if x.s.Ctx.Err() != nil {
 			return
 		}
-		x.h.fail("reading catalogues of the bucket", err)
+		x.h.setError("reading catalogues of the bucket", err)
 		timer.Reset(indexRetry)
 	}
 }
 
 // round indexes what can be indexed. An object whose catalogue is damaged does not keep others from it.
 func (x *indexer) round(ctx context.Context) error {
-	todo := x.h.toIndex()
+	todo := x.h.Unindexed()
 	did := false
 	var failed error
 	for _, no := range todo {
-		o, err := x.h.find(no)
+		o, err := x.h.Find(no)
 		if err != nil || o.Condemned {
 			continue
 		}
-		g, ready := x.groups.upTo(o.Group, o.Newest)
+		g, ready := x.groups.IngestedUpTo(o.Group, o.Newest)
 		if !ready {
 			continue
 		}
@@ -82,7 +82,7 @@ func (x *indexer) round(ctx context.Context) error {
 		return failed
 	}
 	x.compact()
-	return errors.Join(failed, x.deleter.deleteDead())
+	return errors.Join(failed, x.deleter.DeleteDead())
 }
 
 // offer is a block that an object has.
@@ -132,14 +132,14 @@ func (x *indexer) index(ctx context.Context, g *group, o BucketObject) error {
 	if err != nil {
 		return err
 	}
-	if !x.h.pin(o.Pack) {
+	if !x.h.Pin(o.Pack) {
 		return nil // condemned meanwhile
 	}
 	defer x.h.unpin(o.Pack)
 	if err := x.move(ctx, g, offersOf(o, c)); err != nil {
 		return fmt.Errorf("object %d of the bucket: %w", o.Pack&^storepack.Shared, err)
 	}
-	if err := x.s.index.Objects.PutIndexed(o.Pack, c.Nonce); err != nil {
+	if err := x.s.Index.Objects.PutIndexed(o.Pack, c.Nonce); err != nil {
 		return err
 	}
 	x.h.noteIndexed(o, c.Nonce)
@@ -155,7 +155,7 @@ func (x *indexer) move(ctx context.Context, g *group, all map[slotOf]*offers) er
 		}
 		n := min(len(slots), indexBatch)
 		var err error
-		g.exclusive(func() { err = x.moveSome(g, slots[:n], all) })
+		g.Exclusive(func() { err = x.moveSome(g, slots[:n], all) })
 		if err != nil {
 			return err
 		}
@@ -165,11 +165,11 @@ func (x *indexer) move(ctx context.Context, g *group, all map[slotOf]*offers) er
 }
 
 func (x *indexer) moveSome(g *group, slots []slotOf, all map[slotOf]*offers) error {
-	_, numbers, err := x.s.volumesOf(g.groupID())
+	_, numbers, err := x.s.VolumesOf(g.ID())
 	if err != nil {
 		return err
 	}
-	m, err := x.s.index.NewMover()
+	m, err := x.s.Index.NewMover()
 	if err != nil {
 		return err
 	}

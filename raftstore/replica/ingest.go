@@ -21,12 +21,12 @@ import (
 // ingester takes points in: from their wire packs, or else from a peer. The workers own it, and call it with the work of the group
 // locked. What belongs to one point is in its assembly.
 type ingester struct {
-	s      *stores
-	opt    *ingestOptions
-	haste  *haste
-	bucket *bucketView // nil: there is no bucket
-	crew   *crew
-	books  *books
+	s        *stores
+	opt      *ingestOptions
+	policy   *haste
+	bucket   *bucketView // nil: there is no bucket
+	pool     *crew
+	locators *books
 }
 
 // A point is small up to so many bytes of wire packs, and of changes.
@@ -56,7 +56,7 @@ func (in *ingester) ingest(ctx context.Context, g *group, t *turn, e Entry, newe
 	if newest != nil && e.Number <= newest.Number {
 		return nil, nil
 	}
-	e, err := e.withCommit()
+	e, err := e.WithCommit()
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (in *ingester) baseOf(c *chain.Commit, newest *stored) (*stored, error) {
 	if newest != nil && newest.Point.Point == c.Previous {
 		return newest, nil
 	}
-	p, err := in.s.index.Points.Lookup(c.Previous)
+	p, err := in.s.Index.Points.Lookup(c.Previous)
 	if errors.Is(err, index.ErrNoPoint) {
 		return nil, fmt.Errorf("point %v %w: it builds on %v, which is not here", c.Point(), errGone, c.Previous)
 	}
@@ -127,15 +127,15 @@ func (in *ingester) decode(ctx context.Context, g *group, t *turn, e Entry, p id
 	if err != nil {
 		return nil, err
 	}
-	a.hurry = wire >= cmp.Or(in.opt.FastWireBytes, hurryWireBytes) || wire >= lagWireBytes && g.lags()
-	a.cramped = g.cramped()
+	a.fast = wire >= cmp.Or(in.opt.FastWireBytes, hurryWireBytes) || wire >= lagWireBytes && g.Lagging()
+	a.outOfSpace = g.OutOfSpace()
 	read := func(i int) ([]byte, error) {
 		if i >= len(e.Commit.Packs) {
 			return nil, io.EOF
 		}
 		return in.wirePack(ctx, buf, p.Group, e.Commit.Packs[i].ID)
 	}
-	err = in.opt.Decode(ctx, read, codec.Target{Old: a.old, Size: a.size, Volumes: e.Commit.VolumeIDs(), Emit: a.emit, Parallel: a.crew})
+	err = in.opt.Decode(ctx, read, codec.Target{Old: a.old, Size: a.size, Volumes: e.Commit.VolumeIDs(), Emit: a.emit, Parallel: a.pool})
 	if err == nil {
 		err = a.write()
 	}

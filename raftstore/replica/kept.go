@@ -7,13 +7,13 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// goneLocked reports whether the point is not kept, by the last Reconcile.
-func (g *group) goneLocked(number uint64) bool {
-	return g.kept != nil && !g.kept[number] && number <= g.told
+// expiredLocked reports whether the point is not kept, by the last Reconcile.
+func (g *group) expiredLocked(number uint64) bool {
+	return g.retained != nil && !g.retained[number] && number <= g.knownUpTo
 }
 
-// needed reports whether the point must stay, and why for the time being only: it is the newest, or a disk needs it.
-func (g *group) needed(number uint64) bool {
+// Needed reports whether the point must stay, and why for the time being only: it is the newest, or a disk needs it.
+func (g *group) Needed(number uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.left && (g.newest == nil || number >= g.newest.Number) {
@@ -27,68 +27,68 @@ func (g *group) needed(number uint64) bool {
 	return false
 }
 
-// reconcile replaces the set of retained points with kept, which is in ascending order, and queues those that are not ingested yet.
+// Reconcile replaces the set of retained points with kept, which is in ascending order, and queues those that are not ingested yet.
 // An empty list means that the node no longer stores the group.
-func (g *group) reconcile(kept []Entry) {
+func (g *group) Reconcile(kept []Entry) {
 	numbers := make(map[uint64]bool, len(kept))
 	for _, e := range kept {
 		numbers[e.Number] = true
 	}
 	g.mu.Lock()
-	g.kept, g.recheck, g.told, g.unkept = numbers, true, math.MaxUint64, nil
+	g.retained, g.recheck, g.knownUpTo, g.expired = numbers, true, math.MaxUint64, nil
 	if len(kept) > 0 {
-		g.told = kept[len(kept)-1].Number
+		g.knownUpTo = kept[len(kept)-1].Number
 	}
 	if g.left = len(kept) == 0; g.left {
 		g.queue, g.err = nil, nil
-		g.tellLocked()
+		g.notifyLocked()
 	}
 	g.mu.Unlock()
 	for _, e := range kept {
-		g.advance(e)
+		g.Enqueue(e)
 	}
-	g.schedule()
+	g.Schedule()
 }
 
-// forget removes points from the set of retained points.
-func (g *group) forget(numbers []uint64) {
+// Forget removes points from the set of retained points.
+func (g *group) Forget(numbers []uint64) {
 	g.mu.Lock()
-	g.unkept = append(g.unkept, numbers...)
+	g.expired = append(g.expired, numbers...)
 	for _, n := range numbers {
-		delete(g.kept, n)
+		delete(g.retained, n)
 	}
 	g.mu.Unlock()
-	g.schedule()
+	g.Schedule()
 }
 
-// takeUnkept hands over the points that wait to be forgotten. recheck asks the caller to search the index for more, and left reports
+// TakeExpired hands over the points that wait to be forgotten. recheck asks the caller to search the index for more, and left reports
 // that the node no longer stores the group.
-func (g *group) takeUnkept() (numbers []uint64, recheck, left bool) {
+func (g *group) TakeExpired() (numbers []uint64, recheck, left bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	numbers, recheck = g.unkept, g.recheck && g.kept != nil
-	g.unkept, g.recheck = nil, g.recheck && !recheck
+	numbers, recheck = g.expired, g.recheck && g.retained != nil
+	g.expired, g.recheck = nil, g.recheck && !recheck
 	return numbers, recheck, g.left
 }
 
-// returnUnkept puts points that could not be forgotten yet back at the front of the list.
-func (g *group) returnUnkept(numbers []uint64) {
+// ReturnExpired puts points that could not be forgotten yet back at the front of the list.
+func (g *group) ReturnExpired(numbers []uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.unkept = slices.Concat(numbers, g.unkept)
+	g.expired = slices.Concat(numbers, g.expired)
 }
 
-// shouldForget reports whether a point in the index is to be forgotten. forgetting means that its removal has already begun. Such a
+// ShouldForget reports whether a point in the index is to be forgotten. forgetting means that its removal has already begun. Such a
 // point above the newest one is excluded, because the index removes it before the next point is written.
-func (g *group) shouldForget(number uint64, forgetting bool) bool {
+func (g *group) ShouldForget(number uint64, forgetting bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.goneLocked(number) || forgetting && g.newest != nil && number <= g.newest.Number
+	return g.expiredLocked(number) || forgetting && g.newest != nil && number <= g.newest.Number
 }
 
-// beginForget must be called before a point is removed from the index. It stops serving the point as the newest one, and reports
+// BeginForget must be called before a point is removed from the index. It stops serving the point as the newest one, and reports
 // whether the group has no later point.
-func (g *group) beginForget(number uint64) (last bool) {
+func (g *group) BeginForget(number uint64) (last bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	last = g.newest == nil || g.newest.Number <= number
@@ -98,40 +98,40 @@ func (g *group) beginForget(number uint64) (last bool) {
 	return last
 }
 
-// countForget must be called after a point is hidden in the index and before its entries are removed.
-func (g *group) countForget() { g.forgets.Add(1) }
+// CountForget must be called after a point is hidden in the index and before its entries are removed.
+func (g *group) CountForget() { g.forgets.Add(1) }
 
-// forgetCount returns the number of points hidden so far. A reader that sees it change must check that its point still exists.
-func (g *group) forgetCount() uint64 { return g.forgets.Load() }
+// ForgetCount returns the number of points hidden so far. A reader that sees it change must check that its point still exists.
+func (g *group) ForgetCount() uint64 { return g.forgets.Load() }
 
-// pin keeps the points that a disk needs.
-func (g *group) pin(id ident.UUID, needs []uint64) {
+// Pin keeps the points that a disk needs.
+func (g *group) Pin(id ident.UUID, needs []uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.pins[id] = needs
 }
 
-func (g *group) unpin(id ident.UUID) {
+func (g *group) Unpin(id ident.UUID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	delete(g.pins, id)
 }
 
-// pinNewestComplete pins the newest point, and the points in needs, for owner and returns the newest point. If that point does not
+// PinNewestComplete pins the newest point, and the points in needs, for owner and returns the newest point. If that point does not
 // contain the whole volume, it returns nil and leaves the pins unchanged.
-func (g *group) pinNewestComplete(owner ident.UUID, v ident.VolumeID, needs []uint64) *stored {
+func (g *group) PinNewestComplete(owner ident.UUID, v ident.VolumeID, needs []uint64) *stored {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.newest == nil || !g.newest.complete(v) {
+	if g.newest == nil || !g.newest.Complete(v) {
 		return nil
 	}
 	g.pins[owner] = append(needs, g.newest.Number)
 	return g.newest
 }
 
-// pinNewestIfChanged pins the newest point for owner and returns its number. It does nothing if there is no point, if the node no
+// PinNewestIfChanged pins the newest point for owner and returns its number. It does nothing if there is no point, if the node no
 // longer stores the group, or if the newest point is still the one numbered known and force is false.
-func (g *group) pinNewestIfChanged(owner ident.UUID, known uint64, force bool) (number uint64, ok bool) {
+func (g *group) PinNewestIfChanged(owner ident.UUID, known uint64, force bool) (number uint64, ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.newest == nil || g.left || !force && g.newest.Number == known {

@@ -20,13 +20,13 @@ type Lack struct {
 // their numbers, so a gap stays as long as its points do.
 type Gap struct{ First, Last uint64 }
 
-// findGaps compares what is kept with the numbers of the points that the node has, ascending. The group's work is locked.
-func (g *group) findGaps(have []uint64) {
+// FindGaps compares what is kept with the numbers of the points that the node has, ascending. The group's work is locked.
+func (g *group) FindGaps(have []uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.gaps = nil
 	before := -1 // of have, the index of the point after the last gap
-	for _, n := range slices.Sorted(maps.Keys(g.kept)) {
+	for _, n := range slices.Sorted(maps.Keys(g.retained)) {
 		switch i, found := slices.BinarySearch(have, n); {
 		case found || g.newest == nil || n >= g.newest.Number:
 		case i == before:
@@ -37,15 +37,15 @@ func (g *group) findGaps(have []uint64) {
 	}
 }
 
-// lack returns what the node is missing of the group.
-func (g *group) lack() Lack {
+// Lack returns what the node is missing of the group.
+func (g *group) Lack() Lack {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	l := Lack{Gaps: slices.Clone(g.gaps)}
 	if len(g.queue) == 0 {
 		return l
 	}
-	if g.wait >= retryMax { // it has failed for about a minute
+	if g.retryDelay >= retryMax { // it has failed for about a minute
 		l.Err = g.err
 	}
 	if g.copying > 0 {
@@ -54,7 +54,7 @@ func (g *group) lack() Lack {
 		}
 	}
 	if g.copying > 0 || l.Err != nil {
-		l.Behind = len(g.wantedLocked())
+		l.Behind = len(g.pendingLocked())
 	}
 	return l
 }

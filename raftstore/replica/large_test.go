@@ -33,13 +33,13 @@ func (s *source) words(n int) []byte {
 }
 
 func inHurry(o *Options) {
-	o.hurryWireBytes, o.RepackAfter, o.CompactBytesPerSec = 1, time.Hour, 1<<40
+	o.fastWireBytes, o.RepackAfter, o.CompactBytesPerSec = 1, time.Hour, 1<<40
 }
 
 // framesOfType counts the frames of a type in the node's store.
 func (n *node) framesOfType(want uint8) (count int) {
-	for no := range n.stores.store.Packs() {
-		_ = n.stores.store.Scan(no, func(_ storepack.Ref, typ uint8, _ []byte) error { // the pack may go meanwhile
+	for no := range n.store.Packs.Packs() {
+		_ = n.store.Packs.Scan(no, func(_ storepack.Ref, typ uint8, _ []byte) error { // the pack may go meanwhile
 			if typ == want {
 				count++
 			}
@@ -88,10 +88,10 @@ func TestHurry(t *testing.T) {
 		if stored(); encrypted {
 			rebuild()
 		} else {
-			n.haste.note(time.Time{})
-			n.compactor.signal()
+			n.policy.NoteActivity(time.Time{})
+			n.compactor.Signal()
 		}
-		testenv.Until(t, "the loose pack is gone", func() bool { return n.stores.store.Size(1) == 0 })
+		testenv.Until(t, "the loose pack is gone", func() bool { return n.store.Packs.Size(1) == 0 })
 		if now := n.Usage().PackBytes; n.framesOfType(storepack.TypeLoose) > 0 || now > loose*9/10 || !encrypted && stored() > loose*9/10 {
 			t.Errorf("%d bytes, counted as %d; in a hurry %d", now, stored(), loose)
 		}
@@ -158,7 +158,7 @@ func TestVolumeComesBack(t *testing.T) {
 	}
 	n.wait(last, false)
 	var got []uint64
-	err := n.viewAt(last, v.id).changedSince(n.viewAt(first, v.id), func(first, count uint64) error {
+	err := n.viewAt(last, v.id).ChangedSince(n.viewAt(first, v.id), func(first, count uint64) error {
 		got = append(got, first, count)
 		return nil
 	})
@@ -185,7 +185,7 @@ func TestHurryCrash(t *testing.T) {
 	n.Advance(p.entry)
 	n.wait(p, false)
 	offered.Store(true)
-	testenv.Until(t, "the loose pack is gone", func() bool { return n.stores.store.Size(1) == 0 })
+	testenv.Until(t, "the loose pack is gone", func() bool { return n.store.Packs.Size(1) == 0 })
 	crashes := rec.Stop()
 	t.Log(len(crashes), "crashes")
 	for _, c := range crashes {

@@ -69,7 +69,7 @@ func Hook(l leaf.Leaf) bool { return l != 0 && l&hookMask == 0 }
 // Find returns for each leaf a place where a group of groups has such a block, or the zero Place. What own, the group
 // that asks, has at the same node's newest point of it is left out: its gateway has that too.
 func (l *Lender) Find(ctx context.Context, own ident.GroupID, groups []ident.GroupID, leaves []leaf.Leaf) ([]pack.Location, error) {
-	heads := l.groups.newestOf(groups)
+	heads := l.groups.NewestOf(groups)
 	l.mu.Lock()
 	err := l.learn(ctx, heads)
 	segments := l.segmentsLocked(heads, leaves)
@@ -155,7 +155,7 @@ func (l *Lender) learnVolume(ctx context.Context, volume uint32, number uint64, 
 		return true
 	}
 	if p.number == 0 {
-		err = l.s.index.Each(volume, p.next, each)
+		err = l.s.Index.Each(volume, p.next, each)
 	} else {
 		err = eachChanged(l.s, volume, p.number, number, p.next, each)
 	}
@@ -167,11 +167,11 @@ func (l *Lender) learnVolume(ctx context.Context, volume uint32, number uint64, 
 
 // eachChanged calls f with the slots of a volume that changed between two points, as they are at the later one.
 func eachChanged(s *stores, volume uint32, from, to, next uint64, f func(slot, number uint64, s *index.Slot) bool) error {
-	changed, err := s.index.Changed(volume, from, to)
+	changed, err := s.Index.Changed(volume, from, to)
 	if err != nil {
 		return err
 	}
-	r, err := s.index.NewReader()
+	r, err := s.Index.NewReader()
 	if err != nil {
 		return err
 	}

@@ -29,65 +29,65 @@ const (
 // between leaves an object in the bucket that nobody knows of, which is deleted in time. The Set owns it and its goroutine, which
 // alone has its state and that of its historian.
 type lifter struct {
-	h       *bucketView
-	groups  *groups
-	deleter packDeleter
-	seen    map[uint32]time.Time              // when a pack was first seen
-	of      map[uint32]map[ident.GroupID]bool // whose blocks are in a closed pack
-	tried   map[uint32]int64                  // live blocks of objects that could not be emptied
+	h        *bucketView
+	groups   *groups
+	deleter  packDeleter
+	seen     map[uint32]time.Time              // when a pack was first seen
+	groupsIn map[uint32]map[ident.GroupID]bool // whose blocks are in a closed pack
+	tried    map[uint32]int64                  // live blocks of objects that could not be emptied
 }
 
 func newLifter(h *bucketView, groups *groups, deleter packDeleter) *lifter {
 	return &lifter{h: h, groups: groups, deleter: deleter,
-		seen: map[uint32]time.Time{}, of: map[uint32]map[ident.GroupID]bool{}, tried: map[uint32]int64{}}
+		seen: map[uint32]time.Time{}, groupsIn: map[uint32]map[ident.GroupID]bool{}, tried: map[uint32]int64{}}
 }
 
-// run works until the set is closed.
-func (l *lifter) run() {
+// Run works until the set is closed.
+func (l *lifter) Run() {
 	s := l.h.s
-	s.lowerPriority()
+	s.LowerPriority()
 	t := newHistorian(l.h, l.groups, l.deleter)
-	for backoff.Sleep(s.ctx, min(l.h.liftAfter/2, liftLookMax)) == nil {
-		err := errors.Join(l.round(s.ctx, time.Now()), l.refresh(s.ctx))
-		told := t.round(s.ctx, time.Now())
-		if s.ctx.Err() != nil {
+	for backoff.Sleep(s.Ctx, min(l.h.uploadAfter/2, liftLookMax)) == nil {
+		err := errors.Join(l.Round(s.Ctx, time.Now()), l.RewriteSparse(s.Ctx))
+		told := t.round(s.Ctx, time.Now())
+		if s.Ctx.Err() != nil {
 			return
 		}
-		l.h.fail("storing packs in the bucket", err)
-		l.h.fail("telling the bucket which points there are", told)
+		l.h.setError("storing packs in the bucket", err)
+		l.h.setError("telling the bucket which points there are", told)
 	}
 }
 
-// round lifts what is old enough.
-func (l *lifter) round(ctx context.Context, now time.Time) error {
+// Round lifts what is old enough.
+func (l *lifter) Round(ctx context.Context, now time.Time) error {
 	s := l.h.s
-	if err := l.h.tendKeys(ctx); err != nil {
+	if err := l.h.syncKeys(ctx); err != nil {
 		return err
 	}
-	there := s.store.Packs()
+	there := s.Packs.Packs()
 	var errs []error
 	for no := range there {
 		if _, known := l.seen[no]; !known {
 			l.seen[no] = now
 		}
-		if !s.store.Closed(no) && now.Sub(l.seen[no]) >= l.h.liftAfter {
-			errs = append(errs, s.store.FinishPack())
+		if !s.Packs.Closed(no) && now.Sub(l.seen[no]) >= l.h.uploadAfter {
+			errs = append(errs, s.Packs.FinishPack())
 		}
-		if s.store.Closed(no) && s.index.Packs.Usage(no).Live == 0 {
-			s.index.Packs.PutDead(no) // its blocks may have died while it was appended to
+		if s.Packs.Closed(no) && s.Index.Packs.Usage(no).Live == 0 {
+			s.Index.Packs.PutDead(no) // its blocks may have died while it was appended to
 		}
 	}
-	errs = append(errs, l.deleter.deleteDead())
+	errs = append(errs, l.deleter.DeleteDead())
 	for no := range l.seen {
 		if _, ok := there[no]; !ok {
 			delete(l.seen, no)
-			delete(l.of, no)
+			delete(l.groupsIn, no)
 		}
 	}
 	groups, err := l.due(now)
 	errs = append(errs, err)
 	for id, frames := range groups {
-		if err := l.lift(ctx, id, frames); err != nil {
+		if err := l.uploadFrames(ctx, id, frames); err != nil {
 			errs = append(errs, fmt.Errorf("group %s: %w", id, err))
 			if errors.Is(err, storepack.ErrUnreachable) || errors.Is(err, bucket.ErrAway) || ctx.Err() != nil {
 				break // the others would wait as long
@@ -103,25 +103,25 @@ func (l *lifter) due(now time.Time) (map[ident.GroupID][]frameAt, error) {
 	var o *owners
 	out := map[ident.GroupID][]frameAt{}
 	var errs []error
-	for no := range s.store.Packs() {
-		if !s.store.Closed(no) || s.index.Packs.Usage(no).Live == 0 || !l.anyDue(no, now) {
+	for no := range s.Packs.Packs() {
+		if !s.Packs.Closed(no) || s.Index.Packs.Usage(no).Live == 0 || !l.anyDue(no, now) {
 			continue
 		}
 		if o == nil {
 			var err error
-			if o, err = s.owners(); err != nil {
+			if o, err = s.Owners(); err != nil {
 				return nil, err
 			}
 		}
-		frames, bad, err := o.survey(no)
+		frames, bad, err := o.Survey(no)
 		errs = append(errs, bad)
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		l.of[no] = map[ident.GroupID]bool{}
+		l.groupsIn[no] = map[ident.GroupID]bool{}
 		for id, list := range frames {
-			l.of[no][id] = true
+			l.groupsIn[no][id] = true
 			if l.isDue(id, no, now) {
 				out[id] = append(out[id], list...)
 			}
@@ -131,13 +131,13 @@ func (l *lifter) due(now time.Time) (map[ident.GroupID][]frameAt, error) {
 }
 
 func (l *lifter) isDue(id ident.GroupID, no uint32, now time.Time) bool {
-	rank := l.h.via.Rank(id)
-	return rank >= 0 && now.Sub(l.seen[no]) >= time.Duration(rank*rankPatience)*l.h.liftAfter
+	rank := l.h.bucket.Rank(id)
+	return rank >= 0 && now.Sub(l.seen[no]) >= time.Duration(rank*rankPatience)*l.h.uploadAfter
 }
 
 // anyDue reports whether a pack may have frames that are due.
 func (l *lifter) anyDue(no uint32, now time.Time) bool {
-	groups, known := l.of[no]
+	groups, known := l.groupsIn[no]
 	for id := range groups {
 		if l.isDue(id, no, now) {
 			return true
@@ -146,19 +146,19 @@ func (l *lifter) anyDue(no uint32, now time.Time) bool {
 	return !known
 }
 
-// lift puts what is needed of frames of a group into objects, one after the other. A frame that can not be read is passed
+// uploadFrames puts what is needed of frames of a group into objects, one after the other. A frame that can not be read is passed
 // over, so that it does not keep others from being lifted, and told of in the end.
-func (l *lifter) lift(ctx context.Context, id ident.GroupID, frames []frameAt) error {
+func (l *lifter) uploadFrames(ctx context.Context, id ident.GroupID, frames []frameAt) error {
 	slices.SortFunc(frames, func(a, b frameAt) int {
-		for _, d := range []int64{int64(a.head.Volume) - int64(b.head.Volume), int64(a.head.Point) - int64(b.head.Point),
-			int64(a.head.Slots[0].Slot) - int64(b.head.Slots[0].Slot)} {
+		for _, d := range []int64{int64(a.Head.Volume) - int64(b.Head.Volume), int64(a.Head.Point) - int64(b.Head.Point),
+			int64(a.Head.Slots[0].Slot) - int64(b.Head.Slots[0].Slot)} {
 			if d != 0 {
 				return int(min(max(d, -1), 1))
 			}
 		}
 		return 0
 	})
-	g, err := l.groups.get(id)
+	g, err := l.groups.Get(id)
 	if err != nil {
 		return err
 	}
@@ -172,7 +172,7 @@ func (l *lifter) lift(ctx context.Context, id ident.GroupID, frames []frameAt) e
 		if made == nil {
 			continue
 		}
-		if err := l.store(ctx, id, made); err != nil {
+		if err := l.upload(ctx, id, made); err != nil {
 			return err
 		}
 	}
@@ -191,24 +191,24 @@ type made struct {
 // gather builds an object of what is needed of frames, as many as fit, and returns how many they were; nil if nothing of
 // them is. The first that is damaged goes to bad.
 func (l *lifter) gather(g *group, frames []frameAt, bad *error) (o *made, n int, err error) {
-	if storepack.IsShared(frames[0].ref.Pack) {
+	if storepack.IsShared(frames[0].Ref.Pack) {
 		// Only this goroutine moves blocks out of objects, and reading from the bucket must not delay new points.
 		return l.build(g, frames, bad)
 	}
-	g.exclusive(func() { o, n, err = l.build(g, frames, bad) })
+	g.Exclusive(func() { o, n, err = l.build(g, frames, bad) })
 	return o, n, err
 }
 
 func (l *lifter) build(g *group, frames []frameAt, bad *error) (*made, int, error) {
-	volumes, numbers, err := l.h.s.volumesOf(g.groupID())
+	volumes, numbers, err := l.h.s.VolumesOf(g.ID())
 	if err != nil {
 		return nil, 0, err
 	}
-	encrypter, err := l.h.s.opt.Keys.Encrypter(l.h.s.ctx, g.groupID())
+	encrypter, err := l.h.s.Opt.Keys.Encrypter(l.h.s.Ctx, g.ID())
 	if err != nil {
 		return nil, 0, err
 	}
-	m, err := l.h.s.index.NewMover()
+	m, err := l.h.s.Index.NewMover()
 	if err != nil {
 		return nil, 0, err
 	}
@@ -216,7 +216,7 @@ func (l *lifter) build(g *group, frames []frameAt, bad *error) (*made, int, erro
 	for n, id := range volumes {
 		b.numbers[n] = numbers[id]
 	}
-	b.catalogue.Group = g.groupID()
+	b.catalogue.Group = g.ID()
 	if _, err := rand.Read(b.catalogue.Nonce[:]); err != nil {
 		return nil, 0, errors.Join(err, m.Close())
 	}
@@ -237,7 +237,7 @@ func (l *lifter) build(g *group, frames []frameAt, bad *error) (*made, int, erro
 		return nil, 0, err
 	}
 	out.Size, out.Newest = uint32(len(out.content)), b.newest
-	return out, n, out.check(l.h.s.opt.Keys)
+	return out, n, out.check(l.h.s.Opt.Keys)
 }
 
 // gathering collects the blocks of an object. Of an emptying it uses what finds out which blocks are needed.
@@ -262,27 +262,27 @@ type gathering struct {
 
 // frame adds what is needed of a frame.
 func (b *gathering) frame(f *frameAt) error {
-	if _, known := b.volumes[f.head.Volume]; !known {
+	if _, known := b.volumes[f.Head.Volume]; !known {
 		return nil
 	}
-	need := make([]needed, len(f.head.Slots))
+	need := make([]needed, len(f.Head.Slots))
 	var all needed
 	first := uint8(0)
-	for i, c := range f.head.Slots {
+	for i, c := range f.Head.Slots {
 		var err error
 		if need[i], err = liveBlocks(b.m, b.numbers, f, c, first); err != nil {
 			return err
 		}
-		all.data, all.zero = all.data|need[i].data, all.zero|need[i].zero
+		all.Data, all.Zero = all.Data|need[i].Data, all.Zero|need[i].Zero
 		first += uint8(c.DataBlocks())
 	}
-	if all.data|all.zero == 0 {
+	if all.Data|all.Zero == 0 {
 		return nil
 	}
 	var content *storepack.Frame
-	if all.data != 0 {
+	if all.Data != 0 {
 		var err error
-		if content, err = b.s.store.Read(f.ref); isDamage(err) {
+		if content, err = b.s.Packs.Read(f.Ref); isDamage(err) {
 			*b.bad = cmp.Or(*b.bad, err)
 			return nil
 		}
@@ -292,7 +292,7 @@ func (b *gathering) frame(f *frameAt) error {
 	}
 	b.start(f)
 	first = 0
-	for i, c := range f.head.Slots {
+	for i, c := range f.Head.Slots {
 		b.put(f, c, first, need[i], content)
 		first += uint8(c.DataBlocks())
 	}
@@ -301,23 +301,23 @@ func (b *gathering) frame(f *frameAt) error {
 
 // start begins a volume and point unless f goes on with the last one.
 func (b *gathering) start(f *frameAt) {
-	b.newest = max(b.newest, f.head.Point)
-	if b.began && b.volume == f.head.Volume && b.point == f.head.Point && f.head.Slots[0].Slot > b.slot {
+	b.newest = max(b.newest, f.Head.Point)
+	if b.began && b.volume == f.Head.Volume && b.point == f.Head.Point && f.Head.Slots[0].Slot > b.slot {
 		return
 	}
-	id := b.volumes[f.head.Volume]
+	id := b.volumes[f.Head.Volume]
 	position, ok := b.positions[id]
 	if !ok {
 		position = uint32(len(b.catalogue.Volumes))
 		b.catalogue.Volumes = append(b.catalogue.Volumes, id)
 		b.positions[id] = position
 	}
-	b.began, b.volume, b.point = true, f.head.Volume, f.head.Point
-	b.builder.Start(position, f.head.Point)
+	b.began, b.volume, b.point = true, f.Head.Volume, f.Head.Point
+	b.builder.Start(position, f.Head.Point)
 }
 
 func (b *gathering) put(f *frameAt, c storepack.SlotChange, first uint8, n needed, content *storepack.Frame) {
-	if n.data|n.zero == 0 {
+	if n.Data|n.Zero == 0 {
 		return
 	}
 	var blocks []storepack.Block
@@ -325,10 +325,10 @@ func (b *gathering) put(f *frameAt, c storepack.SlotChange, first uint8, n neede
 	for i := range uint8(index.SlotBlocks) {
 		bit := uint16(1) << i
 		switch {
-		case n.data&bit != 0:
-			h := f.head.Blocks[at]
+		case n.Data&bit != 0:
+			h := f.Head.Blocks[at]
 			blocks = append(blocks, storepack.Block{Index: i, Class: h.Class, Leaf: h.Leaf, Data: content.Block(int(at))})
-		case n.zero&bit != 0:
+		case n.Zero&bit != 0:
 			blocks = append(blocks, storepack.Block{Index: i})
 		}
 		if c.Data&bit != 0 {
@@ -347,44 +347,44 @@ func (o *made) check(ring *keys.Ring) error {
 	return nil
 }
 
-// store puts an object into the bucket, has the cluster agree on it and waits until this node has indexed it.
-func (l *lifter) store(ctx context.Context, id ident.GroupID, o *made) (err error) {
+// upload puts an object into the bucket, has the cluster agree on it and waits until this node has indexed it.
+func (l *lifter) upload(ctx context.Context, id ident.GroupID, o *made) (err error) {
 	h := l.h
 	if o.encrypted {
-		if err := h.publish(ctx, o.key); err != nil {
+		if err := h.publishKey(ctx, o.key); err != nil {
 			return err
 		}
 	}
-	if o.ID, err = h.via.Put(ctx, o.content); err != nil {
+	if o.ID, err = h.bucket.Put(ctx, o.content); err != nil {
 		return err
 	}
 	h.cacheCatalogue(o.ID, o.catalogue)
 	for i := range o.catalogue.Frames {
 		f := &o.catalogue.Frames[i]
-		h.via.Keep(o.ID, f.At, o.content[f.At:f.At+f.Len])
+		h.bucket.Keep(o.ID, f.At, o.content[f.At:f.At+f.Len])
 	}
-	no, err := h.via.Add(ctx, id, o.Object)
+	no, err := h.bucket.Add(ctx, id, o.Object)
 	if err != nil {
 		h.dropCatalogue(o.ID)
 		return err
 	}
-	return h.wait(ctx, no)
+	return h.waitIndexed(ctx, no)
 }
 
-// refresh puts what is live of objects that are mostly dead into new ones.
-func (l *lifter) refresh(ctx context.Context) error {
+// RewriteSparse puts what is live of objects that are mostly dead into new ones.
+func (l *lifter) RewriteSparse(ctx context.Context) error {
 	h := l.h
 	var bad error
 	for _, o := range h.mostlyDead(l.tried) {
-		if h.via.Rank(o.Group) != 0 {
+		if h.bucket.Rank(o.Group) != 0 {
 			continue
 		}
-		if !h.pin(o.Pack) {
+		if !h.Pin(o.Pack) {
 			continue
 		}
 		frames, err := l.framesOf(ctx, o)
 		if err == nil {
-			err = l.lift(ctx, o.Group, frames)
+			err = l.uploadFrames(ctx, o.Group, frames)
 		}
 		h.unpin(o.Pack)
 		if err != nil {
@@ -394,7 +394,7 @@ func (l *lifter) refresh(ctx context.Context) error {
 			return err
 		}
 		bad = cmp.Or(bad, err)
-		l.tried[o.Pack] = h.s.index.Packs.Usage(o.Pack).Live
+		l.tried[o.Pack] = h.s.Index.Packs.Usage(o.Pack).Live
 	}
 	return bad
 }
@@ -405,7 +405,7 @@ func (l *lifter) framesOf(ctx context.Context, o BucketObject) ([]frameAt, error
 	if err != nil {
 		return nil, err
 	}
-	_, numbers, err := l.h.s.volumesOf(o.Group)
+	_, numbers, err := l.h.s.VolumesOf(o.Group)
 	if err != nil {
 		return nil, err
 	}

@@ -31,8 +31,8 @@ func (d *deleter) linger(no uint32, bytes int64) bool {
 	return true
 }
 
-// endLingering deletes the packs that began to linger before told, and the oldest while there are more than Options.LingerBytes.
-func (d *deleter) endLingering(told time.Time) {
+// EndLingering deletes the packs that began to linger before told, and the oldest while there are more than Options.LingerBytes.
+func (d *deleter) EndLingering(told time.Time) {
 	d.mu.Lock()
 	r := &d.lingering
 	order := slices.SortedFunc(maps.Keys(r.since), func(a, b uint32) int { return cmp.Or(r.since[a].Compare(r.since[b]), cmp.Compare(a, b)) })
@@ -49,13 +49,13 @@ func (d *deleter) endLingering(told time.Time) {
 	d.mu.Unlock()
 	for _, no := range out {
 		if err := d.delete(no); err != nil {
-			d.s.opt.Logger.Warn("replica: a store pack that nothing needs is not deleted yet", "err", err)
+			d.s.Opt.Logger.Warn("replica: a store pack that nothing needs is not deleted yet", "err", err)
 		}
 	}
 }
 
-// lingeringBytes is the size of the packs that linger.
-func (d *deleter) lingeringBytes() int64 {
+// LingeringBytes is the size of the packs that linger.
+func (d *deleter) LingeringBytes() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.lingering.sum

@@ -12,11 +12,11 @@ import (
 // encryptedLook is how many store packs, the newest, are looked at for frames whose key is missing.
 const encryptedLook = 16
 
-// missingKey returns a keys.ErrKey if one of the newest store packs is encrypted with a key that the ring does not have.
-func (s *stores) missingKey() error {
-	newest := slices.Sorted(maps.Keys(s.store.Packs()))
+// MissingKey returns a keys.ErrKey if one of the newest store packs is encrypted with a key that the ring does not have.
+func (s *stores) MissingKey() error {
+	newest := slices.Sorted(maps.Keys(s.Packs.Packs()))
 	for _, no := range newest[max(0, len(newest)-encryptedLook):] {
-		err := s.store.Scan(no, func(storepack.Ref, uint8, []byte) error { return nil })
+		err := s.Packs.Scan(no, func(storepack.Ref, uint8, []byte) error { return nil })
 		if errors.Is(err, keys.ErrKey) {
 			return err
 		}

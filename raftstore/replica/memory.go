@@ -23,7 +23,7 @@ type shares struct {
 	assemblyBytes   int64 // changed blocks of one point
 	smallPoints     int   // taken in at a time
 	largePoints     int
-	crew            int // goroutines at one large point
+	poolSize        int // goroutines at one large point
 }
 
 // divide fills in the shares that a test has not set.
@@ -33,7 +33,7 @@ func (s *shares) divide(memory int64, cores int) {
 	s.frameCacheBytes = cmp.Or(s.frameCacheBytes, min(memory/8, cacheMax))
 	s.indexCacheBytes, s.memTableBytes = min(memory/8, cacheMax), min(memory/16, 16<<20)
 	s.smallPoints = fit(memory/8, smallPointMemory)
-	s.crew = fit(memory*3/16-largePointMemory, helperMemory)
-	s.largePoints = fit(memory*3/8, largePointMemory+int64(s.crew)*helperMemory)
-	s.assemblyBytes = cmp.Or(s.assemblyBytes, int64(max(4, 2*s.crew))*batchBytes)
+	s.poolSize = fit(memory*3/16-largePointMemory, helperMemory)
+	s.largePoints = fit(memory*3/8, largePointMemory+int64(s.poolSize)*helperMemory)
+	s.assemblyBytes = cmp.Or(s.assemblyBytes, int64(max(4, 2*s.poolSize))*batchBytes)
 }

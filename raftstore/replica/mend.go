@@ -16,25 +16,25 @@ import (
 // MendBytesMax bounds the content of one Mend.
 const MendBytesMax = 4 << 20
 
-// offer repairs unreadable blocks from content that the caller supplies. replica.Set.Mend documents the contract.
-func (s *scrubber) offer(ctx context.Context, id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []Damage, error) {
+// RepairFrom repairs unreadable blocks from content that the caller supplies. replica.Set.Mend documents the contract.
+func (s *scrubber) RepairFrom(ctx context.Context, id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []Damage, error) {
 	k := &scrub{s: s.s, groups: s.groups, ctx: ctx}
-	n, err := k.mend(id, v, off, content)
+	n, err := k.repairRange(id, v, off, content)
 	if err == nil {
-		err = k.name(false)
+		err = k.resolve(false)
 	}
 	return n, k.report.Damages, err
 }
 
-func (k *scrub) mend(id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, error) {
+func (k *scrub) repairRange(id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, error) {
 	if off < 0 || off%leaf.BlockSize != 0 || len(content) > MendBytesMax {
 		return 0, fmt.Errorf("%w: %d bytes at %d", target.ErrOutOfRange, len(content), off)
 	}
-	g, err := k.groups.get(id)
+	g, err := k.groups.Get(id)
 	if err != nil {
 		return 0, err
 	}
-	_, all, err := k.s.volumesOf(id)
+	_, all, err := k.s.VolumesOf(id)
 	if err != nil {
 		return 0, err
 	}
@@ -46,7 +46,7 @@ func (k *scrub) mend(id ident.GroupID, v ident.VolumeID, off int64, content []by
 	total := int64(0)
 	for at := off; len(content) > 0 && k.ctx.Err() == nil; {
 		n := min(int64(len(content)), index.SlotBytes-at%index.SlotBytes)
-		mended, err := k.mendSlot(g, numbers, at, content[:n])
+		mended, err := k.repairSlot(g, numbers, at, content[:n])
 		total += mended
 		if err != nil {
 			return total, err
@@ -64,22 +64,22 @@ type fix struct {
 	block  storepack.Block
 }
 
-// mendSlot is Mend for a range within one slot. Blocks are read, from the bucket too, while new points are taken in: the group's work is locked
+// repairSlot is Mend for a range within one slot. Blocks are read, from the bucket too, while new points are taken in: the group's work is locked
 // only to store what is mended.
-func (k *scrub) mendSlot(g *group, numbers []uint32, off int64, content []byte) (int64, error) {
+func (k *scrub) repairSlot(g *group, numbers []uint32, off int64, content []byte) (int64, error) {
 	slot, first := uint64(off/index.SlotBytes), int(off%index.SlotBytes/leaf.BlockSize)
 	var fixes map[index.Loc]fix
-	err := k.with(func(m *index.Mover) (err error) {
+	err := k.withMover(func(m *index.Mover) (err error) {
 		fixes, err = k.fixes(m, numbers, slot, first, content)
 		return err
 	})
 	if err == nil && len(fixes) > 0 {
-		g.exclusive(func() {
-			err = k.with(func(m *index.Mover) error { return k.storeFixes(m, g.groupID(), numbers, slot, fixes) })
+		g.Exclusive(func() {
+			err = k.withMover(func(m *index.Mover) error { return k.storeFixes(m, g.ID(), numbers, slot, fixes) })
 		})
 	}
 	if err == nil {
-		err = k.with(func(m *index.Mover) error {
+		err = k.withMover(func(m *index.Mover) error {
 			return k.suspects(m, numbers, slot, first, (len(content)+leaf.BlockSize-1)/leaf.BlockSize)
 		})
 	}
@@ -93,9 +93,9 @@ func (k *scrub) mendSlot(g *group, numbers []uint32, off int64, content []byte) 
 	return n, nil
 }
 
-// with calls f with a Mover that sees what the index says now.
-func (k *scrub) with(f func(*index.Mover) error) error {
-	m, err := k.s.index.NewMover()
+// withMover calls f with a Mover that sees what the index says now.
+func (k *scrub) withMover(f func(*index.Mover) error) error {
+	m, err := k.s.Index.NewMover()
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (k *scrub) suspects(m *index.Mover, numbers []uint32, slot uint64, first, c
 
 // storeFixes stores the blocks and has every point read them there.
 func (k *scrub) storeFixes(m *index.Mover, g ident.GroupID, numbers []uint32, slot uint64, fixes map[index.Loc]fix) error {
-	encrypter, err := k.s.opt.Keys.Encrypter(k.ctx, g)
+	encrypter, err := k.s.Opt.Keys.Encrypter(k.ctx, g)
 	if err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func (k *scrub) storeFixes(m *index.Mover, g ident.GroupID, numbers []uint32, sl
 		build.Start(f.volume, f.number)
 		position[f.at] = build.Add(slot, []storepack.Block{f.block})
 	}
-	refs, batch, err := k.s.store.Append(&build)
+	refs, batch, err := k.s.Packs.Append(&build)
 	if err != nil {
 		return err
 	}
@@ -186,5 +186,5 @@ func (k *scrub) storeFixes(m *index.Mover, g ident.GroupID, numbers []uint32, sl
 	if err := m.Commit(); err != nil {
 		return err
 	}
-	return k.s.index.Sync()
+	return k.s.Index.Sync()
 }

@@ -383,9 +383,9 @@ func (n *node) gone(p *sourcePoint) {
 // viewAt returns a volume at a point that the node has.
 func (n *node) viewAt(p *sourcePoint, v ident.VolumeID) *view {
 	n.tb.Helper()
-	rec, err := n.stores.index.Points.Lookup(p.point)
+	rec, err := n.store.Index.Points.Lookup(p.point)
 	if err != nil {
 		n.tb.Fatal(err)
 	}
-	return n.stores.viewOf(rec.Find(v), rec.Number)
+	return n.store.View(rec.Find(v), rec.Number)
 }

@@ -7,30 +7,30 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// saveNotes writes again what a pack that is about to be deleted says beside content, so that the index can be made from packs
+// SaveNotes writes again what a pack that is about to be deleted says beside content, so that the index can be made from packs
 // alone: the records of kept points, and that blocks became zero which points show so. They are on stable storage on return.
 // A pack of nothing but notes stays instead, while most of them are needed.
-func (s *stores) saveNotes(no uint32) (stays bool, err error) {
+func (s *stores) SaveNotes(no uint32) (stays bool, err error) {
 	n := notes{s: s, b: storepack.Builder{Frees: true}}
-	if n.m, err = s.index.NewMover(); err != nil {
+	if n.m, err = s.Index.NewMover(); err != nil {
 		return false, err
 	}
-	err = s.store.Survey(no, n.frame, func(storepack.Ref, error) {}) // what does not check is gone already
+	err = s.Packs.Survey(no, n.frame, func(storepack.Ref, error) {}) // what does not check is gone already
 	if err = errors.Join(err, n.m.Close()); err != nil || n.b.Empty() {
 		if errors.Is(err, storepack.ErrNotFound) {
 			return false, nil
 		}
 		return false, err
 	}
-	if s.index.Packs.OnlyNotes(no) && int64(n.b.Len())*compactDivisor > s.store.Size(no) {
+	if s.Index.Packs.OnlyNotes(no) && int64(n.b.Len())*compactDivisor > s.Packs.Size(no) {
 		return true, nil
 	}
-	_, batch, err := s.store.Append(&n.b)
+	_, batch, err := s.Packs.Append(&n.b)
 	if err != nil {
 		return false, err
 	}
 	defer batch.Release()
-	return false, errors.Join(batch.Sync(), s.index.Packs.Know(batch.Pack()))
+	return false, errors.Join(batch.Sync(), s.Index.Packs.Know(batch.Pack()))
 }
 
 // notes are collected from a pack.
@@ -87,13 +87,13 @@ func (n *notes) record(payload []byte) error {
 	if err != nil {
 		return err
 	}
-	q, err := n.s.index.Points.Point(p.Group, p.Number)
+	q, err := n.s.Index.Points.Point(p.Group, p.Number)
 	if err != nil || q.Point != p.Point {
 		return ignoreNoPoint(err)
 	}
 	n.b.Start(0, 0) // ends the frame that is being built, which is not encrypted
 	n.volume = 0
-	if n.b.Encrypter, err = n.s.opt.Keys.Encrypter(n.s.ctx, p.Group); err != nil {
+	if n.b.Encrypter, err = n.s.Opt.Keys.Encrypter(n.s.Ctx, p.Group); err != nil {
 		return err
 	}
 	n.b.Record(index.EncodePoint(q))

@@ -81,11 +81,11 @@ func manyPoints(b *testing.B, kept int, s3 bool) (*node, *sourceVolume, ident.Po
 
 // addPoint adds a point to the index in which one block of a slot is zero, or is there again.
 func addPoint(b *testing.B, n *node, first *sourcePoint, number uint64) {
-	rec, err := n.stores.index.Points.Newest(first.point.Group)
+	rec, err := n.store.Index.Points.Newest(first.point.Group)
 	if err != nil {
 		b.Fatal(err)
 	}
-	r, err := n.stores.index.NewReader()
+	r, err := n.store.Index.NewReader()
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func addPoint(b *testing.B, n *node, first *sourcePoint, number uint64) {
 	} else {
 		now[k+1] = index.Block{}
 	}
-	in, err := n.stores.index.Begin(first.point.Group, number)
+	in, err := n.store.Index.Begin(first.point.Group, number)
 	if err != nil {
 		b.Fatal(err)
 	}

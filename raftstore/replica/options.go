@@ -44,7 +44,7 @@ type Options struct {
 	RepackAfter        time.Duration // without hurry, before what was stored in a hurry is compressed again; default 30 s
 
 	shares
-	hurryWireBytes int64 // for tests
+	fastWireBytes int64 // for tests
 }
 
 // cores is taken before a daemon raises GOMAXPROCS: what it adds is for the frontends.
@@ -90,6 +90,6 @@ func (o *Options) forGC() gcOptions {
 
 func (o *Options) forIngest() ingestOptions {
 	return ingestOptions{Packs: o.Packs, Fetch: o.Fetch, Peer: o.Peer, Decode: o.Decode, HasQuota: o.HasQuota,
-		SmallPoints: o.smallPoints, LargePoints: o.largePoints, PoolSize: o.crew, AssemblyBytes: o.assemblyBytes,
-		FastWireBytes: o.hurryWireBytes}
+		SmallPoints: o.smallPoints, LargePoints: o.largePoints, PoolSize: o.poolSize, AssemblyBytes: o.assemblyBytes,
+		FastWireBytes: o.fastWireBytes}
 }

@@ -14,7 +14,7 @@ import (
 type owners struct {
 	s       *stores
 	volumes map[uint32]volumeOf                   // by number
-	numbers map[ident.GroupID]map[uint32][]uint32 // all numbers of the same volume, by each of them
+	Numbers map[ident.GroupID]map[uint32][]uint32 // all numbers of the same volume, by each of them
 }
 
 type volumeOf struct {
@@ -22,26 +22,26 @@ type volumeOf struct {
 	id    ident.VolumeID
 }
 
-// owners finds out to which groups volume numbers belong. A volume has several when it reappeared.
-func (s *stores) owners() (*owners, error) {
+// Owners finds out to which groups volume numbers belong. A volume has several when it reappeared.
+func (s *stores) Owners() (*owners, error) {
 	o := &owners{s: s, volumes: map[uint32]volumeOf{}}
 	same := map[volumeOf][]uint32{}
-	err := s.index.Volumes.All(func(g ident.GroupID, v index.Volume, entries bool) {
+	err := s.Index.Volumes.All(func(g ident.GroupID, v index.Volume, entries bool) {
 		// All blocks go to the bucket. Without one, frames under numbers that no point has stay where they are: to make the index anew
 		// takes the records beside them.
-		if entries || s.opt.HasBucket {
+		if entries || s.Opt.HasBucket {
 			of := volumeOf{g, v.ID}
 			o.volumes[v.Number] = of
 			same[of] = append(same[of], v.Number)
 		}
 	})
-	o.numbers = map[ident.GroupID]map[uint32][]uint32{}
+	o.Numbers = map[ident.GroupID]map[uint32][]uint32{}
 	for of, numbers := range same {
-		if o.numbers[of.group] == nil {
-			o.numbers[of.group] = map[uint32][]uint32{}
+		if o.Numbers[of.group] == nil {
+			o.Numbers[of.group] = map[uint32][]uint32{}
 		}
 		for _, n := range numbers {
-			o.numbers[of.group][n] = numbers
+			o.Numbers[of.group][n] = numbers
 		}
 	}
 	return o, err
@@ -49,15 +49,15 @@ func (s *stores) owners() (*owners, error) {
 
 // frameAt is a frame of the pack being emptied.
 type frameAt struct {
-	ref  storepack.Ref
-	head storepack.Head
+	Ref  storepack.Ref
+	Head storepack.Head
 }
 
-// survey reads the heads of a pack's frames. Frames of volumes that no point has are not needed. What does not check is left
+// Survey reads the heads of a pack's frames. Frames of volumes that no point has are not needed. What does not check is left
 // out, and the first of it goes to bad: if anything refers to it, the pack stays.
-func (o *owners) survey(no uint32) (frames map[ident.GroupID][]frameAt, bad, err error) {
+func (o *owners) Survey(no uint32) (frames map[ident.GroupID][]frameAt, bad, err error) {
 	frames = map[ident.GroupID][]frameAt{}
-	err = o.s.store.Survey(no, func(ref storepack.Ref, typ uint8, payload []byte) error {
+	err = o.s.Packs.Survey(no, func(ref storepack.Ref, typ uint8, payload []byte) error {
 		if typ == storepack.TypePoint {
 			return nil
 		}
@@ -79,10 +79,10 @@ func (o *owners) survey(no uint32) (frames map[ident.GroupID][]frameAt, bad, err
 	return frames, bad, err
 }
 
-// volumesOf returns the volumes of a group by their numbers in the index, and all numbers of each.
-func (s *stores) volumesOf(g ident.GroupID) (map[uint32]ident.VolumeID, map[ident.VolumeID][]uint32, error) {
+// VolumesOf returns the volumes of a group by their numbers in the index, and all numbers of each.
+func (s *stores) VolumesOf(g ident.GroupID) (map[uint32]ident.VolumeID, map[ident.VolumeID][]uint32, error) {
 	volumes, numbers := map[uint32]ident.VolumeID{}, map[ident.VolumeID][]uint32{}
-	err := s.index.Volumes.OfGroup(g, func(v index.Volume) {
+	err := s.Index.Volumes.OfGroup(g, func(v index.Volume) {
 		if _, known := volumes[v.Number]; !known {
 			volumes[v.Number] = v.ID
 			numbers[v.ID] = append(numbers[v.ID], v.Number)
@@ -103,14 +103,14 @@ const (
 
 // needed is what of a slot in a frame some point still needs.
 type needed struct {
-	data uint16 // blocks whose content is in the frame
-	zero uint16 // blocks that the frame says became zero
+	Data uint16 // blocks whose content is in the frame
+	Zero uint16 // blocks that the frame says became zero
 }
 
 // liveBlocks looks through the histories of the slot under all numbers of its volume.
 func liveBlocks(mover *index.Mover, numbers map[uint32][]uint32, f *frameAt, c storepack.SlotChange, first uint8) (needed, error) {
 	var n needed
-	for _, volume := range numbers[f.head.Volume] {
+	for _, volume := range numbers[f.Head.Volume] {
 		entries, err := mover.Entries(volume, c.Slot)
 		if err != nil {
 			return n, err
@@ -119,14 +119,14 @@ func liveBlocks(mover *index.Mover, numbers map[uint32][]uint32, f *frameAt, c s
 			block := first
 			for m := c.Data; m != 0; m &= m - 1 {
 				i := bits.TrailingZeros16(m)
-				if at := entries[k].Slot[i].Loc; at.Ref == f.ref && at.Block == block {
-					n.data |= 1 << i
+				if at := entries[k].Slot[i].Loc; at.Ref == f.Ref && at.Block == block {
+					n.Data |= 1 << i
 				}
 				block++
 			}
 		}
-		if volume == f.head.Volume {
-			n.zero = c.Zero &^ shown(entries, f.head.Point)
+		if volume == f.Head.Volume {
+			n.Zero = c.Zero &^ shown(entries, f.Head.Point)
 		}
 	}
 	return n, nil

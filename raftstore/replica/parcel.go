@@ -20,9 +20,9 @@ type parcel struct {
 	fresh   int               // of them, those with content
 	builder storepack.Builder
 
-	refs  []storepack.Ref // nil: nothing was appended
-	batch storepack.Batch
-	err   error
+	refs     []storepack.Ref // nil: nothing was appended
+	appended storepack.Batch
+	err      error
 }
 
 // pendingSlot is a slot that waits for its frame's location.
@@ -69,12 +69,12 @@ func (p *parcel) store(to *storepack.Store, number uint64) {
 		}
 	}
 	if !p.builder.Empty() {
-		p.refs, p.batch, p.err = to.Append(&p.builder)
+		p.refs, p.appended, p.err = to.Append(&p.builder)
 	}
 }
 
-// enter puts the entries of a parcel that is stored, and returns the size of its frames.
-func (p *parcel) enter(intake *index.Intake) (bytes int64, err error) {
+// putEntries puts the entries of a parcel that is stored, and returns the size of its frames.
+func (p *parcel) putEntries(intake *index.Intake) (bytes int64, err error) {
 	for i := range p.slots {
 		w := &p.slots[i]
 		next := w.position.First

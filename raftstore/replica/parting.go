@@ -13,9 +13,9 @@ const (
 	closeMax = 20 * time.Second // that the end of the set waits for disks: what a dead file server keeps, nothing can end
 )
 
-// part ends the following of a disk. One that follows no more is left with a mark, and at a point: a change that has begun is finished,
+// detach ends the following of a disk. One that follows no more is left with a mark, and at a point: a change that has begun is finished,
 // unless the disk stands still.
-func (f *follower) part(letGo bool) {
+func (f *follower) detach(letGo bool) {
 	defer close(f.gone)
 	if letGo {
 		f.stayAtPoint()
@@ -28,11 +28,11 @@ func (f *follower) part(letGo bool) {
 	}
 	err := end()
 	if err != nil {
-		f.s.opt.Logger.Error("replica: let go of a disk", "disk", f.d.Spec().ID, "place", f.d.Spec().Place, "err", err)
+		f.s.Opt.Logger.Error("replica: let go of a disk", "disk", f.d.Spec().ID, "place", f.d.Spec().Place, "err", err)
 	}
-	f.g.unpin(f.d.Spec().ID)
-	f.g.schedule() // a group that the node has left gets no other turn to forget what the disk needed
-	f.of.parted(f, err)
+	f.g.Unpin(f.d.Spec().ID)
+	f.g.Schedule() // a group that the node has left gets no other turn to forget what the disk needed
+	f.manager.detached(f, err)
 }
 
 // stayAtPoint lets the change that has begun end, and no other begin.
@@ -42,11 +42,11 @@ func (f *follower) stayAtPoint() {
 	f.finish()
 }
 
-// parted takes note that a disk is closed, with the error of that.
-func (t *disks) parted(f *follower, err error) {
+// detached takes note that a disk is closed, with the error of that.
+func (t *disks) detached(f *follower, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.parting, f)
+	delete(t.detaching, f)
 	if errors.Is(err, disk.ErrTorn) {
 		st := f.d.Status()
 		st.State, st.Err = disk.Detached, err
@@ -81,16 +81,16 @@ func (f *follower) finish() {
 // letGoTick is between two looks whether a disk that is let go has come to its point.
 const letGoTick = 20 * time.Millisecond
 
-// close ends the following of all disks, for the end of the set.
-func (t *disks) close() error {
+// Close ends the following of all disks, for the end of the set.
+func (t *disks) Close() error {
 	t.mu.Lock()
 	for _, f := range t.byID {
-		t.parting[f] = true
-		go f.part(false)
+		t.detaching[f] = true
+		go f.detach(false)
 	}
 	clear(t.byID)
 	var all []*follower
-	for f := range t.parting {
+	for f := range t.detaching {
 		all = append(all, f)
 	}
 	t.mu.Unlock()

@@ -95,11 +95,11 @@ func TestLastPointGoesWithItsDisk(t *testing.T) {
 	p := src.seal()
 	n.Advance(p.entry)
 	n.wait(p, true)
-	g, err := n.groups.get(src.group)
+	g, err := n.groups.Get(src.group)
 	if err != nil {
 		t.Fatal(err)
 	}
-	news, _ := g.watch()
+	news, _ := g.Watch()
 	n.SetDisks(nil)
 	<-news
 	n.Reconcile(src.group, nil)

@@ -19,7 +19,7 @@ import (
 // tell has a node tell the past of its groups now.
 func (n *node) tell(t *historian) {
 	n.tb.Helper()
-	if err := t.writeNow(context.Background()); err != nil {
+	if err := t.WriteNow(context.Background()); err != nil {
 		n.tb.Fatal(err)
 	}
 }
@@ -179,13 +179,13 @@ func TestPastIsHandedOver(t *testing.T) {
 	first.opt.Bucket.(*member).turn, second.opt.Bucket.(*member).turn = 1, 0
 	for range 2 {
 		first.tell(before)
-		if !first.bucket.keepsPast(src.group) {
+		if !first.bucket.HasManifest(src.group) {
 			t.Fatal("what the only past names may be deleted")
 		}
 	}
 	second.tell(after)
 	first.tell(before)
-	if first.bucket.keepsPast(src.group) || !second.bucket.keepsPast(src.group) {
+	if first.bucket.HasManifest(src.group) || !second.bucket.HasManifest(src.group) {
 		t.Error("both keep what the past names, or the wrong one")
 	}
 }
@@ -203,7 +203,7 @@ func TestPastWasHandedOver(t *testing.T) {
 	for range 3 {
 		first.tell(again)
 	}
-	if first.bucket.keepsPast(src.group) || !second.bucket.keepsPast(src.group) {
+	if first.bucket.HasManifest(src.group) || !second.bucket.HasManifest(src.group) {
 		t.Error("both keep what the past names, or the wrong one")
 	}
 }

@@ -24,14 +24,14 @@ type Point struct {
 
 // openPoint returns a reader of the point p, or ErrNotIngested.
 func openPoint(s *stores, t *groups, p ident.Point) (*Point, error) {
-	g, err := t.get(p.Group)
+	g, err := t.Get(p.Group)
 	if err != nil {
 		return nil, err
 	}
-	forgets := g.forgetCount()
-	newest := g.latest()
+	forgets := g.ForgetCount()
+	newest := g.Newest()
 	if newest == nil || newest.Point.Point != p {
-		rec, err := s.index.Points.Lookup(p)
+		rec, err := s.Index.Points.Lookup(p)
 		if err != nil {
 			return nil, mapped(err)
 		}
@@ -48,11 +48,11 @@ func openPoint(s *stores, t *groups, p ident.Point) (*Point, error) {
 // hidden first, then counted in g.forgets, then its entries are removed; so whoever has read a removed entry finds the
 // count changed and the point hidden.
 func (p *Point) check() error {
-	now := p.g.forgetCount()
+	now := p.g.ForgetCount()
 	if now == p.forgets.Load() {
 		return nil
 	}
-	if _, err := p.s.index.Points.Point(p.h.Group, p.h.Number); err != nil {
+	if _, err := p.s.Index.Points.Point(p.h.Group, p.h.Number); err != nil {
 		return mapped(err)
 	}
 	p.forgets.Store(now)
@@ -66,17 +66,17 @@ func (p *Point) Identity() ident.Point { return p.h.Point.Point }
 func (p *Point) Number() uint64 { return p.h.Number }
 
 // Commit returns the commit that made the point. It must not be changed.
-func (p *Point) Commit() *chain.Commit { return p.h.commit }
+func (p *Point) Commit() *chain.Commit { return p.h.Decoded }
 
 // Volumes returns every volume of the point with its size and state hash. It must not be changed.
-func (p *Point) Volumes() []chain.VolumeState { return p.h.commit.Volumes }
+func (p *Point) Volumes() []chain.VolumeState { return p.h.Decoded.Volumes }
 
 func (p *Point) view(v ident.VolumeID) (*view, error) {
 	rec := p.h.Find(v)
 	if rec == nil {
 		return nil, fmt.Errorf("%w: %s, point %v", ErrNoVolume, v, p.h.Point.Point)
 	}
-	return p.s.viewOf(rec, p.h.Number), nil
+	return p.s.View(rec, p.h.Number), nil
 }
 
 // in is view after checking that a range lies within the volume.
@@ -122,7 +122,7 @@ func (p *Point) blocks(v ident.VolumeID, first uint64, count int) ([]index.Block
 		return nil, fmt.Errorf("%w: blocks %d+%d of %d", target.ErrOutOfRange, first, count, total)
 	}
 	out := make([]index.Block, count)
-	if err := w.leaves(first, out); err != nil {
+	if err := w.Blocks(first, out); err != nil {
 		return nil, fmt.Errorf("leaves of point %v: %w", p.h.Point.Point, err)
 	}
 	return out, p.check()
@@ -134,7 +134,7 @@ func (p *Point) Extents(v ident.VolumeID, off, n int64) ([]target.Extent, error)
 	if err != nil {
 		return nil, err
 	}
-	list, err := w.extents(off, n)
+	list, err := w.Extents(off, n)
 	if err != nil {
 		return nil, fmt.Errorf("extents of point %v: %w", p.h.Point.Point, err)
 	}
@@ -143,7 +143,7 @@ func (p *Point) Extents(v ident.VolumeID, off, n int64) ([]target.Extent, error)
 
 // Device returns the volume as a read-only device.
 func (p *Point) Device(v ident.VolumeID) (target.Device, error) {
-	c := p.h.state(v)
+	c := p.h.State(v)
 	if c == nil {
 		return nil, fmt.Errorf("%w: %s, point %v", ErrNoVolume, v, p.h.Point.Point)
 	}

@@ -19,11 +19,11 @@ func TestHasteTakesTheFasterWay(t *testing.T) {
 	} {
 		bare := 0
 		for i := range 8 * otherEvery {
-			s := h.begin(1 << 50)
-			if s.bytes, s.took = stretchBytes, c.loose; s.bare {
-				s.took = c.bare
+			s := h.Begin(1 << 50)
+			if s.Bytes, s.Took = stretchBytes, c.loose; s.Raw {
+				s.Took = c.bare
 			}
-			if h.end(s); s.bare && i >= 7*otherEvery {
+			if h.End(s); s.Raw && i >= 7*otherEvery {
 				bare++
 			}
 		}
@@ -39,15 +39,15 @@ func TestBareTakesAPartOfWhatIsFree(t *testing.T) {
 	for range 2 {
 		bare := 0
 		for range 100 {
-			s := h.begin(20 * owedDivisor * stretchBytes)
-			if s.bytes, s.owed, s.took = stretchBytes, stretchBytes, time.Second; s.bare {
+			s := h.Begin(20 * owedDivisor * stretchBytes)
+			if s.Bytes, s.Backlog, s.Took = stretchBytes, stretchBytes, time.Second; s.Raw {
 				bare++
 			}
-			h.end(s)
+			h.End(s)
 		}
 		if bare != 20 {
 			t.Errorf("%d stretches are bare, want 20", bare)
 		}
-		h.madeUp()
+		h.ClearBacklog()
 	}
 }

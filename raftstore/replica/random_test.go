@@ -28,11 +28,11 @@ func kept(points []*sourcePoint) []Entry {
 
 // awaitIdle waits until no worker has anything to do, which they can not say before they know the disks.
 func (n *node) awaitIdle() {
-	for !n.Set.disks.knownOf(nil) {
+	for !n.Set.disks.PinsKnown(nil) {
 		runtime.Gosched()
 	}
 	for idle := false; !idle; time.Sleep(100 * time.Microsecond) {
-		idle = n.sched.idle()
+		idle = n.sched.Idle()
 	}
 }
 

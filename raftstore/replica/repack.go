@@ -13,41 +13,41 @@ const repackPacks = 64
 // Options.RepackAfter. It returns when it is to be called again; 0: nothing is left. Blocks that go to a bucket are compressed again
 // on their way.
 func (c *compactor) repack(ctx context.Context) (again time.Duration, err error) {
-	if c.s.opt.HasBucket {
+	if c.s.Opt.HasBucket {
 		return 0, nil
 	}
-	if wait := c.untilCalm(); wait > 0 {
+	if wait := c.UntilIdle(); wait > 0 {
 		return wait, nil
 	}
-	loose, err := c.s.index.Packs.Loose()
+	loose, err := c.s.Index.Packs.Loose()
 	if err != nil {
 		return 0, err
 	}
 	var due []uint32
 	for _, no := range loose {
-		live := c.s.index.Packs.Usage(no).Live
-		if live == 0 || live == c.left[no] || c.s.store.Size(no) == 0 || len(due) == repackPacks {
+		live := c.s.Index.Packs.Usage(no).Live
+		if live == 0 || live == c.stuck[no] || c.s.Packs.Size(no) == 0 || len(due) == repackPacks {
 			continue
 		}
-		if !c.s.store.Closed(no) {
-			err, again = errors.Join(err, c.s.store.Finish(no)), c.opt.RepackAfter
+		if !c.s.Packs.Closed(no) {
+			err, again = errors.Join(err, c.s.Packs.Finish(no)), c.opt.RepackAfter
 		}
-		if c.s.store.Closed(no) {
+		if c.s.Packs.Closed(no) {
 			due = append(due, no)
 		}
 	}
-	if err = errors.Join(err, c.emptyAll(ctx, due, func() bool { return c.untilCalm() <= 0 })); err != nil {
+	if err = errors.Join(err, c.compactAll(ctx, due, func() bool { return c.UntilIdle() <= 0 })); err != nil {
 		return c.opt.RepackAfter, err
 	}
 	if len(due) > 0 {
 		again = time.Millisecond
 	} else if again == 0 {
-		c.haste.madeUp()
+		c.policy.ClearBacklog()
 	}
 	return again, nil
 }
 
-// untilCalm is what is left of Options.RepackAfter.
-func (c *compactor) untilCalm() time.Duration {
-	return c.opt.RepackAfter - c.haste.since()
+// UntilIdle is what is left of Options.RepackAfter.
+func (c *compactor) UntilIdle() time.Duration {
+	return c.opt.RepackAfter - c.policy.IdleFor()
 }

@@ -5,14 +5,14 @@ import "github.com/weirstor/weir/intercept/ident"
 // SetObjects tells which objects there are, all of them.
 func (s *Set) SetObjects(all []BucketObject) {
 	if s.bucket != nil {
-		s.bucket.set(all)
+		s.bucket.Set(all)
 	}
 }
 
 // ChangeObjects tells of objects that are new or condemned or spared, and of such as are deleted.
 func (s *Set) ChangeObjects(changed []BucketObject, gone []uint32) {
 	if s.bucket != nil {
-		s.bucket.change(changed, gone)
+		s.bucket.Change(changed, gone)
 	}
 }
 
@@ -22,7 +22,7 @@ func (s *Set) ObjectUse(follows func(ident.GroupID) bool, limit int) (Objects, e
 	if s.bucket == nil {
 		return Objects{}, nil
 	}
-	return s.bucket.confirmedUse(follows, limit)
+	return s.bucket.Unused(follows, limit)
 }
 
 // BucketErr returns what keeps this node from using the bucket; nil if nothing does.
@@ -30,13 +30,13 @@ func (s *Set) BucketErr() error {
 	if s.bucket == nil {
 		return nil
 	}
-	return s.bucket.failures()
+	return s.bucket.Err()
 }
 
 // LocalBytes is the size of the store packs on this node that wait for the bucket, bytes.
 func (s *Set) LocalBytes() int64 {
-	_, n := s.stores.store.Usage()
-	return n - s.deleter.lingeringBytes()
+	_, n := s.store.Packs.Usage()
+	return n - s.deleter.LingeringBytes()
 }
 
 // Told returns the number of the newest point of a group of which this node has told the bucket since it was opened; 0: none.
@@ -44,7 +44,7 @@ func (s *Set) Told(id ident.GroupID) uint64 {
 	if s.bucket == nil {
 		return 0
 	}
-	return s.bucket.toldOf(id)
+	return s.bucket.ManifestPoint(id)
 }
 
 // Untold is how many groups of which this node tells the bucket have a newer point than the newest that the bucket knows of.
@@ -52,9 +52,9 @@ func (s *Set) Untold() (groups int) {
 	if s.bucket == nil {
 		return 0
 	}
-	for _, g := range s.groups.all() {
-		newest := g.latest()
-		if newest != nil && newest.Number != s.Told(g.groupID()) && s.bucket.rank(g.groupID()) == 0 {
+	for _, g := range s.groups.All() {
+		newest := g.Newest()
+		if newest != nil && newest.Number != s.Told(g.ID()) && s.bucket.Rank(g.ID()) == 0 {
 			groups++
 		}
 	}

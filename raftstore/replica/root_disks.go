@@ -11,15 +11,15 @@ import (
 // with what they show, and one whose description has changed is let go and begun again. It must be called once, even
 // without disks, before anything is forgotten, since a disk may need it. It never blocks: the change is made by a
 // goroutine of the set, in the order of the calls; a description that is not valid is logged and left out.
-func (s *Set) SetDisks(specs []DiskSpec) { s.disks.set(specs) }
+func (s *Set) SetDisks(specs []DiskSpec) { s.disks.Set(specs) }
 
 // Disks returns the condition of every disk of this node, by ID, after a look at each. Those that are being let go are among them, and
 // those that were left between two points.
-func (s *Set) Disks() []DiskStatus { return s.disks.list() }
+func (s *Set) Disks() []DiskStatus { return s.disks.List() }
 
 // VerifyDisk compares every block of a disk with the point that it shows, and its state hash with the commit's.
 func (s *Set) VerifyDisk(ctx context.Context, id ident.UUID) (r Report, err error) {
-	err = s.disks.at(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
+	err = s.disks.With(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
 		r, err = d.Verify(ctx, v)
 		return err
 	})
@@ -28,7 +28,7 @@ func (s *Set) VerifyDisk(ctx context.Context, id ident.UUID) (r Report, err erro
 
 // VerifyUnlessKnown is VerifyDisk, unless nobody else can have written to the disk since that was last done; known says so.
 func (s *Set) VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r Report, known bool, err error) {
-	err = s.disks.at(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
+	err = s.disks.With(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
 		r, known, err = d.VerifyUnlessKnown(ctx, v)
 		return err
 	})
@@ -38,7 +38,7 @@ func (s *Set) VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r Report, k
 // RepairDisk writes the blocks of a disk that differ from the point that it shows, and has it follow on. It ends early when
 // the disk is let go.
 func (s *Set) RepairDisk(ctx context.Context, id ident.UUID) (r disk.Repair, err error) {
-	err = s.disks.at(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
+	err = s.disks.With(ctx, id, func(ctx context.Context, d *disk.Disk, v disk.Volume) error {
 		r, err = d.Repair(ctx, v)
 		return err
 	})

@@ -19,19 +19,19 @@ func RebuildIndex(ctx context.Context, opt Options, pasts []index.Past, again bo
 
 // MissingKey returns an error with keys.ErrKey, group and key when one of the newest store packs is encrypted with a key that
 // the ring does not have. Damage is passed over: scrub tells of it.
-func (s *Set) MissingKey() error { return s.stores.missingKey() }
+func (s *Set) MissingKey() error { return s.store.MissingKey() }
 
 // Scrub reads every store pack and the whole index of this node, at most bytesPerSecond of packs (0: as fast as it can), and
 // names what is damaged and can not be read from another replica either: what can be is stored anew. What a point has
 // stopped to need meanwhile is not damage.
 func (s *Set) Scrub(ctx context.Context, bytesPerSecond int64) (ScrubReport, error) {
-	return s.scrubber.scrubAll(ctx, bytesPerSecond, false)
+	return s.scrubber.Scrub(ctx, bytesPerSecond, false)
 }
 
 // ScrubLocal is Scrub without the objects of the bucket, which are taken as sound: each byte that is read there may cost, and every
 // node would read them all.
 func (s *Set) ScrubLocal(ctx context.Context, bytesPerSecond int64) (ScrubReport, error) {
-	return s.scrubber.scrubAll(ctx, bytesPerSecond, true)
+	return s.scrubber.Scrub(ctx, bytesPerSecond, true)
 }
 
 // Mend takes content for the range of a volume from off on, which somebody else has, and stores those of its blocks anew that this
@@ -39,5 +39,5 @@ func (s *Set) ScrubLocal(ctx context.Context, bytesPerSecond int64) (ScrubReport
 // as it is. off is a multiple of leaf.BlockSize; a last block may be short. It returns how many bytes can be read again, durably,
 // and what of the range still can not. Mend may run beside everything else.
 func (s *Set) Mend(ctx context.Context, id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []Damage, error) {
-	return s.scrubber.offer(ctx, id, v, off, content)
+	return s.scrubber.RepairFrom(ctx, id, v, off, content)
 }

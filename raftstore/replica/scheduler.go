@@ -49,8 +49,8 @@ func (q *scheduler) pushLocked(g *group, l lane) {
 	q.wake[l].Signal()
 }
 
-// next waits for a group with work; nil when the scheduler is closed.
-func (q *scheduler) next(l lane) *group {
+// Next waits for a group with work; nil when the scheduler is closed.
+func (q *scheduler) Next(l lane) *group {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for len(q.ready[l]) == 0 && !q.closed {
@@ -66,8 +66,8 @@ func (q *scheduler) next(l lane) *group {
 	return g
 }
 
-// done ends a worker's turn with g; with more, g goes to the end of the lane.
-func (q *scheduler) done(g *group, more bool, l lane) {
+// Done ends a worker's turn with g; with more, g goes to the end of the lane.
+func (q *scheduler) Done(g *group, more bool, l lane) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	more = more || q.busy[g]
@@ -77,7 +77,7 @@ func (q *scheduler) done(g *group, more bool, l lane) {
 	}
 }
 
-func (q *scheduler) close() {
+func (q *scheduler) Close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
@@ -86,8 +86,8 @@ func (q *scheduler) close() {
 	}
 }
 
-// idle reports whether no group is queued or being worked on. Tests wait for this state.
-func (q *scheduler) idle() bool {
+// Idle reports whether no group is queued or being worked on. Tests wait for this state.
+func (q *scheduler) Idle() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.queued)+len(q.busy) == 0

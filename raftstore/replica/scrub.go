@@ -61,10 +61,10 @@ func newScrubber(s *stores, groups *groups, bucket *bucketView, peer scrubPeer) 
 	return &scrubber{s: s, groups: groups, bucket: bucket, peer: peer}
 }
 
-// scrubAll checks all stored data, repairs what it can and reports the rest. With local, it does not read the bucket's objects.
-func (s *scrubber) scrubAll(ctx context.Context, bytesPerSecond int64, local bool) (ScrubReport, error) {
+// Scrub checks all stored data, repairs what it can and reports the rest. With local, it does not read the bucket's objects.
+func (s *scrubber) Scrub(ctx context.Context, bytesPerSecond int64, local bool) (ScrubReport, error) {
 	k := &scrub{s: s.s, groups: s.groups, bucket: s.bucket, peer: s.peer, ctx: ctx, local: local,
-		pace: pace{rate: bytesPerSecond}, bad: map[uint32]bool{}, known: map[storepack.Ref]error{}}
+		limiter: pace{rate: bytesPerSecond}, bad: map[uint32]bool{}, known: map[storepack.Ref]error{}}
 	if err := k.readPacks(); err != nil {
 		return k.report, err
 	}
@@ -74,22 +74,22 @@ func (s *scrubber) scrubAll(ctx context.Context, bytesPerSecond int64, local boo
 	if err := k.readIndex(); err != nil {
 		return k.report, err
 	}
-	return k.report, k.name(true)
+	return k.report, k.resolve(true)
 }
 
 // scrub is one Scrub or Mend under way.
 type scrub struct {
-	s      *stores
-	groups *groups
-	bucket *bucketView // nil: there is no bucket
-	peer   scrubPeer   // nil if there is no other replica
-	ctx    context.Context
-	local  bool // objects of the bucket are not read
-	pace   pace
-	bad    map[uint32]bool         // packs in which something is damaged, maybe after what the index refers to
-	known  map[storepack.Ref]error // frames of such packs, once they were looked at
-	found  []suspect
-	report ScrubReport
+	s       *stores
+	groups  *groups
+	bucket  *bucketView // nil: there is no bucket
+	peer    scrubPeer   // nil if there is no other replica
+	ctx     context.Context
+	local   bool // objects of the bucket are not read
+	limiter pace
+	bad     map[uint32]bool         // packs in which something is damaged, maybe after what the index refers to
+	known   map[storepack.Ref]error // frames of such packs, once they were looked at
+	found   []suspect
+	report  ScrubReport
 }
 
 // suspect is a run of blocks of an entry that could not be read.
@@ -106,8 +106,8 @@ type pace struct {
 	bytes int64
 }
 
-// spend waits until n more bytes are due.
-func (p *pace) spend(ctx context.Context, n int64) error {
+// wait waits until n more bytes are due.
+func (p *pace) wait(ctx context.Context, n int64) error {
 	if p.rate <= 0 {
 		return ctx.Err()
 	}
@@ -124,14 +124,14 @@ func (p *pace) spend(ctx context.Context, n int64) error {
 
 // readPacks reads all packs from end to end.
 func (k *scrub) readPacks() error {
-	for no, bytes := range k.s.store.Packs() {
-		if k.s.ctx.Err() != nil {
+	for no, bytes := range k.s.Packs.Packs() {
+		if k.s.Ctx.Err() != nil {
 			return ErrClosed
 		}
-		if err := k.pace.spend(k.ctx, bytes); err != nil {
+		if err := k.limiter.wait(k.ctx, bytes); err != nil {
 			return fmt.Errorf("scrub: %w", err)
 		}
-		err := k.s.store.Scan(no, func(_ storepack.Ref, typ uint8, payload []byte) error {
+		err := k.s.Packs.Scan(no, func(_ storepack.Ref, typ uint8, payload []byte) error {
 			if typ == storepack.TypePoint {
 				return nil
 			}
@@ -140,14 +140,14 @@ func (k *scrub) readPacks() error {
 		})
 		k.report.Packs++
 		k.report.Bytes += bytes
-		k.bad[no] = err != nil && !k.locked(err)
+		k.bad[no] = err != nil && !k.keyMissing(err)
 	}
 	return nil
 }
 
-// locked reports whether err says that a key is missing, and takes note of it. What is wrong with such a pack beside
+// keyMissing reports whether err says that a key is missing, and takes note of it. What is wrong with such a pack beside
 // that is not known.
-func (k *scrub) locked(err error) bool {
+func (k *scrub) keyMissing(err error) bool {
 	if !errors.Is(err, keys.ErrKey) {
 		return false
 	}
@@ -159,7 +159,7 @@ func (k *scrub) locked(err error) bool {
 
 // readIndex looks at every block that a point refers to and that lies in a pack with damage, or in none.
 func (k *scrub) readIndex() error {
-	err := k.s.index.Entries(func(e index.Written, s *index.Slot) error {
+	err := k.s.Index.Entries(func(e index.Written, s *index.Slot) error {
 		for i := 0; i < len(s); {
 			n, err := k.check(s, i)
 			if err != nil {
@@ -196,7 +196,7 @@ func (k *scrub) block(b *index.Block) error {
 	}
 	err, known := k.known[b.Loc.Ref]
 	if !known {
-		if _, err = k.read(b); k.locked(err) {
+		if _, err = k.read(b); k.keyMissing(err) {
 			err = nil
 		}
 		k.known[b.Loc.Ref] = err
@@ -206,16 +206,16 @@ func (k *scrub) block(b *index.Block) error {
 
 // read reads a block past the cache.
 func (k *scrub) read(b *index.Block) ([]byte, error) {
-	f, err := k.s.store.ReadAnew(b.Loc.Ref)
+	f, err := k.s.Packs.ReadAnew(b.Loc.Ref)
 	if err != nil {
 		return nil, err
 	}
 	return frameBlock(f, b)
 }
 
-// name turns what was found into ranges of volumes at points, after repairing what a peer has, and leaves out what nobody refers
+// resolve turns what was found into ranges of volumes at points, after repairing what a peer has, and leaves out what nobody refers
 // to any more.
-func (k *scrub) name(repair bool) error {
+func (k *scrub) resolve(repair bool) error {
 	if len(k.found) == 0 {
 		return nil
 	}
@@ -224,7 +224,7 @@ func (k *scrub) name(repair bool) error {
 		return err
 	}
 	for _, x := range k.found {
-		still, err := k.still(x)
+		still, err := k.stillDamaged(x)
 		if err != nil {
 			return err
 		}
@@ -280,9 +280,9 @@ func (k *scrub) add(d Damage) {
 	k.report.Damages = append(k.report.Damages, d)
 }
 
-// still reports whether the entry is in the index as it is now, and the block can not be read where it says.
-func (k *scrub) still(x suspect) (bool, error) {
-	r, err := k.s.index.NewReader()
+// stillDamaged reports whether the entry is in the index as it is now, and the block can not be read where it says.
+func (k *scrub) stillDamaged(x suspect) (bool, error) {
+	r, err := k.s.Index.NewReader()
 	if err != nil {
 		return false, err
 	}
@@ -306,18 +306,18 @@ type scrubVolume struct {
 }
 
 func scrubVolumes(s *stores) (map[uint32]*scrubVolume, error) {
-	groups, err := s.index.Points.Groups()
+	groups, err := s.Index.Points.Groups()
 	if err != nil {
 		return nil, err
 	}
 	out := map[uint32]*scrubVolume{}
 	for _, g := range groups {
 		var before []index.Volume
-		err := s.index.Points.Numbers(g, func(number uint64, forgetting bool) error {
+		err := s.Index.Points.Numbers(g, func(number uint64, forgetting bool) error {
 			if forgetting {
 				return nil
 			}
-			p, err := s.index.Points.Point(g, number)
+			p, err := s.Index.Points.Point(g, number)
 			if err != nil {
 				return ignoreNoPoint(err)
 			}

@@ -17,23 +17,23 @@ func (k *scrub) readObjects() error {
 	if h == nil {
 		return nil
 	}
-	for _, no := range h.numbers() {
+	for _, no := range h.Numbers() {
 		if k.local {
 			k.bad[no] = false
 			continue
 		}
-		o, err := h.find(no)
-		if err != nil || k.s.index.Packs.Usage(no).Live == 0 {
+		o, err := h.Find(no)
+		if err != nil || k.s.Index.Packs.Usage(no).Live == 0 {
 			continue
 		}
-		if err := k.pace.spend(k.ctx, int64(o.Size)); err != nil {
+		if err := k.limiter.wait(k.ctx, int64(o.Size)); err != nil {
 			return fmt.Errorf("scrub: %w", err)
 		}
-		err = h.verify(k.ctx, o)
+		err = h.Verify(k.ctx, o)
 		switch {
 		case err == nil:
 		case errors.Is(err, bucket.ErrNotFound), errors.Is(err, bucket.ErrDamaged):
-			k.s.opt.Logger.Error("scrub: an object of the bucket is damaged or missing", "object", o.ID, "err", err)
+			k.s.Opt.Logger.Error("scrub: an object of the bucket is damaged or missing", "object", o.ID, "err", err)
 		default:
 			return fmt.Errorf("scrub: object %s can not be read: %w", o.ID, err)
 		}
@@ -46,7 +46,7 @@ func (k *scrub) readObjects() error {
 
 // cached returns the blocks of a suspect from this node's caches, nil if they do not have all of them.
 func (k *scrub) cached(x suspect) []byte {
-	r, err := k.s.index.NewReader()
+	r, err := k.s.Index.NewReader()
 	if err != nil {
 		return nil
 	}
@@ -64,7 +64,7 @@ func (k *scrub) cached(x suspect) []byte {
 		if !storepack.IsShared(b.Loc.Pack) {
 			return nil
 		}
-		data, err := k.s.blockData(b)
+		data, err := k.s.BlockData(b)
 		if err != nil {
 			return nil
 		}

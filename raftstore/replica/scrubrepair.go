@@ -44,10 +44,10 @@ func (k *scrub) repair(x suspect, v *scrubVolume, p *index.Point) error {
 // restore stores content, from off on, for the blocks of a suspect that can not be read and have its leaves.
 func (k *scrub) restore(x suspect, v *scrubVolume, off int64, content []byte) error {
 	apart := scrub{s: k.s, groups: k.groups, ctx: k.ctx} // what it finds, k has found already
-	if _, err := apart.mend(v.group, v.id, off, content); err != nil {
+	if _, err := apart.repairRange(v.group, v.id, off, content); err != nil {
 		return err
 	}
-	if still, err := k.still(x); err != nil || !still {
+	if still, err := k.stillDamaged(x); err != nil || !still {
 		return err
 	}
 	return fmt.Errorf("%w: the peer has other content for %d bytes at %d", ErrMismatch, len(content), off)

@@ -13,14 +13,14 @@ import (
 // Set is everything that one node stores of its groups. It owns the parts and their goroutines and passes calls on to them; no part
 // knows the Set. Safe for concurrent use.
 type Set struct {
-	stores    *stores
+	store     *stores
 	groups    *groups
 	sched     *scheduler
 	disks     *disks
 	deleter   *deleter
 	compactor *compactor
 	counter   *counter
-	haste     *haste
+	policy    *haste
 	workers   *workers
 	scrubber  *scrubber
 	bucket    *bucketView // nil: store packs stay on this node
@@ -41,13 +41,13 @@ func Open(opt Options) (*Set, error) {
 	if s.bucket != nil {
 		remote = s.bucket
 	}
-	if err := s.stores.open(remote); err != nil {
+	if err := s.store.Open(remote); err != nil {
 		s.cancel()
 		return nil, fmt.Errorf("replica: %w", err)
 	}
 	if err := s.load(); err != nil {
 		s.cancel()
-		return nil, errors.Join(fmt.Errorf("replica: %w", err), s.stores.close())
+		return nil, errors.Join(fmt.Errorf("replica: %w", err), s.store.Close())
 	}
 	s.start()
 	return s, nil
@@ -56,89 +56,89 @@ func Open(opt Options) (*Set, error) {
 // newSet makes the parts, each after those that it calls.
 func newSet(opt Options) *Set {
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Set{stores: newStores(ctx, opt.forStore()), sched: newScheduler(), haste: new(haste), cancel: cancel}
+	s := &Set{store: newStores(ctx, opt.forStore()), sched: newScheduler(), policy: new(haste), cancel: cancel}
 	if opt.Bucket != nil {
-		s.bucket = newBucketView(s.stores, opt.Bucket, opt.LiftAfter)
+		s.bucket = newBucketView(s.store, opt.Bucket, opt.LiftAfter)
 	}
-	s.groups = newGroups(s.stores, s.sched)
-	s.disks = newDisks(s.stores, s.groups, opt.OpenBacking)
-	s.deleter = newDeleter(s.stores, opt.forGC())
-	s.compactor = newCompactor(s.stores, s.groups, s.deleter, s.haste)
-	s.counter = newCounter(s.stores, s.groups, s.bucket)
-	s.scrubber = newScrubber(s.stores, s.groups, s.bucket, opt.Peer)
-	forgetter := newForgetter(s.stores, s.compactor, s.deleter, s.disks.knownOf)
-	s.workers = newWorkers(s.stores, s.sched, s.bucket, s.haste, opt.forIngest(),
-		ingestHooks{Forget: forgetter.step, Ingested: s.disks.wake, Compact: s.compactor.signal})
+	s.groups = newGroups(s.store, s.sched)
+	s.disks = newDisks(s.store, s.groups, opt.OpenBacking)
+	s.deleter = newDeleter(s.store, opt.forGC())
+	s.compactor = newCompactor(s.store, s.groups, s.deleter, s.policy)
+	s.counter = newCounter(s.store, s.groups, s.bucket)
+	s.scrubber = newScrubber(s.store, s.groups, s.bucket, opt.Peer)
+	forgetter := newForgetter(s.store, s.compactor, s.deleter, s.disks.PinsKnown)
+	s.workers = newWorkers(s.store, s.sched, s.bucket, s.policy, opt.forIngest(),
+		ingestHooks{Forget: forgetter.Step, Ingested: s.disks.Wake, Compact: s.compactor.Signal})
 	return s
 }
 
 // load finds the newest point of every group and deletes store packs that nothing refers to.
 func (s *Set) load() error {
-	if err := s.stores.checkIndex(); err != nil {
+	if err := s.store.CheckIndex(); err != nil {
 		return err
 	}
-	ids, err := s.stores.index.Points.Groups()
+	ids, err := s.store.Index.Points.Groups()
 	if err != nil {
 		return err
 	}
 	for _, id := range ids {
-		g, err := s.groups.get(id)
+		g, err := s.groups.Get(id)
 		if err != nil {
 			return err
 		}
-		g.schedule()
+		g.Schedule()
 	}
 	if s.bucket != nil {
-		if err := s.bucket.load(); err != nil {
+		if err := s.bucket.Load(); err != nil {
 			return err
 		}
 	}
-	if err := s.stores.compare(len(ids)); err != nil {
+	if err := s.store.CheckAgainstPacks(len(ids)); err != nil {
 		return err
 	}
-	s.compactor.signal()
-	return s.deleter.deleteDead()
+	s.compactor.Signal()
+	return s.deleter.DeleteDead()
 }
 
 // start begins the goroutines of the parts.
 func (s *Set) start() {
-	s.workers.start(&s.wg)
-	s.wg.Go(s.compactor.run)
+	s.workers.Start(&s.wg)
+	s.wg.Go(s.compactor.Run)
 	s.wg.Go(s.counter.run)
-	s.wg.Go(s.deleter.run)
-	s.wg.Go(s.disks.run)
-	s.wg.Go(s.disks.watch)
+	s.wg.Go(s.deleter.Run)
+	s.wg.Go(s.disks.Run)
+	s.wg.Go(s.disks.Watch)
 	if s.bucket != nil {
-		s.wg.Go(newIndexer(s.bucket, s.groups, s.deleter, s.compactor.signal).run)
-		s.wg.Go(newLifter(s.bucket, s.groups, s.deleter).run)
+		s.wg.Go(newIndexer(s.bucket, s.groups, s.deleter, s.compactor.Signal).Run)
+		s.wg.Go(newLifter(s.bucket, s.groups, s.deleter).Run)
 	}
 }
 
 // Leave has calls that wait for room on a full disk return, now and from now on, with ErrFull or as if the Set were closed. Only Close
 // may follow; with room on the disk nothing changes until then.
-func (s *Set) Leave() { s.stores.index.Leave() }
+func (s *Set) Leave() { s.store.Index.Leave() }
 
 // Close ends all work, waits for it, and closes the stores. Points must not be read any more.
 func (s *Set) Close() error {
 	s.Leave()
-	if !s.groups.close() {
+	if !s.groups.Close() {
 		return nil
 	}
-	groups := s.groups.all()
+	groups := s.groups.All()
 	s.cancel()
-	s.sched.close()
+	s.sched.Close()
 	for _, g := range groups {
-		g.stopTimer()
+		g.StopTimer()
 	}
 	s.wg.Wait()
-	s.workers.release(groups)
-	return errors.Join(s.disks.close(), s.stores.close())
+	s.workers.Release(groups)
+	return errors.Join(s.disks.Close(), s.store.Close())
 }
 
 // Empty reports whether no point was ever taken in here, or none is left.
 func (s *Set) Empty() bool {
-	for _, g := range s.groups.all() {
-		if g.latest() != nil {
+	for _, g := range s.groups.All() {
+		if g.Newest() != nil {
 			return false
 		}
 	}
@@ -148,21 +148,21 @@ func (s *Set) Empty() bool {
 // Advance tells of a commit. Entries of a group are given in order; one given again is ignored. It never blocks: the
 // entry is taken in by a worker, and Err tells if it can not be.
 func (s *Set) Advance(e Entry) {
-	g, err := s.groups.get(e.Commit.Group)
+	g, err := s.groups.Get(e.Commit.Group)
 	if err != nil {
-		s.stores.opt.Logger.Error("replica: commit not taken in", "group", e.Commit.Group, "number", e.Number, "err", err)
+		s.store.Opt.Logger.Error("replica: commit not taken in", "group", e.Commit.Group, "number", e.Number, "err", err)
 		return
 	}
-	g.advance(e)
+	g.Enqueue(e)
 }
 
 // Verified returns the newest point of the group that is taken in and verified; the zero Point if there is none.
 func (s *Set) Verified(id ident.GroupID) ident.Point {
-	g, err := s.groups.get(id)
+	g, err := s.groups.Get(id)
 	if err != nil {
 		return ident.Point{}
 	}
-	newest := g.latest()
+	newest := g.Newest()
 	if newest == nil {
 		return ident.Point{}
 	}
@@ -171,18 +171,18 @@ func (s *Set) Verified(id ident.GroupID) ident.Point {
 
 // Err returns what keeps the group from taking in its next point; nil if nothing does.
 func (s *Set) Err(id ident.GroupID) error {
-	g, err := s.groups.get(id)
+	g, err := s.groups.Get(id)
 	if err != nil {
 		return err
 	}
-	_, err = g.watch()
+	_, err = g.Watch()
 	return err
 }
 
 // Retry has a group that Err speaks of try again at once rather than at its next turn.
 func (s *Set) Retry(id ident.GroupID) {
-	if g, err := s.groups.get(id); err == nil {
-		g.retry()
+	if g, err := s.groups.Get(id); err == nil {
+		g.Retry()
 	}
 }
 
@@ -200,9 +200,9 @@ type Usage struct {
 
 // Usage returns what the node's store takes.
 func (s *Set) Usage() Usage {
-	u := Usage{WrittenBytes: s.stores.written.Load(), RewrittenBytes: s.stores.rewritten.Load()}
-	u.Packs, u.PackBytes = s.stores.store.Usage()
-	sum := s.stores.index.Packs.Sum()
+	u := Usage{WrittenBytes: s.store.Written.Load(), RewrittenBytes: s.store.Rewritten.Load()}
+	u.Packs, u.PackBytes = s.store.Packs.Usage()
+	sum := s.store.Index.Packs.Sum()
 	u.BlocksLive, u.BlocksTotal = sum.Live, sum.Total
 	return u
 }
@@ -213,38 +213,38 @@ func (s *Set) Usage() Usage {
 // never deleted, so the caller did not know of them. Without any kept point the group is none of this node's any more: what
 // is queued is dropped, and the newest point goes too.
 func (s *Set) Reconcile(id ident.GroupID, kept []Entry) {
-	g, err := s.groups.get(id)
+	g, err := s.groups.Get(id)
 	if err != nil {
-		s.stores.opt.Logger.Error("replica: reconcile", "group", id, "err", err)
+		s.store.Opt.Logger.Error("replica: reconcile", "group", id, "err", err)
 		return
 	}
-	g.reconcile(kept)
+	g.Reconcile(kept)
 }
 
 // Groups returns the groups of which the set has something.
 func (s *Set) Groups() []ident.GroupID {
 	var out []ident.GroupID
-	for _, g := range s.groups.all() {
-		out = append(out, g.groupID())
+	for _, g := range s.groups.All() {
+		out = append(out, g.ID())
 	}
 	return out
 }
 
 // Forget tells that single points, by number, are not kept any more. It is Reconcile for those who know what changed.
 func (s *Set) Forget(id ident.GroupID, numbers ...uint64) {
-	g, err := s.groups.get(id)
+	g, err := s.groups.Get(id)
 	if err != nil {
-		s.stores.opt.Logger.Error("replica: forget", "group", id, "err", err)
+		s.store.Opt.Logger.Error("replica: forget", "group", id, "err", err)
 		return
 	}
-	g.forget(numbers)
+	g.Forget(numbers)
 }
 
 // Lack returns what the node lacks of a group.
 func (s *Set) Lack(id ident.GroupID) Lack {
-	g, err := s.groups.get(id)
+	g, err := s.groups.Get(id)
 	if err != nil {
 		return Lack{}
 	}
-	return g.lack()
+	return g.Lack()
 }

@@ -71,7 +71,7 @@ func TestLeftGroupKeepsNoUnfinishedPoint(t *testing.T) {
 		o.Decode = func(ctx context.Context, read func(int) ([]byte, error), to codec.Target) error {
 			err := codec.Decode(ctx, read, to)
 			if len(src.points) == 2 {
-				err = errors.Join(err, n.stores.index.Sync())
+				err = errors.Join(err, n.store.Index.Sync())
 				crashed <- fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))})
 			}
 			return err

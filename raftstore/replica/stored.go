@@ -12,7 +12,7 @@ import (
 // stored is a point of this node with its commit.
 type stored struct {
 	*index.Point
-	commit *chain.Commit
+	Decoded *chain.Commit
 }
 
 func newStored(p *index.Point) (*stored, error) {
@@ -20,34 +20,34 @@ func newStored(p *index.Point) (*stored, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: commit of point %d: %w", index.ErrDamaged, p.Number, err)
 	}
-	return &stored{Point: p, commit: c}, nil
+	return &stored{Point: p, Decoded: c}, nil
 }
 
-// state returns the volume's entry in the commit, nil if it is not part of the point.
-func (h *stored) state(v ident.VolumeID) *chain.VolumeState {
-	for i := range h.commit.Volumes {
-		if h.commit.Volumes[i].Volume == v {
-			return &h.commit.Volumes[i]
+// State returns the volume's entry in the commit, nil if it is not part of the point.
+func (h *stored) State(v ident.VolumeID) *chain.VolumeState {
+	for i := range h.Decoded.Volumes {
+		if h.Decoded.Volumes[i].Volume == v {
+			return &h.Decoded.Volumes[i]
 		}
 	}
 	return nil
 }
 
-// complete reports whether the volume is part of the point, and its first sync was through.
-func (h *stored) complete(v ident.VolumeID) bool {
-	st := h.state(v)
+// Complete reports whether the volume is part of the point, and its first sync was through.
+func (h *stored) Complete(v ident.VolumeID) bool {
+	st := h.State(v)
 	return st != nil && !st.Partial && h.Find(v) != nil
 }
 
-// reached returns the number that a disk must show to show p or a later point of its timeline; 0 if p was not taken in.
-func (s *stores) reached(newest *stored, p ident.Point) (uint64, error) {
+// Reached returns the number that a disk must show to show p or a later point of its timeline; 0 if p was not taken in.
+func (s *stores) Reached(newest *stored, p ident.Point) (uint64, error) {
 	if newest == nil {
 		return 0, nil
 	}
 	if newest.Point.Point == p {
 		return newest.Number, nil
 	}
-	rec, err := s.index.Points.Lookup(p)
+	rec, err := s.Index.Points.Lookup(p)
 	if err == nil && rec.Number > newest.Number {
 		return 0, nil // it is in the index, and not yet what disks and readers go by
 	}

@@ -36,47 +36,47 @@ type storeOptions struct {
 // stores are the snapshot index and the store packs of a node, and read blocks by way of both. The Set owns them; every other part
 // stands on them, and they know none of those. Index and store have locks of their own.
 type stores struct {
-	opt   storeOptions
-	ctx   context.Context // ends with Set.Close
-	index *index.DB
-	store *storepack.Store
+	Opt   storeOptions
+	Ctx   context.Context // ends with Set.Close
+	Index *index.DB
+	Packs *storepack.Store
 
-	written   atomic.Int64 // bytes of frames of new points, since Open
-	rewritten atomic.Int64 // bytes of frames that were written again, since Open
+	Written   atomic.Int64 // bytes of frames of new points, since Open
+	Rewritten atomic.Int64 // bytes of frames that were written again, since Open
 	used      sync.Once    // noteIndexUsed
 }
 
 // newStores returns a Store that is not open yet, so that the reader of the bucket, which Open needs, can be built on it.
-func newStores(ctx context.Context, opt storeOptions) *stores { return &stores{opt: opt, ctx: ctx} }
+func newStores(ctx context.Context, opt storeOptions) *stores { return &stores{Opt: opt, Ctx: ctx} }
 
-// path returns a path below the directory of the store.
-func (s *stores) path(elem ...string) string {
-	return s.opt.FS.PathJoin(append([]string{s.opt.Dir}, elem...)...)
+// Path returns a path below the directory of the store.
+func (s *stores) Path(elem ...string) string {
+	return s.Opt.FS.PathJoin(append([]string{s.Opt.Dir}, elem...)...)
 }
 
-// open opens both; remote reads objects of the bucket, nil if there is none.
-func (s *stores) open(remote storepack.Remote) error {
-	if err := durable.MkdirAll(s.opt.FS, s.path("disks")); err != nil {
+// Open opens both; remote reads objects of the bucket, nil if there is none.
+func (s *stores) Open(remote storepack.Remote) error {
+	if err := durable.MkdirAll(s.Opt.FS, s.Path("disks")); err != nil {
 		return err
 	}
-	if err := errors.Join(s.removeBooks(), replaceIndex(s.opt.FS, s.opt.Dir)); err != nil {
+	if err := errors.Join(s.removeLocators(), replaceIndex(s.Opt.FS, s.Opt.Dir)); err != nil {
 		return err
 	}
 	var err error
-	s.store, err = storepack.Open(s.path("store"), storepack.Options{
-		FS: s.opt.FS, CacheBytes: s.opt.FrameCacheBytes, Keys: s.opt.Keys, ReserveBytes: s.opt.ReserveBytes, Logger: s.opt.Logger,
+	s.Packs, err = storepack.Open(s.Path("store"), storepack.Options{
+		FS: s.Opt.FS, CacheBytes: s.Opt.FrameCacheBytes, Keys: s.Opt.Keys, ReserveBytes: s.Opt.ReserveBytes, Logger: s.Opt.Logger,
 		Remote: remote})
 	if err != nil {
 		return err
 	}
-	s.index, err = index.Open(s.path("index"), index.Options{
-		FS: s.opt.FS, CacheBytes: s.opt.IndexCacheBytes, MemTableBytes: s.opt.MemTableBytes,
-		SpareBytes: spareOf(s.opt.ReserveBytes), Logger: s.opt.Logger})
+	s.Index, err = index.Open(s.Path("index"), index.Options{
+		FS: s.Opt.FS, CacheBytes: s.Opt.IndexCacheBytes, MemTableBytes: s.Opt.MemTableBytes,
+		SpareBytes: spareOf(s.Opt.ReserveBytes), Logger: s.Opt.Logger})
 	if err != nil {
 		if !errors.Is(err, storepack.ErrFull) {
 			err = fmt.Errorf("%w; weir provider index rebuild makes a damaged one anew", err)
 		}
-		return errors.Join(err, s.store.Close())
+		return errors.Join(err, s.Packs.Close())
 	}
 	return nil
 }
@@ -84,11 +84,11 @@ func (s *stores) open(remote storepack.Remote) error {
 // spareOf is what the index keeps back of a disk of which new points leave so much free.
 func spareOf(reserveBytes int64) int64 { return min(reserveBytes/8, 16<<20) }
 
-func (s *stores) close() error { return errors.Join(s.index.Close(), s.store.Close()) }
+func (s *stores) Close() error { return errors.Join(s.Index.Close(), s.Packs.Close()) }
 
 // checkStore refuses an index that was lost while the store packs, from which it can be made again, are there.
 func (s *stores) checkStore(groups int, usage map[uint32]index.Usage) error {
-	count, bytes := s.store.Usage()
+	count, bytes := s.Packs.Usage()
 	if groups > 0 || len(usage) > 0 || count <= lostIndexPacks {
 		return nil
 	}
@@ -98,46 +98,46 @@ func (s *stores) checkStore(groups int, usage map[uint32]index.Usage) error {
 // lostIndexPacks is how many packs may lie beside an empty index: what the first, unfinished points of a new node leave.
 const lostIndexPacks = 16
 
-// compare refuses an index, of so many groups, that does not fit the store packs, and has those deleted that nothing refers to.
-func (s *stores) compare(groups int) error {
-	usage := s.index.Packs.All()
+// CheckAgainstPacks refuses an index, of so many groups, that does not fit the store packs, and has those deleted that nothing refers to.
+func (s *stores) CheckAgainstPacks(groups int) error {
+	usage := s.Index.Packs.All()
 	for no := range usage {
 		if !storepack.IsShared(no) {
-			s.store.Skip(no)
+			s.Packs.Skip(no)
 		}
 	}
 	if err := errors.Join(s.checkStore(groups, usage), s.checkUnknown(usage)); err != nil {
 		return err
 	}
-	for no := range s.store.Packs() {
-		if usage[no].Live == 0 && !s.index.Packs.OnlyNotes(no) { // those are as many as the points are: see deleter.run
-			s.index.Packs.PutDead(no)
+	for no := range s.Packs.Packs() {
+		if usage[no].Live == 0 && !s.Index.Packs.OnlyNotes(no) { // those are as many as the points are: see deleter.run
+			s.Index.Packs.PutDead(no)
 		}
 	}
 	return nil
 }
 
-// lowerPriority gives the goroutine a thread with the niceness of the options. The thread ends with the goroutine, so
+// LowerPriority gives the goroutine a thread with the niceness of the options. The thread ends with the goroutine, so
 // nobody inherits it.
-func (s *stores) lowerPriority() {
-	if s.opt.Nice <= 0 {
+func (s *stores) LowerPriority() {
+	if s.Opt.Nice <= 0 {
 		return
 	}
 	runtime.LockOSThread()
-	if err := unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), s.opt.Nice); err != nil {
-		s.opt.Logger.Warn("replica: lower the priority of a worker", "err", err)
+	if err := unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), s.Opt.Nice); err != nil {
+		s.Opt.Logger.Warn("replica: lower the priority of a worker", "err", err)
 	}
 }
 
 // bookFolder has the book of a group while that is taken in from a peer.
 const bookFolder = "book."
 
-// removeBooks removes what a process that was killed has left.
-func (s *stores) removeBooks() error {
-	names, err := s.opt.FS.List(s.opt.Dir)
+// removeLocators removes what a process that was killed has left.
+func (s *stores) removeLocators() error {
+	names, err := s.Opt.FS.List(s.Opt.Dir)
 	for _, name := range names {
 		if len(name) > len(bookFolder) && name[:len(bookFolder)] == bookFolder {
-			err = errors.Join(err, s.opt.FS.RemoveAll(s.path(name)))
+			err = errors.Join(err, s.Opt.FS.RemoveAll(s.Path(name)))
 		}
 	}
 	return err

@@ -10,9 +10,9 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// blockData returns the content of a block that is not zero, leaf.BlockSize bytes, not to be changed.
-func (s *stores) blockData(k *index.Block) ([]byte, error) {
-	f, err := s.store.Read(k.Loc.Ref)
+// BlockData returns the content of a block that is not zero, leaf.BlockSize bytes, not to be changed.
+func (s *stores) BlockData(k *index.Block) ([]byte, error) {
+	f, err := s.Packs.Read(k.Loc.Ref)
 	if err != nil {
 		return nil, err
 	}
@@ -37,8 +37,8 @@ type view struct {
 	size   int64 // bytes at the point
 }
 
-// viewOf returns the content of a volume at the point with the given number.
-func (s *stores) viewOf(v *index.Volume, number uint64) *view {
+// View returns the content of a volume at the point with the given number.
+func (s *stores) View(v *index.Volume, number uint64) *view {
 	return &view{s: s, volume: v.Number, number: number, size: v.Size}
 }
 
@@ -80,7 +80,7 @@ const lookupsMax = 4
 
 // read fills p as the index is now, and returns how much it did before an error.
 func (w *view) read(p []byte, off int64) (done int, err error) {
-	r, err := w.s.index.NewReader()
+	r, err := w.s.Index.NewReader()
 	if err != nil {
 		return 0, err
 	}
@@ -96,7 +96,7 @@ func (w *view) read(p []byte, off int64) (done int, err error) {
 		part := p[done : done+n]
 		if number == 0 {
 			clear(part)
-		} else if err := w.s.readSlot(&s, part, at, off); err != nil {
+		} else if err := w.s.ReadSlot(&s, part, at, off); err != nil {
 			return done, err
 		}
 		done, off = done+n, off+int64(n)
@@ -104,8 +104,8 @@ func (w *view) read(p []byte, off int64) (done int, err error) {
 	return done, nil
 }
 
-// readSlot copies the bytes from at on of a slot into p. off is where that is in the volume, for errors.
-func (s *stores) readSlot(slot *index.Slot, p []byte, at int, off int64) error {
+// ReadSlot copies the bytes from at on of a slot into p. off is where that is in the volume, for errors.
+func (s *stores) ReadSlot(slot *index.Slot, p []byte, at int, off int64) error {
 	var f *storepack.Frame
 	var ref storepack.Ref
 	for len(p) > 0 {
@@ -119,7 +119,7 @@ func (s *stores) readSlot(slot *index.Slot, p []byte, at int, off int64) error {
 		} else {
 			var err error
 			if f == nil || ref != k.Loc.Ref {
-				if f, err = s.store.Read(k.Loc.Ref); err != nil {
+				if f, err = s.Packs.Read(k.Loc.Ref); err != nil {
 					return medium(off, int64(n), err)
 				}
 				ref = k.Loc.Ref
@@ -150,25 +150,25 @@ func (s *stores) readRun(slot *index.Slot, p []byte, at int, framed bool) int {
 		n++
 	}
 	loc := blocks[0].Loc
-	if n > 0 && s.store.ReadBlocks(loc.Ref, int(loc.Block), leaves[:n], p) ||
-		n == storepack.FrameBlocksMax && s.store.ReadWhole(loc.Ref, leaves[:n], p) {
+	if n > 0 && s.Packs.ReadBlocks(loc.Ref, int(loc.Block), leaves[:n], p) ||
+		n == storepack.FrameBlocksMax && s.Packs.ReadWhole(loc.Ref, leaves[:n], p) {
 		return n * leaf.BlockSize
 	}
 	return 0
 }
 
-// leaves sets out[i] to the entry of block first+i.
-func (w *view) leaves(first uint64, out []index.Block) error {
-	r, err := w.s.index.NewReader()
+// Blocks sets out[i] to the entry of block first+i.
+func (w *view) Blocks(first uint64, out []index.Block) error {
+	r, err := w.s.Index.NewReader()
 	if err != nil {
 		return err
 	}
-	err = w.slots(r, first, uint64(len(out)), func(blocks []index.Block) { out = out[copy(out, blocks):] })
+	err = w.Slots(r, first, uint64(len(out)), func(blocks []index.Block) { out = out[copy(out, blocks):] })
 	return errors.Join(err, r.Close())
 }
 
-// slots calls f with the entries of n blocks, slot by slot.
-func (w *view) slots(r *index.Reader, first, n uint64, f func([]index.Block)) error {
+// Slots calls f with the entries of n blocks, slot by slot.
+func (w *view) Slots(r *index.Reader, first, n uint64, f func([]index.Block)) error {
 	var s index.Slot
 	for n > 0 {
 		if _, err := r.Lookup(w.volume, first/index.SlotBlocks, w.number, &s); err != nil {
@@ -182,9 +182,9 @@ func (w *view) slots(r *index.Reader, first, n uint64, f func([]index.Block)) er
 	return nil
 }
 
-// extents describes [off, off+n), a range within the volume, by blocks that are zero and blocks that are not.
-func (w *view) extents(off, n int64) ([]target.Extent, error) {
-	r, err := w.s.index.NewReader()
+// Extents describes [off, off+n), a range within the volume, by blocks that are zero and blocks that are not.
+func (w *view) Extents(off, n int64) ([]target.Extent, error) {
+	r, err := w.s.Index.NewReader()
 	if err != nil {
 		return nil, err
 	}
@@ -240,7 +240,7 @@ func (b *extentBuilder) finish() []target.Extent {
 
 // runs calls f with runs of blocks outside of which the volume is zero.
 func (w *view) runs(f func(first, count uint64) error) error {
-	r, err := w.s.index.NewReader()
+	r, err := w.s.Index.NewReader()
 	if err != nil {
 		return err
 	}

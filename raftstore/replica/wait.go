@@ -12,27 +12,27 @@ import (
 // shows it or a later one. They are disks of the group; one that SetDisks has not named yet is waited for too. A disk in
 // conflict ends the wait with its error: it does not get there by waiting. So does the end of ctx.
 func (s *Set) WaitApplied(ctx context.Context, p ident.Point, disks ...ident.UUID) error {
-	g, err := s.groups.get(p.Group)
+	g, err := s.groups.Get(p.Group)
 	if err != nil {
 		return err
 	}
 	for {
-		news, latched := g.watch()
+		news, latched := g.Watch()
 		done, err := s.applied(g, p, disks)
 		if done || err != nil {
 			return err
 		}
-		if err := s.disks.hurry(ctx, disks, news); err != nil {
+		if err := s.disks.Prioritize(ctx, disks, news); err != nil {
 			return errors.Join(fmt.Errorf("wait for point %v: %w", p, err), latched)
 		}
 	}
 }
 
 func (s *Set) applied(g *group, p ident.Point, disks []ident.UUID) (bool, error) {
-	newest := g.latest()
-	number, err := s.stores.reached(newest, p)
+	newest := g.Newest()
+	number, err := s.store.Reached(newest, p)
 	if err != nil || number == 0 {
 		return false, err
 	}
-	return s.disks.reached(g, disks, number)
+	return s.disks.Reached(g, disks, number)
 }

@@ -15,11 +15,11 @@ func TestPointBeingTakenIn(t *testing.T) {
 		p := src.seal()
 		n.Advance(p.entry)
 		n.wait(p, false)
-		g, err := n.Set.groups.get(src.group)
+		g, err := n.Set.groups.Get(src.group)
 		if err != nil {
 			t.Fatal(err)
 		}
-		newest = append(newest, g.latest())
+		newest = append(newest, g.Newest())
 		points = append(points, p)
 	}
 	for _, c := range []struct {
@@ -27,7 +27,7 @@ func TestPointBeingTakenIn(t *testing.T) {
 		point  *sourcePoint
 		want   uint64
 	}{{newest[0], points[0], 1}, {newest[0], points[1], 0}, {newest[1], points[0], 1}, {newest[1], points[1], 2}} {
-		if got, err := n.Set.stores.reached(c.newest, c.point.point); err != nil || got != c.want {
+		if got, err := n.Set.store.Reached(c.newest, c.point.point); err != nil || got != c.want {
 			t.Errorf("point %d while %d is the newest: %d, %v, want %d", c.point.entry.Number, c.newest.Number, got, err, c.want)
 		}
 	}

@@ -17,18 +17,18 @@ type workers struct {
 
 // newWorkers returns Workers that are not started yet. bucket is nil if there is no bucket.
 func newWorkers(s *stores, sched *scheduler, bucket *bucketView, policy *haste, opt ingestOptions, hooks ingestHooks) *workers {
-	in := &ingester{s: s, opt: &opt, haste: policy, bucket: bucket, crew: &crew{size: opt.PoolSize, jobs: make(chan func())},
-		books: &books{byGroup: map[*group]*bucketBook{}}}
+	in := &ingester{s: s, opt: &opt, policy: policy, bucket: bucket, pool: &crew{size: opt.PoolSize, jobs: make(chan func())},
+		locators: &books{byGroup: map[*group]*bucketBook{}}}
 	return &workers{s: s, sched: sched, turns: make(chan struct{}, opt.SmallPoints), ingester: in, hooks: hooks}
 }
 
-// start starts the goroutines in wg. They end when the store's context is cancelled and the scheduler is closed.
-func (w *workers) start(wg *sync.WaitGroup) {
+// Start starts the goroutines in wg. They end when the store's context is cancelled and the scheduler is closed.
+func (w *workers) Start(wg *sync.WaitGroup) {
 	in := w.ingester
-	for range in.crew.size - 1 {
+	for range in.pool.size - 1 {
 		wg.Go(func() {
-			w.s.lowerPriority()
-			in.crew.help(w.s.ctx)
+			w.s.LowerPriority()
+			in.pool.serve(w.s.Ctx)
 		})
 	}
 	for range in.opt.SmallPoints * waitersPerWorker {
@@ -39,62 +39,62 @@ func (w *workers) start(wg *sync.WaitGroup) {
 	}
 }
 
-// release frees what unfinished copies from a peer still hold. It must be called after the goroutines have ended.
-func (w *workers) release(groups []*group) {
+// Release frees what unfinished copies from a peer still hold. It must be called after the goroutines have ended.
+func (w *workers) Release(groups []*group) {
 	for _, g := range groups {
-		w.ingester.books.close(g)
+		w.ingester.locators.close(g)
 	}
 }
 
 // work takes the groups of a lane in turn until the set is closed.
 func (w *workers) work(l lane) {
-	w.s.lowerPriority()
-	for g := w.sched.next(l); g != nil; g = w.sched.next(l) {
+	w.s.LowerPriority()
+	for g := w.sched.Next(l); g != nil; g = w.sched.Next(l) {
 		t := w.takeTurn(l)
 		var more bool
 		var next lane
-		g.exclusive(func() { more, next = w.step(g, t) })
+		g.Exclusive(func() { more, next = w.step(g, t) })
 		t.leave()
-		w.sched.done(g, more, next)
+		w.sched.Done(g, more, next)
 	}
 }
 
 // step does one piece of work, for which it has the turn t, and reports whether there is more, and in which lane. One worker at a time is
 // in it.
 func (w *workers) step(g *group, t *turn) (more bool, next lane) {
-	if w.s.ctx.Err() != nil {
+	if w.s.Ctx.Err() != nil {
 		return false, small
 	}
 	if err := w.hooks.Forget(g); err != nil {
-		w.s.opt.Logger.Error("replica: forget points", "group", g.groupID(), "err", err)
+		w.s.Opt.Logger.Error("replica: forget points", "group", g.ID(), "err", err)
 	}
-	e, base, state := g.next()
+	e, base, state := g.Next()
 	if state != queueReady {
 		if state == queueEmpty {
-			w.ingester.books.close(g)
+			w.ingester.locators.close(g)
 		}
 		return false, small
 	}
-	p, err := w.ingester.ingest(w.s.ctx, g, t, e, base)
+	p, err := w.ingester.ingest(w.s.Ctx, g, t, e, base)
 	if errors.Is(err, errLarge) {
 		return true, large
 	}
 	if err == nil {
-		if more = g.ingested(e, p); !more {
-			w.ingester.books.close(g)
+		if more = g.MarkIngested(e, p); !more {
+			w.ingester.locators.close(g)
 		}
 		if p != nil {
-			w.s.noteIndexUsed()
-			w.hooks.Ingested(g.groupID())
+			w.s.MarkIndexUsed()
+			w.hooks.Ingested(g.ID())
 			if t.lane == large {
 				w.hooks.Compact() // it may have been stored in a hurry
 			}
 		}
 		return more, small
 	}
-	w.ingester.books.closeIfLost(g)
-	if w.s.ctx.Err() == nil {
-		g.failed(e, err)
+	w.ingester.locators.closeIfLost(g)
+	if w.s.Ctx.Err() == nil {
+		g.MarkFailed(e, err)
 	}
 	return false, small
 }

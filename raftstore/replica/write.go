@@ -19,7 +19,7 @@ func (a *assembly) write() error {
 			return err
 		}
 	}
-	if err := a.storeParcels(); err != nil {
+	if err := a.storeBatches(); err != nil {
 		return err
 	}
 	for _, v := range a.order {
@@ -71,7 +71,7 @@ func (a *assembly) writeSlot(v *newVolume, slot uint64, order []uint64) error {
 	var changed [index.SlotBlocks]storepack.Block
 	n, referred := 0, false
 	for _, i := range order {
-		if at := v.blocks[i].there; at != nil {
+		if at := v.blocks[i].remote; at != nil {
 			now := &w.now[i%index.SlotBlocks]
 			v.state = v.state.Replace(v.id, i, now.Leaf, at.Leaf)
 			*now, referred = *at, true
@@ -94,14 +94,14 @@ func (a *assembly) writeSlot(v *newVolume, slot uint64, order []uint64) error {
 
 // add puts a slot into a parcel, and stores the parcels when there are enough for the crew.
 func (a *assembly) add(w *pendingSlot, changed []storepack.Block) error {
-	if n := len(a.parcels); n == 0 || a.parcels[n-1].full() {
+	if n := len(a.batches); n == 0 || a.batches[n-1].full() {
 		p := parcels.Get().(*parcel)
-		p.builder.Encrypter, p.builder.Bulk, p.builder.Hurry = a.encrypter, a.lane == large, a.hurry
-		a.parcels = append(a.parcels, p)
+		p.builder.Encrypter, p.builder.Bulk, p.builder.Hurry = a.encrypter, a.lane == large, a.fast
+		a.batches = append(a.batches, p)
 	}
-	p := a.parcels[len(a.parcels)-1]
-	if p.add(w, changed); p.full() && len(a.parcels) == 2*a.crew.Size() {
-		return a.storeParcels()
+	p := a.batches[len(a.batches)-1]
+	if p.add(w, changed); p.full() && len(a.batches) == 2*a.pool.Size() {
+		return a.storeBatches()
 	}
 	return nil
 }
@@ -143,53 +143,53 @@ func (a *assembly) change(v *newVolume, i uint64, b *newBlock, now *index.Block)
 	return k, true, nil
 }
 
-// storeParcels appends the parcels, side by side, and puts their entries.
-func (a *assembly) storeParcels() (err error) {
-	if a.hurry {
-		if err := a.s.index.AllowLoose(); err != nil {
+// storeBatches appends the parcels, side by side, and puts their entries.
+func (a *assembly) storeBatches() (err error) {
+	if a.fast {
+		if err := a.s.Index.AllowLoose(); err != nil {
 			return err
 		}
-		a.chooseWay()
+		a.chooseCompression()
 	}
 	began := time.Now()
-	a.crew.Each(len(a.parcels), func(i int) { a.parcels[i].store(a.s.store, a.e.Number) })
-	a.stretch.took += time.Since(began)
-	for _, p := range a.parcels {
+	a.pool.Each(len(a.batches), func(i int) { a.batches[i].store(a.s.Packs, a.e.Number) })
+	a.segment.Took += time.Since(began)
+	for _, p := range a.batches {
 		if p.refs != nil { // also after an error: abort releases it
-			a.batches = append(a.batches, p.batch)
+			a.appended = append(a.appended, p.appended)
 		}
 		if err = cmp.Or(err, p.err); err == nil {
-			err = a.enter(p)
+			err = a.indexBatch(p)
 		}
 		p.recycle()
 	}
-	a.parcels = nil
+	a.batches = nil
 	return err
 }
 
-// chooseWay says whether the parcels are stored bare.
-func (a *assembly) chooseWay() {
-	if !a.cramped { // try after try would keep the compactor from making room
-		a.haste.note(time.Now())
+// chooseCompression says whether the parcels are stored bare.
+func (a *assembly) chooseCompression() {
+	if !a.outOfSpace { // try after try would keep the compactor from making room
+		a.policy.NoteActivity(time.Now())
 	}
-	if a.stretch.bytes == 0 || a.stretch.bytes >= stretchBytes {
-		a.haste.end(a.stretch)
-		a.stretch = a.haste.begin(a.freeFor())
+	if a.segment.Bytes == 0 || a.segment.Bytes >= stretchBytes {
+		a.policy.End(a.segment)
+		a.segment = a.policy.Begin(a.freeFor())
 	}
-	for _, p := range a.parcels {
-		p.builder.Bare = a.stretch.bare
-		a.stretch.bytes += int64(p.fresh) * leaf.BlockSize
+	for _, p := range a.batches {
+		p.builder.Bare = a.segment.Raw
+		a.segment.Bytes += int64(p.fresh) * leaf.BlockSize
 	}
 }
 
-func (a *assembly) enter(p *parcel) error {
-	bytes, err := p.enter(a.intake)
-	a.s.written.Add(bytes)
-	if err != nil || !p.batch.Loose {
+func (a *assembly) indexBatch(p *parcel) error {
+	bytes, err := p.putEntries(a.intake)
+	a.s.Written.Add(bytes)
+	if err != nil || !p.appended.Loose {
 		return err
 	}
-	a.stretch.owed += bytes
-	return a.s.index.Packs.PutLoose(p.batch.Pack())
+	a.segment.Backlog += bytes
+	return a.s.Index.Packs.PutLoose(p.appended.Pack())
 }
 
 // verify compares the state hash of every volume with the commit's.
@@ -216,35 +216,35 @@ func (a *assembly) commit(t *turn) (*stored, error) {
 	}
 	record := storepack.Builder{Encrypter: a.encrypter}
 	record.Record(index.EncodePoint(p))
-	_, batch, err := a.s.store.Append(&record)
+	_, batch, err := a.s.Packs.Append(&record)
 	if err == nil {
-		a.batches = append(a.batches, batch)
+		a.appended = append(a.appended, batch)
 		t.leave()
 		began := time.Now()
-		err = storepack.SyncAll(a.batches)
-		a.stretch.took += time.Since(began)
+		err = storepack.SyncAll(a.appended)
+		a.segment.Took += time.Since(began)
 	}
 	if err != nil {
 		return nil, errors.Join(err, a.abort())
 	}
-	a.haste.end(a.stretch)
+	a.policy.End(a.segment)
 	if err = a.intake.Commit(p); err == nil {
-		err = a.s.index.Packs.Know(batch.Pack())
+		err = a.s.Index.Packs.Know(batch.Pack())
 	}
 	a.end()
 	if err = errors.Join(err, a.reader.Close()); err != nil {
 		return nil, fmt.Errorf("point %v: %w", a.point, err)
 	}
-	return &stored{Point: p, commit: a.e.Commit}, nil
+	return &stored{Point: p, Decoded: a.e.Commit}, nil
 }
 
 // freeFor returns how much of the disk is free, as far as bare content of the group may count on it: not at all where a quota or a
 // bucket's local limit counts bytes.
 func (a *assembly) freeFor() int64 {
-	if a.s.opt.HasBucket || a.opt.HasQuota != nil && a.opt.HasQuota(a.point.Group) {
+	if a.s.Opt.HasBucket || a.opt.HasQuota != nil && a.opt.HasQuota(a.point.Group) {
 		return 0
 	}
-	usage, err := a.s.opt.FS.GetDiskUsage(a.s.opt.Dir)
+	usage, err := a.s.Opt.FS.GetDiskUsage(a.s.Opt.Dir)
 	if err != nil {
 		return 0
 	}
