@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -131,7 +132,7 @@ func TestJoinFromBucket(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return !strings.Contains(strings.Join(names, " "), bookFolder)
+			return !strings.Contains(strings.Join(names, " "), store.LocatorPrefix)
 		})
 	}
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
+	"github.com/weirstor/weir/raftstore/replica/internal/ingest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -115,7 +117,7 @@ func (n *node) lift() error {
 	n.tb.Helper()
 	n.seal()
 	n.awaitIdle()
-	return newLifter(n.bucket, n.groups, n.deleter).Round(context.Background(), time.Now())
+	return cloud.NewUploader(n.bucket, n.groups, n.deleter).Round(context.Background(), time.Now())
 }
 
 func (n *node) mustLift() {
@@ -387,7 +389,7 @@ func TestAway(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = q.ReadAt(v.id, make([]byte, leaf.BlockSize), 128<<10)
-	if !errors.Is(err, storepack.ErrUnreachable) || errors.Is(err, storepack.ErrDamaged) || repairable(err) {
+	if !errors.Is(err, storepack.ErrUnreachable) || errors.Is(err, storepack.ErrDamaged) || ingest.Repairable(err) {
 		t.Errorf("reading without the bucket: %v", err)
 	}
 	if _, err := n.Scrub(t.Context(), 0); !errors.Is(err, bucket.ErrAway) {
@@ -493,7 +495,7 @@ func TestRefresh(t *testing.T) {
 	n.mustLift()
 	n.Reconcile(src.group, []Entry{q.entry})
 	testenv.Until(t, "the point is forgotten", func() bool { return n.store.Index.Packs.Usage(1|storepack.Shared).Live == 8 })
-	if err := newLifter(n.bucket, n.groups, n.deleter).RewriteSparse(t.Context()); err != nil {
+	if err := cloud.NewUploader(n.bucket, n.groups, n.deleter).RewriteSparse(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	p.indexed(n)

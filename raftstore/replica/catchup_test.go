@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/replica/internal/ingest"
 	"github.com/weirstor/weir/target"
 )
 
@@ -284,14 +285,14 @@ func TestCopyCostsWhatChanged(t *testing.T) {
 func TestScatteredBlocksAreReadSideBySide(t *testing.T) {
 	src := newSource(t, 8)
 	v := src.addVolume(1 << 20)
-	for i := range int64(copyCalls) {
+	for i := range int64(ingest.CopyCalls) {
 		v.write(2*i*leaf.BlockSize, src.random(leaf.BlockSize))
 	}
 	p := src.seal()
 	var reads atomic.Int64
 	all := make(chan struct{})
 	from := &hookedPeer{peer{having(t, src, p)}, func() {
-		if reads.Add(1) == copyCalls {
+		if reads.Add(1) == ingest.CopyCalls {
 			close(all)
 		}
 		select {

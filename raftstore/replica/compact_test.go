@@ -20,6 +20,8 @@ import (
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/gc"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
 // seal closes the active store pack, so that packs stay small and can be emptied.
@@ -33,7 +35,7 @@ func (n *node) seal() {
 // compact does what the node's compactor may be doing at the same time, now.
 func (n *node) compact() {
 	n.tb.Helper()
-	if err := newCompactor(n.store, n.groups, n.deleter, n.policy).Round(context.Background()); err != nil {
+	if err := gc.NewCompactor(n.store, n.groups, n.deleter, n.policy).Round(context.Background()); err != nil {
 		n.tb.Fatal(err)
 	}
 }
@@ -117,7 +119,7 @@ func TestCompactRandom(t *testing.T) {
 			n.compact()
 			n.checkCounts(64 * 16)
 			for no, u := range n.store.Index.Packs.All() {
-				if u.Live > 0 && u.Live*compactDivisor <= u.Total && n.store.Packs.Closed(no) {
+				if u.Live > 0 && u.Live*store.CompactDivisor <= u.Total && n.store.Packs.Closed(no) {
 					t.Errorf("pack %d has %d live blocks of %d", no, u.Live, u.Total)
 				}
 			}
@@ -182,7 +184,7 @@ func TestCompactUnderReaders(t *testing.T) {
 	// Whatever is in a closed pack moves, mostly dead or not.
 	for range 8 {
 		for no := range n.store.Index.Packs.All() {
-			c := newCompactor(n.store, n.groups, n.deleter, n.policy)
+			c := gc.NewCompactor(n.store, n.groups, n.deleter, n.policy)
 			if !n.store.Packs.Closed(no) {
 				continue
 			}
@@ -262,7 +264,7 @@ func TestCompactDamaged(t *testing.T) {
 	if _, err := f.WriteAt([]byte("spoiled"), 100<<10); err != nil {
 		t.Fatal(err)
 	}
-	c := newCompactor(n.store, n.groups, n.deleter, n.policy)
+	c := gc.NewCompactor(n.store, n.groups, n.deleter, n.policy)
 	o, err := n.store.Owners()
 	if err := errors.Join(err, c.CompactPack(context.Background(), o, 1), n.deleter.DeleteDead()); err != nil && !errors.Is(err, storepack.ErrDamaged) {
 		t.Fatal(err)

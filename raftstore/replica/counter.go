@@ -8,6 +8,9 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
 // StoredBytes returns how many bytes of store packs, compressed as they are stored, the points of a group take here; of objects in the
@@ -26,16 +29,16 @@ func (s *Set) StoredBytes(id ident.GroupID) (bytes int64, ok bool) {
 // counter counts what groups store, one after the other. The Set owns it and its goroutine. It only reads, and guards which
 // groups were asked for.
 type counter struct {
-	s      *stores
-	groups *groups
-	bucket *bucketView   // nil: there is no bucket
-	wake   chan struct{} // buffers one
+	s      *store.Store
+	groups *group.Table
+	bucket *cloud.Objects // nil: there is no bucket
+	wake   chan struct{}  // buffers one
 
 	mu    sync.Mutex
 	asked map[ident.GroupID]bool
 }
 
-func newCounter(s *stores, groups *groups, inBucket *bucketView) *counter {
+func newCounter(s *store.Store, groups *group.Table, inBucket *cloud.Objects) *counter {
 	return &counter{s: s, groups: groups, bucket: inBucket, wake: make(chan struct{}, 1), asked: map[ident.GroupID]bool{}}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
 // rawDisk makes the node keep a raw file that follows the source's first volume.
@@ -32,7 +33,7 @@ func (n *node) shows(spec DiskSpec, p *sourcePoint) {
 	if err != nil {
 		n.tb.Fatal(err)
 	}
-	if r.Point != p.point || r.Differing != 0 || !r.StateMatch() || r.Blocks != blockCount(int64(len(got))) {
+	if r.Point != p.point || r.Differing != 0 || !r.StateMatch() || r.Blocks != store.BlockCount(int64(len(got))) {
 		n.tb.Fatalf("report %+v, want a match with %v", r, p.point)
 	}
 }

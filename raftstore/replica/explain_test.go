@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/target"
 )
 
@@ -21,7 +22,7 @@ func changedBlocks(before, now []byte) []bool {
 		}
 		return leaf.Of(b[at:min(at+leaf.BlockSize, len(b))])
 	}
-	out := make([]bool, blockCount(int64(len(now))))
+	out := make([]bool, store.BlockCount(int64(len(now))))
 	for i := range out {
 		out[i] = block(before, i*leaf.BlockSize) != block(now, i*leaf.BlockSize)
 	}
@@ -52,7 +53,7 @@ func (n *node) explains(src *source, p *sourcePoint, v ident.VolumeID, off, end 
 	}
 	now := p.content[v]
 	changed := changedBlocks(before, now)
-	var totals [classify.NumClasses]ChangeTotal
+	var totals [classify.NumClasses]store.ChangeTotal
 	at := off
 	for _, c := range x.Changes {
 		first := c.Off / leaf.BlockSize * leaf.BlockSize
@@ -134,7 +135,7 @@ func TestExplainLimits(t *testing.T) {
 	if err != nil || len(x.Changes) != 2 || x.Omitted != 4 || x.End != 4<<20 || !x.Complete || !x.Since.IsZero() {
 		t.Errorf("explained %+v, %v; want 2 changes and 4 omitted", x, err)
 	}
-	x, err = diffViews(t.Context(), nil, n.viewAt(first, v.id), 0, 4<<20, 9, 2)
+	x, err = store.Diff(t.Context(), nil, n.viewAt(first, v.id), 0, 4<<20, 9, 2)
 	if err != nil || len(x.Changes) != 2 || x.End != 2<<19 {
 		t.Errorf("explained %+v, %v; want to stop before the third change at %d", x, err, 2<<19)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs"
+	"github.com/weirstor/weir/raftstore/replica/internal/ingest"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/target"
@@ -130,7 +131,7 @@ func TestGoneWithoutPeer(t *testing.T) {
 	saved := src.packs.all()
 	src.packs.forget()
 	n.Advance(p.entry)
-	err := n.failing(src, errGone)
+	err := n.failing(src, ingest.ErrUndecodable)
 	if !errors.Is(err, packs.ErrNotFound) {
 		t.Errorf("the error does not tell what is missing: %v", err)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -44,7 +45,7 @@ func TestBare(t *testing.T) {
 		t.Run(c.what, func(t *testing.T) {
 			src := newSource(t, 1)
 			content := src.words(size)
-			for at := 0; at < size; at += batchBytes { // no parcel is known by its beginning
+			for at := 0; at < size; at += store.BatchBytes { // no parcel is known by its beginning
 				copy(content[at:], src.random(storepack.SlotBytes))
 			}
 			if c.random {

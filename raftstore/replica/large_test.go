@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/packs/durable/durabletest"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/ingest"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
@@ -122,7 +123,7 @@ func TestFloodStarvesNobody(t *testing.T) {
 			return ctx.Err()
 		}
 	})
-	for i := range 4 * waitersPerWorker {
+	for i := range 4 * ingest.WaitersPerWorker {
 		n.Advance(Entry{Number: 1, Commit: &chain.Commit{Group: ident.GroupID{UUID: ident.NewUUID()}, Timeline: quiet.timeline, First: 1, End: 1,
 			Packs: []pack.Ref{{Size: uint32(i%2) * pack.MaxBytes}}, Volumes: []chain.VolumeState{{Volume: flood, Size: 1 << 30}}}})
 	}
@@ -171,7 +172,7 @@ func TestVolumeComesBack(t *testing.T) {
 func TestHurryCrash(t *testing.T) {
 	src := newSource(t, 2)
 	var content []byte
-	for len(content) <= smallChangeBytes {
+	for len(content) <= ingest.SmallChangeBytes {
 		content = append(content, bytes.Repeat(src.random(16), 256)...)
 	}
 	src.addVolume(int64(len(content))).write(0, content)

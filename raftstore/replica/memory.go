@@ -1,6 +1,10 @@
 package replica
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+)
 
 // What Options.MemoryBytes may be, and what the users of it take, bytes.
 const (
@@ -35,5 +39,5 @@ func (s *shares) divide(memory int64, cores int) {
 	s.smallPoints = fit(memory/8, smallPointMemory)
 	s.poolSize = fit(memory*3/16-largePointMemory, helperMemory)
 	s.largePoints = fit(memory*3/8, largePointMemory+int64(s.poolSize)*helperMemory)
-	s.assemblyBytes = cmp.Or(s.assemblyBytes, int64(max(4, 2*s.poolSize))*batchBytes)
+	s.assemblyBytes = cmp.Or(s.assemblyBytes, int64(max(4, 2*s.poolSize))*store.BatchBytes)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
@@ -381,7 +382,7 @@ func (n *node) gone(p *sourcePoint) {
 }
 
 // viewAt returns a volume at a point that the node has.
-func (n *node) viewAt(p *sourcePoint, v ident.VolumeID) *view {
+func (n *node) viewAt(p *sourcePoint, v ident.VolumeID) *store.View {
 	n.tb.Helper()
 	rec, err := n.store.Index.Points.Lookup(p.point)
 	if err != nil {

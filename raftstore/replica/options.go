@@ -12,6 +12,9 @@ import (
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs"
+	"github.com/weirstor/weir/raftstore/replica/internal/gc"
+	"github.com/weirstor/weir/raftstore/replica/internal/ingest"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/replicate/codec"
 )
 
@@ -79,17 +82,17 @@ func (o *Options) fill() {
 	o.RepackAfter = cmp.Or(o.RepackAfter, 30*time.Second)
 }
 
-func (o *Options) forStore() storeOptions {
-	return storeOptions{Dir: o.Dir, FS: o.FS, Keys: o.Keys, Logger: o.Logger, Nice: o.Nice, ReserveBytes: o.ReserveBytes,
+func (o *Options) forStore() store.Options {
+	return store.Options{Dir: o.Dir, FS: o.FS, Keys: o.Keys, Logger: o.Logger, Nice: o.Nice, ReserveBytes: o.ReserveBytes,
 		HasBucket: o.Bucket != nil, FrameCacheBytes: o.frameCacheBytes, IndexCacheBytes: o.indexCacheBytes, MemTableBytes: o.memTableBytes}
 }
 
-func (o *Options) forGC() gcOptions {
-	return gcOptions{CompactBytesPerSec: o.CompactBytesPerSec, RepackAfter: o.RepackAfter, LingerBytes: o.LingerBytes}
+func (o *Options) forGC() gc.Options {
+	return gc.Options{CompactBytesPerSec: o.CompactBytesPerSec, RepackAfter: o.RepackAfter, LingerBytes: o.LingerBytes}
 }
 
-func (o *Options) forIngest() ingestOptions {
-	return ingestOptions{Packs: o.Packs, Fetch: o.Fetch, Peer: o.Peer, Decode: o.Decode, HasQuota: o.HasQuota,
+func (o *Options) forIngest() ingest.Options {
+	return ingest.Options{Packs: o.Packs, Fetch: o.Fetch, Peer: o.Peer, Decode: o.Decode, HasQuota: o.HasQuota,
 		SmallPoints: o.smallPoints, LargePoints: o.largePoints, PoolSize: o.poolSize, AssemblyBytes: o.assemblyBytes,
 		FastWireBytes: o.fastWireBytes}
 }

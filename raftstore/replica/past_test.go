@@ -13,11 +13,13 @@ import (
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/past"
+	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
 // tell has a node tell the past of its groups now.
-func (n *node) tell(t *historian) {
+func (n *node) tell(t *cloud.ManifestWriter) {
 	n.tb.Helper()
 	if err := t.WriteNow(context.Background()); err != nil {
 		n.tb.Fatal(err)
@@ -96,7 +98,7 @@ func TestPastOfNode(t *testing.T) {
 				}
 			})
 			var keep []*sourcePoint
-			historian := newHistorian(n.bucket, n.groups, n.deleter)
+			historian := cloud.NewManifestWriter(n.bucket, n.groups, n.deleter)
 			for i := range 16 {
 				src.step(len(keep) > 3, keep)
 				q := src.seal()
@@ -124,7 +126,7 @@ func TestPastOfNode(t *testing.T) {
 				told := n.Told(src.group)
 				all := i%8 == 6
 				out := p.remake(n, src, all)
-				historian = newHistorian(n.bucket, n.groups, n.deleter)
+				historian = cloud.NewManifestWriter(n.bucket, n.groups, n.deleter)
 				t.Logf("all lost: %v; told up to %d of %d; %d points, %d kept; left out: %v", all, told, q.entry.Number, out.Points, len(keep), out.Left)
 				var left []*sourcePoint
 				for _, k := range keep {
@@ -174,7 +176,7 @@ func TestPastIsHandedOver(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 72)
 	first, second := p.pair(src)
-	before, after := newHistorian(first.bucket, first.groups, first.deleter), newHistorian(second.bucket, second.groups, second.deleter)
+	before, after := cloud.NewManifestWriter(first.bucket, first.groups, first.deleter), cloud.NewManifestWriter(second.bucket, second.groups, second.deleter)
 	first.tell(before)
 	first.opt.Bucket.(*member).turn, second.opt.Bucket.(*member).turn = 1, 0
 	for range 2 {
@@ -196,10 +198,10 @@ func TestPastWasHandedOver(t *testing.T) {
 	p := newPool(t)
 	src := newSource(t, 73)
 	first, second := p.pair(src)
-	first.tell(newHistorian(first.bucket, first.groups, first.deleter))
+	first.tell(cloud.NewManifestWriter(first.bucket, first.groups, first.deleter))
 	first.opt.Bucket.(*member).turn, second.opt.Bucket.(*member).turn = 1, 0
-	second.tell(newHistorian(second.bucket, second.groups, second.deleter))
-	again := newHistorian(first.bucket, first.groups, first.deleter)
+	second.tell(cloud.NewManifestWriter(second.bucket, second.groups, second.deleter))
+	again := cloud.NewManifestWriter(first.bucket, first.groups, first.deleter)
 	for range 3 {
 		first.tell(again)
 	}
@@ -256,7 +258,7 @@ func TestLostIndexIsNoticed(t *testing.T) {
 	if _, err := RebuildIndex(context.Background(), n.opt, nil, false, func(int64, int64) {}); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(n.fs.Rename(at("index"), at(indexMade)), n.fs.RemoveAll(at(IndexBefore))); err != nil {
+	if err := errors.Join(n.fs.Rename(at("index"), at(store.IndexMade)), n.fs.RemoveAll(at(IndexBefore))); err != nil {
 		t.Fatal(err)
 	}
 	n.open()

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/packs/durable"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/replicate/pack"
 )
 
@@ -97,7 +98,7 @@ func TestRebuildAfterOneThatWasCutOff(t *testing.T) {
 	n.wait(p, false)
 	n.seal()
 	n.rebuild(func(dir string) {
-		if err := n.fs.Rename(dir, n.fs.PathJoin(n.opt.Dir, indexMade)); err != nil {
+		if err := n.fs.Rename(dir, n.fs.PathJoin(n.opt.Dir, store.IndexMade)); err != nil {
 			t.Fatal(err)
 		}
 	})

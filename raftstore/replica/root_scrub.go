@@ -5,6 +5,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
 // RebuildIndex makes the snapshot index of a node anew from its store packs and from what a bucket tells, if there is one; no Set may be
@@ -14,7 +15,7 @@ import (
 // of opt count. report is called with the bytes of packs read so far and of all.
 func RebuildIndex(ctx context.Context, opt Options, pasts []index.Past, again bool, report func(done, of int64)) (index.Rebuilt, error) {
 	opt.fill()
-	return rebuildIndex(ctx, opt.forStore(), pasts, again, report)
+	return store.RebuildIndex(ctx, opt.forStore(), pasts, again, report)
 }
 
 // MissingKey returns an error with keys.ErrKey, group and key when one of the newest store packs is encrypted with a key that

@@ -8,22 +8,32 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
+	"github.com/weirstor/weir/raftstore/replica/internal/compression"
+	"github.com/weirstor/weir/raftstore/replica/internal/dedup"
+	"github.com/weirstor/weir/raftstore/replica/internal/gc"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/ingest"
+	"github.com/weirstor/weir/raftstore/replica/internal/point"
+	"github.com/weirstor/weir/raftstore/replica/internal/scrub"
+	"github.com/weirstor/weir/raftstore/replica/internal/standby"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
 // Set is everything that one node stores of its groups. It owns the parts and their goroutines and passes calls on to them; no part
 // knows the Set. Safe for concurrent use.
 type Set struct {
-	store     *stores
-	groups    *groups
-	sched     *scheduler
-	disks     *disks
-	deleter   *deleter
-	compactor *compactor
+	store     *store.Store
+	groups    *group.Table
+	sched     *group.Scheduler
+	disks     *standby.Manager
+	deleter   *gc.Deleter
+	compactor *gc.Compactor
 	counter   *counter
-	policy    *haste
-	workers   *workers
-	scrubber  *scrubber
-	bucket    *bucketView // nil: store packs stay on this node
+	policy    *compression.Policy
+	workers   *ingest.Workers
+	scrubber  *scrub.Scrubber
+	bucket    *cloud.Objects // nil: store packs stay on this node
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -56,19 +66,19 @@ func Open(opt Options) (*Set, error) {
 // newSet makes the parts, each after those that it calls.
 func newSet(opt Options) *Set {
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Set{store: newStores(ctx, opt.forStore()), sched: newScheduler(), policy: new(haste), cancel: cancel}
+	s := &Set{store: store.New(ctx, opt.forStore()), sched: group.NewScheduler(), policy: new(compression.Policy), cancel: cancel}
 	if opt.Bucket != nil {
-		s.bucket = newBucketView(s.store, opt.Bucket, opt.LiftAfter)
+		s.bucket = cloud.NewObjects(s.store, opt.Bucket, opt.LiftAfter)
 	}
-	s.groups = newGroups(s.store, s.sched)
-	s.disks = newDisks(s.store, s.groups, opt.OpenBacking)
-	s.deleter = newDeleter(s.store, opt.forGC())
-	s.compactor = newCompactor(s.store, s.groups, s.deleter, s.policy)
+	s.groups = group.NewTable(s.store, s.sched)
+	s.disks = standby.NewManager(s.store, s.groups, opt.OpenBacking)
+	s.deleter = gc.NewDeleter(s.store, opt.forGC())
+	s.compactor = gc.NewCompactor(s.store, s.groups, s.deleter, s.policy)
 	s.counter = newCounter(s.store, s.groups, s.bucket)
-	s.scrubber = newScrubber(s.store, s.groups, s.bucket, opt.Peer)
-	forgetter := newForgetter(s.store, s.compactor, s.deleter, s.disks.PinsKnown)
-	s.workers = newWorkers(s.store, s.sched, s.bucket, s.policy, opt.forIngest(),
-		ingestHooks{Forget: forgetter.Step, Ingested: s.disks.Wake, Compact: s.compactor.Signal})
+	s.scrubber = scrub.New(s.store, s.groups, s.bucket, opt.Peer)
+	forgetter := gc.NewForgetter(s.store, s.compactor, s.deleter, s.disks.PinsKnown)
+	s.workers = ingest.NewWorkers(s.store, s.sched, s.bucket, s.policy, opt.forIngest(),
+		ingest.Hooks{Forget: forgetter.Step, Ingested: s.disks.Wake, Compact: s.compactor.Signal})
 	return s
 }
 
@@ -109,8 +119,8 @@ func (s *Set) start() {
 	s.wg.Go(s.disks.Run)
 	s.wg.Go(s.disks.Watch)
 	if s.bucket != nil {
-		s.wg.Go(newIndexer(s.bucket, s.groups, s.deleter, s.compactor.Signal).Run)
-		s.wg.Go(newLifter(s.bucket, s.groups, s.deleter).Run)
+		s.wg.Go(cloud.NewIndexer(s.bucket, s.groups, s.deleter, s.compactor.Signal).Run)
+		s.wg.Go(cloud.NewUploader(s.bucket, s.groups, s.deleter).Run)
 	}
 }
 
@@ -248,3 +258,9 @@ func (s *Set) Lack(id ident.GroupID) Lack {
 	}
 	return g.Lack()
 }
+
+// Point returns a reader of p, or ErrNotIngested.
+func (s *Set) Point(p ident.Point) (*Point, error) { return point.Open(s.store, s.groups, p) }
+
+// NewLender returns a Lender that knows nothing yet.
+func (s *Set) NewLender() *Lender { return dedup.NewFinder(s.store, s.groups) }

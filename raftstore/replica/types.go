@@ -1,10 +1,68 @@
 package replica
 
-import "github.com/weirstor/weir/raftstore/disk"
+import (
+	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
+	"github.com/weirstor/weir/raftstore/replica/internal/dedup"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/ingest"
+	"github.com/weirstor/weir/raftstore/replica/internal/point"
+	"github.com/weirstor/weir/raftstore/replica/internal/scrub"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+)
 
-// Disks are described by package disk.
+// Errors that callers may need to distinguish.
+var (
+	ErrNotIngested = store.ErrNotIngested // this node does not store the point
+	ErrNowhere     = store.ErrNowhere     // no other replica stores the point
+	ErrNoVolume    = store.ErrNoVolume    // the volume is not part of the point
+	ErrNoDisk      = store.ErrNoDisk      // the node has no such standby disk
+	ErrMismatch    = store.ErrMismatch    // the content does not match the state hash of its commit
+	ErrClosed      = store.ErrClosed      // the Set is closed
+)
+
+// Directories below Options.Dir in which RebuildIndex keeps the previous index and store packs.
+const (
+	IndexBefore = store.IndexBefore
+	StoreBefore = store.StoreBefore
+)
+
+// Types for ingesting points. They are documented in the internal packages that define them.
+type (
+	Entry         = group.Entry
+	Lack          = group.Lack
+	Gap           = group.Gap
+	DecodeFunc    = ingest.DecodeFunc
+	FetchFunc     = ingest.FetchFunc
+	Peer          = ingest.Peer
+	ChangeLister  = ingest.ChangeLister
+	MismatchError = ingest.MismatchError
+)
+
+// Types for reading points.
+type (
+	Point       = point.Reader
+	Change      = store.Change
+	Explanation = store.Explanation
+	Lender      = dedup.Finder
+)
+
+// Types for the bucket.
+type (
+	Bucket       = cloud.Bucket
+	BucketObject = cloud.BucketObject
+	Objects      = cloud.Unused
+)
+
+// Types for standby disks.
 type (
 	DiskSpec   = disk.Spec
 	DiskStatus = disk.Status
 	Report     = disk.Report
+)
+
+// Types for scrubbing.
+type (
+	Damage      = scrub.Damage
+	ScrubReport = scrub.Report
 )

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
 )
 
 // WaitApplied returns when this node has taken in the point, or a later one of its timeline, and each of the given disks
@@ -28,7 +29,7 @@ func (s *Set) WaitApplied(ctx context.Context, p ident.Point, disks ...ident.UUI
 	}
 }
 
-func (s *Set) applied(g *group, p ident.Point, disks []ident.UUID) (bool, error) {
+func (s *Set) applied(g *group.Group, p ident.Point, disks []ident.UUID) (bool, error) {
 	newest := g.Newest()
 	number, err := s.store.Reached(newest, p)
 	if err != nil || number == 0 {

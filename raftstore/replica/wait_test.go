@@ -1,6 +1,10 @@
 package replica
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+)
 
 // TestPointBeingTakenIn: a point that the index has counts as reached only once it is the newest that disks go by. The one before may
 // have a volume in part, which no disk follows, and whoever waits would be told that disks show what they do not.
@@ -8,7 +12,7 @@ func TestPointBeingTakenIn(t *testing.T) {
 	src := newSource(t, 3)
 	src.addVolume(1 << 20)
 	n := newNode(t, nil, src, nil)
-	var newest []*stored
+	var newest []*store.Point
 	var points []*sourcePoint
 	for range 2 {
 		src.mutate(4)
@@ -23,7 +27,7 @@ func TestPointBeingTakenIn(t *testing.T) {
 		points = append(points, p)
 	}
 	for _, c := range []struct {
-		newest *stored
+		newest *store.Point
 		point  *sourcePoint
 		want   uint64
 	}{{newest[0], points[0], 1}, {newest[0], points[1], 0}, {newest[1], points[0], 1}, {newest[1], points[1], 2}} {

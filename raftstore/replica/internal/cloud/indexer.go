@@ -1,0 +1,226 @@
+package cloud
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/bits"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+)
+
+// indexRetry is the wait until an object that could not be indexed is tried again.
+const indexRetry = 2 * time.Second
+
+// indexBatch is how many slots are changed in the index at a time.
+const indexBatch = 1024
+
+// Indexer has entries refer to the objects that the cluster has agreed on, in place of store packs of this node, which it then has
+// compacted and deleted. The Set owns it and its goroutine; it writes entries with the work of their group locked.
+type Indexer struct {
+	s       *store.Store
+	h       *Objects
+	groups  *group.Table
+	compact func() // wakes the compactor
+	deleter PackDeleter
+}
+
+// NewIndexer returns an Indexer. It calls compact after it has moved blocks out of local packs.
+func NewIndexer(h *Objects, groups *group.Table, deleter PackDeleter, compact func()) *Indexer {
+	return &Indexer{s: h.s, h: h, groups: groups, deleter: deleter, compact: compact}
+}
+
+// Run indexes objects until the set is closed.
+func (x *Indexer) Run() {
+	x.s.LowerPriority()
+	timer := time.NewTimer(indexRetry)
+	defer timer.Stop()
+	for {
+		select {
+		case <-x.s.Ctx.Done():
+			return
+		case <-x.h.wake:
+		case <-timer.C:
+		}
+		err := x.round(x.s.Ctx)
+		if x.s.Ctx.Err() != nil {
+			return
+		}
+		x.h.setError("reading catalogues of the bucket", err)
+		timer.Reset(indexRetry)
+	}
+}
+
+// round indexes what can be indexed. An object whose catalogue is damaged does not keep others from it.
+func (x *Indexer) round(ctx context.Context) error {
+	todo := x.h.Unindexed()
+	did := false
+	var failed error
+	for _, no := range todo {
+		o, err := x.h.Find(no)
+		if err != nil || o.Condemned {
+			continue
+		}
+		g, ready := x.groups.IngestedUpTo(o.Group, o.Newest)
+		if !ready {
+			continue
+		}
+		if err := x.index(ctx, g, o); err != nil {
+			if failed = err; errors.Is(err, storepack.ErrUnreachable) {
+				break
+			}
+			continue
+		}
+		did = true
+	}
+	if !did {
+		return failed
+	}
+	x.compact()
+	return errors.Join(failed, x.deleter.DeleteDead())
+}
+
+// candidate is a block that an object has.
+type candidate struct {
+	point uint64
+	block storepack.BlockHead
+	loc   index.Loc
+}
+
+// candidates are the blocks that an object has for a slot, by their position in it, newest first.
+type candidates [index.SlotBlocks][]candidate
+
+type slotOf struct {
+	volume ident.VolumeID
+	slot   uint64
+}
+
+func candidatesOf(o BucketObject, c *storepack.Catalogue) map[slotOf]*candidates {
+	out := map[slotOf]*candidates{}
+	for i := range c.Frames {
+		f := &c.Frames[i]
+		ref := storepack.Ref{Pack: o.Pack, At: f.At, Len: f.Len}
+		next := uint8(0)
+		for _, change := range f.Slots {
+			at := slotOf{c.Volumes[f.Volume], change.Slot}
+			if change.Data != 0 && out[at] == nil {
+				out[at] = &candidates{}
+			}
+			for m := change.Data; m != 0; m &= m - 1 {
+				i := bits.TrailingZeros16(m)
+				out[at][i] = append(out[at][i], candidate{point: f.Point, block: f.Blocks[next], loc: index.Loc{Ref: ref, Block: next}})
+				next++
+			}
+		}
+	}
+	for _, slot := range out {
+		for i := range slot {
+			slices.SortStableFunc(slot[i], func(a, b candidate) int { return int(int64(b.point) - int64(a.point)) })
+		}
+	}
+	return out
+}
+
+// index has the entries of a group refer to the blocks of an object where they have the same.
+func (x *Indexer) index(ctx context.Context, g *group.Group, o BucketObject) error {
+	c, err := x.h.catalogue(ctx, o)
+	if err != nil {
+		return err
+	}
+	if !x.h.Pin(o.Pack) {
+		return nil // condemned meanwhile
+	}
+	defer x.h.unpin(o.Pack)
+	if err := x.move(ctx, g, candidatesOf(o, c)); err != nil {
+		return fmt.Errorf("object %d of the bucket: %w", o.Pack&^storepack.Shared, err)
+	}
+	if err := x.s.Index.Objects.PutIndexed(o.Pack, c.Nonce); err != nil {
+		return err
+	}
+	x.h.noteIndexed(o, c.Nonce)
+	return nil
+}
+
+// move changes the entries, a batch of slots at a time, while nobody else writes entries of the group.
+func (x *Indexer) move(ctx context.Context, g *group.Group, all map[slotOf]*candidates) error {
+	slots := slices.Collect(maps.Keys(all))
+	for len(slots) > 0 {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		n := min(len(slots), indexBatch)
+		var err error
+		g.Exclusive(func() { err = x.moveSome(g, slots[:n], all) })
+		if err != nil {
+			return err
+		}
+		slots = slots[n:]
+	}
+	return nil
+}
+
+func (x *Indexer) moveSome(g *group.Group, slots []slotOf, all map[slotOf]*candidates) error {
+	_, numbers, err := x.s.VolumesOf(g.ID())
+	if err != nil {
+		return err
+	}
+	m, err := x.s.Index.NewMover()
+	if err != nil {
+		return err
+	}
+	for _, at := range slots {
+		for _, volume := range numbers[at.volume] {
+			if err = moveSlot(m, volume, at.slot, all[at]); err != nil {
+				return errors.Join(err, m.Close())
+			}
+		}
+	}
+	return errors.Join(m.Commit(), m.Close())
+}
+
+func moveSlot(m *index.Mover, volume uint32, slot uint64, have *candidates) error {
+	entries, err := m.Entries(volume, slot)
+	if err != nil {
+		return err
+	}
+	to := map[index.Loc]index.Loc{}
+	for k := range entries {
+		e := &entries[k]
+		for i := range e.Slot {
+			b := &e.Slot[i]
+			if b.IsZero() || to[b.Loc] != (index.Loc{}) {
+				continue
+			}
+			if next, ok := betterLocation(b, e.Number, have[i]); ok {
+				to[b.Loc] = next
+			}
+		}
+	}
+	if len(to) == 0 {
+		return nil
+	}
+	return m.Move(volume, slot, to)
+}
+
+// betterLocation returns where an object has the block of an entry: as the newest point up to the entry's has it, or, if the block
+// is only on this node so far, as any point has it. Of two objects the one that was agreed on later counts.
+func betterLocation(b *index.Block, number uint64, have []candidate) (index.Loc, bool) {
+	var any index.Loc
+	for _, o := range have {
+		if o.block.Leaf != b.Leaf || storepack.IsShared(b.Loc.Pack) && b.Loc.Pack >= o.loc.Pack {
+			continue
+		}
+		if o.point <= number {
+			return o.loc, true
+		}
+		any = o.loc
+	}
+	return any, any != (index.Loc{}) && !storepack.IsShared(b.Loc.Pack)
+}

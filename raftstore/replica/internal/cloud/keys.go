@@ -1,0 +1,125 @@
+package cloud
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/weirstor/weir/raftstore/bucket"
+	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+)
+
+// syncKeys takes all data keys of the bucket into this node's ring, once after Open, and puts those back, wrapped anew, that the
+// wrapping key of today can not unwrap. Nothing is put into the bucket before that has been done: what a node encrypts must be
+// readable to the others, and what others have encrypted to it.
+func (h *Objects) syncKeys(ctx context.Context) error {
+	h.keyMu.Lock()
+	defer h.keyMu.Unlock()
+	if h.keysSynced {
+		return nil
+	}
+	all, err := h.bucket.Keys(ctx)
+	if err != nil {
+		return fmt.Errorf("data keys of the bucket: %w", err)
+	}
+	if len(all) > 0 && h.s.Opt.Keys == nil { // it must not put anything beside what others have encrypted
+		return fmt.Errorf("%w: what is in the bucket is encrypted, and no encryption is configured here: give this node the "+
+			"encryption settings of the others (with new_packs: off if new packs are to be in the clear)", keys.ErrKey)
+	}
+	for _, id := range all {
+		if err := h.importKey(ctx, id); err != nil {
+			return err
+		}
+	}
+	h.keysSynced = true
+	return nil
+}
+
+// importKey takes one data key of the bucket into the ring.
+func (h *Objects) importKey(ctx context.Context, id keys.ID) error {
+	ring := h.s.Opt.Keys
+	b, err := h.bucket.Key(ctx, id)
+	if errors.Is(err, bucket.ErrNotFound) {
+		return fmt.Errorf("%w: key %s is not in the bucket any more, and what is encrypted with it can not be read: bring CLUSTER/keys/%s back",
+			keys.ErrKey, id, id)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: key %s: %w", storepack.ErrUnreachable, id, err)
+	}
+	stale, err := ring.Import(ctx, b)
+	if err != nil {
+		return fmt.Errorf("key %s of the bucket: %w", id, err)
+	}
+	if !stale {
+		return nil
+	}
+	if b, err = ring.Export(id); err == nil {
+		err = h.bucket.PutKey(ctx, id, b, false)
+	}
+	if err != nil {
+		return fmt.Errorf("key %s of the bucket: wrap anew: %w", id, err)
+	}
+	h.s.Opt.Logger.Info("replica: a data key of the bucket is wrapped anew", "key", id)
+	return nil
+}
+
+// publishKey puts a data key of this node into the bucket, before anything that is encrypted with it.
+func (h *Objects) publishKey(ctx context.Context, id keys.ID) error {
+	h.keyMu.Lock()
+	defer h.keyMu.Unlock()
+	if h.published[id] {
+		return nil
+	}
+	b, err := h.s.Opt.Keys.Export(id)
+	if err == nil {
+		err = h.bucket.PutKey(ctx, id, b, true)
+	}
+	if err != nil {
+		return fmt.Errorf("store the data key of objects: %w", err)
+	}
+	h.published[id] = true
+	return nil
+}
+
+// Open implements storepack.Remote: a key that the ring does not have yet is looked for in the bucket.
+func (h *Objects) Open(encrypted, with []byte) ([]byte, error) {
+	ring := h.s.Opt.Keys
+	if ring.Has(encrypted) != nil {
+		_, id, err := keys.Owner(encrypted)
+		if err == nil {
+			err = h.importKey(h.s.Ctx, id)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return ring.Open(encrypted, with)
+}
+
+// Nonce implements storepack.Remote. Of an object that was indexed by a build that did not note it, the catalogue tells.
+func (h *Objects) Nonce(no uint32) (storepack.Nonce, error) {
+	h.mu.Lock()
+	var nonce storepack.Nonce
+	if o := h.objects[no]; o != nil {
+		nonce = o.nonce
+	}
+	h.mu.Unlock()
+	if nonce != (storepack.Nonce{}) {
+		return nonce, nil
+	}
+	o, err := h.Find(no)
+	if err != nil {
+		return nonce, err
+	}
+	c, err := h.catalogue(h.s.Ctx, o)
+	if err != nil {
+		return nonce, err
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if known := h.objects[no]; known != nil {
+		known.nonce = c.Nonce
+	}
+	return c.Nonce, nil
+}

@@ -1,0 +1,107 @@
+package cloud
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+)
+
+// Locator finds blocks of a group in the bucket for points that are copied from a peer. It is used by the group's worker, from the
+// first such point until nothing waits to be taken in.
+type Locator struct {
+	h      *Objects
+	group  ident.GroupID
+	book   *index.Book
+	pinned map[uint32]bool // whether entries may refer to an object: asked once for each point
+}
+
+// OpenLocator reads the catalogues of the group's objects into a temporary database. It returns nil if the bucket has no such object.
+func (h *Objects) OpenLocator(ctx context.Context, id ident.GroupID) (*Locator, error) {
+	objects := h.objectsOf(id)
+	if len(objects) == 0 {
+		return nil, nil
+	}
+	book, err := index.OpenBook(h.s.Opt.FS, h.s.Path(store.LocatorPrefix+id.String()), h.s.Opt.ReserveBytes, h.s.Opt.Logger)
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range objects {
+		c, err := h.catalogue(ctx, o)
+		if store.IsDamage(err) {
+			h.s.Opt.Logger.Warn("replica: an object of the bucket is passed over", "object", o.ID, "err", err)
+			continue
+		}
+		if err == nil {
+			h.noteNonce(o.Pack, c.Nonce)
+			err = book.Add(o.Pack, c)
+		}
+		if err != nil {
+			return nil, errors.Join(fmt.Errorf("find out what the bucket has of the group: %w", err), book.Close())
+		}
+	}
+	h.s.Opt.Logger.Info("replica: a group is taken in from the bucket's catalogues", "group", id, "objects", len(objects))
+	return &Locator{h: h, group: id, book: book, pinned: map[uint32]bool{}}, nil
+}
+
+// objectsOf lists the objects of a group that entries may begin to refer to.
+func (h *Objects) objectsOf(id ident.GroupID) []BucketObject {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var out []BucketObject
+	for _, o := range h.objects {
+		if o.Group == id && !o.Condemned {
+			out = append(out, o.BucketObject)
+		}
+	}
+	return out
+}
+
+func (h *Objects) noteNonce(no uint32, nonce storepack.Nonce) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if o := h.objects[no]; o != nil {
+		o.nonce = nonce
+	}
+}
+
+// Find returns the blocks of a slot with the leaves in want that are in the bucket. Their objects are pinned until release.
+func (b *Locator) Find(v ident.VolumeID, slot uint64, want *[index.SlotBlocks]leaf.Leaf) (index.Slot, error) {
+	return b.book.Find(v, slot, want, func(no uint32) bool {
+		may, asked := b.pinned[no]
+		if !asked {
+			may = b.h.Pin(no)
+			b.pinned[no] = may
+		}
+		return may
+	})
+}
+
+// Release lets objects go: the entries of a point that refer to them are written, or never will be.
+func (b *Locator) Release() {
+	if b == nil {
+		return
+	}
+	for no, may := range b.pinned {
+		if may {
+			b.h.unpin(no)
+		}
+	}
+	clear(b.pinned)
+}
+
+// Lost reports whether the database was given up because the disk was full.
+func (b *Locator) Lost() bool { return b.book.Lost() }
+
+// Close unpins the objects and removes the database.
+func (b *Locator) Close() {
+	b.Release()
+	if err := b.book.Close(); err != nil {
+		b.h.s.Opt.Logger.Warn("replica: the book of a group's objects is not removed", "group", b.group, "err", err)
+	}
+}

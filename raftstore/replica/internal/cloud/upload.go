@@ -1,0 +1,425 @@
+package cloud
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/bucket"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// Paces of a lifter.
+const (
+	uploadPollMax = 5 * time.Second // between two looks at what may be lifted
+	indexWait     = time.Minute     // for this node to index what it has lifted
+	rankPatience  = 2               // LiftAfters that a replica waits for each one whose rank is before its own
+)
+
+// Uploader puts blocks of this node's store packs into objects of the bucket, and has the cluster agree on them. An object
+// has blocks of one group. What is in it stays where it is on this node until the object is indexed; a crash in
+// between leaves an object in the bucket that nobody knows of, which is deleted in time. The Set owns it and its goroutine, which
+// alone has its state and that of its historian.
+type Uploader struct {
+	h        *Objects
+	groups   *group.Table
+	deleter  PackDeleter
+	seen     map[uint32]time.Time              // when a pack was first seen
+	groupsIn map[uint32]map[ident.GroupID]bool // whose blocks are in a closed pack
+	tried    map[uint32]int64                  // live blocks of objects that could not be emptied
+}
+
+func NewUploader(h *Objects, groups *group.Table, deleter PackDeleter) *Uploader {
+	return &Uploader{h: h, groups: groups, deleter: deleter,
+		seen: map[uint32]time.Time{}, groupsIn: map[uint32]map[ident.GroupID]bool{}, tried: map[uint32]int64{}}
+}
+
+// Run works until the set is closed.
+func (l *Uploader) Run() {
+	s := l.h.s
+	s.LowerPriority()
+	t := NewManifestWriter(l.h, l.groups, l.deleter)
+	for backoff.Sleep(s.Ctx, min(l.h.uploadAfter/2, uploadPollMax)) == nil {
+		err := errors.Join(l.Round(s.Ctx, time.Now()), l.RewriteSparse(s.Ctx))
+		told := t.round(s.Ctx, time.Now())
+		if s.Ctx.Err() != nil {
+			return
+		}
+		l.h.setError("storing packs in the bucket", err)
+		l.h.setError("telling the bucket which points there are", told)
+	}
+}
+
+// Round lifts what is old enough.
+func (l *Uploader) Round(ctx context.Context, now time.Time) error {
+	s := l.h.s
+	if err := l.h.syncKeys(ctx); err != nil {
+		return err
+	}
+	there := s.Packs.Packs()
+	var errs []error
+	for no := range there {
+		if _, known := l.seen[no]; !known {
+			l.seen[no] = now
+		}
+		if !s.Packs.Closed(no) && now.Sub(l.seen[no]) >= l.h.uploadAfter {
+			errs = append(errs, s.Packs.FinishPack())
+		}
+		if s.Packs.Closed(no) && s.Index.Packs.Usage(no).Live == 0 {
+			s.Index.Packs.PutDead(no) // its blocks may have died while it was appended to
+		}
+	}
+	errs = append(errs, l.deleter.DeleteDead())
+	for no := range l.seen {
+		if _, ok := there[no]; !ok {
+			delete(l.seen, no)
+			delete(l.groupsIn, no)
+		}
+	}
+	groups, err := l.due(now)
+	errs = append(errs, err)
+	for id, frames := range groups {
+		if err := l.uploadFrames(ctx, id, frames); err != nil {
+			errs = append(errs, fmt.Errorf("group %s: %w", id, err))
+			if errors.Is(err, storepack.ErrUnreachable) || errors.Is(err, bucket.ErrAway) || ctx.Err() != nil {
+				break // the others would wait as long
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// due returns the frames of closed packs, by group, that it is this node's turn to lift.
+func (l *Uploader) due(now time.Time) (map[ident.GroupID][]store.Frame, error) {
+	s := l.h.s
+	var o *store.Owners
+	out := map[ident.GroupID][]store.Frame{}
+	var errs []error
+	for no := range s.Packs.Packs() {
+		if !s.Packs.Closed(no) || s.Index.Packs.Usage(no).Live == 0 || !l.anyDue(no, now) {
+			continue
+		}
+		if o == nil {
+			var err error
+			if o, err = s.Owners(); err != nil {
+				return nil, err
+			}
+		}
+		frames, bad, err := o.Survey(no)
+		errs = append(errs, bad)
+		if err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		l.groupsIn[no] = map[ident.GroupID]bool{}
+		for id, list := range frames {
+			l.groupsIn[no][id] = true
+			if l.isDue(id, no, now) {
+				out[id] = append(out[id], list...)
+			}
+		}
+	}
+	return out, errors.Join(errs...)
+}
+
+func (l *Uploader) isDue(id ident.GroupID, no uint32, now time.Time) bool {
+	rank := l.h.bucket.Rank(id)
+	return rank >= 0 && now.Sub(l.seen[no]) >= time.Duration(rank*rankPatience)*l.h.uploadAfter
+}
+
+// anyDue reports whether a pack may have frames that are due.
+func (l *Uploader) anyDue(no uint32, now time.Time) bool {
+	groups, known := l.groupsIn[no]
+	for id := range groups {
+		if l.isDue(id, no, now) {
+			return true
+		}
+	}
+	return !known
+}
+
+// uploadFrames puts what is needed of frames of a group into objects, one after the other. A frame that can not be read is passed
+// over, so that it does not keep others from being lifted, and told of in the end.
+func (l *Uploader) uploadFrames(ctx context.Context, id ident.GroupID, frames []store.Frame) error {
+	slices.SortFunc(frames, func(a, b store.Frame) int {
+		for _, d := range []int64{int64(a.Head.Volume) - int64(b.Head.Volume), int64(a.Head.Point) - int64(b.Head.Point),
+			int64(a.Head.Slots[0].Slot) - int64(b.Head.Slots[0].Slot)} {
+			if d != 0 {
+				return int(min(max(d, -1), 1))
+			}
+		}
+		return 0
+	})
+	g, err := l.groups.Get(id)
+	if err != nil {
+		return err
+	}
+	var bad error
+	for len(frames) > 0 {
+		made, n, err := l.gather(g, frames, &bad)
+		if err != nil {
+			return err
+		}
+		frames = frames[n:]
+		if made == nil {
+			continue
+		}
+		if err := l.upload(ctx, id, made); err != nil {
+			return err
+		}
+	}
+	return bad
+}
+
+// newObject is an object that is not stored yet.
+type newObject struct {
+	storepack.Object
+	content   []byte
+	catalogue *storepack.Catalogue
+	key       keys.ID // that it is encrypted with
+	encrypted bool
+}
+
+// gather builds an object of what is needed of frames, as many as fit, and returns how many they were; nil if nothing of
+// them is. The first that is damaged goes to bad.
+func (l *Uploader) gather(g *group.Group, frames []store.Frame, bad *error) (o *newObject, n int, err error) {
+	if storepack.IsShared(frames[0].Ref.Pack) {
+		// Only this goroutine moves blocks out of objects, and reading from the bucket must not delay new points.
+		return l.build(g, frames, bad)
+	}
+	g.Exclusive(func() { o, n, err = l.build(g, frames, bad) })
+	return o, n, err
+}
+
+func (l *Uploader) build(g *group.Group, frames []store.Frame, bad *error) (*newObject, int, error) {
+	volumes, numbers, err := l.h.s.VolumesOf(g.ID())
+	if err != nil {
+		return nil, 0, err
+	}
+	encrypter, err := l.h.s.Opt.Keys.Encrypter(l.h.s.Ctx, g.ID())
+	if err != nil {
+		return nil, 0, err
+	}
+	m, err := l.h.s.Index.NewMover()
+	if err != nil {
+		return nil, 0, err
+	}
+	b := objectBuilder{bad: bad, s: l.h.s, m: m, numbers: map[uint32][]uint32{}, volumes: volumes, positions: map[ident.VolumeID]uint32{}}
+	for n, id := range volumes {
+		b.numbers[n] = numbers[id]
+	}
+	b.catalogue.Group = g.ID()
+	if _, err := rand.Read(b.catalogue.Nonce[:]); err != nil {
+		return nil, 0, errors.Join(err, m.Close())
+	}
+	b.builder.Encrypter, b.builder.Bound = encrypter, &b.catalogue.Nonce
+	n := 0
+	for n < len(frames) && !b.builder.Full() && err == nil {
+		err = b.frame(&frames[n])
+		n++
+	}
+	if err = errors.Join(err, m.Close()); err != nil || b.builder.Empty() {
+		return nil, n, err
+	}
+	out := &newObject{catalogue: &b.catalogue}
+	if encrypter != nil {
+		out.key, out.encrypted = encrypter.Key(), true
+	}
+	if out.content, out.Catalogue, err = b.builder.Object(&b.catalogue); err != nil {
+		return nil, 0, err
+	}
+	out.Size, out.Newest = uint32(len(out.content)), b.newest
+	return out, n, out.check(l.h.s.Opt.Keys)
+}
+
+// objectBuilder collects the blocks of an object. Of an emptying it uses what finds out which blocks are needed.
+type objectBuilder struct {
+	s       *store.Store
+	m       *index.Mover
+	numbers map[uint32][]uint32 // all numbers of a volume, by each of them
+	builder storepack.Builder
+
+	// The volume, point and last slot of the frame that is being built.
+	volume uint32
+	point  uint64
+	slot   uint64
+
+	volumes   map[uint32]ident.VolumeID
+	positions map[ident.VolumeID]uint32
+	catalogue storepack.Catalogue
+	newest    uint64
+	began     bool
+	bad       *error // the first frame that is damaged
+}
+
+// frame adds what is needed of a frame.
+func (b *objectBuilder) frame(f *store.Frame) error {
+	if _, known := b.volumes[f.Head.Volume]; !known {
+		return nil
+	}
+	need := make([]store.Live, len(f.Head.Slots))
+	var all store.Live
+	first := uint8(0)
+	for i, c := range f.Head.Slots {
+		var err error
+		if need[i], err = store.LiveBlocks(b.m, b.numbers, f, c, first); err != nil {
+			return err
+		}
+		all.Data, all.Zero = all.Data|need[i].Data, all.Zero|need[i].Zero
+		first += uint8(c.DataBlocks())
+	}
+	if all.Data|all.Zero == 0 {
+		return nil
+	}
+	var content *storepack.Frame
+	if all.Data != 0 {
+		var err error
+		if content, err = b.s.Packs.Read(f.Ref); store.IsDamage(err) {
+			*b.bad = cmp.Or(*b.bad, err)
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+	b.start(f)
+	first = 0
+	for i, c := range f.Head.Slots {
+		b.put(f, c, first, need[i], content)
+		first += uint8(c.DataBlocks())
+	}
+	return nil
+}
+
+// start begins a volume and point unless f goes on with the last one.
+func (b *objectBuilder) start(f *store.Frame) {
+	b.newest = max(b.newest, f.Head.Point)
+	if b.began && b.volume == f.Head.Volume && b.point == f.Head.Point && f.Head.Slots[0].Slot > b.slot {
+		return
+	}
+	id := b.volumes[f.Head.Volume]
+	position, ok := b.positions[id]
+	if !ok {
+		position = uint32(len(b.catalogue.Volumes))
+		b.catalogue.Volumes = append(b.catalogue.Volumes, id)
+		b.positions[id] = position
+	}
+	b.began, b.volume, b.point = true, f.Head.Volume, f.Head.Point
+	b.builder.Start(position, f.Head.Point)
+}
+
+func (b *objectBuilder) put(f *store.Frame, c storepack.SlotChange, first uint8, n store.Live, content *storepack.Frame) {
+	if n.Data|n.Zero == 0 {
+		return
+	}
+	var blocks []storepack.Block
+	at := first
+	for i := range uint8(index.SlotBlocks) {
+		bit := uint16(1) << i
+		switch {
+		case n.Data&bit != 0:
+			h := f.Head.Blocks[at]
+			blocks = append(blocks, storepack.Block{Index: i, Class: h.Class, Leaf: h.Leaf, Data: content.Block(int(at))})
+		case n.Zero&bit != 0:
+			blocks = append(blocks, storepack.Block{Index: i})
+		}
+		if c.Data&bit != 0 {
+			at++
+		}
+	}
+	b.builder.Add(c.Slot, blocks)
+	b.slot = c.Slot
+}
+
+// check reads an object back before anybody counts on it.
+func (o *newObject) check(ring *keys.Ring) error {
+	if err := storepack.CheckObject(o.content, o.Catalogue, ring); err != nil {
+		return fmt.Errorf("an object for the bucket does not read back: %w", err)
+	}
+	return nil
+}
+
+// upload puts an object into the bucket, has the cluster agree on it and waits until this node has indexed it.
+func (l *Uploader) upload(ctx context.Context, id ident.GroupID, o *newObject) (err error) {
+	h := l.h
+	if o.encrypted {
+		if err := h.publishKey(ctx, o.key); err != nil {
+			return err
+		}
+	}
+	if o.ID, err = h.bucket.Put(ctx, o.content); err != nil {
+		return err
+	}
+	h.cacheCatalogue(o.ID, o.catalogue)
+	for i := range o.catalogue.Frames {
+		f := &o.catalogue.Frames[i]
+		h.bucket.Keep(o.ID, f.At, o.content[f.At:f.At+f.Len])
+	}
+	no, err := h.bucket.Add(ctx, id, o.Object)
+	if err != nil {
+		h.dropCatalogue(o.ID)
+		return err
+	}
+	return h.waitIndexed(ctx, no)
+}
+
+// RewriteSparse puts what is live of objects that are mostly dead into new ones.
+func (l *Uploader) RewriteSparse(ctx context.Context) error {
+	h := l.h
+	var bad error
+	for _, o := range h.mostlyDead(l.tried) {
+		if h.bucket.Rank(o.Group) != 0 {
+			continue
+		}
+		if !h.Pin(o.Pack) {
+			continue
+		}
+		frames, err := l.framesOf(ctx, o)
+		if err == nil {
+			err = l.uploadFrames(ctx, o.Group, frames)
+		}
+		h.unpin(o.Pack)
+		if err != nil {
+			err = fmt.Errorf("empty object %d of the bucket: %w", o.Pack&^storepack.Shared, err)
+		}
+		if err != nil && !store.IsDamage(err) {
+			return err
+		}
+		bad = cmp.Or(bad, err)
+		l.tried[o.Pack] = h.s.Index.Packs.Usage(o.Pack).Live
+	}
+	return bad
+}
+
+// framesOf lists the frames of an object with the volume numbers of this node's index.
+func (l *Uploader) framesOf(ctx context.Context, o BucketObject) ([]store.Frame, error) {
+	c, err := l.h.catalogue(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	_, numbers, err := l.h.s.VolumesOf(o.Group)
+	if err != nil {
+		return nil, err
+	}
+	var out []store.Frame
+	for _, f := range c.Frames {
+		same := numbers[c.Volumes[f.Volume]]
+		if len(same) == 0 {
+			continue
+		}
+		head := f.Head
+		head.Volume = same[0]
+		out = append(out, store.Frame{storepack.Ref{Pack: o.Pack, At: f.At, Len: f.Len}, head})
+	}
+	return out, nil
+}

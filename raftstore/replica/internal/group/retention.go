@@ -1,0 +1,143 @@
+package group
+
+import (
+	"math"
+	"slices"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+)
+
+// expiredLocked reports whether the point is not kept, by the last Reconcile.
+func (g *Group) expiredLocked(number uint64) bool {
+	return g.retained != nil && !g.retained[number] && number <= g.knownUpTo
+}
+
+// Needed reports whether the point must stay, and why for the time being only: it is the newest, or a disk needs it.
+func (g *Group) Needed(number uint64) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.left && (g.newest == nil || number >= g.newest.Number) {
+		return true
+	}
+	for _, pins := range g.pins {
+		if slices.Contains(pins, number) {
+			return true
+		}
+	}
+	return false
+}
+
+// Reconcile replaces the set of retained points with kept, which is in ascending order, and queues those that are not ingested yet.
+// An empty list means that the node no longer stores the group.
+func (g *Group) Reconcile(kept []Entry) {
+	numbers := make(map[uint64]bool, len(kept))
+	for _, e := range kept {
+		numbers[e.Number] = true
+	}
+	g.mu.Lock()
+	g.retained, g.recheck, g.knownUpTo, g.expired = numbers, true, math.MaxUint64, nil
+	if len(kept) > 0 {
+		g.knownUpTo = kept[len(kept)-1].Number
+	}
+	if g.left = len(kept) == 0; g.left {
+		g.queue, g.err = nil, nil
+		g.notifyLocked()
+	}
+	g.mu.Unlock()
+	for _, e := range kept {
+		g.Enqueue(e)
+	}
+	g.Schedule()
+}
+
+// Forget removes points from the set of retained points.
+func (g *Group) Forget(numbers []uint64) {
+	g.mu.Lock()
+	g.expired = append(g.expired, numbers...)
+	for _, n := range numbers {
+		delete(g.retained, n)
+	}
+	g.mu.Unlock()
+	g.Schedule()
+}
+
+// TakeExpired hands over the points that wait to be forgotten. recheck asks the caller to search the index for more, and left reports
+// that the node no longer stores the group.
+func (g *Group) TakeExpired() (numbers []uint64, recheck, left bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	numbers, recheck = g.expired, g.recheck && g.retained != nil
+	g.expired, g.recheck = nil, g.recheck && !recheck
+	return numbers, recheck, g.left
+}
+
+// ReturnExpired puts points that could not be forgotten yet back at the front of the list.
+func (g *Group) ReturnExpired(numbers []uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.expired = slices.Concat(numbers, g.expired)
+}
+
+// ShouldForget reports whether a point in the index is to be forgotten. forgetting means that its removal has already begun. Such a
+// point above the newest one is excluded, because the index removes it before the next point is written.
+func (g *Group) ShouldForget(number uint64, forgetting bool) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.expiredLocked(number) || forgetting && g.newest != nil && number <= g.newest.Number
+}
+
+// BeginForget must be called before a point is removed from the index. It stops serving the point as the newest one, and reports
+// whether the group has no later point.
+func (g *Group) BeginForget(number uint64) (last bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	last = g.newest == nil || g.newest.Number <= number
+	if g.newest != nil && g.newest.Number == number {
+		g.newest = nil
+	}
+	return last
+}
+
+// CountForget must be called after a point is hidden in the index and before its entries are removed.
+func (g *Group) CountForget() { g.forgets.Add(1) }
+
+// ForgetCount returns the number of points hidden so far. A reader that sees it change must check that its point still exists.
+func (g *Group) ForgetCount() uint64 { return g.forgets.Load() }
+
+// Pin keeps the points that a disk needs.
+func (g *Group) Pin(id ident.UUID, needs []uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.pins[id] = needs
+}
+
+func (g *Group) Unpin(id ident.UUID) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.pins, id)
+}
+
+// PinNewestComplete pins the newest point, and the points in needs, for owner and returns the newest point. If that point does not
+// contain the whole volume, it returns nil and leaves the pins unchanged.
+func (g *Group) PinNewestComplete(owner ident.UUID, v ident.VolumeID, needs []uint64) *store.Point {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.newest == nil || !g.newest.Complete(v) {
+		return nil
+	}
+	g.pins[owner] = append(needs, g.newest.Number)
+	return g.newest
+}
+
+// PinNewestIfChanged pins the newest point for owner and returns its number. It does nothing if there is no point, if the node no
+// longer stores the group, or if the newest point is still the one numbered known and force is false.
+func (g *Group) PinNewestIfChanged(owner ident.UUID, known uint64, force bool) (number uint64, ok bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.newest == nil || g.left || !force && g.newest.Number == known {
+		return 0, false
+	}
+	g.pins[owner] = []uint64{g.newest.Number}
+	return g.newest.Number, true
+}

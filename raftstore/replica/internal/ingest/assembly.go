@@ -1,0 +1,388 @@
+package ingest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
+	"github.com/weirstor/weir/raftstore/replica/internal/compression"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/target"
+)
+
+// blockPool are the buffers of changed blocks, leaf.BlockSize bytes each.
+var blockPool = sync.Pool{New: func() any { return new([leaf.BlockSize]byte) }}
+
+// assembly is where the chunks of one point come together as whole blocks. When it has grown to assemblyBytes, its
+// blocks are written to the store and to the index under the new point, where nobody sees them before commit, and it
+// goes on empty. Not safe for concurrent use.
+type assembly struct {
+	s      *store.Store
+	opt    *Options
+	policy *compression.Policy
+	e      group.Entry
+	point  ident.Point
+	base   *store.Point // nil: the empty group
+	intake *index.Intake
+	reader *index.Reader
+
+	volumes map[ident.VolumeID]*newVolume
+	order   []*newVolume // by number
+	bytes   int64        // of changed blocks in memory
+
+	locator    *cloud.Locator // what the bucket has already; nil: nothing is known of it
+	lane       group.Lane
+	changes    int64               // bytes of chunks so far
+	pool       *workerPool         // nil in the small lane
+	fast       bool                // frames are compressed loosely, or not at all
+	outOfSpace bool                // the try before found no room
+	segment    compression.Segment // of a hurry, that is being stored
+	encrypter  *keys.Encrypter
+	batches    []*batch // not stored yet; the last one is being filled
+	appended   []storepack.Batch
+}
+
+// newVolume is one volume of the point.
+type newVolume struct {
+	id      ident.VolumeID
+	number  uint32
+	size    int64
+	oldSize int64      // at base; 0 if base lacks it
+	state   leaf.State // of what was written so far
+	want    leaf.State
+	blocks  map[uint64]*newBlock
+	touched ranges      // what the point changes, for errors
+	old     *store.View // content at base; nil if base lacks it
+}
+
+// newBlock is one block as the new point has it.
+type newBlock struct {
+	data   *[leaf.BlockSize]byte // nil: zero
+	class  classify.Class
+	remote *index.Block // not nil: it is in the bucket, there; data is nil
+}
+
+// newAssembly begins the intake of a point on top of base; newest is the group's newest point.
+func (in *ingester) newAssembly(l group.Lane, e group.Entry, p ident.Point, base, newest *store.Point) (*assembly, error) {
+	a := &assembly{s: in.s, opt: in.opt, policy: in.policy, lane: l, e: e, point: p, base: base,
+		volumes: map[ident.VolumeID]*newVolume{}}
+	if l == group.Large {
+		a.pool = in.pool
+	}
+	var err error
+	if a.encrypter, err = in.s.Opt.Keys.Encrypter(in.s.Ctx, p.Group); err != nil {
+		return nil, err
+	}
+	if a.intake, err = in.s.Index.Begin(p.Group, e.Number); err != nil {
+		return nil, err
+	}
+	if err = a.addVolumes(newest); err == nil {
+		err = a.branch(newest)
+	}
+	if err == nil && a.reader == nil {
+		a.reader, err = in.s.Index.NewReader()
+	}
+	if err == nil {
+		err = a.growTails()
+	}
+	if err != nil {
+		return nil, errors.Join(err, a.abort())
+	}
+	return a, nil
+}
+
+// addVolumes sets up the volumes of the commit. A volume that base has goes on; another one begins empty. The number
+// of a volume that base has and the newest point lacks is not used again, since its history ends there.
+func (a *assembly) addVolumes(newest *store.Point) error {
+	for i := range a.e.Commit.Volumes {
+		c := &a.e.Commit.Volumes[i]
+		v := &newVolume{id: c.Volume, size: c.Size, want: c.State, blocks: map[uint64]*newBlock{}}
+		if a.base != nil {
+			if old := a.base.Find(c.Volume); old != nil {
+				v.number, v.oldSize, v.state = old.Number, old.Size, a.base.State(c.Volume).State
+				v.old = a.s.View(old, a.base.Number)
+			}
+		}
+		if v.size < v.oldSize {
+			return fmt.Errorf("%w: point %v: volume %s has shrunk from %d to %d bytes", store.ErrMismatch, a.point, v.id,
+				v.oldSize, v.size)
+		}
+		if v.old == nil || newest.Find(v.id) == nil || newest.Find(v.id).Number != v.number {
+			n, err := a.s.Index.Volumes.NewNumber()
+			if err != nil {
+				return err
+			}
+			v.number = n
+		}
+		a.volumes[v.id] = v
+		a.order = append(a.order, v)
+	}
+	slices.SortFunc(a.order, func(v, w *newVolume) int { return int(v.number) - int(w.number) })
+	return nil
+}
+
+// growTails makes the short last block of a volume that has grown a changed one: its leaf covers more bytes now.
+func (a *assembly) growTails() error {
+	for _, v := range a.order {
+		if v.size == v.oldSize || v.oldSize%leaf.BlockSize == 0 {
+			continue
+		}
+		b, err := a.block(v, uint64(v.oldSize/leaf.BlockSize), false)
+		if err != nil {
+			return err
+		}
+		b.class = classify.SmallData
+	}
+	return nil
+}
+
+// old is codec.Target.Old.
+func (a *assembly) old(id ident.VolumeID) codec.View {
+	if a.base != nil {
+		if old := a.base.Find(id); old != nil { // a deleted volume may still be copied from
+			return &baseView{a: a, view: a.s.View(old, a.base.Number)}
+		}
+	}
+	return nil
+}
+
+// size is codec.Target.Size.
+func (a *assembly) size(id ident.VolumeID) int64 {
+	if v := a.volumes[id]; v != nil {
+		return v.size
+	}
+	return 0
+}
+
+// emit is codec.Target.Emit.
+func (a *assembly) emit(c codec.Chunk) error {
+	v := a.volumes[c.Volume]
+	if v == nil {
+		return fmt.Errorf("%w: point %v has a chunk of volume %s, which it does not list", store.ErrMismatch, a.point, c.Volume)
+	}
+	if err := target.CheckRange(c.Off, c.Len, v.size); err != nil {
+		return fmt.Errorf("point %v: chunk of volume %s: %w", a.point, c.Volume, err)
+	}
+	if c.Unchanged {
+		return nil
+	}
+	if a.changes += c.Len; a.lane == group.Small && a.changes > SmallChangeBytes {
+		return errLarge
+	}
+	v.touched.add(c.Off, c.Len)
+	if c.Zero {
+		return a.zero(v, c)
+	}
+	if int64(len(c.Data)) != c.Len {
+		return fmt.Errorf("point %v: chunk of %d bytes has %d bytes of data", a.point, c.Len, len(c.Data))
+	}
+	for off, data := c.Off, c.Data; len(data) > 0; {
+		at := int(off % leaf.BlockSize)
+		n := min(len(data), leaf.BlockSize-at)
+		b, err := a.block(v, uint64(off/leaf.BlockSize), at == 0 && (n == leaf.BlockSize || off+int64(n) == v.size))
+		if err != nil {
+			return err
+		}
+		a.fill(b, n == leaf.BlockSize)
+		copy(b.data[at:], data[:n])
+		b.class = max(b.class, c.Class)
+		off, data = off+int64(n), data[n:]
+	}
+	return a.flushIfFull()
+}
+
+// flushIfFull writes the assembly out when it has enough.
+func (a *assembly) flushIfFull() error {
+	if a.bytes < a.opt.AssemblyBytes {
+		return nil
+	}
+	if err := a.write(); err != nil {
+		return err
+	}
+	return a.flush()
+}
+
+// fill gives a block of zeroes a buffer; whole says that all of it is about to be written.
+func (a *assembly) fill(b *newBlock, whole bool) {
+	if b.data == nil {
+		b.data = blockPool.Get().(*[leaf.BlockSize]byte)
+		if !whole {
+			clear(b.data[:])
+		}
+		a.bytes += leaf.BlockSize
+	}
+}
+
+// block returns a block of the assembly, as it is so far; with fresh, what it had does not matter.
+func (a *assembly) block(v *newVolume, i uint64, fresh bool) (*newBlock, error) {
+	b := v.blocks[i]
+	if b != nil {
+		return b, nil
+	}
+	b = &newBlock{}
+	if !fresh {
+		var s index.Slot
+		if _, err := a.reader.Lookup(v.number, i/index.SlotBlocks, a.e.Number, &s); err != nil {
+			return nil, err
+		}
+		if k := int(i % index.SlotBlocks); !s[k].IsZero() {
+			a.fill(b, true)
+			if err := a.s.ReadSlot(&s, b.data[:], k*leaf.BlockSize, int64(i)*leaf.BlockSize); err != nil {
+				return nil, err
+			}
+		}
+	}
+	v.blocks[i] = b
+	a.bytes += blockCost
+	return b, nil
+}
+
+// blockCost is what a block of the assembly takes beside its content.
+const blockCost = 96
+
+// zero makes a range zero. Blocks that are zero already are not touched, so a discard of a large empty range is cheap.
+func (a *assembly) zero(v *newVolume, c codec.Chunk) error {
+	end := c.Off + c.Len
+	first := (c.Off + leaf.BlockSize - 1) / leaf.BlockSize // first whole block
+	last := end / leaf.BlockSize                           // after the last whole one
+	if end == v.size {
+		last = (end + leaf.BlockSize - 1) / leaf.BlockSize
+	}
+	if last <= first {
+		return a.zeroPart(v, c.Off, end, c.Class)
+	}
+	if err := a.zeroPart(v, c.Off, first*leaf.BlockSize, c.Class); err != nil {
+		return err
+	}
+	if err := a.zeroPart(v, min(last*leaf.BlockSize, end), end, c.Class); err != nil {
+		return err
+	}
+	return a.zeroBlocks(v, uint64(first), uint64(last))
+}
+
+// zeroPart makes bytes from off to end, all in one block or in the two parts around a block boundary, zero.
+func (a *assembly) zeroPart(v *newVolume, off, end int64, class classify.Class) error {
+	for off < end {
+		at := off % leaf.BlockSize
+		n := min(end-off, leaf.BlockSize-at)
+		b, err := a.block(v, uint64(off/leaf.BlockSize), false)
+		if err != nil {
+			return err
+		}
+		if b.data != nil {
+			clear(b.data[at : at+n])
+			b.class = max(b.class, class)
+		}
+		off += n
+	}
+	return nil
+}
+
+// zeroBlocks makes whole blocks zero: those in the assembly, and those that the index has content for.
+func (a *assembly) zeroBlocks(v *newVolume, first, last uint64) error {
+	if uint64(len(v.blocks)) < last-first {
+		for i, b := range v.blocks {
+			if i >= first && i < last {
+				a.clear(b)
+			}
+		}
+	} else {
+		for i := first; i < last; i++ {
+			a.clear(v.blocks[i])
+		}
+	}
+	var s index.Slot
+	slot, ok, err := a.reader.Next(v.number, first/index.SlotBlocks, a.e.Number, &s)
+	for ; ok && err == nil && slot*index.SlotBlocks < last; slot, ok, err = a.reader.Next(v.number, slot+1, a.e.Number, &s) {
+		for j := range s {
+			i := slot*index.SlotBlocks + uint64(j)
+			if i >= first && i < last && !s[j].IsZero() && v.blocks[i] == nil {
+				v.blocks[i] = &newBlock{}
+				a.bytes += blockCost
+			}
+		}
+		if err := a.flushIfFull(); err != nil {
+			return err
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return a.flushIfFull()
+}
+
+// clear makes a block of the assembly, or nil, zero.
+func (a *assembly) clear(b *newBlock) {
+	if b != nil && b.data != nil {
+		blockPool.Put(b.data)
+		*b = newBlock{}
+		a.bytes -= leaf.BlockSize
+	}
+}
+
+// flush commits what was written so far to the index and takes a Reader that sees it.
+func (a *assembly) flush() error {
+	if err := a.intake.Flush(); err != nil {
+		return err
+	}
+	if err := a.reader.Close(); err != nil {
+		return err
+	}
+	var err error
+	a.reader, err = a.s.Index.NewReader()
+	return err
+}
+
+// abort removes what was written of the point. A pack that has nothing else is deleted with the next ones: if it stayed, the next
+// start would find a whole point in it that the index does not have there.
+func (a *assembly) abort() error {
+	for _, b := range a.appended {
+		a.s.Index.Packs.PutDead(b.Pack())
+	}
+	a.end()
+	err := a.intake.Abort()
+	if a.reader != nil {
+		err = errors.Join(err, a.reader.Close())
+	}
+	if err != nil {
+		return fmt.Errorf("undo the intake of point %v: %w", a.point, err)
+	}
+	return nil
+}
+
+// end ends the use of what was appended to store packs.
+func (a *assembly) end() {
+	for _, b := range a.appended {
+		b.Release()
+	}
+	a.appended = nil
+	for _, v := range a.order {
+		for b := range maps.Values(v.blocks) {
+			if b.data != nil {
+				blockPool.Put(b.data)
+			}
+		}
+		v.blocks = nil
+	}
+}
+
+// sameContent reports whether the block that the index has has data.
+func (a *assembly) sameContent(k *index.Block, data []byte) (bool, error) {
+	old, err := a.s.BlockData(k)
+	if err != nil {
+		return false, err
+	}
+	return bytes.Equal(old[:len(data)], data), nil
+}

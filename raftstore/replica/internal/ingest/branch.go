@@ -1,0 +1,72 @@
+package ingest
+
+import (
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+)
+
+// branch prepares a point that does not build on the newest one: a history that was cut off stays readable as far as
+// its points are kept, and the new point begins with the slots of base where the two differ.
+func (a *assembly) branch(newest *store.Point) error {
+	if newest == nil || a.base == nil || newest.Number == a.base.Number {
+		return nil
+	}
+	var err error
+	if a.reader, err = a.s.Index.NewReader(); err != nil {
+		return err
+	}
+	for _, v := range a.order {
+		switch {
+		case v.old == nil:
+			continue
+		case v.old.Volume() == v.number:
+			err = a.revert(v, newest.Number)
+		default:
+			err = a.adopt(v)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return a.flush()
+}
+
+// revert writes the slots that points after base have changed as they were at base.
+func (a *assembly) revert(v *newVolume, newest uint64) error {
+	slots, err := a.s.Index.Changed(v.number, a.base.Number, newest)
+	if err != nil {
+		return err
+	}
+	var older, now index.Slot
+	for it := slots.Iterator(); it.HasNext(); {
+		slot := it.Next()
+		if _, err := a.reader.Lookup(v.number, slot, newest, &older); err != nil {
+			return err
+		}
+		if _, err := a.reader.Lookup(v.number, slot, a.base.Number, &now); err != nil {
+			return err
+		}
+		if older == now {
+			continue
+		}
+		if err := a.intake.PutSlot(v.number, slot, &older, nil, &now); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// adopt writes the slots of a volume that the newest point lacks under its new number.
+func (a *assembly) adopt(v *newVolume) error {
+	var none, s index.Slot
+	slot, ok, err := a.reader.Next(v.old.Volume(), 0, a.base.Number, &s)
+	for ; ok && err == nil; slot, ok, err = a.reader.Next(v.old.Volume(), slot+1, a.base.Number, &s) {
+		if s == none {
+			continue
+		}
+		if err := a.intake.PutSlot(v.number, slot, &none, nil, &s); err != nil {
+			return err
+		}
+	}
+	return err
+}

@@ -1,0 +1,148 @@
+package ingest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/target"
+)
+
+// Steps in which a peer is asked where a volume may differ, bytes of the volume.
+const (
+	copyRange = 1 << 30
+	copyHole  = 1 << 40 // at most, after ranges without data
+)
+
+// copyPoint takes in a point by comparing it, at a peer, with the newest point of this node: only blocks whose leaves
+// differ are read. The points in between are never stored here. With sound, nothing speaks against this node's newest point, and only what
+// the peer lists as changed since then is compared.
+func (in *ingester) copyPoint(ctx context.Context, g *group.Group, t *turn, e group.Entry, newest *store.Point, sound bool) (*store.Point, error) {
+	book, err := in.locatorOf(ctx, g, newest)
+	if err != nil {
+		return nil, err
+	}
+	defer book.Release()
+	base := newest
+	if newest != nil && shrunk(newest, e.Commit) {
+		base = nil
+	}
+	a, err := in.newAssembly(t.lane, e, e.Commit.Point(), base, newest)
+	if err != nil {
+		return nil, err
+	}
+	a.locator = book
+	for _, v := range a.order {
+		if err = a.copyVolume(ctx, v, sound); err != nil {
+			err = fmt.Errorf("copy volume %s of point %v: %w", v.id, a.point, err)
+			break
+		}
+	}
+	if err == nil {
+		err = a.write()
+	}
+	if err == nil {
+		err = a.verify()
+	}
+	if err != nil {
+		return nil, errors.Join(err, a.abort())
+	}
+	return a.commit(t)
+}
+
+// shrunk reports whether a volume is smaller at c than at an older point: history has gone back to before it grew. Nothing can be built on
+// that point then.
+func shrunk(older *store.Point, c *chain.Commit) bool {
+	return slices.ContainsFunc(c.Volumes, func(v chain.VolumeState) bool {
+		was := older.Find(v.Volume)
+		return was != nil && v.Size < was.Size
+	})
+}
+
+func (a *assembly) copyVolume(ctx context.Context, v *newVolume, sound bool) (err error) {
+	c := &comparison{a: a, v: v}
+	off := int64(0)
+	if peer, ok := a.opt.Peer.(ChangeLister); ok && sound && v.old != nil {
+		off, err = c.changes(ctx, peer)
+	}
+	if err == nil {
+		err = c.content(ctx, off)
+	}
+	if err != nil {
+		return err
+	}
+	return c.flush(ctx)
+}
+
+// changes has compared what the peer lists as changed, and returns up to where it could tell: it may not have this node's point any more.
+func (c *comparison) changes(ctx context.Context, peer ChangeLister) (int64, error) {
+	off := int64(0)
+	for step := c.v.size; off < c.v.size; {
+		end := min(off+step, c.v.size)
+		x, err := peer.Changes(ctx, c.a.point, c.a.base.Point.Point, c.v.id, off, end-off)
+		if err != nil {
+			c.a.s.Opt.Logger.Info("replica: no peer lists the changes of a point; all of it is compared", "point", c.a.point, "err", err)
+			break
+		}
+		at := off
+		for _, ch := range x.Changes {
+			if ch.Off < at || ch.Len <= 0 || ch.Len > end-ch.Off {
+				return 0, fmt.Errorf("%w: change %d+%d, expected from %d up to %d", target.ErrOutOfRange, ch.Off, ch.Len, at, end)
+			}
+			if err := c.add(ctx, ch.Off, ch.Len, ch.Zero); err != nil {
+				return 0, err
+			}
+			at = ch.Off + ch.Len
+		}
+		if x.Omitted == 0 {
+			at = x.End
+		}
+		if at <= off || at > end {
+			return 0, fmt.Errorf("%w: changes end at %d, asked for from %d up to %d", target.ErrOutOfRange, at, off, end)
+		}
+		// The peer looks at all of a range, also at what it omits: the next is not much longer than what fitted this answer.
+		off, step = at, 2*(at-off)
+	}
+	return off, nil
+}
+
+// content has all that the peer has from off on compared.
+func (c *comparison) content(ctx context.Context, off int64) error {
+	for step := int64(copyRange); off < c.v.size; {
+		end := min(off+step, c.v.size)
+		extents, err := c.a.opt.Peer.Extents(ctx, c.a.point, c.v.id, off, end-off)
+		if err != nil {
+			return err
+		}
+		for _, x := range extents {
+			if x.Off != off || x.Len <= 0 || x.Len > end-off {
+				return fmt.Errorf("%w: extent %d+%d, expected from %d up to %d", target.ErrOutOfRange, x.Off, x.Len, off, end)
+			}
+			if err := c.add(ctx, x.Off, x.Len, x.Kind != target.Data); err != nil {
+				return err
+			}
+			off += x.Len
+		}
+		if off != end {
+			return fmt.Errorf("%w: extents end at %d, not %d", target.ErrOutOfRange, off, end)
+		}
+		if step = min(4*step, copyHole); len(extents) > 1 || extents[0].Kind == target.Data {
+			step = copyRange
+		}
+	}
+	return nil
+}
+
+// add takes the next range that may differ; with zero it is known to be all zero at the peer.
+func (c *comparison) add(ctx context.Context, off, n int64, zero bool) error {
+	if zero {
+		return c.a.emit(codec.Chunk{Volume: c.v.id, Off: off, Len: n, Zero: true})
+	}
+	return c.compare(ctx, uint64(off/leaf.BlockSize), store.BlockCount(off+n))
+}

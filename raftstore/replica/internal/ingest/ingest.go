@@ -1,0 +1,175 @@
+package ingest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/raftstore/packs"
+	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
+	"github.com/weirstor/weir/raftstore/replica/internal/compression"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/target"
+)
+
+// ingester takes points in: from their wire packs, or else from a peer. The workers own it, and call it with the work of the group
+// locked. What belongs to one point is in its assembly.
+type ingester struct {
+	s        *store.Store
+	opt      *Options
+	policy   *compression.Policy
+	bucket   *cloud.Objects // nil: there is no bucket
+	pool     *workerPool
+	locators *locators
+}
+
+// A point is small up to so many bytes of wire packs, and of changes.
+const (
+	smallWireBytes   = 2 << 20
+	SmallChangeBytes = 4 << 20
+)
+
+// A point is stored in a hurry from hurryWireBytes of wire packs on, and from lagWireBytes on while its group lags: compressing well is
+// half of a node's work. The compactor makes up for it.
+const (
+	lagWireBytes  = 4 << 20
+	fastWireBytes = 16 << 20
+)
+
+// errLarge ends the work at a point in the small lane. Nothing of it stays.
+var errLarge = errors.New("the point is large")
+
+var packBuffers = sync.Pool{New: func() any { return new([pack.MaxBytes]byte) }}
+
+// ErrUndecodable says that a point can not be decoded because what it builds on, or its wire packs, can not be had any more.
+var ErrUndecodable = errors.New("can not be decoded here any more")
+
+// ingest takes in the point of e, or else a later one, on top of newest, the group's newest point. It returns nil, nil when the point is
+// there. The turn t ends when the point is written and waits to be on stable storage.
+func (in *ingester) ingest(ctx context.Context, g *group.Group, t *turn, e group.Entry, newest *store.Point) (*store.Point, error) {
+	if newest != nil && e.Number <= newest.Number {
+		return nil, nil
+	}
+	e, err := e.WithCommit()
+	if err != nil {
+		return nil, err
+	}
+	p := e.Commit.Point()
+	base, err := in.baseOf(e.Commit, newest)
+	if err == nil {
+		var h *store.Point
+		if h, err = in.decode(ctx, g, t, e, p, base, newest); err == nil {
+			return h, nil
+		}
+	}
+	if in.opt.Peer == nil || ctx.Err() != nil || !Repairable(err) {
+		return nil, err
+	}
+	if t.lane == group.Small {
+		return nil, errLarge // nobody knows how much the peer has to send
+	}
+	h, copyErr := in.catchUp(ctx, g, t, newest, err)
+	if copyErr != nil {
+		return nil, errors.Join(err, copyErr)
+	}
+	return h, nil
+}
+
+// Repairable reports whether a good copy of the point would help.
+func Repairable(err error) bool {
+	if errors.Is(err, keys.ErrKey) {
+		return false
+	}
+	return errors.Is(err, ErrUndecodable) || errors.Is(err, store.ErrMismatch) || errors.Is(err, target.ErrIO) ||
+		errors.As(err, new(*codec.BaseMismatchError))
+}
+
+// baseOf finds the point that the commit builds on; nil for the empty group.
+func (in *ingester) baseOf(c *chain.Commit, newest *store.Point) (*store.Point, error) {
+	if c.Previous.IsZero() {
+		return nil, nil
+	}
+	if newest != nil && newest.Point.Point == c.Previous {
+		return newest, nil
+	}
+	p, err := in.s.Index.Points.Lookup(c.Previous)
+	if errors.Is(err, index.ErrNoPoint) {
+		return nil, fmt.Errorf("point %v %w: it builds on %v, which is not here", c.Point(), ErrUndecodable, c.Previous)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return store.NewPoint(p)
+}
+
+// decode takes in a point from its wire packs.
+func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group.Entry, p ident.Point, base, newest *store.Point) (*store.Point, error) {
+	wire := int64(0)
+	for _, ref := range e.Commit.Packs {
+		wire += int64(ref.Size)
+	}
+	var buf []byte
+	if wire > smallWireBytes {
+		if t.lane == group.Small {
+			return nil, errLarge
+		}
+		room := packBuffers.Get().(*[pack.MaxBytes]byte)
+		defer packBuffers.Put(room)
+		buf = room[:]
+	}
+	a, err := in.newAssembly(t.lane, e, p, base, newest)
+	if err != nil {
+		return nil, err
+	}
+	a.fast = wire >= cmp.Or(in.opt.FastWireBytes, fastWireBytes) || wire >= lagWireBytes && g.Lagging()
+	a.outOfSpace = g.OutOfSpace()
+	read := func(i int) ([]byte, error) {
+		if i >= len(e.Commit.Packs) {
+			return nil, io.EOF
+		}
+		return in.wirePack(ctx, buf, p.Group, e.Commit.Packs[i].ID)
+	}
+	err = in.opt.Decode(ctx, read, codec.Target{Old: a.old, Size: a.size, Volumes: e.Commit.VolumeIDs(), Emit: a.emit, Parallel: a.pool})
+	if err == nil {
+		err = a.write()
+	}
+	if err == nil {
+		err = a.verify()
+	}
+	if err != nil {
+		return nil, errors.Join(err, a.abort())
+	}
+	return a.commit(t)
+}
+
+// wirePack returns a wire pack from the node's store or, after fetching and keeping it, from elsewhere. It may use buf.
+func (in *ingester) wirePack(ctx context.Context, buf []byte, g ident.GroupID, id pack.ID) ([]byte, error) {
+	b, err := in.opt.Packs.Read(buf, id)
+	if err == nil {
+		return b, nil
+	}
+	if !errors.Is(err, packs.ErrNotFound) && !errors.Is(err, packs.ErrDamaged) {
+		return nil, err
+	}
+	if in.opt.Fetch == nil {
+		return nil, fmt.Errorf("wire pack %w: %w", ErrUndecodable, err)
+	}
+	b, fetchErr := in.opt.Fetch(ctx, g, id)
+	if errors.Is(fetchErr, packs.ErrNotFound) {
+		return nil, fmt.Errorf("wire pack %w: %w", ErrUndecodable, fetchErr)
+	}
+	if fetchErr != nil {
+		return nil, fmt.Errorf("fetch wire pack %s: %w", id, fetchErr)
+	}
+	return b, in.opt.Packs.Put(g, id, b)
+}

@@ -1,0 +1,255 @@
+package ingest
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/compression"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+)
+
+// write moves all blocks of the assembly to store packs and their entries to the intake.
+func (a *assembly) write() error {
+	for _, v := range a.order {
+		if err := a.writeVolume(v); err != nil {
+			return err
+		}
+	}
+	if err := a.storeBatches(); err != nil {
+		return err
+	}
+	for _, v := range a.order {
+		for _, b := range v.blocks {
+			a.release(b)
+		}
+		clear(v.blocks)
+	}
+	return nil
+}
+
+func (a *assembly) writeVolume(v *newVolume) error {
+	if len(v.blocks) == 0 {
+		return nil
+	}
+	order := make([]uint64, 0, len(v.blocks))
+	for i := range v.blocks {
+		order = append(order, i)
+	}
+	slices.Sort(order)
+	for len(order) > 0 {
+		slot, n := order[0]/index.SlotBlocks, 1
+		for n < len(order) && order[n]/index.SlotBlocks == slot {
+			n++
+		}
+		if err := a.writeSlot(v, slot, order[:n]); err != nil {
+			return err
+		}
+		order = order[n:]
+	}
+	return nil
+}
+
+// writeSlot adds the blocks of one slot that really differ to a parcel.
+func (a *assembly) writeSlot(v *newVolume, slot uint64, order []uint64) error {
+	w := pendingSlot{volume: v.number, slot: slot}
+	at, err := a.reader.Lookup(v.number, slot, a.e.Number, &w.now)
+	if err != nil {
+		return err
+	}
+	w.older = w.now
+	if at == a.e.Number {
+		own := w.now
+		w.own = &own
+		if _, err := a.reader.Lookup(v.number, slot, a.e.Number-1, &w.older); err != nil {
+			return err
+		}
+	}
+	var changed [index.SlotBlocks]storepack.Block
+	n, referred := 0, false
+	for _, i := range order {
+		if at := v.blocks[i].remote; at != nil {
+			now := &w.now[i%index.SlotBlocks]
+			v.state = v.state.Replace(v.id, i, now.Leaf, at.Leaf)
+			*now, referred = *at, true
+			continue
+		}
+		k, differs, err := a.change(v, i, v.blocks[i], &w.now[i%index.SlotBlocks])
+		if err != nil {
+			return err
+		}
+		if differs {
+			changed[n] = k
+			n++
+		}
+	}
+	if n == 0 && !referred {
+		return nil
+	}
+	return a.add(&w, changed[:n])
+}
+
+// add puts a slot into a parcel, and stores the parcels when there are enough for the crew.
+func (a *assembly) add(w *pendingSlot, changed []storepack.Block) error {
+	if n := len(a.batches); n == 0 || a.batches[n-1].full() {
+		p := batchPool.Get().(*batch)
+		p.builder.Encrypter, p.builder.Bulk, p.builder.Hurry = a.encrypter, a.lane == group.Large, a.fast
+		a.batches = append(a.batches, p)
+	}
+	p := a.batches[len(a.batches)-1]
+	if p.add(w, changed); p.full() && len(a.batches) == 2*a.pool.Size() {
+		return a.storeBatches()
+	}
+	return nil
+}
+
+func (a *assembly) release(b *newBlock) {
+	a.bytes -= blockCost
+	if b.data != nil {
+		blockPool.Put(b.data)
+		b.data = nil
+		a.bytes -= leaf.BlockSize
+	}
+}
+
+// change compares block i with what the index has, and counts a difference in the volume's state hash.
+func (a *assembly) change(v *newVolume, i uint64, b *newBlock, now *index.Block) (storepack.Block, bool, error) {
+	k := storepack.Block{Index: uint8(i % index.SlotBlocks), Class: b.class}
+	if b.data != nil {
+		data := b.data[:min(leaf.BlockSize, v.size-int64(i)*leaf.BlockSize)]
+		if k.Leaf = leaf.Of(data); k.Leaf != 0 {
+			k.Data = data
+		}
+	}
+	if k.Leaf == now.Leaf {
+		if k.Leaf == 0 {
+			return k, false, nil
+		}
+		same, err := a.sameContent(now, k.Data)
+		if err != nil {
+			return k, false, store.ReadError(int64(i)*leaf.BlockSize, leaf.BlockSize, err)
+		}
+		if same {
+			return k, false, nil
+		}
+	}
+	v.state = v.state.Replace(v.id, i, now.Leaf, k.Leaf)
+	if k.Data == nil {
+		k.Class = 0
+	}
+	return k, true, nil
+}
+
+// storeBatches appends the parcels, side by side, and puts their entries.
+func (a *assembly) storeBatches() (err error) {
+	if a.fast {
+		if err := a.s.Index.AllowLoose(); err != nil {
+			return err
+		}
+		a.chooseCompression()
+	}
+	began := time.Now()
+	a.pool.Each(len(a.batches), func(i int) { a.batches[i].store(a.s.Packs, a.e.Number) })
+	a.segment.Took += time.Since(began)
+	for _, p := range a.batches {
+		if p.refs != nil { // also after an error: abort releases it
+			a.appended = append(a.appended, p.appended)
+		}
+		if err = cmp.Or(err, p.err); err == nil {
+			err = a.indexBatch(p)
+		}
+		p.recycle()
+	}
+	a.batches = nil
+	return err
+}
+
+// chooseCompression says whether the parcels are stored bare.
+func (a *assembly) chooseCompression() {
+	if !a.outOfSpace { // try after try would keep the compactor from making room
+		a.policy.NoteActivity(time.Now())
+	}
+	if a.segment.Bytes == 0 || a.segment.Bytes >= compression.SegmentBytes {
+		a.policy.End(a.segment)
+		a.segment = a.policy.Begin(a.freeFor())
+	}
+	for _, p := range a.batches {
+		p.builder.Bare = a.segment.Raw
+		a.segment.Bytes += int64(p.fresh) * leaf.BlockSize
+	}
+}
+
+func (a *assembly) indexBatch(p *batch) error {
+	bytes, err := p.putEntries(a.intake)
+	a.s.Written.Add(bytes)
+	if err != nil || !p.appended.Loose {
+		return err
+	}
+	a.segment.Backlog += bytes
+	return a.s.Index.Packs.PutLoose(p.appended.Pack())
+}
+
+// verify compares the state hash of every volume with the commit's.
+func (a *assembly) verify() error {
+	var errs []error
+	for _, v := range a.order {
+		if v.state != v.want {
+			errs = append(errs, &MismatchError{Point: a.point, Volume: v.id, Got: v.state, Want: v.want,
+				Ranges: v.touched.extents()})
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// commit makes the point durable and offers it. It ends the turn t before it waits.
+func (a *assembly) commit(t *turn) (*store.Point, error) {
+	p := &index.Point{Point: a.point, Number: a.e.Number, Commit: a.e.Commit.Encode()}
+	if a.base != nil {
+		p.Base = a.base.Number
+	}
+	for i := range a.e.Commit.Volumes {
+		v := a.volumes[a.e.Commit.Volumes[i].Volume]
+		p.Volumes = append(p.Volumes, index.Volume{ID: v.id, Number: v.number, Size: v.size})
+	}
+	record := storepack.Builder{Encrypter: a.encrypter}
+	record.Record(index.EncodePoint(p))
+	_, batch, err := a.s.Packs.Append(&record)
+	if err == nil {
+		a.appended = append(a.appended, batch)
+		t.leave()
+		began := time.Now()
+		err = storepack.SyncAll(a.appended)
+		a.segment.Took += time.Since(began)
+	}
+	if err != nil {
+		return nil, errors.Join(err, a.abort())
+	}
+	a.policy.End(a.segment)
+	if err = a.intake.Commit(p); err == nil {
+		err = a.s.Index.Packs.Know(batch.Pack())
+	}
+	a.end()
+	if err = errors.Join(err, a.reader.Close()); err != nil {
+		return nil, fmt.Errorf("point %v: %w", a.point, err)
+	}
+	return &store.Point{Point: p, Decoded: a.e.Commit}, nil
+}
+
+// freeFor returns how much of the disk is free, as far as bare content of the group may count on it: not at all where a quota or a
+// bucket's local limit counts bytes.
+func (a *assembly) freeFor() int64 {
+	if a.s.Opt.HasBucket || a.opt.HasQuota != nil && a.opt.HasQuota(a.point.Group) {
+		return 0
+	}
+	usage, err := a.s.Opt.FS.GetDiskUsage(a.s.Opt.Dir)
+	if err != nil {
+		return 0
+	}
+	return int64(min(usage.AvailBytes, 1<<62))
+}

@@ -1,0 +1,156 @@
+package point
+
+import (
+	"fmt"
+	"sync/atomic"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/target"
+)
+
+// Reader reads a recovery point. It needs no closing. A point that is forgotten while it is in use answers
+// ErrNotIngested from then on, never wrong content. Safe for concurrent use.
+type Reader struct {
+	s      *store.Store
+	groups *group.Table
+	g      *group.Group
+	h      *store.Point
+
+	forgets atomic.Uint64 // value of g.forgets at which the point was last seen in the index
+}
+
+// Open returns a reader of the point p, or ErrNotIngested.
+func Open(s *store.Store, t *group.Table, p ident.Point) (*Reader, error) {
+	g, err := t.Get(p.Group)
+	if err != nil {
+		return nil, err
+	}
+	forgets := g.ForgetCount()
+	newest := g.Newest()
+	if newest == nil || newest.Point.Point != p {
+		rec, err := s.Index.Points.Lookup(p)
+		if err != nil {
+			return nil, store.MapNoPoint(err)
+		}
+		if newest, err = store.NewPoint(rec); err != nil {
+			return nil, err
+		}
+	}
+	q := &Reader{s: s, groups: t, g: g, h: newest}
+	q.forgets.Store(forgets)
+	return q, q.check()
+}
+
+// check returns ErrNotIngested if the point was forgotten before what was read of it could be trusted. A point is
+// hidden first, then counted in g.forgets, then its entries are removed; so whoever has read a removed entry finds the
+// count changed and the point hidden.
+func (p *Reader) check() error {
+	now := p.g.ForgetCount()
+	if now == p.forgets.Load() {
+		return nil
+	}
+	if _, err := p.s.Index.Points.Point(p.h.Group, p.h.Number); err != nil {
+		return store.MapNoPoint(err)
+	}
+	p.forgets.Store(now)
+	return nil
+}
+
+// Identity returns the point's identity.
+func (p *Reader) Identity() ident.Point { return p.h.Point.Point }
+
+// Number returns the point's number in its group.
+func (p *Reader) Number() uint64 { return p.h.Number }
+
+// Commit returns the commit that made the point. It must not be changed.
+func (p *Reader) Commit() *chain.Commit { return p.h.Decoded }
+
+// Volumes returns every volume of the point with its size and state hash. It must not be changed.
+func (p *Reader) Volumes() []chain.VolumeState { return p.h.Decoded.Volumes }
+
+func (p *Reader) view(v ident.VolumeID) (*store.View, error) {
+	rec := p.h.Find(v)
+	if rec == nil {
+		return nil, fmt.Errorf("%w: %s, point %v", store.ErrNoVolume, v, p.h.Point.Point)
+	}
+	return p.s.View(rec, p.h.Number), nil
+}
+
+// in is view after checking that a range lies within the volume.
+func (p *Reader) in(v ident.VolumeID, off, n int64) (*store.View, error) {
+	w, err := p.view(v)
+	if err != nil {
+		return nil, err
+	}
+	return w, target.CheckRange(off, n, w.Size())
+}
+
+// ReadAt fills b with the volume's content at off. Damage is a *target.MediumError.
+func (p *Reader) ReadAt(v ident.VolumeID, b []byte, off int64) error {
+	w, err := p.in(v, off, int64(len(b)))
+	if err != nil {
+		return err
+	}
+	if err := w.ReadAt(b, off); err != nil {
+		return fmt.Errorf("read point %v: %w", p.h.Point.Point, err)
+	}
+	return p.check()
+}
+
+// Leaves returns the leaves of count blocks of the volume from block first on.
+func (p *Reader) Leaves(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
+	b, err := p.blocks(v, first, count)
+	if err != nil {
+		return nil, err
+	}
+	out := make([]leaf.Leaf, count)
+	for i := range b {
+		out[i] = b[i].Leaf
+	}
+	return out, nil
+}
+
+func (p *Reader) blocks(v ident.VolumeID, first uint64, count int) ([]index.Block, error) {
+	w, err := p.view(v)
+	if err != nil {
+		return nil, err
+	}
+	if total := store.BlockCount(w.Size()); count < 0 || first > total || uint64(count) > total-first {
+		return nil, fmt.Errorf("%w: blocks %d+%d of %d", target.ErrOutOfRange, first, count, total)
+	}
+	out := make([]index.Block, count)
+	if err := w.Blocks(first, out); err != nil {
+		return nil, fmt.Errorf("leaves of point %v: %w", p.h.Point.Point, err)
+	}
+	return out, p.check()
+}
+
+// Extents describes [off, off+n) of the volume as data and holes, in address order, covering the range exactly.
+func (p *Reader) Extents(v ident.VolumeID, off, n int64) ([]target.Extent, error) {
+	w, err := p.in(v, off, n)
+	if err != nil {
+		return nil, err
+	}
+	list, err := w.Extents(off, n)
+	if err != nil {
+		return nil, fmt.Errorf("extents of point %v: %w", p.h.Point.Point, err)
+	}
+	return list, p.check()
+}
+
+// Device returns the volume as a read-only device.
+func (p *Reader) Device(v ident.VolumeID) (target.Device, error) {
+	c := p.h.State(v)
+	if c == nil {
+		return nil, fmt.Errorf("%w: %s, point %v", store.ErrNoVolume, v, p.h.Point.Point)
+	}
+	if c.Partial {
+		return nil, fmt.Errorf("%w: %s, point %v: its first sync was not complete", store.ErrNoVolume, v, p.h.Point.Point)
+	}
+	return &device{p: p, volume: v, size: c.Size, blockSize: c.BlockSize}, nil
+}

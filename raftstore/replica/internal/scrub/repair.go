@@ -1,0 +1,192 @@
+package scrub
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/target"
+)
+
+// RepairBytesMax bounds the content of one Mend.
+const RepairBytesMax = 4 << 20
+
+// RepairFrom repairs unreadable blocks from content that the caller supplies. replica.Set.Mend documents the contract.
+func (s *Scrubber) RepairFrom(ctx context.Context, id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []Damage, error) {
+	k := &pass{s: s.s, groups: s.groups, ctx: ctx}
+	n, err := k.repairRange(id, v, off, content)
+	if err == nil {
+		err = k.resolve(false)
+	}
+	return n, k.report.Damages, err
+}
+
+func (k *pass) repairRange(id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, error) {
+	if off < 0 || off%leaf.BlockSize != 0 || len(content) > RepairBytesMax {
+		return 0, fmt.Errorf("%w: %d bytes at %d", target.ErrOutOfRange, len(content), off)
+	}
+	g, err := k.groups.Get(id)
+	if err != nil {
+		return 0, err
+	}
+	_, all, err := k.s.VolumesOf(id)
+	if err != nil {
+		return 0, err
+	}
+	numbers := all[v]
+	if len(numbers) == 0 {
+		return 0, fmt.Errorf("%w: %s", store.ErrNoVolume, v)
+	}
+	slices.Sort(numbers)
+	total := int64(0)
+	for at := off; len(content) > 0 && k.ctx.Err() == nil; {
+		n := min(int64(len(content)), index.SlotBytes-at%index.SlotBytes)
+		mended, err := k.repairSlot(g, numbers, at, content[:n])
+		total += mended
+		if err != nil {
+			return total, err
+		}
+		at, content = at+n, content[n:]
+	}
+	return total, k.ctx.Err()
+}
+
+// fix is a block that can not be read where the index says, and its content.
+type fix struct {
+	volume uint32
+	number uint64 // of the oldest point that has the block there
+	at     index.Loc
+	block  storepack.Block
+}
+
+// repairSlot is Mend for a range within one slot. Blocks are read, from the bucket too, while new points are taken in: the group's work is locked
+// only to store what is mended.
+func (k *pass) repairSlot(g *group.Group, numbers []uint32, off int64, content []byte) (int64, error) {
+	slot, first := uint64(off/index.SlotBytes), int(off%index.SlotBytes/leaf.BlockSize)
+	var fixes map[index.Loc]fix
+	err := k.withMover(func(m *index.Mover) (err error) {
+		fixes, err = k.fixes(m, numbers, slot, first, content)
+		return err
+	})
+	if err == nil && len(fixes) > 0 {
+		g.Exclusive(func() {
+			err = k.withMover(func(m *index.Mover) error { return k.storeFixes(m, g.ID(), numbers, slot, fixes) })
+		})
+	}
+	if err == nil {
+		err = k.withMover(func(m *index.Mover) error {
+			return k.suspects(m, numbers, slot, first, (len(content)+leaf.BlockSize-1)/leaf.BlockSize)
+		})
+	}
+	if err != nil {
+		return 0, err
+	}
+	n := int64(0)
+	for _, f := range fixes {
+		n += int64(len(f.block.Data))
+	}
+	return n, nil
+}
+
+// withMover calls f with a Mover that sees what the index says now.
+func (k *pass) withMover(f func(*index.Mover) error) error {
+	m, err := k.s.Index.NewMover()
+	if err != nil {
+		return err
+	}
+	return errors.Join(f(m), m.Close())
+}
+
+// fixes finds the blocks of a slot, from block first on, that can not be read and whose content this is.
+func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, content []byte) (map[index.Loc]fix, error) {
+	fixes := map[index.Loc]fix{}
+	for _, volume := range numbers {
+		entries, err := m.Entries(volume, slot)
+		if err != nil {
+			return nil, err
+		}
+		for e := range entries {
+			for i := first; i < index.SlotBlocks && (i-first)*leaf.BlockSize < len(content); i++ {
+				b := &entries[e].Slot[i]
+				data := content[(i-first)*leaf.BlockSize : min((i-first+1)*leaf.BlockSize, len(content))]
+				if b.IsZero() || leaf.Of(data) != b.Leaf {
+					continue
+				}
+				if _, err := k.read(b); !store.IsDamage(err) {
+					continue
+				}
+				fixes[b.Loc] = fix{volume: volume, number: entries[e].Number, at: b.Loc,
+					block: storepack.Block{Index: uint8(i), Class: b.Class, Leaf: b.Leaf, Data: data}}
+			}
+		}
+	}
+	return fixes, nil
+}
+
+// suspects adds the blocks of a slot, from first on, that can not be read.
+func (k *pass) suspects(m *index.Mover, numbers []uint32, slot uint64, first, count int) error {
+	for _, volume := range numbers {
+		entries, err := m.Entries(volume, slot)
+		if err != nil {
+			return err
+		}
+		for e := range entries {
+			at := index.Written{Volume: volume, Slot: slot, Number: entries[e].Number}
+			if e > 0 {
+				at.Newer = entries[e-1].Number
+			}
+			for i := first; i < first+count; i++ {
+				b := &entries[e].Slot[i]
+				if b.IsZero() {
+					continue
+				}
+				if _, err := k.read(b); store.IsDamage(err) {
+					k.found = append(k.found, suspect{Written: at, first: i, count: 1, err: err})
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// storeFixes stores the blocks and has every point read them there.
+func (k *pass) storeFixes(m *index.Mover, g ident.GroupID, numbers []uint32, slot uint64, fixes map[index.Loc]fix) error {
+	encrypter, err := k.s.Opt.Keys.Encrypter(k.ctx, g)
+	if err != nil {
+		return err
+	}
+	build := storepack.Builder{Encrypter: encrypter, Frees: true}
+	position := map[index.Loc]storepack.Position{}
+	for _, f := range fixes {
+		build.Start(f.volume, f.number)
+		position[f.at] = build.Add(slot, []storepack.Block{f.block})
+	}
+	refs, batch, err := k.s.Packs.Append(&build)
+	if err != nil {
+		return err
+	}
+	defer batch.Release()
+	if err := batch.Sync(); err != nil {
+		return err
+	}
+	to := map[index.Loc]index.Loc{}
+	for at, p := range position {
+		to[at] = index.Loc{Ref: refs[p.Frame], Block: p.First}
+	}
+	for _, volume := range numbers {
+		if err := m.Move(volume, slot, to); err != nil {
+			return err
+		}
+	}
+	if err := m.Commit(); err != nil {
+		return err
+	}
+	return k.s.Index.Sync()
+}

@@ -1,0 +1,344 @@
+package scrub
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/keys"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
+	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// damagesMax bounds the damages that one scrub lists.
+const damagesMax = 4096
+
+// damagePointsMax bounds the points that are listed for a damage.
+const damagePointsMax = 256
+
+// Damage is a range of a volume that this node can not read, at some of its points.
+type Damage struct {
+	Group    ident.GroupID
+	Volume   ident.VolumeID
+	Off, Len int64         // bytes
+	Points   []ident.Point // kept points that show the range, oldest first
+	Err      error
+}
+
+// Report is what a scrub has found.
+type Report struct {
+	Packs    int   // store packs that were read
+	Bytes    int64 // their size
+	Damages  []Damage
+	Omitted  int   // damages that are not listed
+	Repaired int64 // bytes of volumes that were damaged and are not any more
+
+	// Keys that are missing: what is encrypted with them was not looked at. It is no damage, and not repaired: the key
+	// ring has to be restored.
+	Locked []error
+}
+
+// Peer reads points from another replica.
+type Peer interface {
+	ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error)
+}
+
+// Scrubber finds and repairs damage. It keeps no state between calls and is safe for concurrent use.
+type Scrubber struct {
+	s      *store.Store
+	groups *group.Table
+	bucket *cloud.Objects
+	peer   Peer
+}
+
+// New returns a Scrubber. bucket and peer are nil if there is no bucket or no other replica.
+func New(s *store.Store, groups *group.Table, bucket *cloud.Objects, peer Peer) *Scrubber {
+	return &Scrubber{s: s, groups: groups, bucket: bucket, peer: peer}
+}
+
+// Scrub checks all stored data, repairs what it can and reports the rest. With local, it does not read the bucket's objects.
+func (s *Scrubber) Scrub(ctx context.Context, bytesPerSecond int64, local bool) (Report, error) {
+	k := &pass{s: s.s, groups: s.groups, bucket: s.bucket, peer: s.peer, ctx: ctx, local: local,
+		limiter: rateLimiter{rate: bytesPerSecond}, bad: map[uint32]bool{}, known: map[storepack.Ref]error{}}
+	if err := k.readPacks(); err != nil {
+		return k.report, err
+	}
+	if err := k.readObjects(); err != nil {
+		return k.report, err
+	}
+	if err := k.readIndex(); err != nil {
+		return k.report, err
+	}
+	return k.report, k.resolve(true)
+}
+
+// pass is one Scrub or Mend under way.
+type pass struct {
+	s       *store.Store
+	groups  *group.Table
+	bucket  *cloud.Objects // nil: there is no bucket
+	peer    Peer           // nil if there is no other replica
+	ctx     context.Context
+	local   bool // objects of the bucket are not read
+	limiter rateLimiter
+	bad     map[uint32]bool         // packs in which something is damaged, maybe after what the index refers to
+	known   map[storepack.Ref]error // frames of such packs, once they were looked at
+	found   []suspect
+	report  Report
+}
+
+// suspect is a run of blocks of an entry that could not be read.
+type suspect struct {
+	index.Written
+	first, count int // blocks of the slot
+	err          error
+}
+
+// rateLimiter keeps a rate.
+type rateLimiter struct {
+	rate  int64 // bytes per second; 0: none
+	since time.Time
+	bytes int64
+}
+
+// wait waits until n more bytes are due.
+func (p *rateLimiter) wait(ctx context.Context, n int64) error {
+	if p.rate <= 0 {
+		return ctx.Err()
+	}
+	if p.since.IsZero() {
+		p.since = time.Now()
+	}
+	p.bytes += n
+	wait := time.Duration(float64(p.bytes)/float64(p.rate)*float64(time.Second)) - time.Since(p.since)
+	if wait <= 0 {
+		return ctx.Err()
+	}
+	return backoff.Sleep(ctx, wait)
+}
+
+// readPacks reads all packs from end to end.
+func (k *pass) readPacks() error {
+	for no, bytes := range k.s.Packs.Packs() {
+		if k.s.Ctx.Err() != nil {
+			return store.ErrClosed
+		}
+		if err := k.limiter.wait(k.ctx, bytes); err != nil {
+			return fmt.Errorf("scrub: %w", err)
+		}
+		err := k.s.Packs.Scan(no, func(_ storepack.Ref, typ uint8, payload []byte) error {
+			if typ == storepack.TypePoint {
+				return nil
+			}
+			_, err := storepack.DecodeFrame(typ, payload)
+			return err
+		})
+		k.report.Packs++
+		k.report.Bytes += bytes
+		k.bad[no] = err != nil && !k.keyMissing(err)
+	}
+	return nil
+}
+
+// keyMissing reports whether err says that a key is missing, and takes note of it. What is wrong with such a pack beside
+// that is not known.
+func (k *pass) keyMissing(err error) bool {
+	if !errors.Is(err, keys.ErrKey) {
+		return false
+	}
+	if len(k.report.Locked) < damagesMax {
+		k.report.Locked = append(k.report.Locked, err)
+	}
+	return true
+}
+
+// readIndex looks at every block that a point refers to and that lies in a pack with damage, or in none.
+func (k *pass) readIndex() error {
+	err := k.s.Index.Entries(func(e index.Written, s *index.Slot) error {
+		for i := 0; i < len(s); {
+			n, err := k.check(s, i)
+			if err != nil {
+				k.found = append(k.found, suspect{e, i, n, err})
+			}
+			i += n
+		}
+		return k.ctx.Err()
+	})
+	if err != nil {
+		return fmt.Errorf("scrub: %w", err)
+	}
+	return nil
+}
+
+// check looks at the block i of a slot, and at those after it that fare the same. It returns how many they are.
+func (k *pass) check(s *index.Slot, i int) (n int, err error) {
+	err = k.block(&s[i])
+	for n = 1; i+n < len(s); n++ {
+		if other := k.block(&s[i+n]); (other == nil) != (err == nil) {
+			break
+		}
+	}
+	return n, err
+}
+
+func (k *pass) block(b *index.Block) error {
+	if b.IsZero() {
+		return nil
+	}
+	bad, there := k.bad[b.Loc.Pack]
+	if there && !bad {
+		return nil
+	}
+	err, known := k.known[b.Loc.Ref]
+	if !known {
+		if _, err = k.read(b); k.keyMissing(err) {
+			err = nil
+		}
+		k.known[b.Loc.Ref] = err
+	}
+	return err
+}
+
+// read reads a block past the cache.
+func (k *pass) read(b *index.Block) ([]byte, error) {
+	f, err := k.s.Packs.ReadAnew(b.Loc.Ref)
+	if err != nil {
+		return nil, err
+	}
+	return store.FrameBlock(f, b)
+}
+
+// resolve turns what was found into ranges of volumes at points, after repairing what a peer has, and leaves out what nobody refers
+// to any more.
+func (k *pass) resolve(repair bool) error {
+	if len(k.found) == 0 {
+		return nil
+	}
+	volumes, err := scrubVolumes(k.s)
+	if err != nil {
+		return err
+	}
+	for _, x := range k.found {
+		still, err := k.stillDamaged(x)
+		if err != nil {
+			return err
+		}
+		v := volumes[x.Volume]
+		if !still || v == nil {
+			continue
+		}
+		d := Damage{Group: v.group, Volume: v.id, Off: int64(x.Slot)*index.SlotBytes + int64(x.first)*leaf.BlockSize,
+			Len: int64(x.count) * leaf.BlockSize, Err: x.err}
+		var shows *index.Point
+		for _, p := range v.points {
+			if p.Number >= x.Number && (x.Newer == 0 || p.Number < x.Newer) {
+				d.Points, shows = append(d.Points, p.Point), p
+			}
+		}
+		if shows == nil {
+			continue
+		}
+		if n := len(d.Points); n > damagePointsMax {
+			d.Points = slices.Concat(d.Points[:damagePointsMax/2], d.Points[n-damagePointsMax/2:])
+			d.Err = fmt.Errorf("%w; also at the %d points between the oldest and the newest that are listed", d.Err, n-damagePointsMax)
+		}
+		if !repair {
+			k.add(d)
+			continue
+		}
+		err = k.repair(x, v, shows)
+		switch {
+		case k.ctx.Err() != nil:
+			return fmt.Errorf("scrub: %w", k.ctx.Err())
+		case err == nil:
+			k.report.Repaired += d.Len
+		default:
+			d.Err = fmt.Errorf("%w; not repaired: %w", d.Err, err)
+			k.add(d)
+		}
+	}
+	return nil
+}
+
+func (k *pass) add(d Damage) {
+	if last := len(k.report.Damages) - 1; last >= 0 {
+		l := &k.report.Damages[last]
+		if l.Volume == d.Volume && l.Off+l.Len == d.Off && slices.Equal(l.Points, d.Points) {
+			l.Len += d.Len
+			return
+		}
+	}
+	if len(k.report.Damages) == damagesMax {
+		k.report.Omitted++
+		return
+	}
+	k.report.Damages = append(k.report.Damages, d)
+}
+
+// stillDamaged reports whether the entry is in the index as it is now, and the block can not be read where it says.
+func (k *pass) stillDamaged(x suspect) (bool, error) {
+	r, err := k.s.Index.NewReader()
+	if err != nil {
+		return false, err
+	}
+	var s index.Slot
+	number, err := r.Lookup(x.Volume, x.Slot, x.Number, &s)
+	if err = errors.Join(err, r.Close()); err != nil || number != x.Number {
+		return false, err
+	}
+	if s[x.first].IsZero() {
+		return false, nil
+	}
+	_, err = k.read(&s[x.first])
+	return err != nil, nil
+}
+
+// scrubVolume is what is known of a volume by its number in the index.
+type scrubVolume struct {
+	group  ident.GroupID
+	id     ident.VolumeID
+	points []*index.Point // that have it, oldest first
+}
+
+func scrubVolumes(s *store.Store) (map[uint32]*scrubVolume, error) {
+	groups, err := s.Index.Points.Groups()
+	if err != nil {
+		return nil, err
+	}
+	out := map[uint32]*scrubVolume{}
+	for _, g := range groups {
+		var before []index.Volume
+		err := s.Index.Points.Numbers(g, func(number uint64, forgetting bool) error {
+			if forgetting {
+				return nil
+			}
+			p, err := s.Index.Points.Point(g, number)
+			if err != nil {
+				return store.IgnoreNoPoint(err)
+			}
+			if slices.Equal(before, p.Volumes) { // there may be very many points
+				p.Volumes = before
+			}
+			before, p.Commit = p.Volumes, nil
+			for _, v := range p.Volumes {
+				if out[v.Number] == nil {
+					out[v.Number] = &scrubVolume{group: g, id: v.ID}
+				}
+				out[v.Number].points = append(out[v.Number].points, p)
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}

@@ -1,0 +1,90 @@
+package standby
+
+import (
+	"fmt"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
+)
+
+// volume is the history of a follower's volume, for package disk.
+type volume struct{ f *follower }
+
+var _ disk.Volume = (*volume)(nil)
+
+func (v *volume) Newest(needs ...uint64) (disk.Content, error) {
+	spec := v.f.d.Spec()
+	newest := v.f.g.PinNewestComplete(spec.ID, spec.Volume, needs)
+	if newest == nil {
+		return nil, nil
+	}
+	return v.content(newest), nil
+}
+
+func (v *volume) content(h *store.Point) *content {
+	rec := h.Find(v.f.d.Spec().Volume)
+	return &content{h: h, view: v.f.s.View(rec, h.Number)}
+}
+
+func (v *volume) At(p ident.Point) (disk.Content, error) {
+	rec, err := v.f.s.Index.Points.Lookup(p)
+	if store.IsNoPoint(err) {
+		return nil, fmt.Errorf("%w: %w", disk.ErrGone, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	h, err := store.NewPoint(rec)
+	if err != nil {
+		return nil, err
+	}
+	if rec.Find(v.f.d.Spec().Volume) == nil {
+		return nil, fmt.Errorf("%w: point %v does not have the volume", disk.ErrGone, p)
+	}
+	return v.content(h), nil
+}
+
+func (v *volume) Changed(from, to disk.Content, f func(first, count uint64) error) error {
+	var old *store.View
+	if o, _ := from.(*content); o != nil {
+		old = o.view
+	}
+	return to.(*content).view.ChangedSince(old, f)
+}
+
+// content is a volume at one point, for package disk. The point is kept while the disk needs it.
+type content struct {
+	h    *store.Point
+	view *store.View
+}
+
+func (c *content) Point() ident.Point { return c.h.Point.Point }
+
+func (c *content) Number() uint64 { return c.h.Number }
+
+func (c *content) Size() int64 { return c.view.Size() }
+
+func (c *content) State() leaf.State {
+	for i := range c.h.Volumes {
+		if c.h.Volumes[i].Number == c.view.Volume() {
+			return c.h.State(c.h.Volumes[i].ID).State
+		}
+	}
+	return leaf.State{}
+}
+
+func (c *content) ReadAt(p []byte, off int64) error { return c.view.ReadAt(p, off) }
+
+func (c *content) Blocks(first uint64, out []disk.BlockInfo) error {
+	b := make([]index.Block, len(out))
+	if err := c.view.Blocks(first, b); err != nil {
+		return err
+	}
+	for i := range b {
+		out[i] = disk.BlockInfo{Leaf: b[i].Leaf, Class: b[i].Class}
+	}
+	return nil
+}

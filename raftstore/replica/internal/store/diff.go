@@ -1,0 +1,204 @@
+package store
+
+import (
+	"context"
+	"errors"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
+	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/index"
+)
+
+// Change is a run of blocks of one class that a point changed, in bytes, clipped to the range that was asked for.
+type Change struct {
+	Off, Len int64
+	Class    classify.Class // of the change, as the index keeps it; ZeroBlock for what reads as zeroes
+	Zero     bool           // its blocks are all zero at the point
+}
+
+// ChangeTotal sums changes.
+type ChangeTotal struct {
+	Chunks uint64 // runs
+	Bytes  uint64
+}
+
+// Explanation is what a point changed in a range of a volume.
+type Explanation struct {
+	Changes []Change                         // in address order
+	Totals  [classify.NumClasses]ChangeTotal // by class, of Changes and of what was omitted
+	Omitted uint64                           // changes beyond the limit
+	Since   ident.Point                      // what the point was compared with; zero: with zeroes
+	End     int64                            // bytes; what lies after it was not looked at
+
+	// Complete says that the changes are those of the point's own epoch. Without it, the point that the epoch was built
+	// on is not stored any more, and what lies between Since and the point is listed, all epochs together.
+	Complete bool
+}
+
+// Diff lists at most limit runs of blocks that differ between from and to in [off, end). A nil from stands for a volume of zeroes.
+// It examines at most slotsMax slots, and reports in End how far it got. The caller sets Since and Complete.
+func Diff(ctx context.Context, from, to *View, off, end int64, limit, slotsMax int) (Explanation, error) {
+	e := differ{from: from, to: to, limit: limit, slotsMax: slotsMax, out: Explanation{End: end}}
+	err := e.run(ctx, off, end)
+	return e.out, err
+}
+
+// differ compares a volume at two points.
+type differ struct {
+	from, to *View // from nil: zeroes
+	limit    int
+	slotsMax int
+	out      Explanation
+	last     Change // not in out yet; Len 0: none
+}
+
+func (e *differ) run(ctx context.Context, off, end int64) error {
+	r, err := e.to.s.Index.NewReader()
+	if err != nil {
+		return err
+	}
+	next, err := e.slots(r)
+	looked := 0
+	for at := uint64(off / index.SlotBytes); err == nil; looked++ {
+		var slot uint64
+		var ok bool
+		if slot, ok, err = next(at); err != nil || !ok || int64(slot)*index.SlotBytes >= end {
+			break
+		}
+		if looked == e.slotsMax {
+			e.out.End = max(off, int64(slot)*index.SlotBytes)
+			break
+		}
+		if err = e.slot(r, slot, off, end); err == nil && looked%1024 == 0 {
+			err = ctx.Err()
+		}
+		at = slot + 1
+	}
+	e.flush()
+	return errors.Join(err, r.Close())
+}
+
+// slots returns a function that finds the first slot from the given one on in which the points may differ. Calls of it
+// must ascend.
+func (e *differ) slots(r *index.Reader) (func(uint64) (uint64, bool, error), error) {
+	var s index.Slot
+	to := func(at uint64) (uint64, bool, error) { return r.Next(e.to.volume, at, e.to.number, &s) }
+	if e.from == nil {
+		return to, nil
+	}
+	if e.from.volume == e.to.volume {
+		changed, err := e.to.s.Index.Changed(e.to.volume, e.from.number, e.to.number)
+		if err != nil {
+			return nil, err
+		}
+		it := changed.Iterator()
+		return func(at uint64) (uint64, bool, error) {
+			if it.AdvanceIfNeeded(at); !it.HasNext() {
+				return 0, false, nil
+			}
+			return it.PeekNext(), true, nil
+		}, nil
+	}
+	return func(at uint64) (uint64, bool, error) {
+		a, inTo, err := to(at)
+		if err != nil {
+			return 0, false, err
+		}
+		b, inFrom, err := r.Next(e.from.volume, at, e.from.number, &s)
+		if inFrom && (!inTo || b < a) {
+			a = b
+		}
+		return a, inTo || inFrom, err
+	}, nil
+}
+
+// slot compares one slot within [off, end).
+func (e *differ) slot(r *index.Reader, slot uint64, off, end int64) error {
+	var before, now index.Slot
+	if e.from != nil {
+		if _, err := r.Lookup(e.from.volume, slot, e.from.number, &before); err != nil {
+			return err
+		}
+	}
+	if _, err := r.Lookup(e.to.volume, slot, e.to.number, &now); err != nil {
+		return err
+	}
+	for i := range now {
+		at := int64(slot)*index.SlotBytes + int64(i)*leaf.BlockSize
+		first, last := max(at, off), min(at+leaf.BlockSize, end)
+		if now[i].Leaf != before[i].Leaf && first < last {
+			e.add(Change{Off: first, Len: last - first, Class: now[i].Class, Zero: now[i].IsZero()})
+		}
+	}
+	return nil
+}
+
+func (e *differ) add(c Change) {
+	if l := &e.last; l.Len > 0 && l.Off+l.Len == c.Off && l.Class == c.Class && l.Zero == c.Zero {
+		l.Len += c.Len
+		return
+	}
+	e.flush()
+	e.last = c
+}
+
+func (e *differ) flush() {
+	if e.last.Len == 0 {
+		return
+	}
+	t := &e.out.Totals[e.last.Class]
+	t.Chunks++
+	t.Bytes += uint64(e.last.Len)
+	if len(e.out.Changes) < e.limit {
+		e.out.Changes = append(e.out.Changes, e.last)
+	} else {
+		e.out.Omitted++
+	}
+	e.last = Change{}
+}
+
+// ChangedSince calls f with runs of blocks outside of which w equals from. A nil from stands for a volume of zeroes.
+func (w *View) ChangedSince(from *View, f func(first, count uint64) error) error {
+	if from == nil {
+		return w.runs(f)
+	}
+	slots, err := w.differing(from)
+	if err != nil {
+		return err
+	}
+	first, count := uint64(0), uint64(0)
+	for it := slots.Iterator(); it.HasNext(); {
+		slot := it.Next()
+		if count > 0 && slot == first+count {
+			count++
+			continue
+		}
+		if count > 0 {
+			if err := f(first*index.SlotBlocks, count*index.SlotBlocks); err != nil {
+				return err
+			}
+		}
+		first, count = slot, 1
+	}
+	if count == 0 {
+		return nil
+	}
+	return f(first*index.SlotBlocks, count*index.SlotBlocks)
+}
+
+// differing returns slots outside of which w is what it was at from. Where no list of changes leads from there, as when the volume has
+// left its group and come back, these are all that have content in either.
+func (w *View) differing(from *View) (*roaring64.Bitmap, error) {
+	if from.volume == w.volume && from.number <= w.number {
+		return w.s.Index.Changed(w.volume, from.number, w.number)
+	}
+	slots := roaring64.New()
+	add := func(first, count uint64) error {
+		slots.AddRange(first/index.SlotBlocks, (first+count)/index.SlotBlocks)
+		return nil
+	}
+	return slots, errors.Join(from.runs(add), w.runs(add))
+}

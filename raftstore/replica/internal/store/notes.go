@@ -1,0 +1,101 @@
+package store
+
+import (
+	"errors"
+
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+)
+
+// SaveNotes writes again what a pack that is about to be deleted says beside content, so that the index can be made from packs
+// alone: the records of kept points, and that blocks became zero which points show so. They are on stable storage on return.
+// A pack of nothing but notes stays instead, while most of them are needed.
+func (s *Store) SaveNotes(no uint32) (stays bool, err error) {
+	n := notes{s: s, b: storepack.Builder{Frees: true}}
+	if n.m, err = s.Index.NewMover(); err != nil {
+		return false, err
+	}
+	err = s.Packs.Survey(no, n.frame, func(storepack.Ref, error) {}) // what does not check is gone already
+	if err = errors.Join(err, n.m.Close()); err != nil || n.b.Empty() {
+		if errors.Is(err, storepack.ErrNotFound) {
+			return false, nil
+		}
+		return false, err
+	}
+	if s.Index.Packs.OnlyNotes(no) && int64(n.b.Len())*CompactDivisor > s.Packs.Size(no) {
+		return true, nil
+	}
+	_, batch, err := s.Packs.Append(&n.b)
+	if err != nil {
+		return false, err
+	}
+	defer batch.Release()
+	return false, errors.Join(batch.Sync(), s.Index.Packs.Know(batch.Pack()))
+}
+
+// notes are collected from a pack.
+type notes struct {
+	s      *Store
+	m      *index.Mover
+	b      storepack.Builder
+	volume uint32 // of the frame that is being built, its point and last slot
+	point  uint64
+	slot   uint64
+}
+
+func (n *notes) frame(_ storepack.Ref, typ uint8, payload []byte) error {
+	if typ == storepack.TypePoint {
+		return n.record(payload)
+	}
+	h, err := storepack.ParseHead(payload)
+	if err != nil {
+		return err
+	}
+	for _, c := range h.Slots {
+		if c.Zero == 0 {
+			continue
+		}
+		entries, err := n.m.Entries(h.Volume, c.Slot)
+		if err != nil {
+			return err
+		}
+		if zero := c.Zero &^ nonZeroBlocks(entries, h.Point); zero != 0 {
+			n.zero(h.Volume, h.Point, c.Slot, zero)
+		}
+	}
+	return nil
+}
+
+// zero notes that blocks of a slot became zero. Such a frame has no content, and is not encrypted.
+func (n *notes) zero(volume uint32, point, slot uint64, mask uint16) {
+	n.b.Encrypter = nil
+	if n.volume != volume || n.point != point || slot <= n.slot {
+		n.b.Start(volume, point)
+	}
+	n.volume, n.point, n.slot = volume, point, slot
+	var blocks []storepack.Block
+	for i := range uint8(index.SlotBlocks) {
+		if mask>>i&1 != 0 {
+			blocks = append(blocks, storepack.Block{Index: i})
+		}
+	}
+	n.b.Add(slot, blocks)
+}
+
+func (n *notes) record(payload []byte) error {
+	p, err := index.DecodePoint(payload)
+	if err != nil {
+		return err
+	}
+	q, err := n.s.Index.Points.Point(p.Group, p.Number)
+	if err != nil || q.Point != p.Point {
+		return IgnoreNoPoint(err)
+	}
+	n.b.Start(0, 0) // ends the frame that is being built, which is not encrypted
+	n.volume = 0
+	if n.b.Encrypter, err = n.s.Opt.Keys.Encrypter(n.s.Ctx, p.Group); err != nil {
+		return err
+	}
+	n.b.Record(index.EncodePoint(q))
+	return nil
+}

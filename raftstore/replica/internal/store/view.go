@@ -1,0 +1,263 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/target"
+)
+
+// BlockData returns the content of a block that is not zero, leaf.BlockSize bytes, not to be changed.
+func (s *Store) BlockData(k *index.Block) ([]byte, error) {
+	f, err := s.Packs.Read(k.Loc.Ref)
+	if err != nil {
+		return nil, err
+	}
+	return FrameBlock(f, k)
+}
+
+// FrameBlock returns the content of k out of its frame, after checking that it is the block that was put there.
+func FrameBlock(f *storepack.Frame, k *index.Block) ([]byte, error) {
+	i := int(k.Loc.Block)
+	if i >= len(f.Blocks) || f.Blocks[i].Leaf != k.Leaf {
+		return nil, fmt.Errorf("%w: pack %d at %d: block %d is not the one with leaf %016x", storepack.ErrDamaged, k.Loc.Pack,
+			k.Loc.At, i, uint64(k.Leaf))
+	}
+	return f.Block(i), nil
+}
+
+// View is the content of one volume at one point. Safe for concurrent use.
+type View struct {
+	s      *Store
+	volume uint32
+	number uint64
+	size   int64 // bytes at the point
+}
+
+// View returns the content of a volume at the point with the given number.
+func (s *Store) View(v *index.Volume, number uint64) *View {
+	return &View{s: s, volume: v.Number, number: number, size: v.Size}
+}
+
+// Size returns the size of the volume at the point, in bytes.
+func (w *View) Size() int64 { return w.size }
+
+// Volume returns the number of the volume in the index.
+func (w *View) Volume() uint32 { return w.volume }
+
+// ReadAt fills p with the content at off; what lies beyond the size of the volume reads as zeroes. Damage is a
+// *target.MediumError.
+func (w *View) ReadAt(p []byte, off int64) error {
+	if off < 0 {
+		return fmt.Errorf("%w: offset %d", target.ErrOutOfRange, off)
+	}
+	if off >= w.size {
+		clear(p)
+		return nil
+	}
+	if room := w.size - off; int64(len(p)) > room {
+		clear(p[room:])
+		p = p[:room]
+	}
+	for try := 0; ; {
+		n, err := w.read(p, off)
+		if n > 0 {
+			try = 0
+		}
+		if try++; !errors.Is(err, storepack.ErrNotFound) || try == lookupsMax {
+			return err
+		}
+		p, off = p[n:], off+int64(n)
+	}
+}
+
+// lookupsMax is how often a block is looked up before a store pack that is not there counts as lost: it may have been
+// emptied between lookup and read.
+const lookupsMax = 4
+
+// read fills p as the index is now, and returns how much it did before an error.
+func (w *View) read(p []byte, off int64) (done int, err error) {
+	r, err := w.s.Index.NewReader()
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, r.Close()) }()
+	var s index.Slot
+	for done < len(p) {
+		at := int(off % index.SlotBytes)
+		n := min(len(p)-done, index.SlotBytes-at)
+		number, err := r.Lookup(w.volume, uint64(off/index.SlotBytes), w.number, &s)
+		if err != nil {
+			return done, err
+		}
+		part := p[done : done+n]
+		if number == 0 {
+			clear(part)
+		} else if err := w.s.ReadSlot(&s, part, at, off); err != nil {
+			return done, err
+		}
+		done, off = done+n, off+int64(n)
+	}
+	return done, nil
+}
+
+// ReadSlot copies the bytes from at on of a slot into p. off is where that is in the volume, for errors.
+func (s *Store) ReadSlot(slot *index.Slot, p []byte, at int, off int64) error {
+	var f *storepack.Frame
+	var ref storepack.Ref
+	for len(p) > 0 {
+		k := &slot[at/leaf.BlockSize]
+		in := at % leaf.BlockSize
+		n := min(len(p), leaf.BlockSize-in)
+		if k.IsZero() {
+			clear(p[:n])
+		} else if whole := s.readRun(slot, p, at, f != nil && ref == k.Loc.Ref); whole > 0 {
+			n = whole
+		} else {
+			var err error
+			if f == nil || ref != k.Loc.Ref {
+				if f, err = s.Packs.Read(k.Loc.Ref); err != nil {
+					return ReadError(off, int64(n), err)
+				}
+				ref = k.Loc.Ref
+			}
+			data, err := FrameBlock(f, k)
+			if err != nil {
+				return ReadError(off, int64(n), err)
+			}
+			copy(p[:n], data[in:])
+		}
+		p, at, off = p[n:], at+n, off+int64(n)
+	}
+	return nil
+}
+
+// readRun reads the whole blocks from at on that lie one after the other in a frame straight into p, and returns how many bytes
+// these are; 0 when the frame has to be read, or was.
+func (s *Store) readRun(slot *index.Slot, p []byte, at int, framed bool) int {
+	if framed || at%leaf.BlockSize != 0 {
+		return 0
+	}
+	blocks := slot[at/leaf.BlockSize:]
+	var leaves [index.SlotBlocks]leaf.Leaf
+	n := 0
+	for n < len(blocks) && (n+1)*leaf.BlockSize <= len(p) && blocks[n].Loc.Ref == blocks[0].Loc.Ref &&
+		int(blocks[n].Loc.Block) == int(blocks[0].Loc.Block)+n && !blocks[n].IsZero() {
+		leaves[n] = blocks[n].Leaf
+		n++
+	}
+	loc := blocks[0].Loc
+	if n > 0 && s.Packs.ReadBlocks(loc.Ref, int(loc.Block), leaves[:n], p) ||
+		n == storepack.FrameBlocksMax && s.Packs.ReadWhole(loc.Ref, leaves[:n], p) {
+		return n * leaf.BlockSize
+	}
+	return 0
+}
+
+// Blocks sets out[i] to the entry of block first+i.
+func (w *View) Blocks(first uint64, out []index.Block) error {
+	r, err := w.s.Index.NewReader()
+	if err != nil {
+		return err
+	}
+	err = w.Slots(r, first, uint64(len(out)), func(blocks []index.Block) { out = out[copy(out, blocks):] })
+	return errors.Join(err, r.Close())
+}
+
+// Slots calls f with the entries of n blocks, slot by slot.
+func (w *View) Slots(r *index.Reader, first, n uint64, f func([]index.Block)) error {
+	var s index.Slot
+	for n > 0 {
+		if _, err := r.Lookup(w.volume, first/index.SlotBlocks, w.number, &s); err != nil {
+			return err
+		}
+		at := first % index.SlotBlocks
+		count := min(n, index.SlotBlocks-at)
+		f(s[at : at+count])
+		first, n = first+count, n-count
+	}
+	return nil
+}
+
+// Extents describes [off, off+n), a range within the volume, by blocks that are zero and blocks that are not.
+func (w *View) Extents(off, n int64) ([]target.Extent, error) {
+	r, err := w.s.Index.NewReader()
+	if err != nil {
+		return nil, err
+	}
+	b := extentBuilder{off: off, end: off + n}
+	var s index.Slot
+	slot, ok, err := r.Next(w.volume, uint64(off/index.SlotBytes), w.number, &s)
+	for ; ok && err == nil && int64(slot)*index.SlotBytes < b.end; slot, ok, err = r.Next(w.volume, slot+1, w.number, &s) {
+		for i := range s {
+			if !s[i].IsZero() {
+				b.data(int64(slot)*index.SlotBytes+int64(i)*leaf.BlockSize, leaf.BlockSize)
+			}
+		}
+	}
+	if err := errors.Join(err, r.Close()); err != nil {
+		return nil, err
+	}
+	return b.finish(), nil
+}
+
+// extentBuilder turns ranges of data, in address order, into extents that cover [off, end).
+type extentBuilder struct {
+	off, end int64 // off is as far as list covers
+	list     []target.Extent
+}
+
+func (b *extentBuilder) data(off, n int64) {
+	end := min(off+n, b.end)
+	off = max(off, b.off)
+	if off >= end {
+		return
+	}
+	b.put(off, target.Hole)
+	b.put(end, target.Data)
+}
+
+// put covers everything up to end with kind.
+func (b *extentBuilder) put(end int64, kind target.ExtentKind) {
+	if end <= b.off {
+		return
+	}
+	if last := len(b.list) - 1; last >= 0 && b.list[last].Kind == kind {
+		b.list[last].Len += end - b.off
+	} else {
+		b.list = append(b.list, target.Extent{Off: b.off, Len: end - b.off, Kind: kind})
+	}
+	b.off = end
+}
+
+func (b *extentBuilder) finish() []target.Extent {
+	b.put(b.end, target.Hole)
+	return b.list
+}
+
+// runs calls f with runs of blocks outside of which the volume is zero.
+func (w *View) runs(f func(first, count uint64) error) error {
+	r, err := w.s.Index.NewReader()
+	if err != nil {
+		return err
+	}
+	var s index.Slot
+	slot, ok, err := r.Next(w.volume, 0, w.number, &s)
+	for ; ok && err == nil; slot, ok, err = r.Next(w.volume, slot+1, w.number, &s) {
+		if s.Mask() != 0 {
+			err = f(slot*index.SlotBlocks, index.SlotBlocks)
+		}
+		if err != nil {
+			break
+		}
+	}
+	return errors.Join(err, r.Close())
+}
+
+// BlockCount is the number of blocks of a volume of size bytes, a short last one included.
+func BlockCount(size int64) uint64 {
+	return uint64((size + leaf.BlockSize - 1) / leaf.BlockSize)
+}
